@@ -1,4 +1,4 @@
-//! The command line, as people and scripts use it: the real program, its answers and its exit codes.
+//! The CLI, tested by running the real program and checking its output and exit codes.
 
 use std::process::Stdio;
 
@@ -20,7 +20,7 @@ mod manual;
 mod operate;
 mod print_sql;
 mod purge;
-mod reader;
+mod read_only_login;
 mod receivers;
 mod recipes;
 mod relay;
@@ -35,7 +35,7 @@ mod verify;
 mod via;
 pub(crate) mod wake;
 
-/// A password that must not turn up anywhere.
+/// A password that must not appear in any output.
 const PASSWORD: &str = "kEeP-tHiS-tO-yOuRsElF";
 
 /// `outbox` with these arguments on that database.
@@ -51,34 +51,35 @@ pub(crate) fn verbs_in(help: &str) -> Vec<&str> {
     lines.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect()
 }
 
-/// Runs it to its end.
+/// Runs `outbox` until it exits.
 pub(crate) async fn outbox(database_url: &str, args: &[&str]) -> Ended {
     Process::start(command(database_url, args)).ended().await
 }
 
-/// The same with a retention of seven days, which a purge by hand needs where none is deployed.
-pub(crate) async fn keeping_a_week(database_url: &str, args: &[&str]) -> Ended {
+/// Runs `outbox` with a retention of seven days. A manual purge needs this setting if no purge is
+/// deployed.
+pub(crate) async fn outbox_with_retention(database_url: &str, args: &[&str]) -> Ended {
     let mut command = command(database_url, args);
     command.env("OUTBOX_RETENTION_HOURS", "168");
     Process::start(command).ended().await
 }
 
-/// Its answer in JSON, and its exit code.
+/// Runs `outbox` with `--output json`, and returns the JSON and the exit code.
 pub(crate) async fn answer(db: &Database, args: &[&str]) -> (Value, Option<i32>) {
     let ended = outbox(&db.url(), &[args, &["--output", "json"]].concat()).await;
     let answer = serde_json::from_str(&ended.stdout);
     (answer.unwrap_or_else(|_| panic!("{}", ended.output)), ended.code)
 }
 
-/// The one sentence of a failure: nothing else is written.
+/// Returns the error message, and asserts that this one line is the only output.
 pub(crate) fn sentence(ended: &Ended) -> &str {
     assert_eq!(ended.stdout, "", "{}", ended.output);
-    let said = ended.output.strip_prefix("outbox: ").and_then(|said| said.strip_suffix('\n'));
-    said.filter(|said| !said.contains('\n')).unwrap_or_else(|| panic!("{}", ended.output))
+    let text = ended.output.strip_prefix("outbox: ").and_then(|text| text.strip_suffix('\n'));
+    text.filter(|text| !text.contains('\n')).unwrap_or_else(|| panic!("{}", ended.output))
 }
 
 #[tokio::test]
-async fn a_database_that_cannot_be_reached_ends_every_verb_with_3_and_no_secret() {
+async fn every_verb_exits_with_3_and_hides_the_password_if_it_cannot_connect() {
     let db = Database::fresh().await;
     let mut wrong = Url::parse(&db.url()).unwrap();
     wrong.set_password(Some(PASSWORD)).unwrap();
@@ -105,7 +106,7 @@ async fn a_database_that_cannot_be_reached_ends_every_verb_with_3_and_no_secret(
 }
 
 #[tokio::test]
-async fn without_an_outbox_every_verb_says_how_to_make_one() {
+async fn without_an_outbox_every_verb_suggests_migrate() {
     let db = Database::empty().await;
     for args in [
         &["enqueue", "--file", "/dev/null"][..],
@@ -127,7 +128,7 @@ async fn without_an_outbox_every_verb_says_how_to_make_one() {
 }
 
 #[tokio::test]
-async fn wrong_usage_and_bad_settings_end_with_2_before_anything_is_done() {
+async fn wrong_usage_and_bad_settings_exit_with_2_before_connecting() {
     let nowhere = "postgres://nobody@127.0.0.1:1/nothing";
     for args in [
         &["stats"][..],
@@ -153,7 +154,7 @@ async fn wrong_usage_and_bad_settings_end_with_2_before_anything_is_done() {
 }
 
 #[tokio::test]
-async fn the_deploy_command_gets_the_problems_of_settings_without_a_connection() {
+async fn settings_for_deploy_reports_problems_without_connecting() {
     let args = ["settings", "--for-deploy", "--output", "json"];
     for (options, n_problems) in [("", 0), ("?sslmode=disable&sslrootcert=/opt/ca.pem", 1)] {
         let ended = outbox(&format!("postgres://relay@127.0.0.1:1/shop{options}"), &args).await;
@@ -163,7 +164,7 @@ async fn the_deploy_command_gets_the_problems_of_settings_without_a_connection()
 }
 
 #[tokio::test]
-async fn migrate_says_what_is_missing_applies_it_and_is_then_up_to_date() {
+async fn migrate_lists_pending_migrations_applies_them_and_is_then_up_to_date() {
     let db = Database::empty().await;
     let all = outbox_store::migrations(&outbox_store::Schema::default());
     let all = json!(all.iter().map(|migration| migration.name).collect::<Vec<_>>());
@@ -178,9 +179,8 @@ async fn migrate_says_what_is_missing_applies_it_and_is_then_up_to_date() {
     }
 }
 
-/// What a missing right is called, and who can give it: a producer is no operator, and the other way round.
 #[tokio::test]
-async fn a_role_without_the_right_is_told_which_one_has_it() {
+async fn a_missing_privilege_error_names_the_role_to_grant() {
     let db = Database::fresh().await;
     db.pending(1).await;
     for (role, args, needed) in [
@@ -190,21 +190,21 @@ async fn a_role_without_the_right_is_told_which_one_has_it() {
         ("outbox_admin", &["enqueue", "--file", "-"], "outbox_producer"),
     ] {
         let line = r#"{"destination":"orders","message_type":"t","payload":"p"}"#;
-        let (code, said) = if args[0] == "enqueue" {
+        let (code, output) = if args[0] == "enqueue" {
             enqueue::enqueue(&db.url_as(role).await, line, &[]).await
         } else {
             let ended = outbox(&db.url_as(role).await, args).await;
             (ended.code, ended.output)
         };
-        assert_eq!(code, Some(1), "{said}");
+        assert_eq!(code, Some(1), "{output}");
         let hint = format!("GRANT {needed} TO");
-        assert!(said.contains("42501") && said.contains(&hint), "{said}");
+        assert!(output.contains("42501") && output.contains(&hint), "{output}");
     }
 }
 
 /// As `outbox status | head -0` does.
 #[tokio::test]
-async fn an_answer_that_nobody_reads_is_no_failure() {
+async fn a_closed_stdout_is_not_an_error() {
     let db = Database::fresh().await;
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);

@@ -14,14 +14,14 @@ async fn run_once(db: &Database, orders: &Value) {
     relay.run(None, &CancellationToken::new()).await.unwrap();
 }
 
-/// What an operator reads, without line breaks, and the exit code.
-async fn said(url: &str, args: &[&str]) -> (String, Option<i32>) {
+/// Runs `outbox`, and returns its standard output as one line, and the exit code.
+async fn output_of(url: &str, args: &[&str]) -> (String, Option<i32>) {
     let ended = outbox(url, args).await;
     (ended.stdout.split_whitespace().collect::<Vec<_>>().join(" "), ended.code)
 }
 
 #[tokio::test]
-async fn the_first_failure_of_a_missing_target_shows_everywhere_and_leads_to_replay() {
+async fn status_doctor_and_show_report_a_missing_target_at_once_and_suggest_replay() {
     let (queue, topic) = (Queue::standard().await, Topic::standard().await);
     for (target, group, error) in [
         (format!("{}x", queue.url()), None, "NonExistentQueue"),
@@ -40,17 +40,17 @@ async fn the_first_failure_of_a_missing_target_shows_everywhere_and_leads_to_rep
         );
         let url = db.url_as("outbox_admin").await;
         for (args, exit) in [(&["status"][..], 1), (&["doctor"], 1), (&["show", "1"], 0)] {
-            let (text, code) = said(&url, args).await;
-            let is_whole =
+            let (text, code) = output_of(&url, args).await;
+            let has_all_parts =
                 [error, "does not exist", "outbox replay"].iter().all(|it| text.contains(it));
-            assert!(is_whole && code == Some(exit), "{args:?}: {text}");
+            assert!(has_all_parts && code == Some(exit), "{args:?}: {text}");
         }
-        let (text, _) = said(&url, &["status"]).await;
+        let (text, _) = output_of(&url, &["status"]).await;
         assert!(text.starts_with("not healthy: 1 problem"), "{text}");
         assert!(text.replace(' ', "").contains(&target), "{text}");
 
         db.run("UPDATE outbox.destination SET breaker_opened_at = now(), probe_at = now()").await;
-        let (text, code) = said(&url, &["doctor"]).await;
+        let (text, code) = output_of(&url, &["doctor"]).await;
         assert!(
             text.contains("breaker open") && text.contains("outbox replay") && code == Some(1),
             "{text}"
@@ -59,29 +59,34 @@ async fn the_first_failure_of_a_missing_target_shows_everywhere_and_leads_to_rep
         db.run("UPDATE outbox.destination SET breaker_opened_at = NULL, probe_at = NULL").await;
         db.run("UPDATE outbox.message SET available_at = now()").await;
         assert_eq!(
-            said(&url, &["status"]).await.1,
+            output_of(&url, &["status"]).await.1,
             Some(1),
             "its next attempt is due, but untried"
         );
         run_once(&db, &json!(queue.url())).await;
-        let (text, code) = said(&url, &["status"]).await;
+        let (text, code) = output_of(&url, &["status"]).await;
         assert!(text.starts_with("healthy") && code == Some(0), "{text}");
         assert!(
-            said(&url, &["redrive", "1", "--reason", "lost"]).await.0.contains("outbox replay")
+            output_of(&url, &["redrive", "1", "--reason", "lost"])
+                .await
+                .0
+                .contains("outbox replay")
         );
     }
 }
 
 #[tokio::test]
-async fn show_and_doctor_say_that_no_relay_runs_in_the_words_of_status() {
+async fn status_doctor_and_show_report_a_missing_relay_in_the_same_words() {
     let db = Database::fresh().await;
     db.pending(1).await;
     let url = db.url_as("outbox_admin").await;
-    assert!(said(&url, &["show", "1"]).await.0.contains("a working relay: no relay has run yet"));
+    assert!(
+        output_of(&url, &["show", "1"]).await.0.contains("a working relay: no relay has run yet")
+    );
 
     db.run("UPDATE outbox.message SET created_at = now() - interval '40 min'").await;
     for args in [&["status"][..], &["doctor"], &["show", "1"]] {
-        let (text, _) = said(&url, args).await;
+        let (text, _) = output_of(&url, args).await;
         assert!(text.contains("no relay has run yet, and a message was enqueued 40 min"), "{text}");
     }
 }
@@ -92,13 +97,13 @@ async fn show_says_that_no_relay_has_the_destination() {
     db.enqueue([NewMessage::new("ordres", "t", "{}")]).await;
     run_once(&db, &json!(queue.url())).await;
     for args in [&["status"][..], &["show", "1"]] {
-        let (text, _) = said(&db.url(), args).await;
+        let (text, _) = output_of(&db.url(), args).await;
         assert!(text.contains("for ordres, which no relay has in its settings"), "{text}");
     }
 }
 
 #[tokio::test]
-async fn a_message_that_is_too_large_leads_to_s3_whoever_refuses_it() {
+async fn a_claim_check_is_suggested_whether_sqs_or_the_relay_rejects_a_large_message() {
     let queue = Queue::of_at_most(1_024).await;
     for (to, error) in [
         (json!(queue.url()), "MessageTooLong"),
@@ -108,7 +113,7 @@ async fn a_message_that_is_too_large_leads_to_s3_whoever_refuses_it() {
         db.enqueue([NewMessage::new("orders", "t", "x".repeat(2_000))]).await;
         run_once(&db, &to).await;
         for args in [&["status"][..], &["show", "1"]] {
-            let (text, _) = said(&db.url(), args).await;
+            let (text, _) = output_of(&db.url(), args).await;
             assert!(text.contains(error) && text.contains("S3 with a claim_check"), "{text}");
         }
     }

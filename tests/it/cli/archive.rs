@@ -1,4 +1,4 @@
-//! `outbox purge` with an archive, and the way back.
+//! `outbox purge` with an archive, and enqueueing archived messages again.
 
 use outbox_tests::{Bucket, Database, Process, Queue, program};
 use serde_json::{Value, json};
@@ -7,7 +7,7 @@ use super::command;
 use super::enqueue::enqueue;
 
 #[tokio::test]
-async fn what_is_archived_can_be_enqueued_again_as_it_is() {
+async fn archived_messages_can_be_enqueued_again_unchanged() {
     let db = Database::fresh().await;
     let bucket = Bucket::create().await;
     db.run(
@@ -18,9 +18,9 @@ async fn what_is_archived_can_be_enqueued_again_as_it_is() {
                   ('orders', 't', ' ', NULL, '{}', NULL, NULL, NULL, 'application/json')"#,
     )
     .await;
-    let what_is_sent = "SELECT array_agg(format('%s', (destination, message_id, message_type, payload, message_group,
+    let sent_columns = "SELECT array_agg(format('%s', (destination, message_id, message_type, payload, message_group,
         headers, correlation_id, traceparent, tracestate, content_type)) ORDER BY id) FROM outbox.message";
-    let before: Vec<String> = db.value(what_is_sent).await;
+    let before: Vec<String> = db.value(sent_columns).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '8 days'").await;
 
     let mut purge = command(&db.url_as("outbox_admin").await, &["purge", "--output", "json"]);
@@ -38,14 +38,14 @@ async fn what_is_archived_can_be_enqueued_again_as_it_is() {
     let input = lines.join("\n");
     let producer = db.url_as("outbox_producer").await;
     for _ in 0..2 {
-        let (code, said) = enqueue(&producer, &input, &[]).await;
-        assert_eq!(code, Some(0), "{said}");
+        let (code, output) = enqueue(&producer, &input, &[]).await;
+        assert_eq!(code, Some(0), "{output}");
     }
-    assert_eq!(db.value::<Vec<String>>(what_is_sent).await, before);
+    assert_eq!(db.value::<Vec<String>>(sent_columns).await, before);
 }
 
 #[tokio::test]
-async fn an_archive_that_cannot_be_written_ends_the_purge_with_1_and_deletes_nothing() {
+async fn purge_exits_with_1_and_deletes_nothing_if_it_cannot_write_the_archive() {
     let db = Database::fresh().await;
     crate::operations::archive::old(&db, 3).await;
     let mut purge = command(&db.url(), &["purge"]);
@@ -56,18 +56,18 @@ async fn an_archive_that_cannot_be_written_ends_the_purge_with_1_and_deletes_not
         .env("AWS_ENDPOINT_URL", Queue::endpoint_url());
     let ended = Process::start(purge).ended().await;
     assert_eq!(ended.code, Some(1), "{}", ended.output);
-    let said = super::sentence(&ended);
-    assert!(said.contains(nowhere) && said.contains("NoSuchBucket"), "{said}");
+    let text = super::sentence(&ended);
+    assert!(text.contains(nowhere) && text.contains("NoSuchBucket"), "{text}");
     assert_eq!(db.count("dispatched").await, 3);
 }
 
 #[tokio::test]
-async fn a_purge_that_ends_early_shows_what_it_has_done_and_why_it_ended() {
+async fn a_purge_that_fails_midway_prints_its_progress_and_the_error() {
     let db = Database::fresh().await;
     crate::operations::archive::old(&db, 1_000).await;
     crate::operations::purge::fail_deletes(&db, "= 2", "RAISE 'fault' USING ERRCODE = '23514'")
         .await;
-    let ended = super::keeping_a_week(&db.url(), &["purge", "--output", "json"]).await;
+    let ended = super::outbox_with_retention(&db.url(), &["purge", "--output", "json"]).await;
     assert_eq!(ended.code, Some(1), "{}", ended.output);
     let report: Value = serde_json::from_str(&ended.stdout).unwrap();
     assert_eq!((&report["purged"], &report["drained"]), (&json!(100), &json!(false)));
@@ -75,15 +75,15 @@ async fn a_purge_that_ends_early_shows_what_it_has_done_and_why_it_ended() {
 }
 
 #[tokio::test]
-async fn an_archive_that_is_no_bucket_is_a_wrong_setting() {
+async fn an_archive_setting_that_is_not_an_s3_url_is_rejected() {
     let mut purge = program("outbox");
     purge.arg("purge").env("OUTBOX_DATABASE_URL", "postgres://nobody@127.0.0.1:1/nothing");
     purge.env("OUTBOX_ARCHIVE", "my-archive/outbox");
     let ended = Process::start(purge).ended().await;
     assert_eq!(ended.code, Some(2));
-    let said = super::sentence(&ended);
+    let text = super::sentence(&ended);
     assert!(
-        said.starts_with("OUTBOX_ARCHIVE: the value (not shown)") && said.contains("s3://"),
-        "{said}"
+        text.starts_with("OUTBOX_ARCHIVE: the value (not shown)") && text.contains("s3://"),
+        "{text}"
     );
 }

@@ -7,45 +7,45 @@ use serde_json::{Value, json};
 
 use super::{command, outbox, sentence};
 
-/// Small, and quick.
+/// The arguments of a quick benchmark.
 const SMALL: [&str; 6] = ["bench", "--yes", "--messages", "2000", "--rounds", "1"];
 
-/// One that lasts until it is ended.
+/// The arguments of a benchmark that runs until the test stops it.
 const LONG: [&str; 6] = ["bench", "--yes", "--messages", "5000", "--rounds", "100"];
 
-/// Runs a bench to its end, however long a busy machine needs.
-async fn measured(url: &str, args: &[&str]) -> Ended {
+/// Runs a benchmark until it exits, however long a busy machine needs.
+async fn run_bench(url: &str, args: &[&str]) -> Ended {
     Process::start(command(url, args)).ended_at_last().await
 }
 
-/// The report in JSON of a bench that went well.
+/// Runs a benchmark that must succeed, and returns its JSON report.
 async fn report(url: &str, args: &[&str]) -> Value {
-    let ended = measured(url, &[args, &["--output", "json"]].concat()).await;
+    let ended = run_bench(url, &[args, &["--output", "json"]].concat()).await;
     assert_eq!(ended.code, Some(0), "{}", ended.output);
     serde_json::from_str(&ended.stdout).unwrap()
 }
 
-/// The schemas of benches that are there.
+/// The benchmark schemas in the database.
 async fn schemas(db: &Database) -> Vec<String> {
     let sql = "SELECT nspname::text FROM pg_namespace WHERE nspname LIKE 'outbox\\_bench\\_%'";
     db.client.query(sql, &[]).await.unwrap().iter().map(|row| row.get(0)).collect()
 }
 
-/// A long bench whose first round is on.
-async fn started(db: &Database) -> Process {
+/// Starts a long benchmark, and waits until it is measuring.
+async fn start_long_bench(db: &Database) -> Process {
     let bench = Process::start(command(&db.url(), &LONG));
-    let is_on =
+    let has_started =
         || async { bench.output().contains("round 1 of 100: database alone").then_some(()) };
-    patiently("the first round", is_on).await;
+    patiently("the first round", has_started).await;
     assert_eq!(schemas(db).await.len(), 1);
     bench
 }
 
-/// It ended early, said so, and left nothing behind.
-async fn ended_early(db: &Database, ended: &Ended, said: &str) {
+/// Asserts that the benchmark stopped with this error and dropped its schema.
+async fn assert_aborted(db: &Database, ended: &Ended, expected: &str) {
     assert_eq!(ended.stdout, "", "{}", ended.output);
     let last = ended.output.lines().last().unwrap();
-    assert!(last.contains(said) && last.ends_with("was dropped"), "{}", ended.output);
+    assert!(last.contains(expected) && last.ends_with("was dropped"), "{}", ended.output);
     assert_eq!(schemas(db).await, Vec::<String>::new());
 }
 
@@ -61,23 +61,23 @@ fn assert_plausible(report: &Value, before: Instant) {
     for rate in ["/database/messages_per_second", "/relay/messages_per_second"] {
         assert!((slowest..10_000_000.0).contains(&number(rate)), "{rate}: {report}");
     }
-    for (half, nearly_all) in [
+    for (p50, p99) in [
         ("/database/claim_p50_ms", "/database/claim_p99_ms"),
         ("/database/mark_p50_ms", "/database/mark_p99_ms"),
     ] {
-        assert!(number(half) > 0.0 && number(half) <= number(nearly_all), "{half}: {report}");
+        assert!(number(p50) > 0.0 && number(p50) <= number(p99), "{p50}: {report}");
     }
     for wal in ["/database/wal_bytes_per_message", "/relay/wal_bytes_per_message"] {
         assert!(number(wal) > 100.0, "{wal}: {report}");
     }
     assert!(number("/server/round_trip_p50_ms") > 0.0, "{report}");
-    // One round: its ratio is that of the two figures.
+    // With `--rounds 1`, the reported ratio is the ratio of the two rates.
     let ratio = number("/relay/messages_per_second") / number("/database/messages_per_second");
     assert!((number("/relay_over_database") - ratio).abs() < 0.01, "{report}");
 }
 
 #[tokio::test]
-async fn a_bench_reports_both_parts_leaves_nothing_and_does_not_touch_the_outbox() {
+async fn a_bench_reports_database_and_relay_rates_cleans_up_and_does_not_touch_the_outbox() {
     let db = Database::fresh().await;
     db.pending(3).await;
     let before = Instant::now();
@@ -105,7 +105,7 @@ async fn a_bench_reports_both_parts_leaves_nothing_and_does_not_touch_the_outbox
 }
 
 #[tokio::test]
-async fn message_groups_payload_batch_size_and_rounds_are_as_asked_for_and_no_outbox_is_needed() {
+async fn a_bench_uses_its_load_options_and_needs_no_outbox() {
     let db = Database::empty().await;
     let args = ["--groups", "70", "--payload-bytes", "5000", "--batch-size", "64", "--rounds", "2"];
     let report = report(&db.url(), &[&SMALL[..4], &args].concat()).await;
@@ -122,9 +122,9 @@ async fn message_groups_payload_batch_size_and_rounds_are_as_asked_for_and_no_ou
 }
 
 #[tokio::test]
-async fn people_see_a_table_and_programs_a_line() {
+async fn the_report_is_a_table_by_default_and_one_line_as_ndjson() {
     let db = Database::fresh().await;
-    let ended = measured(&db.url(), &SMALL).await;
+    let ended = run_bench(&db.url(), &SMALL).await;
     assert_eq!(ended.code, Some(0), "{}", ended.output);
     for shown in [
         "messages/s",
@@ -136,40 +136,40 @@ async fn people_see_a_table_and_programs_a_line() {
         assert!(ended.stdout.contains(shown), "{shown}: {}", ended.output);
     }
     assert!(ended.output.contains("round 1 of 1: relay\n"), "{}", ended.output);
-    assert!(!ended.stdout.contains("fastest"), "there is one: {}", ended.output);
+    assert!(!ended.stdout.contains("fastest"), "only one measurement: {}", ended.output);
 
     let before = Instant::now();
-    let ended = measured(&db.url(), &[&SMALL[..], &["--output", "ndjson"]].concat()).await;
+    let ended = run_bench(&db.url(), &[&SMALL[..], &["--output", "ndjson"]].concat()).await;
     assert_eq!(ended.stdout.lines().count(), 1, "{}", ended.output);
     assert_plausible(&serde_json::from_str(&ended.stdout).unwrap(), before);
 }
 
 #[tokio::test]
-async fn a_signal_ends_a_bench_without_its_schema() {
+async fn a_bench_stopped_by_a_signal_drops_its_schema() {
     for signal in [Process::terminate, Process::interrupt] {
         let db = Database::fresh().await;
-        let bench = started(&db).await;
+        let bench = start_long_bench(&db).await;
         signal(&bench);
         let ended = bench.ended().await;
         assert_eq!(ended.code, Some(1), "{}", ended.output);
-        ended_early(&db, &ended, "stopped by a signal").await;
+        assert_aborted(&db, &ended, "stopped by a signal").await;
     }
 }
 
 #[tokio::test]
 async fn a_bench_that_loses_its_connections_drops_its_schema_on_a_new_one() {
     let db = Database::fresh().await;
-    let bench = started(&db).await;
+    let bench = start_long_bench(&db).await;
     let kill = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity
                 WHERE datname = current_database() AND application_name LIKE 'outbox-%'";
     db.run(kill).await;
     let ended = bench.ended().await;
     assert_eq!(ended.code, Some(3), "{}", ended.output);
-    ended_early(&db, &ended, "outbox: ").await;
+    assert_aborted(&db, &ended, "outbox: ").await;
 }
 
 #[tokio::test]
-async fn a_bench_whose_migration_fails_drops_what_there_is_of_its_schema() {
+async fn a_bench_whose_migration_fails_drops_its_partial_schema() {
     let db = Database::empty().await;
     db.run(
         "CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS
@@ -179,17 +179,16 @@ async fn a_bench_whose_migration_fails_drops_what_there_is_of_its_schema() {
     .await;
     let ended = outbox(&db.url(), &SMALL).await;
     assert_eq!(ended.code, Some(1), "{}", ended.output);
-    ended_early(&db, &ended, "no views here").await;
+    assert_aborted(&db, &ended, "no views here").await;
 }
 
 #[tokio::test]
-async fn what_a_killed_bench_leaves_is_named_with_the_statement_that_drops_it_and_one_at_work_is_not()
- {
+async fn a_schema_is_reported_as_left_over_only_after_its_bench_is_killed() {
     let db = Database::fresh().await;
-    let bench = started(&db).await;
+    let bench = start_long_bench(&db).await;
     bench.freeze(); // It keeps its lock, and can neither finish nor compete with the next one.
     let schema = schemas(&db).await.remove(0);
-    assert_eq!(report(&db.url(), &SMALL).await["left_over"], json!([]), "it is at work");
+    assert_eq!(report(&db.url(), &SMALL).await["left_over"], json!([]), "it is still running");
 
     bench.kill().await;
     let locks = "SELECT count(*) FROM pg_locks
@@ -198,26 +197,26 @@ async fn what_a_killed_bench_leaves_is_named_with_the_statement_that_drops_it_an
     let is_gone = || async { (db.value::<i64>(locks).await == 0).then_some(()) };
     eventually("the end of the killed bench's sessions", is_gone).await;
 
-    let ended = measured(&db.url(), &[&SMALL[..], &["--output", "json"]].concat()).await;
+    let ended = run_bench(&db.url(), &[&SMALL[..], &["--output", "json"]].concat()).await;
     let left_over = &serde_json::from_str::<Value>(&ended.stdout).unwrap()["left_over"];
     assert_eq!(left_over[0]["schema"], schema);
     assert!(left_over[0]["bytes"].as_u64() > Some(0), "{left_over}");
     let statement = left_over[0]["drop_statement"].as_str().unwrap();
     assert_eq!(statement, format!("DROP SCHEMA {schema} CASCADE"));
     assert!(ended.output.contains(&format!("drop it with {statement}\n")), "{}", ended.output);
-    assert_eq!(schemas(&db).await, [schema], "nobody but a person drops it");
+    assert_eq!(schemas(&db).await, [schema], "it is not dropped automatically");
     db.run(statement).await;
     assert_eq!(schemas(&db).await, Vec::<String>::new());
 }
 
 #[tokio::test]
-async fn a_login_that_may_make_no_schema_is_told_the_grant_with_which_it_may() {
+async fn a_login_that_cannot_create_a_schema_is_shown_a_grant_that_works() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_relay").await;
     let ended = outbox(&url, &SMALL).await;
     assert_eq!(ended.code, Some(1), "{}", ended.output);
-    let said = sentence(&ended);
-    let grant = &said[said.find("GRANT").unwrap()..];
+    let text = sentence(&ended);
+    let grant = &text[text.find("GRANT").unwrap()..];
     assert!(grant.starts_with("GRANT CREATE ON DATABASE test_"), "{grant}");
     db.run(grant).await;
     let before = Instant::now();
@@ -226,7 +225,7 @@ async fn a_login_that_may_make_no_schema_is_told_the_grant_with_which_it_may() {
 }
 
 #[tokio::test]
-async fn a_database_that_takes_no_writes_is_told_at_once() {
+async fn a_read_only_database_is_reported_at_once() {
     let db = Database::fresh().await;
     let name: String = db.value("SELECT current_database()::text").await;
     db.run(&format!("ALTER DATABASE {name} SET default_transaction_read_only = on")).await;
@@ -250,8 +249,8 @@ async fn bad_values_are_refused_with_the_range_and_an_example() {
     ] {
         let ended = outbox(nowhere, &["bench", "--yes", option, value]).await;
         assert_eq!(ended.code, Some(2), "{}", ended.output);
-        for said in [option, &format!("'{value}'"), range] {
-            assert!(ended.output.contains(said), "{said}: {}", ended.output);
+        for expected in [option, &format!("'{value}'"), range] {
+            assert!(ended.output.contains(expected), "{expected}: {}", ended.output);
         }
     }
     let together = ["bench", "--yes", "--payload-bytes", "262144", "--batch-size", "500"];
@@ -261,10 +260,10 @@ async fn bad_values_are_refused_with_the_range_and_an_example() {
 }
 
 #[tokio::test]
-async fn where_nobody_can_be_asked_a_bench_wants_yes_and_says_how_much_it_writes() {
+async fn without_a_terminal_a_bench_requires_yes_and_estimates_its_wal() {
     let nowhere = "postgres://nobody@127.0.0.1:1/nothing";
     let ended = outbox(nowhere, &["bench"]).await;
     assert_eq!(ended.code, Some(2), "{}", ended.output);
-    let said = sentence(&ended);
-    assert!(said.contains("MiB of WAL") && said.contains("--yes"), "{said}");
+    let text = sentence(&ended);
+    assert!(text.contains("MiB of WAL") && text.contains("--yes"), "{text}");
 }

@@ -1,4 +1,4 @@
-//! `outbox commit-order`, and `outbox enqueue` for a destination that has it.
+//! `outbox commit-order`, and `outbox enqueue` for a destination with commit order.
 
 use std::fmt::Write as _;
 
@@ -13,21 +13,21 @@ const ENQUEUE: &str = "SELECT outbox.enqueue('orders', 't', 'p', 'g')";
 const TURN_ON: [&str; 5] = ["commit-order", "on", "orders", "--reason", "ledger"];
 
 #[tokio::test]
-async fn an_operator_turns_it_on_and_off_and_each_change_is_audited_once() {
+async fn an_operator_turns_commit_order_on_and_off_and_each_change_is_audited_once() {
     let db = Database::fresh().await;
     db.pending(1).await;
     let url = db.url_as("outbox_admin").await;
-    for (state, said, locks) in [
+    for (state, expected, locks) in [
         ("off", "already off", 0),
         ("on", "now on", 2),
         ("on", "already on", 2),
         ("off", "now off", 0),
     ] {
         let ended = outbox(&url, &["commit-order", state, "orders", "--reason", "ledger"]).await;
-        assert_eq!(ended.output, format!("commit order is {said} for destination orders\n"));
+        assert_eq!(ended.output, format!("commit order is {expected} for destination orders\n"));
         assert_eq!(ended.code, Some(0));
         let producer = begun(&db, ENQUEUE).await;
-        assert_eq!(n_locks(&db).await, locks, "{said}");
+        assert_eq!(n_locks(&db).await, locks, "{expected}");
         producer.batch_execute("ROLLBACK").await.unwrap();
     }
     let audit = "SELECT array_agg(concat_ws(' ', action, selection ->> 'destination', reason) ORDER BY id) FROM outbox.audit";
@@ -38,7 +38,7 @@ async fn an_operator_turns_it_on_and_off_and_each_change_is_audited_once() {
 }
 
 #[tokio::test]
-async fn it_leaves_a_pause_alone_and_outlasts_a_resume() {
+async fn commit_order_leaves_a_pause_alone_and_survives_a_resume() {
     let db = Database::fresh().await;
     answer(&db, &["pause", "orders", "--reason", "repair"]).await;
     let (reply, _) = answer(&db, &TURN_ON).await;
@@ -50,14 +50,14 @@ async fn it_leaves_a_pause_alone_and_outlasts_a_resume() {
 }
 
 #[tokio::test]
-async fn turning_it_off_for_a_misspelt_name_says_so() {
+async fn turning_commit_order_off_warns_of_a_misspelt_destination() {
     let db = Database::fresh().await;
     let ended = outbox(&db.url(), &["commit-order", "off", "oders", "--reason", "incident"]).await;
     assert!(ended.output.contains("check its spelling"), "{}", ended.output);
 }
 
 #[tokio::test]
-async fn it_needs_one_destination_and_a_reason() {
+async fn the_command_needs_one_destination_and_a_reason() {
     let db = Database::fresh().await;
     for (destination, reason, named) in
         [("*", "r", "one destination"), (" ", "r", "one destination"), ("orders", " ", "reason")]
@@ -70,7 +70,7 @@ async fn it_needs_one_destination_and_a_reason() {
 }
 
 #[tokio::test]
-async fn it_waits_for_older_transactions_and_names_those_that_stay_open() {
+async fn the_command_waits_for_older_transactions_and_names_those_that_stay_open() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_admin").await;
     let brief = begun(&db, ENQUEUE).await;
@@ -82,7 +82,7 @@ async fn it_waits_for_older_transactions_and_names_those_that_stay_open() {
                           AND query LIKE '-- %.open_transactions%' AND state = 'idle')";
         let waits = async || db.value::<bool>(is_waiting).await.then_some(());
         eventually("the command to wait", waits).await;
-        // Its next transaction is not an older one.
+        // The session's next transaction starts after the change, so it must not be listed.
         brief.batch_execute(&format!("COMMIT; BEGIN; {ENQUEUE}")).await.unwrap();
     });
     assert_eq!(ended.code, Some(0));
@@ -127,11 +127,11 @@ async fn a_file_of_large_messages_does_not_deadlock_over_a_group_that_comes_late
     let other = begun(&db, "SELECT outbox.enqueue('ledger', 't', 'p', 1)").await;
     let file = lines([("orders", 1); 5], 900_000) + &lines([("ledger", 1)], 1);
     let file = file.replace('\n', " "); // One line is one transaction.
-    let ((code, said), ()) = tokio::join!(enqueue(&url, &file, &[]), async {
+    let ((code, output), ()) = tokio::join!(enqueue(&url, &file, &[]), async {
         db.lock_waits(1).await;
         other.batch_execute("SELECT outbox.enqueue('orders', 't', 'p', 1); COMMIT").await.unwrap();
     });
-    assert_eq!(code, Some(0), "{said}");
+    assert_eq!(code, Some(0), "{output}");
     assert_eq!(db.count("pending").await, 8);
 }
 
@@ -139,7 +139,7 @@ async fn a_file_of_large_messages_does_not_deadlock_over_a_group_that_comes_late
 async fn a_group_that_postgres_cannot_read_is_reported_with_its_line() {
     let db = ordered().await;
     let file = lines([("orders", 1), ("orders", 2)], 1).replace(r#""2""#, r#""\u0000""#);
-    let (code, said) = enqueue(&db.url(), &file, &[]).await;
-    assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains("line 2"), "{said}");
+    let (code, output) = enqueue(&db.url(), &file, &[]).await;
+    assert_eq!(code, Some(1), "{output}");
+    assert!(output.contains("line 2"), "{output}");
 }

@@ -8,9 +8,9 @@ use super::{command, sentence};
 
 mod bus;
 mod database;
-mod large;
+mod large_messages;
 
-/// Runs it with these destinations on the SQS and SNS there.
+/// Runs `outbox doctor` with these destinations against the AWS endpoint at `aws_url`.
 async fn doctor(database_url: &str, aws_url: &str, destinations: &Value, args: &[&str]) -> Ended {
     let mut command = command(database_url, &[&["doctor"], args].concat());
     command.env("OUTBOX_DESTINATIONS", destinations.to_string());
@@ -18,12 +18,13 @@ async fn doctor(database_url: &str, aws_url: &str, destinations: &Value, args: &
     Process::start(command).ended().await
 }
 
-/// Its findings on the local stack: severity, subject and advice of each.
+/// Runs `doctor` against the local emulator. Returns the severity, subject and advice of each
+/// finding, and the exit code.
 async fn findings(database_url: &str, destinations: &Value) -> (Vec<[String; 3]>, Option<i32>) {
     findings_as("relay", database_url, destinations).await
 }
 
-/// The same with the login judged as that.
+/// Like [`findings`], with `--as ROLE`.
 async fn findings_as(
     role: &str,
     database_url: &str,
@@ -34,7 +35,7 @@ async fn findings_as(
     (read(&ended), ended.code)
 }
 
-/// The findings of an answer in lines of JSON.
+/// Parses the findings from NDJSON output.
 fn read(ended: &Ended) -> Vec<[String; 3]> {
     let findings = ended.stdout.lines().map(|line| {
         let finding: Value =
@@ -44,13 +45,13 @@ fn read(ended: &Ended) -> Vec<[String; 3]> {
     findings.collect()
 }
 
-/// Those of a subject: severities in order.
+/// The severities of a subject's findings, in order.
 fn severities<'a>(findings: &'a [[String; 3]], of: &str) -> Vec<&'a str> {
     let found = findings.iter().filter(|[_, subject, _]| subject == of);
     found.map(|[severity, _, _]| severity.as_str()).collect()
 }
 
-/// The advice of the only problem of that subject.
+/// Asserts that the subject has exactly one problem, and returns its advice.
 fn problem<'a>(findings: &'a [[String; 3]], of: &str) -> &'a str {
     let mut problems =
         findings.iter().filter(|[severity, subject, _]| severity == "problem" && subject == of);
@@ -84,9 +85,9 @@ async fn a_healthy_outbox_with_its_queues_and_topics_has_no_problem() {
         assert_eq!(of[0], "ok", "{findings:?}");
         assert!(of[1..].iter().all(|severity| *severity == "note"), "{findings:?}");
     }
-    let told = |text: &str| findings.iter().any(|[_, _, advice]| advice.contains(text));
-    assert!(told("no redrive policy") && told("raw delivery is on for 1"), "{findings:?}");
-    assert!(told("no confirmed subscription"), "{findings:?}");
+    let mentions = |text: &str| findings.iter().any(|[_, _, advice]| advice.contains(text));
+    assert!(mentions("no redrive policy") && mentions("raw delivery is on for 1"), "{findings:?}");
+    assert!(mentions("no confirmed subscription"), "{findings:?}");
     assert_eq!(db.count("pending").await, 3);
 }
 
@@ -104,9 +105,8 @@ async fn commit_order_is_shown_where_it_is_on_and_suggested_for_other_fifo_targe
     }
 }
 
-/// Cases A06 and B09.
 #[tokio::test]
-async fn settings_that_the_queues_do_not_bear_out_are_problems_with_the_value_to_set() {
+async fn a_wrong_size_limit_a_missing_target_and_an_unknown_destination_are_problems() {
     let db = Database::fresh().await;
     db.insert(5, "CASE i WHEN 1 THEN 'small' ELSE 'fax' END", "NULL").await;
     let small = Queue::of_at_most(2_048).await;
@@ -129,9 +129,10 @@ async fn settings_that_the_queues_do_not_bear_out_are_problems_with_the_value_to
     assert!(text.contains("destination fax") && text.lines().all(fits), "{text}");
 }
 
-/// Case B11: the endpoint lets nobody look, as the relay's role in the template, and then nobody send.
+/// The endpoint first denies only reading attributes, like the relay's role in the template. Then
+/// it also denies sending.
 #[tokio::test]
-async fn a_target_that_may_not_be_asked_is_a_problem_that_names_the_permissions() {
+async fn missing_permissions_on_a_target_are_named_and_are_a_problem_if_sending_is_denied() {
     let db = Database::fresh().await;
     db.pending(2).await;
     let endpoint = Endpoint::start();
@@ -141,22 +142,25 @@ async fn a_target_that_may_not_be_asked_is_a_problem_that_names_the_permissions(
     let ended = doctor(&url, endpoint.url(), &destinations, &["--output", "ndjson"]).await;
     assert_eq!(ended.code, Some(0), "{}", ended.output);
     let found = read(&ended);
-    let looks = ["allow sqs:GetQueueAttributes", "allow sns:GetTopicAttributes"];
-    // Producers may also enqueue more than a topic takes.
+    let read_permissions = ["allow sqs:GetQueueAttributes", "allow sns:GetTopicAttributes"];
+    // The topic gets a second note: producers may enqueue larger messages than it accepts.
     let notes = [&["note"][..], &["note", "note"]];
-    for ((name, look), notes) in ["orders", "events"].into_iter().zip(looks).zip(notes) {
+    for ((name, permission), notes) in
+        ["orders", "events"].into_iter().zip(read_permissions).zip(notes)
+    {
         let of = severities(&found, &format!("destination {name}"));
         assert_eq!(of, [&["ok"], notes].concat(), "{found:?}");
-        assert!(ended.stdout.contains(look), "{}", ended.output);
+        assert!(ended.stdout.contains(permission), "{}", ended.output);
     }
     let requests = endpoint.requests();
-    assert_eq!(requests.len(), 2, "one request to send to each");
+    assert_eq!(requests.len(), 2, "one send request per target");
     assert!(requests.iter().all(|request| request.entries.is_empty()), "{requests:?}");
 
     endpoint.deny();
     let ended = doctor(&url, endpoint.url(), &destinations, &["--output", "json"]).await;
     assert_eq!(ended.code, Some(1), "{}", ended.output);
-    for allow in looks.into_iter().chain(["allow sqs:SendMessage", "allow sns:Publish"]) {
+    for allow in read_permissions.into_iter().chain(["allow sqs:SendMessage", "allow sns:Publish"])
+    {
         assert!(ended.stdout.contains(allow), "{}", ended.output);
     }
     let report: Value = serde_json::from_str(&ended.stdout).unwrap();
@@ -172,7 +176,7 @@ async fn a_target_that_may_not_be_asked_is_a_problem_that_names_the_permissions(
 }
 
 #[tokio::test]
-async fn a_role_that_cannot_do_a_relays_work_is_a_problem_that_names_what_it_lacks() {
+async fn a_login_without_the_relays_privileges_is_a_problem_that_lists_them() {
     let db = Database::fresh().await;
     let queue = Queue::of_at_most(1_024).await;
     let destinations = json!({ "orders": { "target": queue.url(), "max_bytes": 1_024 } });
@@ -189,7 +193,7 @@ async fn a_role_that_cannot_do_a_relays_work_is_a_problem_that_names_what_it_lac
     assert!(problem(&found, "role").contains("SELECT ON outbox.message"), "{found:?}");
     assert!(problem(&found, "outbox").contains("42501"), "{found:?}");
 
-    for (database, said) in [
+    for (database, expected) in [
         (Database::empty().await, "there is no outbox"),
         (
             Database::with("TEMPLATE template0 ENCODING 'SQL_ASCII' LC_COLLATE 'C' LC_CTYPE 'C'")
@@ -199,13 +203,13 @@ async fn a_role_that_cannot_do_a_relays_work_is_a_problem_that_names_what_it_lac
     ] {
         let (found, code) = findings(&database.url(), &destinations).await;
         assert_eq!(code, Some(1), "{found:?}");
-        assert!(problem(&found, "outbox").contains(said), "{found:?}");
+        assert!(problem(&found, "outbox").contains(expected), "{found:?}");
         assert!(severities(&found, "role").is_empty(), "{found:?}");
     }
 }
 
 #[tokio::test]
-async fn without_a_database_or_destinations_there_is_nothing_to_examine() {
+async fn doctor_fails_without_a_database_or_destinations() {
     let nowhere = "postgres://nobody@127.0.0.1:1/nothing";
     let destinations = json!({ "orders": "arn:aws:sqs:us-east-1:000000000000:orders" });
     let ended = doctor(nowhere, "http://127.0.0.1:1", &destinations, &["--output", "json"]).await;
@@ -218,7 +222,7 @@ async fn without_a_database_or_destinations_there_is_nothing_to_examine() {
 }
 
 #[tokio::test]
-async fn what_can_harm_though_every_statement_works_is_found_with_what_mends_it() {
+async fn harmful_schema_changes_and_database_settings_are_reported() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_relay").await;
     let queue = Queue::of_at_most(1_024).await;
@@ -242,7 +246,7 @@ async fn what_can_harm_though_every_statement_works_is_found_with_what_mends_it(
     }
     let (found, code) = findings(&url, &destinations).await;
     assert_eq!(code, Some(1), "{found:?}");
-    for (subject, said) in [
+    for (subject, expected) in [
         ("indexes", "message_fresh_idx is missing"),
         ("row security", "CREATE POLICY"),
         ("autovacuum", "RESET (autovacuum_enabled)"),
@@ -250,7 +254,7 @@ async fn what_can_harm_though_every_statement_works_is_found_with_what_mends_it(
         ("rules", "DROP RULE swallow"),
         ("settings", "synchronous_commit is off"),
     ] {
-        assert!(problem(&found, subject).contains(said), "{found:?}");
+        assert!(problem(&found, subject).contains(expected), "{found:?}");
     }
     assert_eq!(severities(&found, "rights"), ["note", "note"], "{found:?}");
 

@@ -13,15 +13,16 @@ mod exports;
 mod interrupted;
 mod pipes;
 
-/// Runs it with a file of that text as standard input; its exit code and what it said.
+/// Runs `outbox enqueue` with `input` in a file on standard input. Returns the exit code and all
+/// output.
 pub(super) async fn enqueue(
     database_url: &str,
     input: &str,
     args: &[&str],
 ) -> (Option<i32>, String) {
     let output = start(database_url, file_of(input), args).wait_with_output().await.unwrap();
-    let said = [output.stdout, output.stderr].concat();
-    (output.status.code(), String::from_utf8(said).unwrap())
+    let bytes = [output.stdout, output.stderr].concat();
+    (output.status.code(), String::from_utf8(bytes).unwrap())
 }
 
 fn start(database_url: &str, input: Stdio, args: &[&str]) -> Child {
@@ -30,7 +31,7 @@ fn start(database_url: &str, input: Stdio, args: &[&str]) -> Child {
     command.stdin(input).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
-/// With a pipe, timing would decide where transactions end.
+/// Puts the text in a file. With a pipe, timing would decide where transactions end.
 fn file_of(text: &str) -> Stdio {
     let path = std::env::temp_dir().join(format!("outbox-{}.ndjson", uuid::Uuid::new_v4()));
     std::fs::write(&path, text).unwrap();
@@ -39,12 +40,12 @@ fn file_of(text: &str) -> Stdio {
     file.into()
 }
 
-/// Its exit code, its answer and its standard error.
+/// Waits for the process, and returns its exit code, JSON output and standard error.
 async fn ended(child: Child) -> (Option<i32>, Value, String) {
     let output = child.wait_with_output().await.unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
-    let answer = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{said}"));
-    (output.status.code(), answer, said)
+    let text = String::from_utf8(output.stderr).unwrap();
+    let answer = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{text}"));
+    (output.status.code(), answer, text)
 }
 
 /// A line for each of the numbers.
@@ -66,16 +67,16 @@ async fn a_stream_is_enqueued_in_order_under_the_role_of_a_producer() {
     let db = Database::fresh().await;
     let input =
         format!("\u{feff}{}\r\n\r\n   \n{}", lines(1..=1_200).trim_end(), lines(1_201..=2_500));
-    let (code, said) = enqueue(&db.url_as("outbox_producer").await, &input, &[]).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = enqueue(&db.url_as("outbox_producer").await, &input, &[]).await;
+    assert_eq!(code, Some(0), "{output}");
     let expected = json!({ "enqueued": 2_500, "last_line": 2_502 });
-    assert_eq!(serde_json::from_str::<Value>(&said).unwrap(), expected);
+    assert_eq!(serde_json::from_str::<Value>(&output).unwrap(), expected);
     let expected: Vec<String> = (1..=2_500).map(|n: u32| n.to_string()).collect();
     assert_eq!(payloads(&db).await, expected);
 }
 
 #[tokio::test]
-async fn a_file_that_is_enqueued_again_tells_what_was_there_already() {
+async fn enqueueing_a_file_again_reports_how_many_messages_already_exist() {
     let db = Database::fresh().await;
     let line = |n: u32| {
         let id = format!("0192a4c8-1111-7abc-8def-{n:012}");
@@ -84,18 +85,17 @@ async fn a_file_that_is_enqueued_again_tells_what_was_there_already() {
     };
     let file = |numbers: &[u32]| numbers.iter().map(|n| line(*n) + "\n").collect::<String>();
     let url = db.url_as("outbox_producer").await;
-    let said = async |input: String| {
-        let (code, said) = enqueue(&url, &input, &[]).await;
-        assert_eq!(code, Some(0), "{said}");
-        serde_json::from_str::<Value>(&said).unwrap()
+    let run = async |input: String| {
+        let (code, text) = enqueue(&url, &input, &[]).await;
+        assert_eq!(code, Some(0), "{text}");
+        serde_json::from_str::<Value>(&text).unwrap()
     };
-    assert_eq!(said(file(&[1, 2, 3])).await, json!({ "enqueued": 3, "last_line": 3 }));
+    assert_eq!(run(file(&[1, 2, 3])).await, json!({ "enqueued": 3, "last_line": 3 }));
     let again = json!({ "enqueued": 2, "already_there": 4, "last_line": 6 });
-    assert_eq!(said(file(&[1, 2, 3, 4, 5, 4])).await, again);
+    assert_eq!(run(file(&[1, 2, 3, 4, 5, 4])).await, again);
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.message").await, 5);
 }
 
-/// Case A23.
 #[tokio::test]
 async fn a_number_in_the_headers_of_a_line_keeps_its_digits() {
     let db = Database::fresh().await;
@@ -103,8 +103,8 @@ async fn a_number_in_the_headers_of_a_line_keeps_its_digits() {
     let line = format!(
         r#"{{"destination": "orders", "message_type": "t", "payload": "p", "headers": {headers}}}"#
     );
-    let (code, said) = enqueue(&db.url_as("outbox_producer").await, &line, &[]).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = enqueue(&db.url_as("outbox_producer").await, &line, &[]).await;
+    assert_eq!(code, Some(0), "{output}");
     assert_eq!(db.value::<String>("SELECT headers::text FROM outbox.message").await, headers);
 }
 
@@ -118,8 +118,8 @@ async fn every_field_of_a_line_reaches_its_column() {
         "correlation_id": "order-42", "traceparent": "00-aa-bb-01", "tracestate": "a=1",
         "content_type": "text/plain",
     });
-    let (code, said) = enqueue(&db.url(), &line.to_string(), &[]).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = enqueue(&db.url(), &line.to_string(), &[]).await;
+    assert_eq!(code, Some(0), "{output}");
     let row: Value = db
         .value(
             "SELECT to_jsonb(m) || jsonb_build_object('available_at', to_char(available_at AT TIME ZONE 'UTC',
@@ -132,18 +132,18 @@ async fn every_field_of_a_line_reaches_its_column() {
 }
 
 #[tokio::test]
-async fn after_a_line_that_the_database_refuses_one_goes_on_where_it_says() {
+async fn after_the_database_rejects_a_line_the_suggested_from_line_resumes_the_file() {
     let db = Database::fresh().await;
     let bad = lines(1_300..=1_300).replace("\"orders\"", "\"\"");
     let input = [lines(1..=1_299), bad, lines(1_301..=1_400)].concat();
-    let (code, said) = enqueue(&db.url(), &input, &[]).await;
-    assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains("line 1300: ") && said.contains("destination is empty"), "{said}");
-    assert!(said.contains("--from-line 1001"), "{said}");
+    let (code, output) = enqueue(&db.url(), &input, &[]).await;
+    assert_eq!(code, Some(1), "{output}");
+    assert!(output.contains("line 1300: ") && output.contains("destination is empty"), "{output}");
+    assert!(output.contains("--from-line 1001"), "{output}");
     assert_eq!(db.count("pending").await, 1_000);
 
-    let (code, said) = enqueue(&db.url(), &lines(1..=1_400), &["--from-line", "1001"]).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = enqueue(&db.url(), &lines(1..=1_400), &["--from-line", "1001"]).await;
+    assert_eq!(code, Some(0), "{output}");
     let expected: Vec<String> = (1..=1_400).map(|n: u32| n.to_string()).collect();
     assert_eq!(payloads(&db).await, expected);
 }
@@ -152,15 +152,15 @@ async fn after_a_line_that_the_database_refuses_one_goes_on_where_it_says() {
 async fn a_bad_line_among_the_first_thousand_leaves_nothing_behind() {
     let db = Database::fresh().await;
     let input = [lines(1..=700), "nonsense\n".to_owned(), lines(702..=1_500)].concat();
-    let (code, said) = enqueue(&db.url(), &input, &[]).await;
-    assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains("line 701: ") && said.contains("nothing was enqueued"), "{said}");
+    let (code, output) = enqueue(&db.url(), &input, &[]).await;
+    assert_eq!(code, Some(1), "{output}");
+    assert!(output.contains("line 701: ") && output.contains("nothing was enqueued"), "{output}");
     assert_eq!(db.count("pending").await, 0);
 }
 
-/// Cases A10, A11 and A20: what could never be sent is told of the file's line, not of a dead message.
+/// The user gets an error with a line number now, instead of a dead message later.
 #[tokio::test]
-async fn a_line_that_could_never_be_sent_is_named_with_what_is_allowed() {
+async fn an_unsendable_message_is_rejected_with_its_line_and_the_allowed_values() {
     let db = Database::fresh().await;
     let bad = |fields: &str| format!(r#"{{"destination":"orders","message_type":"t",{fields}}}"#);
     for (bad, named) in [
@@ -169,16 +169,16 @@ async fn a_line_that_could_never_be_sent_is_named_with_what_is_allowed() {
         (bad(r#""payload":"secret","headers":{"a b":"x"}"#), "has the name \"a b\""),
     ] {
         let input = [lines(1..=3), bad, "\n".to_owned(), lines(5..=9)].concat();
-        let (code, said) = enqueue(&db.url_as("outbox_producer").await, &input, &[]).await;
-        assert_eq!(code, Some(1), "{said}");
-        assert!(said.contains("line 4: ") && said.contains(named), "{said}");
-        assert!(said.contains("(For example ") && !said.contains("secret"), "{said}");
+        let (code, output) = enqueue(&db.url_as("outbox_producer").await, &input, &[]).await;
+        assert_eq!(code, Some(1), "{output}");
+        assert!(output.contains("line 4: ") && output.contains(named), "{output}");
+        assert!(output.contains("(For example ") && !output.contains("secret"), "{output}");
         assert_eq!(db.count("pending").await, 0);
     }
 }
 
 #[tokio::test]
-async fn a_file_that_is_not_there_is_wrong_usage() {
+async fn a_missing_file_is_a_usage_error() {
     let args = ["enqueue", "--file", "/nowhere/events.ndjson"];
     let ended = super::outbox("postgres://nobody@127.0.0.1:1/nothing", &args).await;
     assert_eq!(ended.code, Some(2));
@@ -186,33 +186,33 @@ async fn a_file_that_is_not_there_is_wrong_usage() {
 }
 
 #[tokio::test]
-async fn a_line_of_another_type_under_a_known_message_id_gets_a_warning() {
+async fn reusing_a_message_id_with_another_type_gets_a_warning() {
     let db = Database::fresh().await;
     let id = uuid::Uuid::new_v4();
     let lines = ["placed", "placed", "paid"].map(|message_type| {
         json!({ "destination": "orders", "message_type": message_type, "payload": "{}", "message_id": id })
             .to_string()
     });
-    let (code, said) = enqueue(&db.url_as("outbox_producer").await, &lines.join("\n"), &[]).await;
-    assert_eq!(code, Some(0), "{said}");
-    assert!(said.contains("line 3: not enqueued") && !said.contains("line 2"), "{said}");
+    let (code, output) = enqueue(&db.url_as("outbox_producer").await, &lines.join("\n"), &[]).await;
+    assert_eq!(code, Some(0), "{output}");
+    assert!(output.contains("line 3: not enqueued") && !output.contains("line 2"), "{output}");
 }
 
 #[tokio::test]
 async fn a_second_failure_does_not_send_the_user_back_to_the_first_line() {
     let db = Database::fresh().await;
     let input = lines(1..=7) + "nonsense";
-    let (code, answer, said) =
+    let (code, answer, output) =
         ended(start(&db.url(), file_of(&input), &["--from-line", "5"])).await;
     assert_eq!((code, answer), (Some(1), json!({ "enqueued": 0, "last_line": 4, "next_line": 5 })));
-    assert!(said.contains("continue with --from-line 5"), "{said}");
+    assert!(output.contains("continue with --from-line 5"), "{output}");
 }
 
 #[tokio::test]
-async fn a_first_line_past_the_end_gets_a_warning_unless_it_is_the_next_one() {
+async fn from_line_warns_if_it_is_more_than_one_line_past_the_end() {
     let db = Database::fresh().await;
     for (from_line, warns) in [("3", false), ("4", true)] {
-        let (code, said) = enqueue(&db.url(), &lines(1..=2), &["--from-line", from_line]).await;
-        assert_eq!((code, said.contains("past the end")), (Some(0), warns), "{said}");
+        let (code, output) = enqueue(&db.url(), &lines(1..=2), &["--from-line", from_line]).await;
+        assert_eq!((code, output.contains("past the end")), (Some(0), warns), "{output}");
     }
 }

@@ -36,15 +36,15 @@ async fn tables_with(db: &Database, text: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn the_erased_text_is_in_no_table_and_no_output_and_what_waits_is_named() {
-    for whose in ["--group ada", "--correlation-id of-ada"] {
+async fn erased_text_is_in_no_table_or_output_and_pending_messages_are_listed() {
+    for selection in ["--group ada", "--correlation-id of-ada"] {
         let db = Database::fresh().await;
         customers(&db).await;
-        let preview = reply(&db, &format!("erase --dry-run {whose}"), 1).await;
+        let preview = reply(&db, &format!("erase --dry-run {selection}"), 1).await;
         assert_eq!((&preview["erased"], &preview["waiting_ids"]), (&json!(2), &json!([3])));
         assert_eq!(db.value::<i64>("SELECT count(erased_at) FROM outbox.message").await, 0);
 
-        let args = format!("erase --yes --reason request {whose}");
+        let args = format!("erase --yes --reason request {selection}");
         let ended = run(&db, &args).await;
         assert_eq!(ended.code, Some(1), "{}", ended.output);
         assert!(!ended.output.contains(SECRET), "{}", ended.output);
@@ -74,7 +74,7 @@ async fn an_erased_dead_message_can_only_be_discarded() {
 }
 
 #[tokio::test]
-async fn a_large_group_among_sparse_ids_is_erased_whole_and_only_in_the_named_destination() {
+async fn a_large_group_with_sparse_ids_is_fully_erased_but_only_in_the_given_destination() {
     let db = Database::fresh().await;
     db.run(
         "INSERT INTO outbox.message (id, destination, message_type, message_group, payload, dispatched_at)
@@ -92,7 +92,7 @@ async fn a_large_group_among_sparse_ids_is_erased_whole_and_only_in_the_named_de
 }
 
 /// How many versions in the bucket have this text.
-async fn n_with(bucket: &Bucket, text: &str) -> usize {
+async fn n_versions_with(bucket: &Bucket, text: &str) -> usize {
     bucket.versions().await.iter().filter(|version| version.text.contains(text)).count()
 }
 
@@ -150,7 +150,7 @@ async fn the_copies_in_s3_are_found_without_a_setting_and_erased() {
 }
 
 #[tokio::test]
-async fn a_body_that_an_erasure_left_is_deleted_by_the_next_although_its_row_is_purged() {
+async fn a_later_erasure_deletes_a_skipped_body_even_after_its_row_is_purged() {
     let (db, archive, bodies, queue) =
         tokio::join!(Database::fresh(), Bucket::create(), Bucket::create(), Queue::standard());
     send_large(&db, &bodies, &queue).await;
@@ -179,13 +179,14 @@ async fn a_body_from_before_a_redrive_with_a_new_id_is_deleted_too() {
 }
 
 #[tokio::test]
-async fn a_replay_leaves_out_what_an_erasure_has_not_reached() {
-    for whose in ["--group ada", "--correlation-id of-ada", "--group ada --destination orders"] {
+async fn a_replay_skips_erased_messages_even_if_a_copy_remains() {
+    for selection in ["--group ada", "--correlation-id of-ada", "--group ada --destination orders"]
+    {
         let (db, archive) = tokio::join!(Database::fresh(), Bucket::create());
         customers(&db).await;
         purge(&db, &archive).await;
-        reply(&db, &format!("erase --yes --reason request --skip-s3 {whose}"), 1).await;
-        // These erase nothing: a group is no correlation id, and the destination is another.
+        reply(&db, &format!("erase --yes --reason request --skip-s3 {selection}"), 1).await;
+        // These match nothing: `bob` is not a correlation id, and has no message for `other`.
         for other in ["--correlation-id bob", "--group bob --destination other"] {
             reply(&db, &format!("erase --yes --reason request --skip-s3 {other}"), 1).await;
         }
@@ -204,7 +205,7 @@ async fn a_replay_leaves_out_what_an_erasure_has_not_reached() {
 }
 
 #[tokio::test]
-async fn what_s3_still_keeps_is_named_and_the_table_is_erased_all_the_same() {
+async fn s3_failures_are_reported_and_the_table_is_still_erased() {
     let (db, archive) = tokio::join!(Database::fresh(), Bucket::versioned());
     customers(&db).await;
     db.run("DELETE FROM outbox.message WHERE id = 3").await;
@@ -222,7 +223,10 @@ async fn what_s3_still_keeps_is_named_and_the_table_is_erased_all_the_same() {
     assert_eq!(tables_with(&db, SECRET).await, [""; 0]);
 
     reply(&db, "erase --yes --reason request --group ada", 0).await;
-    assert_eq!((n_with(&archive, SECRET).await, n_with(&archive, "bobbob").await), (0, 1));
+    assert_eq!(
+        (n_versions_with(&archive, SECRET).await, n_versions_with(&archive, "bobbob").await),
+        (0, 1)
+    );
 }
 
 #[tokio::test]

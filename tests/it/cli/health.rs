@@ -78,7 +78,7 @@ async fn a_relay_is_not_ready_while_its_database_is_read_only() {
 }
 
 #[tokio::test]
-async fn a_backlog_a_dead_message_and_an_open_breaker_do_not_fail_the_probe() {
+async fn a_backlog_a_dead_message_and_an_open_breaker_do_not_fail_the_health_check() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     endpoint.answer_always(|_| Answer::error(403, "AccessDenied", "not yours"));
     db.pending(60).await;
@@ -90,7 +90,7 @@ async fn a_backlog_a_dead_message_and_an_open_breaker_do_not_fail_the_probe() {
 }
 
 #[tokio::test]
-async fn a_frozen_relay_fails_its_probe_while_another_one_passes() {
+async fn a_frozen_relay_fails_its_health_check_while_another_one_passes() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let (frozen, port) = start(set_up("outbox", &db.url(), &endpoint)).await;
     let (_other, other_port) = start(set_up("outbox", &db.url(), &endpoint)).await;
@@ -121,7 +121,7 @@ async fn a_disabled_relay_is_ready_and_a_second_relay_cannot_take_its_port() {
 }
 
 #[tokio::test]
-async fn a_closed_port_a_stuck_relay_and_another_program_fail_the_probe() {
+async fn a_closed_port_a_stuck_relay_and_another_program_fail_the_health_check() {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let port = socket.local_addr().unwrap().port().to_string();
@@ -130,13 +130,14 @@ async fn a_closed_port_a_stuck_relay_and_another_program_fail_the_probe() {
     assert!(sentence(&ended).contains("--health-port"), "{}", ended.output);
 
     let listener = socket.listen(1).unwrap();
-    for (answer, said) in [("stuck", "restart"), ("220 mail", "unexpected"), ("", "unexpected")] {
+    for (answer, expected) in [("stuck", "restart"), ("220 mail", "unexpected"), ("", "unexpected")]
+    {
         let serve = async {
             listener.accept().await.unwrap().0.write_all(answer.as_bytes()).await.unwrap();
         };
         let (ended, ()) = tokio::join!(health(&port, &[]), serve);
         assert_eq!(ended.code, Some(1));
-        assert!(ended.output.contains(said), "{}", ended.output);
+        assert!(ended.output.contains(expected), "{}", ended.output);
     }
 }
 

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{answer, command, outbox};
 
-/// The ids that a list has, in its order.
+/// The ids that `outbox list` returns, in order.
 async fn listed(db: &Database, args: &[&str]) -> Vec<i64> {
     let (page, code) = answer(db, &[&["list"], args].concat()).await;
     assert_eq!(code, Some(0), "{page}");
@@ -38,7 +38,7 @@ async fn one_of_each() -> Database {
 }
 
 #[tokio::test]
-async fn a_list_has_what_matches_and_nothing_else() {
+async fn each_filter_returns_exactly_the_matching_messages() {
     let db = one_of_each().await;
     for (args, expected) in [
         (&[][..], &[6, 5, 4, 3, 2, 1][..]),
@@ -68,11 +68,11 @@ async fn a_list_has_what_matches_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_list_goes_on_page_by_page_from_either_end() {
+async fn a_list_can_be_paged_in_both_directions() {
     let db = Database::fresh().await;
     db.pending(7).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id < 4").await;
-    for (way, status, expected) in [
+    for (direction, status, expected) in [
         (&[][..], &[][..], [7, 6, 5, 4, 3, 2, 1].to_vec()),
         (&["--oldest-first"], &[], [1, 2, 3, 4, 5, 6, 7].to_vec()),
         (&[], &["--status", "pending"], [7, 6, 5, 4].to_vec()),
@@ -82,7 +82,7 @@ async fn a_list_goes_on_page_by_page_from_either_end() {
         let mut after = None;
         loop {
             let after_id = after.map(|id: i64| id.to_string());
-            let mut args = [&["list", "--limit", "3"], way, status].concat();
+            let mut args = [&["list", "--limit", "3"], direction, status].concat();
             args.extend(after_id.iter().flat_map(|id| ["--after", id.as_str()]));
             let (page, _) = answer(&db, &args).await;
             all.extend(ids(&page));
@@ -91,12 +91,12 @@ async fn a_list_goes_on_page_by_page_from_either_end() {
                 break;
             }
         }
-        assert_eq!(all, expected, "{way:?} {status:?}");
+        assert_eq!(all, expected, "{direction:?} {status:?}");
     }
 }
 
 #[tokio::test]
-async fn an_age_or_a_time_bounds_a_list() {
+async fn since_and_until_accept_an_age_or_a_timestamp() {
     let db = Database::fresh().await;
     db.pending(3).await;
     db.run(
@@ -114,9 +114,9 @@ async fn an_age_or_a_time_bounds_a_list() {
     }
 }
 
-/// A match far from where the walk begins is behind several windows.
+/// The scan must cross several windows of ids to reach the second match.
 #[tokio::test]
-async fn what_has_no_index_is_found_however_far_away() {
+async fn a_filter_without_an_index_finds_matches_at_both_ends_of_a_large_table() {
     let db = Database::fresh().await;
     db.insert(15_000, "'orders'", "NULL").await;
     db.run("UPDATE outbox.message SET correlation_id = 'order-42' WHERE id IN (3, 14999)").await;
@@ -126,7 +126,7 @@ async fn what_has_no_index_is_found_however_far_away() {
 }
 
 #[tokio::test]
-async fn a_list_shows_neither_payloads_nor_headers_and_its_table_is_plain_where_nobody_looks() {
+async fn piped_output_has_no_payloads_headers_or_escape_codes() {
     let db = one_of_each().await;
     db.run("UPDATE outbox.message SET payload = 's3cret', headers = '{\"k\": \"s3cret\"}', message_type = E'a\\u001b[31m\\nb'")
         .await;
@@ -140,8 +140,8 @@ async fn a_list_shows_neither_payloads_nor_headers_and_its_table_is_plain_where_
         );
     }
     let ended = outbox(&db.url(), &["list", "--status", "dead"]).await;
-    let said = "2   dead    events       a\\u{1b}[31m\\nb  -      0";
-    assert!(ended.stdout.contains(said), "{}", ended.output);
+    let expected = "2   dead    events       a\\u{1b}[31m\\nb  -      0";
+    assert!(ended.stdout.contains(expected), "{}", ended.output);
     assert!(ended.stdout.contains("outbox show ID"), "{}", ended.output);
     let ended = outbox(&db.url(), &["list", "--output", "ndjson", "--limit", "2"]).await;
     let lines: Vec<Value> =
@@ -150,7 +150,7 @@ async fn a_list_shows_neither_payloads_nor_headers_and_its_table_is_plain_where_
 }
 
 #[tokio::test]
-async fn a_cut_list_says_so_in_every_format_and_a_whole_one_does_not() {
+async fn a_list_suggests_the_next_page_in_every_format_only_if_it_is_truncated() {
     let db = Database::fresh().await;
     db.pending(3).await;
     for form in ["table", "json", "ndjson"] {
@@ -163,7 +163,7 @@ async fn a_cut_list_says_so_in_every_format_and_a_whole_one_does_not() {
 }
 
 #[tokio::test]
-async fn a_cut_audit_log_says_so_in_every_format() {
+async fn a_truncated_audit_log_is_flagged_in_every_format() {
     let db = Database::fresh().await;
     db.pending(1).await;
     for (n_more, is_cut) in [(19, false), (2, true)] {
@@ -181,7 +181,7 @@ async fn a_cut_audit_log_says_so_in_every_format() {
 }
 
 #[tokio::test]
-async fn a_tail_that_cannot_follow_every_message_says_so() {
+async fn tail_warns_if_it_cannot_follow_every_message() {
     let db = Database::fresh().await;
     db.pending(501).await;
     let tail = Process::start(command(&db.url(), &["tail", "--output", "ndjson"]));

@@ -23,18 +23,18 @@ async fn the_help_starts_with_the_five_verbs_of_a_beginner() {
 }
 
 #[tokio::test]
-async fn every_shell_learns_the_verbs() {
+async fn the_completions_for_every_shell_include_the_verbs() {
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
         let ended = outbox(&["completions", shell]).await;
         assert_eq!(ended.code, Some(0), "{}", ended.output);
         for verb in ["redrive", "list", "until-drained"] {
-            assert!(ended.stdout.contains(verb), "{shell} does not know {verb}");
+            assert!(ended.stdout.contains(verb), "the {shell} completions lack {verb}");
         }
     }
 }
 
 #[tokio::test]
-async fn the_settings_are_printed_as_env_example_has_them() {
+async fn the_output_of_settings_equals_env_example() {
     let file = crate::repository::markdown::page(".env.example");
     assert_eq!(outbox(&["settings"]).await.stdout, file);
     let lines = outbox(&["settings", "--output", "ndjson"]).await.stdout;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{answer, outbox, sentence};
 use crate::relay::claim::{claim_of, quota};
 
-/// Makes messages of these destinations dead, with that code.
+/// Inserts a dead message with this destination and error code, and returns its id.
 async fn dead(db: &Database, destination: &str, code: &str) -> i64 {
     let id = db.insert(1, &format!("'{destination}'"), "NULL").await[0];
     db.run(&format!(
@@ -18,7 +18,7 @@ async fn dead(db: &Database, destination: &str, code: &str) -> i64 {
 }
 
 #[tokio::test]
-async fn status_shows_each_destination_and_ends_with_1_when_somebody_has_to_look() {
+async fn status_counts_messages_and_exits_with_1_if_one_is_overdue_or_dead() {
     let db = Database::fresh().await;
     let (status, code) = answer(&db, &["status"]).await;
     assert_eq!(
@@ -48,7 +48,7 @@ async fn status_shows_each_destination_and_ends_with_1_when_somebody_has_to_look
 }
 
 #[tokio::test]
-async fn status_tells_retries_from_schedules_and_marks_what_is_paused() {
+async fn status_separates_retrying_from_scheduled_messages_and_marks_paused_destinations() {
     let db = Database::fresh().await;
     db.insert(4, "CASE i WHEN 1 THEN 'events' ELSE 'orders' END", "NULL").await;
     db.run(
@@ -111,7 +111,7 @@ async fn as_ndjson_the_status_has_a_line_for_each_destination() {
 }
 
 #[tokio::test]
-async fn a_redrive_by_id_or_filter_takes_what_matches_and_is_written_down() {
+async fn a_redrive_by_id_or_filter_changes_only_matching_messages_and_is_audited() {
     let db = Database::fresh().await;
     let orders = [dead(&db, "orders", "no_route").await, dead(&db, "orders", "too_large").await];
     let event = dead(&db, "events", "no_route").await;
@@ -132,11 +132,11 @@ async fn a_redrive_by_id_or_filter_takes_what_matches_and_is_written_down() {
 
     let written = "SELECT count(*) FROM outbox.audit
                    WHERE actor LIKE '%@%' AND reason = 'repaired' AND action = 'redrive'";
-    assert_eq!(db.value::<i64>(written).await, 3, "one for each that did anything");
+    assert_eq!(db.value::<i64>(written).await, 3, "one entry per redrive that changed a message");
 }
 
 #[tokio::test]
-async fn a_dry_run_shows_what_is_meant_and_changes_and_writes_nothing() {
+async fn a_dry_run_counts_the_matching_messages_and_changes_nothing() {
     let db = Database::fresh().await;
     for code in ["no_route", "too_large", "no_route"] {
         dead(&db, "orders", code).await;
@@ -182,17 +182,17 @@ async fn messages_of_a_misspelt_destination_go_to_the_right_one_or_are_discarded
     let of = &preview["pending"][0];
     assert_eq!((&of["destination"], &of["messages"]), (&json!("ordres"), &json!(2)));
 
-    let agreed = ["--reason", "misspelt", "--yes"];
+    let confirmed = ["--reason", "misspelt", "--yes"];
     for (args, n_messages) in [(&to_orders[..], 1), (&pending, 2)] {
-        let (done, code) = answer(&db, &[args, &agreed].concat()).await;
+        let (done, code) = answer(&db, &[args, &confirmed].concat()).await;
         assert_eq!((&done["redriven"], code), (&json!(n_messages), Some(0)), "{done}");
     }
-    let ended = outbox(&db.url(), &[&pending[..], &agreed].concat()).await;
+    let ended = outbox(&db.url(), &[&pending[..], &confirmed].concat()).await;
     assert_eq!(ended.code, Some(1));
     assert!(ended.stdout.contains("--status pending"), "{}", ended.output);
 
     let discard = ["discard", "--pending", "--destination", "events"];
-    let (gone, code) = answer(&db, &[&discard[..], &agreed].concat()).await;
+    let (gone, code) = answer(&db, &[&discard[..], &confirmed].concat()).await;
     assert_eq!((&gone["discarded"], code), (&json!(1), Some(0)));
     let left = "SELECT string_agg(destination, ' ') FROM outbox.message";
     assert_eq!(db.value::<String>(left).await, "orders orders orders");
@@ -215,7 +215,7 @@ async fn a_redrive_at_a_rate_spreads_messages_and_can_give_them_fresh_ids() {
 }
 
 #[tokio::test]
-async fn a_discard_deletes_what_is_dead_and_wants_a_yes_even_for_ids() {
+async fn a_discard_deletes_only_dead_messages_and_requires_yes_even_with_ids() {
     let db = Database::fresh().await;
     let ids = [dead(&db, "orders", "no_route").await, dead(&db, "orders", "too_large").await];
     let pending = db.pending(1).await[0];
@@ -244,9 +244,8 @@ async fn a_discard_deletes_what_is_dead_and_wants_a_yes_even_for_ids() {
     assert_eq!(db.value::<Vec<i64>>(left).await, [pending]);
 }
 
-/// The rows of one message are held by somebody else's transaction.
 #[tokio::test]
-async fn what_is_skipped_is_told_and_ends_with_1() {
+async fn a_redrive_reports_a_locked_message_as_skipped_and_exits_with_1() {
     let db = Database::fresh().await;
     let ids = [dead(&db, "orders", "x").await, dead(&db, "orders", "x").await];
     let mut other = db.connect().await;
@@ -259,7 +258,7 @@ async fn what_is_skipped_is_told_and_ends_with_1() {
 }
 
 #[tokio::test]
-async fn the_advice_for_a_claimed_message_names_tried_only_if_it_was_not_given() {
+async fn the_advice_for_a_claimed_message_suggests_the_tried_flag_only_if_it_is_missing() {
     let db = Database::fresh().await;
     db.pending(1).await;
     claim_of(&db.store(), &[quota("orders", 1)]).await;
@@ -272,20 +271,20 @@ async fn the_advice_for_a_claimed_message_names_tried_only_if_it_was_not_given()
 }
 
 #[tokio::test]
-async fn a_redrive_that_breaks_off_says_how_far_it_came_and_how_to_go_on() {
+async fn a_redrive_that_fails_midway_reports_its_progress_and_how_to_continue() {
     let db = Database::fresh().await;
     let ids = db.pending(5_010).await;
     db.run("UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused'").await;
     db.refuse(&format!("NEW.id = {}", ids[5_005]), "XX001").await;
     let ended = outbox(&db.url(), &["redrive", "--all", "--reason", "repaired", "--yes"]).await;
     assert_eq!(ended.code, Some(1), "{}", ended.output);
-    let said = sentence(&ended);
-    assert!(said.contains("redriven") && said.contains("5000 (operation"), "{said}");
-    assert!(said.contains("XX001") && said.contains("same command"), "{said}");
+    let text = sentence(&ended);
+    assert!(text.contains("redriven") && text.contains("5000 (operation"), "{text}");
+    assert!(text.contains("XX001") && text.contains("same command"), "{text}");
 }
 
 #[tokio::test]
-async fn a_redrive_that_selects_nothing_has_no_reason_or_cannot_ask_is_wrong_usage() {
+async fn a_redrive_with_missing_or_invalid_arguments_is_a_usage_error() {
     let db = Database::fresh().await;
     let id = dead(&db, "orders", "no_route").await;
     for (args, named) in [
@@ -310,7 +309,7 @@ async fn a_redrive_that_selects_nothing_has_no_reason_or_cannot_ask_is_wrong_usa
 }
 
 #[tokio::test]
-async fn purge_deletes_batch_after_batch_what_is_past_its_retention() {
+async fn purge_deletes_messages_past_retention_in_several_batches() {
     let db = Database::fresh().await;
     db.pending(25).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '8 days' WHERE id <= 23")
@@ -327,7 +326,7 @@ async fn purge_deletes_batch_after_batch_what_is_past_its_retention() {
 }
 
 #[tokio::test]
-async fn a_pause_takes_effect_at_the_next_claim_and_is_written_down() {
+async fn a_pause_takes_effect_at_the_next_claim_and_is_audited() {
     let db = Database::fresh().await;
     let pending = db.pending(1).await;
     let claim = async || {
@@ -357,9 +356,8 @@ async fn a_pause_takes_effect_at_the_next_claim_and_is_written_down() {
     );
 }
 
-/// A group that a dead message holds, and a destination whose requests fail.
 #[tokio::test]
-async fn status_shows_what_is_held_or_cut_off_and_resume_lets_it_go_on() {
+async fn status_shows_a_held_group_and_an_open_breaker_and_resume_clears_both() {
     let db = Database::fresh().await;
     db.insert(3, "'orders'", "'customer-7'").await;
     db.pending(1).await;
@@ -377,13 +375,13 @@ async fn status_shows_what_is_held_or_cut_off_and_resume_lets_it_go_on() {
     assert_eq!(status["destinations"][0]["breaker_open"], true);
     assert_eq!(status["dead_letters"][0]["messages"], 1);
     let ended = outbox(&db.url(), &["status"]).await;
-    for said in [
+    for expected in [
         "orders (breaker)",
         "orders: no code",
         "1 group with 2 messages",
         "breaker open for orders",
     ] {
-        assert!(ended.stdout.contains(said), "{}", ended.output);
+        assert!(ended.stdout.contains(expected), "{}", ended.output);
     }
     let widest = ended.stdout.lines().map(|line| line.chars().count()).max();
     assert!(widest <= Some(80), "{}", ended.output);

@@ -34,7 +34,7 @@ async fn write_into(folder: &Path, options: &[&str]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn the_install_needs_no_database_to_be_printed_and_runs_with_windows_line_ends() {
+async fn the_install_sql_prints_without_a_database_and_runs_with_crlf_line_endings() {
     let mut print = program("outbox");
     print.args(["migrate", "--print-sql"]).env("OUTBOX_SCHEMA", "Mail Box");
     let printed = Process::start(print).ended().await;
@@ -42,17 +42,18 @@ async fn the_install_needs_no_database_to_be_printed_and_runs_with_windows_line_
 
     let db = Database::empty().await;
     run_psql(&db.url(), &printed.stdout.replace('\n', "\r\n"), &[]).await.unwrap();
-    for (args, said) in [(&["migrate", "--check"][..], "up to date"), (&["status"], "healthy")] {
+    for (args, expected) in [(&["migrate", "--check"][..], "up to date"), (&["status"], "healthy")]
+    {
         let mut command = command(&db.url(), args);
         command.env("OUTBOX_SCHEMA", "Mail Box");
         let ended = Process::start(command).ended().await;
         assert_eq!(ended.code, Some(0), "{}", ended.output);
-        assert!(ended.stdout.starts_with(said), "{}", ended.output);
+        assert!(ended.stdout.starts_with(expected), "{}", ended.output);
     }
 }
 
 #[tokio::test]
-async fn an_upgrade_leaves_the_settings_of_the_transaction_around_it_and_can_be_rolled_back() {
+async fn the_upgrade_sql_preserves_the_transactions_settings_and_can_be_rolled_back() {
     let db = at_version(8).await;
     db.run("SET lock_timeout = '7s'; BEGIN").await;
     db.run(&print(&["--from", "8"]).await.stdout).await;
@@ -66,17 +67,17 @@ async fn an_upgrade_leaves_the_settings_of_the_transaction_around_it_and_can_be_
 #[tokio::test]
 async fn an_upgrade_from_the_wrong_version_names_the_right_command() {
     let sql = print(&["--from", "15"]).await.stdout;
-    for (db, said) in
+    for (db, expected) in
         [(at_version(8).await, "--from 8`"), (Database::empty().await, "--print-sql`")]
     {
         let error = run_psql(&db.url(), &sql, &[]).await.unwrap_err();
-        assert!(error.contains(said), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
     assert!(sentence(&print(&["--from", "999"]).await).contains("knows versions up to"));
 }
 
 #[tokio::test]
-async fn flyways_files_follow_the_folders_own_and_upgrade_one_by_one() {
+async fn flyway_files_are_numbered_after_the_existing_ones_and_apply_one_by_one() {
     let folder = folder_with(&["V009__orders.sql", "2026/V010_2__index.sql", "R__views.sql"]);
     let files = write_into(&folder, &["--from", "8"]).await;
     assert_eq!(files[0], "V011__outbox_v9_misspelt_destinations.sql");
@@ -95,7 +96,7 @@ async fn flyways_files_follow_the_folders_own_and_upgrade_one_by_one() {
 }
 
 #[tokio::test]
-async fn a_new_folder_gets_the_install_and_one_of_an_earlier_release_the_upgrade() {
+async fn a_new_folder_gets_the_install_and_a_folder_with_an_older_version_gets_the_upgrade() {
     let new = folder_with(&[]);
     assert_eq!(write_into(&new, &[]).await, [format!("V1__outbox_v{SCHEMA_VERSION}_install.sql")]);
     let mut second = program("outbox");

@@ -1,4 +1,4 @@
-//! Which retention and archive a purge by hand uses.
+//! Which retention and archive a manual `outbox purge` uses.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::process::Command;
 
 use super::sentence;
-use super::sources::ends;
+use super::sources::expect_exit;
 use crate::function::sources::tenants;
 
 const HOURS: &str = "OUTBOX_RETENTION_HOURS";
@@ -20,15 +20,15 @@ async fn set_up(name: &str, db: &Database, settings: &[(&str, &str)]) -> Command
     command
 }
 
-async fn deployed(db: &Database, settings: &[(&str, &str)]) {
+async fn run_deployed_purge(db: &Database, settings: &[(&str, &str)]) {
     let purge = Function::start(set_up("purge", db, settings).await).await;
     purge.invoke(&json!({}), Duration::from_mins(2)).await.unwrap();
 }
 
-async fn by_hand(db: &Database, args: &str, settings: &[(&str, &str)], code: i32) -> Ended {
+async fn run_cli(db: &Database, args: &str, settings: &[(&str, &str)], code: i32) -> Ended {
     let mut command = set_up("outbox", db, settings).await;
     command.args(args.split(' '));
-    ends(command, code).await
+    expect_exit(command, code).await
 }
 
 /// Adds messages that were sent 100, 30 and 2 days ago.
@@ -45,66 +45,67 @@ async fn left(db: &Database, schema: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_purge_by_hand_follows_the_deployed_one_and_never_replaces_its_settings() {
+async fn a_manual_purge_uses_the_deployed_purges_settings_and_never_overwrites_them() {
     let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
-    deployed(&db, &[(HOURS, "2160"), (ARCHIVE, &bucket.archive_url())]).await;
-    // The record outlasts both the runs and a purge with other settings.
+    run_deployed_purge(&db, &[(HOURS, "2160"), (ARCHIVE, &bucket.archive_url())]).await;
+    // The recorded settings survive both the deletion of the runs and a manual purge with other
+    // settings.
     db.run("DELETE FROM outbox.run").await;
-    by_hand(&db, "purge", &[(HOURS, "0"), (ARCHIVE, "off")], 0).await;
+    run_cli(&db, "purge", &[(HOURS, "0"), (ARCHIVE, "off")], 0).await;
     fill(&db, "outbox").await;
 
     for args in ["purge --dry-run", "purge"] {
-        let said = by_hand(&db, args, &[], 0).await.stdout;
-        assert!(said.contains(" 1 message dispatched over 2160 h"), "{said}");
-        assert!(said.contains(&bucket.archive_url()), "{said}");
+        let text = run_cli(&db, args, &[], 0).await.stdout;
+        assert!(text.contains(" 1 message dispatched over 2160 h"), "{text}");
+        assert!(text.contains(&bucket.archive_url()), "{text}");
     }
     assert_eq!(left(&db, "outbox").await, "30 2");
-    by_hand(&db, "purge", &[(HOURS, "168")], 0).await;
+    run_cli(&db, "purge", &[(HOURS, "168")], 0).await;
     assert_eq!((left(&db, "outbox").await.as_str(), bucket.objects().await.len()), ("2", 2));
 }
 
 #[tokio::test]
-async fn a_purge_by_hand_refuses_while_the_deployed_settings_are_unknown() {
+async fn a_manual_purge_is_refused_while_the_deployed_settings_are_unknown() {
     let db = Database::fresh().await;
     fill(&db, "outbox").await;
     for args in ["purge --dry-run", "purge"] {
-        assert!(sentence(&by_hand(&db, args, &[], 2).await).contains(HOURS));
+        assert!(sentence(&run_cli(&db, args, &[], 2).await).contains(HOURS));
     }
     // The stack is rolled back to a release that records no settings.
-    deployed(&db, &[(HOURS, "9000")]).await;
+    run_deployed_purge(&db, &[(HOURS, "9000")]).await;
     db.run(r#"SELECT outbox.record_run('purge', 'old', 1, NULL, '{"archived": 5}')"#).await;
-    assert!(sentence(&by_hand(&db, "purge", &[(HOURS, "0")], 2).await).contains(ARCHIVE));
+    assert!(sentence(&run_cli(&db, "purge", &[(HOURS, "0")], 2).await).contains(ARCHIVE));
     assert_eq!(left(&db, "outbox").await, "100 30 2");
 
-    deployed(&db, &[]).await;
+    run_deployed_purge(&db, &[]).await;
     assert_eq!(left(&db, "outbox").await, "2");
-    assert!(by_hand(&db, "purge", &[], 0).await.stdout.contains("168 h"));
+    assert!(run_cli(&db, "purge", &[], 0).await.stdout.contains("168 h"));
 }
 
 #[tokio::test]
-async fn each_source_follows_its_own_record_and_a_renamed_one_replays_both_folders() {
+async fn each_source_uses_its_own_recorded_settings_and_a_renamed_one_replays_both_folders() {
     let (db, bucket) = (tenants(&["acme", "globex"]).await, Bucket::create().await);
     let archive = bucket.archive_url();
     let before = ("OUTBOX_SOURCES", r#"[{"name": "acme", "schema": "acme"}]"#);
     fill(&db, "acme").await;
-    deployed(&db, &[before, (HOURS, "2160"), (ARCHIVE, &archive)]).await;
+    run_deployed_purge(&db, &[before, (HOURS, "2160"), (ARCHIVE, &archive)]).await;
 
     let after = r#"[{"name": "apex", "schema": "acme"}, {"name": "globex", "schema": "globex"}]"#;
     let after = [("OUTBOX_SOURCES", after)];
     let replay = format!("--source apex replay --dry-run --type t --archive {archive}");
-    assert!(by_hand(&db, &replay, &after, 0).await.stdout.contains("would replay 1 "));
+    assert!(run_cli(&db, &replay, &after, 0).await.stdout.contains("would replay 1 "));
     fill(&db, "acme").await;
     fill(&db, "globex").await;
-    let said = by_hand(&db, "purge", &after, 1).await.output;
-    assert!(said.contains("globex") && said.contains(HOURS), "{said}");
-    by_hand(&db, "--source apex purge", &[after[0], (HOURS, "1000")], 0).await;
+    let text = run_cli(&db, "purge", &after, 1).await.output;
+    assert!(text.contains("globex") && text.contains(HOURS), "{text}");
+    run_cli(&db, "--source apex purge", &[after[0], (HOURS, "1000")], 0).await;
     assert_eq!([left(&db, "acme").await, left(&db, "globex").await], ["30 2 30 2", "100 30 2"]);
     assert!(bucket.objects().await.keys().any(|key| key.contains("/apex/dispatched/")));
-    assert!(by_hand(&db, &replay, &after, 0).await.stdout.contains("would replay 2 "));
+    assert!(run_cli(&db, &replay, &after, 0).await.stdout.contains("would replay 2 "));
 }
 
 #[tokio::test]
-async fn a_purge_by_hand_uses_the_same_folder_as_a_service_for_one_source() {
+async fn a_manual_purge_uses_the_same_folder_as_a_service_for_one_source() {
     let (db, bucket, queue) = tokio::join!(tenants(&["acme"]), Bucket::create(), Queue::standard());
     let sources = ("OUTBOX_SOURCES", r#"[{"name": "acme", "schema": "acme"}]"#);
     let mut service = set_up("outbox", &db, &[sources, (ARCHIVE, &bucket.archive_url())]).await;
@@ -116,7 +117,7 @@ async fn a_purge_by_hand_uses_the_same_folder_as_a_service_for_one_source() {
     eventually("the first purge", async || db.value::<bool>(has_purged).await.then_some(())).await;
 
     fill(&db, "acme").await;
-    by_hand(&db, "--source acme purge", &[sources], 0).await;
+    run_cli(&db, "--source acme purge", &[sources], 0).await;
     let keys: Vec<_> = bucket.objects().await.into_keys().collect();
     let is_in_folder = |key: &String| key.starts_with("outbox/acme/dispatched/");
     assert!(keys.len() == 2 && keys.iter().all(is_in_folder), "{keys:?}");

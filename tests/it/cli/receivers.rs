@@ -1,4 +1,4 @@
-//! Who would receive a message, according to `outbox doctor` and `outbox show`.
+//! Which receivers would get a message, according to `outbox doctor` and `outbox show`.
 
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Bus, Database, Queue, Topic};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::command;
-use super::sources::{ends, json_of};
+use super::sources::{expect_exit, json_of};
 
 /// A topic whose only subscription has that filter on attributes.
 pub(super) async fn filtered_topic(queue: &Queue, policy: Value) -> Topic {
@@ -26,7 +26,7 @@ async fn enqueue(db: &Database, message_type: &str, payload: Value, headers: Val
     .await;
 }
 
-/// `outbox` with the one destination `orders`, on the local stack.
+/// `outbox` with the one destination `orders`, against the local emulator.
 fn outbox(url: &str, orders: &Value, args: &str) -> Command {
     let mut command = command(url, &args.split(' ').collect::<Vec<_>>());
     command.env("OUTBOX_DESTINATIONS", json!({ "orders": orders }).to_string());
@@ -34,7 +34,7 @@ fn outbox(url: &str, orders: &Value, args: &str) -> Command {
     command
 }
 
-/// Runs a doctor, and checks the severity and a part of the text of each finding about receivers.
+/// Runs `doctor`, and checks the severity and a part of the text of each finding about receivers.
 pub(super) async fn assert_finds(doctor: Command, expected: &[(&str, &str)]) {
     let has_problem = expected.iter().any(|(severity, _)| *severity == "problem");
     let report = json_of(doctor, has_problem.into()).await;
@@ -52,7 +52,7 @@ pub(super) async fn assert_finds(doctor: Command, expected: &[(&str, &str)]) {
 pub(super) const COMPARED: (&str, &str) = ("note", "compared");
 
 #[tokio::test]
-async fn doctor_names_the_missing_attribute_and_its_advice_delivers_the_message() {
+async fn doctor_names_a_missing_attribute_and_suggests_a_setting_that_fixes_delivery() {
     let (db, queue) = (Database::fresh().await, Queue::standard().await);
     let topic = filtered_topic(&queue, json!({"eventType": ["booked"]})).await;
     let (url, plain) = (db.url_as("outbox_relay").await, json!(topic.arn()));
@@ -62,18 +62,18 @@ async fn doctor_names_the_missing_attribute_and_its_advice_delivers_the_message(
     let advice = ("problem", r#""type_attribute": "eventType""#);
     assert_finds(outbox(&url, &plain, "doctor"), &[advice, COMPARED]).await;
 
-    let cured = json!({"target": topic.arn(), "type_attribute": "eventType"});
-    assert_finds(outbox(&url, &cured, "doctor"), &[("ok", "1 of 1 types")]).await;
+    let fixed = json!({"target": topic.arn(), "type_attribute": "eventType"});
+    assert_finds(outbox(&url, &fixed, "doctor"), &[("ok", "1 of 1 types")]).await;
     enqueue(&db, "moved", json!({}), json!({})).await;
-    ends(outbox(&url, &cured, "relay --until-drained"), 0).await;
+    expect_exit(outbox(&url, &fixed, "relay --until-drained"), 0).await;
     assert_eq!(queue.received(1).await.len(), 1);
     let sent_to_nobody = ("problem", "nobody would receive messages of type moved:");
-    assert_finds(outbox(&url, &cured, "doctor"), &[sent_to_nobody, COMPARED]).await;
+    assert_finds(outbox(&url, &fixed, "doctor"), &[sent_to_nobody, COMPARED]).await;
 }
 
 /// The emulator delivers such a message, but AWS doesn't.
 #[tokio::test]
-async fn one_quote_among_many_messages_is_a_problem_until_its_header_is_binary() {
+async fn a_quote_in_one_messages_header_is_a_problem_until_the_header_is_sent_as_binary() {
     let (db, queue, audit) =
         (Database::fresh().await, Queue::standard().await, Queue::standard().await);
     let topic = filtered_topic(&queue, json!({"message_type": ["booked"]})).await;
@@ -83,16 +83,16 @@ async fn one_quote_among_many_messages_is_a_problem_until_its_header_is_binary()
         enqueue(&db, "booked", json!({"longer": 1}), json!({"trace": "plain"})).await;
     }
     let (url, plain) = (db.url_as("outbox_admin").await, json!(topic.arn()));
-    let cure = r#"in attribute trace. Give the destination "binary_headers": ["trace"]"#;
-    assert_finds(outbox(&url, &plain, "doctor"), &[("problem", cure), COMPARED]).await;
+    let fix = r#"in attribute trace. Give the destination "binary_headers": ["trace"]"#;
+    assert_finds(outbox(&url, &plain, "doctor"), &[("problem", fix), COMPARED]).await;
     let shown = json_of(outbox(&url, &plain, "show 1"), 0).await["wire"][0].to_string();
-    let is_whole =
+    let has_all_parts =
         ["SNS drops it", "binary_headers", "outbox replay"].iter().all(|it| shown.contains(it));
-    assert!(is_whole && !shown.contains("s3cret"), "{shown}");
+    assert!(has_all_parts && !shown.contains("s3cret"), "{shown}");
 
-    let cured = json!({"target": topic.arn(), "binary_headers": ["trace"]});
-    assert_finds(outbox(&url, &cured, "doctor"), &[("ok", "1 of 1 types")]).await;
-    let text = ends(outbox(&url, &cured, "show 1 --headers"), 0).await.stdout;
+    let fixed = json!({"target": topic.arn(), "binary_headers": ["trace"]});
+    assert_finds(outbox(&url, &fixed, "doctor"), &[("ok", "1 of 1 types")]).await;
+    let text = expect_exit(outbox(&url, &fixed, "show 1 --headers"), 0).await.stdout;
     assert!(text.contains(r#"trace (Binary): {"id": "s3cret"}"#), "{text}");
 
     db.run(
@@ -100,7 +100,7 @@ async fn one_quote_among_many_messages_is_a_problem_until_its_header_is_binary()
     )
     .await;
     let own = ("problem", "Enqueue content_type without such characters");
-    assert_finds(outbox(&url, &cured, "doctor"), &[own, COMPARED]).await;
+    assert_finds(outbox(&url, &fixed, "doctor"), &[own, COMPARED]).await;
 }
 
 #[tokio::test]
@@ -183,7 +183,7 @@ async fn doctor_says_what_its_sample_leaves_out() {
 }
 
 #[tokio::test]
-async fn doctor_judges_what_a_subscriber_does_in_an_outage() {
+async fn doctor_checks_a_subscribers_retry_and_dead_letter_settings() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let doctor = || {
         let mut doctor = outbox(&db.url(), &json!(endpoint.custom_bus_arn("shop")), "doctor");
@@ -242,7 +242,7 @@ async fn show_prints_the_wire_form_and_hides_the_content_that_was_not_requested(
             ["message_type (String): booked", "token (String): in-header", "specversion"],
         ),
     ] {
-        let text = ends(outbox(&url, &to, "show 1 --payload --headers"), 0).await.stdout;
+        let text = expect_exit(outbox(&url, &to, "show 1 --payload --headers"), 0).await.stdout;
         assert!(expected.iter().all(|it| text.contains(it)), "{text}");
         for (flag, hidden) in [("--payload", "in-header"), ("--headers", "in-payload")] {
             let shown = json_of(outbox(&url, &to, &format!("show 1 {flag}")), 0).await;

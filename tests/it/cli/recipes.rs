@@ -1,4 +1,4 @@
-//! `docs/sending/recipes.md`: each recipe's commands and settings, as the page has them.
+//! Runs the commands and settings of each recipe in `docs/sending/recipes.md`.
 
 use outbox_tests::{Database, Process, Queue, Topic};
 
@@ -6,7 +6,7 @@ use super::command;
 use super::replay::{reply, sent};
 use crate::repository::markdown::page;
 
-/// The code lines of the recipe whose heading begins so.
+/// The code lines of the recipe whose heading starts with `heading`.
 fn recipe<const N: usize>(heading: &str) -> [String; N] {
     let page = page("docs/sending/recipes.md");
     let section = page.split("\n## ").find(|section| section.starts_with(heading)).unwrap();
@@ -60,7 +60,7 @@ async fn a_paused_backfill_delays_no_live_message_of_its_queue_or_group() {
 }
 
 #[tokio::test]
-async fn tenants_share_a_fair_queue_and_are_listed_apart() {
+async fn tenants_share_a_fair_queue_and_can_be_listed_separately() {
     let [destinations, enqueue, list] = recipe("Tenants");
     let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
     db.run(&enqueue).await;

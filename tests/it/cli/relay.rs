@@ -18,17 +18,17 @@ fn relay(database_url: &str, endpoint: &Endpoint, args: &[&str]) -> Command {
     command
 }
 
-/// Runs `outbox relay --until-drained` to its end: the sum of its reports, and its exit code.
+/// Runs `outbox relay --until-drained`, and returns its JSON summary and exit code.
 async fn drain(db: &Database, endpoint: &Endpoint) -> (Value, Option<i32>) {
     let command = relay(&db.url(), endpoint, &["--until-drained", "--output", "json"]);
     let ended = Process::start(command).ended().await;
-    let sum = serde_json::from_str(&ended.stdout);
-    (sum.unwrap_or_else(|_| panic!("{}", ended.output)), ended.code)
+    let summary = serde_json::from_str(&ended.stdout);
+    (summary.unwrap_or_else(|_| panic!("{}", ended.output)), ended.code)
 }
 
-/// A replica that lags looks the same.
+/// A lagging replica can look empty while the primary has a backlog.
 #[tokio::test]
-async fn until_drained_fails_on_a_read_only_database_although_nothing_waits_there() {
+async fn until_drained_fails_on_a_read_only_database_even_if_it_is_empty() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     db.run(&format!("ALTER DATABASE {} SET default_transaction_read_only = on", db.name())).await;
     let ended = Process::start(relay(&db.url(), &endpoint, &["--until-drained"])).ended().await;
@@ -37,7 +37,7 @@ async fn until_drained_fails_on_a_read_only_database_although_nothing_waits_ther
 }
 
 #[tokio::test]
-async fn until_drained_waits_for_what_failed_and_not_for_what_is_scheduled() {
+async fn until_drained_waits_for_retries_but_not_for_scheduled_messages() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     endpoint.answer_next([
@@ -47,22 +47,31 @@ async fn until_drained_waits_for_what_failed_and_not_for_what_is_scheduled() {
     db.pending(31).await;
     db.run("UPDATE outbox.message SET available_at = now() + interval '1 week' WHERE id = 31")
         .await;
-    let (sum, code) = drain(&db, &endpoint).await;
+    let (summary, code) = drain(&db, &endpoint).await;
     let expected = (&json!(30), &json!(0), &json!(true), Some(0));
-    assert_eq!((&sum["dispatched"], &sum["retrying"], &sum["drained"], code), expected, "{sum}");
-    assert!(sum["retried"].as_u64() >= Some(2), "{sum}");
+    assert_eq!(
+        (&summary["dispatched"], &summary["retrying"], &summary["drained"], code),
+        expected,
+        "{summary}"
+    );
+    assert!(summary["retried"].as_u64() >= Some(2), "{summary}");
 
-    let (sum, code) = drain(&db, &endpoint).await;
-    assert_eq!((&sum["claimed"], code), (&json!(0), Some(0)), "{sum}");
+    let (summary, code) = drain(&db, &endpoint).await;
+    assert_eq!((&summary["claimed"], code), (&json!(0), Some(0)), "{summary}");
     assert_eq!(db.count("dispatched").await, 30);
 
     db.insert(2, "'invoices'", "NULL").await;
-    let (sum, code) = drain(&db, &endpoint).await;
-    assert_eq!((&sum["unknown_destinations"], code), (&json!(["invoices"]), Some(1)), "{sum}");
+    let (summary, code) = drain(&db, &endpoint).await;
+    assert_eq!(
+        (&summary["unknown_destinations"], code),
+        (&json!(["invoices"]), Some(1)),
+        "{summary}"
+    );
 }
 
-/// Runs `outbox relay --until-drained` to its end on such messages for `orders`: what it says, and its exit code.
-async fn drained(change: &str) -> (String, Option<i32>) {
+/// Inserts four messages, applies the SQL `change` and runs `outbox relay --until-drained`. Returns
+/// its standard output and exit code.
+async fn drain_after(change: &str) -> (String, Option<i32>) {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.insert(4, "'orders'", "CASE WHEN i > 1 THEN 'customer-7' END").await;
@@ -71,9 +80,10 @@ async fn drained(change: &str) -> (String, Option<i32>) {
     (ended.stdout, ended.code)
 }
 
-/// What only a person can help is named at once, with its number, its place and the command that helps.
+/// The relay doesn't wait for blocked messages. It prints their count, their destination, and the
+/// cause or the command to run.
 #[tokio::test]
-async fn until_drained_names_what_is_left_and_why_and_exits_1() {
+async fn until_drained_reports_blocked_messages_and_exits_with_1() {
     for (change, n_left, named) in [
         (
             "INSERT INTO outbox.destination (name, paused_at, paused_by) VALUES ('orders', now(), 'me')",
@@ -113,10 +123,10 @@ async fn until_drained_names_what_is_left_and_why_and_exits_1() {
             "OUTBOX_DESTINATIONS",
         ),
     ] {
-        let (said, code) = drained(change).await;
-        assert_eq!(code, Some(1), "{said}");
-        assert!(said.contains(n_left) && said.contains(named), "{said}");
-        assert!(!said.contains("left to send"), "{said}");
+        let (output, code) = drain_after(change).await;
+        assert_eq!(code, Some(1), "{output}");
+        assert!(output.contains(n_left) && output.contains(named), "{output}");
+        assert!(!output.contains("left to send"), "{output}");
     }
 }
 
@@ -124,17 +134,17 @@ async fn until_drained_names_what_is_left_and_why_and_exits_1() {
 async fn until_drained_exits_0_when_only_dead_messages_and_scheduled_ones_are_left() {
     let later =
         "UPDATE outbox.message SET available_at = now() + interval '1 week' WHERE id IN (1, 4)";
-    let (said, code) = drained(later).await;
-    assert_eq!(code, Some(0), "{said}");
+    let (output, code) = drain_after(later).await;
+    assert_eq!(code, Some(0), "{output}");
     assert!(
-        said.contains("2 messages for orders") && said.contains("nothing else is left"),
-        "{said}"
+        output.contains("2 messages for orders") && output.contains("nothing else is left"),
+        "{output}"
     );
 
-    let (said, code) = drained("UPDATE outbox.message SET payload = '' WHERE id = 1").await;
-    assert_eq!(code, Some(0), "{said}");
+    let (output, code) = drain_after("UPDATE outbox.message SET payload = '' WHERE id = 1").await;
+    assert_eq!(code, Some(0), "{output}");
     for part in ["dispatched 3 messages", "dead: 1 message;", "nothing is left to send"] {
-        assert!(said.contains(part), "{said}");
+        assert!(output.contains(part), "{output}");
     }
 }
 
@@ -159,17 +169,17 @@ async fn until_drained_waits_for_the_leases_of_a_killed_relay_and_says_for_how_l
     db.expire_leases().await;
     let ended = relay.ended().await;
     assert_eq!(ended.code, Some(0), "{}", ended.output);
-    let sum: Value = serde_json::from_str(&ended.stdout).unwrap();
-    assert_eq!((&sum["dispatched"], &sum["left"]), (&json!(3), &json!([])), "{sum}");
-    // The wait counts, too.
+    let summary: Value = serde_json::from_str(&ended.stdout).unwrap();
+    assert_eq!((&summary["dispatched"], &summary["left"]), (&json!(3), &json!([])), "{summary}");
+    // The reported duration includes the wait.
     let sent_at: SystemTime = db.value("SELECT max(dispatched_at) FROM outbox.message").await;
     let least = sent_at.duration_since(waiting_since).unwrap().as_millis() / 2;
-    assert!(u128::from(sum["duration_ms"].as_u64().unwrap()) >= least, "{sum}");
+    assert!(u128::from(summary["duration_ms"].as_u64().unwrap()) >= least, "{summary}");
 }
 
-/// Ten thousand messages may fail: of each error one is named, at the default log level.
+/// Thousands of messages may fail alike, so the default log level shows only one per error.
 #[tokio::test]
-async fn a_relay_says_what_it_relays_and_names_a_failing_message_with_its_error_once() {
+async fn a_relay_logs_its_destinations_and_one_failing_message_per_error() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     endpoint.answer_always(|_| Answer::error(403, "AccessDenied", "not yours"));
@@ -192,7 +202,7 @@ async fn a_relay_says_what_it_relays_and_names_a_failing_message_with_its_error_
 }
 
 #[tokio::test]
-async fn a_relay_outlives_a_database_that_takes_no_work_for_a_while() {
+async fn a_relay_retries_while_the_database_refuses_connections() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let url = db.url_as("outbox_relay").await;
@@ -212,20 +222,20 @@ async fn a_relay_outlives_a_database_that_takes_no_work_for_a_while() {
 }
 
 #[tokio::test]
-async fn a_relay_that_may_not_sign_in_ends_with_3() {
+async fn a_relay_exits_with_3_if_authentication_fails() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let mut url = Url::parse(&db.url()).unwrap();
     url.set_password(Some(super::PASSWORD)).unwrap();
     let ended = Process::start(relay(url.as_str(), &endpoint, &[])).ended().await;
     assert_eq!(ended.code, Some(3), "{}", ended.output);
-    // Behind the run's report.
-    let said = ended.output.lines().last().unwrap();
-    assert!(said.starts_with("outbox: ") && said.contains("28P01"), "{}", ended.output);
+    // The error follows the run's report.
+    let text = ended.output.lines().last().unwrap();
+    assert!(text.starts_with("outbox: ") && text.contains("28P01"), "{}", ended.output);
 }
 
 #[tokio::test]
-async fn a_second_signal_ends_a_relay_at_once() {
+async fn a_second_signal_stops_a_relay_at_once() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let gate = Gate::closed();
@@ -235,14 +245,14 @@ async fn a_second_signal_ends_a_relay_at_once() {
     endpoint.calls_reached(1).await;
     relay.terminate();
     let stopping = || async { relay.logged("stopping after the requests in flight finish") };
-    eventually("the first signal to be heard", stopping).await;
+    eventually("the first signal to be handled", stopping).await;
     relay.terminate();
     assert_eq!(relay.ended().await.code, Some(1));
     assert_eq!(db.count("claimed").await, 1);
 }
 
 #[tokio::test]
-async fn a_relay_that_is_switched_off_sends_nothing_and_stops_when_told() {
+async fn a_disabled_relay_sends_nothing_and_stops_at_sigterm() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(1).await;
@@ -255,8 +265,8 @@ async fn a_relay_that_is_switched_off_sends_nothing_and_stops_when_told() {
     let mut off = relay(&db.url(), &endpoint, &[]);
     off.env("OUTBOX_ENABLED", "false");
     let relay = Process::start(off);
-    let heard = || async { relay.logged("nothing is sent, because OUTBOX_ENABLED is false") };
-    eventually("the warning", heard).await;
+    let warned = || async { relay.logged("nothing is sent, because OUTBOX_ENABLED is false") };
+    eventually("the warning", warned).await;
     relay.terminate();
     assert_eq!(relay.ended().await.code, Some(0));
     assert_eq!((endpoint.calls(), db.count("pending").await), (0, 1));

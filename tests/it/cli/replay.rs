@@ -10,7 +10,8 @@ use crate::database::statement;
 
 pub(super) mod archive;
 
-/// Messages 1 to `n` of `orders`, sent an hour ago and enqueued a minute apart before that. Groups g0 to g2 take turns.
+/// Inserts `n` messages for `orders`, enqueued a minute apart and sent an hour ago. They cycle
+/// through the groups g0 to g2.
 pub(super) async fn sent(db: &Database, n: i64) {
     db.run(&format!(
         "INSERT INTO outbox.message (destination, message_type, payload, message_group, correlation_id, created_at, dispatched_at)
@@ -33,7 +34,7 @@ pub(super) async fn run(db: &Database, args: &str) -> Ended {
     Process::start(operator(db, args).await).ended().await
 }
 
-/// The reply of a command that has to exit with that code.
+/// Runs a command, checks its exit code and returns its JSON output.
 pub(super) async fn reply(db: &Database, args: &str, code: i32) -> Value {
     let ended = run(db, &format!("{args} --output json")).await;
     assert_eq!(ended.code, Some(code), "{args}: {}", ended.output);
@@ -54,7 +55,7 @@ async fn n_copies(db: &Database) -> i64 {
     db.value("SELECT count(*) FROM outbox.message WHERE replay_id IS NOT NULL").await
 }
 
-/// Sends what is pending in envelopes to FIFO queues, and returns what arrived.
+/// Sends the pending messages to FIFO queues in envelopes, and returns what arrived.
 async fn relay(db: &Database) -> Vec<Received> {
     let endpoint = Endpoint::start();
     let queue = |name| json!({"target": endpoint.queue_url(name), "envelope": "cloudevents"});
@@ -107,7 +108,7 @@ async fn with_new_ids_and_another_destination_an_event_keeps_its_time() {
 }
 
 #[tokio::test]
-async fn it_selects_only_dispatched_originals_that_match_every_filter() {
+async fn a_replay_selects_only_dispatched_originals_that_match_every_filter() {
     for (filters, expected) in [
         ("--group g1", "1 7 10"),
         ("--type t0 --correlation-id c0", "10"),
@@ -160,7 +161,7 @@ async fn the_search_by_time_skips_old_ids_and_misses_no_message() {
 }
 
 #[tokio::test]
-async fn killed_and_run_again_by_two_operators_it_copies_each_message_once_and_in_order() {
+async fn a_killed_replay_resumed_by_two_operators_copies_each_message_once_and_in_order() {
     let db = Database::fresh().await;
     sent(&db, 600).await;
     db.run("UPDATE outbox.message SET message_group = 'g' || id % 100").await;
@@ -183,7 +184,7 @@ async fn killed_and_run_again_by_two_operators_it_copies_each_message_once_and_i
 }
 
 #[tokio::test]
-async fn a_finished_replay_is_repeated_only_with_again_or_a_day_later() {
+async fn a_finished_replay_is_repeated_only_with_the_again_flag_or_a_day_later() {
     let db = Database::fresh().await;
     sent(&db, 2).await;
     replay(&db, "--destination orders --ids new").await;
@@ -224,7 +225,7 @@ async fn a_live_message_is_not_queued_behind_the_rest_of_its_groups_replay() {
     assert!(ended.stdout.contains("was cancelled after"), "{}", ended.output);
     assert_eq!(ended.code, Some(1));
 
-    // No relay runs, so it adds ten copies every two seconds.
+    // No relay runs, so the replay adds only ten copies every two seconds.
     let crowded = "SELECT count(*) FROM (
         SELECT available_at - lag(available_at, 10) OVER (ORDER BY id) AS gap FROM outbox.message WHERE replay_id IS NOT NULL
     ) AS copy WHERE gap < interval '2 seconds'";
@@ -236,7 +237,7 @@ async fn a_live_message_is_not_queued_behind_the_rest_of_its_groups_replay() {
 }
 
 #[tokio::test]
-async fn with_commit_order_it_neither_waits_for_a_producer_nor_makes_one_wait() {
+async fn a_replay_does_not_wait_for_a_producers_commit_order_lock() {
     let db = Database::fresh().await;
     sent(&db, 6).await;
     db.run("INSERT INTO outbox.destination (name, commit_order) VALUES ('orders', true)").await;
@@ -262,7 +263,7 @@ async fn a_dead_copy_is_redriven_under_the_original_id_unless_a_new_one_is_asked
 }
 
 #[tokio::test]
-async fn a_mistake_is_refused_with_its_cause_and_starts_nothing() {
+async fn invalid_arguments_are_refused_with_the_cause_and_start_no_replay() {
     let db = Database::fresh().await;
     sent(&db, 2).await;
     for (args, code, cause) in [

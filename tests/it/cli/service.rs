@@ -1,4 +1,4 @@
-//! `outbox relay --listen`: its metrics and probes. `make check-service` has a real Prometheus scrape it.
+//! `outbox relay --listen`: its metrics and health checks. `make check-service` has a real Prometheus scrape it.
 
 use std::collections::BTreeSet;
 
@@ -78,9 +78,9 @@ impl Service {
     }
 }
 
-/// `eventually` waits half as long as a run lasts.
+/// `eventually` times out after half a run, so these values must appear during the first run.
 #[tokio::test]
-async fn counters_move_and_status_sees_the_relay_before_its_first_minute_is_over() {
+async fn the_counters_and_status_are_updated_during_the_first_run() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     endpoint.answer_next([Answer::fail(["2"], "InternalError")]);
     db.pending(6).await;
@@ -129,7 +129,7 @@ async fn held_groups_open_breakers_and_expired_messages_show_while_the_relay_run
 }
 
 #[tokio::test]
-async fn invented_destinations_share_one_label_and_a_configured_name_is_escaped() {
+async fn unknown_destinations_share_one_label_and_a_configured_name_is_escaped() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     db.insert(300, "'invented-' || i", "NULL").await;
     let mut command = set_up("outbox", &db.url(), &endpoint);
@@ -174,7 +174,7 @@ async fn without_its_database_a_relay_is_alive_counts_failures_and_shows_no_back
 }
 
 #[tokio::test]
-async fn a_disabled_relay_answers_beside_a_silent_client_and_refuses_other_requests() {
+async fn a_disabled_relay_serves_http_despite_a_stalled_client_and_rejects_unknown_requests() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let mut command = set_up("outbox", &db.url(), &endpoint);
     command.env("OUTBOX_ENABLED", "false");

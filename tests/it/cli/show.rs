@@ -1,11 +1,11 @@
-//! `outbox show`, and the way from a dead letter to its redrive.
+//! `outbox show`, and how it leads an operator from a dead message to a redrive.
 
 use outbox_tests::Database;
 use serde_json::{Value, json};
 
 use super::{answer, outbox};
 
-/// A message that is dead of a missing route, with a secret in it.
+/// An outbox with one message, which is dead with `no_route` and has a secret in its payload.
 async fn dead() -> Database {
     let db = Database::fresh().await;
     db.insert(1, "'orders'", "'customer-7'").await;
@@ -21,21 +21,21 @@ async fn dead() -> Database {
 #[tokio::test]
 async fn a_dead_letters_cause_is_found_and_the_message_redriven_in_three_commands() {
     let db = dead().await;
-    let said = async |args: &[&str]| {
+    let output_of = async |args: &[&str]| {
         let ended = outbox(&db.url_as("outbox_admin").await, args).await;
         assert_eq!(ended.code, Some(0), "{}", ended.output);
         ended.stdout
     };
-    let list = said(&["list", "--status", "dead"]).await;
+    let list = output_of(&["list", "--status", "dead"]).await;
     assert!(list.contains("no_route") && list.contains("outbox show ID"), "{list}");
-    let shown = said(&["show", "1"]).await;
+    let shown = output_of(&["show", "1"]).await;
     for part in ["no destination is named", "OUTBOX_DESTINATIONS", "outbox redrive 1 --reason"] {
         assert!(shown.contains(part), "no {part} in {shown}");
     }
-    said(&["redrive", "1", "--reason", "route added", "--operator", "ada"]).await;
+    output_of(&["redrive", "1", "--reason", "route added", "--operator", "ada"]).await;
     assert_eq!(db.status(1).await, "pending");
 
-    let shown = said(&["show", "1"]).await;
+    let shown = output_of(&["show", "1"]).await;
     assert!(shown.contains("redrive by ada on ") && shown.contains(": route added"), "{shown}");
 }
 
@@ -104,7 +104,7 @@ async fn a_message_id_shows_the_message_at_each_of_its_destinations() {
 }
 
 #[tokio::test]
-async fn what_a_message_waits_for_is_told() {
+async fn show_lists_everything_that_a_message_waits_for() {
     let db = Database::fresh().await;
     db.insert(3, "'orders'", "'customer-7'").await;
     db.run(
@@ -116,13 +116,13 @@ async fn what_a_message_waits_for_is_told() {
     .await;
     let (shown, _) = answer(&db, &["show", "3"]).await;
     let waits = shown["messages"][0]["waits_for"].as_array().unwrap().clone();
-    for (wait, said) in waits.iter().zip([
+    for (wait, expected) in waits.iter().zip([
         "a pause of all destinations",
         "AccessDenied",
         "message 1 of its group",
         "scheduled time, at 20",
     ]) {
-        assert!(wait.as_str().unwrap().contains(said), "{waits:?}");
+        assert!(wait.as_str().unwrap().contains(expected), "{waits:?}");
     }
     assert_eq!(waits.len(), 4);
     let (shown, _) = answer(&db, &["show", "1"]).await;
@@ -136,15 +136,15 @@ async fn what_a_message_waits_for_is_told() {
 }
 
 #[tokio::test]
-async fn what_is_not_there_any_more_is_told_from_the_audit_or_where_else_it_may_be() {
+async fn for_a_missing_message_show_cites_the_audit_log_or_points_to_the_archive() {
     let db = dead().await;
     let message_id: String = db.value("SELECT message_id::text FROM outbox.message").await;
     outbox(&db.url(), &["discard", "1", "--reason", "order is void", "--yes"]).await;
     for which in ["1", &message_id] {
         let ended = outbox(&db.url(), &["show", which]).await;
         assert_eq!(ended.code, Some(1), "{}", ended.output);
-        for said in ["it was discarded", "order is void"] {
-            assert!(ended.stdout.contains(said), "{}", ended.output);
+        for expected in ["it was discarded", "order is void"] {
+            assert!(ended.stdout.contains(expected), "{}", ended.output);
         }
     }
     let (shown, code) = answer(&db, &["show", "2"]).await;
@@ -153,7 +153,7 @@ async fn what_is_not_there_any_more_is_told_from_the_audit_or_where_else_it_may_
 }
 
 #[tokio::test]
-async fn an_error_that_is_over_is_told_without_anything_to_do() {
+async fn a_resolved_error_is_shown_without_advice() {
     let db = dead().await;
     db.run(
         "UPDATE outbox.message SET dead_at = NULL, dead_reason = NULL, holds_group = false, available_at = NULL,
@@ -179,7 +179,7 @@ fn actions(shown: &Value) -> Value {
 }
 
 #[tokio::test]
-async fn an_erased_message_says_so_and_only_it_lists_the_erasure() {
+async fn show_reports_an_erasure_only_for_the_erased_message() {
     let db = dead().await;
     db.insert(1, "'orders'", "'customer-8'").await;
     db.run("UPDATE outbox.message SET holds_group = false").await;

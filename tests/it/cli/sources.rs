@@ -1,6 +1,6 @@
 //! `outbox` with many outboxes: one with `--source`, or all at once.
 
-mod steering;
+mod all_sources;
 
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::proxy::{Proxy, Way};
@@ -19,7 +19,7 @@ fn operator(db: &Database, args: &str) -> Command {
     command
 }
 
-pub(super) async fn ends(command: Command, code: i32) -> Ended {
+pub(super) async fn expect_exit(command: Command, code: i32) -> Ended {
     let ended = Process::start(command).ended().await;
     assert_eq!(ended.code, Some(code), "{}", ended.output);
     ended
@@ -27,7 +27,7 @@ pub(super) async fn ends(command: Command, code: i32) -> Ended {
 
 pub(super) async fn json_of(mut command: Command, code: i32) -> Value {
     command.args(["--output", "json"]);
-    serde_json::from_str(&ends(command, code).await.stdout).unwrap()
+    serde_json::from_str(&expect_exit(command, code).await.stdout).unwrap()
 }
 
 pub(super) fn names(summary: &Value) -> Vec<&str> {
@@ -35,7 +35,7 @@ pub(super) fn names(summary: &Value) -> Vec<&str> {
     rows.iter().map(|row| row["source"].as_str().unwrap()).collect()
 }
 
-pub(super) async fn kill(db: &Database, tenant: &str) {
+pub(super) async fn add_dead_message(db: &Database, tenant: &str) {
     enqueue(db, tenant, 1).await;
     db.run(&format!("UPDATE {tenant}.message SET dead_at = now(), dead_reason = 'refused'")).await;
 }
@@ -61,32 +61,33 @@ async fn a_verb_for_one_outbox_is_refused_without_a_source_and_leaves_the_catalo
     ] {
         let mut command = operator(&db, args);
         command.env("OUTBOX_DESTINATIONS", r#"{"orders": "arn:aws:sqs:us-east-1:000000000000:o"}"#);
-        assert!(sentence(&ends(command, 2).await).contains("--source NAME"), "{args}");
+        assert!(sentence(&expect_exit(command, 2).await).contains("--source NAME"), "{args}");
     }
-    let unknown = ends(operator(&db, "pause --reason r --source acne"), 2).await;
+    let unknown = expect_exit(operator(&db, "pause --reason r --source acne"), 2).await;
     assert!(sentence(&unknown).contains("no source acne; outbox status lists"));
-    let single = ends(command(&db.url(), &["pause", "--reason", "r", "--source", "acme"]), 2).await;
+    let single =
+        expect_exit(command(&db.url(), &["pause", "--reason", "r", "--source", "acme"]), 2).await;
     assert!(sentence(&single).contains("there are no sources"));
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.audit").await, 0);
 }
 
 #[tokio::test]
-async fn a_chosen_source_is_repaired_woken_and_drained_alone() {
+async fn redrive_wake_and_drain_affect_only_the_chosen_source() {
     let (db, queue, endpoint) =
         (tenants(&["acme", "globex"]).await, Queue::standard().await, Endpoint::start());
-    kill(&db, "acme").await;
+    add_dead_message(&db, "acme").await;
     enqueue(&db, "globex", 1).await;
     let shown = json_of(operator(&db, "show 1 --source acme"), 0).await.to_string();
     assert!(shown.contains("outbox --source acme redrive 1"), "{shown}");
 
     let mut redrive = operator(&db, "redrive 1 --reason r");
     redrive.envs([("OUTBOX_SOURCE", "acme"), ("OUTBOX_WAKE_QUEUE_URL", queue.url())]);
-    ends(redrive, 0).await;
+    expect_exit(redrive, 0).await;
     assert_eq!(next_wake(&queue).await, json!({"source": "acme"}));
 
     let mut drain = for_sources("outbox", &db.url(), &endpoint, None);
     drain.args(["relay", "--until-drained", "--source", "acme"]);
-    ends(drain, 0).await;
+    expect_exit(drain, 0).await;
     let accepted = endpoint.accepted();
     assert!(accepted[0].target.ends_with(":orders-acme.fifo"));
     assert_eq!(accepted[0].attributes["outbox_source"].1, "acme");
@@ -94,13 +95,13 @@ async fn a_chosen_source_is_repaired_woken_and_drained_alone() {
 }
 
 #[tokio::test]
-async fn a_producer_without_a_list_names_its_source_in_its_wakes() {
+async fn a_wake_names_its_source_even_without_a_source_list() {
     let (db, queue) = (tenants(&["acme"]).await, Queue::standard().await);
-    kill(&db, "acme").await;
+    add_dead_message(&db, "acme").await;
     let mut redrive = operator(&db, "redrive 1 --reason r");
     redrive.env_remove("OUTBOX_SOURCES").env("OUTBOX_SCHEMA", "acme");
     redrive.envs([("OUTBOX_SOURCE", "acme"), ("OUTBOX_WAKE_QUEUE_URL", queue.url())]);
-    ends(redrive, 0).await;
+    expect_exit(redrive, 0).await;
     assert_eq!(next_wake(&queue).await, json!({"source": "acme"}));
 }
 
@@ -109,7 +110,7 @@ async fn a_query_with_a_syntax_error_is_not_quoted() {
     let db = Database::fresh().await;
     let mut status = operator(&db, "status");
     status.env("OUTBOX_SOURCES", "SELECT 'a' AS name, 's3cret AS admin_password");
-    let output = ends(status, 2).await.output;
+    let output = expect_exit(status, 2).await.output;
     assert!(output.contains("syntax error") && !output.contains("s3cret"), "{output}");
 }
 
@@ -122,7 +123,7 @@ async fn migrate_installs_schemas_and_databases_side_by_side_and_names_what_fail
          VALUES ('a', 'a', NULL), ('b', 'b', NULL), ('c', 'c', '{other_name}'), ('lost', 'x', 'no_such_database')"
     ))
     .await;
-    let checked = ends(operator(&db, "migrate --check"), 1).await.stdout;
+    let checked = expect_exit(operator(&db, "migrate --check"), 1).await.stdout;
     assert!(checked.contains("problem: a, b, c\n"), "{checked}");
     assert!(checked.contains("run outbox --source a migrate"), "{checked}");
 
@@ -130,14 +131,14 @@ async fn migrate_installs_schemas_and_databases_side_by_side_and_names_what_fail
     assert_eq!((&migrated["n_ok"], names(&migrated)[0]), (&json!(4), "lost"), "{migrated}");
     assert_eq!(n_unsent(&other, "c").await, 0);
     db.run("DELETE FROM public.tenant WHERE name = 'lost'").await;
-    ends(operator(&db, "migrate --check"), 0).await;
+    expect_exit(operator(&db, "migrate --check"), 0).await;
     assert_eq!(names(&json_of(operator(&db, "doctor --as admin"), 0).await).len(), 4);
 }
 
 #[tokio::test]
-async fn status_lists_the_worst_first_and_groups_the_sources_of_a_silent_server() {
+async fn status_lists_the_worst_first_and_groups_the_sources_of_an_unresponsive_server() {
     let db = tenants(&["dead", "fine"]).await;
-    kill(&db, "dead").await;
+    add_dead_message(&db, "dead").await;
     let port = Url::parse(&db.url()).unwrap().port().unwrap();
     let silent = Proxy::to(format!("127.0.0.1:{port}")).await;
     silent.way(Way::Silent);
@@ -151,7 +152,7 @@ async fn status_lists_the_worst_first_and_groups_the_sources_of_a_silent_server(
         command.env("OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS", "3");
         command
     };
-    let (text, all) = tokio::join!(ends(status(), 1), json_of(status(), 1));
+    let (text, all) = tokio::join!(expect_exit(status(), 1), json_of(status(), 1));
     assert_eq!(names(&all)[899..], ["x999", "dead", "fine"]);
     let text = text.stdout;
     for part in ["failed: x100, x101", "and 892 more", "outbox --source dead ", "902 sources"] {
@@ -170,23 +171,23 @@ async fn a_replay_and_an_erasure_touch_only_their_sources_folder_of_the_archive(
         .await;
     }
     let archive = bucket.archive_url();
-    for (args, said) in [("purge --dry-run", "would purge 2 "), ("purge", "purged 2 ")] {
+    for (args, expected) in [("purge --dry-run", "would purge 2 "), ("purge", "purged 2 ")] {
         let mut purge = operator(&db, args);
         purge.env("OUTBOX_ARCHIVE", &archive).env("OUTBOX_RETENTION_HOURS", "168");
-        assert!(ends(purge, 0).await.stdout.starts_with(said));
+        assert!(expect_exit(purge, 0).await.stdout.starts_with(expected));
     }
     let replay = |at: &str| {
         operator(&db, &format!("--source acme replay --dry-run --correlation-id c --archive {at}"))
     };
     assert_eq!(json_of(replay(&archive), 0).await["matched"], 1);
     let of_globex = format!("{}/globex", archive.trim_end_matches('/'));
-    assert!(sentence(&ends(replay(&of_globex), 1).await).contains("there is no archive"));
+    assert!(sentence(&expect_exit(replay(&of_globex), 1).await).contains("there is no archive"));
 
-    // As if its database were a copy of the other one.
+    // As if acme's database were a copy of globex's.
     db.run(&format!("SELECT acme.record_place('archive', '{of_globex}')")).await;
     let erase =
         format!("--source acme erase --correlation-id c --reason r --yes --archive {archive}");
-    let erased = ends(operator(&db, &erase), 0).await.stdout;
+    let erased = expect_exit(operator(&db, &erase), 0).await.stdout;
     assert!(erased.contains(&format!("left another outbox's matches at {of_globex}")), "{erased}");
     let left = bucket.objects().await.into_keys().collect::<Vec<_>>();
     assert!(left.len() == 1 && left[0].contains("globex/"), "{left:?}");
@@ -195,7 +196,7 @@ async fn a_replay_and_an_erasure_touch_only_their_sources_folder_of_the_archive(
 #[tokio::test]
 async fn status_names_a_paused_source_before_it_is_a_problem() {
     let db = tenants(&["acme", "globex"]).await;
-    ends(operator(&db, "pause --reason r --source globex"), 0).await;
+    expect_exit(operator(&db, "pause --reason r --source globex"), 0).await;
     let text = Process::start(operator(&db, "status")).ended().await.stdout;
     assert!(text.contains("with a pause: globex\n"), "{text}");
 }
@@ -203,8 +204,8 @@ async fn status_names_a_paused_source_before_it_is_a_problem() {
 #[tokio::test]
 async fn status_and_the_console_show_a_dead_server_once_and_mark_a_paused_source() {
     let db = tenants(&["acme"]).await;
-    kill(&db, "acme").await;
-    ends(operator(&db, "pause --reason r --source acme"), 0).await;
+    add_dead_message(&db, "acme").await;
+    expect_exit(operator(&db, "pause --reason r --source acme"), 0).await;
     // Bound but not listening, so it refuses connections.
     let dead = tokio::net::TcpSocket::new_v4().unwrap();
     dead.bind(([127, 0, 0, 1], 0).into()).unwrap();
@@ -215,7 +216,7 @@ async fn status_and_the_console_show_a_dead_server_once_and_mark_a_paused_source
          INSERT INTO public.tenant SELECT 'x' || n, 'x' || n, {port} FROM generate_series(1, 30) AS n"
     ))
     .await;
-    let text = ends(operator(&db, "status"), 1).await.stdout;
+    let text = expect_exit(operator(&db, "status"), 1).await.stdout;
     assert_eq!(text.matches("failed: ").count(), 1, "{text}");
     assert!(text.contains("warning: acme (paused)\n"), "{text}");
 
@@ -233,7 +234,7 @@ async fn status_and_the_console_show_a_dead_server_once_and_mark_a_paused_source
 }
 
 #[tokio::test]
-async fn an_empty_list_is_a_problem_except_for_migrate_and_purge() {
+async fn an_empty_source_list_is_a_problem_except_for_migrate_and_purge() {
     let db = tenants(&[]).await;
     for args in [
         "status",
@@ -247,6 +248,6 @@ async fn an_empty_list_is_a_problem_except_for_migrate_and_purge() {
         assert!(all["ok"] == false && all["error"]["code"] == "empty_catalogue", "{args}: {all}");
     }
     for args in ["migrate", "purge"] {
-        ends(operator(&db, args), 0).await;
+        expect_exit(operator(&db, args), 0).await;
     }
 }

@@ -40,10 +40,10 @@ impl Console {
         (head.split(' ').nth(1).unwrap().parse().unwrap(), reply)
     }
 
-    pub(super) async fn assert_refuses(&self, request: &Value, status: u16, said: &str) {
+    pub(super) async fn assert_refuses(&self, request: &Value, status: u16, expected: &str) {
         let (found, reply) = self.send(request).await;
         assert_eq!(found, status, "{request}: {reply}");
-        assert!(reply["error"].as_str().unwrap().contains(said), "{request}: {reply}");
+        assert!(reply["error"].as_str().unwrap().contains(expected), "{request}: {reply}");
     }
 }
 
@@ -64,11 +64,11 @@ async fn post(host: &str, path: &str, headers: &str, body: &Value) -> (String, V
 }
 
 #[tokio::test]
-async fn a_wrong_command_gets_400_from_every_console() {
+async fn an_invalid_command_gets_400_from_a_normal_and_a_read_only_console() {
     let db = Database::fresh().await;
     for args in [&["ui"][..], &["ui", "--read-only"]] {
         let console = Console::start(command(&db.url(), args)).await;
-        for (request, said) in [
+        for (request, expected) in [
             (json!({"command": "stats"}), "`stats`"),
             (json!({"command": "migrate"}), "outbox migrate"),
             (json!({"command": "migrate", "check": true}), "outbox migrate"),
@@ -76,7 +76,7 @@ async fn a_wrong_command_gets_400_from_every_console() {
             (json!({"command": "dead", "destination": "a\0"}), "\"destination\" has a NUL"),
             (json!({"command": "pause", "reason": "\0"}), "\"reason\" has a NUL"),
         ] {
-            console.assert_refuses(&request, 400, said).await;
+            console.assert_refuses(&request, 400, expected).await;
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Whether `outbox verify` follows an alarm to its subscribers. `infra/e2e` runs it on whole stacks.
+//! `outbox verify` checks that alarms can reach their subscribers. `infra/e2e` runs it on whole
+//! stacks.
 
 use outbox_tests::endpoint::ScriptedCloudWatch;
 use outbox_tests::{LambdaAnswer, Queue, ScriptedLambda, Topic, program};
@@ -38,7 +39,7 @@ impl Stack {
         Self { name, topic, cloudwatch, lambda, _probe: probe }
     }
 
-    /// Its topic delivers to the queue.
+    /// A stack whose alarm topic delivers to the returned queue.
     async fn with_pager() -> (Self, Queue) {
         let (stack, pager) = (Self::notifying(Topic::standard().await).await, pager().await);
         stack.topic.deliver_to(&pager).await;
@@ -96,7 +97,7 @@ async fn set_queue(queue: &Queue, name: &str, value: &str) {
     set.queue_url(queue.url()).attributes(name.into(), value).send().await.unwrap();
 }
 
-/// A queue that admits SNS.
+/// A queue whose policy allows SNS to send.
 async fn pager() -> Queue {
     let queue = Queue::standard().await;
     set_queue(&queue, "Policy", &policy("Allow", "sns", &json!({}))).await;
@@ -104,7 +105,7 @@ async fn pager() -> Queue {
 }
 
 #[tokio::test]
-async fn the_topics_policy_must_admit_every_alarm() {
+async fn the_topics_policy_must_allow_every_alarm_to_publish() {
     let (stack, _pager) = Stack::with_pager().await;
     stack.assert_finds(TOPIC, "ok", "admits CloudWatch").await;
     for (effect, condition, severity, text) in [
@@ -119,7 +120,7 @@ async fn the_topics_policy_must_admit_every_alarm() {
 }
 
 #[tokio::test]
-async fn a_key_on_the_topic_or_its_queue_is_never_ok() {
+async fn a_kms_key_on_the_topic_or_its_queue_is_a_note_or_a_problem() {
     let (stack, pager) = Stack::with_pager().await;
     stack.set_topic("KmsMasterKeyId", "alias/ours").await;
     stack.assert_finds(TOPIC, "note", "alias/ours").await;
@@ -130,7 +131,7 @@ async fn a_key_on_the_topic_or_its_queue_is_never_ok() {
 }
 
 #[tokio::test]
-async fn one_subscriber_must_be_confirmed_and_admit_sns() {
+async fn at_least_one_subscriber_must_be_confirmed_and_allow_sns() {
     let stack = Stack::notifying(Topic::standard().await).await;
     stack.assert_finds(TOPIC, "problem", "no subscriber").await;
     stack.subscribe("email", "ops@example.com").await;
@@ -148,7 +149,7 @@ async fn one_subscriber_must_be_confirmed_and_admit_sns() {
 }
 
 #[tokio::test]
-async fn a_subscribed_function_must_admit_sns() {
+async fn a_subscribed_function_must_allow_sns_to_invoke_it() {
     let mut stack = Stack::notifying(Topic::standard().await).await;
     stack.subscribe("lambda", "arn:aws:lambda:us-east-1:000000000000:function:pager").await;
     stack.assert_finds(TOPIC, "problem", "allow lambda:InvokeFunction").await;
@@ -175,7 +176,7 @@ async fn each_alarm_must_pass_the_filter_of_some_subscriber() {
 }
 
 #[tokio::test]
-async fn an_action_that_is_not_a_standard_topic_is_never_ok() {
+async fn an_alarm_action_other_than_an_existing_standard_topic_is_a_note_or_a_problem() {
     let mut stack = Stack::notifying(Topic::standard().await).await;
     for (action, severity, text) in [
         (format!("{}-gone", stack.topic.arn()), "problem", "does not exist"),

@@ -4,15 +4,15 @@ use outbox_tests::{Ended, Function, LambdaAnswer, Process, Queue, ScriptedLambda
 use tokio::process::Command;
 
 mod advice;
+mod batches;
 mod errors;
 mod parity;
 mod read_only;
 mod receivers;
 mod replay;
 mod sources;
-mod steps;
 
-const DIE: &str = "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused'";
+const MARK_ALL_DEAD: &str = "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused'";
 
 /// An admin function on that database, and a Lambda API in front of it.
 async fn admin(

@@ -48,9 +48,9 @@ async fn a_verb_wakes_the_relay_only_if_it_may_have_made_messages_ready() {
 #[tokio::test]
 async fn a_failed_wake_is_reported_and_does_not_fail_the_verb() {
     let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
-    let (code, said) = run(&db, &format!("{}-deleted", queue.url()), "enqueue --file -").await;
+    let (code, output) = run(&db, &format!("{}-deleted", queue.url()), "enqueue --file -").await;
     assert_eq!((code, db.count("pending").await), (Some(0), 1));
-    assert!(said.contains("could not send to the wake queue"), "{said}");
+    assert!(output.contains("could not send to the wake queue"), "{output}");
 }
 
 #[tokio::test]
@@ -60,7 +60,11 @@ async fn without_a_wake_queue_an_operator_is_warned_of_a_slow_timer() {
         let report = format!("jsonb_build_object('interval_seconds', {seconds})");
         db.run(&format!("SELECT outbox.record_run('relay', 'test', 1, NULL, {report})")).await;
         run(&db, "", "pause --reason r").await;
-        let (code, said) = run(&db, "", "resume --reason r").await;
-        assert_eq!((code, said.contains("OUTBOX_WAKE_QUEUE_URL")), (Some(0), is_warned), "{said}");
+        let (code, output) = run(&db, "", "resume --reason r").await;
+        assert_eq!(
+            (code, output.contains("OUTBOX_WAKE_QUEUE_URL")),
+            (Some(0), is_warned),
+            "{output}"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! What it says of the database and the login.
+//! What `outbox doctor` reports about the database and the login.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use super::{findings_as, problem, read, severities};
 use crate::cli::{command, outbox, sentence};
 use crate::database::pooler::PgBouncer;
 
-/// A destination that nobody looks at here.
+/// A placeholder destination. These tests ignore its findings.
 fn orders() -> Value {
     json!({ "orders": "arn:aws:sqs:us-east-1:000000000000:orders" })
 }
 
-/// Privilege, object and columns of each grant to the role in a fresh outbox, those of PUBLIC aside.
+/// The privilege, object and column of each grant to the role, without the grants to PUBLIC.
 async fn granted(db: &Database, group: &str) -> BTreeSet<String> {
     let sql = format!(
         "SELECT coalesce(string_agg(granted.text, '; '), '') FROM (
@@ -42,7 +42,7 @@ async fn granted(db: &Database, group: &str) -> BTreeSet<String> {
     db.value::<String>(&sql).await.split("; ").map(str::to_owned).collect()
 }
 
-/// The same of what a role is said to need.
+/// The privileges that `Login::rights` lists, in the format of [`granted`].
 fn needed(role: Login) -> BTreeSet<String> {
     let rights = role.rights().iter().flat_map(|(privilege, object, columns)| {
         let names = columns.split(", ").map(move |column| match column {
@@ -55,7 +55,7 @@ fn needed(role: Login) -> BTreeSet<String> {
 }
 
 #[tokio::test]
-async fn each_login_needs_what_the_migrations_grant_and_the_purge_a_part_of_the_admins() {
+async fn the_listed_privileges_match_the_grants_and_purge_needs_a_subset_of_admin() {
     let db = Database::fresh().await;
     for role in [Login::Relay, Login::Admin, Login::Producer, Login::Consumer] {
         assert_eq!(needed(role), granted(&db, role.group()).await, "{role:?}");
@@ -63,9 +63,9 @@ async fn each_login_needs_what_the_migrations_grant_and_the_purge_a_part_of_the_
     assert!(needed(Login::Purge).is_subset(&needed(Login::Admin)));
 }
 
-/// Each in a login of its own, with the rights of the table and no role of the outbox.
+/// Each case uses a new login that gets the privileges directly, not through an outbox role.
 #[tokio::test]
-async fn what_a_purge_is_said_to_need_is_enough_for_it_and_nothing_of_it_can_be_left_out() {
+async fn the_privileges_listed_for_purge_are_sufficient_and_all_necessary() {
     let db = Database::fresh().await;
     db.run("REVOKE EXECUTE ON FUNCTION outbox.schema_version, outbox.serves_since, outbox.check_schema, outbox.installed_version FROM PUBLIC")
         .await;
@@ -87,11 +87,11 @@ async fn what_a_purge_is_said_to_need_is_enough_for_it_and_nothing_of_it_can_be_
             db.run(&format!("GRANT {privilege} {columns} ON {on} TO {login}")).await;
         }
         let (found, code) = findings_as("purge", &url, &orders()).await;
-        // Only a purge that meets a later schema asks which programs that serves.
+        // A purge calls `serves_since` only if the schema is newer than the program.
         let version =
             SCHEMA_VERSION + i32::from(left_out.is_some_and(|n| rights[n].1 == "serves_since"));
         db.run(&format!("CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN {version}")).await;
-        // The first deployed purge with an archive needs the most.
+        // The first run of a deployed purge with an archive needs the most privileges.
         db.run("DELETE FROM outbox.identity; DELETE FROM outbox.place; DELETE FROM outbox.message")
             .await;
         crate::operations::archive::old(&db, 3).await;
@@ -112,7 +112,8 @@ async fn what_a_purge_is_said_to_need_is_enough_for_it_and_nothing_of_it_can_be_
         assert_eq!(code, Some(0), "{found:?}");
         assert_eq!(severities(&found, "role"), ["ok"], "{found:?}");
         purged.unwrap();
-        // It can't see what an older release has archived, so by hand it needs both settings.
+        // This login can't see whether an older release archived, so a manual purge needs both
+        // settings.
         let refused = outbox(&url, &["purge"]).await;
         assert!(sentence(&refused).contains("lacks SELECT"), "{}", refused.output);
         let mut by_hand = command(&url, &["purge", "--dry-run"]);
@@ -123,7 +124,7 @@ async fn what_a_purge_is_said_to_need_is_enough_for_it_and_nothing_of_it_can_be_
 }
 
 #[tokio::test]
-async fn a_login_is_judged_by_what_it_is_for_and_needs_no_destinations_but_as_a_relay() {
+async fn a_login_is_checked_for_its_role_and_only_a_relay_needs_destinations() {
     let db = Database::fresh().await;
     db.pending(2).await;
     for (member_of, args) in [
@@ -159,9 +160,9 @@ async fn a_login_is_judged_by_what_it_is_for_and_needs_no_destinations_but_as_a_
     }
 }
 
-/// A deed of an owner that the roles' members can't mend.
+/// If the owner revokes a privilege from the role itself, granting the role again doesn't help.
 #[tokio::test]
-async fn a_right_that_the_role_itself_has_lost_is_named_with_its_grant() {
+async fn a_privilege_revoked_from_the_role_is_reported_with_the_grant_that_restores_it() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_admin").await;
     db.run("REVOKE DELETE ON outbox.message FROM outbox_admin").await;
@@ -172,7 +173,7 @@ async fn a_right_that_the_role_itself_has_lost_is_named_with_its_grant() {
                   GRANT EXECUTE ON FUNCTION outbox.record_run TO outbox_admin`";
     assert!(problem(&found, "role").contains(grants), "{found:?}");
 
-    // There are more functions of this name than a sentence has statements.
+    // `enqueue` has too many overloads to list a GRANT for each.
     let url = db.url_as("outbox_producer").await;
     db.run(
         "DO $$ DECLARE f regprocedure; BEGIN
@@ -190,31 +191,30 @@ async fn a_right_that_the_role_itself_has_lost_is_named_with_its_grant() {
 }
 
 #[tokio::test]
-async fn a_statement_that_goes_past_its_index_is_a_problem_though_nothing_is_slow_yet() {
+async fn a_plan_that_misses_its_index_is_a_problem_even_on_an_empty_table() {
     let db = Database::fresh().await;
     let (relay, admin) = (db.url_as("outbox_relay").await, db.url_as("outbox_admin").await);
-    // Of the same name, so that only its definition gives it away.
+    // The new indexes have the same names, and differ only in their definitions.
     db.run("DROP INDEX outbox.message_scheduled_idx").await;
     db.run("CREATE INDEX message_scheduled_idx ON outbox.message (claimed_by)").await;
     db.run("ALTER TABLE outbox.message DROP CONSTRAINT message_pkey").await;
     db.run("CREATE INDEX message_pkey ON outbox.message (claimed_by)").await;
     let (found, code) = findings_as("relay", &relay, &orders()).await;
     assert_eq!(code, Some(1), "{found:?}");
-    let said = problem(&found, "plans");
-    assert!(said.contains("claim ") && said.contains("message_scheduled_idx"), "{said}");
+    let text = problem(&found, "plans");
+    assert!(text.contains("claim ") && text.contains("message_scheduled_idx"), "{text}");
     assert!(
         problem(&found, "indexes").contains("message_scheduled_idx has been changed"),
         "{found:?}"
     );
 
     let (found, _) = findings_as("purge", &admin, &orders()).await;
-    let said = problem(&found, "plans");
-    assert!(said.contains("purge ") && said.contains("message_pkey"), "{said}");
+    let text = problem(&found, "plans");
+    assert!(text.contains("purge ") && text.contains("message_pkey"), "{text}");
 }
 
-/// With statistics of each kind: of a table that is empty, that has been drained, and that is full.
 #[tokio::test]
-async fn no_statistics_make_the_plans_a_problem() {
+async fn the_plans_are_ok_with_statistics_of_a_drained_table_and_of_a_backlog() {
     let db = Database::fresh().await;
     let (relay, admin) = (db.url_as("outbox_relay").await, db.url_as("outbox_admin").await);
     for state in ["dispatched_at = now()", "dispatched_at = NULL"] {
@@ -228,9 +228,9 @@ async fn no_statistics_make_the_plans_a_problem() {
     }
 }
 
-/// Two connections at once are what a function has.
+/// A function uses two connections at once.
 #[tokio::test]
-async fn a_login_of_one_connection_is_told_so_and_is_no_reason_to_give_up() {
+async fn a_connection_limit_of_one_is_only_a_note() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_admin").await;
     let login = Url::parse(&url).unwrap().username().to_owned();
@@ -241,30 +241,30 @@ async fn a_login_of_one_connection_is_told_so_and_is_no_reason_to_give_up() {
 }
 
 #[tokio::test]
-async fn a_transaction_pooler_on_the_way_is_told_and_no_problem() {
+async fn a_transaction_pooler_is_detected_and_is_not_a_problem() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_admin").await;
     let pgbouncer = PgBouncer::start(&[&url]).await;
-    for (url, said) in
+    for (url, expected) in
         [(pgbouncer.url(&url), "through a transaction pooler"), (url, "no transaction pooler")]
     {
         let ended = outbox(&url, &["doctor", "--output", "ndjson"]).await;
         assert_eq!(ended.code, Some(0), "{}", ended.output);
-        assert!(ended.stdout.contains(said), "{}", ended.output);
+        assert!(ended.stdout.contains(expected), "{}", ended.output);
     }
 }
 
 #[tokio::test]
-async fn it_says_why_the_doorbell_is_off_and_reports_a_wrongly_declared_pooler() {
+async fn doctor_explains_why_the_doorbell_is_off_and_reports_a_wrongly_declared_pooler() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_admin").await;
     let shared = PgBouncer::start(&[&url]).await;
     let own = PgBouncer::start_with(&[&url], "pool_mode = session").await;
-    let says = async |url: &str, setting: Option<(&str, &str)>, said: &str, code: i32| {
+    let says = async |url: &str, setting: Option<(&str, &str)>, expected: &str, code: i32| {
         let mut doctor = command(url, &["doctor", "--output", "ndjson"]);
         doctor.envs(setting);
         let ended = Process::start(doctor).ended().await;
-        assert!(ended.code == Some(code) && ended.stdout.contains(said), "{}", ended.output);
+        assert!(ended.code == Some(code) && ended.stdout.contains(expected), "{}", ended.output);
     };
     let declared = Some(("OUTBOX_SESSION_POOLER", "true"));
     says(&url, Some(("OUTBOX_DOORBELL", "false")), "off, because OUTBOX_DOORBELL", 0).await;

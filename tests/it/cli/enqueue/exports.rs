@@ -1,4 +1,4 @@
-//! Files that psql and our own commands write.
+//! `outbox enqueue` with files exported by psql or by `outbox` itself.
 
 use outbox_tests::Database;
 use serde_json::{Value, json};
@@ -7,7 +7,7 @@ use super::enqueue;
 use crate::cli::outbox;
 use crate::schema::upgrade::client_program;
 
-const WHAT_IS_SENT: &str = "
+const SENT_COLUMNS: &str = "
     SELECT jsonb_agg(jsonb_build_array(message_id, destination, message_type, message_group, payload, headers, content_type,
                                        correlation_id, traceparent, created_at) ORDER BY id)
     FROM outbox.message";
@@ -51,9 +51,9 @@ async fn rows_of_our_tables_and_views_arrive_unchanged_and_are_not_overdue() {
     }
     for export in exports {
         to.run("DELETE FROM outbox.message").await;
-        let (code, said) = enqueue(&producer, &export, &[]).await;
-        assert!(code == Some(0) && !said.contains("outbox:"), "{said}{export}");
-        assert_eq!(to.value::<Value>(WHAT_IS_SENT).await, from.value::<Value>(WHAT_IS_SENT).await);
+        let (code, output) = enqueue(&producer, &export, &[]).await;
+        assert!(code == Some(0) && !output.contains("outbox:"), "{output}{export}");
+        assert_eq!(to.value::<Value>(SENT_COLUMNS).await, from.value::<Value>(SENT_COLUMNS).await);
         let is_new = "SELECT due = 4 AND oldest_due_seconds < 3600 FROM outbox.backlog";
         assert!(to.value::<bool>(is_new).await, "{export}");
     }
@@ -67,13 +67,13 @@ async fn an_export_without_payloads_is_refused_with_the_cause() {
         outbox(&db.url(), &["list", "--output", "ndjson"]).await.stdout,
         psql(&db, "-XAt", "SELECT row_to_json(m) FROM outbox.message_status AS m").await,
     ] {
-        let (code, said) = enqueue(&db.url(), &export, &[]).await;
-        assert!(code == Some(1) && said.contains("exported without its payload"), "{said}");
+        let (code, output) = enqueue(&db.url(), &export, &[]).await;
+        assert!(code == Some(1) && output.contains("exported without its payload"), "{output}");
     }
 }
 
 #[tokio::test]
-async fn what_psql_has_changed_is_refused_with_the_export_that_works() {
+async fn an_export_mangled_by_psql_is_refused_with_a_psql_command_that_works() {
     let from = with_dead(r#"E'two\nlines', '{"a": 1}'"#).await;
     let to = Database::fresh().await;
     let rows = "SELECT row_to_json(m) FROM outbox.dead_letter AS m ORDER BY id";
@@ -98,15 +98,15 @@ async fn what_psql_has_changed_is_refused_with_the_export_that_works() {
         ("-X", columns.to_owned(), "table"),
         ("-Xt", array.to_owned(), "table"),
     ] {
-        let (code, said) = enqueue(&to.url(), &psql(&from, options, &command).await, &[]).await;
-        assert!(code == Some(1) && said.contains(cause), "{options} {command}: {said}");
-        assert!(said.contains("psql -XAtc"), "{said}");
+        let (code, output) = enqueue(&to.url(), &psql(&from, options, &command).await, &[]).await;
+        assert!(code == Some(1) && output.contains(cause), "{options} {command}: {output}");
+        assert!(output.contains("psql -XAtc"), "{output}");
     }
     assert_eq!(to.count("pending").await, 0);
 }
 
 #[tokio::test]
-async fn no_created_at_hides_a_message_or_sends_it_early() {
+async fn created_at_can_neither_hide_a_message_nor_send_it_early() {
     let db = Database::fresh().await;
     let line = |created_at: &str, available_at: Option<&str>| {
         json!({
@@ -117,8 +117,8 @@ async fn no_created_at_hides_a_message_or_sends_it_early() {
     };
     let input =
         [line("2999-01-01", None), line("infinity", None), line("2020-01-01", Some("2999-01-01"))];
-    let (code, said) = enqueue(&db.url_as("outbox_producer").await, &input.join("\n"), &[]).await;
-    assert!(code == Some(0) && said.contains("line 2: created_at"), "{said}");
+    let (code, output) = enqueue(&db.url_as("outbox_producer").await, &input.join("\n"), &[]).await;
+    assert!(code == Some(0) && output.contains("line 2: created_at"), "{output}");
     let times = "SELECT jsonb_agg(jsonb_build_array(created_at BETWEEN now() - interval '1 hour' AND now(), available_at > now())
                                   ORDER BY id)
                  FROM outbox.message";

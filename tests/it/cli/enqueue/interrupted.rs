@@ -1,4 +1,4 @@
-//! A signal or a lost connection, wherever the program is waiting.
+//! `outbox enqueue` is interrupted while it waits for input, an insert or a commit.
 
 use std::process::Stdio;
 
@@ -15,7 +15,8 @@ fn send(child: &Child, signal: Signal) {
     kill_process(pid, signal).unwrap();
 }
 
-/// Starts it on a pipe, through `env` with that option, and waits until two lines are committed.
+/// Starts `outbox enqueue` on a pipe, through `env` with that option, and waits until two lines are
+/// committed.
 async fn waiting_for_a_pipe(db: &Database, option: &str) -> Child {
     let mut command = Command::new("env");
     command.env_clear().env("OUTBOX_DATABASE_URL", db.url()).kill_on_drop(true);
@@ -30,7 +31,8 @@ async fn waiting_for_a_pipe(db: &Database, option: &str) -> Child {
     child
 }
 
-/// Starts it on 1,200 lines, and waits until the message 1100 is blocked by a lock that `db` holds.
+/// Starts `outbox enqueue` on 1,200 lines, and waits until message 1100 is blocked by a lock that
+/// `db` holds.
 async fn blocked(db: &Database, timing: &str, on_cancel: &str) -> Child {
     db.run(&format!(
         "CREATE FUNCTION wait() RETURNS trigger LANGUAGE plpgsql AS $$
@@ -54,16 +56,16 @@ async fn blocked(db: &Database, timing: &str, on_cancel: &str) -> Child {
 }
 
 #[tokio::test]
-async fn each_signal_ends_the_wait_for_a_pipe_and_says_where_to_go_on() {
+async fn each_signal_stops_reading_a_pipe_and_prints_the_line_to_resume_from() {
     for signal in [Signal::INT, Signal::TERM, Signal::HUP] {
         let db = Database::fresh().await;
         let mut child = waiting_for_a_pipe(&db, "--default-signal=HUP").await;
         let _still_open = child.stdin.take();
         send(&child, signal);
-        let (code, answer, said) = ended(child).await;
+        let (code, answer, output) = ended(child).await;
         let expected = json!({ "enqueued": 2, "last_line": 2, "next_line": 3 });
         assert_eq!((code, answer), (Some(1), expected));
-        assert!(said.contains("signal") && said.contains("--from-line 3"), "{said}");
+        assert!(output.contains("signal") && output.contains("--from-line 3"), "{output}");
     }
 }
 
@@ -78,14 +80,14 @@ async fn under_nohup_a_hangup_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_signal_cancels_a_blocked_insert_or_commit_and_the_rest_follows_once() {
+async fn a_signal_cancels_a_blocked_insert_or_commit_and_resuming_adds_no_duplicates() {
     for timing in ["IMMEDIATE", "DEFERRED"] {
         let db = Database::fresh().await;
         let child = blocked(&db, timing, "RAISE").await;
         send(&child, Signal::TERM);
-        let (code, answer, said) = ended(child).await;
+        let (code, answer, output) = ended(child).await;
         let expected = json!({ "enqueued": 1_000, "last_line": 1_000, "next_line": 1_001 });
-        assert_eq!((code, answer), (Some(1), expected), "{said}");
+        assert_eq!((code, answer), (Some(1), expected), "{output}");
         db.lock_waits(0).await;
 
         db.run("SELECT pg_advisory_unlock(1)").await;
@@ -96,16 +98,16 @@ async fn a_signal_cancels_a_blocked_insert_or_commit_and_the_rest_follows_once()
 }
 
 #[tokio::test]
-async fn a_commit_without_an_answer_comes_with_a_query_for_its_outcome() {
+async fn a_commit_in_doubt_is_reported_with_a_query_for_its_outcome() {
     let db = Database::fresh().await;
     let child = blocked(&db, "DEFERRED", "NULL").await;
     send(&child, Signal::INT);
-    let (_, answer, said) = ended(child).await;
+    let (_, answer, output) = ended(child).await;
     assert_eq!((answer.get("next_line"), &answer["in_doubt"]["last_line"]), (None, &json!(1_200)));
-    assert!(said.contains("committed, continue with --from-line 1201"), "{said}");
-    assert!(said.contains("aborted, with --from-line 1001"), "{said}");
+    assert!(output.contains("committed, continue with --from-line 1201"), "{output}");
+    assert!(output.contains("aborted, with --from-line 1001"), "{output}");
 
-    let query = said.split_once("Run ").unwrap().1.split_once(" in the database").unwrap().0;
+    let query = output.split_once("Run ").unwrap().1.split_once(" in the database").unwrap().0;
     assert_eq!(db.value::<String>(query).await, "in progress");
     db.run("SELECT pg_advisory_unlock(1)").await;
     committed(&db, 1_200).await;

@@ -1,4 +1,4 @@
-//! Input that arrives slowly.
+//! `outbox enqueue` with input that arrives slowly through a pipe.
 
 use std::process::Stdio;
 
@@ -39,8 +39,8 @@ async fn complete_lines_are_committed_while_the_next_is_unfinished() {
         committed(&db, 2).await;
         assert_eq!(n_open_transactions(&db).await, 0);
         write(&mut child, encode(rest)).await;
-        let (code, answer, said) = ended(child).await;
-        assert_eq!((code, answer), (Some(0), json!({ "enqueued": 3, "last_line": 3 })), "{said}");
+        let (code, answer, output) = ended(child).await;
+        assert_eq!((code, answer), (Some(0), json!({ "enqueued": 3, "last_line": 3 })), "{output}");
     }
 }
 

@@ -1,4 +1,5 @@
-//! A copy of the database lists the original's places in S3. The fault campaign also makes copies by base backup.
+//! `outbox erase` and `outbox purge` in a copy of the database, which still lists the original's S3
+//! locations. The fault campaign also tests copies made by base backup.
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use outbox_tests::{Bucket, Database, Function, Process, Queue, program};
 use serde_json::json;
 
 use super::denying::reply_denying;
-use super::{SECRET, n_with, send, send_large};
+use super::{SECRET, n_versions_with, send, send_large};
 use crate::cli::replay::archive::purge;
 use crate::cli::replay::{operator, reply, run};
 use crate::repository::markdown::page;
@@ -14,7 +15,8 @@ use crate::schema::upgrade::{dump, run_psql};
 
 const ERASE: &str = "erase --yes --reason request --group ada";
 
-/// Its bucket has a body of `ada`, one of `bob`, and an archive object with both messages.
+/// The original database. Its bucket has a body of `ada`, one of `bob`, and an archive object with
+/// both messages.
 async fn production() -> (Database, Bucket) {
     let (db, bucket, queue) = tokio::join!(Database::fresh(), Bucket::create(), Queue::standard());
     send_large(&db, &bucket, &queue).await;
@@ -60,45 +62,45 @@ async fn a_copy_purges_and_erases_without_changing_the_originals_bucket() {
                 assert!(left.contains(&format!("{option} {}", bucket.archive_url())), "{left}");
             }
         }
-        assert_eq!(n_with(&own_bucket, SECRET).await, 0);
+        assert_eq!(n_versions_with(&own_bucket, SECRET).await, 0);
         assert_eq!(contents(&bucket).await, before);
     }
 }
 
 #[tokio::test]
-async fn a_restore_erases_everything_once_the_operator_has_named_its_places() {
+async fn a_restored_database_erases_in_s3_once_the_operator_names_the_locations() {
     let (db, bucket) = production().await;
     let (restore, place) = (restored(&db).await, bucket.archive_url());
     reply(&restore, "erase --yes --reason request --group nobody", 0).await;
     reply(&restore, &format!("{ERASE} --archive {place}"), 1).await;
-    assert_eq!(n_with(&bucket, SECRET).await, 1);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 1);
     reply(&restore, &format!("{ERASE} --bodies {place}"), 0).await;
-    assert_eq!(n_with(&bucket, SECRET).await, 0);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 0);
     reply(&restore, "erase --yes --reason request --group bob", 1).await;
 }
 
 #[tokio::test]
-async fn a_restores_own_relay_and_purge_confirm_its_places_with_nothing_to_store() {
+async fn even_an_idle_relay_and_purge_confirm_the_s3_locations_of_a_restored_database() {
     let (db, bucket) = production().await;
     let restore = restored(&db).await;
     send(&restore, &bucket, &Queue::standard().await).await;
     deployed_purge(&restore, &bucket).await;
     reply(&restore, "purge", 0).await;
     reply(&restore, ERASE, 0).await;
-    assert_eq!(n_with(&bucket, SECRET).await, 0);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 0);
 }
 
 #[tokio::test]
-async fn a_purge_by_hand_confirms_the_archive_that_it_is_given() {
+async fn a_manual_purge_confirms_the_archive_that_it_is_given() {
     let (db, bucket) = production().await;
     let restore = restored(&db).await;
     purge(&restore, &bucket).await;
     reply(&restore, &format!("{ERASE} --bodies {}", bucket.archive_url()), 0).await;
-    assert_eq!(n_with(&bucket, SECRET).await, 0);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 0);
 }
 
 #[tokio::test]
-async fn the_operators_settings_name_places_that_are_newer_than_the_backup() {
+async fn s3_locations_missing_from_the_backup_are_taken_from_the_operators_settings() {
     let (db, bucket) = production().await;
     let (restore, queue) = tokio::join!(restored(&db), Queue::standard());
     restore.run("DELETE FROM outbox.place").await;
@@ -107,11 +109,16 @@ async fn the_operators_settings_name_places_that_are_newer_than_the_backup() {
     erase.env("OUTBOX_DESTINATIONS", json!({ "orders": orders }).to_string());
     erase.env("OUTBOX_ARCHIVE", bucket.archive_url());
     let ended = Process::start(erase).ended().await;
-    assert_eq!((ended.code, n_with(&bucket, SECRET).await), (Some(0), 0), "{}", ended.output);
+    assert_eq!(
+        (ended.code, n_versions_with(&bucket, SECRET).await),
+        (Some(0), 0),
+        "{}",
+        ended.output
+    );
 }
 
 #[tokio::test]
-async fn a_copy_does_not_finish_the_originals_erasure_in_a_place_that_was_typed_there() {
+async fn a_copy_does_not_inherit_an_s3_location_from_the_originals_unfinished_erasure() {
     let (db, bucket) = production().await;
     db.run("DELETE FROM outbox.place").await;
     let typed = format!("{ERASE} --bodies {}", bucket.archive_url());
@@ -121,18 +128,18 @@ async fn a_copy_does_not_finish_the_originals_erasure_in_a_place_that_was_typed_
         let left = reply(&copy, ERASE, 1).await["in_s3"]["left"].to_string();
         assert!(left.contains("--bodies"), "{left}");
     }
-    assert_eq!(n_with(&bucket, SECRET).await, 2);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 2);
 }
 
 #[tokio::test]
-async fn rows_that_are_copied_into_an_outbox_confirm_nothing() {
+async fn rows_copied_into_another_outbox_do_not_confirm_s3_locations() {
     let (db, bucket) = production().await;
     let copy = Database::fresh().await;
     let rows = dump(&db, &["--data-only", "--exclude-table", "outbox.place"]).await;
     run_psql(&copy.url(), &rows, &[]).await.unwrap();
     let left = reply(&copy, ERASE, 1).await["in_s3"]["left"].to_string();
     assert!(left.contains("add --archive") && left.contains("add --bodies"), "{left}");
-    assert_eq!(n_with(&bucket, SECRET).await, 2);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 2);
 }
 
 #[tokio::test]
@@ -150,5 +157,5 @@ async fn after_the_manuals_step_for_staging_a_copy_may_even_share_the_originals_
     reply(&staging, ERASE, 1).await;
     let after = contents(&bucket).await;
     assert!(before.iter().all(|it| after.contains(it)));
-    assert_eq!(n_with(&bucket, SECRET).await, 2);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 2);
 }

@@ -9,7 +9,7 @@ use crate::schema::upgrade::dump;
 
 const ERASE: &str = "erase --yes --reason request";
 
-async fn samples(db: &Database) -> String {
+async fn statistics(db: &Database) -> String {
     db.value("SELECT coalesce(string_agg(s::text, ''), '') FROM pg_stats AS s WHERE schemaname = 'outbox'").await
 }
 
@@ -18,7 +18,7 @@ async fn n_unfinished(db: &Database) -> usize {
 }
 
 #[tokio::test]
-async fn a_dump_and_the_statistics_keep_neither_the_name_nor_the_trace() {
+async fn the_erased_key_is_gone_from_a_dump_and_from_planner_statistics() {
     let key = r#"(lovelace+1)\"é@example.com"#;
     for (by, is_purged) in [("group", false), ("correlation-id", true)] {
         let db = Database::fresh().await;
@@ -34,10 +34,10 @@ async fn a_dump_and_the_statistics_keep_neither_the_name_nor_the_trace() {
         }
         db.run("UPDATE outbox.message SET dispatched_at = now(); ANALYZE outbox.message, outbox.audit, outbox.replay").await;
         db.run(&format!("DELETE FROM outbox.message WHERE {is_purged}")).await;
-        assert!(samples(&db).await.contains("lovelace"));
+        assert!(statistics(&db).await.contains("lovelace"));
 
         reply(&db, &format!("erase --yes --reason {key} --{by} {key}"), 0).await;
-        let all = dump(&db, &[]).await + &samples(&db).await;
+        let all = dump(&db, &[]).await + &statistics(&db).await;
         assert_eq!(all.lines().find(|line| line.contains("lovelace")), None);
         assert_eq!(all.contains("babbage"), !is_purged);
         assert_eq!(db.count("dispatched").await, if is_purged { 0 } else { 7 });
@@ -45,7 +45,7 @@ async fn a_dump_and_the_statistics_keep_neither_the_name_nor_the_trace() {
 }
 
 #[tokio::test]
-async fn a_longer_name_and_an_ordinary_word_stay_in_the_reasons_of_other_commands() {
+async fn audit_reasons_that_contain_the_key_only_by_coincidence_are_unchanged() {
     let db = Database::fresh().await;
     db.run("INSERT INTO outbox.audit (actor, action, n_messages, reason) VALUES ('me', 'discard', 1, 'ticket 7 of customer-70')").await;
     for key in ["7", "customer-7"] {
@@ -78,7 +78,7 @@ async fn a_held_group_stays_held_and_the_erasure_is_unfinished_until_the_hold_en
 }
 
 #[tokio::test]
-async fn an_unfinished_replay_old_samples_and_hidden_rows_are_named() {
+async fn an_unfinished_replay_stale_statistics_and_hidden_rows_are_reported() {
     let db = Database::fresh().await;
     db.run(&format!(
         r#"SELECT outbox.start_replay('{{"message_group": "ada"}}', '{{"selection": {{}}}}', 1, 0, 'me', 'bug');

@@ -1,4 +1,5 @@
-//! The local S3 with fewer permissions. The emulator itself allows everything.
+//! A proxy in front of the local S3 that denies chosen requests. The emulator itself allows
+//! everything.
 
 use std::io;
 
@@ -15,7 +16,7 @@ type IsDenied = fn(&str) -> bool;
 /// A status and its error code.
 type S3Error = (u16, &'static str);
 
-/// The reply of a command that has to exit with that code.
+/// Runs a command through the proxy, checks its exit code and returns its JSON output.
 pub(super) async fn reply_denying(
     is_denied: IsDenied,
     db: &Database,
@@ -25,7 +26,7 @@ pub(super) async fn reply_denying(
     reply_refusing((403, "AccessDenied"), is_denied, db, args, code).await
 }
 
-/// The same with another error.
+/// Like [`reply_denying`], with a chosen S3 error.
 pub(super) async fn reply_refusing(
     error: S3Error,
     is_denied: IsDenied,

@@ -9,7 +9,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::denying::{reply_denying, reply_refusing};
-use super::{SECRET, customers, n_with, s3, send_large};
+use super::{SECRET, customers, n_versions_with, s3, send_large};
 use crate::cli::replay::archive::purge;
 use crate::cli::replay::{operator, reply};
 use crate::database::statement;
@@ -49,14 +49,17 @@ async fn put_unmarked(bucket: &Bucket, id: u32, group: &str, payload: &str) {
 }
 
 #[tokio::test]
-async fn old_versions_and_delete_markers_go_and_the_dry_run_says_the_same() {
+async fn old_versions_and_delete_markers_are_removed_as_the_dry_run_predicts() {
     let bucket = Bucket::versioned().await;
     let db = archived(&bucket).await;
     expire(&bucket, false).await;
     let preview = reply(&db, DRY_RUN, 0).await;
-    assert_eq!(n_with(&bucket, SECRET).await, 2);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 2);
     assert_eq!(reply(&db, ERASE, 0).await, preview);
-    assert_eq!((n_with(&bucket, SECRET).await, n_with(&bucket, "bobbob").await), (0, 2));
+    assert_eq!(
+        (n_versions_with(&bucket, SECRET).await, n_versions_with(&bucket, "bobbob").await),
+        (0, 2)
+    );
 
     reply(&db, "erase --yes --reason request --group bob", 0).await;
     let listed = s3().list_object_versions().bucket(bucket.name()).send().await.unwrap();
@@ -64,7 +67,7 @@ async fn old_versions_and_delete_markers_go_and_the_dry_run_says_the_same() {
 }
 
 #[tokio::test]
-async fn every_version_that_may_not_be_deleted_is_named_on_every_run() {
+async fn every_version_that_cannot_be_deleted_is_reported_on_every_run() {
     let bucket = Bucket::versioned().await;
     let db = archived(&bucket).await;
     let mut versions = bucket.versions().await.into_iter();
@@ -79,12 +82,12 @@ async fn every_version_that_may_not_be_deleted_is_named_on_every_run() {
     }
     assert_eq!(statement::run(&db, "unfinished_erasures", "").await.len(), 1);
     reply(&db, ERASE, 0).await;
-    assert_eq!(n_with(&bucket, SECRET).await, 0);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 0);
     assert_eq!(statement::run(&db, "unfinished_erasures", "").await.len(), 0);
 }
 
 #[tokio::test]
-async fn glacier_and_a_disabled_key_are_named_and_a_conflicting_write_is_repeated() {
+async fn glacier_and_a_disabled_kms_key_are_reported_and_a_conflicting_write_is_retried() {
     static IS_FIRST: AtomicBool = AtomicBool::new(true);
     let bucket = Bucket::create().await;
     let db = archived(&bucket).await;
@@ -100,11 +103,11 @@ async fn glacier_and_a_disabled_key_are_named_and_a_conflicting_write_is_repeate
         |line: &str| line.starts_with("PUT") && IS_FIRST.swap(false, Ordering::Relaxed);
     reply_refusing((409, "ConditionalRequestConflict"), writes_first, &db, ERASE, 0).await;
     assert!(!IS_FIRST.load(Ordering::Relaxed));
-    assert_eq!(n_with(&bucket, SECRET).await, 0);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 0);
 }
 
 #[tokio::test]
-async fn without_the_list_of_versions_only_a_bucket_without_versioning_counts_as_erased() {
+async fn if_listing_versions_is_denied_only_an_unversioned_bucket_counts_as_erased() {
     for (bucket, code) in [(Bucket::create().await, 0), (Bucket::versioned().await, 1)] {
         let db = archived(&bucket).await;
         reply_denying(
@@ -121,12 +124,12 @@ async fn without_the_list_of_versions_only_a_bucket_without_versioning_counts_as
 }
 
 #[tokio::test]
-async fn the_last_copy_of_other_customers_messages_is_named_and_kept() {
+async fn the_last_copy_of_other_customers_messages_is_reported_and_kept() {
     let bucket = Bucket::versioned().await;
     let db = archived(&bucket).await;
     expire(&bucket, true).await;
     assert!(reply(&db, ERASE, 1).await.to_string().contains("last copy"));
-    assert_eq!(n_with(&bucket, "bobbob").await, 2);
+    assert_eq!(n_versions_with(&bucket, "bobbob").await, 2);
 }
 
 #[tokio::test]
@@ -137,13 +140,16 @@ async fn a_waiting_message_keeps_its_body_until_it_is_discarded() {
     reply(&db, ERASE, 1).await;
     reply(&db, "discard --pending --tried 1 2 --reason request --yes", 0).await;
     reply(&db, &format!("{ERASE} --destination other"), 0).await;
-    assert_eq!(n_with(&bucket, SECRET).await, 1);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 1);
     reply(&db, ERASE, 0).await;
-    assert_eq!((n_with(&bucket, SECRET).await, n_with(&bucket, "bobbob").await), (0, 1));
+    assert_eq!(
+        (n_versions_with(&bucket, SECRET).await, n_versions_with(&bucket, "bobbob").await),
+        (0, 1)
+    );
 }
 
 #[tokio::test]
-async fn a_body_without_tags_is_matched_by_a_row_or_the_archive_or_else_named() {
+async fn an_untagged_body_is_matched_by_its_row_or_the_archive_or_else_reported() {
     let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
     let (message_id, place) = (Uuid::max(), bucket.archive_url());
     db.run(&format!(
@@ -162,30 +168,33 @@ async fn a_body_without_tags_is_matched_by_a_row_or_the_archive_or_else_named() 
         preview
     );
     assert!(preview["in_s3"]["n_left"] == 1 && preview.to_string().contains("-5-9"), "{preview}");
-    assert_eq!((n_with(&bucket, SECRET).await, bucket.versions().await.len()), (0, 4));
+    assert_eq!((n_versions_with(&bucket, SECRET).await, bucket.versions().await.len()), (0, 4));
 }
 
 #[tokio::test]
-async fn a_predecessors_objects_are_erased_only_on_request() {
+async fn objects_of_another_outbox_are_erased_only_on_request() {
     let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
     archived(&bucket).await;
     reply(&db, &format!("{ERASE} --other-outboxes"), 1).await;
     let erase = format!("{ERASE} --archive {0} --bodies {0}", bucket.archive_url());
     assert_eq!(reply(&db, &erase, 1).await["in_s3"]["n_left"], 2);
-    assert_eq!(n_with(&bucket, SECRET).await, 2);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 2);
     reply(&db, &format!("{erase} --other-outboxes"), 0).await;
-    assert_eq!((n_with(&bucket, SECRET).await, n_with(&bucket, "bobbob").await), (0, 2));
+    assert_eq!(
+        (n_versions_with(&bucket, SECRET).await, n_versions_with(&bucket, "bobbob").await),
+        (0, 2)
+    );
 }
 
 #[tokio::test]
-async fn a_typed_place_is_remembered_until_its_copy_is_gone() {
+async fn an_s3_location_given_as_an_option_is_remembered_until_the_erasure_succeeds() {
     let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
     put_unmarked(&bucket, 1, "ada", SECRET).await;
     for args in [format!("{ERASE} --archive {}", bucket.archive_url()), ERASE.to_owned()] {
         reply_denying(|line| line.starts_with("DELETE"), &db, &args, 1).await;
     }
     reply(&db, ERASE, 0).await;
-    assert_eq!(n_with(&bucket, SECRET).await, 0);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 0);
 }
 
 #[tokio::test]
@@ -194,11 +203,11 @@ async fn the_archived_messages_and_bodies_of_other_destinations_are_noted_and_ke
     let db = archived(&bucket).await;
     let erased = reply(&db, &format!("{ERASE} --destination other"), 0).await;
     assert_eq!(erased["notes"].to_string().matches("other destinations").count(), 2, "{erased}");
-    assert_eq!(n_with(&bucket, SECRET).await, 2);
+    assert_eq!(n_versions_with(&bucket, SECRET).await, 2);
 }
 
 #[tokio::test]
-async fn a_missing_bucket_is_named_until_the_owner_forgets_it() {
+async fn a_missing_bucket_is_reported_until_the_owner_deletes_its_record() {
     let bucket = Bucket::create().await;
     let db = archived(&bucket).await;
     drop(bucket);
@@ -208,7 +217,7 @@ async fn a_missing_bucket_is_named_until_the_owner_forgets_it() {
 }
 
 #[tokio::test]
-async fn an_archive_whose_address_was_never_recorded_is_asked_for() {
+async fn erase_asks_for_the_archive_if_its_location_was_never_recorded() {
     let db = Database::fresh().await;
     db.run(r#"SELECT outbox.record_run('purge', 'old', 1, NULL, '{"archived": 1}')"#).await;
     assert!(reply(&db, ERASE, 1).await["left"].to_string().contains("--archive"));
@@ -235,9 +244,12 @@ async fn an_erasure_waits_for_a_purge_that_has_read_its_messages() {
         for (path, body) in slow_s3.contents() {
             bucket.put(path.splitn(3, '/').nth(2).unwrap(), body).await;
         }
-        assert_eq!(n_with(&bucket, SECRET).await, 1);
+        assert_eq!(n_versions_with(&bucket, SECRET).await, 1);
         gate.open();
     };
     tokio::join!(reply(&db, ERASE, 0), arrives_late, purge.ended());
-    assert_eq!((n_with(&bucket, SECRET).await, n_with(&bucket, "bobbob").await), (0, 1));
+    assert_eq!(
+        (n_versions_with(&bucket, SECRET).await, n_versions_with(&bucket, "bobbob").await),
+        (0, 1)
+    );
 }

@@ -31,14 +31,14 @@ async fn put(bucket: &Bucket, day: &str, ids: impl IntoIterator<Item = i64>) {
 }
 
 #[tokio::test]
-async fn a_purged_message_comes_back_as_it_was_and_its_copy_is_no_original() {
+async fn an_archived_message_is_replayed_unchanged_and_its_copy_is_never_replayed() {
     let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
     sent(&db, 4).await;
     db.run(r#"UPDATE outbox.message SET headers = '{"n": 12345678901234567890.10}', payload = E'"\\u0000 Grüße"\n' || id"#)
         .await;
-    let what_is_sent = "SELECT array_agg(format('%s', (destination, coalesce(sent_as, message_id), created_at, message_type, payload,
+    let sent_columns = "SELECT array_agg(format('%s', (destination, coalesce(sent_as, message_id), created_at, message_type, payload,
         message_group, headers, correlation_id, content_type)) ORDER BY id) FROM outbox.message WHERE message_type = 't0'";
-    let before: Vec<String> = db.value(what_is_sent).await;
+    let before: Vec<String> = db.value(sent_columns).await;
     purge(&db, &bucket).await;
     let of_table = reply(&db, "replay --dry-run --type t0", 1).await;
     assert!(of_table["notes"].to_string().contains(&bucket.archive_url()), "{of_table}");
@@ -47,19 +47,19 @@ async fn a_purged_message_comes_back_as_it_was_and_its_copy_is_no_original() {
     for again in ["", " --again"] {
         assert_eq!(reply(&db, &format!("replay --dry-run {args}"), 0).await["matched"], 2);
         replay(&db, &format!("{args}{again}")).await;
-        assert_eq!(db.value::<Vec<String>>(what_is_sent).await, before);
+        assert_eq!(db.value::<Vec<String>>(sent_columns).await, before);
         db.run("UPDATE outbox.message SET dispatched_at = now()").await;
         purge(&db, &bucket).await;
     }
 }
 
 #[tokio::test]
-async fn objects_that_overlap_give_each_message_once_and_in_order_also_after_a_kill() {
+async fn overlapping_objects_replay_each_message_once_and_in_order_even_after_a_kill() {
     let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
     put(&bucket, "2026-01-01", 10..=200).await;
     put(&bucket, "2026-01-01", 150..=250).await; // A purge that crashed has archived some twice.
     put(&bucket, "2026-01-03", (1..=9).chain(251..=300)).await; // The first ones were sent late.
-    put(&bucket, "2025-12-31", [400]).await; // Not read, because nothing of that day can be new enough.
+    put(&bucket, "2025-12-31", [400]).await; // Not read: that day is before --since.
     let args = format!("--since 2026-01-01 --ids new --archive {}", bucket.archive_url());
 
     let slow = format!("replay --yes --reason bug --rate 2 {args}");
@@ -79,7 +79,7 @@ async fn objects_that_overlap_give_each_message_once_and_in_order_also_after_a_k
 }
 
 #[tokio::test]
-async fn an_archive_that_cannot_be_read_is_named_and_none_of_its_text_is_quoted() {
+async fn an_unreadable_archive_is_reported_without_quoting_its_content() {
     let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
     let from = async |address: &str| {
         run(&db, &format!("replay --yes --reason bug --ids new --type t --archive {address}")).await
@@ -99,13 +99,13 @@ async fn an_archive_that_cannot_be_read_is_named_and_none_of_its_text_is_quoted(
     let object = object.finish().unwrap().unwrap();
     bucket.archive().put(object, Duration::from_mins(1)).await.unwrap();
     let ended = from(&bucket.archive_url()).await;
-    let said = &ended.output;
-    assert!(said.contains("line 1 of s3://") && said.contains("--continue"), "{said}");
-    assert!(!said.contains("secret") && ended.code == Some(1), "{said}");
+    let text = &ended.output;
+    assert!(text.contains("line 1 of s3://") && text.contains("--continue"), "{text}");
+    assert!(!text.contains("secret") && ended.code == Some(1), "{text}");
 }
 
 #[tokio::test]
-async fn another_outboxs_messages_are_counted_and_left_out_unless_they_are_asked_for() {
+async fn messages_of_another_outbox_are_counted_but_replayed_only_on_request() {
     let (db, former, bucket) = tokio::join!(Database::fresh(), Database::fresh(), Bucket::create());
     for (db, n) in [(&former, 3), (&db, 1)] {
         sent(db, n).await;

@@ -23,7 +23,7 @@ async fn purging(db: &Database, role: &str, endpoint: &Endpoint, s3: &ScriptedS3
 }
 
 #[tokio::test]
-async fn replicas_that_purge_at_once_archive_every_message_and_a_later_one_leaves_it_to_them() {
+async fn concurrent_replicas_archive_every_message_and_a_later_replica_skips_its_purge() {
     let (db, endpoint, s3) = (Database::fresh().await, Endpoint::start(), ScriptedS3::start());
     let ids = old(&db, 50).await;
     let gate = Gate::closed();
@@ -49,7 +49,7 @@ async fn replicas_that_purge_at_once_archive_every_message_and_a_later_one_leave
     later.env("OUTBOX_RETENTION_HOURS", "2160");
     let later = Service::start(later).await;
     later.logs("purge is not due yet").await;
-    // It has recorded its new retention all the same.
+    // The later replica still records its new retention.
     let by_hand = crate::cli::outbox(&db.url(), &["purge", "--dry-run"]).await;
     assert!(by_hand.stdout.contains("2160 h"), "{by_hand:?}");
     assert_eq!(later.value("outbox_purges_total").await, Some(0.0));
@@ -75,7 +75,7 @@ async fn a_purge_that_fails_deletes_nothing_and_the_relay_keeps_sending() {
 }
 
 #[tokio::test]
-async fn a_refused_purge_password_is_logged_without_being_shown() {
+async fn a_purge_authentication_failure_is_logged_without_the_password() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let mut url = Url::parse(&db.url()).unwrap();
     url.set_password(Some(crate::cli::PASSWORD)).unwrap();

@@ -1,4 +1,4 @@
-//! A changed destinations file.
+//! The service reloads its destinations file when the file changes.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -53,7 +53,7 @@ impl Drop for Volume {
 }
 
 #[tokio::test]
-async fn a_switch_with_a_request_in_flight_sends_every_message_once_and_in_order() {
+async fn a_reload_with_a_request_in_flight_sends_every_message_once_and_in_order() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let to = |queue| json!({ "orders": endpoint.queue_url(queue) }).to_string();
     let volume = Volume::with(&to("old.fifo"));

@@ -9,11 +9,11 @@ use super::admin;
 use crate::function::sources::{QUERY, tenants};
 
 #[tokio::test]
-async fn suggested_commands_have_the_via_and_the_source_of_their_own_event() {
+async fn suggested_commands_use_the_via_and_source_options_of_the_request() {
     let db = tenants(&[]).await;
     db.run("INSERT INTO public.tenant VALUES ('a', 'a'), ('b', 'b')").await;
     let (function, _lambda) = admin(&db.url(), &[("OUTBOX_SOURCES", QUERY)], &[Run]).await;
-    // The missing outbox is a finding of the doctor, and a failure of the status.
+    // `doctor` reports the missing outbox as a finding, and `status` as an error.
     for command in ["doctor", "status"] {
         for (source, via, suggested) in [
             ("a", Some("shop-admin"), "`outbox --via shop-admin --source a migrate`"),

@@ -1,21 +1,21 @@
-//! Refusals and failures: each is one sentence that says what to do.
+//! Errors of `outbox --via`. Each is one line that says what to do.
 
 use outbox_tests::LambdaAnswer::{Accept, Fail, Refuse, Return, Run, RunAndDrop};
 use outbox_tests::{Database, Ended, LambdaAnswer, ScriptedLambda};
 
 use super::{admin, laptop, run, via};
 use crate::cli::sentence;
-use crate::targets::missing_credentials::at_a_desk;
+use crate::targets::missing_credentials::with_aws_profile;
 
 #[track_caller]
-fn assert_fails(ended: &Ended, code: i32, said: &str) {
-    assert!(sentence(ended).contains(said), "{}", ended.output);
+fn assert_fails(ended: &Ended, code: i32, expected: &str) {
+    assert!(sentence(ended).contains(expected), "{}", ended.output);
     assert_eq!(ended.code, Some(code), "{}", ended.output);
 }
 
 #[tokio::test]
 async fn each_failure_of_lambda_is_explained_and_a_change_is_not_retried() {
-    for (answer, code, said) in [
+    for (answer, code, expected) in [
         (Refuse(403, "AccessDeniedException"), 3, "lambda:InvokeFunction"),
         (Refuse(403, "ExpiredTokenException"), 2, "aws sso login"),
         (Refuse(404, "ResourceNotFoundException"), 2, "no function shop-admin in us-east-1"),
@@ -39,7 +39,7 @@ async fn each_failure_of_lambda_is_explained_and_a_change_is_not_retried() {
         ),
     ] {
         let lambda = ScriptedLambda::start(answer);
-        assert_fails(&via(&lambda, "pause --reason r").await, code, said);
+        assert_fails(&via(&lambda, "pause --reason r").await, code, expected);
         assert_eq!(lambda.invoked().len(), 1, "{answer:?}");
     }
 }
@@ -81,7 +81,7 @@ async fn a_change_waits_for_an_inactive_function_and_is_made_once() {
 async fn a_reply_above_lambdas_limit_is_refused_with_advice() {
     let db = Database::fresh().await;
     db.pending(1).await;
-    // JSON takes six bytes for each.
+    // JSON escapes each of these characters as six bytes.
     db.set_payloads("repeat(chr(1), 1048576)", "true").await;
     let (_function, lambda) = admin(&db.url(), &[], &[Run]).await;
     assert_fails(&via(&lambda, "show 1 --payload").await, 1, "6 MB: leave out the payload");
@@ -92,14 +92,14 @@ async fn a_reply_above_lambdas_limit_is_refused_with_advice() {
 async fn an_arn_decides_the_region_and_a_name_needs_one() {
     let lambda = ScriptedLambda::start(Refuse(404, "ResourceNotFoundException"));
     let arn = "arn:aws:lambda:eu-west-3:123456789012:function:shop-admin";
-    for (function, region, said) in [
+    for (function, region, expected) in [
         (arn, "us-east-1", " in eu-west-3"),
         (arn, "", " in eu-west-3"),
         ("shop-admin", "", "set AWS_REGION"),
     ] {
         let mut command = laptop(&lambda, "status");
         command.env("OUTBOX_VIA", function).env("AWS_REGION", region);
-        assert_fails(&run(command).await, 2, said);
+        assert_fails(&run(command).await, 2, expected);
     }
 }
 
@@ -123,21 +123,21 @@ async fn a_command_that_cannot_work_is_refused_before_any_request() {
         assert_fails(&ended, 2, "AdminFunctionArn");
         assert!(!ended.output.contains("s3cret"), "{}", ended.output);
     }
-    let signed_out = at_a_desk(laptop(&lambda, "status --via shop-admin"), "sso");
+    let signed_out = with_aws_profile(laptop(&lambda, "status --via shop-admin"), "sso");
     assert_fails(&run(signed_out).await, 2, "aws sso login --profile sso");
     assert_eq!(lambda.invoked(), []);
 }
 
 #[tokio::test]
-async fn the_setting_is_refused_beside_a_database_setting_and_the_flag_overrides_both() {
-    let (near, far) = tokio::join!(Database::fresh(), Database::fresh());
-    let (_function, lambda) = admin(&far.url(), &[], &[Run]).await;
+async fn the_via_variable_conflicts_with_a_database_setting_and_the_flag_overrides_both() {
+    let (local, remote) = tokio::join!(Database::fresh(), Database::fresh());
+    let (_function, lambda) = admin(&remote.url(), &[], &[Run]).await;
     let pause = |args, name, value| {
         let mut command = laptop(&lambda, args);
         command.env("OUTBOX_VIA", "other-admin").env(name, value);
         run(command)
     };
-    let url = near.url();
+    let url = local.url();
     for (name, value) in
         [("OUTBOX_DATABASE_URL", &*url), ("DATABASE_URL", &url), ("OUTBOX_SCHEMA", "mail")]
     {
@@ -153,5 +153,5 @@ async fn the_setting_is_refused_beside_a_database_setting_and_the_flag_overrides
     );
     assert!(lambda.invoked()[0].path.contains("/shop-admin/"));
     let audited = "SELECT count(*) FROM outbox.audit";
-    assert_eq!((near.value::<i64>(audited).await, far.value::<i64>(audited).await), (0, 1));
+    assert_eq!((local.value::<i64>(audited).await, remote.value::<i64>(audited).await), (0, 1));
 }

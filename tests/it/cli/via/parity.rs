@@ -1,18 +1,20 @@
-//! A verb prints the same and exits the same, directly and through the function.
+//! A verb has the same output and exit code, whether it runs directly or through the admin
+//! function.
 
 use outbox_tests::LambdaAnswer::{Refuse, Run};
 use outbox_tests::{Database, Ended, Process, ScriptedLambda, Secret, eventually};
 use serde_json::json;
 use url::Url;
 
-use super::{DIE, admin, laptop, via};
+use super::{MARK_ALL_DEAD, admin, laptop, via};
 use crate::cli::outbox;
-use crate::cli::tail::tells;
+use crate::cli::tail::assert_events;
 
 /// JSON fields that differ between two runs.
 const VARYING: [&str; 2] = ["seconds", "\"operation\""];
 
-/// Dead, held, overdue, paused and failing messages. They are days old, so their ages in words stay the same.
+/// An outbox with dead, held and overdue messages. They are days old, so their printed ages don't
+/// change during a test.
 async fn troubled() -> Database {
     let db = Database::fresh().await;
     db.insert(
@@ -57,7 +59,7 @@ async fn assert_same(url: &str, lambda: &ScriptedLambda, args: &str, code: i32) 
 }
 
 #[tokio::test]
-async fn reading_verbs_print_the_same_in_every_form_and_only_invoke_the_function() {
+async fn reading_verbs_print_the_same_in_every_format_and_only_invoke_the_function() {
     let db = troubled().await;
     let url = db.url_as("outbox_admin").await;
     let (function, lambda) = admin(&url, &[], &[Run]).await;
@@ -82,7 +84,7 @@ async fn reading_verbs_print_the_same_in_every_form_and_only_invoke_the_function
 }
 
 #[tokio::test]
-async fn status_and_doctor_print_the_same_in_every_form() {
+async fn status_and_doctor_print_the_same_in_every_format() {
     let db = troubled().await;
     db.run(
         "INSERT INTO outbox.destination (name, paused_at, paused_by, breaker_opened_at, probe_at)
@@ -109,8 +111,8 @@ async fn status_and_doctor_print_the_same_in_every_form() {
 #[tokio::test]
 async fn changing_verbs_print_and_do_the_same_and_the_audit_names_the_person() {
     for form in ["table", "json", "ndjson"] {
-        let (near, far) = tokio::join!(troubled(), troubled());
-        let (_function, lambda) = admin(&far.url_as("outbox_admin").await, &[], &[Run]).await;
+        let (local, remote) = tokio::join!(troubled(), troubled());
+        let (_function, lambda) = admin(&remote.url_as("outbox_admin").await, &[], &[Run]).await;
         for (args, code) in [
             ("redrive 1 77", 1),
             ("redrive --pending --tried --destination ordres --to new --yes", 0),
@@ -122,17 +124,17 @@ async fn changing_verbs_print_and_do_the_same_and_the_audit_names_the_person() {
             ("commit-order off orders", 0),
         ] {
             let args = format!("{args} --reason r --operator bob --output {form}");
-            assert_same(&near.url(), &lambda, &args, code).await;
+            assert_same(&local.url(), &lambda, &args, code).await;
         }
         let done = "SELECT string_agg(concat(action, selection - 'operation', n_messages), ' ' ORDER BY id) FROM outbox.audit";
         let by_bob =
             format!("{done} WHERE actor LIKE 'bob as ada@laptop via admin function, request %'");
-        assert_eq!(far.value::<String>(&by_bob).await, near.value::<String>(done).await);
+        assert_eq!(remote.value::<String>(&by_bob).await, local.value::<String>(done).await);
     }
 }
 
 #[tokio::test]
-async fn database_failures_have_the_same_sentence_and_exit_code() {
+async fn database_failures_have_the_same_message_and_exit_code() {
     let (db, empty) = tokio::join!(Database::fresh(), Database::empty());
     let mut wrong = Url::parse(&db.url()).unwrap();
     wrong.set_password(Some("wrong")).unwrap();
@@ -147,28 +149,28 @@ async fn database_failures_have_the_same_sentence_and_exit_code() {
 }
 
 #[tokio::test]
-async fn migrate_prints_the_same_and_adds_problems_with_logins() {
-    let (near, far) = tokio::join!(Database::empty(), Database::empty());
-    let owner = Url::parse(&far.url()).unwrap();
+async fn migrate_prints_the_same_and_also_reports_a_missing_login() {
+    let (local, remote) = tokio::join!(Database::empty(), Database::empty());
+    let owner = Url::parse(&remote.url()).unwrap();
     let login = json!({ "username": owner.username(), "password": owner.password() });
     let secret = Secret::holding(&login.to_string()).await;
     let secret = ("OUTBOX_MIGRATION_SECRET_ARN", secret.arn());
-    let (_function, lambda) = admin(&far.url(), &[secret], &[Run]).await;
+    let (_function, lambda) = admin(&remote.url(), &[secret], &[Run]).await;
     for (args, code) in
         [("migrate --check --output ndjson", 1), ("migrate", 0), ("migrate --output json", 0)]
     {
-        assert_same(&near.url(), &lambda, args, code).await;
+        assert_same(&local.url(), &lambda, args, code).await;
     }
 
     let settings = [secret, ("OUTBOX_MIGRATION_PRODUCERS", "nonesuch")];
-    let (_function, lambda) = admin(&far.url(), &settings, &[Run]).await;
+    let (_function, lambda) = admin(&remote.url(), &settings, &[Run]).await;
     let ended = via(&lambda, "migrate").await;
     assert_eq!(ended.code, Some(1), "{}", ended.output);
     assert!(ended.stdout.contains("the login nonesuch does not exist"), "{}", ended.output);
 }
 
 #[tokio::test]
-async fn a_tail_polls_the_function_and_outlasts_throttling() {
+async fn tail_polls_the_function_and_retries_when_throttled() {
     let db = Database::fresh().await;
     db.pending(1).await;
     let answers = [Run, Run, Refuse(429, "TooManyRequestsException"), Run];
@@ -177,9 +179,9 @@ async fn a_tail_polls_the_function_and_outlasts_throttling() {
     command.env("AWS_MAX_ATTEMPTS", "1");
     let tail = Process::start(command);
     eventually("the warning", || async { tail.output().find("retrying") }).await;
-    db.run(DIE).await;
+    db.run(MARK_ALL_DEAD).await;
     db.pending(1).await;
-    tells(&tail, &[(1, "dead"), (2, "enqueued")]).await;
+    assert_events(&tail, &[(1, "dead"), (2, "enqueued")]).await;
     tail.interrupt();
     assert_eq!(tail.ended().await.code, Some(0));
 }

@@ -4,7 +4,7 @@ use outbox_tests::LambdaAnswer::{Refuse, Run};
 use outbox_tests::{Database, Ended, Queue, ScriptedLambda};
 use serde_json::json;
 
-use super::{DIE, admin, laptop, run};
+use super::{MARK_ALL_DEAD, admin, laptop, run};
 use crate::cli::sentence;
 use crate::cli::ui::Console;
 use crate::cli::wake::n_wakes;
@@ -14,10 +14,10 @@ async fn as_reader(lambda: &ScriptedLambda, args: &str) -> Ended {
 }
 
 #[tokio::test]
-async fn the_function_refuses_every_change_through_that_alias_and_no_other() {
+async fn the_function_refuses_changes_only_through_the_read_only_alias() {
     let db = Database::fresh().await;
     db.pending(1).await;
-    db.run(DIE).await;
+    db.run(MARK_ALL_DEAD).await;
     let (function, _lambda) =
         admin(&db.url(), &[("OUTBOX_READ_ONLY_ACCESS", "true")], &[Run]).await;
     let pause = json!({"command": "pause", "reason": "r"});
@@ -31,18 +31,18 @@ async fn the_function_refuses_every_change_through_that_alias_and_no_other() {
         json!({"command": "migrate", "check": true}),
     ] {
         let error = function.invoke_alias("read-only", &event).await.unwrap_err();
-        let said = error["errorMessage"].as_str().unwrap();
-        assert!(said.contains("only reads") && said.contains(":function:test,"), "{event}: {said}");
+        let text = error["errorMessage"].as_str().unwrap();
+        assert!(text.contains("only reads") && text.contains(":function:test,"), "{event}: {text}");
     }
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.audit").await, 0);
     function.invoke_alias("live", &pause).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_reader_reads_and_sends_nothing_to_the_wake_queue() {
+async fn reads_through_the_alias_succeed_and_send_no_wake() {
     let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
     db.pending(1).await;
-    db.run(DIE).await;
+    db.run(MARK_ALL_DEAD).await;
     let url = db.url_as("outbox_admin").await;
     let (_function, lambda) = admin(&url, &[("OUTBOX_WAKE_QUEUE_URL", queue.url())], &[Run]).await;
     for args in ["list", "show 1 --payload", "redrive --all --dry-run", "doctor"] {

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{admin, laptop};
 use crate::cli::receivers::{COMPARED, assert_finds, filtered_topic};
-use crate::cli::sources::{ends, json_of};
+use crate::cli::sources::{expect_exit, json_of};
 use crate::function::sources::{QUERY, enqueue, tenants};
 
 #[tokio::test]
@@ -22,7 +22,7 @@ async fn a_reader_sees_who_receives_the_messages_of_each_source() {
 
     let problem = ("problem", "outbox --source globex show 1");
     assert_finds(via("doctor --source globex"), &[problem, COMPARED]).await;
-    let all = ends(via("doctor"), 1).await.stdout;
+    let all = expect_exit(via("doctor"), 1).await.stdout;
     assert!(all.contains("receivers in 1 source: idle\n3 sources: 2 ok, 1 with"), "{all}");
     for (source, received_by) in [("acme", "somebody"), ("globex", "nobody")] {
         let shown = json_of(via(&format!("show 1 --source {source}")), 0).await;

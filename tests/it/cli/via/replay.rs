@@ -1,4 +1,4 @@
-//! A replay and an erasure through the admin function. Only the laptop reads the archive.
+//! A replay and an erasure through the admin function. Only the CLI reads the archive.
 
 use outbox_tests::LambdaAnswer::Run;
 use outbox_tests::{Bucket, Database, Queue, ScriptedLambda};

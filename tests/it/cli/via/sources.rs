@@ -7,7 +7,7 @@ use url::Url;
 
 use super::{admin, laptop};
 use crate::cli::sentence;
-use crate::cli::sources::{ends, json_of, kill, names, next_wake};
+use crate::cli::sources::{add_dead_message, expect_exit, json_of, names, next_wake};
 use crate::cli::ui::Console;
 use crate::function::sources::{QUERY, tenants};
 
@@ -15,7 +15,7 @@ use crate::function::sources::{QUERY, tenants};
 async fn commands_reach_one_source_or_all_and_leave_no_connection() {
     let (db, queue) = (tenants(&["acme", "globex"]).await, Queue::standard().await);
     db.run("INSERT INTO public.tenant VALUES ('new', 'new'), ('not a name', 'x')").await;
-    kill(&db, "globex").await;
+    add_dead_message(&db, "globex").await;
     let url = Url::parse(&db.url()).unwrap();
     let owner = json!({"username": url.username(), "password": url.password()});
     let secret = Secret::holding(&owner.to_string()).await;
@@ -37,24 +37,25 @@ async fn commands_reach_one_source_or_all_and_leave_no_connection() {
         "DELETE FROM public.tenant WHERE schema = 'x'; REVOKE SELECT ON public.tenant FROM PUBLIC",
     )
     .await;
-    assert!(ends(via("migrate"), 0).await.stdout.contains("migrated 1 source\n"));
+    assert!(expect_exit(via("migrate"), 0).await.stdout.contains("migrated 1 source\n"));
     db.run("GRANT SELECT ON public.tenant TO PUBLIC").await;
 
-    let refused = ends(via("redrive 1 --reason r"), 2).await;
+    let refused = expect_exit(via("redrive 1 --reason r"), 2).await;
     assert!(sentence(&refused).contains("--source NAME"));
-    ends(via("redrive 1 --reason r --source globex"), 0).await;
+    expect_exit(via("redrive 1 --reason r --source globex"), 0).await;
     assert_eq!(next_wake(&queue).await, json!({"source": "globex"}));
 
-    ends(laptop(&lambda, "--via shop-admin:read-only pause --all-sources --reason r"), 1).await;
-    kill(&db, "acme").await;
-    for (args, said) in [
+    expect_exit(laptop(&lambda, "--via shop-admin:read-only pause --all-sources --reason r"), 1)
+        .await;
+    add_dead_message(&db, "acme").await;
+    for (args, expected) in [
         ("pause", "paused all destinations in 3 sources"),
         ("resume --yes", "paused by ada@laptop"),
         ("commit-order on orders", "now on for destination orders in 3 sources"),
         ("redrive --all --yes", "redrove 1 message in 1 source: acme"),
     ] {
-        let text = ends(via(&format!("{args} --all-sources --reason r")), 0).await.stdout;
-        assert!(text.contains(said), "{text}");
+        let text = expect_exit(via(&format!("{args} --all-sources --reason r")), 0).await.stdout;
+        assert!(text.contains(expected), "{text}");
     }
 
     let console = Console::start(via("ui")).await;
@@ -75,6 +76,6 @@ async fn a_single_outbox_gets_one_request_and_refuses_a_source() {
     assert_eq!(events, [json!({"command": "status", "operator": "ada@laptop", "via": true})]);
     for option in ["--source acme", "--all-sources"] {
         let pause = laptop(&lambda, &format!("--via shop-admin pause --reason r {option}"));
-        assert!(sentence(&ends(pause, 2).await).contains("there are no sources"));
+        assert!(sentence(&expect_exit(pause, 2).await).contains("there are no sources"));
     }
 }

@@ -1,4 +1,5 @@
-//! What it says of large messages, their bucket, and who filters by the body.
+//! What `outbox doctor` reports about large messages, their bucket, and subscriptions that filter
+//! on the body.
 
 use aws_sdk_s3::types::NoncurrentVersionExpiration;
 use outbox_tests::endpoint::Answer;
@@ -9,14 +10,16 @@ use super::{findings, problem, read, severities};
 use crate::cli::command;
 use crate::repository::markdown::page;
 
-fn advice<'a>(findings: &'a [[String; 3]], of: &str, said: &str) -> &'a [String; 3] {
+fn advice<'a>(findings: &'a [[String; 3]], of: &str, expected: &str) -> &'a [String; 3] {
     let mut found =
-        findings.iter().filter(|[_, subject, advice]| subject == of && advice.contains(said));
-    found.next().unwrap_or_else(|| panic!("nothing of {of} says {said}: {findings:?}"))
+        findings.iter().filter(|[_, subject, advice]| subject == of && advice.contains(expected));
+    found
+        .next()
+        .unwrap_or_else(|| panic!("no finding about {of} contains {expected}: {findings:?}"))
 }
 
 #[tokio::test]
-async fn a_bucket_is_asked_for_and_what_producers_may_enqueue_is_compared_with_what_can_be_sent() {
+async fn doctor_checks_that_the_bucket_exists_and_that_enqueue_and_send_limits_agree() {
     let db = Database::fresh().await;
     let queue = Queue::of_at_most(262_144).await;
     let bucket = Bucket::create().await;
@@ -34,14 +37,14 @@ async fn a_bucket_is_asked_for_and_what_producers_may_enqueue_is_compared_with_w
     assert!(problem(&found, "destination missing").contains("does not exist: create it"));
     assert_eq!(advice(&found, "destination there", "large messages exists")[0], "ok");
 
-    // The statement of the note ends it.
+    // Running the SQL from the note clears the note.
     let [severity, _, note] = advice(&found, "destination there", "INSERT INTO");
     assert_eq!(severity, "note");
     db.run(note.split('`').nth(1).unwrap()).await;
     db.run("INSERT INTO outbox.destination (name, max_bytes) VALUES ('plain', 2000000)").await;
     let (found, _) = findings(&url, &destinations).await;
     assert!(
-        !found.iter().any(|[_, of, said]| of == "destination there" && said.contains("INSERT"))
+        !found.iter().any(|[_, of, text]| of == "destination there" && text.contains("INSERT"))
     );
     let too_much = problem(&found, "destination plain");
     assert!(too_much.contains("2000000 bytes") && too_much.contains("too_large"), "{too_much}");
@@ -61,7 +64,7 @@ async fn a_bucket_that_deletes_bodies_too_early_or_never_is_a_note() {
     let (found, _) = findings(&url, &destinations).await;
     assert_eq!(advice(&found, "destination orders", "forever")[0], "note");
 
-    for (prefix, days, said) in [
+    for (prefix, days, expected) in [
         ("outbox/", 29, Some("after 29 days")),
         ("", 29, Some("after 29 days")),
         ("elsewhere/", 29, Some("forever")),
@@ -69,15 +72,19 @@ async fn a_bucket_that_deletes_bodies_too_early_or_never_is_a_note() {
     ] {
         bucket.delete_after(prefix, days).await;
         let (found, _) = findings(&url, &destinations).await;
-        let told = |said: &str| found.iter().any(|[_, _, advice]| advice.contains(said));
+        let mentions = |text: &str| found.iter().any(|[_, _, advice]| advice.contains(text));
         for text in ["after 29 days", "forever"] {
-            assert_eq!(told(text), said == Some(text), "{prefix:?}, {days} days: {found:?}");
+            assert_eq!(
+                mentions(text),
+                expected == Some(text),
+                "{prefix:?}, {days} days: {found:?}"
+            );
         }
     }
 }
 
 #[tokio::test]
-async fn with_versioning_only_a_rule_like_the_manuals_counts_as_deleting() {
+async fn a_versioned_bucket_needs_a_lifecycle_rule_that_expires_all_old_versions() {
     let (db, queue, bucket) =
         tokio::join!(Database::fresh(), Queue::standard(), Bucket::versioned());
     let destinations =
@@ -101,9 +108,9 @@ async fn with_versioning_only_a_rule_like_the_manuals_counts_as_deleting() {
     }
 }
 
-/// As the relay's role in the template, which may put objects there and nothing else.
+/// Like the relay's role in the template, which may only put objects.
 #[tokio::test]
-async fn a_bucket_that_may_not_be_looked_at_is_a_note_that_names_both_permissions() {
+async fn denied_access_to_a_bucket_is_a_note_that_names_both_permissions() {
     let db = Database::fresh().await;
     let (queue, s3) = (Queue::standard().await, ScriptedS3::start());
     let orders: Value = json!({ "target": queue.url(), "claim_check": "s3://my-bucket/outbox" });
@@ -114,14 +121,14 @@ async fn a_bucket_that_may_not_be_looked_at_is_a_note_that_names_both_permission
     command.env("AWS_ENDPOINT_URL", Queue::endpoint_url()).env("AWS_ENDPOINT_URL_S3", s3.url());
     let ended = Process::start(command).ended().await;
     let found = read(&ended);
-    let [severity, _, said] = advice(&found, "destination orders", "s3:ListBucket");
+    let [severity, _, text] = advice(&found, "destination orders", "s3:ListBucket");
     assert_eq!(severity, "note");
-    assert!(said.contains("s3:ListBucket") && said.contains("s3:PutObject"), "{said}");
-    assert_eq!((s3.calls(), s3.contents().len()), (1, 0), "it asks once and writes nothing");
+    assert!(text.contains("s3:ListBucket") && text.contains("s3:PutObject"), "{text}");
+    assert_eq!((s3.calls(), s3.contents().len()), (1, 0), "one request and no writes");
 }
 
 #[tokio::test]
-async fn a_subscription_that_filters_by_the_body_is_told_where_the_body_is_not_the_payload() {
+async fn a_subscription_that_filters_on_the_body_is_a_note_if_there_is_an_envelope() {
     let db = Database::fresh().await;
     let (queue, topic) = (Queue::standard().await, Topic::standard().await);
     topic.deliver_by_body_to(&queue, &json!({ "country": ["no"] })).await;
@@ -130,8 +137,8 @@ async fn a_subscription_that_filters_by_the_body_is_told_where_the_body_is_not_t
         "events": { "target": topic.arn(), "envelope": "cloudevents" },
     });
     let (found, _) = findings(&db.url_as("outbox_relay").await, &destinations).await;
-    let told = advice(&found, "destination events", "filtered by 1 ");
-    assert!(told[0] == "note" && told[2].contains("under `data`"), "{told:?}");
+    let finding = advice(&found, "destination events", "filtered by 1 ");
+    assert!(finding[0] == "note" && finding[2].contains("under `data`"), "{finding:?}");
     let of_plain = found.iter().filter(|[_, subject, _]| subject == "destination plain");
     assert!(of_plain.clone().count() > 0);
     assert!(
@@ -140,7 +147,8 @@ async fn a_subscription_that_filters_by_the_body_is_told_where_the_body_is_not_t
     );
 }
 
-/// AWS's extended clients see no pointer in a notification of SNS, and the one for Java deletes the body that all share.
+/// AWS's extended clients don't find a pointer inside an SNS notification, and the Java client
+/// deletes the body that all queues share.
 #[tokio::test]
 async fn queues_behind_a_topic_without_raw_delivery_or_with_a_shared_body_are_notes() {
     let db = Database::fresh().await;

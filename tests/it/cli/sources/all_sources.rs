@@ -1,14 +1,14 @@
-//! `--all-sources`
+//! `pause`, `resume` and `redrive` with `--all-sources`.
 
 use outbox_tests::{Database, Queue};
 use serde_json::json;
 
-use super::{ends, json_of, kill, names, next_wake, operator};
+use super::{add_dead_message, expect_exit, json_of, names, next_wake, operator};
 use crate::function::sources::{enqueue, tenants};
 
 /// Runs the command for all sources, and checks its exit code and parts of its output.
-async fn steer(db: &Database, args: &str, code: i32, parts: &[&str]) {
-    let text = ends(operator(db, &format!("{args} --all-sources")), code).await.output;
+async fn run_for_all(db: &Database, args: &str, code: i32, parts: &[&str]) {
+    let text = expect_exit(operator(db, &format!("{args} --all-sources")), code).await.output;
     for part in parts {
         assert!(text.contains(part), "{args}: {part:?} is not in {text}");
     }
@@ -25,8 +25,8 @@ async fn count(db: &Database, rows: &str) -> i64 {
 #[tokio::test]
 async fn a_contradictory_or_unconfirmed_command_changes_nothing() {
     let db = tenants(&["acme"]).await;
-    kill(&db, "acme").await;
-    for (args, said) in [
+    add_dead_message(&db, "acme").await;
+    for (args, expected) in [
         ("--source acme pause", "conflicts with the chosen source"),
         ("redrive 1", "cannot be used with"),
         ("redrive --yes", "nothing is selected"),
@@ -35,17 +35,17 @@ async fn a_contradictory_or_unconfirmed_command_changes_nothing() {
         ("resume orders --group g --yes", "cannot be used with"),
         ("discard --all --yes", "unexpected argument"),
     ] {
-        steer(&db, &format!("{args} --reason r"), 2, &[said]).await;
+        run_for_all(&db, &format!("{args} --reason r"), 2, &[expected]).await;
     }
     for dry_run in ["resume --dry-run", "resume orders --group g --dry-run"] {
-        ends(operator(&db, &format!("{dry_run} --source acme --reason r")), 2).await;
+        expect_exit(operator(&db, &format!("{dry_run} --source acme --reason r")), 2).await;
     }
     let [mut chosen, mut single] =
         ["pause --all-sources --reason r"; 2].map(|it| operator(&db, it));
     chosen.env("OUTBOX_SOURCE", "acme");
-    assert!(ends(chosen, 2).await.output.contains("unset OUTBOX_SOURCE"));
+    assert!(expect_exit(chosen, 2).await.output.contains("unset OUTBOX_SOURCE"));
     single.env_remove("OUTBOX_SOURCES");
-    assert!(ends(single, 2).await.output.contains("--all-sources"));
+    assert!(expect_exit(single, 2).await.output.contains("--all-sources"));
     let audited = "SELECT count(*) FROM (TABLE acme.audit UNION ALL TABLE outbox.audit) AS rows";
     assert_eq!(db.value::<i64>(audited).await, 0);
 }
@@ -54,21 +54,21 @@ async fn a_contradictory_or_unconfirmed_command_changes_nothing() {
 async fn a_pause_can_be_repeated_after_a_failure_and_a_resume_shows_whose_pauses_end() {
     const PAUSES: &str = "destination WHERE paused_at IS NOT NULL";
     let db = tenants(&["acme", "globex"]).await;
-    ends(operator(&db, "pause --source globex --reason unpaid"), 0).await;
+    expect_exit(operator(&db, "pause --source globex --reason unpaid"), 0).await;
     db.run("INSERT INTO public.tenant VALUES ('new', 'new')").await;
-    let said = ["failed: new", "in 1 source: acme", "already paused in 1 source: globex"];
-    steer(&db, "pause --reason move", 1, &said).await;
+    let expected = ["failed: new", "in 1 source: acme", "already paused in 1 source: globex"];
+    run_for_all(&db, "pause --reason move", 1, &expected).await;
     db.run("DELETE FROM public.tenant WHERE name = 'new'").await;
-    steer(&db, "pause --reason move", 0, &["already paused in 2 sources"]).await;
+    run_for_all(&db, "pause --reason move", 0, &["already paused in 2 sources"]).await;
 
-    let said = ["another pause still applies in 2", "no source has anything to resume"];
-    steer(&db, "resume orders --reason r --yes", 1, &said).await;
+    let expected = ["another pause still applies in 2", "no source has anything to resume"];
+    run_for_all(&db, "resume orders --reason r --yes", 1, &expected).await;
     let reasons = [r#"("move") in 1 source: acme"#, r#"("unpaid") in 1 source: globex"#];
-    steer(&db, "resume --dry-run", 0, &reasons).await;
+    run_for_all(&db, "resume --dry-run", 0, &reasons).await;
     assert_eq!(count(&db, PAUSES).await, 2);
-    steer(&db, "resume --reason r --yes", 0, &reasons).await;
+    run_for_all(&db, "resume --reason r --yes", 0, &reasons).await;
     assert_eq!(count(&db, PAUSES).await, 0);
-    steer(&db, "pause ordres --reason r", 0, &["check its spelling"]).await;
+    run_for_all(&db, "pause ordres --reason r", 0, &["check its spelling"]).await;
 }
 
 #[tokio::test]
@@ -80,22 +80,24 @@ async fn a_resume_closes_a_breaker_and_wakes_its_source() {
     .await;
     let mut resume = operator(&db, "resume orders --all-sources --reason r --yes");
     resume.env("OUTBOX_WAKE_QUEUE_URL", queue.url());
-    assert!(ends(resume, 0).await.stdout.contains("breaker open in 1 source: globex"));
+    assert!(expect_exit(resume, 0).await.stdout.contains("breaker open in 1 source: globex"));
     assert_eq!(next_wake(&queue).await, json!({"source": "globex"}));
 }
 
 #[tokio::test]
-async fn a_redrive_shares_its_rate_and_goes_on_past_a_source_that_fails() {
+async fn a_redrive_splits_its_rate_among_sources_and_continues_if_one_fails() {
     const DEAD: &str = "message WHERE dead_at IS NOT NULL";
     let db = tenants(&["acme", "globex"]).await;
     for (tenant, n_dead) in [("acme", 10), ("globex", 30)] {
         enqueue(&db, tenant, n_dead - 1).await;
-        kill(&db, tenant).await;
+        add_dead_message(&db, tenant).await;
     }
-    steer(&db, "redrive --all --dry-run", 0, &["40 messages in 2 sources: globex, acme"]).await;
-    steer(&db, "redrive --destination orders --to ordres --dry-run", 0, &["check its name"]).await;
-    steer(&db, "redrive --code other --reason r --yes", 1, &["no message matches"]).await;
-    steer(&db, "redrive --all --rate 1 --reason r --yes", 2, &["at least 2"]).await;
+    run_for_all(&db, "redrive --all --dry-run", 0, &["40 messages in 2 sources: globex, acme"])
+        .await;
+    run_for_all(&db, "redrive --destination orders --to ordres --dry-run", 0, &["check its name"])
+        .await;
+    run_for_all(&db, "redrive --code other --reason r --yes", 1, &["no message matches"]).await;
+    run_for_all(&db, "redrive --all --rate 1 --reason r --yes", 2, &["at least 2"]).await;
     assert_eq!(count(&db, DEAD).await, 40);
 
     db.run("INSERT INTO public.tenant VALUES ('new', 'new')").await;
@@ -119,7 +121,12 @@ async fn a_redrive_names_the_source_where_it_skipped_a_message() {
     enqueue(&db, "acme", 1).await;
     enqueue(&db, "globex", 1).await;
     db.run("UPDATE globex.message SET attempts = 1").await;
-    let said = ["problem: globex\n  skipped 1 message", "1 message to bills in 1 source: acme"];
-    steer(&db, "redrive --pending --destination orders --to bills --reason r --yes", 1, &said)
-        .await;
+    let expected = ["problem: globex\n  skipped 1 message", "1 message to bills in 1 source: acme"];
+    run_for_all(
+        &db,
+        "redrive --pending --destination orders --to bills --reason r --yes",
+        1,
+        &expected,
+    )
+    .await;
 }

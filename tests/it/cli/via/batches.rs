@@ -3,11 +3,11 @@
 use outbox_tests::LambdaAnswer::{Refuse, Run};
 use outbox_tests::{Database, Function, LambdaAnswer, ScriptedLambda};
 
-use super::{DIE, admin, via};
+use super::{MARK_ALL_DEAD, admin, via};
 use crate::cli::sentence;
 
-/// Its margin is its whole time, so each invocation does one batch.
-async fn hurried(db: &Database, answers: &[LambdaAnswer]) -> (Function, ScriptedLambda) {
+/// An admin function whose deadline margin equals its timeout, so each invocation does one batch.
+async fn one_batch_admin(db: &Database, answers: &[LambdaAnswer]) -> (Function, ScriptedLambda) {
     admin(&db.url_as("outbox_admin").await, &[("OUTBOX_DEADLINE_MARGIN_MS", "60000")], answers)
         .await
 }
@@ -15,7 +15,7 @@ async fn hurried(db: &Database, answers: &[LambdaAnswer]) -> (Function, Scripted
 async fn three_dead_batches() -> Database {
     let db = Database::fresh().await;
     db.insert(3, "'d' || i", "NULL").await;
-    db.run(DIE).await;
+    db.run(MARK_ALL_DEAD).await;
     db
 }
 
@@ -24,7 +24,7 @@ async fn all_invocations_are_one_operation_with_one_rate_per_destination() {
     let db = Database::fresh().await;
     let values = "CASE WHEN i > 5002 THEN 'b' ELSE 'a' END, now(), 'refused'";
     db.fill(5_004, "destination, dead_at, dead_reason", values).await;
-    let (_function, lambda) = hurried(&db, &[Run]).await;
+    let (_function, lambda) = one_batch_admin(&db, &[Run]).await;
     let ended = via(&lambda, "redrive --all --rate 10 --reason r --yes").await;
     assert_eq!((ended.output.as_str(), ended.code), ("redrove 5004 messages\n", Some(0)));
     assert_eq!(lambda.invoked().len(), 3);
@@ -43,11 +43,12 @@ async fn a_redrive_ends_although_its_messages_die_again_at_once() {
          CREATE TRIGGER die BEFORE UPDATE ON outbox.message FOR EACH ROW WHEN (NEW.dead_at IS NULL) EXECUTE FUNCTION die()",
     )
     .await;
-    let (_function, lambda) = hurried(&db, &[Run]).await;
-    // With --to they die in a destination that the redrive has yet to reach.
-    for (args, said) in [("--all", "redrove 3 messages"), ("--all --to z", "moved 3 messages")] {
+    let (_function, lambda) = one_batch_admin(&db, &[Run]).await;
+    // With --to, the messages die again in a destination that the redrive has not reached yet.
+    for (args, expected) in [("--all", "redrove 3 messages"), ("--all --to z", "moved 3 messages")]
+    {
         let ended = via(&lambda, &format!("redrive {args} --reason r --yes")).await;
-        assert!(ended.output.starts_with(said), "{}", ended.output);
+        assert!(ended.output.starts_with(expected), "{}", ended.output);
         assert_eq!((ended.code, db.count("dead").await), (Some(0), 3));
     }
 }
@@ -62,7 +63,7 @@ async fn a_discard_continues_past_a_batch_that_is_locked() {
             .batch_execute("BEGIN; SELECT FROM outbox.message WHERE id IN (1, 4) FOR UPDATE")
             .await
             .unwrap();
-        let (_function, lambda) = hurried(&db, &[Run]).await;
+        let (_function, lambda) = one_batch_admin(&db, &[Run]).await;
         let ended = via(&lambda, &format!("discard {selection} --reason r --yes")).await;
         assert!(ended.output.starts_with("discarded 2 messages\nskipped 1 "), "{}", ended.output);
         assert_eq!((ended.code, lambda.invoked().len()), (Some(1), 3));
@@ -73,7 +74,7 @@ async fn a_discard_continues_past_a_batch_that_is_locked() {
 async fn a_failed_invocation_reports_what_the_earlier_ones_did() {
     let db = three_dead_batches().await;
     let (_function, lambda) =
-        hurried(&db, &[Run, Run, Refuse(429, "TooManyRequestsException")]).await;
+        one_batch_admin(&db, &[Run, Run, Refuse(429, "TooManyRequestsException")]).await;
     let ended = via(&lambda, "redrive --all --reason r --yes").await;
     let operation: String =
         db.value("SELECT min(selection ->> 'operation') FROM outbox.audit").await;

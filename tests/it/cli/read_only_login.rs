@@ -5,10 +5,10 @@ use serde_json::{Value, json};
 use url::Url;
 
 use super::ui::Console;
-use super::{command, keeping_a_week, outbox, sentence};
+use super::{command, outbox, outbox_with_retention, sentence};
 use crate::repository::markdown::page;
 
-/// The manual's statements for that login.
+/// The GRANT statements from the manual, for that login.
 fn recipe(login: &str) -> Vec<String> {
     let page = page("docs/operating/console.md");
     let block = page.split("\n\n").find(|block| block.starts_with("    GRANT ")).unwrap();
@@ -55,7 +55,7 @@ async fn assert_only_reads(db: &Database, url: &str) {
         "purge --dry-run",
         "migrate --check",
     ] {
-        let ended = keeping_a_week(url, &args.split(' ').collect::<Vec<_>>()).await;
+        let ended = outbox_with_retention(url, &args.split(' ').collect::<Vec<_>>()).await;
         assert_eq!(ended.code, Some(0), "{args}: {}", ended.output);
     }
 
@@ -101,7 +101,11 @@ async fn a_member_of_pg_read_all_data_is_pointed_to_the_one_grant_that_it_needs(
     let db = troubled().await;
     let (url, name) = login(&db, "pg_read_all_data").await;
     let refused = outbox(&url, &["status"]).await;
-    assert!(sentence(&refused).contains("docs/operating/console.md#a-database-login"), "{}", refused.output);
+    assert!(
+        sentence(&refused).contains("docs/operating/console.md#a-database-login"),
+        "{}",
+        refused.output
+    );
     db.run(recipe(&name).last().unwrap()).await;
     assert_only_reads(&db, &url).await;
 }
