@@ -1,4 +1,5 @@
-//! The operator's tasks. `cli` tests their command line.
+//! The operator's tasks, such as purge, redrive and status. The module `cli` tests their command
+//! line.
 
 pub(crate) mod archive;
 mod console;

@@ -1,7 +1,8 @@
-//! The archive: no message is deleted before an object that holds it was acknowledged, whatever happens between.
+//! Archiving: a purge never deletes a message before S3 has acknowledged an object that contains
+//! it.
 //!
-//! The scripted S3 stores an object and holds its answer back, so that what happens between the two is an interleaving
-//! and not a matter of time. What needs no fault is on the local stack's S3.
+//! The scripted S3 can store an object and hold back its response, so tests control what happens in
+//! between without relying on timing. Some tests that need no fault use the emulator's S3.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::operations::purge::{WEEK, left, one_to_purge_and_four_to_keep};
 
-/// Messages that were dispatched a month ago, in the order of their ids.
+/// Inserts `n` messages that are past retention, dispatched in id order.
 pub(crate) async fn old(db: &Database, n: i64) -> Vec<i64> {
     let ids = db.pending(n).await;
     db.run(
@@ -64,9 +65,8 @@ fn ids(objects: &BTreeMap<String, Vec<String>>) -> Vec<i64> {
     payloads(objects).into_keys().collect()
 }
 
-/// Case R15.
 #[tokio::test]
-async fn what_is_archived_and_purged_is_dispatched_past_retention_and_nothing_else() {
+async fn only_dispatched_messages_past_retention_are_archived_and_purged() {
     let db = Database::fresh().await;
     let bucket = Bucket::create().await;
     let kept = one_to_purge_and_four_to_keep(&db).await;
@@ -89,7 +89,7 @@ async fn a_line_has_every_column_and_the_payload_byte_for_byte() {
                    'order.placed.v1', 'text/plain', 'order-42', '00-aa-bb-01', 'a=1',
                    '{\"amount\": 12345678901234567890.10, \"tenant\": \"acme\"}', $1, '2026-01-16T00:00:01+00', 'b-1', 3)";
     db.client.execute(sql, &[&payload]).await.unwrap();
-    // A session's own settings must not show in what is kept for years.
+    // The session's time zone and date style must not affect the archive.
     db.run(
         "DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET timezone = ''Asia/Tokyo''', current_database()); END $$;
          DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET datestyle = ''German''', current_database()); END $$",
@@ -113,7 +113,7 @@ async fn a_line_has_every_column_and_the_payload_byte_for_byte() {
 }
 
 #[tokio::test]
-async fn a_line_states_its_size_if_doubled_backslashes_would_leave_it_valid() {
+async fn a_line_records_its_payload_size_if_doubled_backslashes_would_go_unnoticed() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     db.run(
@@ -130,7 +130,7 @@ async fn a_line_states_its_size_if_doubled_backslashes_would_leave_it_valid() {
 }
 
 #[tokio::test]
-async fn a_backlog_becomes_objects_of_ten_thousand_messages_each_of_one_day() {
+async fn an_object_has_at_most_ten_thousand_messages_all_from_one_day() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     old(&db, 12_345).await;
@@ -146,7 +146,7 @@ async fn a_backlog_becomes_objects_of_ten_thousand_messages_each_of_one_day() {
 }
 
 #[tokio::test]
-async fn what_is_read_for_an_object_is_bounded_in_number_and_bytes_and_never_empty() {
+async fn a_read_for_an_object_is_limited_by_count_and_bytes_but_takes_at_least_one_message() {
     let db = Database::fresh().await;
     old(&db, 9).await;
     db.set_payloads("repeat('x', 1000000)", "id IN (2, 3, 9)").await;
@@ -158,13 +158,13 @@ async fn what_is_read_for_an_object_is_bounded_in_number_and_bytes_and_never_emp
     assert_eq!(read(5, 16 << 20).await, [1, 2, 3, 4, 5]);
     assert_eq!(read(9, 1_000_100).await, [1, 2]);
     db.run("DELETE FROM outbox.message WHERE id = 1").await;
-    assert_eq!(read(9, 1_000).await, [2], "one that is too large comes alone");
+    assert_eq!(read(9, 1_000).await, [2], "an oversized message is read alone");
     db.run("DELETE FROM outbox.message").await;
     assert_eq!(read(9, 1_000).await, [0; 0]);
 }
 
 #[tokio::test]
-async fn nothing_to_purge_makes_no_object_and_no_call() {
+async fn a_purge_with_nothing_to_delete_makes_no_s3_request() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     db.pending(3).await;
@@ -172,7 +172,8 @@ async fn nothing_to_purge_makes_no_object_and_no_call() {
     assert_eq!((counts(&report), report.drained, s3.calls()), ((0, 0, 0), true, 0));
 }
 
-/// Nothing is deleted, the error names the object and says why, and once S3 is back the next run does it.
+/// Asserts that a purge with these S3 responses deletes nothing, that its error names the object
+/// and the cause, and that the next purge succeeds.
 async fn fails_then_succeeds(answers: &[Answer], code: &str, is_stored: bool) {
     let test = async |time| Box::pin(fails_within(time, answers, code, is_stored)).await;
     with_enough_time(Duration::from_secs(1), test).await;
@@ -193,9 +194,9 @@ async fn fails_within(time: Duration, answers: &[Answer], code: &str, is_stored:
         return Limit::TooShort;
     }
     assert_eq!((counts(&report), report.drained), ((0, 0, 0), false));
-    let said = failure.to_string();
-    assert!(said.contains("s3://archive/outbox/dispatched/2026/01/15/1-3-"), "{said}");
-    assert!(said.contains(code) && !said.contains("s3cret"), "{said}");
+    let text = failure.to_string();
+    assert!(text.contains("s3://archive/outbox/dispatched/2026/01/15/1-3-"), "{text}");
+    assert!(text.contains(code) && !text.contains("s3cret"), "{text}");
     assert_eq!(left(&db).await, ids);
     assert_eq!(s3.objects().len(), usize::from(is_stored), "{code}");
 
@@ -207,7 +208,7 @@ async fn fails_within(time: Duration, answers: &[Answer], code: &str, is_stored:
 }
 
 #[tokio::test]
-async fn an_s3_that_refuses_an_object_keeps_its_messages() {
+async fn nothing_is_deleted_if_s3_rejects_the_object() {
     let denied = Answer::error(403, "AccessDenied", "not authorized to perform: s3:PutObject");
     fails_then_succeeds(&[denied], "AccessDenied", false).await;
     let no_bucket = Answer::error(404, "NoSuchBucket", "The specified bucket does not exist");
@@ -215,7 +216,7 @@ async fn an_s3_that_refuses_an_object_keeps_its_messages() {
 }
 
 #[tokio::test]
-async fn an_s3_that_is_overloaded_or_answers_nonsense_keeps_its_messages() {
+async fn nothing_is_deleted_if_s3_throttles_or_sends_an_unreadable_response() {
     let slow_down = || Answer::error(503, "SlowDown", "Please reduce your request rate.");
     fails_then_succeeds(&[slow_down(), slow_down(), slow_down()], "SlowDown", false).await;
     let page = || Answer::raw(502, "<html>Bad gateway</html>");
@@ -223,31 +224,31 @@ async fn an_s3_that_is_overloaded_or_answers_nonsense_keeps_its_messages() {
 }
 
 #[tokio::test]
-async fn an_s3_that_gives_no_answer_keeps_its_messages_whether_it_stored_them_or_not() {
-    let stored_in_silence = [Answer::Accept.behind(&Gate::closed())];
-    // Side by side, as each waits for its time limit.
+async fn nothing_is_deleted_without_a_response_from_s3_even_if_it_stored_the_object() {
+    let stored_without_response = [Answer::Accept.behind(&Gate::closed())];
+    // These run concurrently, because each waits for its timeout.
     tokio::join!(
         fails_then_succeeds(&[Answer::Hang], "timeout", false),
-        fails_then_succeeds(&stored_in_silence, "timeout", true),
+        fails_then_succeeds(&stored_without_response, "timeout", true),
     );
     fails_then_succeeds(&[Answer::Drop, Answer::Drop, Answer::Drop], "request_failed", true).await;
 }
 
 #[tokio::test]
-async fn an_s3_that_is_down_keeps_its_messages() {
+async fn nothing_is_deleted_if_s3_is_down() {
     let db = Database::fresh().await;
     let ids = old(&db, 3).await;
     let archive = {
         let s3 = ScriptedS3::start();
         s3.archive()
     };
-    let said = purge(&db.store(), &archive).await.unwrap_err().to_string();
-    assert!(said.contains("s3://archive/outbox/") && said.contains("request_failed"), "{said}");
+    let text = purge(&db.store(), &archive).await.unwrap_err().to_string();
+    assert!(text.contains("s3://archive/outbox/") && text.contains("request_failed"), "{text}");
     assert_eq!(left(&db).await, ids);
 }
 
 #[tokio::test]
-async fn a_short_failure_of_s3_is_no_failure_of_the_run() {
+async fn a_transient_s3_failure_is_retried_within_the_run() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     old(&db, 3).await;
@@ -256,7 +257,7 @@ async fn a_short_failure_of_s3_is_no_failure_of_the_run() {
     assert_eq!((counts(&report), s3.calls()), ((3, 3, 1), 3));
 }
 
-/// Runs a purge, and `meanwhile` when its object is stored and not acknowledged yet.
+/// Runs a purge, and calls `meanwhile` after S3 has stored the object and before it responds.
 async fn purge_around(
     db: &Database,
     s3: &ScriptedS3,
@@ -296,7 +297,7 @@ async fn no_transaction_and_no_lock_is_held_while_an_object_is_written() {
 }
 
 #[tokio::test]
-async fn a_row_that_changes_while_it_is_archived_stays_and_is_archived_as_it_is_then() {
+async fn a_row_that_changes_during_the_upload_is_not_deleted_until_it_is_archived_again() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     old(&db, 5).await;
@@ -318,7 +319,7 @@ async fn a_row_that_changes_while_it_is_archived_stays_and_is_archived_as_it_is_
 }
 
 #[tokio::test]
-async fn a_row_that_somebody_holds_stays_and_does_not_keep_the_purge_busy() {
+async fn a_locked_row_is_skipped_and_the_purge_still_ends() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     let ids = old(&db, 4).await;
@@ -331,7 +332,7 @@ async fn a_row_that_somebody_holds_stays_and_does_not_keep_the_purge_busy() {
     assert_eq!(left(&db).await, [ids[1]]);
     transaction.rollback().await.unwrap();
     assert_eq!(purge(&db.store(), &s3.archive()).await.unwrap().purged, 1);
-    assert_eq!(s3.objects().len(), 2, "the second time it was the same object");
+    assert_eq!(s3.objects().len(), 2, "the second purge rewrote the same object");
 }
 
 #[tokio::test]
@@ -350,7 +351,7 @@ async fn two_purges_that_read_the_same_messages_write_the_same_object_and_delete
 }
 
 #[tokio::test]
-async fn purges_at_once_delete_each_message_once_and_none_that_is_not_in_the_archive() {
+async fn concurrent_purges_delete_each_message_once_and_archive_them_all() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     let ids_of_all = old(&db, 11_000).await;
@@ -363,16 +364,17 @@ async fn purges_at_once_delete_each_message_once_and_none_that_is_not_in_the_arc
     assert_eq!(ids(&s3.objects()), ids_of_all);
 }
 
-/// The second run reads more than the first: rows are in two objects, and the same in both.
+/// The second run reads more rows than the first, so some rows are in two objects. Their copies
+/// must be equal.
 #[tokio::test]
-async fn a_run_that_died_before_it_deleted_leaves_copies_and_loses_nothing() {
+async fn a_crash_between_upload_and_delete_leaves_duplicates_and_loses_nothing() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     old(&db, 3).await;
     s3.answer_next([Answer::Accept.behind(&Gate::closed())]);
     let (store, archive) = (db.store(), s3.archive());
     tokio::select! {
-        ended = purge(&store, &archive) => panic!("ended though held: {ended:?}"),
+        ended = purge(&store, &archive) => panic!("ended before S3 responded: {ended:?}"),
         () = s3.calls_reached(1) => (),
     }
     assert_eq!(db.count("dispatched").await, 3);
@@ -384,9 +386,9 @@ async fn a_run_that_died_before_it_deleted_leaves_copies_and_loses_nothing() {
     assert_eq!(ids(&objects), [1, 2, 3, 4, 5]);
 }
 
-/// Between the parts of an object's messages the database fails for a moment: no second object is made.
+/// An object's messages are deleted in several batches. The second batch fails twice.
 #[tokio::test]
-async fn a_failure_between_the_deletes_of_an_object_is_made_good_without_another_object() {
+async fn a_failed_delete_is_retried_without_writing_another_object() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     old(&db, 1_000).await;
@@ -400,9 +402,9 @@ async fn a_failure_between_the_deletes_of_an_object_is_made_good_without_another
     assert_eq!((counts(&report), report.drained), ((1_000, 1_000, 1), true));
 }
 
-/// An object holds the messages of one day: one that is held shall not stand before those of all other days.
+/// An object has the messages of one day, and the oldest day has only the locked message.
 #[tokio::test]
-async fn a_message_that_somebody_holds_does_not_keep_the_others_from_the_archive() {
+async fn a_locked_message_does_not_block_the_archiving_of_later_days() {
     let (db, s3) = (Database::fresh().await, ScriptedS3::start());
     let ids_of_all = old(&db, 100).await;
     let before = "UPDATE outbox.message SET dispatched_at = dispatched_at - interval '2 days'";
@@ -417,7 +419,7 @@ async fn a_message_that_somebody_holds_does_not_keep_the_others_from_the_archive
     assert_eq!(ids(&s3.objects()), ids_of_all);
 }
 
-/// Messages of four days, and so of four objects, and a purge that has that much time.
+/// Inserts messages from four days, which need four objects, and purges with that time limit.
 async fn purge_of_four_days(
     db: &Database,
     s3: &ScriptedS3,
@@ -425,16 +427,16 @@ async fn purge_of_four_days(
 ) -> Result<PurgeReport, PurgeError> {
     old(db, 4).await;
     db.run("UPDATE outbox.message SET dispatched_at = dispatched_at + id * interval '1 day'").await;
-    // Connected beforehand: that takes its time, too.
+    // Connect first, so that connecting doesn't count against the time limit.
     let store = db.store();
     store.due().await.unwrap();
     let end = Some(Instant::now() + time);
     purge_within(&store, &s3.archive(), TimeLimits { start_until: end, end_by: end }).await
 }
 
-/// The time ends while the second object is written: the first is done with, and the next purge goes on.
+/// The deadline passes during the second upload. The next purge does the rest.
 #[tokio::test]
-async fn a_purge_whose_time_ends_while_it_archives_has_not_failed() {
+async fn a_purge_that_times_out_after_its_first_object_succeeds() {
     with_enough_time(Duration::from_secs(3), async |time| {
         let (db, s3) = (Database::fresh().await, ScriptedS3::start());
         s3.answer_next([Answer::Accept, Answer::Hang]);
@@ -451,9 +453,9 @@ async fn a_purge_whose_time_ends_while_it_archives_has_not_failed() {
     .await;
 }
 
-/// One that got nothing done in all its time would get nothing done in the next run either.
+/// A purge that made no progress at all would make none in its next run either.
 #[tokio::test]
-async fn a_purge_whose_time_ends_with_its_first_object_has_failed() {
+async fn a_purge_that_times_out_on_its_first_object_fails() {
     with_enough_time(Duration::from_secs(1), async |time| {
         let (db, s3) = (Database::fresh().await, ScriptedS3::start());
         s3.answer_next([Answer::Hang]);
@@ -468,9 +470,9 @@ async fn a_purge_whose_time_ends_with_its_first_object_has_failed() {
     .await;
 }
 
-/// An object takes more than half of the time: there is no time for another.
+/// The first upload takes more than half of the time limit.
 #[tokio::test]
-async fn no_object_is_begun_for_which_the_time_does_not_suffice_by_the_one_before() {
+async fn no_upload_starts_with_less_time_left_than_the_previous_one_took() {
     with_enough_time(Duration::from_millis(3_500), async |time| {
         let (db, s3) = (Database::fresh().await, ScriptedS3::start());
         s3.answer_next([Answer::Accept.after(time * 4 / 7)]);

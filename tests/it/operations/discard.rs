@@ -1,4 +1,4 @@
-//! Discard: dead messages are deleted, nothing else is, and it is written down.
+//! Discard deletes only dead messages, and records them in the audit log.
 
 use outbox_store::{Discard, Selection};
 use outbox_tests::Database;
@@ -37,7 +37,7 @@ async fn a_discard_deletes_dead_messages_and_none_in_any_other_state() {
 }
 
 #[tokio::test]
-async fn a_discard_takes_what_matches_every_part_of_its_selection() {
+async fn a_discard_deletes_only_messages_that_match_every_filter() {
     let db = Database::fresh().await;
     let store = db.store();
     let orders = dead(&db, 2, "orders", "too_large").await;
@@ -50,9 +50,9 @@ async fn a_discard_takes_what_matches_every_part_of_its_selection() {
     assert_eq!(gone.n_messages, 0);
 }
 
-/// Nothing else tells any more which messages there were.
+/// Afterwards, the audit log is the only record of these messages.
 #[tokio::test]
-async fn a_discard_is_written_down_with_who_and_why_and_the_message_ids_that_are_gone() {
+async fn a_discard_is_audited_with_its_actor_reason_and_message_ids() {
     let db = Database::fresh().await;
     let as_admin = db.store_as(&db.url_as("outbox_admin").await);
     dead(&db, 5_002, "orders", "x").await;
@@ -71,7 +71,7 @@ async fn a_discard_is_written_down_with_who_and_why_and_the_message_ids_that_are
 }
 
 #[tokio::test]
-async fn a_dead_message_whose_row_somebody_else_holds_is_not_discarded() {
+async fn a_discard_skips_a_locked_message() {
     let db = Database::fresh().await;
     let ids = dead(&db, 2, "orders", "x").await;
     let mut other = db.connect().await;

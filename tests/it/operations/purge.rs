@@ -1,4 +1,4 @@
-//! Purge: dispatched messages past their retention, and nothing else.
+//! Purge deletes dispatched messages past their retention, and nothing else.
 
 use std::time::{Duration, Instant};
 
@@ -12,8 +12,8 @@ use crate::relay::claim::{claim, claim_of, quota};
 
 pub(crate) const WEEK: Duration = Duration::from_hours(168);
 
-/// Five old messages: pending, claimed, dead, and dispatched a little longer and a little shorter ago than a purge
-/// keeps them. Returns the ids of those that it must keep.
+/// Inserts five old messages: pending, claimed, dead, dispatched 8 days ago and dispatched an hour
+/// ago. Returns the ids of the four that a purge must keep.
 pub(crate) async fn one_to_purge_and_four_to_keep(db: &Database) -> [i64; 4] {
     let ids = db.pending(5).await;
     db.run("UPDATE outbox.message SET created_at = now() - interval '100 days'").await;
@@ -28,17 +28,16 @@ pub(crate) async fn one_to_purge_and_four_to_keep(db: &Database) -> [i64; 4] {
     [ids[0], ids[1], ids[2], ids[4]]
 }
 
-/// One statement's worth, from the first row on: how many messages it deleted.
+/// Runs one purge statement from the first row, and returns how many messages it deleted.
 pub(crate) async fn purge_once(store: &Store, retention: Duration, n_rows: u32) -> u64 {
     store.purge(retention, BEFORE_FIRST_ID, n_rows).await.unwrap().n_deleted
 }
 
-/// The ids of the messages that are there.
+/// The ids of the remaining messages.
 pub(crate) async fn left(db: &Database) -> Vec<i64> {
     db.value("SELECT array_agg(id ORDER BY id) FROM outbox.message").await
 }
 
-/// Case R15.
 #[tokio::test]
 async fn purge_deletes_dispatched_messages_past_retention_and_nothing_else() {
     let db = Database::fresh().await;
@@ -50,7 +49,7 @@ async fn purge_deletes_dispatched_messages_past_retention_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_batch_is_bounded_and_the_next_one_goes_on_where_it_ended() {
+async fn a_batch_is_bounded_and_the_next_one_continues_after_its_last_id() {
     let db = Database::fresh().await;
     let ids = db.pending(10).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days' WHERE id <> 3")
@@ -66,10 +65,10 @@ async fn a_batch_is_bounded_and_the_next_one_goes_on_where_it_ended() {
     assert_eq!((third.n_deleted, third.last_id), (0, None));
 }
 
-/// A walk ends where all is younger than the retention, and does not read the table to its end each time; what an exceptionally
-/// long transaction enqueued behind that goes with its neighbours.
+/// This saves scanning the whole table each time. An old message with a higher id, from a very long
+/// transaction, is purged later with its neighbours.
 #[tokio::test]
-async fn a_purge_ends_where_messages_are_younger_than_the_retention() {
+async fn a_purge_stops_scanning_at_messages_younger_than_the_retention() {
     let db = Database::fresh().await;
     let ids = db.pending(20_500).await;
     db.run("UPDATE outbox.message SET dispatched_at = now()").await;
@@ -87,7 +86,7 @@ async fn a_purge_ends_where_messages_are_younger_than_the_retention() {
 
 /// A producer with a wrong clock, or one that writes `created_at` itself.
 #[tokio::test]
-async fn messages_of_the_future_do_not_end_a_purge() {
+async fn messages_dated_in_the_future_do_not_stop_a_purge() {
     let db = Database::fresh().await;
     let ids = db.pending(301).await;
     db.run("UPDATE outbox.message SET created_at = now() + interval '10 years' WHERE id <= 300")
@@ -102,9 +101,9 @@ async fn messages_of_the_future_do_not_end_a_purge() {
     assert_eq!(left(&db).await, ids[..300]);
 }
 
-/// A first batch is small; what it says of the rest would be little.
+/// The first batch is too small to show that all later messages are young.
 #[tokio::test]
-async fn a_few_young_messages_in_front_do_not_end_a_purge() {
+async fn a_few_young_messages_with_low_ids_do_not_stop_a_purge() {
     let db = Database::fresh().await;
     let ids = db.pending(2_000).await;
     db.run(
@@ -117,9 +116,9 @@ async fn a_few_young_messages_in_front_do_not_end_a_purge() {
     assert_eq!(left(&db).await, ids[..100]);
 }
 
-/// A month of an outage: the pending messages in front do not keep a purge from those behind them.
+/// After a month-long outage, old pending messages come before the dispatched ones.
 #[tokio::test]
-async fn a_purge_goes_past_messages_that_it_must_keep() {
+async fn a_purge_scans_past_messages_that_it_must_keep() {
     let db = Database::fresh().await;
     let ids = db.pending(1_000).await;
     db.run("UPDATE outbox.message SET created_at = now() - interval '30 days'").await;
@@ -130,9 +129,9 @@ async fn a_purge_goes_past_messages_that_it_must_keep() {
     assert_eq!(left(&db).await, ids[..990]);
 }
 
-/// A row's place in one table is that of another row in a table that inherits from it.
+/// Rows of a parent and a child table can have the same `ctid`.
 #[tokio::test]
-async fn a_purge_deletes_by_id_where_a_table_inherits_from_that_of_the_messages() {
+async fn a_purge_leaves_the_pending_rows_of_an_inheriting_table_alone() {
     let db = Database::fresh().await;
     db.pending(3).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
@@ -147,7 +146,7 @@ async fn a_purge_deletes_by_id_where_a_table_inherits_from_that_of_the_messages(
 }
 
 #[tokio::test]
-async fn purge_passes_over_a_row_that_someone_holds() {
+async fn a_purge_skips_a_locked_row() {
     let db = Database::fresh().await;
     let ids = db.pending(2).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
@@ -156,23 +155,24 @@ async fn purge_passes_over_a_row_that_someone_holds() {
     let purged = db.store().purge(WEEK, BEFORE_FIRST_ID, 100).await.unwrap();
     assert_eq!((purged.n_deleted, purged.n_left), (1, 1));
     let report = run(&db.store(), TimeLimits::default()).await.unwrap();
-    assert_eq!((report.purged, report.drained), (0, false), "it is not through");
+    assert_eq!((report.purged, report.drained), (0, false), "the locked row remains");
 }
 
-/// Each delete asks the sequence `deletes` for its number, which no rollback takes back; those numbers fail so.
+/// Runs the PL/pgSQL `fault` in each DELETE whose number matches `numbers`, such as `IN (2, 3)`.
+/// The sequence `deletes` numbers them, because it survives rollbacks.
 ///
 /// The first delete takes 100 messages. The size of later ones depends on the machine's speed.
-pub(crate) async fn fail_deletes(db: &Database, numbers: &str, so: &str) {
+pub(crate) async fn fail_deletes(db: &Database, numbers: &str, fault: &str) {
     db.run(&format!(
         "CREATE SEQUENCE deletes;
          CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS
-             $$ BEGIN IF nextval('deletes') {numbers} THEN {so}; END IF; RETURN NULL; END $$;
+             $$ BEGIN IF nextval('deletes') {numbers} THEN {fault}; END IF; RETURN NULL; END $$;
          CREATE TRIGGER fail BEFORE DELETE ON outbox.message EXECUTE FUNCTION fail()"
     ))
     .await;
 }
 
-/// Messages that were dispatched a month ago.
+/// Inserts `n` messages, and marks all messages as dispatched a month ago.
 async fn old(db: &Database, n: i64) {
     db.pending(n).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
@@ -184,8 +184,8 @@ async fn run(store: &Store, limits: TimeLimits) -> Result<PurgeReport, PurgeErro
     purge.run(limits, |_| ()).await
 }
 
-/// Case R17: a claim and a mark pass by a purge that has deleted and not committed; they would fail after two seconds
-/// if they waited for it, as would a purge that waited for them.
+/// A claim and a mark run during an uncommitted purge, and then the other way round. Any of them
+/// would time out after two seconds if it waited for a lock.
 #[tokio::test]
 async fn a_purge_a_claim_and_a_mark_do_not_wait_for_one_another() {
     let db = Database::fresh().await;
@@ -230,11 +230,11 @@ async fn a_purge_a_claim_and_a_mark_do_not_wait_for_one_another() {
     assert_eq!(left(&db).await, pending);
 }
 
-/// Case R17: each failure rolls back its own batch, and the run goes on: a deadlock, a lock that is not had, a fail-over
-/// to a server that is still read-only, a shutdown, a connection that is cut.
+/// Each failure rolls back only its own batch. The cases are a deadlock, a lock timeout, a failover
+/// to a server that is still read-only, a shutdown and a lost connection.
 #[tokio::test]
-async fn a_failure_that_passes_is_tried_again_and_what_was_deleted_before_stays_deleted() {
-    for so in [
+async fn a_purge_retries_a_batch_after_a_transient_failure() {
+    for fault in [
         "RAISE 'fault' USING ERRCODE = '40P01'",
         "RAISE 'fault' USING ERRCODE = '55P03'",
         "RAISE 'fault' USING ERRCODE = '25006'",
@@ -243,14 +243,14 @@ async fn a_failure_that_passes_is_tried_again_and_what_was_deleted_before_stays_
     ] {
         let db = Database::fresh().await;
         old(&db, 1_000).await;
-        fail_deletes(&db, "IN (3, 4)", so).await;
+        fail_deletes(&db, "IN (3, 4)", fault).await;
         let report = run(&db.store(), TimeLimits::default()).await.unwrap();
-        assert_eq!((report.purged, report.drained), (1_000, true), "{so}");
+        assert_eq!((report.purged, report.drained), (1_000, true), "{fault}");
     }
 }
 
 #[tokio::test]
-async fn a_failure_that_lasts_ends_the_run_in_time_with_what_it_had_done() {
+async fn a_persistent_failure_ends_the_purge_in_time_and_reports_its_progress() {
     for (state, is_retried) in [("40P01", true), ("23514", false)] {
         with_enough_time(Duration::from_secs(2), async |time| {
             let db = Database::fresh().await;
@@ -280,7 +280,7 @@ async fn a_failure_that_lasts_ends_the_run_in_time_with_what_it_had_done() {
 }
 
 #[tokio::test]
-async fn a_statement_that_outlasts_the_time_is_given_up_and_the_next_purge_goes_on() {
+async fn a_statement_that_runs_past_the_deadline_is_abandoned_without_an_error() {
     with_enough_time(Duration::from_secs(2), async |time| {
         let db = Database::fresh().await;
         old(&db, 1_000).await;
@@ -300,22 +300,22 @@ async fn a_statement_that_outlasts_the_time_is_given_up_and_the_next_purge_goes_
 
 /// A batch doubles only after a statement of less than 250 ms, so a busy machine may need several purges to show that.
 #[tokio::test]
-async fn what_was_done_so_far_is_told_after_each_batch() {
+async fn progress_is_reported_after_each_batch() {
     let db = Database::fresh().await;
     let store = db.store();
     let purge =
         Purge { store: &store, retention: WEEK, batch_size: 300, archive: None, run_by: "test" };
     let has_growing_batches = async || {
         old(&db, 750).await;
-        let told = std::cell::RefCell::new(Vec::new());
-        let tell = |report: &PurgeReport| told.borrow_mut().push(report.purged);
-        assert_eq!(purge.run(TimeLimits::default(), tell).await.unwrap().purged, 750);
-        let told = told.take();
+        let progress = std::cell::RefCell::new(Vec::new());
+        let on_batch = |report: &PurgeReport| progress.borrow_mut().push(report.purged);
+        assert_eq!(purge.run(TimeLimits::default(), on_batch).await.unwrap().purged, 750);
+        let progress = progress.take();
         assert!(
-            told[0] == 100 && told.ends_with(&[750, 750]),
-            "the last step finds nothing: {told:?}"
+            progress[0] == 100 && progress.ends_with(&[750, 750]),
+            "the last step finds nothing: {progress:?}"
         );
-        (told == [100, 300, 600, 750, 750]).then_some(())
+        (progress == [100, 300, 600, 750, 750]).then_some(())
     };
     eventually("a purge in batches of 100, 200 and 300", has_growing_batches).await;
     assert!(claim(&store, &[quota("orders", 9)]).await.is_empty());

@@ -1,5 +1,6 @@
-//! No password, token, payload or header value in anything that a program says, at the level trace, whatever goes wrong:
-//! not in a log, a metric, an answer, an error, a panic, a help text, the list of processes, or what a row keeps of an error.
+//! No program leaks a password, token, payload or header value, even when it fails at log level
+//! `trace`. These tests search logs, metrics, responses, errors, panics, help texts, the process
+//! list and the errors stored in rows.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -10,19 +11,19 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 use url::Url;
 
-use canary::{ACCESS_KEY, HEADER, PASSWORD, PAYLOAD, Said, TOKEN};
+use canary::{ACCESS_KEY, HEADER, Outputs, PASSWORD, PAYLOAD, TOKEN};
 
 mod broker;
 mod canary;
+mod database;
 mod rows;
-mod server;
 mod settings;
 
 /// A deadline that no test comes near.
 const MINUTE: Duration = Duration::from_mins(1);
 
-/// A program with AWS credentials that must stay its own, and told to say all that it ever says.
-fn talkative(name: &str) -> Command {
+/// A program with canaries as its AWS credentials, and the most verbose logging.
+fn verbose_program(name: &str) -> Command {
     let mut command = program(name);
     command.envs([
         ("AWS_SECRET_ACCESS_KEY", ACCESS_KEY),
@@ -35,9 +36,9 @@ fn talkative(name: &str) -> Command {
     command
 }
 
-/// The same on that database, with a queue and a topic of the endpoint as destinations.
+/// A [`verbose_program`] on that database, with the endpoint's queues and topic as destinations.
 fn on(name: &str, database_url: &str, endpoint: &Endpoint) -> Command {
-    let mut command = talkative(name);
+    let mut command = verbose_program(name);
     let destinations = json!({
         "orders": endpoint.queue_url("orders"), "events": endpoint.topic_arn("events"),
         "small": { "target": endpoint.queue_url("small"), "max_bytes": 1024 },
@@ -56,7 +57,7 @@ fn with_password(url: &str, password: &str) -> String {
     url.into()
 }
 
-/// An event for each function.
+/// The event with which to invoke the named function.
 fn event(name: &str) -> Value {
     match name {
         "admin" => json!({ "command": "redrive", "all": true, "reason": "r" }),
@@ -64,7 +65,7 @@ fn event(name: &str) -> Value {
     }
 }
 
-/// Every verb that does something, with arguments.
+/// The CLI commands whose output is checked.
 const VERBS: [&[&str]; 12] = [
     &["migrate", "--check"],
     &["enqueue", "--file", "/dev/null"],
@@ -80,20 +81,25 @@ const VERBS: [&[&str]; 12] = [
     &["bench", "--messages", "100", "--rounds", "1", "--yes"],
 ];
 
-/// What the three functions and every verb say, each made by `set_up`, and what the process list shows of them.
-async fn everybody(said: &mut Said, set_up: impl Fn(&str) -> Command) {
-    everybody_with(said, &VERBS, set_up).await;
+/// Runs the three functions and all [`VERBS`], each built by `set_up`. Collects their output, and
+/// the functions' entries in the process list.
+async fn run_programs(outputs: &mut Outputs, set_up: impl Fn(&str) -> Command) {
+    run_programs_with(outputs, &VERBS, set_up).await;
 }
 
-/// The same with some verbs only.
-async fn everybody_with(said: &mut Said, verbs: &[&[&str]], set_up: impl Fn(&str) -> Command) {
+/// Like [`run_programs`], with only these verbs.
+async fn run_programs_with(
+    outputs: &mut Outputs,
+    verbs: &[&[&str]],
+    set_up: impl Fn(&str) -> Command,
+) {
     for name in ["relay", "purge", "admin"] {
         let function = Function::start(set_up(name)).await;
-        said.add(format!("the process list of {name}"), process_list(&function.process));
+        outputs.add(format!("the process list of {name}"), process_list(&function.process));
         let answer = function.invoke(&event(name), MINUTE).await;
-        said.add(format!("{name} in its answer"), answer.unwrap_or_else(|error| error));
+        outputs.add(format!("{name} in its response"), answer.unwrap_or_else(|error| error));
         function.process.terminate();
-        said.add(name, function.process.ended().await.output);
+        outputs.add(name, function.process.ended().await.output);
     }
     for verb in verbs {
         let mut command = set_up("outbox");
@@ -101,11 +107,11 @@ async fn everybody_with(said: &mut Said, verbs: &[&[&str]], set_up: impl Fn(&str
             command.args(*verb).env("OUTBOX_RETENTION_HOURS", "168");
             command
         });
-        said.add(format!("outbox {verb:?}"), process.ended().await.output);
+        outputs.add(format!("outbox {verb:?}"), process.ended().await.output);
     }
 }
 
-/// What `ps` shows of a process. Its environment is shown to nobody but its own user.
+/// What `ps` shows of a process. This excludes the environment, which only the same user can read.
 fn process_list(process: &Process) -> String {
     let read = |file: &str| {
         let bytes = std::fs::read(format!("/proc/{}/{file}", process.id())).unwrap();
@@ -116,7 +122,7 @@ fn process_list(process: &Process) -> String {
     shown
 }
 
-/// Messages with a secret in payload and headers, past `outbox.enqueue`.
+/// Inserts messages with canaries in their payload and headers, bypassing `outbox.enqueue`.
 async fn messages(db: &Database, n: i64, destination: &str) -> Vec<i64> {
     let sql = format!(
         r#"INSERT INTO outbox.message (destination, message_type, payload, headers)
@@ -127,8 +133,9 @@ async fn messages(db: &Database, n: i64, destination: &str) -> Vec<i64> {
     rows.iter().map(|row| row.get(0)).collect()
 }
 
-/// What people are shown of rows, of destinations and of operators' deeds, and of the sessions of the server.
-async fn kept(db: &Database, said: &mut Said) {
+/// Collects the text that operators can read in the database: stored errors, destinations, the
+/// audit log and sessions.
+async fn add_database_text(db: &Database, outputs: &mut Outputs) {
     for (what, sql) in [
         (
             "the rows",
@@ -147,15 +154,15 @@ async fn kept(db: &Database, said: &mut Said) {
         for row in db.client.query(sql, &[]).await.unwrap() {
             writeln!(text, "{}", row.get::<_, &str>(0)).unwrap();
         }
-        said.add(what, text);
+        outputs.add(what, text);
     }
 }
 
 #[tokio::test]
-async fn no_help_text_and_no_version_shows_what_the_environment_holds() {
+async fn help_and_version_output_leak_no_secret_from_the_environment() {
     let endpoint = Endpoint::start();
     let url = format!("postgres://app:{PASSWORD}@127.0.0.1:9/shop");
-    let mut said = Said::default();
+    let mut outputs = Outputs::default();
     let help = async |args: &[&str]| {
         let mut command = on("outbox", &url, &endpoint);
         command.args(args).env("OUTBOX_DATABASE_PASSWORD", PASSWORD);
@@ -166,10 +173,10 @@ async fn no_help_text_and_no_version_shows_what_the_environment_holds() {
     assert!(verbs.contains(&"redrive") && verbs.len() >= 10, "{verbs:?}");
     for verb in verbs {
         for args in [[verb, "--help"], [verb, "-h"], [verb, "--no-such-option"]] {
-            said.add(format!("outbox {args:?}"), help(&args).await.output);
+            outputs.add(format!("outbox {args:?}"), help(&args).await.output);
         }
     }
-    said.add("outbox --help", &all.output);
-    said.add("outbox --version", help(&["--version"]).await.output);
-    said.assert_clean();
+    outputs.add("outbox --help", &all.output);
+    outputs.add("outbox --version", help(&["--version"]).await.output);
+    outputs.assert_clean();
 }

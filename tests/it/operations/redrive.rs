@@ -1,4 +1,4 @@
-//! Redrive: back to pending, everything reset that must be, and written down.
+//! Redrive makes dead messages pending again, resets their delivery state, and is audited.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
@@ -30,7 +30,7 @@ pub(crate) fn with_ids(ids: &[i64]) -> Selection {
     Selection { ids: Some(ids.to_vec()), ..Selection::default() }
 }
 
-/// Dead messages; the group is an expression of SQL over `i`.
+/// Inserts `n` dead messages. `message_group` is an SQL expression over `i`.
 pub(crate) async fn dead_of(
     db: &Database,
     n: i64,
@@ -56,10 +56,10 @@ pub(crate) async fn dead(db: &Database, n: i64, destination: &str, code: &str) -
     dead_of(db, n, destination, "NULL", code).await
 }
 
-/// Case R12: everything that a claim or a mark wrote is as on the first day, except `claimed_by`. Nothing that the
-/// producer wrote has changed, and the next run delivers it.
+/// The columns that a claim or a mark writes are reset, except `claimed_by`. The producer's columns
+/// don't change, and the next run delivers the message.
 #[tokio::test]
-async fn a_redriven_message_starts_anew_and_keeps_its_identity() {
+async fn a_redriven_message_is_reset_and_keeps_its_id_and_content() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let of = dead_of(&db, 1, "orders", "'customer-7'", "x").await;
@@ -71,12 +71,12 @@ async fn a_redriven_message_starts_anew_and_keeps_its_identity() {
     let store = db.store();
     assert_eq!(store.redrive(&redrive(with_ids(&of))).await.unwrap().n_messages, 1);
     let again = store.redrive(&redrive(with_ids(&of))).await.unwrap();
-    assert_eq!((again.n_messages, again.n_skipped), (0, Some(0)), "it is dead no more");
+    assert_eq!((again.n_messages, again.n_skipped), (0, Some(0)), "it is no longer dead");
 
-    let anew = "SELECT format('%s|%s|%s|%s', attempts, lost_claims, available_at <= now(),
+    let delivery_state = "SELECT format('%s|%s|%s|%s', attempts, lost_claims, available_at <= now(),
                               num_nonnulls(first_failed_at, last_error_code, last_error, locked_until, claim_token,
                                            dead_at, dead_reason)) FROM outbox.message";
-    assert_eq!(db.value::<String>(anew).await, "0|0|t|0");
+    assert_eq!(db.value::<String>(delivery_state).await, "0|0|t|0");
     assert_eq!(db.value::<serde_json::Value>(kept).await, before);
 
     let to = destinations([queue_at("orders", &endpoint.queue_url("orders"))]);
@@ -86,7 +86,7 @@ async fn a_redriven_message_starts_anew_and_keeps_its_identity() {
 }
 
 #[tokio::test]
-async fn a_redrive_takes_what_matches_every_part_of_its_selection_and_only_dead_messages() {
+async fn a_redrive_changes_only_dead_messages_that_match_every_filter() {
     let db = Database::fresh().await;
     let store = db.store();
     let orders = dead(&db, 2, "orders", "too_large").await;
@@ -128,7 +128,7 @@ async fn a_redrive_selects_by_group_and_by_age() {
 }
 
 #[tokio::test]
-async fn the_dead_are_counted_by_destination_and_code_and_nothing_is_changed() {
+async fn the_dead_summary_counts_by_destination_and_code_and_changes_nothing() {
     let db = Database::fresh().await;
     dead(&db, 3, "orders", "too_large").await;
     dead(&db, 2, "orders", "no_route").await;
@@ -148,9 +148,8 @@ async fn the_dead_are_counted_by_destination_and_code_and_nothing_is_changed() {
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.audit").await, 0);
 }
 
-/// One of the rows is taken by another session in the middle of its own business: nobody waits for it, and it is told.
 #[tokio::test]
-async fn a_message_whose_row_somebody_else_holds_is_skipped_and_told() {
+async fn a_redrive_skips_a_locked_message_and_counts_it() {
     let db = Database::fresh().await;
     let ids = dead(&db, 3, "orders", "x").await;
     let mut other = db.connect().await;
@@ -164,9 +163,9 @@ async fn a_message_whose_row_somebody_else_holds_is_skipped_and_told() {
     assert_eq!((done.n_messages, done.n_skipped), (1, Some(0)));
 }
 
-/// More than one batch, so that the two meet in the middle of it.
+/// There are several batches, so that the two redrives overlap.
 #[tokio::test]
-async fn of_two_operators_who_redrive_the_same_each_message_is_redriven_by_one() {
+async fn concurrent_redrives_redrive_each_message_once() {
     let db = Database::fresh().await;
     dead(&db, 12_000, "orders", "x").await;
     let (one, two) = (db.store(), db.store());
@@ -179,7 +178,7 @@ async fn of_two_operators_who_redrive_the_same_each_message_is_redriven_by_one()
 }
 
 #[tokio::test]
-async fn of_a_redrive_and_a_discard_of_the_same_each_message_has_one_fate() {
+async fn a_concurrent_redrive_and_discard_handle_each_message_exactly_once() {
     let db = Database::fresh().await;
     dead(&db, 12_000, "orders", "x").await;
     let (one, two) = (db.store(), db.store());
@@ -192,9 +191,9 @@ async fn of_a_redrive_and_a_discard_of_the_same_each_message_has_one_fate() {
     assert_eq!(db.count("dead").await, 0);
 }
 
-/// What is redriven dies again at once, and again; the operation takes each message once all the same.
+/// The relay marks each redriven message as dead again at once.
 #[tokio::test]
-async fn a_redrive_while_the_relay_runs_ends_and_takes_nothing_twice() {
+async fn a_redrive_beside_a_running_relay_finishes_and_redrives_nothing_twice() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     endpoint.answer_always(|request| Answer::fail(request.ids(), "InvalidMessageContents"));
@@ -207,7 +206,7 @@ async fn a_redrive_while_the_relay_runs_ends_and_takes_nothing_twice() {
     let operator = async {
         let done = store.redrive(&redrive).await.unwrap();
         let died_again = async || (db.count("dead").await == 6_000).then_some(());
-        outbox_tests::patiently("the second death of all", died_again).await;
+        outbox_tests::patiently("all messages to be dead again", died_again).await;
         stop.cancel();
         done
     };
@@ -216,9 +215,9 @@ async fn a_redrive_while_the_relay_runs_ends_and_takes_nothing_twice() {
     assert_eq!(report.unwrap().dead, 6_000);
 }
 
-/// Case R12, in bulk: 50 a second of each destination, over the border of two batches, in order of id.
+/// 50 messages a second for each destination, in id order and across a batch boundary.
 #[tokio::test]
-async fn at_a_rate_messages_fall_due_evenly_in_order_and_per_destination() {
+async fn a_rate_limited_redrive_spaces_messages_evenly_per_destination() {
     let db = Database::fresh().await;
     dead(&db, 5_010, "orders", "x").await;
     dead(&db, 3, "events", "x").await;
@@ -237,12 +236,12 @@ async fn at_a_rate_messages_fall_due_evenly_in_order_and_per_destination() {
     let first =
         "SELECT count(DISTINCT available_at) FROM outbox.message WHERE available_at <= now()
                  AND id IN (SELECT min(id) FROM outbox.message GROUP BY destination)";
-    assert_eq!(db.value::<i64>(first).await, 1, "both begin at once");
+    assert_eq!(db.value::<i64>(first).await, 1, "both destinations start immediately");
 }
 
-/// The rows' times differ, and still none overtakes another: the group waits for its head's time.
+/// Each message has its own due time, but a group waits until its first message is due.
 #[tokio::test]
-async fn at_a_rate_a_group_keeps_its_order_and_new_messages_wait_behind() {
+async fn a_rate_limited_redrive_keeps_group_order_and_new_messages_wait_behind_it() {
     let db = Database::fresh().await;
     let store = db.store();
     let mut group = dead_of(&db, 3, "orders", "'g'", "x").await;
@@ -256,7 +255,7 @@ async fn at_a_rate_a_group_keeps_its_order_and_new_messages_wait_behind() {
     assert_eq!(ids(&claim(&store, &[quota("orders", 9)]).await), group);
 }
 
-/// A thousand of yesterday's messages stand in line, and today's go out beside them.
+/// A backlog of redriven messages must not starve new ones.
 #[tokio::test]
 async fn redriven_messages_take_turns_with_new_ones() {
     let db = Database::fresh().await;
@@ -290,9 +289,10 @@ async fn a_fresh_message_id_is_given_only_when_asked_for_and_the_audit_keeps_the
     assert_eq!(message_id(ids[1]).await, old);
 }
 
-/// Each batch is written down in its own transaction, so that what the audit says is true whenever the operation ends.
+/// Each batch writes its audit row in the same transaction, so the log is correct even if the
+/// redrive is interrupted.
 #[tokio::test]
-async fn a_redrive_is_written_down_with_who_and_why_batch_by_batch() {
+async fn each_batch_of_a_redrive_is_audited_with_its_actor_and_reason() {
     let db = Database::fresh().await;
     dead(&db, 5_003, "orders", "x").await;
     let done = db.store().redrive(&redrive(of("orders"))).await.unwrap();
@@ -311,13 +311,16 @@ async fn a_redrive_is_written_down_with_who_and_why_batch_by_batch() {
     assert_eq!(db.value::<String>(operation).await, done.operation.to_string());
 
     db.store().redrive(&redrive(of("orders"))).await.unwrap();
-    assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.audit").await, 2, "nothing, no row");
+    assert_eq!(
+        db.value::<i64>("SELECT count(*) FROM outbox.audit").await,
+        2,
+        "a no-op adds no row"
+    );
 }
 
-/// The database refuses the second batch: the first one stays redriven and written down, and the error tells how far it
-/// came; the same redrive then takes the rest.
+/// The second batch fails. The first stays redriven and audited, and the error has its count.
 #[tokio::test]
-async fn an_interrupted_redrive_keeps_what_it_did_and_goes_on_when_asked_again() {
+async fn an_interrupted_redrive_keeps_its_progress_and_can_be_repeated_for_the_rest() {
     let db = Database::fresh().await;
     let ids = dead(&db, 5_100, "orders", "x").await;
     db.refuse(&format!("NEW.id = {}", ids[5_050]), "53100").await;
@@ -333,9 +336,8 @@ async fn an_interrupted_redrive_keeps_what_it_did_and_goes_on_when_asked_again()
     assert_eq!(db.value::<i64>(written).await, 5_100);
 }
 
-/// Case R11: everything that a person needs is in one view, of a message that died on its way.
 #[tokio::test]
-async fn a_dead_letter_carries_its_context() {
+async fn the_dead_letter_view_has_everything_that_an_operator_needs() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let message = NewMessage::new("orders", "order.placed.v1", r#"{"id":42}"#)
@@ -370,7 +372,7 @@ async fn a_dead_letter_carries_its_context() {
         "sent_as",
         "tracestate",
     ];
-    assert_eq!(all.difference(&columns).collect::<Vec<_>>(), left_out, "of no use to a person");
+    assert_eq!(all.difference(&columns).collect::<Vec<_>>(), left_out, "the omitted columns");
 
     let shown = "SELECT format('%s|%s|%s|%s|%s|%s|%s|%s|%s', message_id, destination, message_type, message_group,
                                attempts, dead_reason, last_error_code, payload, dead_at = first_failed_at)
@@ -383,7 +385,6 @@ async fn a_dead_letter_carries_its_context() {
     assert!((1..=4_096).contains(&text), "{text} bytes");
 }
 
-/// Case P26: ids over 32 bits on every way that a message can go.
 #[tokio::test]
 async fn ids_beyond_32_bits_are_dispatched_dead_redriven_discarded_and_purged() {
     let db = Database::fresh().await;
@@ -437,9 +438,10 @@ async fn the_backlog_counts_each_message_once() {
     assert!(orders.oldest_due_seconds >= 86_400.0);
 }
 
-/// What is skipped cannot be counted, because somebody locks the table behind the last batch: that batch is done all the same.
+/// Another session locks the table right after the last batch, so the query for the count times
+/// out.
 #[tokio::test]
-async fn a_redrive_whose_skipped_messages_cannot_be_counted_is_done() {
+async fn a_redrive_succeeds_even_if_it_cannot_count_the_skipped_messages() {
     let db = Database::fresh().await;
     dead(&db, 3, "orders", "x").await;
     let (mut one, mut other) = (db.connect().await, db.connect().await);
@@ -449,13 +451,13 @@ async fn a_redrive_whose_skipped_messages_cannot_be_counted_is_done() {
     let store = db.store();
     let locks = async {
         db.lock_waits(1).await;
-        let ask = table.batch_execute("LOCK TABLE outbox.message");
+        let lock_table = table.batch_execute("LOCK TABLE outbox.message");
         let release = async {
             db.lock_waits(2).await;
             audit.rollback().await.unwrap();
         };
-        let (asked, ()) = tokio::join!(ask, release);
-        asked.unwrap();
+        let (locked, ()) = tokio::join!(lock_table, release);
+        locked.unwrap();
     };
     let (done, ()) = tokio::join!(async { store.redrive(&redrive(of("orders"))).await }, locks);
     let done = done.unwrap();

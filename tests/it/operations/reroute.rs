@@ -1,4 +1,5 @@
-//! A mistyped destination: its messages go to the right one, in order, once, and written down.
+//! Rerouting moves the messages of a mistyped destination to the right one. It keeps their order,
+//! adds no duplicates, and is audited.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use crate::database::roles::{connect_as, refused};
 use crate::operations::redrive::{dead_of, of, redrive, with_ids};
 use crate::relay::claim::{claim, claim_of, ids, quota};
 
-/// Sends them to `orders`.
+/// Moves the selected messages to `orders`.
 async fn reroute(store: &Store, selection: Selection, mut reach: Reach) -> Rerouted {
     reach.to = Some("orders".into());
     store.redrive_with(&redrive(selection), &reach, TimeLimits::default()).await.unwrap()
@@ -34,7 +35,7 @@ async fn ids_of(db: &Database, destination: &str) -> Vec<i64> {
     db.value(&format!("{sql}'{destination}'")).await
 }
 
-/// Signed in as an operator.
+/// Runs with the role `outbox_admin`.
 #[tokio::test]
 async fn dead_messages_of_a_mistyped_destination_are_redriven_to_another_one_in_order() {
     let db = Database::fresh().await;
@@ -48,7 +49,7 @@ async fn dead_messages_of_a_mistyped_destination_are_redriven_to_another_one_in_
     let Rerouted { done, n_already_there, .. } =
         reroute(&store, of("ordres"), Reach::default()).await;
     assert_eq!((done.n_messages, done.n_skipped, n_already_there), (3, Some(0), 0));
-    assert_eq!(db.value::<serde_json::Value>(kept).await, before, "all but the destination");
+    assert_eq!(db.value::<serde_json::Value>(kept).await, before, "other columns are unchanged");
     assert_eq!(ids(&claim(&db.store(), &[quota("orders", 9)]).await), misspelt);
 
     let audit =
@@ -60,7 +61,7 @@ async fn dead_messages_of_a_mistyped_destination_are_redriven_to_another_one_in_
     assert_eq!(db.value::<String>(details).await, "ordres");
 }
 
-/// More than one transaction takes, in several groups; some wait for their time.
+/// The messages fill more than one batch and are in several groups. Some are scheduled.
 #[tokio::test]
 async fn pending_messages_go_to_another_destination_with_their_ids_times_and_order() {
     let db = Database::fresh().await;
@@ -80,9 +81,10 @@ async fn pending_messages_go_to_another_destination_with_their_ids_times_and_ord
     assert_eq!(db.value::<String>(audit).await, "5000 200");
 }
 
-/// 1 to 3 are of a group and 4 is of none. A relay holds 1 at first, then its lease runs out, and it comes back too late.
+/// Messages 1 to 3 are in one group, and 4 has none. A relay claims 1, its lease expires, and its
+/// mark comes too late.
 #[tokio::test]
-async fn what_a_relay_has_claimed_stays_with_the_rest_of_its_group_until_asked_for() {
+async fn a_claimed_message_and_its_group_move_only_after_the_lease_and_with_the_tried_flag() {
     let db = Database::fresh().await;
     let all = db.insert(4, "'ordres'", "CASE WHEN i < 4 THEN 'customer-7' END").await;
     let store = db.store();
@@ -94,7 +96,7 @@ async fn what_a_relay_has_claimed_stays_with_the_rest_of_its_group_until_asked_f
 
     let done = reroute(&store, of("ordres"), pending()).await.done;
     assert_eq!((done.n_messages, done.n_skipped), (1, Some(3)));
-    assert_eq!(ids_of(&db, "orders").await, all[3..], "it was handed back unsent");
+    assert_eq!(ids_of(&db, "orders").await, all[3..], "it was released unsent");
 
     assert_eq!(reroute(&store, of("ordres"), tried()).await.done.n_messages, 0, "it is leased");
     db.expire_leases().await;
@@ -109,7 +111,7 @@ async fn what_a_relay_has_claimed_stays_with_the_rest_of_its_group_until_asked_f
 }
 
 #[tokio::test]
-async fn a_message_that_failed_stays_until_asked_for() {
+async fn a_message_with_a_failed_attempt_moves_only_with_the_tried_flag() {
     let db = Database::fresh().await;
     let all = db.insert(1, "'ordres'", "NULL").await;
     let store = db.store();
@@ -129,9 +131,10 @@ async fn a_message_that_failed_stays_until_asked_for() {
     assert_eq!(reroute(&store, of("ordres"), tried()).await.done.n_messages, 1);
 }
 
-/// Message ids that a producer chose, and one that the database made for either row: 1, 3 and 4 are there, in the same group as 5.
+/// Three of a group's four message ids already exist at the new destination. One was chosen by the
+/// producer, and one was generated for each destination.
 #[tokio::test]
-async fn a_message_that_the_other_destination_has_already_stays_and_holds_nobody_up() {
+async fn a_message_that_the_new_destination_already_has_stays_and_does_not_block_its_group() {
     for is_dead in [false, true] {
         let db = Database::fresh().await;
         let enqueue = async |destination: &str, message_id: &str| {
@@ -158,8 +161,8 @@ async fn a_message_that_the_other_destination_has_already_stays_and_holds_nobody
         let reach = if is_dead { Reach::default() } else { pending() };
         let Rerouted { done, n_already_there, .. } =
             reroute(&db.store(), of("ordres"), reach).await;
-        let told = (done.n_messages, done.n_skipped, n_already_there);
-        assert_eq!(told, (1, Some(0), 3), "dead: {is_dead}");
+        let counts = (done.n_messages, done.n_skipped, n_already_there);
+        assert_eq!(counts, (1, Some(0), 3), "dead: {is_dead}");
         assert_eq!(ids_of(&db, "ordres").await, again);
         assert!(ids_of(&db, "orders").await.contains(&last));
         let twice = "SELECT count(*) - count(DISTINCT message_id) FROM outbox.message WHERE destination = 'orders'";
@@ -169,7 +172,7 @@ async fn a_message_that_the_other_destination_has_already_stays_and_holds_nobody
 }
 
 #[tokio::test]
-async fn pending_messages_are_discarded_if_a_person_says_so_and_written_down() {
+async fn pending_messages_can_be_discarded_on_request_and_this_is_audited() {
     let db = Database::fresh().await;
     let all = db.insert(3, "CASE WHEN i < 3 THEN 'ordres' ELSE 'orders' END", "NULL").await;
     claim_of(&db.store(), &[quota("ordres", 1)]).await;
@@ -177,7 +180,7 @@ async fn pending_messages_are_discarded_if_a_person_says_so_and_written_down() {
     let discard = Discard { selection: of("ordres"), actor: "ada".into(), reason: "a test".into() };
     let done =
         db.store_as(&url).discard_with(&discard, &pending(), TimeLimits::default()).await.unwrap();
-    assert_eq!((done.n_messages, done.n_skipped), (1, Some(1)), "a relay holds the other");
+    assert_eq!((done.n_messages, done.n_skipped), (1, Some(1)), "the other is claimed");
     assert_eq!(
         [ids_of(&db, "ordres").await, ids_of(&db, "orders").await].concat(),
         [all[0], all[2]]
@@ -186,9 +189,9 @@ async fn pending_messages_are_discarded_if_a_person_says_so_and_written_down() {
     assert_eq!(db.value::<String>(audit).await, "discard true t");
 }
 
-/// Nobody changes a destination, or deletes a pending message, without a row in the audit.
+/// No role can change a destination or delete a pending message without an audit row.
 #[tokio::test]
-async fn only_an_operator_reroutes_and_never_without_the_audit() {
+async fn only_an_operator_can_reroute_and_it_is_always_audited() {
     let db = Database::fresh().await;
     let id = db.pending(1).await[0];
     let call = "SELECT outbox.reroute(ARRAY[1], 'other', NULL, false, 'ada', '{}', 'r')";
@@ -207,7 +210,7 @@ async fn only_an_operator_reroutes_and_never_without_the_audit() {
     assert_eq!(ids_of(&db, "other").await, [id]);
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.audit").await, 1);
     let done = reroute(&db.store(), with_ids(&[id]), pending()).await.done;
-    assert_eq!((done.n_messages, done.n_skipped), (1, Some(0)), "by its id, and back");
+    assert_eq!((done.n_messages, done.n_skipped), (1, Some(0)), "moved back by its id");
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
-//! `outbox status`: right in every state, and never healthy while something has been due for too long.
+//! `outbox status` reports each state correctly, and never says healthy while a message is overdue.
 //!
-//! What of the facts is a problem is tested by tables beside the verdict; here the facts are real.
+//! Unit tests cover the rules that decide what is a problem. These tests use a real database.
 
 use outbox_store::{Backlog, COUNTED_ROWS};
 use outbox_tests::{Database, Function, program};
@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::cli::{answer, outbox};
 
+mod bookmark;
 mod causes;
 mod database;
 mod idle;
@@ -16,10 +17,10 @@ mod pause;
 mod producers;
 mod purge;
 mod runs;
-mod table;
 mod unfinished;
 
-/// The status, the codes of its problems, and whether the program's exit code agrees.
+/// Returns the JSON status and its problem codes. Asserts that `healthy` and the exit code match
+/// them.
 async fn status(db: &Database) -> (Value, Vec<String>) {
     let (status, code) = answer(db, &["status"]).await;
     let problems = codes(&status["problems"]);
@@ -33,14 +34,14 @@ fn codes(of: &Value) -> Vec<String> {
     of.map(|problem| problem["code"].as_str().unwrap().to_owned()).collect()
 }
 
-/// The commands that it proposes.
+/// The suggested next step of each problem, joined by newlines.
 fn next(status: &Value) -> String {
     let problems = status["problems"].as_array().unwrap().iter();
     problems.map(|problem| problem["next"].as_str().unwrap()).collect::<Vec<_>>().join("\n")
 }
 
-/// A run of that function that ended so long ago, with that code.
-async fn ran(db: &Database, function: &str, seconds_ago: u32, error_code: &str) {
+/// Records a run of `function` that ended `seconds_ago`. `error_code` is SQL, such as `NULL`.
+async fn record_run(db: &Database, function: &str, seconds_ago: u32, error_code: &str) {
     db.run(&format!(
         "SELECT outbox.record_run('{function}', 'test', 500, {error_code}, '{{\"dispatched\": 7}}');
          UPDATE outbox.run
@@ -65,7 +66,7 @@ async fn an_empty_outbox_is_healthy_and_says_that_nothing_has_run_yet() {
     assert_eq!(status["database"]["schema_version"], outbox_store::SCHEMA_VERSION);
     assert_eq!(status["database"]["takes_writes"], true);
 
-    ran(&db, "relay", 20, "NULL").await;
+    record_run(&db, "relay", 20, "NULL").await;
     let ended = outbox(&db.url(), &["status"]).await;
     assert!(
         ended.stdout.starts_with("healthy\n\nnothing waits and nothing is dead\n"),
@@ -73,12 +74,12 @@ async fn an_empty_outbox_is_healthy_and_says_that_nothing_has_run_yet() {
     );
     let mut lines = (20..50).map(|age| format!("relay     {age} s ago, took 0.5 s: dispatched 7"));
     assert!(lines.any(|line| ended.stdout.contains(&line)), "{ended:?}");
-    assert!(!ended.stdout.contains('\u{1b}'), "no colours but on a terminal: {}", ended.stdout);
+    assert!(!ended.stdout.contains('\u{1b}'), "colours in piped output: {}", ended.stdout);
 }
 
-/// Two relays on one outbox, each with destinations of its own, are as good as one that has them all.
+/// Several relays can share an outbox, each with its own destinations.
 #[tokio::test]
-async fn a_destination_that_no_relay_has_is_a_problem_and_one_that_some_relay_has_is_none() {
+async fn a_destination_is_unknown_only_if_no_relay_has_it() {
     let db = Database::fresh().await;
     db.insert(5, "CASE WHEN i < 3 THEN 'invoices' ELSE 'orders' END", "NULL").await;
     age_messages(&db, "95 seconds").await;
@@ -129,7 +130,7 @@ async fn with_an_hourly_timer_an_unknown_destination_is_named_until_the_next_run
 #[tokio::test]
 async fn scheduled_messages_are_no_problem_however_long_they_wait() {
     let db = Database::fresh().await;
-    ran(&db, "relay", 20, "NULL").await;
+    record_run(&db, "relay", 20, "NULL").await;
     db.pending(3).await;
     age_messages(&db, "30 days").await;
     db.run("UPDATE outbox.message SET available_at = now() + interval '1 hour'").await;
@@ -139,9 +140,9 @@ async fn scheduled_messages_are_no_problem_however_long_they_wait() {
 }
 
 #[tokio::test]
-async fn a_message_that_is_due_for_too_long_is_a_problem_and_the_limit_can_be_given() {
+async fn an_overdue_message_is_a_problem_and_the_limit_is_configurable() {
     let db = Database::fresh().await;
-    ran(&db, "relay", 20, "NULL").await;
+    record_run(&db, "relay", 20, "NULL").await;
     db.pending(1).await;
     assert!(status(&db).await.1.is_empty());
     age_messages(&db, "6 minutes").await;
@@ -153,16 +154,16 @@ async fn a_message_that_is_due_for_too_long_is_a_problem_and_the_limit_can_be_gi
 }
 
 #[tokio::test]
-async fn an_open_breaker_is_shown_with_its_age_its_code_and_its_next_probe() {
+async fn an_open_breaker_is_shown_with_its_age_its_code_and_its_next_trial() {
     let db = Database::fresh().await;
-    ran(&db, "relay", 20, "NULL").await;
+    record_run(&db, "relay", 20, "NULL").await;
     db.run(
         "INSERT INTO outbox.destination (name, failed_requests, last_error_code, breaker_opened_at, probe_at, failed_probes)
          VALUES ('orders', 5, 'AccessDenied', now() - interval '90 seconds', now() + interval '40 seconds', 2)",
     )
     .await;
     let (status, problems) = status(&db).await;
-    assert_eq!(problems, ["breaker_open"], "with no message for it, too");
+    assert_eq!(problems, ["breaker_open"], "even without messages");
     let open = &status["breakers"][0];
     assert_eq!(
         (&open["destination"], &open["error_code"]),
@@ -171,14 +172,14 @@ async fn an_open_breaker_is_shown_with_its_age_its_code_and_its_next_probe() {
     assert!((90.0..120.0).contains(&open["seconds"].as_f64().unwrap()), "{open}");
     assert!((1.0..=40.0).contains(&open["probe_in_seconds"].as_f64().unwrap()), "{open}");
     assert!(next(&status).contains("outbox resume orders --reason"), "{status}");
-    let said = status["problems"][0]["text"].as_str().unwrap();
-    assert!(said.contains("for 1 min 3") && said.contains("AccessDenied"), "{said}");
+    let text = status["problems"][0]["text"].as_str().unwrap();
+    assert!(text.contains("for 1 min 3") && text.contains("AccessDenied"), "{text}");
 }
 
 #[tokio::test]
-async fn a_held_group_and_the_dead_are_told_with_the_commands_that_end_it() {
+async fn a_held_group_is_reported_with_its_dead_message_and_the_commands_to_run() {
     let db = Database::fresh().await;
-    ran(&db, "relay", 20, "NULL").await;
+    record_run(&db, "relay", 20, "NULL").await;
     db.insert(3, "'orders'", "'customer 7'").await;
     db.run(
         "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', last_error_code = 'too_large', holds_group = true
@@ -192,13 +193,13 @@ async fn a_held_group_and_the_dead_are_told_with_the_commands_that_end_it() {
     assert!(next(&status).contains(expected), "{status}");
     assert!(next(&status).contains("outbox show 1"), "{status}");
     assert_eq!(status["dead_letters"][0]["code"], "too_large");
-    let said = status["problems"][0]["text"].as_str().unwrap();
-    assert!(said.contains("orders") && said.contains("1 too_large"), "{said}");
+    let text = status["problems"][0]["text"].as_str().unwrap();
+    assert!(text.contains("orders") && text.contains("1 too_large"), "{text}");
 }
 
-/// Both count the same; one of them stops at a bound.
+/// They are separate queries, because `status` caps its counts.
 #[tokio::test]
-async fn the_status_counts_what_the_view_counts() {
+async fn the_counts_of_status_match_the_backlog_view() {
     let db = Database::fresh().await;
     let destination = "(ARRAY['orders', 'events', 'fax'])[1 + i % 3]";
     db.insert(900, destination, "CASE WHEN i % 2 = 0 THEN 'g' || i % 20 END").await;
@@ -234,12 +235,12 @@ async fn the_status_counts_what_the_view_counts() {
 }
 
 #[tokio::test]
-async fn a_count_that_stops_short_says_so_and_the_age_is_right_all_the_same() {
+async fn a_capped_count_is_flagged_and_the_oldest_age_is_still_correct() {
     let db = Database::fresh().await;
     db.insert(1_500, "'orders'", "NULL").await;
     db.insert(1_000, "'events'", "NULL").await;
     db.run("UPDATE outbox.message SET created_at = now() - interval '1 hour' WHERE id = 1").await;
-    // A share of 1000 rows is the least that each gets.
+    // The cap is never below 1,000 rows per destination.
     let counted = db.store().destination_status(10).await.unwrap();
     let [events, orders] = &counted[..] else { panic!("{counted:?}") };
     assert_eq!((events.backlog.due, events.is_bounded), (1_000, false));
@@ -248,24 +249,24 @@ async fn a_count_that_stops_short_says_so_and_the_age_is_right_all_the_same() {
 }
 
 #[tokio::test]
-async fn the_admin_function_answers_the_same_status_under_its_own_role() {
+async fn the_admin_function_returns_the_same_status_with_the_admin_role() {
     let db = Database::fresh().await;
-    ran(&db, "relay", 20, "NULL").await;
+    record_run(&db, "relay", 20, "NULL").await;
     db.pending(1).await;
     age_messages(&db, "6 minutes").await;
     let mut command = program("admin");
     command.env("OUTBOX_DATABASE_URL", db.url_as("outbox_admin").await);
     let admin = Function::start(command).await;
-    let ask = async |command: Value| admin.invoke(&command, crate::function::MINUTE).await;
-    let asked = ask(json!({ "command": "status" })).await.unwrap();
+    let invoke = async |command: Value| admin.invoke(&command, crate::function::MINUTE).await;
+    let reply = invoke(json!({ "command": "status" })).await.unwrap();
     assert_eq!(
-        (codes(&asked["problems"]), &asked["due"]),
+        (codes(&reply["problems"]), &reply["due"]),
         (vec!["due_too_long".into()], &json!(1))
     );
-    assert_eq!(asked["last_runs"]["relay"]["report"]["dispatched"], 7);
+    assert_eq!(reply["last_runs"]["relay"]["report"]["dispatched"], 7);
     let later = json!({ "command": "status", "oldest_due_limit": "10m" });
-    assert_eq!(ask(later).await.unwrap()["healthy"], true);
+    assert_eq!(invoke(later).await.unwrap()["healthy"], true);
     let wrong = json!({ "command": "status", "oldest_due_limit": "soon" });
-    let error = ask(wrong).await.unwrap_err();
+    let error = invoke(wrong).await.unwrap_err();
     assert!(error["errorMessage"].as_str().unwrap().contains("for example 30m"), "{error}");
 }

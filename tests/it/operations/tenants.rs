@@ -1,4 +1,4 @@
-//! Tenants that come and go: as `docs/many-outboxes/tenants.md` describes it, and at random.
+//! The tenant lifecycle, both as `docs/many-outboxes/tenants.md` describes it and in random order.
 
-mod lives;
-mod page;
+mod lifecycle;
+mod manual;

@@ -42,13 +42,13 @@ async fn the_rows_of_one_operation_are_one_entry_without_details() {
 }
 
 #[tokio::test]
-async fn a_page_does_not_end_inside_an_operation_that_ran_beside_others() {
+async fn a_page_does_not_split_an_operation_that_is_interleaved_with_others() {
     let pages = pages(120, "CASE WHEN i IN (61, 120) THEN 1 END").await;
     assert_eq!(pages.iter().map(Vec::len).collect::<Vec<_>>(), [59, 50, 10]);
     assert_eq!(pages[0][0], 2);
 }
 
 #[tokio::test]
-async fn only_an_operation_with_more_rows_than_a_page_reads_is_split() {
+async fn an_operation_is_split_only_if_it_exceeds_the_row_limit_of_a_page() {
     assert_eq!(pages(10_600, "(i > 10500)").await, [[100], [10_000], [500]]);
 }

@@ -28,7 +28,7 @@ fn topics(numbers: std::ops::Range<u32>) -> Destinations {
 }
 
 #[tokio::test]
-async fn a_run_records_its_destinations_and_their_figures_but_a_doctor_does_not() {
+async fn a_run_records_its_destinations_and_their_counts_but_doctor_does_not() {
     let (db, store) = set_up().await;
     let endpoint = Endpoint::start();
     let (queue, bus) = (endpoint.queue_url("orders"), "arn:aws:events:us-east-1:1:event-bus/shop");
@@ -85,7 +85,7 @@ async fn relays_with_different_settings_add_up_and_old_destinations_drop_out() {
 }
 
 #[tokio::test]
-async fn the_place_of_large_bodies_stays_recorded_when_its_option_is_removed() {
+async fn the_claim_check_location_stays_recorded_after_its_option_is_removed() {
     let (db, _) = set_up().await;
     for (given, kept) in [
         (Some("s3://bodies/a"), "s3://bodies/a"),

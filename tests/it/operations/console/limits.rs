@@ -1,11 +1,11 @@
-//! Limits that keep `status` and `show` fast enough for a page.
+//! Limits that keep `status` and `show` fast enough for the console.
 
 use outbox_store::{COUNTED_ROWS, WantedContent};
 
 use super::set_up;
 
 #[tokio::test]
-async fn status_counts_behind_only_some_of_very_many_held_groups_and_says_so() {
+async fn with_very_many_held_groups_status_caps_its_count_and_flags_it() {
     let (db, store) = set_up().await;
     let columns = "destination, message_group, dead_at, dead_reason, holds_group";
     db.fill(12_000, columns, "'queue-' || i % 100, i, now(), 'refused', true").await;

@@ -44,7 +44,7 @@ async fn dead_letters_are_grouped_largest_first_and_explained() {
 }
 
 #[tokio::test]
-async fn too_many_dead_letters_to_count_hide_no_destination_and_can_be_searched() {
+async fn a_capped_dead_letter_count_hides_no_destination_and_search_still_works() {
     let (db, store) = set_up().await;
     let values = "now(), 'refused', CASE WHEN i <= 2 THEN 'orders' ELSE 'events' END, CASE WHEN i <= 2 THEN 'rare' END";
     db.fill(100_500, DEAD, values).await;

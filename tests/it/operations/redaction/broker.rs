@@ -1,13 +1,13 @@
-//! A broker that says in its errors whatever it has been sent, and one that the relay does not get through to.
+//! No secret leaks when a broker echoes requests in its errors, or is unreachable.
 
 use outbox_tests::endpoint::{Answer, Endpoint, Gate, Protocol, Request};
 use outbox_tests::{Database, Function};
 use serde_json::json;
 
-use super::canary::{Said, TOKEN};
-use super::{MINUTE, kept, messages, on};
+use super::canary::{Outputs, TOKEN};
+use super::{MINUTE, add_database_text, messages, on};
 
-/// All bodies and attribute values of a request, and again as a JSON text has them.
+/// All bodies and attribute values of a request, both raw and JSON-escaped.
 fn echo(request: &Request) -> String {
     let values = request.entries.iter().flat_map(|entry| {
         let values = entry.attributes.values().map(|(_, value)| value.clone());
@@ -17,7 +17,7 @@ fn echo(request: &Request) -> String {
     format!("{echo} {}", json!(echo))
 }
 
-/// What AWS says of a bad signature: the request as it should have been, with its token.
+/// AWS's error for a bad signature. It quotes the canonical request, including the session token.
 fn bad_signature() -> String {
     format!(
         "The request signature we calculated does not match the signature you provided.\n\nThe \
@@ -25,7 +25,8 @@ fn bad_signature() -> String {
     )
 }
 
-/// An answer that says of each entry what it was, in the protocol's own form.
+/// A batch response in the request's protocol. Every entry fails with an error that echoes the
+/// request.
 fn partial(request: &Request) -> Answer {
     let echo = echo(request);
     let failed = request.ids();
@@ -85,11 +86,11 @@ fn answer(step: usize, request: &Request) -> Option<Answer> {
 }
 
 #[tokio::test]
-async fn a_broker_that_repeats_what_it_was_sent_teaches_nobody_a_payload_or_a_header() {
+async fn broker_errors_that_echo_the_request_leak_no_payload_or_header() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = Function::start(on("relay", &db.url_as("outbox_relay").await, &endpoint)).await;
-    let mut said = Said::default();
+    let mut outputs = Outputs::default();
     for step in 0..14 {
         endpoint.answer_always(move |request| answer(step, request).unwrap());
         db.run("UPDATE outbox.message SET available_at = now() + interval '1 day'; DELETE FROM outbox.destination")
@@ -97,11 +98,12 @@ async fn a_broker_that_repeats_what_it_was_sent_teaches_nobody_a_payload_or_a_he
         messages(&db, 2, "orders").await;
         messages(&db, 2, "events").await;
         let answer = relay.invoke(&json!({}), MINUTE).await;
-        said.add(format!("the relay in its answer {step}"), answer.unwrap_or_else(|error| error));
-        kept(&db, &mut said).await;
+        outputs
+            .add(format!("the relay in its response {step}"), answer.unwrap_or_else(|error| error));
+        add_database_text(&db, &mut outputs).await;
     }
-    said.add("the relay", relay.process.output());
-    let text = said.text();
+    outputs.add("the relay", relay.process.output());
+    let text = outputs.text();
     for code in [
         "InvalidParameterValue",
         "InvalidMessageContents",
@@ -119,17 +121,17 @@ async fn a_broker_that_repeats_what_it_was_sent_teaches_nobody_a_payload_or_a_he
         "cannot take application/json",
         "is not authorized to send application/json",
     ] {
-        assert!(text.contains(code), "no {code} was met");
+        assert!(text.contains(code), "the output lacks {code}");
     }
-    said.assert_clean();
+    outputs.assert_clean();
 }
 
 #[tokio::test]
-async fn a_broker_and_credentials_that_are_away_are_told_without_a_secret() {
+async fn an_unreachable_broker_and_bad_aws_settings_leak_no_secret() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let url = db.url_as("outbox_relay").await;
-    let mut said = Said::default();
+    let mut outputs = Outputs::default();
     for (name, value) in [
         ("AWS_ENDPOINT_URL", "http://127.0.0.1:9"),
         ("AWS_ENDPOINT_URL", "https://user:pAsSwOrDcAnArY7@127.0.0.1:9/x"),
@@ -145,20 +147,19 @@ async fn a_broker_and_credentials_that_are_away_are_told_without_a_secret() {
         let relay = Function::start(command).await;
         messages(&db, 1, "orders").await;
         let answer = relay.invoke(&json!({}), MINUTE).await;
-        said.add(
-            format!("the relay with {name}={value} in its answer"),
+        outputs.add(
+            format!("the relay with {name}={value} in its response"),
             answer.unwrap_or_else(|e| e),
         );
-        said.add(format!("the relay with {name}={value}"), relay.process.output());
-        kept(&db, &mut said).await;
+        outputs.add(format!("the relay with {name}={value}"), relay.process.output());
+        add_database_text(&db, &mut outputs).await;
         db.run("DELETE FROM outbox.message; DELETE FROM outbox.destination").await;
     }
-    said.assert_clean();
+    outputs.assert_clean();
 }
 
-/// The database is gone while messages are on their way.
 #[tokio::test]
-async fn a_run_whose_database_goes_away_under_it_names_no_payload() {
+async fn losing_the_database_during_a_send_leaks_no_payload() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let gate = Gate::closed();
@@ -166,7 +167,7 @@ async fn a_run_whose_database_goes_away_under_it_names_no_payload() {
     endpoint.answer_always(move |_| Answer::Accept.behind(&held));
     let relay = Function::start(on("relay", &db.url_as("outbox_relay").await, &endpoint)).await;
     messages(&db, 2, "orders").await;
-    let mut said = Said::default();
+    let mut outputs = Outputs::default();
     let event = json!({});
     let (answer, ()) = tokio::join!(relay.invoke(&event, MINUTE), async {
         endpoint.calls_reached(1).await;
@@ -175,7 +176,7 @@ async fn a_run_whose_database_goes_away_under_it_names_no_payload() {
         gate.open();
     });
     let error = answer.unwrap_err();
-    said.add("the relay in its answer", error);
-    said.add("the relay", relay.process.output());
-    said.assert_clean();
+    outputs.add("the relay in its response", error);
+    outputs.add("the relay", relay.process.output());
+    outputs.assert_clean();
 }

@@ -1,14 +1,15 @@
-//! Secrets that are told at sight, and the search for them in whatever a program has said.
+//! Canaries, which are easily recognised fake secrets, and the search for them in a program's
+//! output.
 
 use std::fmt::{Display, Write};
 
-/// In the place of a database's password.
+/// Used as the database password.
 pub(super) const PASSWORD: &str = "pAsSwOrDcAnArY7";
-/// In a secret of Secrets Manager.
+/// Stored in a Secrets Manager secret.
 pub(super) const SECRET: &str = "sEcReTcAnArY7";
 /// `AWS_SECRET_ACCESS_KEY`.
 pub(super) const ACCESS_KEY: &str = "aCcEsSkEyCaNaRy7";
-/// `AWS_SESSION_TOKEN`, a part of each token of IAM.
+/// `AWS_SESSION_TOKEN`, which is also part of each IAM authentication token.
 pub(super) const TOKEN: &str = "tOkEnCaNaRy7";
 /// In payloads.
 pub(super) const PAYLOAD: &str = "pAyLoAdCaNaRy7";
@@ -18,32 +19,32 @@ pub(super) const HEADER: &str = "hEaDeRcAnArY7";
 /// Escaping for JSON, XML or a URL leaves these letters and digits as they are; base64 does not.
 const ALL: [&str; 6] = [PASSWORD, SECRET, ACCESS_KEY, TOKEN, PAYLOAD, HEADER];
 
-/// Whatever was said, and by whom.
+/// Collected output, as pairs of its origin and its text.
 #[derive(Default)]
-pub(super) struct Said(Vec<(String, String)>);
+pub(super) struct Outputs(Vec<(String, String)>);
 
-impl Said {
-    pub(super) fn add(&mut self, who: impl Display, what: impl Display) {
-        self.0.push((who.to_string(), what.to_string()));
+impl Outputs {
+    pub(super) fn add(&mut self, origin: impl Display, output: impl Display) {
+        self.0.push((origin.to_string(), output.to_string()));
     }
 
-    /// Everything in one text, for a look whether it was said at all.
+    /// All output as one text, to check that an expected error occurred.
     pub(super) fn text(&self) -> String {
-        self.0.iter().map(|(_, what)| what.as_str()).collect::<Vec<_>>().join("\n")
+        self.0.iter().map(|(_, output)| output.as_str()).collect::<Vec<_>>().join("\n")
     }
 
-    /// Fails if a secret is in it, in any form.
+    /// Fails if any output contains a canary, plain or encoded.
     pub(super) fn assert_clean(&self) {
-        assert!(!self.0.is_empty(), "nothing was said");
-        for (who, what) in &self.0 {
-            if let Some(canary) = leak(what) {
-                panic!("{canary} in what {who} said: {what}");
+        assert!(!self.0.is_empty(), "no output was collected");
+        for (origin, output) in &self.0 {
+            if let Some(canary) = leak(output) {
+                panic!("{canary} leaked in {origin}: {output}");
             }
         }
     }
 }
 
-/// The first secret that is in the text, also if it is a part of something in base64 or hexadecimal.
+/// The first canary that the text contains, whether plain, in base64 or in hexadecimal.
 fn leak(text: &str) -> Option<&'static str> {
     ALL.into_iter().find(|canary| {
         text.contains(canary)
@@ -59,19 +60,20 @@ fn in_hexadecimal(text: &str) -> String {
     })
 }
 
-/// What stays the same of a text in base64 that begins so many bytes behind a multiple of three.
+/// The base64 digits that always encode `text` when it starts `offset` bytes after a multiple of
+/// three.
 fn in_base64(text: &str, offset: usize) -> String {
     const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let bits = text.bytes().flat_map(|byte| (0..8).rev().map(move |n| byte >> n & 1));
-    // The digits that share a bit with a neighbour are left out.
+    // Skip the digits that also depend on the surrounding bytes.
     let bits: Vec<u8> = bits.skip([0, 4, 2][offset]).collect();
     let digits = bits.chunks_exact(6).map(|six| six.iter().fold(0, |digit, bit| digit << 1 | bit));
     digits.map(|digit| char::from(DIGITS[usize::from(digit)])).collect()
 }
 
 #[test]
-fn a_secret_is_found_as_it_is_and_in_base64_and_hexadecimal() {
-    // Each by another program: `printf 'xx%s!' tOkEnCaNaRy7 | base64`.
+fn a_canary_is_found_in_plain_text_base64_and_hexadecimal() {
+    // Encoded independently, for example with `printf 'xx%s!' tOkEnCaNaRy7 | base64`.
     for text in
         ["a tOkEnCaNaRy7!", "dE9rRW5DYU5hUnk3IQ==", "eHRPa0VuQ2FOYVJ5NyE=", "eHh0T2tFbkNhTmFSeTch"]
     {

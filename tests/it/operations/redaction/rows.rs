@@ -1,4 +1,4 @@
-//! Rows that are at fault themselves, and a database that would quote them.
+//! No payload or header leaks through errors about invalid rows, even if Postgres quotes the row.
 
 use std::process::Stdio;
 
@@ -7,11 +7,11 @@ use outbox_tests::{Database, Function};
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 
-use super::canary::{HEADER, PAYLOAD, Said};
-use super::{MINUTE, everybody, kept, messages, on};
+use super::canary::{HEADER, Outputs, PAYLOAD};
+use super::{MINUTE, add_database_text, messages, on, run_programs};
 
 #[tokio::test]
-async fn a_message_that_can_never_be_sent_is_dead_with_a_reason_that_quotes_nothing_of_it() {
+async fn an_unsendable_message_becomes_dead_without_leaking_its_content() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     for (destination, payload, headers) in [
@@ -34,20 +34,21 @@ async fn a_message_that_can_never_be_sent_is_dead_with_a_reason_that_quotes_noth
                    VALUES ($1, 't', $2, $3::text::jsonb)";
         db.client.execute(sql, &[&destination, &payload, &headers.to_string()]).await.unwrap();
     }
-    let mut said = Said::default();
+    let mut outputs = Outputs::default();
     let relay = Function::start(on("relay", &db.url_as("outbox_relay").await, &endpoint)).await;
     let report = relay.invoke(&json!({}), MINUTE).await.unwrap();
     assert_eq!(report["dead"], 8, "{report}");
-    said.add("the report", report);
-    said.add("the relay", relay.process.output());
-    kept(&db, &mut said).await;
-    everybody(&mut said, |name| on(name, &db.url(), &endpoint)).await;
-    said.assert_clean();
+    outputs.add("the report", report);
+    outputs.add("the relay", relay.process.output());
+    add_database_text(&db, &mut outputs).await;
+    run_programs(&mut outputs, |name| on(name, &db.url(), &endpoint)).await;
+    outputs.assert_clean();
 }
 
-/// The server's DETAIL is a row's values: "Failing row contains (...)", "Key (payload)=(...) is still referenced".
+/// The DETAIL of a Postgres error quotes the row: "Failing row contains (...)", "Key
+/// (payload)=(...) is still referenced".
 #[tokio::test]
-async fn what_a_database_says_of_a_row_that_it_refuses_is_told_without_the_row() {
+async fn a_constraint_violation_is_reported_without_the_rows_values() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.run(
@@ -56,12 +57,12 @@ async fn what_a_database_says_of_a_row_that_it_refuses_is_told_without_the_row()
     )
     .await;
     messages(&db, 2, "orders").await;
-    let mut said = Said::default();
+    let mut outputs = Outputs::default();
     let relay = Function::start(on("relay", &db.url(), &endpoint)).await;
     let error = relay.invoke(&json!({}), MINUTE).await.unwrap_err();
     assert_eq!(error["errorType"], "23514", "{error}");
-    said.add("the relay in its answer", error);
-    said.add("the relay", relay.process.output());
+    outputs.add("the relay in its response", error);
+    outputs.add("the relay", relay.process.output());
 
     db.run(
         "ALTER TABLE outbox.message DROP CONSTRAINT never;
@@ -74,41 +75,40 @@ async fn what_a_database_says_of_a_row_that_it_refuses_is_told_without_the_row()
     let purge = Function::start(on("purge", &db.url(), &endpoint)).await;
     let error = purge.invoke(&json!({}), MINUTE).await.unwrap_err();
     assert_eq!(error["errorType"], "23503", "{error}");
-    said.add("the purge in its answer", error);
-    said.add("the purge", purge.process.output());
-    said.assert_clean();
+    outputs.add("the purge in its response", error);
+    outputs.add("the purge", purge.process.output());
+    outputs.assert_clean();
 }
 
 #[tokio::test]
-async fn a_panic_names_no_payload() {
+async fn a_panic_leaks_no_payload() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.run("ALTER TABLE outbox.message ALTER COLUMN message_type DROP NOT NULL").await;
     messages(&db, 2, "orders").await;
     db.run("UPDATE outbox.message SET message_type = NULL").await;
-    let mut said = Said::default();
+    let mut outputs = Outputs::default();
     let relay = Function::start(on("relay", &db.url(), &endpoint)).await;
     let error = relay.invoke(&json!({}), MINUTE).await.unwrap_err();
     assert!(error["errorMessage"].as_str().unwrap().contains("panicked"), "{error}");
-    said.add("the relay in its answer", error);
-    said.add("the relay", relay.process.output());
-    said.assert_clean();
+    outputs.add("the relay in its response", error);
+    outputs.add("the relay", relay.process.output());
+    outputs.assert_clean();
 }
 
-/// A line's number and what is wrong with it are told, and never what it holds.
 #[tokio::test]
-async fn a_line_that_is_no_message_is_named_by_its_number_alone() {
+async fn enqueue_reports_an_invalid_line_by_its_number_without_its_content() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let producer = db.url_as("outbox_producer").await;
-    let nobody = db.url_as("pg_monitor").await;
+    let unprivileged = db.url_as("pg_monitor").await;
     messages(&db, 1, "orders").await;
     db.run("CREATE UNIQUE INDEX ON outbox.message (payload)").await;
-    let there: String = db.value("SELECT payload FROM outbox.message").await;
+    let existing: String = db.value("SELECT payload FROM outbox.message").await;
     let line = |more: &str| {
         format!(r#"{{"destination":"orders","message_type":"t","payload":"{PAYLOAD}"{more}}}"#)
     };
-    let mut said = Said::default();
+    let mut outputs = Outputs::default();
     for (url, line) in [
         (&producer, PAYLOAD.to_owned()),
         (&producer, format!("\"{PAYLOAD}\"")),
@@ -122,8 +122,8 @@ async fn a_line_that_is_no_message_is_named_by_its_number_alone() {
         (&producer, line(&format!(r#","headers":{{"AWS.a":"{HEADER}"}}"#))),
         (&producer, line(&format!(r#","message_id":"{HEADER}""#))),
         (&producer, line(&format!(r#","destination":"{PAYLOAD}""#))),
-        (&producer, line("").replace(PAYLOAD, &there.replace('"', "\\\""))),
-        (&nobody, line("")),
+        (&producer, line("").replace(PAYLOAD, &existing.replace('"', "\\\""))),
+        (&unprivileged, line("")),
     ] {
         let mut command = on("outbox", url, &endpoint);
         command.args(["enqueue", "--file", "-"]);
@@ -136,8 +136,8 @@ async fn a_line_that_is_no_message_is_named_by_its_number_alone() {
         if *url == producer {
             assert!(output_text.contains("line 2: "), "{line}: {output_text}");
         }
-        said.add(format!("enqueue of {line}"), output_text);
+        outputs.add(format!("enqueue of {line}"), output_text);
     }
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.message").await, 1);
-    said.assert_clean();
+    outputs.assert_clean();
 }

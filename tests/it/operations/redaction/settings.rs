@@ -1,36 +1,35 @@
-//! A secret in the wrong setting, or in one that is misspelt.
+//! A secret doesn't leak if it is put into the wrong setting, or a misspelt one.
 
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Function, Process};
 use serde_json::json;
 
-use super::canary::{PASSWORD, SECRET, Said};
+use super::canary::{Outputs, PASSWORD, SECRET};
 use super::on;
 
-/// The relay and the command line with that value of that setting: both refuse it.
-async fn refused(said: &mut Said, name: &str, value: &str) {
+/// Asserts that the relay rejects this setting, and collects the output of the relay and the CLI.
+async fn refused(outputs: &mut Outputs, name: &str, value: &str) {
     let endpoint = Endpoint::start();
     let mut relay = on("relay", &url(), &endpoint);
     relay.env(name, value);
     let ended = Function::refused(relay).await;
     assert_eq!(ended.code, Some(1), "{name}={value}: {}", ended.output);
     assert!(ended.output.contains(name), "{name}={value}: {}", ended.output);
-    said.add(format!("the relay of {name}={value}"), ended.output);
+    outputs.add(format!("the relay with {name}={value}"), ended.output);
     let mut outbox = on("outbox", &url(), &endpoint);
     outbox.args(["doctor"]).env(name, value);
-    said.add(format!("outbox of {name}={value}"), Process::start(outbox).ended().await.output);
+    outputs.add(format!("outbox with {name}={value}"), Process::start(outbox).ended().await.output);
 }
 
-/// One that is as it should be, and in the wrong place.
+/// A valid database URL with a password, which the tests also put into other settings.
 fn url() -> String {
     format!("postgres://app:{PASSWORD}@127.0.0.1:9/shop")
 }
 
-/// Case L13.
 #[tokio::test]
-async fn a_setting_that_is_refused_shows_no_secret_that_went_astray() {
+async fn an_invalid_setting_is_reported_without_the_secret_in_it() {
     let login = json!({ "username": "app", "password": SECRET }).to_string();
-    let mut said = Said::default();
+    let mut outputs = Outputs::default();
     for bad in [
         format!("mysql://app:{PASSWORD}@db/shop"),
         format!("postgres://app:{PASSWORD}@db:port/shop"),
@@ -39,16 +38,16 @@ async fn a_setting_that_is_refused_shows_no_secret_that_went_astray() {
         format!("postgres://app:x@db/shop?password={PASSWORD}&nonsense={PASSWORD}"),
         login.clone(),
     ] {
-        refused(&mut said, "OUTBOX_DATABASE_URL", &bad).await;
+        refused(&mut outputs, "OUTBOX_DATABASE_URL", &bad).await;
     }
     for name in ["HOST", "PORT", "SSLMODE", "AUTH", "PASSWORD", "PASWORD"] {
-        refused(&mut said, &format!("OUTBOX_DATABASE_{name}"), &url()).await;
+        refused(&mut outputs, &format!("OUTBOX_DATABASE_{name}"), &url()).await;
     }
     for name in ["SCHEMA", "LOG_LEVEL", "METRICS_NAMESPACE", "ARCHIVE", "DESTINATIONS"] {
-        refused(&mut said, &format!("OUTBOX_{name}"), &url()).await;
+        refused(&mut outputs, &format!("OUTBOX_{name}"), &url()).await;
     }
     for name in ["DATABASE_AUTH", "DATABASE_SECRET_ARN", "BATCH_SIZE", "DESTINATIONS_FILE"] {
-        refused(&mut said, &format!("OUTBOX_{name}"), &login).await;
+        refused(&mut outputs, &format!("OUTBOX_{name}"), &login).await;
     }
     let target = "arn:aws:sqs:us-east-1:000000000000:orders";
     for bad in [
@@ -59,14 +58,14 @@ async fn a_setting_that_is_refused_shows_no_secret_that_went_astray() {
         json!({ "target": target, "on_dead": PASSWORD }),
         json!(PASSWORD),
     ] {
-        refused(&mut said, "OUTBOX_DESTINATIONS", &json!({ "orders": bad }).to_string()).await;
+        refused(&mut outputs, "OUTBOX_DESTINATIONS", &json!({ "orders": bad }).to_string()).await;
     }
-    said.assert_clean();
+    outputs.assert_clean();
 }
 
-/// A whole URL as the name of the database or the user would be in every error from then on.
+/// Otherwise the URL and its password would appear in every connection error.
 #[tokio::test]
-async fn a_url_in_the_place_of_a_name_is_refused_at_the_start() {
+async fn a_url_given_as_database_name_user_or_host_is_rejected_at_startup() {
     let endpoint = Endpoint::start();
     let url = format!("postgres://app:{PASSWORD}@127.0.0.1:9/shop");
     for name in ["OUTBOX_DATABASE_NAME", "OUTBOX_DATABASE_USER", "OUTBOX_DATABASE_HOST"] {
@@ -79,13 +78,13 @@ async fn a_url_in_the_place_of_a_name_is_refused_at_the_start() {
         ]);
         relay.env(name, &url);
         let ended = Function::refused(relay).await;
-        let mut said = Said::default();
+        let mut outputs = Outputs::default();
         assert!(
             ended.output.contains(&format!("{name}: the value (not shown)")),
             "{}",
             ended.output
         );
-        said.add("the relay", ended.output);
-        said.assert_clean();
+        outputs.add("the relay", ended.output);
+        outputs.assert_clean();
     }
 }

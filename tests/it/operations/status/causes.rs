@@ -1,15 +1,15 @@
-//! One problem for each cause, the worst first, and advice that helps when it is followed.
+//! `outbox status` reports one problem per cause, the worst first, and its suggested commands work.
 
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, Process};
 use serde_json::{Value, json};
 
-use super::{age_messages, ran, status};
+use super::{age_messages, record_run, status};
 use crate::cli::{answer, command, outbox};
 use crate::function::set_up;
 
-/// Seven causes, ten minutes after they began.
-async fn a_bad_night() -> Database {
+/// An outbox with seven different problems, whose messages are ten minutes old.
+async fn with_seven_problems() -> Database {
     let db = Database::fresh().await;
     db.run(
         r#"INSERT INTO outbox.message (destination, message_type, payload, message_group, available_at)
@@ -60,7 +60,7 @@ async fn follow(db: &Database, problem: &Value) -> String {
 
 #[tokio::test]
 async fn each_cause_is_one_problem_and_the_worst_comes_first() {
-    let db = a_bad_night().await;
+    let db = with_seven_problems().await;
     let (found, _) = status(&db).await;
     let problems = found["problems"].as_array().unwrap();
     let field = |of: &Value, name: &str| of[name].as_str().unwrap().to_owned();
@@ -93,7 +93,7 @@ async fn each_cause_is_one_problem_and_the_worst_comes_first() {
 
 #[tokio::test]
 async fn following_each_suggestion_removes_its_problem() {
-    let db = a_bad_night().await;
+    let db = with_seven_problems().await;
     for code in
         ["breaker_open", "unknown_destination", "dead", "behind_scheduled", "expired", "paused"]
     {
@@ -117,7 +117,7 @@ async fn following_each_suggestion_removes_its_problem() {
 #[tokio::test]
 async fn a_message_behind_a_retrying_one_points_to_it() {
     let db = Database::fresh().await;
-    ran(&db, "relay", 20, "NULL").await;
+    record_run(&db, "relay", 20, "NULL").await;
     db.insert(3, "'orders'", "'c7'").await;
     age_messages(&db, "10 minutes").await;
     db.run(
@@ -140,7 +140,7 @@ async fn a_message_behind_a_retrying_one_points_to_it() {
 #[tokio::test]
 async fn a_long_group_hides_no_other_cause() {
     let db = Database::fresh().await;
-    ran(&db, "relay", 20, "NULL").await;
+    record_run(&db, "relay", 20, "NULL").await;
     db.fill(
         10_100,
         "destination, message_group, created_at",
@@ -163,7 +163,7 @@ async fn a_long_group_hides_no_other_cause() {
 #[tokio::test]
 async fn a_scheduled_message_that_holds_its_group_is_found_among_many_groups() {
     let db = Database::fresh().await;
-    ran(&db, "relay", 20, "NULL").await;
+    record_run(&db, "relay", 20, "NULL").await;
     db.insert(2_502, "'orders'", "CASE WHEN i > 2500 THEN 'z' ELSE 'g' || i END").await;
     db.run(
         "UPDATE outbox.message SET available_at = 'infinity' WHERE id = 2501;
@@ -186,7 +186,7 @@ async fn running_the_suggested_relay_sends_what_is_overdue() {
         let (db, endpoint) = (Database::fresh().await, Endpoint::start());
         db.pending(1).await;
         age_messages(&db, "10 minutes").await;
-        ran(&db, "relay", ended_seconds_ago, "NULL").await;
+        record_run(&db, "relay", ended_seconds_ago, "NULL").await;
         db.run(r#"UPDATE outbox.run SET report = '{"interval_seconds": 3600}'"#).await;
         let (found, problems) = status(&db).await;
         assert_eq!(problems, [code]);
@@ -200,7 +200,7 @@ async fn running_the_suggested_relay_sends_what_is_overdue() {
 #[tokio::test]
 async fn with_an_hourly_timer_an_unknown_destination_is_named_before_a_run_has_seen_it() {
     let db = Database::fresh().await;
-    ran(&db, "relay", 1_800, "NULL").await;
+    record_run(&db, "relay", 1_800, "NULL").await;
     db.run(r#"UPDATE outbox.run SET report = '{"interval_seconds": 3600}'"#).await;
     db.insert(2, "CASE i WHEN 1 THEN 'orders' ELSE 'odrers' END", "NULL").await;
     age_messages(&db, "10 minutes").await;
@@ -217,7 +217,7 @@ async fn with_an_hourly_timer_an_unknown_destination_is_named_before_a_run_has_s
 
 #[tokio::test]
 async fn as_ndjson_every_problem_is_on_a_line_that_has_counts() {
-    let db = a_bad_night().await;
+    let db = with_seven_problems().await;
     db.run(
         "UPDATE outbox.destination SET name = 'idle' WHERE name = 'warehouse';
          UPDATE outbox.run SET error_code = 'timeout'",

@@ -1,11 +1,12 @@
-//! What the outbox lives on: a database that takes no writes, and transactions that hold back vacuum.
+//! What `outbox status` reports about the database: read-only mode, transactions that hold back
+//! vacuum, and table size.
 
 use outbox_tests::{Database, eventually};
 
-use super::{codes, ran, status};
-use crate::cli::{keeping_a_week, sentence};
+use super::{codes, record_run, status};
+use crate::cli::{outbox_with_retention, sentence};
 
-/// As on a replica, or as an operator sets it.
+/// Makes new sessions read-only, as on a replica, or writable again.
 async fn set_read_only(db: &Database, is_read_only: bool) {
     let name: String = db.value("SELECT current_database()::text").await;
     let value = if is_read_only { "on" } else { "off" };
@@ -13,9 +14,9 @@ async fn set_read_only(db: &Database, is_read_only: bool) {
 }
 
 #[tokio::test]
-async fn a_database_that_takes_no_writes_is_a_problem() {
+async fn a_read_only_database_is_a_problem() {
     let db = Database::fresh().await;
-    ran(&db, "relay", 20, "NULL").await;
+    record_run(&db, "relay", 20, "NULL").await;
     assert!(status(&db).await.1.is_empty());
     set_read_only(&db, true).await;
     let (status, problems) = status(&db).await;
@@ -26,7 +27,7 @@ async fn a_database_that_takes_no_writes_is_a_problem() {
 }
 
 #[tokio::test]
-async fn a_run_on_a_database_that_takes_no_writes_fails_and_leaves_no_row() {
+async fn a_run_on_a_read_only_database_fails_and_is_not_recorded() {
     let db = Database::fresh().await;
     set_read_only(&db, true).await;
     let endpoint = outbox_tests::endpoint::Endpoint::start();
@@ -40,17 +41,17 @@ async fn a_run_on_a_database_that_takes_no_writes_fails_and_leaves_no_row() {
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.run").await, 0);
 }
 
-/// It tried again for two minutes, and then named an error that says nothing.
+/// It must not retry for two minutes and then report an unhelpful error.
 #[tokio::test]
-async fn a_purge_on_a_database_that_takes_no_writes_fails_at_once_with_a_sentence() {
+async fn a_purge_on_a_read_only_database_fails_at_once_and_names_the_cause() {
     let db = Database::fresh().await;
     set_read_only(&db, true).await;
-    let ended = keeping_a_week(&db.url(), &["purge"]).await;
+    let ended = outbox_with_retention(&db.url(), &["purge"]).await;
     assert_eq!(ended.code, Some(1), "{}", ended.output);
     assert!(sentence(&ended).contains("default_transaction_read_only"), "{}", ended.output);
-    assert_eq!(keeping_a_week(&db.url(), &["purge", "--dry-run"]).await.code, Some(0));
+    assert_eq!(outbox_with_retention(&db.url(), &["purge", "--dry-run"]).await.code, Some(0));
     set_read_only(&db, false).await;
-    assert_eq!(keeping_a_week(&db.url(), &["purge"]).await.code, Some(0));
+    assert_eq!(outbox_with_retention(&db.url(), &["purge"]).await.code, Some(0));
 }
 
 #[tokio::test]
@@ -83,9 +84,10 @@ async fn an_open_transaction_of_another_role_is_seen_by_an_operator() {
     .await;
 }
 
-/// The owner has no right to look at other roles' sessions. That nothing is seen is then no good news.
+/// The owner lacks the privilege to see other roles' sessions, so finding no open transaction
+/// proves nothing.
 #[tokio::test]
-async fn what_the_owner_of_the_schema_may_not_see_is_counted_and_told() {
+async fn sessions_hidden_from_the_schemas_owner_are_counted_and_noted() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_admin").await;
     let owner = url::Url::parse(&url).unwrap().username().to_owned();
@@ -101,7 +103,7 @@ async fn what_the_owner_of_the_schema_may_not_see_is_counted_and_told() {
 }
 
 #[tokio::test]
-async fn the_size_of_the_table_is_told_and_when_it_was_vacuumed() {
+async fn status_reports_the_tables_size_and_last_vacuum() {
     let db = Database::fresh().await;
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
     db.pending(1_000).await;

@@ -3,8 +3,8 @@
 use outbox_tests::Database;
 use serde_json::json;
 
-use super::{age_messages, ran, status};
-use crate::cli::keeping_a_week;
+use super::{age_messages, record_run, status};
+use crate::cli::outbox_with_retention;
 use crate::operations::console::query;
 
 #[tokio::test]
@@ -14,7 +14,7 @@ async fn an_infinite_time_breaks_no_view_or_command() {
         ("-infinity", &["due_too_long", "dead", "retrying"]),
     ] {
         let db = Database::fresh().await;
-        ran(&db, "relay", 20, "NULL").await;
+        record_run(&db, "relay", 20, "NULL").await;
         db.insert(8, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i END").await;
         age_messages(&db, "1 hour").await;
         db.run(&format!(
@@ -42,7 +42,8 @@ async fn an_infinite_time_breaks_no_view_or_command() {
             "discard --pending 1 2 --reason test --yes",
             "purge",
         ] {
-            let ended = keeping_a_week(&db.url(), &command.split(' ').collect::<Vec<_>>()).await;
+            let ended =
+                outbox_with_retention(&db.url(), &command.split(' ').collect::<Vec<_>>()).await;
             assert_eq!(ended.code, Some(0), "{time}, {command}: {}", ended.output);
         }
     }

@@ -1,15 +1,15 @@
-//! Pauses: a problem once they hold what has been due for too long, and told where another one stands beside.
+//! What `status`, `pause` and `resume` report about pauses.
 
 use outbox_tests::{Database, Process};
 use serde_json::json;
 
-use super::{age_messages, next, ran, status};
+use super::{age_messages, next, record_run, status};
 use crate::cli::{answer, command, outbox};
 
 #[tokio::test]
-async fn a_pause_is_a_problem_once_it_holds_what_has_been_due_for_too_long() {
+async fn a_pause_is_a_problem_once_its_messages_are_overdue() {
     let db = Database::fresh().await;
-    ran(&db, "relay", 20, "NULL").await;
+    record_run(&db, "relay", 20, "NULL").await;
     db.pending(2).await;
     answer(&db, &["pause", "orders", "--reason", "the consumer is being repaired"]).await;
     let (young, problems) = status(&db).await;
@@ -18,16 +18,16 @@ async fn a_pause_is_a_problem_once_it_holds_what_has_been_due_for_too_long() {
 
     age_messages(&db, "10 minutes").await;
     let (old, problems) = status(&db).await;
-    assert_eq!(problems, ["paused"], "and no second sentence for the same");
+    assert_eq!(problems, ["paused"], "one problem for one cause");
     assert!(next(&old).contains("outbox resume orders --reason"), "{old}");
-    let said = old["problems"][0]["text"].as_str().unwrap();
-    assert!(said.contains("the consumer is being repaired") && said.contains("10 min"), "{said}");
+    let text = old["problems"][0]["text"].as_str().unwrap();
+    assert!(text.contains("the consumer is being repaired") && text.contains("10 min"), "{text}");
 }
 
 #[tokio::test]
-async fn the_pause_of_all_is_told_once_for_all_that_it_holds() {
+async fn a_pause_of_all_destinations_is_one_problem_that_lists_them() {
     let db = Database::fresh().await;
-    ran(&db, "relay", 20, "NULL").await;
+    record_run(&db, "relay", 20, "NULL").await;
     db.insert(4, "CASE WHEN i > 2 THEN 'orders' ELSE 'events' END", "NULL").await;
     age_messages(&db, "10 minutes").await;
     answer(&db, &["pause", "--reason", "maintenance"]).await;
@@ -35,12 +35,12 @@ async fn the_pause_of_all_is_told_once_for_all_that_it_holds() {
     assert_eq!(problems, ["paused"]);
     assert_eq!(status["pauses"][0]["destination"], "*");
     assert_eq!(next(&status), "outbox resume --reason \"...\"");
-    let said = status["problems"][0]["text"].as_str().unwrap();
-    assert!(said.contains("events, orders"), "{said}");
+    let text = status["problems"][0]["text"].as_str().unwrap();
+    assert!(text.contains("events, orders"), "{text}");
 }
 
 #[tokio::test]
-async fn a_pause_of_a_destination_without_messages_is_shown_and_no_problem() {
+async fn a_pause_of_a_destination_without_messages_is_shown_but_is_not_a_problem() {
     let db = Database::fresh().await;
     answer(&db, &["pause", "orders", "--reason", "not yet"]).await;
     let (status, problems) = status(&db).await;
@@ -53,7 +53,7 @@ async fn a_pause_of_a_destination_without_messages_is_shown_and_no_problem() {
 }
 
 #[tokio::test]
-async fn a_pause_of_a_name_that_no_message_has_is_carried_out_and_questioned() {
+async fn pausing_an_unknown_destination_succeeds_with_a_warning() {
     let db = Database::fresh().await;
     let ids = db.insert(2, "CASE WHEN i = 1 THEN 'sent' ELSE 'orders' END", "NULL").await;
     db.run(&format!("UPDATE outbox.message SET dispatched_at = now() WHERE id = {}", ids[0])).await;
@@ -69,11 +69,11 @@ async fn a_pause_of_a_name_that_no_message_has_is_carried_out_and_questioned() {
     let mut command = command(&db.url(), &["pause", "fax", "--reason", "repair"]);
     command.env("OUTBOX_DESTINATIONS", r#"{"fax": "arn:aws:sqs:us-east-1:000000000000:fax"}"#);
     let ended = Process::start(command).ended().await;
-    assert_eq!(ended.stdout, "paused destination fax\n", "the settings know it");
+    assert_eq!(ended.stdout, "paused destination fax\n", "no warning for a configured name");
 }
 
 #[tokio::test]
-async fn a_resume_says_which_pause_still_stands() {
+async fn a_resume_names_the_pause_that_still_applies() {
     let db = Database::fresh().await;
     for name in [&["orders"][..], &["events"], &[]] {
         answer(&db, &[&["pause"], name, &["--reason", "repair"]].concat()).await;

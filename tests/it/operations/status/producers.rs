@@ -1,4 +1,5 @@
-//! Producers that wait for commit order, and a sequence that hands out ids out of order.
+//! `outbox status` reports producers that are blocked by commit order, and a sequence that caches
+//! ids.
 
 use outbox_ops::{BlockedProducers, Blocker};
 use outbox_tests::{Database, eventually};

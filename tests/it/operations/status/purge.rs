@@ -1,15 +1,15 @@
-//! A look at what a purge would delete.
+//! The output of `outbox purge` and its dry run.
 
 use std::collections::BTreeMap;
 
 use outbox_tests::{Database, Process};
 use serde_json::{Value, json};
 
-use crate::cli::{command, keeping_a_week};
+use crate::cli::{command, outbox_with_retention};
 use crate::operations::purge::{left, one_to_purge_and_four_to_keep};
 
 #[tokio::test]
-async fn a_dry_run_of_a_purge_counts_by_destination_and_deletes_and_writes_nothing() {
+async fn a_purge_dry_run_counts_by_destination_and_changes_nothing() {
     let db = Database::fresh().await;
     one_to_purge_and_four_to_keep(&db).await;
     db.insert(2, "'events'", "NULL").await;
@@ -20,9 +20,9 @@ async fn a_dry_run_of_a_purge_counts_by_destination_and_deletes_and_writes_nothi
     .await;
     let before = left(&db).await;
     let admin = db.url_as("outbox_admin").await;
-    let mut asked = command(&admin, &["purge", "--dry-run", "--output", "json"]);
-    asked.env("OUTBOX_ARCHIVE", "s3://archive/outbox").env("OUTBOX_RETENTION_HOURS", "168");
-    let ended = Process::start(asked).ended().await;
+    let mut dry_run = command(&admin, &["purge", "--dry-run", "--output", "json"]);
+    dry_run.env("OUTBOX_ARCHIVE", "s3://archive/outbox").env("OUTBOX_RETENTION_HOURS", "168");
+    let ended = Process::start(dry_run).ended().await;
     assert_eq!(ended.code, Some(0), "{}", ended.output);
     let preview: Value = serde_json::from_str(&ended.stdout).unwrap();
     assert_eq!(
@@ -36,7 +36,7 @@ async fn a_dry_run_of_a_purge_counts_by_destination_and_deletes_and_writes_nothi
     assert_eq!(counts, [("events", 2), ("orders", 1)].into());
     assert_eq!(preview["destinations"][0]["oldest_at"], "2026-01-15T10:00:06Z");
 
-    let ended = keeping_a_week(&admin, &["purge", "--dry-run"]).await;
+    let ended = outbox_with_retention(&admin, &["purge", "--dry-run"]).await;
     assert!(ended.stdout.contains("would purge 3 messages dispatched over 168 h ago"), "{ended:?}");
     assert!(ended.stdout.contains("OUTBOX_ARCHIVE is not set"), "{ended:?}");
     assert_eq!(left(&db).await, before);
@@ -47,10 +47,10 @@ async fn a_dry_run_of_a_purge_counts_by_destination_and_deletes_and_writes_nothi
 async fn a_purge_without_an_archive_says_that_nothing_was_archived() {
     let db = Database::fresh().await;
     one_to_purge_and_four_to_keep(&db).await;
-    let ended = keeping_a_week(&db.url(), &["purge"]).await;
-    let said = "purged 1 message dispatched over 168 h ago\n\
+    let ended = outbox_with_retention(&db.url(), &["purge"]).await;
+    let expected = "purged 1 message dispatched over 168 h ago\n\
                 nothing was archived, because OUTBOX_ARCHIVE is not set\n";
-    assert_eq!(ended.stdout, said);
-    let ended = keeping_a_week(&db.url(), &["purge"]).await;
+    assert_eq!(ended.stdout, expected);
+    let ended = outbox_with_retention(&db.url(), &["purge"]).await;
     assert_eq!(ended.stdout, "purged 0 messages dispatched over 168 h ago\n");
 }

@@ -1,4 +1,5 @@
-//! Every run is recorded, and none fails or waits for it.
+//! Runs are recorded in `outbox.run`, where `outbox status` reads them. Recording never fails or
+//! blocks a run.
 
 use std::time::{Duration, Instant};
 
@@ -7,10 +8,10 @@ use outbox_tests::{Database, Function, Process, eventually, program};
 use serde_json::json;
 use tokio_postgres::error::SqlState;
 
-use super::{age_messages, ran, status};
+use super::{age_messages, record_run, status};
 use crate::function::{MINUTE, set_up};
 
-/// The rows, oldest first, in one text.
+/// The function and these columns of each recorded run, oldest first.
 async fn rows(db: &Database, columns: &str) -> Vec<String> {
     let sql = format!(
         "SELECT coalesce(array_agg(format('%s %s', function, {columns}) ORDER BY id), '{{}}') FROM outbox.run"
@@ -19,7 +20,7 @@ async fn rows(db: &Database, columns: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn every_run_of_the_relay_leaves_a_row_an_empty_one_too() {
+async fn a_relay_run_is_recorded_even_if_it_sends_nothing() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = Function::start(set_up("relay", &db.url_as("outbox_relay").await, &endpoint)).await;
@@ -42,7 +43,7 @@ async fn every_run_of_the_relay_leaves_a_row_an_empty_one_too() {
 }
 
 #[tokio::test]
-async fn a_failed_run_leaves_its_error_code_and_what_it_had_done() {
+async fn a_failed_run_is_recorded_with_its_error_code_and_progress() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = Function::start(set_up("relay", &db.url(), &endpoint)).await;
@@ -55,7 +56,7 @@ async fn a_failed_run_leaves_its_error_code_and_what_it_had_done() {
 }
 
 #[tokio::test]
-async fn a_purge_leaves_a_row_whether_it_was_through_or_failed() {
+async fn a_purge_is_recorded_whether_it_succeeds_or_fails() {
     let db = Database::fresh().await;
     db.pending(1_000).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
@@ -77,9 +78,9 @@ async fn a_purge_leaves_a_row_whether_it_was_through_or_failed() {
     assert_eq!(status["last_runs"]["purge"]["report"]["purged"], 900);
 }
 
-/// The rights of a database that somebody has set up by hand, and a table that somebody has locked.
+/// First a privilege is missing, and then the table is locked.
 #[tokio::test]
-async fn a_run_whose_row_can_not_be_written_is_a_good_run_and_waits_a_moment_only() {
+async fn a_run_that_cannot_be_recorded_still_succeeds_without_a_long_wait() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = Function::start(set_up("relay", &db.url_as("outbox_relay").await, &endpoint)).await;
@@ -102,11 +103,11 @@ async fn a_run_whose_row_can_not_be_written_is_a_good_run_and_waits_a_moment_onl
         let logged = relay.process.logged("could not record the run in outbox.run")?;
         (logged["error.type"] == "55P03").then_some(())
     };
-    eventually("the log line of the lock", logged).await;
+    eventually("the lock timeout to be logged", logged).await;
 }
 
 #[tokio::test]
-async fn a_long_running_relay_leaves_a_row_when_it_starts_and_when_it_is_stopped() {
+async fn a_long_running_relay_records_a_run_at_its_start_and_at_its_stop() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let mut command = set_up("outbox", &db.url_as("outbox_relay").await, &endpoint);
@@ -123,18 +124,18 @@ async fn a_long_running_relay_leaves_a_row_when_it_starts_and_when_it_is_stopped
 #[tokio::test]
 async fn a_relay_that_has_not_run_for_ten_minutes_is_a_problem() {
     let db = Database::fresh().await;
-    ran(&db, "relay", 590, "NULL").await;
+    record_run(&db, "relay", 590, "NULL").await;
     assert!(status(&db).await.1.is_empty());
     db.run("TRUNCATE outbox.run").await;
-    ran(&db, "relay", 620, "NULL").await;
+    record_run(&db, "relay", 620, "NULL").await;
     let (status_now, problems) = status(&db).await;
-    assert_eq!(problems, ["relay_not_running"], "with nothing to do, too");
-    let said = status_now["problems"][0]["text"].as_str().unwrap();
-    assert!(said.contains("no relay has run for 10 min 2"), "{said}");
+    assert_eq!(problems, ["relay_not_running"], "even with an empty outbox");
+    let text = status_now["problems"][0]["text"].as_str().unwrap();
+    assert!(text.contains("no relay has run for 10 min 2"), "{text}");
 
     db.run("TRUNCATE outbox.run").await;
     db.pending(1).await;
-    assert!(status(&db).await.1.is_empty(), "the timer may not have come yet");
+    assert!(status(&db).await.1.is_empty(), "the timer may not have fired yet");
     age_messages(&db, "11 minutes").await;
     assert_eq!(status(&db).await.1, ["relay_not_running"]);
     db.run("UPDATE outbox.message SET available_at = now() + interval '1 day'").await;
@@ -142,7 +143,7 @@ async fn a_relay_that_has_not_run_for_ten_minutes_is_a_problem() {
 }
 
 #[tokio::test]
-async fn old_runs_are_forgotten_a_few_at_a_time_and_the_latest_of_each_function_stays() {
+async fn old_runs_are_deleted_in_batches_and_the_latest_of_each_function_stays() {
     let db = Database::fresh().await;
     db.run(
         "INSERT INTO outbox.run (function, run_by, started_at, ended_at, report)
@@ -151,7 +152,7 @@ async fn old_runs_are_forgotten_a_few_at_a_time_and_the_latest_of_each_function_
     )
     .await;
     for left in [50, 0, 0] {
-        ran(&db, "relay", 0, "NULL").await;
+        record_run(&db, "relay", 0, "NULL").await;
         let old = "SELECT count(*) FROM outbox.run WHERE function = 'relay' AND run_by = 'old'";
         assert_eq!(db.value::<i64>(old).await, left);
     }
@@ -161,7 +162,7 @@ async fn old_runs_are_forgotten_a_few_at_a_time_and_the_latest_of_each_function_
 }
 
 #[tokio::test]
-async fn nobody_writes_the_runs_but_through_their_function() {
+async fn the_run_table_can_be_written_only_through_record_run() {
     let db = Database::fresh().await;
     for (role, may) in [("outbox_relay", "record_run"), ("outbox_admin", "oldest_transaction")] {
         let (client, connection) =
@@ -202,7 +203,7 @@ async fn status_learns_of_an_hourly_timer_from_the_relays_runs() {
     let mut command = set_up("relay", &db.url_as("outbox_relay").await, &endpoint);
     command.env("OUTBOX_RUN_INTERVAL_SECONDS", "3600");
     Function::start(command).await.invoke(&json!({}), MINUTE).await.unwrap();
-    ran(&db, "purge", 24 * 3_600, "NULL").await;
+    record_run(&db, "purge", 24 * 3_600, "NULL").await;
     let problems_after = async |minutes: u32| {
         db.run(&format!(
             "UPDATE outbox.run SET started_at = started_at - ago, ended_at = ended_at - ago
@@ -214,9 +215,9 @@ async fn status_learns_of_an_hourly_timer_from_the_relays_runs() {
         problems.join(" ")
     };
     assert_eq!(problems_after(61).await, "");
-    ran(&db, "relay", 30 * 60, "NULL").await;
-    assert_eq!(problems_after(0).await, "", "a run by hand keeps the timer's interval");
+    record_run(&db, "relay", 30 * 60, "NULL").await;
+    assert_eq!(problems_after(0).await, "", "a manual run keeps the timer's interval");
     assert_eq!(problems_after(41).await, "relay_not_running");
-    ran(&db, "relay", 0, "NULL").await;
+    record_run(&db, "relay", 0, "NULL").await;
     assert_eq!(problems_after(11).await, "relay_not_running", "the interval is out of date");
 }

@@ -1,4 +1,4 @@
-//! Work that stopped half-way.
+//! `outbox status` reports a replay, erasure, redrive or discard that did not finish.
 
 use outbox_tests::{Database, Process, eventually};
 use serde_json::Value;
@@ -39,7 +39,7 @@ async fn an_interrupted_replay_is_a_problem_until_it_ends() {
 }
 
 #[tokio::test]
-async fn an_erasure_that_left_something_is_shown_until_it_is_repeated() {
+async fn an_incomplete_erasure_is_shown_until_it_is_repeated() {
     let db = Database::fresh().await;
     db.insert(1, "'orders'", "'customer-7'").await;
     run(&db, "erase --group customer-7 --reason r --yes", 1).await;

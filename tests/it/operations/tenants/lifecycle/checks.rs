@@ -8,7 +8,8 @@ use super::world::{Tenant, World};
 use crate::schema::upgrade::dump;
 
 impl World {
-    /// The sorted secrets that a consumer reads from the messages after the first `n_before`. All must be sent as this tenant's.
+    /// The sorted secrets that a consumer reads from the messages after the first `n_before`.
+    /// Asserts that each has this tenant's queue and source.
     pub(super) async fn received(&self, tenant: usize, n_before: usize) -> Vec<u32> {
         let name = &self.tenants[tenant].name;
         let versions = self.bucket.versions().await;
@@ -42,7 +43,8 @@ impl World {
         }
     }
 
-    /// The current objects must have all that the models have, and no version may have more.
+    /// The current objects must contain every secret that the models expect, and no version may
+    /// contain any other.
     pub(super) async fn check_bucket(&self) {
         let stored = self.tenants.iter().flat_map(|it| &it.model.stored).chain(&self.left_behind);
         let expected: BTreeSet<_> =
@@ -70,7 +72,8 @@ impl World {
         let expected: BTreeSet<_> = neighbours.flat_map(|it| it.model.secrets_in_table()).collect();
         assert_eq!(secrets_in(&dumped), expected, "the dump");
 
-        // Other tenants rightly have the same key, and a clone the same secrets.
+        // Check this schema alone, because other tenants use the same key, and a clone has the same
+        // secrets.
         let sql = format!(
             "SELECT string_agg(s::text, ' ') FROM pg_stats AS s WHERE schemaname = '{schema}'"
         );

@@ -1,4 +1,4 @@
-//! Random lives of tenants, with the real program. After each step, every table and every object version must match a model.
+//! Runs random tenant lifecycle steps with the real program. After each step, every table and every object version must match a model.
 //!
 //! All tenants use the same groups, correlation ids and message ids. `LIVES_SEED=7` repeats a run.
 
@@ -45,7 +45,8 @@ const OPENING: [Step; 10] = [
     Step::ReplayArchive,
 ];
 
-/// How often each step follows, in random order and for random tenants. A step arranges what it needs, so none is skipped.
+/// How often each step runs after [`OPENING`], in random order and for random tenants. Each step
+/// sets up its own preconditions, so none is skipped.
 const DECK: [(Step, usize); 15] = [
     (Step::Create, 1),
     (Step::CreateFromTemplate, 1),
@@ -64,7 +65,7 @@ const DECK: [(Step, usize); 15] = [
     (Step::Erase, 6),
 ];
 
-/// A run proves too little without each of these.
+/// The situations that every run must cover.
 const CASES: [&str; 9] = [
     "erased a row",
     "erased a replay's copy",
@@ -79,7 +80,7 @@ const CASES: [&str; 9] = [
 
 #[tokio::test]
 #[expect(clippy::print_stdout, reason = "a failure shows its seed and its steps")]
-async fn nothing_crosses_tenants_and_erased_text_is_nowhere() {
+async fn tenants_stay_isolated_and_erased_text_is_gone_everywhere() {
     let seed =
         std::env::var("LIVES_SEED").map_or_else(|_| fastrand::u64(..), |it| it.parse().unwrap());
     println!("LIVES_SEED={seed}");
@@ -93,14 +94,14 @@ async fn nothing_crosses_tenants_and_erased_text_is_nowhere() {
         let latest = world.tenants.len() - 1;
         let tenant = if n_done < OPENING.len() { latest } else { rng.usize(..=latest) };
         println!("{step:?} {} of {}", world.tenants[tenant].name, world.sources());
-        Box::pin(take(&mut world, step, tenant)).await;
+        Box::pin(run_step(&mut world, step, tenant)).await;
         world.check_tables().await;
         world.check_bucket().await;
     }
     assert_eq!(world.cases, CASES.into());
 }
 
-async fn take(world: &mut World, step: Step, tenant: usize) {
+async fn run_step(world: &mut World, step: Step, tenant: usize) {
     match step {
         Step::Create => world.create().await,
         Step::CreateFromTemplate => world.create_from_template().await,

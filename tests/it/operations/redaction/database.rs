@@ -1,4 +1,4 @@
-//! A database that does not let anybody in, or does not serve, and credentials that are refused.
+//! No secret leaks when the database is unreachable, is read-only or rejects the credentials.
 
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, Queue, Secret};
@@ -8,12 +8,13 @@ use tokio::net::TcpListener;
 use tokio::process::Command;
 use url::Url;
 
-use super::canary::{PASSWORD, SECRET, Said, TOKEN};
-use super::{VERBS, everybody, everybody_with, kept, messages, on, with_password};
+use super::canary::{Outputs, PASSWORD, SECRET, TOKEN};
+use super::{
+    VERBS, add_database_text, messages, on, run_programs, run_programs_with, with_password,
+};
 
-/// Case L13.
 #[tokio::test]
-async fn a_database_that_lets_nobody_in_is_told_without_a_password() {
+async fn connection_and_privilege_errors_leak_no_password() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let wrong = with_password(&db.url(), PASSWORD);
@@ -22,8 +23,8 @@ async fn a_database_that_lets_nobody_in_is_told_without_a_password() {
     let mut unknown = Url::parse(&db.url()).unwrap();
     unknown.set_path("nowhere");
     let empty = Database::empty().await;
-    let mut said = Said::default();
-    for (url, mode, met) in [
+    let mut outputs = Outputs::default();
+    for (url, mode, expected) in [
         (wrong.as_str(), "disable", "28P01"),
         (elsewhere.as_str(), "disable", "nothing listens there"),
         (wrong.as_str(), "require", "does not offer TLS"),
@@ -31,22 +32,22 @@ async fn a_database_that_lets_nobody_in_is_told_without_a_password() {
         (&empty.url(), "disable", "there is no outbox"),
         (&db.url_as("pg_monitor").await, "disable", "42501"),
     ] {
-        let mut here = Said::default();
-        everybody(&mut here, |name| {
+        let mut case_outputs = Outputs::default();
+        run_programs(&mut case_outputs, |name| {
             let mut command = on(name, url, &endpoint);
             command.env("OUTBOX_DATABASE_SSLMODE", mode);
             command
         })
         .await;
-        assert!(here.text().contains(met), "no {met} in {}", here.text());
-        here.assert_clean();
-        said.add(met, here.text());
+        assert!(case_outputs.text().contains(expected), "no {expected} in {}", case_outputs.text());
+        case_outputs.assert_clean();
+        outputs.add(expected, case_outputs.text());
     }
-    said.assert_clean();
+    outputs.assert_clean();
 }
 
 #[tokio::test]
-async fn a_database_that_takes_no_writes_is_told_without_a_payload() {
+async fn errors_from_a_read_only_database_leak_no_payload() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let ids = messages(&db, 2, "orders").await;
@@ -57,23 +58,24 @@ async fn a_database_that_takes_no_writes_is_told_without_a_payload() {
     .await;
     let name: String = db.value("SELECT current_database()::text").await;
     db.run(&format!("ALTER DATABASE {name} SET default_transaction_read_only = on")).await;
-    let mut said = Said::default();
-    // These two verbs wait for better times, longer than anybody here; the functions are the same code with a deadline.
+    let mut outputs = Outputs::default();
+    // These two verbs may retry for too long for a test. The functions run the same code with a
+    // deadline.
     let waiting = ["relay", "purge"];
     let verbs: Vec<_> = VERBS.into_iter().filter(|verb| !waiting.contains(&verb[0])).collect();
-    everybody_with(&mut said, &verbs, |name| {
+    run_programs_with(&mut outputs, &verbs, |name| {
         let mut command = on(name, &db.url(), &endpoint);
         command.env("OUTBOX_DEADLINE_MARGIN_MS", "55000");
         command
     })
     .await;
-    kept(&db, &mut said).await;
-    assert!(said.text().contains("25006"), "{}", said.text());
-    said.assert_clean();
+    add_database_text(&db, &mut outputs).await;
+    assert!(outputs.text().contains("25006"), "{}", outputs.text());
+    outputs.assert_clean();
 }
 
-/// Signs in to nobody in particular: the parts of a URL without user and password.
-fn parts(command: &mut Command, url: &str) {
+/// Replaces the database URL with separate settings for host, port and name, without credentials.
+fn set_address_only(command: &mut Command, url: &str) {
     let url = Url::parse(url).unwrap();
     command
         .env_remove("OUTBOX_DATABASE_URL")
@@ -84,8 +86,9 @@ fn parts(command: &mut Command, url: &str) {
         .env("OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS", "3");
 }
 
-/// A Secrets Manager that quotes the request it refuses, with the session's token, as AWS does for a bad signature.
-async fn quoting() -> String {
+/// Starts a fake Secrets Manager and returns its URL. Its error quotes the request with the session
+/// token, as AWS does for a bad signature.
+async fn echoing_secrets_manager() -> String {
     let text = format!(
         "The request signature we calculated does not match the signature you provided.\n\nThe Canonical \
          String for this request should have been\n'POST\n/\n\nx-amz-security-token:{TOKEN}\n'"
@@ -103,7 +106,7 @@ async fn quoting() -> String {
             let answer = answer.clone();
             tokio::spawn(async move {
                 let mut request = vec![0; 16 * 1024];
-                // The request is small, and comes at once.
+                // The request is small enough for one read.
                 let _ = stream.read(&mut request).await;
                 let _ = stream.write_all(answer.as_bytes()).await;
             });
@@ -112,9 +115,8 @@ async fn quoting() -> String {
     url
 }
 
-/// Case L13.
 #[tokio::test]
-async fn a_secret_that_lets_nobody_in_is_told_and_not_shown() {
+async fn an_unusable_database_secret_is_reported_without_its_value() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let user = Url::parse(&db.url_as("outbox_admin").await).unwrap().username().to_owned();
@@ -122,18 +124,18 @@ async fn a_secret_that_lets_nobody_in_is_told_and_not_shown() {
     let no_password =
         Secret::holding(&json!({ "username": SECRET, "port": SECRET }).to_string()).await;
     let wrong = Secret::holding(&json!({ "username": user, "password": SECRET }).to_string()).await;
-    let (local, quoting) = (Queue::endpoint_url(), quoting().await);
-    for (at, secret, met) in [
+    let (local, echoing) = (Queue::endpoint_url(), echoing_secrets_manager().await);
+    for (at, secret, expected) in [
         (&local, &garbage, "it is not a JSON object"),
         (&local, &no_password, "it has no"),
         (&local, &wrong, "28P01"),
-        (&quoting, &wrong, "InvalidSignature"),
+        (&echoing, &wrong, "InvalidSignature"),
         (&"http://127.0.0.1:9".to_owned(), &wrong, "does not answer"),
     ] {
-        let mut said = Said::default();
-        everybody_with(&mut said, &[&["status"]], |name| {
+        let mut outputs = Outputs::default();
+        run_programs_with(&mut outputs, &[&["status"]], |name| {
             let mut command = on(name, &db.url(), &endpoint);
-            parts(&mut command, &db.url());
+            set_address_only(&mut command, &db.url());
             command
                 .env("OUTBOX_DATABASE_AUTH", "secret")
                 .env("OUTBOX_DATABASE_SECRET_ARN", secret.arn())
@@ -141,25 +143,25 @@ async fn a_secret_that_lets_nobody_in_is_told_and_not_shown() {
             command
         })
         .await;
-        assert!(said.text().contains(met), "no {met} in {}", said.text());
-        said.assert_clean();
+        assert!(outputs.text().contains(expected), "no {expected} in {}", outputs.text());
+        outputs.assert_clean();
     }
 }
 
-/// Case L13: the token is a password for a quarter of an hour, and holds the session's own.
+/// The token works as a password for 15 minutes, and contains the AWS session token.
 #[tokio::test]
-async fn a_token_of_iam_that_lets_nobody_in_is_not_shown() {
+async fn a_rejected_iam_token_is_not_leaked() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    let mut said = Said::default();
-    everybody(&mut said, |name| {
+    let mut outputs = Outputs::default();
+    run_programs(&mut outputs, |name| {
         let mut command = on(name, &db.url(), &endpoint);
-        parts(&mut command, &db.url());
+        set_address_only(&mut command, &db.url());
         command.env("OUTBOX_DATABASE_AUTH", "iam").env("OUTBOX_DATABASE_USER", "outbox");
         command
     })
     .await;
-    let text = said.text();
+    let text = outputs.text();
     assert!(text.contains("28P01") && !text.contains("X-Amz-Signature"), "{text}");
-    said.assert_clean();
+    outputs.assert_clean();
 }

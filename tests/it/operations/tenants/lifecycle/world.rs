@@ -16,7 +16,7 @@ pub(super) struct World {
     pub(super) tenants: Vec<Tenant>,
     /// The names that tenants had before they were renamed or deleted.
     pub(super) free_names: Vec<String>,
-    /// The objects of deleted tenants, which nobody may touch.
+    /// The objects of deleted tenants, which must stay unchanged.
     pub(super) left_behind: Vec<Stored>,
     pub(super) databases: Vec<Database>,
     pub(super) bucket: Bucket,
@@ -38,7 +38,7 @@ pub(super) struct Tenant {
 
 impl World {
     pub(super) async fn new(rng: Rng) -> Self {
-        // Its own outbox stays unused, and only brings the roles.
+        // The main database's own outbox is unused. It only provides the roles.
         let (main, bucket) = tokio::join!(Database::fresh(), Bucket::versioned());
         let queues = Endpoint::start();
         queues.answer_always(|request| {
@@ -79,7 +79,7 @@ impl World {
         format!("s3://{}/{place}", self.bucket.name())
     }
 
-    /// The program with the login that the verb needs. Only the purge is told where the archive is.
+    /// The program with the login that the verb needs. Only the purge gets the archive's location.
     pub(super) fn command(&self, args: &str) -> Command {
         let args: Vec<_> = args.split(' ').collect();
         let mut command = match args[0] {

@@ -12,7 +12,7 @@ use crate::repository::markdown::page;
 const REPLAY: &str =
     "replay --archive $OUTBOX_ARCHIVE --destination orders --ids new --yes --reason bug";
 
-/// A reader's shell.
+/// A shell that runs the page's code blocks in order, as a reader would.
 struct Reader {
     /// The blocks that have not run yet, each with its heading.
     blocks: std::vec::IntoIter<(String, String)>,
@@ -61,7 +61,7 @@ async fn enqueue(db: &Database, tenant: &str, payload: &str) {
 }
 
 #[tokio::test]
-async fn a_tenant_lives_as_the_page_says() {
+async fn the_documented_commands_take_a_tenant_from_creation_to_deletion() {
     let (old, new, bucket) = tokio::join!(Database::empty(), Database::empty(), Bucket::create());
     let queues = Endpoint::start();
     let mut reader = Reader::new(vec![

@@ -7,14 +7,14 @@ pub(super) const ARCHIVE: &str = "archive";
 
 #[derive(Clone, Default)]
 pub(super) struct Model {
-    /// Without the erased ones.
+    /// The messages in the table, without the erased ones.
     pub(super) rows: Vec<(Message, Status)>,
     pub(super) stored: Vec<Stored>,
     pub(super) is_paused: bool,
     pub(super) origin: Origin,
-    /// Its tables have been restored, so its earlier places are unconfirmed.
+    /// Its tables have been restored, so its earlier S3 locations are unconfirmed.
     pub(super) was_restored: bool,
-    /// Numbers the message ids, so that they are equal among tenants.
+    /// Numbers the message ids, so that all tenants use the same ones.
     pub(super) n_enqueued: u128,
 }
 

@@ -1,4 +1,5 @@
-//! The events of a tenant's life. Traffic follows each of them, and `outbox migrate` runs only for a new name of a schema.
+//! The steps that create, clone, rename, move, suspend and delete tenants. Each is followed by
+//! traffic. `outbox migrate` runs only if a schema has a new name.
 
 use outbox_tests::Database;
 
@@ -74,7 +75,7 @@ impl World {
         self.traffic(tenant).await;
     }
 
-    /// It lasts until another step needs the tenant's messages sent.
+    /// Pauses the tenant until another step needs its messages sent.
     pub(super) async fn suspend(&mut self, tenant: usize) {
         self.outbox(tenant, "pause --reason unpaid", 0).await;
         self.tenants[tenant].model.is_paused = true;
@@ -109,7 +110,7 @@ impl World {
 
     async fn remove(&mut self, tenant: usize) -> Tenant {
         self.drop_schema(tenant).await;
-        self.a_name_is_gone();
+        self.orphan_all_clones();
         self.left_behind.append(&mut self.tenants[tenant].model.stored);
         self.tenants.remove(tenant)
     }
@@ -124,7 +125,7 @@ impl World {
         self.databases.len() - 1
     }
 
-    fn a_name_is_gone(&mut self) {
+    fn orphan_all_clones(&mut self) {
         for Tenant { model, .. } in &mut self.tenants {
             if model.origin == Origin::Clone {
                 model.origin = Origin::Orphan;
@@ -133,12 +134,12 @@ impl World {
     }
 
     fn change_name(&mut self, tenant: usize) {
-        self.a_name_is_gone();
+        self.orphan_all_clones();
         let name = self.any_name();
         self.free_names.push(std::mem::replace(&mut self.tenants[tenant].name, name));
     }
 
-    /// Half of the names have belonged to a tenant before.
+    /// Reuses a former tenant's name half of the time, if one is free.
     fn any_name(&mut self) -> String {
         let used = if self.rng.bool() { self.free_names.pop() } else { None };
         used.unwrap_or_else(|| format!("tenant{}", self.new_number()))

@@ -78,14 +78,14 @@ impl World {
         self.database_of(tenant)
             .run(&format!("ANALYZE {schema}.message, {schema}.audit, {schema}.replay"))
             .await;
-        let whose = format!("{option} {key}{}", self.answer_questions(tenant).await);
-        let erase = format!("erase {whose} --yes --reason request");
+        let selection = format!("{option} {key}{}", self.confirm_locations(tenant).await);
+        let erase = format!("erase {selection} --yes --reason request");
         if model.with_status(Status::Pending).iter().any(|it| it.has(key)) {
             self.outbox(tenant, &erase, 1).await;
             self.cases.insert("refused success while a message was pending");
             self.resume(tenant).await;
         } else {
-            self.outbox(tenant, &format!("erase {whose} --dry-run"), 0).await;
+            self.outbox(tenant, &format!("erase {selection} --dry-run"), 0).await;
             self.check_tables().await;
             self.check_bucket().await;
         }
@@ -95,8 +95,9 @@ impl World {
         self.check_database(tenant, key).await;
     }
 
-    /// Does what the manual says about unconfirmed places. Returns the options that name the tenant's own.
-    async fn answer_questions(&self, tenant: usize) -> String {
+    /// Follows the manual's steps for unconfirmed S3 locations. Returns the options that name the
+    /// tenant's own locations.
+    async fn confirm_locations(&self, tenant: usize) -> String {
         let Tenant { schema, model, .. } = &self.tenants[tenant];
         if model.origin == Origin::Orphan {
             let forget = format!(
@@ -134,7 +135,7 @@ impl World {
         self.cases.extend(cases.into_iter().filter_map(|(case, occurs)| occurs.then_some(case)));
     }
 
-    /// Enqueues two messages, which have each group and each correlation id between them.
+    /// Enqueues two messages, which together cover both groups and both correlation ids.
     async fn enqueue(&mut self, tenant: usize, kind: Kind) {
         let mut correlation_ids = CORRELATION_IDS;
         self.rng.shuffle(&mut correlation_ids);

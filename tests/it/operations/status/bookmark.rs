@@ -1,15 +1,16 @@
-//! "Nothing waits" and "healthy" rest on the table, whatever the bookmark says.
+//! `outbox status` checks the message table itself, so a wrong bookmark can't make it say "nothing
+//! waits" or "healthy".
 
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, Process};
 
-use super::{next, ran, status};
+use super::{next, record_run, status};
 use crate::function::set_up;
 
-/// Messages 2 to 4 wait behind the end of a correct bookmark.
+/// An outbox with a correct bookmark that has moved past the pending messages 2 to 4.
 async fn with_bookmark() -> Database {
     let db = Database::fresh().await;
-    ran(&db, "relay", 20, "NULL").await;
+    record_run(&db, "relay", 20, "NULL").await;
     db.pending(9).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id NOT BETWEEN 2 AND 4").await;
     db.run("SELECT setval('outbox.late_below', 9)").await;
@@ -33,8 +34,8 @@ async fn status_and_doctor_say(db: &Database, words: &str) {
         let mut command = set_up("outbox", &db.url_as(role).await, &endpoint);
         command.arg(verb);
         let ended = Process::start(command).ended().await;
-        let said = ended.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(said.contains(words) && !said.contains("nothing waits"), "{}", ended.output);
+        let text = ended.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(text.contains(words) && !text.contains("nothing waits"), "{}", ended.output);
         assert_eq!(ended.code, Some(1));
     }
 }
