@@ -25,7 +25,7 @@ async fn run(db: &Database, command: Command) -> Reply {
     execute(&db.store(), &command, "ada", TimeLimits::default()).await.unwrap()
 }
 
-fn of_message(id: i64) -> Operation {
+fn operation_on(id: i64) -> Operation {
     Operation { ids: vec![id], reason: "repaired".into(), ..Operation::default() }
 }
 
@@ -51,7 +51,7 @@ async fn each_reading_command_gets_its_released_reply() {
     let diagnosis = run(&db, Command::Doctor(Doctor::default())).await;
     assert!(matches!(&diagnosis, Reply::Diagnosis(it) if !it.findings.is_empty()), "{diagnosis:?}");
 
-    assert_eq!(of_message(1).preview(&db.store()).await.unwrap().matched, 1);
+    assert_eq!(operation_on(1).preview(&db.store()).await.unwrap().matched, 1);
     let lookup = Lookup::KnowsDestination { destination: "nowhere".into() };
     assert_eq!(lookup.execute(&db.store()).await.unwrap(), json!(false));
 }
@@ -59,10 +59,10 @@ async fn each_reading_command_gets_its_released_reply() {
 #[tokio::test]
 async fn each_changing_command_gets_its_released_reply() {
     let db = three_dead().await;
-    let redriven = run(&db, Command::Redrive(of_message(1))).await;
+    let redriven = run(&db, Command::Redrive(operation_on(1))).await;
     assert!(matches!(redriven, Reply::Redriven(Redriven { redriven: 1, .. })), "{redriven:?}");
     assert!(redriven.needs_wake());
-    let discarded = run(&db, Command::Discard(of_message(2))).await;
+    let discarded = run(&db, Command::Discard(operation_on(2))).await;
     assert!(matches!(discarded, Reply::Discarded(Discarded { discarded: 1, .. })), "{discarded:?}");
     assert_eq!((db.count("pending").await, db.count("dead").await), (1, 1));
 
@@ -73,7 +73,7 @@ async fn each_changing_command_gets_its_released_reply() {
 }
 
 #[tokio::test]
-async fn a_full_command_keeps_its_reach_and_its_steps() {
+async fn a_full_command_passes_on_its_reach_and_progress() {
     let db = three_dead().await;
     let event =
         json!({"command": "redrive", "all": true, "to": "other", "reason": "r", "via": true});
@@ -88,17 +88,17 @@ async fn a_full_command_keeps_its_reach_and_its_steps() {
     let moved = "SELECT count(*) FROM outbox.message WHERE destination = 'other'";
     assert_eq!(db.value::<i64>(moved).await, 3);
 
-    // A reach was always ignored by the verbs that have none.
+    // A command that takes no `Reach` ignores it, as in earlier releases.
     let list = FullCommand::new(Command::List(Box::default()), command.reach);
     assert!(list.execute(&db.store(), "ada", TimeLimits::default()).await.is_ok());
 }
 
 #[tokio::test]
-async fn failures_are_the_released_error() {
+async fn failures_use_the_released_error_type() {
     let db = Database::empty().await;
     let unselected = Operation::default().check_with(Action::Redrive, &Reach::default());
     assert!(matches!(unselected, Err(Error::Usage(_))), "{unselected:?}");
-    let command = Command::Redrive(of_message(1));
+    let command = Command::Redrive(operation_on(1));
     let failed = execute(&db.store(), &command, "ada", TimeLimits::default()).await;
     assert!(
         matches!(failed, Err(Error::Store(outbox_store::Error::NoOutbox { .. }))),

@@ -1,7 +1,7 @@
-//! The tests of the facades, which keep released APIs.
+//! Tests of the facade crates, which preserve the released APIs.
 //!
-//! They have a package of their own, because `outbox-admin` brings the command line. Each edit there would otherwise
-//! recompile `tests/it`.
+//! They are a separate package because `outbox-admin` depends on the CLI. Otherwise every edit to
+//! the CLI would recompile `tests/it`.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 

@@ -1,11 +1,11 @@
-//! Layering: who may know what, read from the manifests.
+//! Which crates may depend on which, checked against the Cargo manifests.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::Value;
 
-/// They promise no API.
+/// The crates without a stable API.
 const INTERNAL: [&str; 8] = [
     "outbox-advice",
     "outbox-function",
@@ -17,9 +17,10 @@ const INTERNAL: [&str; 8] = [
     "outbox-cli",
 ];
 
-/// A crate that only these packages may name. The tests and examples may name everything.
+/// Each crate, with the only packages that may depend on it directly. Tests and examples are
+/// exempt.
 const ONLY_IN: &[(&str, &[&str])] = &[
-    // outbox-consumer hands its user the transaction of the effect: that is the driver's.
+    // outbox-consumer passes the driver's transaction type to the user's handler.
     ("tokio-postgres", &["outbox-producer", "outbox-store", "outbox-runtime", "outbox-consumer"]),
     ("deadpool-postgres", &["outbox-store", "outbox-runtime", "outbox-consumer"]),
     ("sqlx", &["outbox-producer", "outbox-consumer"]),
@@ -60,7 +61,8 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("outbox-admin", &[]),
     ("outbox-lambda", &[]),
     ("outbox-relay", &[]),
-    // A crate for users would promise whatever it exposes of an internal one. Only the facades do, and they are checked.
+    // A public crate that exposed an internal one would make it part of its API. Only the facades
+    // do that, and their API is checked.
     (
         "outbox-runtime",
         &[
@@ -124,32 +126,32 @@ fn manifests() -> BTreeMap<String, Vec<String>> {
 }
 
 #[test]
-fn each_crate_names_only_what_its_layer_may_know() {
+fn each_crate_has_only_the_dependencies_that_its_layer_allows() {
     let manifests = manifests();
     for named in ONLY_IN.iter().flat_map(|(_, allowed)| *allowed) {
         assert!(manifests.contains_key(*named), "there is no package {named}");
     }
     for (package, dependencies) in &manifests {
         for (dependency, allowed) in ONLY_IN {
-            let names_it = dependencies.iter().any(|d| d == *dependency);
+            let depends_on_it = dependencies.iter().any(|d| d == *dependency);
             assert!(
-                !names_it || allowed.contains(&package.as_str()),
-                "{package} must not name {dependency}"
+                !depends_on_it || allowed.contains(&package.as_str()),
+                "{package} must not depend on {dependency}"
             );
         }
     }
 }
 
-/// The vocabulary has no I/O, no async, no clock and no randomness, so nothing that would bring them.
+/// The crate `outbox` has no I/O, async, clock or randomness, and no dependency may add them.
 #[test]
-fn the_vocabulary_is_pure() {
+fn the_core_crate_has_only_pure_dependencies() {
     assert_eq!(
         manifests()["outbox"],
         ["humantime", "serde", "serde_json", "sha2", "thiserror", "uuid"]
     );
 }
 
-/// All packages that a program is made of, as it is shipped: built by itself.
+/// The dependency tree of a package that is built alone, as for a release.
 fn tree(package: &str) -> String {
     tree_of(&["--package", package])
 }
@@ -167,7 +169,7 @@ fn tree_of(args: &[&str]) -> String {
 }
 
 #[test]
-fn the_producer_has_no_pool_migrator_or_aws_in_its_whole_tree() {
+fn the_producer_depends_on_no_pool_migrator_or_aws_crate() {
     let tree = tree("outbox-producer");
     for forbidden in ["deadpool", "refinery", "aws-", "outbox-store"] {
         assert!(!tree.contains(forbidden), "outbox-producer depends on {forbidden}");
@@ -175,7 +177,7 @@ fn the_producer_has_no_pool_migrator_or_aws_in_its_whole_tree() {
 }
 
 #[test]
-fn the_operators_library_has_no_aws_in_its_whole_tree() {
+fn the_admin_library_without_default_features_depends_on_no_aws_crate() {
     let tree = tree_of(&["--package", "outbox-admin", "--no-default-features"]);
     assert!(!tree.contains("aws-"), "{tree}");
 }
@@ -194,14 +196,14 @@ fn the_crates_require_each_other_in_the_version_of_the_workspace() {
 
 /// Otherwise each edit in the command line would recompile these tests. Those that need `outbox-admin` are in `tests/facades`.
 #[test]
-fn these_tests_have_no_command_line_in_their_whole_tree() {
+fn these_tests_do_not_depend_on_the_cli() {
     let tree = tree("outbox-tests");
     assert!(!tree.contains("outbox-admin") && !tree.contains("outbox-cli"), "{tree}");
 }
 
 /// Purge can't send a message even by mistake.
 #[test]
-fn the_purge_has_no_publisher_in_its_whole_tree() {
+fn the_purge_depends_on_no_publisher() {
     let tree = tree("purge");
     for forbidden in
         ["aws-sdk-sqs", "aws-sdk-sns", "aws-sdk-eventbridge", "outbox-publish", "outbox-engine"]
@@ -210,9 +212,9 @@ fn the_purge_has_no_publisher_in_its_whole_tree() {
     }
 }
 
-/// Only what purges knows the archive; and the admin function no S3 at all, which is a large part of a program.
+/// The admin function also leaves out the S3 SDK, which would add much to its size.
 #[test]
-fn the_relay_and_the_admin_function_have_no_archive_in_their_whole_tree() {
+fn the_relay_and_the_admin_function_do_not_depend_on_the_archive() {
     for (package, forbidden) in [
         ("relay", &["outbox-archive"][..]),
         ("admin", &["outbox-archive", "outbox-s3", "aws-sdk-s3"]),
@@ -224,9 +226,9 @@ fn the_relay_and_the_admin_function_have_no_archive_in_their_whole_tree() {
     }
 }
 
-/// A function has its role. How people sign in is for the command line.
+/// A function uses its IAM role. Only the CLI needs interactive sign-in.
 #[test]
-fn no_function_has_what_signs_people_in() {
+fn no_function_depends_on_the_sso_or_signin_sdk() {
     for package in ["relay", "purge", "admin"] {
         let tree = tree(package);
         for forbidden in ["aws-sdk-sso", "aws-sdk-signin"] {
@@ -241,15 +243,15 @@ fn no_member_enables_the_feature_sqlx() {
 }
 
 #[test]
-fn no_function_has_the_parser_of_the_command_line() {
+fn no_function_depends_on_clap() {
     for package in ["relay", "purge", "admin"] {
         assert!(!tree(package).contains("clap"), "{package} depends on clap");
     }
 }
 
-/// What nobody asked for by the feature `otel` has nothing of it.
+/// Only the feature `otel` adds it.
 #[test]
-fn no_function_has_opentelemetry_in_its_whole_tree_by_default() {
+fn no_function_depends_on_opentelemetry_by_default() {
     for package in ["relay", "purge", "admin"] {
         let tree = tree(package);
         assert!(tree.contains("tracing-subscriber"), "{tree}");
@@ -259,15 +261,16 @@ fn no_function_has_opentelemetry_in_its_whole_tree_by_default() {
     }
 }
 
-/// Cargo turns a feature on for a whole program: with this one `serde_json::Value` behaves differently in code that is not ours.
+/// Cargo unifies features, so this one would change how `serde_json::Value` reads numbers in users'
+/// own code.
 #[test]
-fn no_crate_changes_how_its_users_programs_read_numbers() {
+fn no_crate_enables_arbitrary_precision_in_serde_json() {
     let tree = tree_of(&["--workspace", "--format", "{p} {f}"]);
     assert!(tree.contains("raw_value"), "features are listed: {tree}");
     assert!(!tree.contains("arbitrary_precision"), "{tree}");
 }
 
-/// The lints of the workspace hold only in a crate that takes them over.
+/// The workspace's lints apply only to crates that inherit them.
 #[test]
 fn no_crate_may_have_unsafe_code() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
@@ -278,18 +281,18 @@ fn no_crate_may_have_unsafe_code() {
     let folders = ["shared", "functions", "examples"].map(|folder| root.join(folder));
     let crates = folders.iter().flat_map(|folder| std::fs::read_dir(folder).unwrap());
     let mut crates: Vec<_> = crates.map(|found| found.unwrap().path()).collect();
-    crates.retain(|folder| folder.join("Cargo.toml").exists()); // examples/producers is a workspace of its own, and more.
+    crates.retain(|folder| folder.join("Cargo.toml").exists()); // Not every example is a crate.
     let tests = ["tests", "tests/facades", "tests/fault", "tests/fuzz", "tests/model"];
     crates.extend(tests.map(|folder| root.join(folder)));
     assert!(crates.len() >= 12, "{crates:?}");
     for folder in crates {
         let manifest = std::fs::read_to_string(folder.join("Cargo.toml")).unwrap();
-        let takes_over = manifest.contains("\n[lints]\nworkspace = true\n");
-        assert!(takes_over, "{} does not take over the workspace's lints", folder.display());
+        let inherits = manifest.contains("\n[lints]\nworkspace = true\n");
+        assert!(inherits, "{} does not inherit the workspace's lints", folder.display());
     }
 }
 
-/// A file that nobody declares is no error to the compiler: its tests are just not there.
+/// The compiler ignores an undeclared file, so its tests would silently not run.
 #[test]
 fn every_file_of_these_tests_is_declared_as_a_module() {
     let roots = ["it", "facades"].map(|name| Path::new(env!("CARGO_MANIFEST_DIR")).join(name));

@@ -166,7 +166,7 @@ fn anchors(page: &str) -> BTreeSet<String> {
     headings.chain(explicit.map(str::to_owned)).collect()
 }
 
-/// The wanted inline code and lines of code blocks, each with its page.
+/// The inline code spans and code block lines that match `is_wanted`, each with its page.
 fn snippets(is_wanted: impl Fn(&str) -> bool) -> BTreeSet<(&'static str, String)> {
     let mut found = BTreeSet::new();
     for (path, text) in pages().filter(|(path, _)| !is_history(path)) {
@@ -178,7 +178,7 @@ fn snippets(is_wanted: impl Fn(&str) -> bool) -> BTreeSet<(&'static str, String)
             found.extend(all.filter(|code| is_wanted(code)).map(|code| (path.as_str(), code)));
         }
     }
-    assert!(found.len() > 10, "too few snippets to be all: {found:?}");
+    assert!(found.len() > 10, "suspiciously few snippets: {found:?}");
     found
 }
 

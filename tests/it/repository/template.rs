@@ -1,4 +1,4 @@
-//! The deploy template, read without an account: what must hold whatever its parameters are.
+//! Static checks of `infra/template.yaml`, which need no AWS account.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -30,7 +30,7 @@ pub(crate) fn resources(template: &Value, kind: &str) -> BTreeMap<String, Value>
     of_kind.map(|(id, resource)| (id.clone(), resource["Properties"].clone())).collect()
 }
 
-/// The same of the functions, with what they have from the globals.
+/// Logical id -> properties of each function, including those from `Globals`.
 fn functions(template: &Value) -> BTreeMap<String, Value> {
     let mut functions = resources(template, "AWS::Serverless::Function");
     for properties in functions.values_mut() {
@@ -40,7 +40,7 @@ fn functions(template: &Value) -> BTreeMap<String, Value> {
     functions
 }
 
-/// As SAM merges a function's own properties into the globals.
+/// Merges a function's own properties into the globals, as SAM does.
 fn merged(globals: &Value, own: &Value) -> Value {
     let (Value::Object(globals), Value::Object(own)) = (globals, own) else { return own.clone() };
     let mut both: Map<String, Value> = globals.clone();
@@ -62,7 +62,7 @@ fn timers(function: &Value) -> Vec<Value> {
         .collect()
 }
 
-/// A name of the stack's, by its last part.
+/// The template's expression for a resource name: the stack's prefix, then `suffix`.
 fn named(suffix: &str) -> Value {
     let prefix = json!({ "Fn::If": ["HasNamePrefix", { "Ref": "NamePrefix" }, { "Ref": "AWS::StackName" }] });
     json!({ "Fn::Sub": [format!("${{Prefix}}-{suffix}"), { "Prefix": prefix }] })
@@ -77,12 +77,12 @@ fn otherwise(value: &Value) -> &Value {
     value["Fn::If"].get(2).unwrap_or(value)
 }
 
-fn of_run(name: &str) -> Value {
+fn run_mapping(name: &str) -> Value {
     json!({ "Fn::FindInMap": ["Run", { "Ref": "Linger" }, name] })
 }
 
 #[test]
-fn every_function_is_in_the_template_as_its_name_says_and_no_other() {
+fn the_template_has_exactly_one_function_for_each_folder_in_functions() {
     let template = template();
     let folders = std::fs::read_dir(root().join("functions")).unwrap();
     let mut names: Vec<String> =
@@ -113,25 +113,27 @@ fn each_release_and_schema_version_changes_the_migration_resource() {
     );
 }
 
-/// Case L07: `sam build` ships the release profile, in which cargo-lambda lets a panic end the process unless told.
+/// `sam build` uses the release profile, where cargo-lambda makes panics abort unless the profile
+/// says otherwise.
 #[test]
-fn a_panic_unwinds_in_what_is_shipped() {
+fn a_panic_unwinds_in_release_builds() {
     let manifest = std::fs::read_to_string(root().join("Cargo.toml")).unwrap();
     let profile = manifest.split("\n[profile.release]\n").nth(1).unwrap();
     let profile = profile.split("\n[").next().unwrap();
     assert!(profile.contains("\npanic = \"unwind\""), "{profile}");
 }
 
-/// Case L04: two runs at once are safe by design, which other tests show, as long as no lease ends before its run.
+/// Concurrent runs are safe as long as no lease expires before its run ends.
 #[test]
-fn no_lease_ends_before_its_function_whatever_the_parameters() {
+fn the_lease_is_never_shorter_than_the_function_timeout() {
     let template = template();
     let relay = &functions(&template)["RelayFunction"];
     let variables = &relay["Environment"]["Variables"];
-    assert_eq!(relay["Timeout"], of_run("TimeoutSeconds"));
-    assert_eq!(variables["OUTBOX_FUNCTION_TIMEOUT_SECONDS"], of_run("TimeoutSeconds"));
-    assert_eq!(variables["OUTBOX_LEASE_SECONDS"], of_run("LeaseSeconds"));
-    let linger = json!(["RunsAlone", of_run("LingerAloneSeconds"), of_run("LingerSeconds")]);
+    assert_eq!(relay["Timeout"], run_mapping("TimeoutSeconds"));
+    assert_eq!(variables["OUTBOX_FUNCTION_TIMEOUT_SECONDS"], run_mapping("TimeoutSeconds"));
+    assert_eq!(variables["OUTBOX_LEASE_SECONDS"], run_mapping("LeaseSeconds"));
+    let linger =
+        json!(["RunsAlone", run_mapping("LingerAloneSeconds"), run_mapping("LingerSeconds")]);
     assert_eq!(variables["OUTBOX_LINGER_SECONDS"], json!({ "Fn::If": linger }));
 
     let runs = template["Mappings"]["Run"].as_object().unwrap();
@@ -142,9 +144,10 @@ fn no_lease_ends_before_its_function_whatever_the_parameters() {
         let [timeout, lease, linger_seconds, alarm] =
             ["TimeoutSeconds", "LeaseSeconds", "LingerSeconds", "AlarmSeconds"].map(seconds);
         assert!(lease >= timeout, "Linger {linger}: the lease ends before the run");
-        // A run that lingers to its end must still mark and answer.
+        // After lingering, a run still needs time to mark its messages and respond.
         assert!(linger_seconds + 20 <= timeout, "Linger {linger}: no time left");
-        // A run stops sending three seconds before its end, and one that has used most of these is late.
+        // A run stops sending three seconds before its timeout, so the duration alarm must lie in
+        // that margin.
         assert!((timeout - 3..timeout).contains(&alarm), "Linger {linger}: {run}");
         assert!((10..=3_600).contains(&lease) && timeout <= 900, "Linger {linger}: {run}");
     }
@@ -155,7 +158,8 @@ fn no_lease_ends_before_its_function_whatever_the_parameters() {
     );
 }
 
-/// A message that comes between two runs would wait for the next; a run that may have no other beside it must not keep it out.
+/// Otherwise a message that arrives between two runs would wait. With a concurrency of 1, a run
+/// must end earlier so that the next one can start.
 #[test]
 fn a_lingering_relay_stays_until_the_next_one_has_started() {
     let template = template();
@@ -168,9 +172,9 @@ fn a_lingering_relay_stays_until_the_next_one_has_started() {
     assert_eq!(template["Conditions"]["RunsAlone"], is_one);
 }
 
-/// Case L04: a late run is not worth repeating, and one that failed must not vanish.
+/// The next run replaces a late one, but a failed invocation must leave a record.
 #[test]
-fn invocations_are_hardly_repeated_and_end_in_the_failure_queue() {
+fn a_failed_invocation_is_retried_at_most_once_and_goes_to_the_failure_queue() {
     for (id, function) in functions(&template()) {
         let invoke = &function["EventInvokeConfig"];
         assert!(invoke["MaximumRetryAttempts"].as_u64().unwrap() <= 1, "{id}");
@@ -180,9 +184,8 @@ fn invocations_are_hardly_repeated_and_end_in_the_failure_queue() {
     }
 }
 
-/// Case L04.
 #[test]
-fn timers_hardly_repeat_and_what_they_cannot_start_ends_in_the_failure_queue() {
+fn timers_have_few_retries_and_use_the_failure_queue_for_dead_letters() {
     let functions = functions(&template());
     for (id, n_attempts, age) in [("RelayFunction", 1, 60), ("PurgeFunction", 2, 900)] {
         let timers = timers(&functions[id]);
@@ -192,17 +195,17 @@ fn timers_hardly_repeat_and_what_they_cannot_start_ends_in_the_failure_queue() {
         assert!((60..=age).contains(&retry["MaximumEventAgeInSeconds"].as_u64().unwrap()), "{id}");
         assert_eq!(timer["DeadLetterConfig"], json!({ "Arn": attribute("FailureQueue") }));
         assert_eq!(timer["RoleArn"], attribute("SchedulerRole"));
-        assert_eq!(timer["GroupName"], json!({ "Ref": "ScheduleGroup" }), "which the role serves");
+        assert_eq!(timer["GroupName"], json!({ "Ref": "ScheduleGroup" }), "the role trusts it");
         assert_eq!(timer["State"], json!({ "Ref": "ScheduleState" }));
     }
     assert_eq!(
         functions["RelayFunction"]["Events"]["Timer"]["Properties"]["FlexibleTimeWindow"],
         json!({ "Mode": "OFF" })
     );
-    assert!(timers(&functions["AdminFunction"]).is_empty(), "nothing but an operator invokes it");
+    assert!(timers(&functions["AdminFunction"]).is_empty(), "only an operator invokes it");
 }
 
-/// Case L04: without a log group of the template, Lambda makes one that keeps everything for ever.
+/// Otherwise Lambda creates a log group that keeps logs forever.
 #[test]
 fn each_function_logs_to_a_group_of_its_own_with_a_retention() {
     let template = template();
@@ -215,7 +218,7 @@ fn each_function_logs_to_a_group_of_its_own_with_a_retention() {
         assert_eq!(group["RetentionInDays"], json!({ "Ref": "LogRetentionDays" }), "{id}");
         let logging = json!({
             "LogFormat": "JSON",
-            "ApplicationLogLevel": "INFO", // Or the metric lines, which have no level, are dropped.
+            "ApplicationLogLevel": "INFO", // A higher level would drop the metric lines.
             "LogGroup": { "Ref": format!("{name}LogGroup") },
         });
         assert_eq!(function["LoggingConfig"], logging, "{id}");

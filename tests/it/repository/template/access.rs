@@ -1,14 +1,14 @@
-//! Who may do what.
+//! The template's IAM roles and policies.
 
 use serde_json::{Value, json};
 
 use super::{attribute, functions, resources, template};
 
-/// AWS has no resource type for these.
+/// These actions don't support resource-level permissions.
 const WITHOUT_RESOURCE: [&str; 3] =
     ["events:ListRules", "events:ListSubscribers", "events:TestEventPattern"];
 
-/// The statements of a policy document; one that depends on a parameter is the second of an `If`.
+/// The statements of a policy document. For a conditional one, this is the true branch of its `If`.
 fn statements(document: &Value) -> impl Iterator<Item = &Value> {
     let statements = document["Statement"].as_array().unwrap().iter();
     statements.map(|s| s["Fn::If"].get(1).unwrap_or(s))
@@ -31,9 +31,9 @@ fn granted(document: &Value) -> (Vec<String>, bool) {
     (actions, is_for_all)
 }
 
-/// The grant to write objects below the place that a parameter names, if it names one; and that no character of it stands for
-/// others in a policy.
-fn assert_may_write_under_its_prefix_alone(role: &str, condition: &str, parameter: &str) {
+/// Asserts that the role may write objects only under the S3 location in `parameter`, and only if
+/// that is set. The parameter must not allow wildcards or policy variables.
+fn assert_writes_only_under_prefix(role: &str, condition: &str, parameter: &str) {
     let template = template();
     let roles = resources(&template, "AWS::IAM::Role");
     let policy = &roles[role]["Policies"][0]["PolicyDocument"]["Statement"];
@@ -51,17 +51,18 @@ fn assert_may_write_under_its_prefix_alone(role: &str, condition: &str, paramete
     assert!(!prefix.contains(['*', '?', '$']), "{pattern}");
 }
 
-/// Where large bodies go stands in the destinations: the parameter is the grant alone.
+/// The parameter only grants the permission. Each destination sets where its large bodies go.
 #[test]
-fn large_bodies_are_the_grant_of_the_relay_alone_under_their_prefix_alone() {
-    assert_may_write_under_its_prefix_alone("RelayRole", "HasClaimCheck", "ClaimCheckLocation");
+fn the_relay_may_write_only_under_the_claim_check_prefix() {
+    assert_writes_only_under_prefix("RelayRole", "HasClaimCheck", "ClaimCheckLocation");
     let pattern = &template()["Parameters"]["ClaimCheckLocation"]["AllowedPattern"];
     assert!(pattern.as_str().unwrap().contains("(/[A-Za-z0-9_.-]+)*"), "{pattern}");
 }
 
-/// Without the setting a purge only deletes, and without the grant it never gets that far.
+/// Without the setting a purge deletes without archiving. Without the permission it fails before
+/// deleting.
 #[test]
-fn an_archive_is_the_setting_and_the_grant_of_the_purge_alone_under_its_prefix_alone() {
+fn only_the_purge_gets_the_archive_setting_and_it_may_write_only_under_that_prefix() {
     let template = template();
     for (id, function) in functions(&template) {
         let archive = &function["Environment"]["Variables"]["OUTBOX_ARCHIVE"];
@@ -69,13 +70,13 @@ fn an_archive_is_the_setting_and_the_grant_of_the_purge_alone_under_its_prefix_a
             if id == "PurgeFunction" { json!({ "Ref": "ArchiveLocation" }) } else { Value::Null };
         assert_eq!(*archive, expected, "{id}");
     }
-    assert_may_write_under_its_prefix_alone("PurgeRole", "HasArchive", "ArchiveLocation");
+    assert_writes_only_under_prefix("PurgeRole", "HasArchive", "ArchiveLocation");
     let pattern = &template["Parameters"]["ArchiveLocation"]["AllowedPattern"];
     assert!(pattern.as_str().unwrap().ends_with("(/[A-Za-z0-9!_.=-]+)*)?$"), "{pattern}");
 }
 
 #[test]
-fn each_function_has_a_role_of_its_own_that_grants_what_it_needs_on_named_resources() {
+fn each_function_has_its_own_least_privilege_role() {
     let template = template();
     let roles = resources(&template, "AWS::IAM::Role");
     let own = [
@@ -127,7 +128,7 @@ fn each_function_has_a_role_of_its_own_that_grants_what_it_needs_on_named_resour
         }
         expected.sort_unstable();
         assert_eq!(actions, expected, "{role}");
-        assert!(!is_for_all, "{role} is for all resources");
+        assert!(!is_for_all, "{role} allows all resources");
     }
     for role in roles.values() {
         assert_eq!(role["PermissionsBoundary"]["Fn::If"][0], "HasBoundary");
@@ -176,9 +177,10 @@ fn each_function_may_use_only_its_own_logins_of_the_sources() {
     }
 }
 
-/// Lambda attaches a function to its subnets with the function's own role, so that the code had these rights too.
+/// Lambda uses the function's own role to attach it to subnets. Without the Deny, the function's
+/// code would have these permissions too.
 #[test]
-fn what_lambda_attaches_functions_with_their_own_code_may_not_use() {
+fn function_code_is_denied_the_permissions_for_attaching_to_subnets() {
     let template = template();
     let shared = &resources(&template, "AWS::IAM::ManagedPolicy")["FunctionPolicy"];
     let statement = |sid: &str| {
@@ -199,11 +201,10 @@ fn what_lambda_attaches_functions_with_their_own_code_may_not_use() {
     }
 }
 
-/// By the guide to KMS the names of services end the same in China; nobody has tried. Secrets, queues and topics may be in
-/// another region than the stack.
+/// The KMS guide says that service names have the same suffix in China, but that is untested.
+/// Secrets, queues and topics may be in another region than the stack.
 #[test]
-fn keys_may_be_used_through_a_service_by_either_of_its_names_and_in_the_region_of_what_they_encrypt()
- {
+fn kms_via_service_lists_both_domain_suffixes_and_pins_the_region_only_for_s3() {
     let template = template();
     let mut policies: Vec<Value> = resources(&template, "AWS::IAM::Role")
         .into_values()
@@ -234,7 +235,7 @@ fn keys_may_be_used_through_a_service_by_either_of_its_names_and_in_the_region_o
     assert_eq!(services, ["events", "s3", "secretsmanager", "sns", "sqs"]);
 }
 
-/// A text, also one with references in it.
+/// A plain string, or the string of a `Fn::Sub`.
 fn text(value: &Value) -> &str {
     value.as_str().or_else(|| value["Fn::Sub"].as_str()).unwrap()
 }
@@ -271,9 +272,9 @@ fn the_migrations_handler_may_invoke_only_the_admin_function_and_read_no_secret(
     assert_eq!(granted.collect::<Value>(), expected);
 }
 
-/// Helpers are the same function and no other, and only a stack that fans out may invoke any.
+/// Extra relays are invocations of the same function.
 #[test]
-fn a_relay_may_invoke_itself_alone_and_only_where_it_fans_out() {
+fn the_relay_may_invoke_only_itself_and_only_with_fan_out_enabled() {
     let template = template();
     assert_eq!(template["Parameters"]["FanoutThreshold"]["Default"], 0);
     let fans_out = json!([{ "Fn::Equals": [{ "Ref": "FanoutThreshold" }, 0] }]);
@@ -288,13 +289,13 @@ fn a_relay_may_invoke_itself_alone_and_only_where_it_fans_out() {
     let arn = "arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:";
     let own = format!("{arn}{}", name[0].as_str().unwrap());
     assert_eq!(invoking[1]["Resource"]["Fn::Sub"], json!([own, name[1]]));
-    // A helper that is not started is not missed: the next run asks again.
+    // An extra relay needs no retry, because the next run starts another.
     let event = &template["Globals"]["Function"]["EventInvokeConfig"];
     assert_eq!(event["MaximumRetryAttempts"], 0);
 }
 
 #[test]
-fn every_queue_is_encrypted_at_rest_and_on_the_way() {
+fn every_queue_is_encrypted_at_rest_and_in_transit() {
     let template = template();
     for (id, queue) in resources(&template, "AWS::SQS::Queue") {
         assert_eq!(queue["SqsManagedSseEnabled"], true);

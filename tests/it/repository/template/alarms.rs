@@ -1,11 +1,11 @@
-//! What somebody is told of.
+//! The template's alarms.
 
 use outbox_runtime::METRICS;
 use serde_json::{Value, json};
 
 use super::{named, otherwise, resources, template};
 
-/// Each alarm, by the name that docs/operations.md has it under, with its metric.
+/// Each alarm's name in docs/operations.md, with its metric.
 const ALARMS: [(&str, &str); 16] = [
     ("backlog-age", "outbox.unpaused.age"),
     ("breaker-open", "outbox.unpaused.breakers"),
@@ -25,13 +25,13 @@ const ALARMS: [(&str, &str); 16] = [
     ("wake-waiting", "ApproximateAgeOfOldestMessage"),
 ];
 
-/// The metric that an alarm reads, by itself or for what is computed of it.
+/// The metric that an alarm reads, directly or through metric math.
 fn metric_of(alarm: &Value) -> &Value {
     alarm.get("Metrics").map_or(alarm, |metrics| &metrics[0]["MetricStat"]["Metric"])
 }
 
 #[test]
-fn every_symptom_has_an_alarm_by_a_metric_that_exists() {
+fn every_expected_alarm_exists_and_reads_a_real_metric() {
     let template = template();
     let alarms = resources(&template, "AWS::CloudWatch::Alarm");
     assert_eq!(alarms.len(), ALARMS.len());
@@ -55,29 +55,26 @@ fn every_symptom_has_an_alarm_by_a_metric_that_exists() {
     }
 }
 
-/// `CloudWatch` looks back for several periods before it takes data for missing, and sees no difference between a relay that
-/// has stopped and one that has not run yet. So a period without runs is 0, but only after one with runs.
+/// `CloudWatch` waits several periods before it treats data as missing, and can't distinguish a
+/// stopped relay from one that has never run. So the alarm counts an empty period as 0, but only
+/// after a period with runs.
 #[test]
-fn a_stop_rings_within_five_minutes_and_a_stack_without_a_first_run_has_insufficient_data() {
+fn a_stopped_relay_alarms_within_five_minutes_and_a_new_stack_has_insufficient_data() {
     let template = template();
     for (id, alarm) in resources(&template, "AWS::CloudWatch::Alarm") {
         let counts_runs = ["RelayNotRunningAlarm", "PurgeNotRunningAlarm"].contains(&&*id);
-        let silence = match &*id {
+        let on_missing_data = match &*id {
             _ if counts_runs => "ignore",
             "BacklogAgeAlarm" => "missing",
             _ => "notBreaching",
         };
-        assert_eq!(alarm["TreatMissingData"], silence, "{id}");
+        assert_eq!(alarm["TreatMissingData"], on_missing_data, "{id}");
         if counts_runs {
             let [runs, counted] = &alarm["Metrics"].as_array().unwrap()[..] else { panic!("{id}") };
             assert_eq!((&runs["Id"], &runs["ReturnData"]), (&json!("runs"), &json!(false)));
             let expression = "IF(RUNNING_SUM(FILL(runs, 0)), FILL(runs, 0))";
             assert_eq!(counted["Expression"], expression, "{id}");
-            assert_eq!(
-                alarm.get("EvaluationWindow"),
-                None,
-                "{id} needs the periods before its own"
-            );
+            assert_eq!(alarm.get("EvaluationWindow"), None, "{id} needs the earlier periods");
             let (compared, threshold) = (&alarm["ComparisonOperator"], &alarm["Threshold"]);
             assert_eq!((compared, threshold), (&json!("LessThanThreshold"), &json!(1)), "{id}");
         }
@@ -89,7 +86,8 @@ fn a_stop_rings_within_five_minutes_and_a_stack_without_a_first_run_has_insuffic
     assert_eq!(relay["EvaluationPeriods"], json!({ "Fn::If": ["RunsEveryMinute", 1, 3] }));
     let age = &resources(&template, "AWS::CloudWatch::Alarm")["BacklogAgeAlarm"];
     assert_eq!(age["InsufficientDataActions"][0]["Fn::If"][1], json!({ "Ref": "AlarmTopicArn" }));
-    // A minute more until it is evaluated, and one until the last run's line is a metric.
+    // The alarm's evaluation adds a minute, and turning the last log line into a metric adds
+    // another.
     let seconds = template["Parameters"]["AlarmPeriodSeconds"]["Default"].as_u64().unwrap();
     assert!((120..=180).contains(&seconds), "{seconds}");
 }
@@ -111,7 +109,7 @@ fn alarms_on_the_state_of_sources_watch_the_worst_invocation() {
 }
 
 #[test]
-fn an_alarm_says_what_is_the_matter_and_where_to_read_on_and_when_it_is_over() {
+fn every_alarm_links_to_the_runbook_and_notifies_on_alarm_and_recovery() {
     for (name, _) in ALARMS {
         let alarms = resources(&template(), "AWS::CloudWatch::Alarm");
         let alarm = alarms.values().find(|alarm| alarm["AlarmName"] == named(name)).unwrap();

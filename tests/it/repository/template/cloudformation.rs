@@ -32,6 +32,6 @@ fn value(node: &Yaml<'_>) -> Value {
         Yaml::Value(Scalar::Integer(number)) => Value::from(*number),
         Yaml::Value(Scalar::FloatingPoint(number)) => Value::from(number.into_inner()),
         Yaml::Value(Scalar::String(text)) => Value::from(text.as_ref()),
-        other => panic!("CloudFormation takes no such node: {other:?}"),
+        other => panic!("unsupported YAML node: {other:?}"),
     }
 }

@@ -1,4 +1,4 @@
-//! What there is to look at.
+//! The template's dashboard.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use super::{resources, template};
 
-/// The dashboard's widgets; a `${Name}` stays as it is, where it does not stand for a number.
+/// The dashboard's widgets, including optional ones. A `${Name}` inside a string is left
+/// unresolved.
 fn widgets() -> Vec<Value> {
     let template = template();
     let dashboards = resources(&template, "AWS::CloudWatch::Dashboard");
@@ -23,13 +24,13 @@ fn widgets() -> Vec<Value> {
         let name = name.split('.').next().unwrap();
         let is_known =
             ["Resources", "Parameters"].iter().any(|part| template[part].get(name).is_some());
-        assert!(is_known || name.starts_with("AWS::"), "{name} is nothing of the template's");
+        assert!(is_known || name.starts_with("AWS::"), "{name} is not in the template");
     }
     let body: Value = serde_json::from_str(&body).unwrap();
     body["widgets"].as_array().unwrap().clone()
 }
 
-/// The rows of a graph: namespace and metric, or a search.
+/// The metric rows of all graphs. Each has a namespace and a metric, or a search expression.
 fn rows() -> Vec<Vec<Value>> {
     let of_widget = |widget: Value| widget["properties"]["metrics"].as_array().cloned();
     let rows = widgets().into_iter().filter_map(of_widget).flatten();
@@ -37,7 +38,7 @@ fn rows() -> Vec<Vec<Value>> {
 }
 
 #[test]
-fn graphs_are_of_metrics_that_exist_and_every_metric_has_one() {
+fn every_graph_shows_a_real_metric_and_every_metric_has_a_graph() {
     let mut drawn = BTreeSet::new();
     for row in rows() {
         let Some(namespace) = row[0].as_str() else {
@@ -70,7 +71,7 @@ fn a_stack_with_lean_metrics_has_no_dashboard() {
 }
 
 #[test]
-fn it_shows_every_alarm_and_the_last_errors_of_every_function() {
+fn the_dashboard_shows_every_alarm_and_the_last_errors_of_every_function() {
     let widgets = widgets();
     let of_kind = |kind: &str| widgets.iter().find(|widget| widget["type"] == kind).unwrap();
     let shown = of_kind("alarm")["properties"]["alarms"].as_array().unwrap();
@@ -85,9 +86,9 @@ fn it_shows_every_alarm_and_the_last_errors_of_every_function() {
     }
 }
 
-/// `CloudWatch` has 24 columns, and takes widgets that overlap without a word.
+/// The grid has 24 columns. `CloudWatch` accepts overlapping widgets without an error.
 #[test]
-fn no_widget_lies_on_another() {
+fn widgets_fit_the_grid_and_do_not_overlap() {
     let number = |widget: &Value, name: &str| widget[name].as_u64().unwrap();
     let mut taken = BTreeSet::new();
     for widget in widgets() {

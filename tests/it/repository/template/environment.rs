@@ -1,4 +1,4 @@
-//! What the functions are told: every setting that they understand, and nothing else.
+//! The functions' environment variables, and the parameters that set them.
 
 use std::collections::BTreeMap;
 
@@ -7,20 +7,20 @@ use serde_json::{Value, json};
 
 use super::{functions, otherwise, root, template};
 
-/// Settings that no parameter decides, and why.
+/// The settings that the template doesn't set, and why.
 const LEFT_OUT: [(&str, &str); 6] = [
-    ("OUTBOX_DATABASE_URL", "the parts are told, which the grants are made of"),
+    ("OUTBOX_DATABASE_URL", "its parts are set separately, because the policies need them"),
     ("OUTBOX_DATABASE_PASSWORD", "no password passes through the template"),
-    ("OUTBOX_DEADLINE_MARGIN_MS", "its default fits the timeouts, which are no parameters either"),
+    ("OUTBOX_DEADLINE_MARGIN_MS", "its default fits the timeouts, which aren't parameters either"),
     ("OUTBOX_LOG_FORMAT", "Lambda and the dashboard read JSON"),
     ("OUTBOX_SOURCES_FILE", "a query serves a list that is too long for the environment"),
     ("OUTBOX_SWEEP_SECONDS", "the schedule starts the sweeps"),
 ];
 
 /// A setting of AWS's SDK.
-const OF_AWS: &str = "AWS_USE_DUALSTACK_ENDPOINT";
+const SDK_SETTING: &str = "AWS_USE_DUALSTACK_ENDPOINT";
 
-/// Heading of `.env.example` -> the settings below it, but for those that are for this machine.
+/// Heading of `.env.example` -> the settings below it, except those for local use.
 fn sections() -> BTreeMap<String, Vec<String>> {
     let text = std::fs::read_to_string(root().join(".env.example")).unwrap();
     let mut sections = BTreeMap::<String, Vec<String>>::new();
@@ -39,8 +39,8 @@ fn sections() -> BTreeMap<String, Vec<String>> {
     sections
 }
 
-/// The settings that mean something to a function.
-fn understood(function: &str) -> Vec<String> {
+/// The settings that a function reads.
+fn settings_read_by(function: &str) -> Vec<String> {
     let is_for = |section: &str| match section {
         "Database" | "Sources" | "Logs" | "Metrics" => true,
         "Destinations" => function != "PurgeFunction",
@@ -48,7 +48,7 @@ fn understood(function: &str) -> Vec<String> {
         "Purge" => function == "PurgeFunction",
         "Admin function" => function == "AdminFunction",
         "Command line" | "Service" => false,
-        other => panic!("which functions understand {other}?"),
+        other => panic!("which functions read {other}?"),
     };
     let sections = sections().into_iter().filter(|(section, _)| is_for(section));
     let of_relay = match function {
@@ -61,7 +61,7 @@ fn understood(function: &str) -> Vec<String> {
 }
 
 fn setting(name: &str) -> &'static Setting {
-    all().iter().find(|setting| setting.name == name).unwrap_or_else(|| panic!("{name} is none"))
+    all().iter().find(|setting| setting.name == name).unwrap_or_else(|| panic!("no setting {name}"))
 }
 
 /// Whether a variable comes from a parameter whose pattern refuses passwords. `infra/cdk/test` tries that pattern.
@@ -95,18 +95,19 @@ fn the_admin_function_gets_the_destinations_only_if_it_checks_them() {
     }
 }
 
-/// Case L04: a misspelt one ends the function at its start.
+/// A misspelt setting would make the function fail at startup.
 #[test]
-fn each_function_is_told_every_setting_that_it_understands_and_no_other() {
+fn each_function_gets_exactly_the_settings_that_it_reads() {
     for (id, function) in functions(&template()) {
         let variables = function["Environment"]["Variables"].as_object().unwrap();
-        let mut told: Vec<_> = variables.keys().filter(|name| *name != OF_AWS).cloned().collect();
-        let mut expected = understood(&id);
+        let mut names: Vec<_> =
+            variables.keys().filter(|name| *name != SDK_SETTING).cloned().collect();
+        let mut expected = settings_read_by(&id);
         expected.retain(|name| LEFT_OUT.iter().all(|(left_out, _)| left_out != name));
-        told.sort();
+        names.sort();
         expected.sort();
-        assert_eq!(told, expected, "{id}");
-        for name in told {
+        assert_eq!(names, expected, "{id}");
+        for name in names {
             let is_exposed = setting(&name).is_secret && !refuses_passwords(&variables[&name]);
             assert!(!is_exposed, "{id}: {name} would show in the console");
         }
@@ -123,15 +124,14 @@ fn numbers_matching(pattern: &str) -> Vec<u32> {
     String::from_utf8(output.stdout).unwrap().lines().map(|it| it.parse().unwrap()).collect()
 }
 
-/// A parameter that is a setting allows what the setting does, or less, and leaves it at its default.
 #[test]
-fn what_a_parameter_allows_its_setting_allows_and_their_defaults_are_the_same() {
+fn each_parameter_allows_only_valid_values_and_has_its_settings_default() {
     let template = template();
     let mut n_compared = 0;
     for (id, function) in functions(&template) {
         for (name, value) in function["Environment"]["Variables"].as_object().unwrap() {
             let parameter = otherwise(value)["Ref"].as_str().filter(|id| *id != "AWS::NoValue");
-            let Some(parameter) = parameter.filter(|_| name != OF_AWS) else {
+            let Some(parameter) = parameter.filter(|_| name != SDK_SETTING) else {
                 continue;
             };
             let (setting, parameter) = (setting(name), &template["Parameters"][parameter]);
@@ -155,7 +155,7 @@ fn what_a_parameter_allows_its_setting_allows_and_their_defaults_are_the_same() 
                 }
                 Allowed::Text(_) => {}
             }
-            // A password is no way to sign in here.
+            // The template doesn't support password authentication, so that default differs.
             if let WhenUnset::Value(default) = setting.default
                 && name != "OUTBOX_DATABASE_AUTH"
             {
@@ -169,9 +169,9 @@ fn what_a_parameter_allows_its_setting_allows_and_their_defaults_are_the_same() 
     assert!(n_compared > 20, "{n_compared} defaults compared");
 }
 
-/// TLS is never without verification: the choice is all of it, or none for an emulator.
+/// TLS without verification is not offered. `disable` is for emulators.
 #[test]
-fn the_default_is_a_connection_that_is_verified_by_what_is_built_in() {
+fn the_database_connection_defaults_to_verify_full_with_the_built_in_certificates() {
     let parameters = template()["Parameters"].clone();
     let mode = &parameters["DatabaseSslMode"];
     assert_eq!(mode["Default"], "verify-full");

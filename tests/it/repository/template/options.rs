@@ -1,4 +1,5 @@
-//! The deploy script, the construct and the Terraform module test their checks of a destination with the same file.
+//! The relay validates destination options like the deploy script, the CDK construct and the
+//! Terraform module. All four are tested with the same file of cases.
 
 use outbox::Destinations;
 use serde_json::{Value, json};

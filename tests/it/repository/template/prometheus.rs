@@ -41,7 +41,7 @@ fn named_by(queries: impl IntoIterator<Item = Value>) -> BTreeSet<String> {
     names
 }
 
-/// A number as a stack with default parameters has it.
+/// Resolves a number in the template, assuming default parameters.
 fn by_default(template: &Value, value: &Value) -> u64 {
     if let Some(choice) = value.get("Fn::If") {
         let holds = choice[0] == "RunsEveryMinute";

@@ -28,7 +28,7 @@ fn a_failed_wake_returns_after_the_function_timeout() {
 
 /// `NumberOfMessagesSent` doesn't count messages that a redrive policy moves.
 #[test]
-fn a_wake_that_keeps_failing_rings_the_failure_queue_alarm() {
+fn a_wake_that_keeps_failing_triggers_the_failure_queue_alarm() {
     let template = template();
     let queue = &resources(&template, "AWS::SQS::Queue")["WakeQueue"];
     assert_eq!(queue["RedrivePolicy"]["deadLetterTargetArn"], attribute("FailureQueue"));
@@ -38,7 +38,7 @@ fn a_wake_that_keeps_failing_rings_the_failure_queue_alarm() {
 }
 
 #[test]
-fn a_waiting_wake_rings_after_the_longest_delay_and_until_the_next_hourly_probe() {
+fn the_wake_waiting_alarm_fires_after_the_longest_delay_and_can_last_an_hour() {
     let template = template();
     let queue = &resources(&template, "AWS::SQS::Queue")["WakeQueue"];
     let alarm = &resources(&template, "AWS::CloudWatch::Alarm")["WakeWaitingAlarm"];
