@@ -1,4 +1,4 @@
-//! A bucket of a test's own on the local stack.
+//! A temporary S3 bucket on the local stack.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -19,11 +19,11 @@ use uuid::Uuid;
 use crate::Queue;
 use crate::teardown;
 
-/// An S3 bucket with a random name, deleted when dropped with all that is in it.
+/// An S3 bucket with a random name. Dropping it deletes the bucket and its objects.
 pub struct Bucket {
     client: Client,
     name: String,
-    /// What [`Self::versions`] has read, by entity tag.
+    /// Caches the contents that [`Self::versions`] has read, by `ETag`.
     texts: Mutex<BTreeMap<String, String>>,
 }
 
@@ -97,12 +97,12 @@ impl Bucket {
         format!("s3://{}/outbox", self.name)
     }
 
-    /// Has whatever begins with the prefix deleted after so many days, and nothing else.
+    /// Sets the bucket's only lifecycle rule: objects under `prefix` expire after `days`.
     pub async fn delete_after(&self, prefix: &str, days: i32) {
         self.expire(prefix, days, None).await;
     }
 
-    /// The same with a rule for old versions.
+    /// Like [`Self::delete_after`], with an expiration for noncurrent versions.
     pub async fn expire(&self, prefix: &str, days: i32, old: Option<NoncurrentVersionExpiration>) {
         let rule = LifecycleRule::builder()
             .id("bodies")
@@ -116,13 +116,13 @@ impl Bucket {
         put.lifecycle_configuration(rules).send().await.unwrap();
     }
 
-    /// An archive there.
+    /// An archive in this bucket.
     pub fn archive(&self) -> Archive {
         let location = outbox::S3Location::parse(&self.archive_url()).unwrap();
         Archive::new(&Queue::sdk_config(), location)
     }
 
-    /// Every object by its key: its lines.
+    /// The lines of each object, by key.
     pub async fn objects(&self) -> BTreeMap<String, Vec<String>> {
         let mut objects = BTreeMap::new();
         for key in keys(&self.client, &self.name).await {
@@ -138,7 +138,7 @@ impl Drop for Bucket {
     fn drop(&mut self) {
         let name = self.name.clone();
         teardown::wait_for(async move {
-            // A client of its own: the connections of the other belong to the test's runtime.
+            // Use a new client: the connections of `self.client` belong to the test's runtime.
             let client = client();
             let listed = client.list_object_versions().bucket(&name).send().await.unwrap();
             let versions = listed.versions().iter().map(|it| (&it.key, &it.version_id));
@@ -159,11 +159,11 @@ impl Drop for Bucket {
 pub fn lines(gzipped: &[u8]) -> Vec<String> {
     let mut text = String::new();
     GzDecoder::new(gzipped).read_to_string(&mut text).unwrap();
-    assert!(text.ends_with('\n'), "the last line has an end");
+    assert!(text.ends_with('\n'), "the last line ends with a newline");
     text.lines().map(str::to_owned).collect()
 }
 
-/// Packs text as the archive does.
+/// Compresses text as the archive does.
 pub fn gzipped(text: &str) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(text.as_bytes()).unwrap();

@@ -1,12 +1,12 @@
-//! Programs whose wall clock is wrong.
+//! Runs programs with a wrong wall clock.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use tokio::process::Command;
 
-/// A library that shifts the wall clock of a program into which it is loaded; removed when dropped. The compiler that
-/// builds the tests builds it, so that nothing has to be installed for it.
+/// An `LD_PRELOAD` library that shifts a program's wall clock. It is built with `cc`, so nothing
+/// needs installing, and is removed when dropped.
 pub struct ClockShift(PathBuf);
 
 impl ClockShift {
@@ -22,24 +22,24 @@ impl ClockShift {
         Self(library)
     }
 
-    /// Where it lies.
+    /// The library's path.
     pub fn library(&self) -> &Path {
         &self.0
     }
 
-    /// Has a program begin with its clock so far ahead of the machine's, or behind if negative.
+    /// Starts the program's clock `seconds` ahead of the machine's, or behind it if negative.
     pub fn shift(&self, command: &mut Command, seconds: i64) {
         command.env("LD_PRELOAD", &self.0).env("CLOCK_SHIFT_SECONDS", seconds.to_string());
         command.env("CLOCK_SHIFT_FILE", self.skipped());
     }
 
-    /// Puts the clocks of those programs this much further ahead, while they run.
+    /// Advances the clocks of the shifted programs while they run.
     pub fn skip(&self, seconds: u64) {
         let file = File::options().create(true).append(true).open(self.skipped()).unwrap();
         file.set_len(file.metadata().unwrap().len() + seconds).unwrap();
     }
 
-    /// Its length is the number of skipped seconds.
+    /// The file whose length is the number of skipped seconds.
     fn skipped(&self) -> PathBuf {
         self.0.with_extension("skipped")
     }

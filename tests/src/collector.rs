@@ -1,4 +1,4 @@
-//! A scripted collector of OpenTelemetry: it takes spans by OTLP over HTTP and keeps them.
+//! A scripted OpenTelemetry collector that records the spans it receives by OTLP over HTTP.
 
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,18 +15,18 @@ use prost::Message;
 
 use crate::http::{self, Dropped, Response, Server, respond};
 
-/// What it does with a request.
+/// How the collector responds to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Manner {
-    /// Takes it.
-    Takes,
-    /// Answers with an error that no retry mends.
+pub enum Behaviour {
+    /// Accepts it.
+    Accepts,
+    /// Returns an error that is not retryable.
     Refuses,
     /// Never answers.
-    Keeps,
+    Hangs,
 }
 
-/// A collector on a port of its own.
+/// A collector on a free port.
 pub struct Collector {
     url: String,
     received: Arc<Mutex<Vec<ExportTraceServiceRequest>>>,
@@ -35,13 +35,13 @@ pub struct Collector {
 
 impl Collector {
     /// Starts it.
-    pub fn start(manner: Manner) -> Self {
+    pub fn start(behaviour: Behaviour) -> Self {
         let socket = http::bind((Ipv4Addr::LOCALHOST, 0).into());
         let url = format!("http://{}", socket.local_addr().expect("a bound socket has an address"));
         let received = Arc::default();
-        let taken = Arc::clone(&received);
+        let record = Arc::clone(&received);
         let server =
-            Server::start(socket, move |request| take(request, manner, Arc::clone(&taken)));
+            Server::start(socket, move |request| serve(request, behaviour, Arc::clone(&record)));
         Self { url, received, _server: server }
     }
 
@@ -55,15 +55,15 @@ impl Collector {
         self.received().len()
     }
 
-    /// All spans so far, in order of their ends.
+    /// All spans so far, in the order in which they ended.
     pub fn spans(&self) -> Vec<Span> {
         let resources = self.received().into_iter().flat_map(|request| request.resource_spans);
         resources.flat_map(|of| of.scope_spans).flat_map(|of| of.spans).collect()
     }
 
-    /// Attributes of whoever sent the first request.
+    /// The resource of the first request, which describes the sending program.
     pub fn resource(&self) -> Resource {
-        self.received()[0].resource_spans[0].resource.clone().expect("who the spans are of")
+        self.received()[0].resource_spans[0].resource.clone().expect("the request has a resource")
     }
 
     fn received(&self) -> Vec<ExportTraceServiceRequest> {
@@ -83,9 +83,9 @@ pub fn text(attributes: &[KeyValue], name: &str) -> String {
     }
 }
 
-async fn take(
+async fn serve(
     request: Request<Incoming>,
-    manner: Manner,
+    behaviour: Behaviour,
     received: Arc<Mutex<Vec<ExportTraceServiceRequest>>>,
 ) -> Result<Response, Dropped> {
     let is_traces = request.uri().path() == "/v1/traces";
@@ -97,9 +97,9 @@ async fn take(
         return Ok(respond(404, "only /v1/traces"));
     }
     received.lock().unwrap_or_else(PoisonError::into_inner).push(request);
-    match manner {
-        Manner::Takes => Ok(respond(200, "")),
-        Manner::Refuses => Ok(respond(400, "")),
-        Manner::Keeps => std::future::pending().await,
+    match behaviour {
+        Behaviour::Accepts => Ok(respond(200, "")),
+        Behaviour::Refuses => Ok(respond(400, "")),
+        Behaviour::Hangs => std::future::pending().await,
     }
 }

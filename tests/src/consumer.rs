@@ -1,4 +1,5 @@
-//! A consumer of others' making: a script of `tests/consumers`, with the Python packages that `make up` installs for it.
+//! Runs a script of `tests/consumers`. These use third-party Python packages, which `make up`
+//! installs.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -11,7 +12,7 @@ use crate::local;
 /// Runs the script with these arguments and that input, on the local stack, and returns what it prints.
 ///
 /// # Panics
-/// If it fails, with all that it said.
+/// If the script fails. The message includes its standard error.
 pub async fn consumer(script: &str, arguments: &[&str], input: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("consumers").join(script);
     let mut consumer = Command::new(local::var("CONSUMER_PYTHON"))
@@ -30,7 +31,7 @@ pub async fn consumer(script: &str, arguments: &[&str], input: &str) -> String {
     stdin.write_all(input.as_bytes()).await.unwrap();
     drop(stdin);
     let ended = consumer.wait_with_output().await.unwrap();
-    let said = String::from_utf8_lossy(&ended.stderr);
-    assert!(ended.status.success(), "{script}: {said}");
+    let stderr = String::from_utf8_lossy(&ended.stderr);
+    assert!(ended.status.success(), "{script}: {stderr}");
     String::from_utf8(ended.stdout).unwrap()
 }

@@ -1,4 +1,4 @@
-//! A database of a test's own: a clone of a template that has the outbox.
+//! A temporary database for each test, cloned from a template with the outbox installed.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -18,9 +18,10 @@ use crate::teardown;
 pub struct Database {
     name: String,
     server: Config,
-    /// Roles belong to the cluster, and would outlive the database.
+    /// The logins to drop at the end. Roles belong to the cluster, so they would outlive the
+    /// database.
     logins: Mutex<Vec<String>>,
-    /// A superuser's connection to it, for arranging and looking.
+    /// A superuser's connection, for setup and assertions.
     pub client: Client,
 }
 
@@ -32,7 +33,7 @@ impl Database {
         Self::create(&admin, &format!("TEMPLATE {template}")).await
     }
 
-    /// A database without anything.
+    /// A database without an outbox.
     pub async fn empty() -> Self {
         Self::with("").await
     }
@@ -61,7 +62,8 @@ impl Database {
         Self { name, server, logins: Mutex::default(), client }
     }
 
-    /// A database with this one as its template. A template must have no session, so this one connects anew.
+    /// Copies this database by using it as a template. A template must have no session, so `client`
+    /// reconnects.
     pub async fn copy(&mut self) -> Self {
         self.client = connect(&self.server).await;
         let copy = Self::create(&self.client, &format!("TEMPLATE {}", self.name)).await;
@@ -74,14 +76,14 @@ impl Database {
         &self.name
     }
 
-    /// Its URL, as the programs take it.
+    /// Its URL, for `DATABASE_URL`.
     pub fn url(&self) -> String {
         let mut url = url::Url::parse(&local::var("DATABASE_URL")).unwrap();
         url.set_path(&self.name);
         url.into()
     }
 
-    /// Its URL for a login role of a test's own that is a member of `role`.
+    /// Creates a temporary login that is a member of `role`, and returns its URL.
     pub async fn url_as(&self, role: &str) -> String {
         let login = format!("login_{}", uuid::Uuid::new_v4().simple());
         let sql = format!("CREATE ROLE {login} LOGIN PASSWORD 'secret' IN ROLE {role}");
@@ -95,7 +97,7 @@ impl Database {
         format!("{}_{job}", self.name)
     }
 
-    /// Its URL for that login.
+    /// The URL for a login of [`Self::lived_in`].
     pub fn url_of(&self, job: &str) -> String {
         self.url_with(&self.login_of(job))
     }
@@ -114,7 +116,7 @@ impl Database {
         config
     }
 
-    /// A further connection of a superuser.
+    /// Opens another superuser connection.
     pub async fn connect(&self) -> Client {
         connect(&self.config()).await
     }
@@ -134,7 +136,7 @@ impl Database {
         Store::new(pool(self.config(), 2), schema)
     }
 
-    /// A store that signs in as that URL says.
+    /// A store that connects with `url`.
     pub fn store_as(&self, url: &str) -> Store {
         Store::new(pool(url.parse().unwrap(), 2), Schema::default())
     }
@@ -147,7 +149,7 @@ impl Database {
         self.store_as(&url)
     }
 
-    /// Enqueues messages, each in a transaction of its own, and returns their ids.
+    /// Enqueues each message in a separate transaction, and returns their ids.
     pub async fn enqueue(&self, messages: impl IntoIterator<Item = NewMessage>) -> Vec<i64> {
         let mut ids = Vec::new();
         for message in messages {
@@ -156,7 +158,7 @@ impl Database {
         ids
     }
 
-    /// Inserts messages past `outbox.enqueue`, which would refuse some, and returns their ids.
+    /// Inserts messages directly, bypassing the checks of `outbox.enqueue`, and returns their ids.
     pub async fn insert_raw(&self, messages: impl IntoIterator<Item = NewMessage>) -> Vec<i64> {
         let mut ids = Vec::new();
         for message in messages {
@@ -166,7 +168,8 @@ impl Database {
         ids
     }
 
-    /// The same for one message with these headers, whose numbers keep all their digits.
+    /// Inserts one message directly. `headers` is JSON text, so that its numbers keep all their
+    /// digits.
     pub async fn insert_with_headers(&self, message: &NewMessage, headers: &str) -> i64 {
         let sql = "INSERT INTO outbox.message (destination, message_type, payload, message_group, headers,
                                                correlation_id, traceparent, content_type)
@@ -203,8 +206,8 @@ impl Database {
         rows.iter().map(|row| row.get("id")).collect()
     }
 
-    /// Quickly fills an empty outbox with `n` rows, past the trigger. `values` are SQL expressions over `i` for `columns`, which
-    /// must include the destination.
+    /// Quickly fills an empty outbox with `n` rows, with the insert trigger disabled. `values` are
+    /// SQL expressions over `i` for `columns`, which must include the destination.
     pub async fn fill(&self, n: i64, columns: &str, values: &str) {
         self.run(&format!(
             "ALTER TABLE outbox.message DISABLE TRIGGER message_inserted;
@@ -220,7 +223,7 @@ impl Database {
         self.run(&format!("UPDATE outbox.message SET payload = {payload} WHERE {condition}")).await;
     }
 
-    /// The status of a message, as the view has it.
+    /// The status of a message in the view `message_status`.
     pub async fn status(&self, id: i64) -> String {
         self.value(&format!("SELECT status FROM outbox.message_status WHERE id = {id}")).await
     }
@@ -245,12 +248,13 @@ impl Database {
         self.client.query_one(sql, &[]).await.unwrap().get(0)
     }
 
-    /// Runs SQL to arrange something.
+    /// Runs SQL, and panics if it fails.
     pub async fn run(&self, sql: &str) {
         self.client.batch_execute(sql).await.unwrap();
     }
 
-    /// Waits until all sessions but the test's own have ended: what a killed relay had sent is carried out by then.
+    /// Waits until all other sessions have ended. By then, the last statements of a killed relay
+    /// have finished.
     pub async fn sessions_end(&self) {
         let others = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()
                       AND backend_type = 'client backend' AND pid <> pg_backend_pid()";
@@ -258,14 +262,15 @@ impl Database {
         eventually("the other sessions to end", ended).await;
     }
 
-    /// Lets every lease run out, as if its time had passed.
+    /// Expires every lease.
     pub async fn expire_leases(&self) {
         let sql = "UPDATE outbox.message SET locked_until = now() - interval '1 second'
                    WHERE locked_until IS NOT NULL AND dispatched_at IS NULL";
         self.run(sql).await;
     }
 
-    /// Lets the server refuse to write rows that meet the condition, which is one of SQL over `NEW`, with that SQLSTATE.
+    /// Makes updates of messages fail with the SQLSTATE `state` if they meet `condition`, an SQL
+    /// expression over `NEW`.
     pub async fn refuse(&self, condition: &str, state: &str) {
         self.run(&format!(
             "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS
@@ -276,12 +281,13 @@ impl Database {
         .await;
     }
 
-    /// Lets it write them again.
+    /// Undoes [`Self::refuse`].
     pub async fn refuse_nothing(&self) {
         self.run("DROP FUNCTION refuse CASCADE").await;
     }
 
-    /// Has each update that meets the condition, which is one of SQL over `NEW`, wait until [`Self::let_updates_go`].
+    /// Blocks updates of messages that meet `condition`, an SQL expression over `NEW`, until
+    /// [`Self::let_updates_go`].
     ///
     /// No `lock_timeout` ends that wait, so a statement of the relay gets no answer for fifteen seconds.
     pub async fn hold_updates(&self, condition: &str) {
@@ -295,20 +301,21 @@ impl Database {
         .await;
     }
 
-    /// Lets them go on, and holds no later ones.
+    /// Unblocks the waiting updates and all later ones.
     pub async fn let_updates_go(&self) {
         self.run("SELECT pg_advisory_unlock(8)").await;
     }
 
-    /// Waits until so many sessions wait for a lock.
+    /// Waits until exactly `n` sessions wait for a lock.
     pub async fn lock_waits(&self, n: i64) {
         let waiting = "SELECT count(*) FROM pg_stat_activity
                        WHERE datname = current_database() AND wait_event_type = 'Lock'";
-        let ask = async || (self.value::<i64>(waiting).await == n).then_some(());
-        eventually(&format!("{n} sessions that wait for a lock"), ask).await;
+        let check = async || (self.value::<i64>(waiting).await == n).then_some(());
+        eventually(&format!("{n} sessions that wait for a lock"), check).await;
     }
 
-    /// Lets time pass: every moment that is written down lies so much further back.
+    /// Simulates passing time by moving back the timestamps of pending messages and circuit
+    /// breakers.
     pub async fn time_passes(&self, seconds: u32) {
         self.run(&format!(
             "UPDATE outbox.message
@@ -324,7 +331,7 @@ impl Database {
         .await;
     }
 
-    /// Has another session hold a message's row, until the transaction ends.
+    /// Locks a message's row in another session, until the returned transaction ends.
     pub async fn hold(other: &mut Client, id: i64) -> Transaction<'_> {
         let holding = other.transaction().await.unwrap();
         holding.query("SELECT FROM outbox.message WHERE id = $1 FOR UPDATE", &[&id]).await.unwrap();
@@ -338,7 +345,7 @@ impl Database {
 }
 
 impl Drop for Database {
-    /// Drops the database, and then the roles that have signed in to it.
+    /// Drops the database, and then its logins.
     fn drop(&mut self) {
         let (server, name) = (self.server.clone(), self.name.clone());
         let logins =
@@ -365,7 +372,8 @@ async fn copy_files(admin: &Client) -> &'static str {
     if has_option { "STRATEGY FILE_COPY" } else { "" }
 }
 
-/// Named by the SQL, so that a changed schema gets a new template.
+/// The template's name. It contains a hash of the SQL, so that a changed schema gets a new
+/// template.
 static TEMPLATE: LazyLock<String> = LazyLock::new(|| {
     let mut hasher = DefaultHasher::new();
     for migration in outbox_store::migrations(&Schema::default()) {
@@ -375,10 +383,10 @@ static TEMPLATE: LazyLock<String> = LazyLock::new(|| {
     format!("template_{:016x}", hasher.finish())
 });
 
-/// The template's name, after making it if no test has yet.
+/// Creates the template if it doesn't exist, and returns its name.
 async fn template(admin: &Client) -> &'static str {
     let name = TEMPLATE.as_str();
-    // Tests are processes of their own: one makes it, the others wait here.
+    // Each test is a separate process. One creates the template while the others wait here.
     admin.batch_execute("SELECT pg_advisory_lock(7)").await.unwrap();
     let exists = "SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1 AND datistemplate)";
     if !admin.query_one(exists, &[&name]).await.unwrap().get::<_, bool>(0) {
@@ -387,7 +395,7 @@ async fn template(admin: &Client) -> &'static str {
         let mut inside = connect(server().dbname(name)).await;
         outbox_store::migrate(&mut inside, &Schema::default()).await.unwrap();
         drop(inside);
-        // A database is ready when it is marked as a template; one that is not was left behind half made.
+        // This comes last, so that a half-built database is never used as the template.
         admin.batch_execute(&format!("ALTER DATABASE {name} IS_TEMPLATE true")).await.unwrap();
     }
     admin.batch_execute("SELECT pg_advisory_unlock(7)").await.unwrap();
@@ -395,7 +403,7 @@ async fn template(admin: &Client) -> &'static str {
 }
 
 fn pool(config: Config, n_connections: usize) -> Pool {
-    // As the functions' own, which asks nothing of a connection that is in use.
+    // Like the functions' pool, this doesn't ping a connection on each checkout.
     let recycling_method = RecyclingMethod::Fast;
     let manager = Manager::from_config(config, NoTls, ManagerConfig { recycling_method });
     Pool::builder(manager).max_size(n_connections).build().unwrap()

@@ -1,4 +1,5 @@
-//! A scripted SQS, SNS and event bus: a real HTTP endpoint that records what it is sent and answers as it is told.
+//! A scripted SQS, SNS and event bus: a real HTTP endpoint that records requests and responds as
+//! the test specifies.
 //!
 //! It speaks `SendMessageBatch`, `PublishBatch` and both kinds of `PutEvents`, each in its own protocol. It refuses what AWS
 //! would refuse (`rules.rs`), and otherwise follows the test's script. A relay under test reaches it from
@@ -50,7 +51,7 @@ const ACCOUNT: &str = "000000000000";
 const REGION: &str = "us-east-1";
 
 /// How long a test waits for a request before it fails.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running endpoint; it stops when dropped.
 pub struct Endpoint {
@@ -60,13 +61,13 @@ pub struct Endpoint {
     port: Mutex<Option<Port>>,
 }
 
-/// A closed port stays bound, so that nobody else has it when it is to open again.
+/// A closed port stays bound, so that no other process takes it before it reopens.
 enum Port {
     Open(Server),
     Closed(TcpSocket),
 }
 
-/// What connections share: the script and the record.
+/// The state that all connections share: the script and the recorded requests.
 struct Broker {
     state: Mutex<State>,
     calls: watch::Sender<usize>,
@@ -86,7 +87,7 @@ struct State {
     lookups: HashMap<String, Value>,
 }
 
-/// Who is told of each request and its answer.
+/// A callback that receives each request and its answer.
 type Ledger = Box<dyn FnMut(&Request, &Answer) + Send>;
 
 impl Endpoint {
@@ -104,7 +105,7 @@ impl Endpoint {
         &self.url
     }
 
-    /// A configuration for clients of this endpoint that looks at no environment.
+    /// An SDK configuration for this endpoint. It ignores the environment.
     pub fn sdk_config(&self) -> SdkConfig {
         let credentials = Credentials::new("test", "test", None, None, "test");
         SdkConfig::builder()
@@ -135,37 +136,38 @@ impl Endpoint {
         self.state().lookups.insert(operation.to_owned(), answer);
     }
 
-    /// Answers the next requests with these, one each; then as before. Not for a request that breaks a
-    /// rule of AWS: that one is refused, and takes none of them.
+    /// Queues one answer for each of the next requests. A request that breaks a rule of AWS is
+    /// refused, and doesn't use up an answer.
     pub fn answer_next(&self, answers: impl IntoIterator<Item = Answer>) {
         self.state().script.next.extend(answers);
     }
 
-    /// Answers every request by this rule, from now on. The rule must not call the endpoint: it is asked
-    /// while the record is locked.
+    /// Answers every later request with `rule`. It runs while the state is locked, so it must not
+    /// call the endpoint.
     pub fn answer_always(&self, rule: impl Fn(&Request) -> Answer + Send + Sync + 'static) {
         let mut state = self.state();
         state.script.next.clear();
         state.script.rule = Arc::new(rule);
     }
 
-    /// Refuses every request to send, whatever it holds, as a policy does that does not allow it.
+    /// Denies every send request, as if the IAM permission were missing.
     pub fn deny(&self) {
         self.state().denies = true;
     }
 
-    /// Tells of each request and what it is answered from now on, in order and before the sender can learn of it, and
-    /// keeps no record any more: for more messages than memory should hold. It must not call the endpoint.
+    /// Passes later requests and their answers to `ledger` instead of recording them, which saves
+    /// memory in large tests. It is called in order, before the sender gets the response, and must
+    /// not call the endpoint.
     pub fn tell(&self, ledger: impl FnMut(&Request, &Answer) + Send + 'static) {
         self.state().ledger = Some(Box::new(ledger));
     }
 
-    /// Limits requests to so many bytes, as a queue made before August 2025 does.
+    /// Limits the size of requests, like a queue created before August 2025.
     pub fn limit_bytes(&self, max_bytes: usize) {
         self.state().max_bytes = Some(max_bytes);
     }
 
-    /// Closes the port and every connection; others are refused until [`up`](Self::up).
+    /// Closes the port and every connection. New connections are refused until [`up`](Self::up).
     pub async fn down(&self) {
         let Some(Port::Open(server)) = self.port().take() else { panic!("already down") };
         server.stop().await;
@@ -189,12 +191,13 @@ impl Endpoint {
         *self.broker.calls.borrow()
     }
 
-    /// Waits until so many requests have arrived, and their entries are accepted where the script says so.
+    /// Waits until `count` requests have arrived and been recorded. Their responses may still be
+    /// outstanding.
     pub async fn calls_reached(&self, count: usize) {
         let mut calls = self.broker.calls.subscribe();
         let reached = calls.wait_for(|calls| *calls >= count);
-        let is_reached = matches!(tokio::time::timeout(PATIENCE, reached).await, Ok(Ok(_)));
-        assert!(is_reached, "{} of {count} requests arrived within {PATIENCE:?}", self.calls());
+        let is_reached = matches!(tokio::time::timeout(TIMEOUT, reached).await, Ok(Ok(_)));
+        assert!(is_reached, "{} of {count} requests arrived within {TIMEOUT:?}", self.calls());
     }
 
     /// Every entry so far, once for each time that it arrived.
@@ -202,7 +205,7 @@ impl Endpoint {
         self.state().requests.iter().flat_map(|request| request.entries.clone()).collect()
     }
 
-    /// Every entry that a consumer could see by now, copies included, whether the sender learnt of it or not.
+    /// Every accepted entry, including duplicates and entries whose response was lost.
     pub fn accepted(&self) -> Vec<Received> {
         self.state().accepted.clone()
     }
@@ -226,8 +229,8 @@ impl Broker {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records a request, decides its answer and accepts what is to be accepted: all before the sender
-    /// can learn of it.
+    /// Records a request, chooses its answer and records the accepted entries, all before the
+    /// sender gets a response.
     fn take(&self, mut request: Request) -> (Request, Answer) {
         let mut state = self.state();
         state.n_requests += 1;

@@ -1,29 +1,29 @@
-//! Waiting for what happens elsewhere, with a deadline and a message.
+//! Waits for a condition, with a timeout.
 
 use std::time::{Duration, Instant};
 
-/// Asks again and again until there is an answer.
+/// Polls `check` until it returns `Some`.
 ///
 /// # Panics
-/// After thirty seconds without one, with `what` was waited for. Tests rely on that being less than the minute after which
-/// a relay polls or starts its next run.
-pub async fn eventually<T, F: Future<Output = Option<T>>>(what: &str, ask: impl Fn() -> F) -> T {
-    within(Duration::from_secs(30), what, ask).await
+/// After thirty seconds, with `what` in the message. Tests rely on that being less than the minute
+/// after which a relay polls or starts its next run.
+pub async fn eventually<T, F: Future<Output = Option<T>>>(what: &str, check: impl Fn() -> F) -> T {
+    within(Duration::from_secs(30), what, check).await
 }
 
-/// Like [`eventually`], for work that takes seconds on a quiet machine. It waits five minutes.
-pub async fn patiently<T, F: Future<Output = Option<T>>>(what: &str, ask: impl Fn() -> F) -> T {
-    within(Duration::from_mins(5), what, ask).await
+/// Like [`eventually`], for work that takes seconds on an idle machine. It waits five minutes.
+pub async fn patiently<T, F: Future<Output = Option<T>>>(what: &str, check: impl Fn() -> F) -> T {
+    within(Duration::from_mins(5), what, check).await
 }
 
 async fn within<T, F: Future<Output = Option<T>>>(
     limit: Duration,
     what: &str,
-    ask: impl Fn() -> F,
+    check: impl Fn() -> F,
 ) -> T {
     let started = Instant::now();
     loop {
-        if let Some(answer) = ask().await {
+        if let Some(answer) = check().await {
             return answer;
         }
         assert!(started.elapsed() < limit, "waited {} s for {what}", limit.as_secs());

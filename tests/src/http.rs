@@ -1,4 +1,4 @@
-//! A port of the loopback interface and what answers on it, for the scripted endpoint and the scripted runtime.
+//! An HTTP server on the loopback interface, for the scripted services.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -18,10 +18,10 @@ pub(crate) type Response = hyper::Response<Full<Bytes>>;
 #[error("dropped by the script")]
 pub(crate) struct Dropped;
 
-/// Takes an address, without listening on it: connections are refused.
+/// Binds an address without listening, so connections are refused.
 pub(crate) fn bind(address: SocketAddr) -> TcpSocket {
     let socket = TcpSocket::new_v4().expect("there is a free socket");
-    // Connections of before may linger on the same port.
+    // Earlier connections on this port may still be in `TIME_WAIT`.
     socket.set_reuseaddr(true).expect("the option exists");
     socket.bind(address).expect("the address is free");
     socket
@@ -31,7 +31,7 @@ pub(crate) fn bind(address: SocketAddr) -> TcpSocket {
 pub(crate) struct Server(JoinHandle<Infallible>);
 
 impl Server {
-    /// Listens there, on the current tokio runtime, and answers every request so.
+    /// Listens on the current tokio runtime, and handles every request with `answer`.
     pub(crate) fn start<A, F>(socket: TcpSocket, answer: A) -> Self
     where
         A: Fn(Request<Incoming>) -> F + Clone + Send + 'static,
@@ -64,7 +64,8 @@ where
         let Ok((stream, _)) = listener.accept().await else { continue };
         let answer = answer.clone();
         connections.spawn(async move {
-            // An error here is a sender that went away, or a connection dropped by the script.
+            // An error means that the client disconnected, or that the script dropped the
+            // connection.
             let _ = hyper::server::conn::http1::Builder::new()
                 .serve_connection(TokioIo::new(stream), service_fn(answer))
                 .await;
@@ -72,7 +73,7 @@ where
     }
 }
 
-/// An answer with that body and nothing else.
+/// A response without headers.
 pub(crate) fn respond(status: u16, body: impl Into<Bytes>) -> Response {
     let mut response = Response::new(Full::new(body.into()));
     *response.status_mut() = status.try_into().expect("the script names an HTTP status");

@@ -1,4 +1,5 @@
-//! A scripted Lambda API: it records each `Invoke` and answers as it is told, or hands the event to a real function.
+//! A scripted Lambda API. It records each `Invoke`, and returns a scripted answer or passes the
+//! event to a real function.
 
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,7 +13,7 @@ use serde_json::Value;
 use crate::http::{self, Dropped, Response, Server, respond};
 use crate::runtime::{Api, Function};
 
-/// An invocation that was asked for.
+/// A recorded invocation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Invoked {
     /// The path, which names the function.
@@ -23,16 +24,16 @@ pub struct Invoked {
     pub event: Value,
 }
 
-/// How it answers.
+/// How the endpoint responds.
 #[derive(Clone, Copy, Debug)]
 pub enum LambdaAnswer {
-    /// 202, as for each asynchronous invocation that it takes.
+    /// 202, as for an accepted asynchronous invocation.
     Accept,
     /// That status, with an error of this code.
     Refuse(u16, &'static str),
-    /// Never.
+    /// Never responds.
     Hang,
-    /// With the function's answer, byte for byte. The function has a minute.
+    /// Runs the function with a deadline of one minute, and returns its response unchanged.
     Run,
     /// The function runs, but the connection closes without an answer.
     RunAndDrop,
@@ -50,7 +51,7 @@ pub struct ScriptedLambda {
 }
 
 impl ScriptedLambda {
-    /// Starts one on a free port of the loopback interface, which answers each request so.
+    /// Starts an endpoint on a free loopback port that always gives `answer`.
     pub fn start(answer: LambdaAnswer) -> Self {
         Self::new(&[answer], None)
     }
@@ -77,7 +78,7 @@ impl ScriptedLambda {
         &self.url
     }
 
-    /// What it was asked to invoke.
+    /// The invocations so far.
     pub fn invoked(&self) -> Vec<Invoked> {
         self.invoked.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

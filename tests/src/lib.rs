@@ -1,5 +1,5 @@
-//! Support for the integration tests: a database of its own for each test, queues of its own, a scripted endpoint
-//! where a fault is needed, and the real programs.
+//! Support for the integration tests: temporary databases and queues, scripted endpoints that
+//! inject faults, and the real programs as child processes.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 /// How long a test waits for a process to end before it fails.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A command for one of the workspace's programs (`outbox`, `relay`, `purge`, `admin`), with none of the relay's or
 /// AWS's settings inherited; it is killed when dropped. `make test` has built it beside the tests.
@@ -26,14 +26,14 @@ pub fn program(name: &str) -> Command {
     let mut path: PathBuf = std::env::current_exe().unwrap();
     path.pop();
     if path.ends_with("deps") {
-        path.pop(); // Tests lie there, programs one above.
+        path.pop(); // Tests are in `deps`, programs in its parent.
     }
     path.push(name);
     assert!(path.exists(), "{} is not built: run make test", path.display());
     program_at(&path)
 }
 
-/// The same for a program of another build.
+/// Like [`program`], for an executable of another build.
 pub fn program_at(path: &Path) -> Command {
     let mut command = Command::new(path);
     command.env_clear().kill_on_drop(true);
@@ -65,7 +65,7 @@ pub struct Process {
     watching: JoinHandle<()>,
 }
 
-/// How a program ended, and what it said.
+/// A program's exit status and output.
 #[derive(Clone, Debug)]
 pub struct Ended {
     /// Its exit code; none if a signal ended it.
@@ -85,7 +85,7 @@ struct Output {
 }
 
 impl Process {
-    /// Starts it and keeps what it writes.
+    /// Starts the program and captures its output.
     pub fn start(mut command: Command) -> Self {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = command.spawn().unwrap();
@@ -96,26 +96,28 @@ impl Process {
         Self { pid, output, ended, watching }
     }
 
-    /// Its process id, which ends the `claimed_by` of what it has claimed.
+    /// Its process id, which is the last part of `claimed_by` in its claims.
     pub fn id(&self) -> i32 {
         self.pid.as_raw_nonzero().get()
     }
 
-    /// Stops it where it stands, as a container is frozen between invocations or a machine stalls.
+    /// Sends SIGSTOP and waits until it stops. This simulates a frozen Lambda container or a
+    /// stalled machine.
     pub fn freeze(&self) {
         self.signal(Signal::STOP);
-        // It stops a moment after the signal was sent. The watching task still learns of its end.
+        // The signal takes effect asynchronously. `NOWAIT` leaves the exit status for the watching
+        // task.
         let stopped = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
         let status = waitid(WaitId::Pid(self.pid), stopped).unwrap();
         assert!(status.is_some_and(|status| status.stopped()), "it ended: {}", self.output());
     }
 
-    /// Lets it go on.
+    /// Sends it SIGCONT.
     pub fn thaw(&self) {
         self.signal(Signal::CONT);
     }
 
-    /// Asks it to end.
+    /// Sends it SIGTERM.
     pub fn terminate(&self) {
         self.signal(Signal::TERM);
     }
@@ -130,7 +132,7 @@ impl Process {
         self.signal(Signal::INT);
     }
 
-    /// Ends it at once: not even what it has just learnt is written down.
+    /// Sends it SIGKILL, and waits until it has ended.
     pub async fn kill(&self) {
         self.signal(Signal::KILL);
         self.ended().await;
@@ -156,13 +158,13 @@ impl Process {
     /// Waits until it has ended.
     ///
     /// # Panics
-    /// If it has not within half a minute.
+    /// After thirty seconds.
     pub async fn ended(&self) -> Ended {
-        let ended = tokio::time::timeout(PATIENCE, self.ended_at_last()).await;
-        ended.unwrap_or_else(|_| panic!("still running after {PATIENCE:?}: {}", self.output()))
+        let ended = tokio::time::timeout(TIMEOUT, self.ended_at_last()).await;
+        ended.unwrap_or_else(|_| panic!("still running after {TIMEOUT:?}: {}", self.output()))
     }
 
-    /// The same, for as long as it takes.
+    /// Like [`Self::ended`], without a timeout.
     pub async fn ended_at_last(&self) -> Ended {
         let mut ended = self.ended.clone();
         let status = *ended.wait_for(Option::is_some).await.unwrap();
@@ -186,7 +188,7 @@ impl Process {
 }
 
 impl Drop for Process {
-    /// The child goes with its watching task, and is killed by that.
+    /// The watching task owns the child, so aborting the task kills the child.
     fn drop(&mut self) {
         self.watching.abort();
     }
@@ -198,12 +200,12 @@ async fn watch(
     ended: watch::Sender<Option<ExitStatus>>,
 ) {
     let (stdout, stderr) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
-    tokio::join!(keep(stdout, &output, true), keep(stderr, &output, false));
+    tokio::join!(capture(stdout, &output, true), capture(stderr, &output, false));
     let status = child.wait().await.unwrap();
     ended.send_replace(Some(status));
 }
 
-async fn keep(stream: impl AsyncRead + Unpin, output: &Mutex<Output>, is_stdout: bool) {
+async fn capture(stream: impl AsyncRead + Unpin, output: &Mutex<Output>, is_stdout: bool) {
     let mut stream = BufReader::new(stream);
     let mut line = Vec::new();
     while stream.read_until(b'\n', &mut line).await.unwrap() > 0 {

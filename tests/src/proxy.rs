@@ -1,7 +1,9 @@
-//! A way to a server that can be cut, fall silent or grow slow, and that can hold whoever uses it between two steps.
+//! A TCP proxy that injects faults. It can cut, stall or slow connections, and hold one at a chosen
+//! step.
 //!
-//! It knows a step by its text: a statement of the store by its first line (`-- "outbox".claim`), `BEGIN` and `COMMIT`, a
-//! connection by its first message, a request to SQS or SNS by its action. Nothing in the programs helps it.
+//! It recognizes steps from the bytes alone, so the programs need no test hooks. A step is a
+//! statement of the store (named in its first line, `-- "outbox".claim`), `BEGIN`, `COMMIT`, a new
+//! connection, or a request to SQS or SNS.
 //!
 //! ```text
 //! let trap = proxy.trap("mark_dispatched", 1, Side::Answer);   // the server has done it, the program does not know yet
@@ -23,7 +25,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// A proxy on the loopback interface, with the connections that go through it; all end when it is dropped.
+/// A proxy on the loopback interface. Dropping it closes its connections.
 pub struct Proxy {
     /// Where it listens.
     pub port: u16,
@@ -31,16 +33,16 @@ pub struct Proxy {
     listening: JoinHandle<()>,
 }
 
-/// How bytes pass.
+/// How the proxy forwards bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
     /// At once.
     Open,
-    /// Not at all, and nobody is told: connections stay open, and new ones are taken.
+    /// Not at all, but connections stay open and new ones are accepted.
     Silent,
-    /// Each piece of up to 16 KiB after this time.
+    /// With this delay for each chunk of up to 16 KiB.
     Slow(Duration),
-    /// Connections are taken and closed.
+    /// New connections are accepted and closed at once.
     Closed,
 }
 
@@ -49,7 +51,7 @@ pub enum Way {
 pub enum Loss {
     /// A TCP reset.
     Reset,
-    /// Nothing, ever.
+    /// No response at all.
     Silence,
 }
 
@@ -58,7 +60,7 @@ pub enum Loss {
 pub enum Side {
     /// The request has left the program and has not reached the server.
     Request,
-    /// The server has carried it out, and the program does not know.
+    /// The server has executed the request, but its response has not reached the program.
     Answer,
 }
 
@@ -70,20 +72,20 @@ struct Shared {
     cuts: watch::Sender<u64>,
     losses: watch::Sender<Loss>,
     n_lost_requests: AtomicUsize,
-    armed: Mutex<Option<Arc<Snare>>>,
+    armed: Mutex<Option<Arc<TrapState>>>,
     seen: Mutex<Option<Vec<String>>>,
 }
 
-/// What holds a connection at a step; the connection goes on when it is dropped.
+/// Holds a connection at a step. Dropping the trap releases the connection.
 pub struct Trap {
-    snare: Arc<Snare>,
+    state: Arc<TrapState>,
     shared: Arc<Shared>,
 }
 
-struct Snare {
+struct TrapState {
     step: String,
     side: Side,
-    /// Steps of that name that pass before.
+    /// How many more matching steps pass before the trap springs.
     left: Mutex<usize>,
     sprung: watch::Sender<bool>,
     verdict: watch::Sender<Option<Verdict>>,
@@ -96,7 +98,7 @@ enum Verdict {
 }
 
 impl Proxy {
-    /// A way to that address, `HOST:PORT`.
+    /// Starts a proxy to `server`, which is `HOST:PORT`.
     pub async fn to(server: String) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -114,17 +116,19 @@ impl Proxy {
         Self { port, shared, listening }
     }
 
-    /// From now on bytes pass so, also those of connections that there are.
+    /// Sets how bytes are forwarded, also on open connections.
     pub fn way(&self, way: Way) {
         self.shared.way.send_replace(way);
     }
 
-    /// Leads new connections to another server, as a host name does after a switchover. Open ones stay where they are.
+    /// Routes new connections to another server, as DNS does after a switchover. Open ones are not
+    /// affected.
     pub fn lead_to(&self, server: String) {
         *lock(&self.shared.server) = server;
     }
 
-    /// The same within one server: new connections get the database `to` in place of `from`. The names must be equally long.
+    /// Routes new connections for the database `from` to the database `to`. The names must be
+    /// equally long.
     pub fn swap_database(&self, from: &str, to: &str) {
         assert_eq!(from.len(), to.len());
         *lock(&self.shared.swap) = Some((from.to_owned(), to.to_owned()));
@@ -135,36 +139,36 @@ impl Proxy {
         self.shared.cuts.send_modify(|n| *n += 1);
     }
 
-    /// From now on the connections there are stay open, and no byte passes, ever. New ones are not affected.
+    /// The open connections stay open, but never forward another byte. New ones are not affected.
     pub fn silence(&self) {
         self.lose(Loss::Silence);
     }
 
-    /// The open connections die, and the program is not told. New ones are not affected.
+    /// The open connections die without the program noticing. New ones are not affected.
     pub fn lose(&self, loss: Loss) {
         self.shared.losses.send_replace(loss);
     }
 
-    /// How many of those connections the program has tried to use.
+    /// How many lost connections the program has tried to use.
     pub fn n_lost_requests(&self) -> usize {
         self.shared.n_lost_requests.load(Ordering::Relaxed)
     }
 
-    /// Holds the connection that comes to the `nth` step of that name from now on, counted from 1. One trap is set at a
-    /// time: it takes the place of one that has not sprung.
+    /// Holds the connection that reaches the `nth` such step from now, counted from 1. It replaces
+    /// an earlier trap that has not sprung.
     pub fn trap(&self, step: &str, nth: usize, side: Side) -> Trap {
-        let snare = Arc::new(Snare {
+        let state = Arc::new(TrapState {
             step: step.to_owned(),
             side,
             left: Mutex::new(nth - 1),
             sprung: watch::Sender::new(false),
             verdict: watch::Sender::new(None),
         });
-        *lock(&self.shared.armed) = Some(Arc::clone(&snare));
-        Trap { snare, shared: Arc::clone(&self.shared) }
+        *lock(&self.shared.armed) = Some(Arc::clone(&state));
+        Trap { state, shared: Arc::clone(&self.shared) }
     }
 
-    /// From now on the steps that pass are kept.
+    /// Starts recording the steps.
     pub fn record(&self) {
         *lock(&self.shared.seen) = Some(Vec::new());
     }
@@ -185,30 +189,30 @@ impl Drop for Proxy {
 impl Trap {
     /// Waits until a connection is held.
     pub async fn sprung(&self) {
-        let mut sprung = self.snare.sprung.subscribe();
+        let mut sprung = self.state.sprung.subscribe();
         sprung.wait_for(|sprung| *sprung).await.unwrap();
     }
 
-    /// Lets the connection go on as if nothing had been.
+    /// Releases the connection.
     pub fn go_on(self) {}
 
     /// Closes the connection; a request that is held does not reach its server.
     pub fn cut(self) {
-        self.snare.verdict.send_replace(Some(Verdict::Cut));
+        self.state.verdict.send_replace(Some(Verdict::Cut));
     }
 }
 
 impl Drop for Trap {
     fn drop(&mut self) {
         let mut armed = lock(&self.shared.armed);
-        if armed.as_ref().is_some_and(|armed| Arc::ptr_eq(armed, &self.snare)) {
+        if armed.as_ref().is_some_and(|armed| Arc::ptr_eq(armed, &self.state)) {
             *armed = None;
         }
-        self.snare.verdict.send_modify(|verdict| _ = verdict.get_or_insert(Verdict::GoOn));
+        self.state.verdict.send_modify(|verdict| _ = verdict.get_or_insert(Verdict::GoOn));
     }
 }
 
-impl Snare {
+impl TrapState {
     async fn hold(&self) -> io::Result<()> {
         self.sprung.send_replace(true);
         let mut verdict = self.verdict.subscribe();
@@ -234,8 +238,8 @@ impl Shared {
         }
     }
 
-    /// Takes note of the steps that begin in these bytes, and hands out the trap that one of them springs.
-    fn passes(&self, bytes: &[u8], prepared: &steps::Prepared) -> Option<Arc<Snare>> {
+    /// Records the steps that begin in these bytes. Returns the trap if one of them springs it.
+    fn passes(&self, bytes: &[u8], prepared: &steps::Prepared) -> Option<Arc<TrapState>> {
         let (mut armed, mut seen) = (lock(&self.armed), lock(&self.seen));
         if armed.is_none() && seen.is_none() {
             return None;
@@ -244,8 +248,8 @@ impl Shared {
             if let Some(seen) = seen.as_mut() {
                 seen.push(step.clone());
             }
-            if let Some(snare) = armed.as_ref().filter(|snare| snare.step == step) {
-                let mut left = lock(&snare.left);
+            if let Some(state) = armed.as_ref().filter(|state| state.step == step) {
+                let mut left = lock(&state.left);
                 if *left > 0 {
                     *left -= 1;
                 } else {
@@ -259,27 +263,28 @@ impl Shared {
 }
 
 async fn listen(listener: TcpListener, shared: Arc<Shared>) {
-    while let Ok((here, _)) = listener.accept().await {
+    while let Ok((client, _)) = listener.accept().await {
         let (server, shared) = (lock(&shared.server).clone(), Arc::clone(&shared));
         tokio::spawn(async move {
             let is_closed = *shared.way.borrow() == Way::Closed;
-            if !is_closed && let Ok(there) = TcpStream::connect(server).await {
-                pass(here, there, &shared).await;
+            if !is_closed && let Ok(upstream) = TcpStream::connect(server).await {
+                pass(client, upstream, &shared).await;
             }
         });
     }
 }
 
-async fn pass(here: TcpStream, there: TcpStream, shared: &Shared) {
+async fn pass(client: TcpStream, upstream: TcpStream, shared: &Shared) {
     let (mut cuts, mut losses) = (shared.cuts.subscribe(), shared.losses.subscribe());
-    _ = here.set_nodelay(true);
-    _ = there.set_nodelay(true);
-    // Borrowed by what passes bytes on, so that a silent connection stays open.
-    let (mut from_program, mut to_program) = here.into_split();
-    let (mut from_server, mut to_server) = there.into_split();
+    _ = client.set_nodelay(true);
+    _ = upstream.set_nodelay(true);
+    // The forwarding futures only borrow these halves, so that a silenced connection stays open.
+    let (mut from_program, mut to_program) = client.into_split();
+    let (mut from_server, mut to_server) = upstream.into_split();
     let awaited = Mutex::new(None);
     let both = async {
-        // Either may end first: a request can be on its way when the answer to another breaks off.
+        // Either direction may end first: a request can be in flight when an earlier response
+        // breaks off.
         tokio::try_join!(
             requests(&mut from_program, &mut to_server, shared, &awaited),
             answers(&mut from_server, &mut to_program, shared, &awaited)
@@ -305,7 +310,7 @@ async fn requests(
     from: &mut OwnedReadHalf,
     to: &mut OwnedWriteHalf,
     shared: &Shared,
-    awaited: &Mutex<Option<Arc<Snare>>>,
+    awaited: &Mutex<Option<Arc<TrapState>>>,
 ) -> io::Result<()> {
     let mut buffer = vec![0; 16 * 1024];
     let mut prepared = steps::Prepared::default();
@@ -324,7 +329,7 @@ async fn requests(
         }
         prepared.learn(&buffer[..n]);
         match shared.passes(&buffer[..n], &prepared) {
-            Some(snare) if snare.side == Side::Request => snare.hold().await?,
+            Some(state) if state.side == Side::Request => state.hold().await?,
             other => {
                 if other.is_some() {
                     *lock(awaited) = other;
@@ -339,7 +344,7 @@ async fn answers(
     from: &mut OwnedReadHalf,
     to: &mut OwnedWriteHalf,
     shared: &Shared,
-    awaited: &Mutex<Option<Arc<Snare>>>,
+    awaited: &Mutex<Option<Arc<TrapState>>>,
 ) -> io::Result<()> {
     let mut buffer = vec![0; 16 * 1024];
     loop {
@@ -348,9 +353,9 @@ async fn answers(
             return to.shutdown().await;
         }
         shared.passable().await;
-        let snare = lock(awaited).take();
-        if let Some(snare) = snare {
-            snare.hold().await?;
+        let state = lock(awaited).take();
+        if let Some(state) = state {
+            state.hold().await?;
         }
         to.write_all(&buffer[..n]).await?;
     }

@@ -1,4 +1,4 @@
-//! Queues and topics of a test's own on the local stack.
+//! Temporary queues and topics on the local stack.
 
 mod bus;
 mod mapping;
@@ -43,7 +43,7 @@ pub struct Received {
     pub trace_header: Option<String>,
     /// The id that SQS gave it.
     pub broker_message_id: String,
-    /// When SQS took it, in milliseconds since 1970.
+    /// When SQS accepted it, in milliseconds since 1970.
     pub sent_at_ms: i64,
     /// Its place in the order of a FIFO queue.
     pub sequence_number: Option<u128>,
@@ -60,7 +60,7 @@ impl Queue {
         Self::create(name(end), &[]).await
     }
 
-    /// A standard queue that takes messages of at most so many bytes.
+    /// A standard queue with this maximum message size.
     pub async fn of_at_most(max_bytes: usize) -> Self {
         let max_bytes = max_bytes.to_string();
         Self::create(name(""), &[(QueueAttributeName::MaximumMessageSize, &max_bytes)]).await
@@ -71,8 +71,8 @@ impl Queue {
         Self::create(name(".fifo"), &[(QueueAttributeName::FifoQueue, "true")]).await
     }
 
-    /// A queue that moves what was received so often to another, which is of the same kind. What is received and not
-    /// deleted is back after so many seconds.
+    /// A queue with `dead` as its dead-letter queue, and with this visibility timeout. It is FIFO
+    /// if `dead` is.
     pub async fn with_dead_letters(
         dead: &Self,
         max_receives: u32,
@@ -113,7 +113,7 @@ impl Queue {
             .build()
     }
 
-    /// Where the local stack answers, as the programs take it: the value for `AWS_ENDPOINT_URL`.
+    /// The local stack's URL, for `AWS_ENDPOINT_URL`.
     pub fn endpoint_url() -> String {
         local::var("AWS_ENDPOINT_URL")
     }
@@ -123,11 +123,11 @@ impl Queue {
         &self.url
     }
 
-    /// Receives and deletes messages until there are `n`, in the order of arrival, and makes sure that there are no
-    /// more.
+    /// Receives and deletes messages until it has at least `n` and the queue is empty. Returns them
+    /// in order of arrival.
     ///
     /// # Panics
-    /// If there are not `n` within a minute.
+    /// If that takes more than a minute.
     pub async fn received(&self, n: usize) -> Vec<Received> {
         let started = Instant::now();
         let mut received = Vec::new();
@@ -178,7 +178,7 @@ impl Drop for Queue {
     fn drop(&mut self) {
         let url = self.url.clone();
         teardown::wait_for(async move {
-            // A client of its own: the connections of the other belong to the test's runtime.
+            // Use a new client: the connections of `self.client` belong to the test's runtime.
             let _ = Client::new(&Self::sdk_config()).delete_queue().queue_url(url).send().await;
         });
     }
@@ -216,20 +216,20 @@ impl Topic {
         &self.arn
     }
 
-    /// Delivers to that queue from now on, the messages as they are and not wrapped in JSON.
+    /// Subscribes the queue with raw message delivery.
     pub async fn deliver_to(&self, queue: &Queue) {
         let subscribe = self.client.subscribe().topic_arn(&self.arn).protocol("sqs");
         let subscribe = subscribe.endpoint(queue.arn().await);
         subscribe.attributes("RawMessageDelivery", "true").send().await.unwrap();
     }
 
-    /// Delivers to that queue from now on, each message wrapped in JSON, as a subscription does unless told otherwise.
+    /// Subscribes the queue without raw message delivery, so SNS wraps each message in JSON.
     pub async fn deliver_wrapped_to(&self, queue: &Queue) {
         let subscribe = self.client.subscribe().topic_arn(&self.arn).protocol("sqs");
         subscribe.endpoint(queue.arn().await).send().await.unwrap();
     }
 
-    /// Delivers to that queue from now on what has a body that the policy lets through.
+    /// Subscribes the queue with a filter policy on the message body.
     pub async fn deliver_by_body_to(&self, queue: &Queue, policy: &serde_json::Value) {
         let subscribe = self.client.subscribe().topic_arn(&self.arn).protocol("sqs");
         let subscribe = subscribe.endpoint(queue.arn().await);

@@ -1,4 +1,4 @@
-//! A way to AWS, or to what stands for it, that keeps what a program asks for: each call as IAM sees it.
+//! A proxy that records a program's AWS calls as IAM actions and resources.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,10 +8,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 
-/// A call as a policy has it.
+/// A call, in the terms of an IAM policy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Call {
-    /// `sqs:SendMessage`: the permission that it needs.
+    /// The permission that it needs, such as `sqs:SendMessage`.
     pub action: String,
     /// The ARN that it is for.
     pub resource: String,
@@ -24,25 +24,25 @@ impl Call {
     }
 }
 
-/// It passes bytes on in both directions, until the test's runtime ends.
+/// The recording proxy. It runs until the test's runtime ends.
 pub struct Recorder {
     url: String,
     calls: Arc<Mutex<Vec<Call>>>,
 }
 
 impl Recorder {
-    /// A recorder before that endpoint, `http://HOST:PORT`.
+    /// Starts a recorder in front of the endpoint `http://HOST:PORT`.
     pub async fn before(endpoint_url: &str) -> Self {
-        let there = endpoint_url.trim_start_matches("http://").trim_end_matches('/').to_owned();
+        let upstream = endpoint_url.trim_start_matches("http://").trim_end_matches('/').to_owned();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let calls = Arc::new(Mutex::new(Vec::new()));
-        let kept = Arc::clone(&calls);
+        let recorded = Arc::clone(&calls);
         tokio::spawn(async move {
-            while let Ok((here, _)) = listener.accept().await {
-                let (from_program, to_program) = here.into_split();
-                let (from_aws, to_aws) = TcpStream::connect(&there).await.unwrap().into_split();
-                tokio::spawn(pass(from_program, to_aws, Some(Arc::clone(&kept))));
+            while let Ok((client, _)) = listener.accept().await {
+                let (from_program, to_program) = client.into_split();
+                let (from_aws, to_aws) = TcpStream::connect(&upstream).await.unwrap().into_split();
+                tokio::spawn(pass(from_program, to_aws, Some(Arc::clone(&recorded))));
                 tokio::spawn(pass(from_aws, to_program, None));
             }
         });
@@ -54,7 +54,7 @@ impl Recorder {
         &self.url
     }
 
-    /// Every call so far, each once, sorted.
+    /// The distinct calls so far, sorted.
     pub fn calls(&self) -> Vec<Call> {
         let mut calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner).clone();
         calls.sort();
@@ -73,7 +73,7 @@ async fn pass(
         let Ok(n @ 1..) = from.read(&mut buffer).await else { return };
         if let Some(calls) = &calls {
             bytes.extend_from_slice(&buffer[..n]);
-            // Before anybody can have answered the last of it.
+            // Record before forwarding, so that the call is listed by the time it gets a response.
             while let Some(call) = take_call(&mut bytes) {
                 calls.lock().unwrap_or_else(PoisonError::into_inner).push(call);
             }
@@ -84,7 +84,7 @@ async fn pass(
     }
 }
 
-/// Takes the first request off the bytes, if all of it is there.
+/// Removes the first request from `bytes`, if it is complete.
 fn take_call(bytes: &mut Vec<u8>) -> Option<Call> {
     let end_of_head = bytes.windows(4).position(|four| four == b"\r\n\r\n")?;
     let head = String::from_utf8(bytes[..end_of_head].to_vec()).unwrap();
@@ -114,7 +114,7 @@ fn call(request_line: &str, headers: &HashMap<String, String>, body: &[u8]) -> C
         ("sqs", Some(name)) => {
             let body: Value = serde_json::from_slice(body).unwrap();
             Call::new(
-                &of_sqs(name),
+                &sqs_action(name),
                 &queue_arn(region, body["QueueUrl"].as_str().unwrap_or_default()),
             )
         }
@@ -122,7 +122,7 @@ fn call(request_line: &str, headers: &HashMap<String, String>, body: &[u8]) -> C
             let body: Value = serde_json::from_slice(body).unwrap();
             Call::new(&format!("{service}:{name}"), body["SecretId"].as_str().unwrap_or_default())
         }
-        ("s3", _) => of_s3(request_line),
+        ("s3", _) => s3_call(request_line),
         _ => {
             let form: HashMap<String, String> =
                 url::form_urlencoded::parse(body).into_owned().collect();
@@ -136,8 +136,8 @@ fn call(request_line: &str, headers: &HashMap<String, String>, body: &[u8]) -> C
     }
 }
 
-/// A batch needs the permission for one.
-fn of_sqs(name: &str) -> String {
+/// A batch operation needs the same permission as the single one.
+fn sqs_action(name: &str) -> String {
     format!("sqs:{}", name.strip_suffix("Batch").unwrap_or(name))
 }
 
@@ -148,8 +148,9 @@ fn queue_arn(region: &str, url: &str) -> String {
     format!("arn:aws:sqs:{region}:{account}:{name}")
 }
 
-/// `PUT /BUCKET/KEY?x-id=PutObject HTTP/1.1`; only a plain one of these is known.
-fn of_s3(request_line: &str) -> Call {
+/// Parses `PUT /BUCKET/KEY?x-id=PutObject HTTP/1.1`. Only a plain `PutObject` is mapped to its IAM
+/// action.
+fn s3_call(request_line: &str) -> Call {
     let mut words = request_line.split(' ');
     let (method, target) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
     let (path, query) = target.split_once('?').unwrap_or((target, ""));

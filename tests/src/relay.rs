@@ -28,7 +28,7 @@ pub fn late_retries() -> RunPolicy {
     RunPolicy { backoff: Backoff { base: hour, max: hour }, ..RunPolicy::default() }
 }
 
-/// A destination of that name with a queue behind it.
+/// A destination whose target is the queue at `url`.
 pub fn queue_at(name: &str, url: &str) -> Destination {
     Destination::new(name, Target::parse(url).unwrap())
 }

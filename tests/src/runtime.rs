@@ -1,4 +1,5 @@
-//! A scripted Lambda: it starts one of the functions as its own child, and speaks the runtime protocol with it.
+//! A scripted Lambda runtime. It starts a function as a child process, and serves it the Runtime
+//! API.
 //!
 //! ```text
 //! let function = Function::start(program("relay")).await;     // returns when the function waits for its first event
@@ -6,7 +7,7 @@
 //! function.process.freeze();                                  // between invocations, as Lambda does
 //! ```
 //!
-//! As with Lambda, one event is in hand at a time, and an answer after the deadline is none: the test fails.
+//! As on Lambda, a function handles one event at a time. If it misses the deadline, the test fails.
 
 mod api;
 mod throttle;
@@ -26,13 +27,13 @@ pub(crate) use api::Api;
 use api::read;
 use throttle::Throttle;
 
-/// How long a function may take to ask for its first event, as long as Lambda gives it.
+/// Lambda's limit on the time until a function requests its first event.
 const INIT: Duration = Duration::from_secs(10);
 
-/// Its memory in MiB, as Lambda tells it; a test may set another.
+/// The variable with the function's memory size in MiB. A test may set it.
 const MEMORY: &str = "AWS_LAMBDA_FUNCTION_MEMORY_SIZE";
 
-/// A function that runs, its process and its side of the protocol. It is killed when dropped.
+/// A running function and its Runtime API. It is killed when dropped.
 pub struct Function {
     /// Its process, to be frozen, thawed or ended.
     pub process: Process,
@@ -50,14 +51,14 @@ impl Function {
         let function = Self::spawn(program);
         tokio::select! {
             () = function.api.polled() => function,
-            ended = function.process.ended_at_last() => panic!("it ended before it asked: {ended:?}"),
+            ended = function.process.ended_at_last() => panic!("it ended during init: {ended:?}"),
             () = tokio::time::sleep(INIT) => {
-                panic!("it has not asked within {INIT:?}: {}", function.process.output())
+                panic!("init took longer than {INIT:?}: {}", function.process.output())
             }
         }
     }
 
-    /// Starts one that is to refuse its settings, and waits until it has ended.
+    /// Starts a function that should refuse its settings, and waits until it has ended.
     ///
     /// # Panics
     /// If it asks for an event.
@@ -89,20 +90,20 @@ impl Function {
         Self { process: Process::start(program), api, memory_mb, _server: server }
     }
 
-    /// Sends it an event, with a deadline that far away, and waits for what it answers: an `Err` is the error that it
-    /// reports.
+    /// Invokes the function with a deadline `time` from now. Returns its response, or the error
+    /// that it reports.
     ///
     /// # Panics
     /// If it ends, or if the deadline passes without an answer.
     ///
     /// # Cancellation
-    /// A dropped future leaves the event with the function.
+    /// Dropping the future doesn't cancel the invocation.
     pub async fn invoke(&self, event: &Value, time: Duration) -> Result<Value, Value> {
         let answer = self.try_invoke(event, time).await;
         answer.unwrap_or_else(|| panic!("no answer within {time:?}: {}", self.process.output()))
     }
 
-    /// The same, through that alias.
+    /// Like [`Self::invoke`], through an alias.
     pub async fn invoke_alias(&self, alias: &str, event: &Value) -> Result<Value, Value> {
         let time = Duration::from_mins(1);
         let answer = tokio::time::timeout(time, self.api.invoke(Some(alias), event, time)).await;
@@ -110,10 +111,10 @@ impl Function {
         answer.as_ref().map(read).map_err(read)
     }
 
-    /// The same, for a function that something else may end: `None` if it ends, or if the deadline passes without an answer.
+    /// Like [`Self::invoke`], but returns `None` if the function ends or misses the deadline.
     ///
     /// # Cancellation
-    /// A dropped future leaves the event with the function.
+    /// Dropping the future doesn't cancel the invocation.
     pub async fn try_invoke(&self, event: &Value, time: Duration) -> Option<Result<Value, Value>> {
         tokio::select! {
             answer = self.api.invoke(None, event, time) => Some(answer.as_ref().map(read).map_err(read)),
@@ -122,8 +123,8 @@ impl Function {
         }
     }
 
-    /// The same with Lambda's share of a core for its memory size. The function is thawed for the
-    /// event, and frozen when it asks for the next.
+    /// Like [`Self::try_invoke`], with the CPU share that Lambda gives this memory size. The
+    /// function is thawed for the event, and frozen when it requests the next.
     pub async fn invoke_throttled(
         &self,
         event: &Value,

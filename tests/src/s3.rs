@@ -1,4 +1,4 @@
-//! A scripted S3 that takes objects: it records each `PutObject`, and answers that and `HeadBucket` as it is told.
+//! A scripted S3 that supports `PutObject` and `HeadBucket`, and records the uploaded objects.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future;
@@ -20,7 +20,7 @@ use crate::endpoint::Answer;
 use crate::http::{self, Dropped, Response, Server, respond};
 
 /// How long a test waits for a request before it fails.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running endpoint; it stops when dropped.
 pub struct ScriptedS3 {
@@ -61,7 +61,7 @@ impl ScriptedS3 {
         Archive::new(&self.sdk_config(), location)
     }
 
-    /// A configuration for clients of it that looks at no environment.
+    /// An SDK configuration for this endpoint. It ignores the environment.
     pub fn sdk_config(&self) -> SdkConfig {
         let credentials = Credentials::new("test", "s3cret", None, None, "test");
         SdkConfig::builder()
@@ -72,17 +72,17 @@ impl ScriptedS3 {
             .build()
     }
 
-    /// Answers the next requests with these, one each; then stores again.
+    /// Queues one answer for each of the next requests. Later requests succeed.
     pub fn answer_next(&self, answers: impl IntoIterator<Item = Answer>) {
         self.script.next.lock().unwrap_or_else(PoisonError::into_inner).extend(answers);
     }
 
-    /// Every object that was stored, by its path, `/archive/outbox/...`: its lines.
+    /// The lines of each stored object, by its path, such as `/archive/outbox/...`.
     pub fn objects(&self) -> BTreeMap<String, Vec<String>> {
         self.contents().into_iter().map(|(path, body)| (path, lines(&body))).collect()
     }
 
-    /// The same, as it was stored.
+    /// The bytes of each stored object, by its path.
     pub fn contents(&self) -> BTreeMap<String, Vec<u8>> {
         self.script.stored().clone()
     }
@@ -92,15 +92,16 @@ impl ScriptedS3 {
         *self.script.calls.borrow()
     }
 
-    /// Waits until so many requests have arrived, and their objects are stored where the script says so.
+    /// Waits until `count` requests have arrived and been recorded. Their responses may still be
+    /// outstanding.
     ///
     /// # Panics
-    /// If they have not within half a minute.
+    /// After thirty seconds.
     pub async fn calls_reached(&self, count: usize) {
         let mut calls = self.script.calls.subscribe();
         let reached = calls.wait_for(|calls| *calls >= count);
-        let is_reached = matches!(tokio::time::timeout(PATIENCE, reached).await, Ok(Ok(_)));
-        assert!(is_reached, "{} of {count} requests arrived within {PATIENCE:?}", self.calls());
+        let is_reached = matches!(tokio::time::timeout(TIMEOUT, reached).await, Ok(Ok(_)));
+        assert!(is_reached, "{} of {count} requests arrived within {TIMEOUT:?}", self.calls());
     }
 }
 
@@ -109,7 +110,7 @@ impl Script {
         self.stored.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Decides the answer and stores what is to be stored: all before the sender can learn of it.
+    /// Chooses the answer and stores an accepted object, before the sender gets a response.
     fn take(&self, method: &Method, path: &str, body: &[u8]) -> Answer {
         let next = self.next.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
         let answer = next.unwrap_or(Answer::Accept);

@@ -1,4 +1,4 @@
-//! A secret of a test's own on the local stack's Secrets Manager.
+//! A temporary secret in the local stack's Secrets Manager.
 
 use aws_sdk_secretsmanager::Client;
 use uuid::Uuid;
@@ -26,7 +26,7 @@ impl Secret {
         &self.arn
     }
 
-    /// Holds another text from now on, as after a rotation.
+    /// Replaces the secret's value, as a rotation does.
     pub async fn put(&self, text: &str) {
         let put = self.client.put_secret_value().secret_id(&self.arn).secret_string(text);
         put.send().await.unwrap();
@@ -37,7 +37,7 @@ impl Drop for Secret {
     fn drop(&mut self) {
         let arn = self.arn.clone();
         teardown::wait_for(async move {
-            // A client of its own: the connections of the other belong to the test's runtime.
+            // Use a new client: the connections of `self.client` belong to the test's runtime.
             let delete = Client::new(&Queue::sdk_config()).delete_secret().secret_id(arn);
             let _ = delete.force_delete_without_recovery(true).send().await;
         });

@@ -1,4 +1,4 @@
-//! Servers of a test's own, run as whoever may run them.
+//! Helpers for tests that start their own server as an unprivileged user.
 
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -7,7 +7,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio::process::Command;
 
-/// Postgres and `PgBouncer` refuse to run as root; they are run as nobody then, as the local stack's own server.
+/// A command that runs as `nobody` if the test runs as root, because Postgres and `PgBouncer`
+/// refuse root.
 pub fn as_server(program: &str) -> Command {
     if !rustix::process::geteuid().is_root() {
         return Command::new(program);
@@ -20,20 +21,20 @@ pub fn as_server(program: &str) -> Command {
     command
 }
 
-/// What a program says that must succeed, run so.
+/// Runs a program as the server's user, asserts that it succeeds, and returns its output.
 pub async fn output(program: &str, args: &[&str]) -> String {
     let output = as_server(program).args(args).output().await.unwrap();
     assert!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// A directory for the files of a server of that kind, which belongs to the server's user. Whoever asked for it removes it.
+/// Creates a temporary directory that the server's user owns. The caller must remove it.
 pub async fn fresh_directory(kind: &str) -> PathBuf {
     let template = std::env::temp_dir().join(format!("outbox-{kind}.XXXXXX")); // mktemp fills in the rest.
     PathBuf::from(output("mktemp", &["-d", template.to_str().unwrap()]).await.trim())
 }
 
-/// Writes a file that belongs to the server's user alone, as Postgres demands of a key.
+/// Writes a file that only the server's user can read, as Postgres requires for a key.
 pub async fn write(path: &str, text: &str) {
     let mut command = as_server("sh");
     command.args(["-c", "umask 077; cat > \"$0\"", path]).stdin(Stdio::piped());

@@ -1,8 +1,9 @@
-//! Work at the end of a test, also of a failed one.
+//! Async cleanup at the end of a test, even a failed one.
 
 use std::time::Duration;
 
-/// Does it and waits for it, ten seconds at most. A test's own runtime can't be waited on from within, hence the thread.
+/// Blocks on `work` for up to ten seconds. It needs a thread, because a tokio runtime can't block
+/// from within.
 pub(crate) fn wait_for(work: impl Future<Output = ()> + Send + 'static) {
     let working = std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -10,6 +11,6 @@ pub(crate) fn wait_for(work: impl Future<Output = ()> + Send + 'static) {
             let _ = tokio::time::timeout(Duration::from_secs(10), work).await;
         });
     });
-    // What can't be tidied up fails no test.
+    // A failed cleanup doesn't fail the test.
     let _ = working.join();
 }

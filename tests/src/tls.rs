@@ -1,4 +1,4 @@
-//! Certificates, and TLS for a server that has none.
+//! Test certificates, and a proxy that adds TLS to a server.
 
 use std::io;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 
-/// An authority that no one trusts who has not been given its file.
+/// A self-signed certificate authority.
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     /// Its own certificate.
@@ -29,13 +29,13 @@ pub struct Certificate {
 }
 
 impl Authority {
-    /// One that signs with ECDSA.
+    /// An authority that signs with ECDSA.
     #[expect(clippy::new_without_default, reason = "each has a key of its own")]
     pub fn new() -> Self {
         Self::signing_with(&rcgen::PKCS_ECDSA_P256_SHA256)
     }
 
-    /// One that signs whatever it signs with this algorithm.
+    /// An authority that signs with this algorithm.
     pub fn signing_with(algorithm: &'static SignatureAlgorithm) -> Self {
         let mut params = CertificateParams::new([]).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -49,7 +49,7 @@ impl Authority {
         self.certify_until(host, algorithm, 4096)
     }
 
-    /// A certificate that has expired when that year began.
+    /// A certificate that expires at the start of `year`.
     pub fn certify_until(
         &self,
         host: &str,

@@ -1,5 +1,5 @@
 /* Shifts the wall clock of the program it is preloaded into by CLOCK_SHIFT_SECONDS, and by a second for each byte
- * of the file CLOCK_SHIFT_FILE. The monotonic clock runs on as it is: no machine's clock is set there. */
+ * of the file CLOCK_SHIFT_FILE. The monotonic clock is unchanged, as when a machine's clock is set. */
 
 #define _GNU_SOURCE
 #include <dlfcn.h>

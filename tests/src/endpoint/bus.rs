@@ -1,4 +1,5 @@
-//! `PutEvents` on the wire, and what AWS refuses of it. Events have no ids, so each gets its index.
+//! The wire format and validation of a Classic bus's `PutEvents`. Events have no ids, so each gets
+//! its index.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +27,7 @@ pub(super) fn read(body: &[u8]) -> Option<(String, Vec<Received>)> {
     Some((entries.first().map(|entry| entry.target.clone()).unwrap_or_default(), entries))
 }
 
-/// The refusal of a request that breaks a rule, as a whole or of the entries at fault.
+/// The error that AWS would return for the request or for its invalid entries, if any.
 pub(super) fn refusal(request: &Request, limit: usize) -> Option<Answer> {
     let entries = &request.entries;
     let has_long_type = entries.iter().any(|entry| entry.detail_type.chars().count() > 128);
@@ -47,7 +48,7 @@ pub(super) fn refusal(request: &Request, limit: usize) -> Option<Answer> {
     (!refused.is_empty()).then_some(Answer::Fail(refused))
 }
 
-/// The answer to these entries, of which some fail with a code.
+/// The response for `entries`. Those listed in `codes` fail.
 pub(super) fn answer(entries: &[Received], codes: &BTreeMap<String, String>) -> String {
     let results = entries.iter().map(|entry| match codes.get(&entry.id) {
         None => json!({ "EventId": entry.broker_message_id }),

@@ -1,4 +1,4 @@
-//! `PutEvents` of a Custom Event Bus on the wire, and what AWS refuses of it.
+//! The wire format and validation of a Custom Event Bus's `PutEvents`.
 //!
 //! The rules are the constraints in the API reference of `eventsv2`, version 2025-05-15. That gives no size. The limit here is
 //! the one in AWS's Kafka connector, 1 MiB of stored data, so an event counts with its envelope.
@@ -33,7 +33,8 @@ pub(super) fn read(request: &Value) -> Option<(String, Vec<Received>)> {
     Some((target.to_owned(), entries.collect()))
 }
 
-/// The refusal of a request that breaks a rule. One invalid entry fails the whole request, which is the harder case.
+/// The error that AWS would return, if any. One invalid entry fails the whole request, which is the
+/// harder case for the relay.
 pub(super) fn refusal(request: &Request, limit: usize) -> Option<Answer> {
     let entries = &request.entries;
     let stored_bytes = || entries.iter().map(|it| stored(it, &request.region).len()).sum::<usize>();
@@ -84,7 +85,7 @@ pub(super) fn stored(entry: &Received, region: &str) -> String {
     format!(r#"{},"detail":{}}}"#, &envelope[..envelope.len() - 1], entry.body)
 }
 
-/// The answer to these entries, of which some fail with a code.
+/// The response for `entries`. Those listed in `codes` fail.
 pub(super) fn answer(entries: &[Received], codes: &BTreeMap<String, String>) -> Value {
     let results = entries.iter().map(|entry| match codes.get(&entry.id) {
         None => {
@@ -96,7 +97,7 @@ pub(super) fn answer(entries: &[Received], codes: &BTreeMap<String, String>) -> 
     json!({ "FailedEntryCount": codes.len(), "Entries": results.collect::<Vec<_>>() })
 }
 
-/// The refusal of a request as a whole.
+/// The error response for a whole request.
 pub(super) fn error(code: &str, text: &str) -> Value {
     json!({ "__type": format!("com.amazonaws.eventbridgev2#{code}"), "Message": text })
 }

@@ -1,4 +1,4 @@
-//! SQS on the wire: AWS JSON 1.0, as the SDKs speak it since 2023.
+//! The wire format of SQS: AWS JSON 1.0, which the SDKs have used since 2023.
 
 use std::collections::BTreeMap;
 
@@ -37,8 +37,8 @@ fn read_attribute((name, attribute): (&String, &Value)) -> (String, (String, Str
     (name.clone(), (text("DataType"), text("StringValue")))
 }
 
-/// The answer to these entries, of which some fail with a code. Without the MD5 sums of bodies
-/// and attributes: the Rust SDK asks for none.
+/// The response for `entries`. Those listed in `codes` fail. It has no MD5 sums, because the Rust
+/// SDK doesn't check them.
 pub(super) fn answer(entries: &[Received], codes: &BTreeMap<String, String>) -> String {
     let mut answer = json!({ "Successful": [], "Failed": [] });
     for Received { id, broker_message_id, .. } in entries {
@@ -53,7 +53,7 @@ pub(super) fn answer(entries: &[Received], codes: &BTreeMap<String, String>) -> 
     answer.to_string()
 }
 
-/// The refusal of a request as a whole.
+/// The error response for a whole request.
 pub(super) fn error(code: &str, text: &str) -> String {
     json!({ "__type": format!("com.amazonaws.sqs#{code}"), "message": text }).to_string()
 }

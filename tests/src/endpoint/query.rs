@@ -1,4 +1,4 @@
-//! SNS on the wire: the query protocol, a form that is answered in XML.
+//! The wire format of SNS: the query protocol, with form requests and XML responses.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write;
@@ -35,7 +35,7 @@ fn read_entry(target: &str, form: &HashMap<String, String>, prefix: &str) -> Opt
     })
 }
 
-/// The answer to these entries, of which some fail with a code.
+/// The response for `entries`. Those listed in `codes` fail.
 pub(super) fn answer(entries: &[Received], codes: &BTreeMap<String, String>) -> String {
     let (mut successful, mut failed) = (String::new(), String::new());
     for Received { id, broker_message_id, .. } in entries {
@@ -50,7 +50,7 @@ pub(super) fn answer(entries: &[Received], codes: &BTreeMap<String, String>) -> 
                  <SenderFault>false</SenderFault></member>"
             ),
         };
-        written.expect("a string takes all text");
+        written.expect("writing to a string can't fail");
     }
     format!(
         "<PublishBatchResponse><PublishBatchResult><Successful>{successful}</Successful>\
@@ -58,7 +58,7 @@ pub(super) fn answer(entries: &[Received], codes: &BTreeMap<String, String>) -> 
     )
 }
 
-/// The refusal of a request as a whole.
+/// The error response for a whole request.
 pub(super) fn error(code: &str, text: &str) -> String {
     format!(
         "<ErrorResponse><Error><Code>{code}</Code><Message>{text}</Message></Error></ErrorResponse>"

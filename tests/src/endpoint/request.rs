@@ -1,8 +1,8 @@
-//! What the endpoint was sent, the same for all protocols.
+//! A recorded request, in the same form for all protocols.
 
 use std::collections::BTreeMap;
 
-/// How a request is written, and so how its answer must be.
+/// The wire format of a request and its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     /// SQS and Classic buses: JSON both ways.
@@ -18,7 +18,7 @@ pub enum Protocol {
 pub struct Request {
     /// Its place in the order of arrival, from 1.
     pub number: usize,
-    /// How it was written.
+    /// Its wire format.
     pub protocol: Protocol,
     /// The queue's URL or the topic's ARN, as sent.
     pub target: String,
@@ -37,7 +37,7 @@ pub struct Received {
     pub request_number: usize,
     /// The queue's URL or the topic's ARN, as sent.
     pub target: String,
-    /// The id that the endpoint gives it, and answers with if it accepts it.
+    /// The id that the endpoint assigns, and returns if it accepts the entry.
     pub broker_message_id: String,
     /// The entry's id in the request.
     pub id: String,
@@ -98,12 +98,13 @@ impl Received {
         super::custom_bus::stored(self, super::REGION)
     }
 
-    /// The attribute by which a consumer tells copies.
+    /// The attribute by which a consumer recognizes duplicates.
     pub fn message_id(&self) -> &str {
         self.attribute("message_id")
     }
 
-    /// Body and attribute names, types and values; for an event also source, detail type and time.
+    /// The size of the body and the attributes' names, types and values. For an event, source,
+    /// detail type and time count too.
     pub fn bytes(&self) -> usize {
         let attributes = self.attributes.iter();
         let attributes =

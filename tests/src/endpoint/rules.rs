@@ -1,10 +1,10 @@
-//! What AWS itself refuses, so that no test passes with a request that AWS would not take.
+//! AWS's validation rules, so that no test passes with a request that AWS would refuse.
 
 use std::collections::{BTreeMap, HashSet};
 
 use super::{Answer, Protocol, Received, Request, bus, custom_bus};
 
-/// The refusal of a request that breaks a rule, of the request as a whole or of the entries at fault.
+/// The error that AWS would return for the request or for its invalid entries, if any.
 pub(super) fn refusal(request: &Request, max_bytes: Option<usize>) -> Option<Answer> {
     let limit = max_bytes.unwrap_or(match request.protocol {
         Protocol::Json | Protocol::Cbor => 1_048_576,
@@ -29,7 +29,7 @@ pub(super) fn refusal(request: &Request, max_bytes: Option<usize>) -> Option<Ans
     Some(Answer::error(400, code, "refused by the rules of AWS"))
 }
 
-/// The refusal of whoever lacks the permission to send.
+/// The error for a caller without permission to send.
 pub(super) fn denial(protocol: Protocol) -> Answer {
     let code = match protocol {
         Protocol::Json | Protocol::Cbor => "AccessDeniedException",

@@ -1,4 +1,4 @@
-//! What the endpoint answers: by the test's script, to accept if it says nothing.
+//! The answers that a test can script. The default is to accept.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -26,14 +26,14 @@ pub enum Answer {
         /// The error's text.
         text: String,
     },
-    /// Something else than an answer of SQS or SNS, which accepts nothing. For a Custom Event Bus, JSON is sent as CBOR.
+    /// A raw response, with no entry accepted. For a Custom Event Bus, JSON is sent as CBOR.
     Raw {
         /// The HTTP status.
         status: u16,
         /// The body as it is sent.
         body: String,
     },
-    /// Every entry is accepted, and something else than an answer of SQS or SNS sent.
+    /// A raw response, but every entry is accepted.
     Garble {
         /// The HTTP status.
         status: u16,
@@ -44,11 +44,11 @@ pub enum Answer {
     Omit(BTreeSet<String>),
     /// Every entry is accepted, and the connection closed without an answer.
     Drop,
-    /// Nothing is accepted, and nothing answered for as long as the sender waits.
+    /// Nothing is accepted, and no response is ever sent.
     Hang,
-    /// The answer, once the gate is open. What it accepts is accepted at once.
+    /// Holds back the response until the gate opens. Entries are still accepted at once.
     Behind(Gate, Box<Answer>),
-    /// The answer, after this time. What it accepts is accepted at once.
+    /// Delays the response. Entries are still accepted at once.
     After(Duration, Box<Answer>),
 }
 
@@ -63,7 +63,7 @@ impl Answer {
         Self::Error { status, code: code.to_owned(), query_code: None, text: text.to_owned() }
     }
 
-    /// Something else than an answer of SQS or SNS.
+    /// A raw response, with no entry accepted.
     pub fn raw(status: u16, body: &str) -> Self {
         Self::Raw { status, body: body.to_owned() }
     }
@@ -91,7 +91,7 @@ impl Answer {
     }
 }
 
-/// Holds answers back until the test opens it; for good, if it never does.
+/// Holds back responses until the test opens it.
 #[derive(Clone, Debug)]
 pub struct Gate(Arc<watch::Sender<bool>>);
 
@@ -101,7 +101,7 @@ impl Gate {
         Self(Arc::new(watch::Sender::new(false)))
     }
 
-    /// Lets the answers go, those to come as well.
+    /// Releases the waiting responses and all later ones.
     pub fn open(&self) {
         self.0.send_replace(true);
     }

@@ -1,4 +1,4 @@
-//! The HTTP side: requests from bytes, and answers from script to bytes.
+//! The HTTP server, which parses requests and encodes the scripted answers.
 
 use std::collections::BTreeMap;
 use std::future;
@@ -14,7 +14,7 @@ use tokio::net::TcpSocket;
 use super::{Answer, Broker, Protocol, Request, bus, cbor, custom_bus, json, query};
 use crate::http::{Dropped, Response, Server, respond};
 
-/// Answers what comes in there as the broker says.
+/// Serves the broker's answers on `socket`.
 pub(super) fn start(socket: TcpSocket, broker: &Arc<Broker>) -> Server {
     let broker = Arc::clone(broker);
     Server::start(socket, move |request| serve(request, Arc::clone(&broker)))
@@ -28,8 +28,8 @@ async fn serve(
     let body = body.collect().await.map_err(|_| Dropped)?.to_bytes();
     let Some(request) = read(&head, &body) else {
         let operation = cbor_operation(&head);
-        let told = operation.and_then(|it| broker.state().lookups.get(it).cloned());
-        return Ok(told.map_or_else(|| denied(&head), |told| in_cbor(200, &told)));
+        let reply = operation.and_then(|it| broker.state().lookups.get(it).cloned());
+        return Ok(reply.map_or_else(|| denied(&head), |reply| in_cbor(200, &reply)));
     };
     let (request, mut answer) = broker.take(request);
     loop {
@@ -88,7 +88,7 @@ fn read(head: &Parts, body: &[u8]) -> Option<Request> {
     Some(Request { number: 0, protocol, target, region, access_key, entries })
 }
 
-/// The endpoint's policy lets send, and do nothing else.
+/// The access-denied response for any operation other than sending.
 fn denied(head: &Parts) -> Response {
     let text = "only SendMessageBatch and PublishBatch are allowed here";
     match head.headers.get("x-amz-target") {

@@ -1,11 +1,12 @@
-//! Which steps begin in the bytes that a program sends: a statement, a transaction, a connection, a request.
+//! Recognizes the steps in the bytes that a program sends: statements, transactions, connections
+//! and requests.
 
 use std::collections::HashMap;
 
 /// The first line of each statement is `-- "SCHEMA".NAME`.
 const STATEMENT: &[u8] = b"-- \"";
 
-/// The named statements of one connection. Such a step begins when it is bound, and not when its text is sent.
+/// The prepared statements of one connection. Such a step begins at Bind, not at Parse.
 #[derive(Default)]
 pub(super) struct Prepared(HashMap<Vec<u8>, String>);
 
@@ -17,7 +18,7 @@ impl Prepared {
     }
 }
 
-/// The messages of that kind in Postgres's protocol: the place of each, and its first two texts.
+/// The offset and the first two strings of each Postgres protocol message of type `kind`.
 fn messages(bytes: &[u8], kind: u8) -> impl Iterator<Item = (usize, &[u8], &[u8])> {
     let next = |&at: &usize| {
         let length = u32::from_be_bytes(*bytes.get(at + 1..)?.first_chunk()?);
@@ -38,7 +39,7 @@ fn step_of(statement: &[u8]) -> Option<String> {
     Some(name.map(|&byte| char::from(byte)).collect())
 }
 
-/// The steps that begin in these bytes, in their order. A step that is cut in two by the network is missed.
+/// The steps that begin in these bytes, in order. A step that is split between two reads is missed.
 pub(super) fn begun_in(bytes: &[u8], prepared: &Prepared) -> Vec<String> {
     let mut found: Vec<(usize, String)> = Vec::new();
     if is_start(bytes) {
@@ -85,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_named_statement_is_a_step_when_it_is_bound() {
+    fn a_prepared_statement_is_a_step_when_it_is_bound() {
         let parse = b"P\0\0\0\x1bs1\0-- \"outbox\".claim\0\0\0";
         let mut prepared = Prepared::default();
         prepared.learn(parse);
@@ -94,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_are_known_by_their_texts_in_order() {
+    fn steps_are_recognized_by_their_text_in_order() {
         let bytes =
             b"Q\0\0\0\x09BEGIN\0P\0\0\0\x09\0-- \"outbox\".claim_groups\nWITH Q\0\0\0\x0bCOMMIT\0";
         assert_eq!(begun_in(bytes), ["begin", "claim_groups", "commit"]);

@@ -1,4 +1,4 @@
-//! An event bus of a test's own on the local stack.
+//! A temporary event bus on the local stack.
 
 use aws_sdk_eventbridge::Client;
 use aws_sdk_eventbridge::types::Target;

@@ -1,4 +1,5 @@
-//! An event source mapping in miniature: receive a batch, invoke a function with it, and delete what it did not report.
+//! A minimal event source mapping. It receives a batch, invokes a function, and deletes the
+//! messages that didn't fail.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,20 +13,20 @@ use crate::runtime::Function;
 /// How long an invocation may take.
 const MINUTE: Duration = Duration::from_mins(1);
 
-/// What became of a batch, by the bodies of its messages, in order of arrival.
+/// The outcome of a batch, as message bodies in order of arrival.
 #[derive(Debug)]
 pub struct Polled {
-    /// Those that the function did not report: they were deleted.
+    /// The messages that succeeded and were deleted.
     pub done: Vec<String>,
-    /// Those that it reported: they are delivered again.
+    /// The messages in `batchItemFailures`, which will be redelivered.
     pub reported: Vec<String>,
 }
 
 impl Queue {
-    /// Receives one batch and has the function consume it. None if nothing came.
+    /// Receives one batch and invokes the function with it. Returns `None` if no message arrived.
     ///
     /// # Panics
-    /// If the function fails as a whole, or reports what was not in the batch.
+    /// If the invocation fails, or reports a message that was not in the batch.
     pub async fn poll(&self, function: &Function) -> Option<Polled> {
         let messages = self.receive_batch().await;
         if messages.is_empty() {
@@ -50,12 +51,12 @@ impl Queue {
         })
     }
 
-    /// Sends a body without attributes, as somebody who is not the relay.
+    /// Sends a body without attributes, like a sender other than the relay.
     pub async fn send_foreign(&self, body: &str) {
         self.client.send_message().queue_url(&self.url).message_body(body).send().await.unwrap();
     }
 
-    /// The bodies of what is in it, deleted; none if nothing comes within a second.
+    /// Receives and deletes one batch, and returns its bodies. It waits up to a second.
     pub async fn bodies(&self) -> Vec<String> {
         let messages = self.receive_batch().await;
         if !messages.is_empty() {
@@ -64,7 +65,7 @@ impl Queue {
         messages.into_iter().map(|message| message.body.unwrap_or_default()).collect()
     }
 
-    /// Whether nothing is in it, neither to be received nor received and not deleted.
+    /// Whether the queue has no visible and no in-flight messages.
     pub async fn is_drained(&self) -> bool {
         let get = self.client.get_queue_attributes().queue_url(&self.url);
         let got = get.attribute_names(QueueAttributeName::All).send().await.unwrap();

@@ -1,4 +1,4 @@
-//! The Runtime API, and as much of the Extensions API as a function needs that wants to hear of SIGTERM.
+//! The Runtime API, and the part of the Extensions API that a function needs to receive SIGTERM.
 
 use std::collections::HashMap;
 use std::future;
@@ -15,10 +15,10 @@ use uuid::Uuid;
 
 use crate::http::{Dropped, Response, Server, respond};
 
-/// What the function answers an event with, or the error that it reports.
+/// The function's response, or the error that it reports.
 type Answer = Result<Bytes, Bytes>;
 
-/// What both sides share: events on their way to the function, and answers on their way back.
+/// The channels that carry events to the function and responses back to the test.
 pub(crate) struct Api {
     events: mpsc::UnboundedSender<Event>,
     next_event: tokio::sync::Mutex<mpsc::UnboundedReceiver<Event>>,
@@ -88,7 +88,7 @@ impl Api {
     fn answer(&self, request_id: &str, answer: Answer) -> Response {
         match self.answers().remove(request_id) {
             Some(sender) => {
-                // Nobody waits any more where a test has dropped its invocation.
+                // The receiver is gone if the test dropped its invocation.
                 let _ = sender.send(answer);
                 respond(202, r#"{"status":"OK"}"#)
             }
@@ -105,7 +105,7 @@ const ARN: &str = "arn:aws:lambda:us-east-1:000000000000:function:test";
 
 const TRACE_ID: &str = "Root=1-5759e988-bd862e3fe1be46a994272793;Parent=53995c3f42cd8ad8;Sampled=1";
 
-/// Serves the function there.
+/// Serves the API on `socket`.
 pub(super) fn start(socket: TcpSocket, api: &Arc<Api>) -> Server {
     let api = Arc::clone(api);
     Server::start(socket, move |request| serve(request, Arc::clone(&api)))
@@ -120,7 +120,7 @@ async fn serve(request: Request<Incoming>, api: Arc<Api>) -> Result<Response, Dr
         (Method::POST, ["runtime", "invocation", id, "response"]) => api.answer(id, Ok(body)),
         (Method::POST, ["runtime", "invocation", id, "error"]) => api.answer(id, Err(body)),
         (Method::POST, ["extension", "register"]) => register(),
-        // An extension that asks for no kind of event waits for ever.
+        // An extension that registered for no events waits forever.
         (Method::GET, ["extension", "event", "next"]) => future::pending().await,
         _ => respond(404, "no such call"),
     })

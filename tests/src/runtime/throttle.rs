@@ -33,7 +33,7 @@ impl Throttle {
         let (end, ended) = mpsc::channel();
         let thread = thread::spawn(move || {
             if memory_mb < MB_OF_A_CORE {
-                ration(pid, &stats, PERIOD * memory_mb / MB_OF_A_CORE, &ended);
+                enforce_quota(pid, &stats, PERIOD * memory_mb / MB_OF_A_CORE, &ended);
             } else {
                 _ = kill_process(pid, Signal::CONT);
                 _ = ended.recv();
@@ -54,8 +54,8 @@ impl Drop for Throttle {
     }
 }
 
-/// Returns at `ended`, or when the process is gone.
-fn ration(pid: Pid, stats: &File, quota: Duration, ended: &Receiver<()>) {
+/// Enforces the quota until `ended` fires or the process is gone.
+fn enforce_quota(pid: Pid, stats: &File, quota: Duration, ended: &Receiver<()>) {
     let Some(used) = cpu_time(stats) else { return };
     // An event arrives at any moment of a period.
     let refill_at = Instant::now() + PERIOD.mul_f64(fastrand::f64());
@@ -74,7 +74,7 @@ fn ration(pid: Pid, stats: &File, quota: Duration, ended: &Receiver<()>) {
     }
 }
 
-/// That of the main thread, on which our functions do their work.
+/// The CPU time of the main thread, on which our functions do their work.
 fn cpu_time(stats: &File) -> Option<Duration> {
     let mut line = [0; 64];
     let length = stats.read_at(&mut line, 0).ok()?;
