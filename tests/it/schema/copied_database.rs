@@ -9,7 +9,7 @@ use url::Url;
 use crate::cli::{command, outbox, sentence};
 use crate::database::roles::{connect_as, refused};
 
-/// Every privilege of the outbox, with those that are there without a GRANT.
+/// Lists every privilege on the outbox's objects, including the defaults that need no GRANT.
 const PRIVILEGES: &str = "
     SELECT string_agg(of || ' ' || coalesce(r.rolname, 'PUBLIC') || ' ' || a.privilege_type, E'\\n'
                       ORDER BY of, r.rolname, a.privilege_type)
@@ -40,7 +40,7 @@ async fn dump(db: &Database, options: &[&str]) -> String {
     text.lines().filter(|line| !line.starts_with('\\')).collect::<Vec<_>>().join("\n")
 }
 
-/// A copy as managed providers advise to make it.
+/// Copies the database with `--no-owner --no-acl`, as managed providers advise.
 async fn restored_without_privileges(db: &Database) -> Database {
     let copy = Database::empty().await;
     copy.run(&dump(db, &["--no-owner", "--no-acl"]).await).await;
@@ -48,7 +48,7 @@ async fn restored_without_privileges(db: &Database) -> Database {
     copy
 }
 
-/// What `outbox status` finds, by code.
+/// The codes of the problems that `outbox status` reports.
 async fn problems(url: &str) -> Vec<String> {
     let ended = outbox(url, &["status", "--output", "json"]).await;
     let status: Value = serde_json::from_str(&ended.stdout).expect(&ended.output);
@@ -57,7 +57,7 @@ async fn problems(url: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_restore_without_privileges_is_found_for_each_role_and_migrate_gives_them_back() {
+async fn a_restore_without_privileges_is_reported_to_each_role_and_repaired_by_migrate() {
     let db = Database::fresh().await;
     let copy = restored_without_privileges(&db).await;
     for role in ["relay", "purge", "admin", "producer", "consumer"] {
@@ -86,9 +86,8 @@ async fn a_restore_without_privileges_is_found_for_each_role_and_migrate_gives_t
     assert_eq!(problems(&admin).await, [""; 0]);
 }
 
-/// Some of them, as when somebody has revoked them.
 #[tokio::test]
-async fn a_single_right_that_is_lost_comes_back_and_only_that_is_granted() {
+async fn migrate_repairs_only_the_privileges_that_were_changed() {
     let db = Database::fresh().await;
     let before = db.value::<String>(PRIVILEGES).await;
     db.run("REVOKE DELETE ON outbox.message FROM outbox_admin").await;
@@ -102,7 +101,7 @@ async fn a_single_right_that_is_lost_comes_back_and_only_that_is_granted() {
 }
 
 #[tokio::test]
-async fn the_migrations_alone_give_all_rights_and_close_what_runs_with_its_owners() {
+async fn the_migrations_grant_all_privileges_and_leave_no_security_definer_public() {
     let db = Database::empty().await;
     for migration in migrations(&Schema::default()) {
         db.run(&migration.sql).await;
@@ -128,7 +127,7 @@ async fn a_full_dump_and_a_dump_of_the_data_both_restore_the_payloads() {
     }
 }
 
-/// Rows as a subscription copies them: no sequence is.
+/// Copies the rows but not the sequences, as logical replication does.
 async fn replicated(db: &Database) -> Database {
     let copy = Database::fresh().await;
     let tables = ["message", "audit", "run"].map(|table| format!("--table=outbox.{table}"));
@@ -143,10 +142,10 @@ async fn replicated(db: &Database) -> Database {
 const ENQUEUE: &str = "SELECT outbox.enqueue('orders', 't', '{}', message_group => 'g')";
 
 #[tokio::test]
-async fn ids_behind_the_rows_are_found_and_migrate_puts_them_ahead() {
+async fn a_sequence_behind_its_rows_is_reported_and_migrate_advances_it() {
     let db = Database::fresh().await;
     db.insert(100, "'orders'", "'g'").await;
-    // Of the first rows no trace is left, so that the low ids are free and no INSERT fails.
+    // Once the first rows are purged, their ids are free and no INSERT fails.
     for purged in ["false", "id <= 97", "id <> 98"] {
         db.run(&format!("DELETE FROM outbox.message WHERE {purged}")).await;
         let copy = replicated(&db).await;
@@ -165,7 +164,7 @@ async fn ids_behind_the_rows_are_found_and_migrate_puts_them_ahead() {
 
 /// Every `status` makes this check, and JIT would cost it a quarter of a second.
 #[tokio::test]
-async fn the_check_of_the_ids_runs_without_jit() {
+async fn the_sequence_check_runs_without_jit() {
     let db = Database::fresh().await;
     db.run(
         "DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET jit = on', current_database()); END $$;
@@ -179,9 +178,9 @@ async fn the_check_of_the_ids_runs_without_jit() {
     assert_eq!(repairs.ids[0].of, "jit off");
 }
 
-/// All messages were sent and purged, and what is left of the old database is what its operators did.
+/// All messages were sent and purged, so only the audit rows show that the sequences were reset.
 #[tokio::test]
-async fn the_ids_of_an_audit_that_are_behind_put_those_of_the_messages_ahead_too() {
+async fn an_audit_sequence_that_is_behind_makes_migrate_advance_the_message_ids_too() {
     let db = Database::fresh().await;
     assert_eq!(outbox(&db.url(), &["pause", "--reason", "r"]).await.code, Some(0));
     let copy = replicated(&db).await;
@@ -191,9 +190,9 @@ async fn the_ids_of_an_audit_that_are_behind_put_those_of_the_messages_ahead_too
     assert!(copy.value::<i64>(ENQUEUE).await > 1_000);
 }
 
-/// A login that only watches was let into the schema before anybody mended the rest.
+/// A monitoring login got USAGE on the schema before the other privileges were repaired.
 #[tokio::test]
-async fn a_login_that_watches_the_schema_keeps_no_role_out_of_it() {
+async fn a_grant_to_a_monitoring_login_does_not_prevent_the_repair_of_schema_usage() {
     let db = Database::fresh().await;
     let watcher = db.url_as("pg_monitor").await;
     let login = Url::parse(&watcher).unwrap().username().to_owned();
@@ -204,9 +203,9 @@ async fn a_login_that_watches_the_schema_keeps_no_role_out_of_it() {
     assert!(db.value::<bool>(usage).await);
 }
 
-/// People's own tables land in the schema when the login has its name.
+/// An application's tables end up in the schema if its login is also named `outbox`.
 #[tokio::test]
-async fn tables_that_are_not_the_outboxs_keep_their_ids() {
+async fn migrate_does_not_advance_the_sequences_of_other_tables() {
     let db = Database::fresh().await;
     db.run("CREATE TABLE outbox.early (id smallint GENERATED ALWAYS AS IDENTITY)").await;
     db.run("INSERT INTO outbox.early DEFAULT VALUES").await;
@@ -218,9 +217,9 @@ async fn tables_that_are_not_the_outboxs_keep_their_ids() {
     assert_eq!(db.value::<i64>(next).await, 2);
 }
 
-/// The page's statements for two outboxes on one server.
+/// Uses the manual's statements for two outboxes on one server.
 #[tokio::test]
-async fn an_outbox_that_is_kept_apart_stays_so_after_migrate() {
+async fn a_schema_restricted_to_one_login_stays_restricted_after_migrate() {
     let db = Database::fresh().await;
     let (own, other) = (db.url_as("outbox_producer").await, db.url_as("outbox_producer").await);
     let login = Url::parse(&own).unwrap().username().to_owned();
@@ -257,9 +256,9 @@ async fn at_version_8() -> Database {
     db
 }
 
-/// An outbox of before version 11, whose logins have `outbox_producer` and are consumers, too.
+/// Before version 11, consumers used the role `outbox_producer`.
 #[tokio::test]
-async fn producers_of_before_receive_after_the_upgrade_until_it_is_revoked() {
+async fn old_producers_can_use_the_inbox_after_the_upgrade_until_that_is_revoked() {
     let db = at_version_8().await;
     let receive = "SELECT outbox.receive('billing', gen_random_uuid())";
     let client = connect_as(&db, "outbox_producer").await;
@@ -273,7 +272,7 @@ async fn producers_of_before_receive_after_the_upgrade_until_it_is_revoked() {
 }
 
 #[tokio::test]
-async fn old_producers_still_receive_after_a_restore_before_or_after_the_upgrade() {
+async fn old_producers_can_use_the_inbox_after_a_restore_before_or_after_the_upgrade() {
     let db = at_version_8().await;
     let before = restored_without_privileges(&db).await;
     assert_eq!(outbox(&db.url(), &["migrate"]).await.code, Some(0));
@@ -287,7 +286,7 @@ async fn old_producers_still_receive_after_a_restore_before_or_after_the_upgrade
 }
 
 #[tokio::test]
-async fn a_manual_grant_after_a_restore_keeps_no_role_out_of_the_schema() {
+async fn a_manual_grant_after_a_restore_does_not_prevent_the_repair_of_schema_usage() {
     let db = Database::fresh().await;
     let copy = restored_without_privileges(&db).await;
     let url = Url::parse(&copy.url_as("outbox_producer").await).unwrap();

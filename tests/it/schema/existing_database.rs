@@ -8,19 +8,19 @@ use crate::function::set_up;
 use crate::schema::upgrade::{client_program, run_psql};
 
 #[tokio::test]
-async fn a_new_install_serves_the_everyday_commands() {
+async fn the_everyday_commands_work_after_a_new_install() {
     let team = Team::new().await;
     team.outbox("owner", "migrate").await;
-    team.has_a_usual_day().await;
+    team.run_everyday_commands().await;
 }
 
 #[tokio::test]
-async fn an_upgrade_from_the_first_release_serves_the_everyday_commands() {
+async fn the_everyday_commands_work_after_an_upgrade_from_the_first_release() {
     upgrade_from(8).await;
 }
 
 #[tokio::test]
-async fn an_upgrade_from_version_19_serves_the_everyday_commands() {
+async fn the_everyday_commands_work_after_an_upgrade_from_version_19() {
     upgrade_from(19).await;
 }
 
@@ -34,11 +34,11 @@ async fn upgrade_from(version: i32) {
     team.sql("owner", &format!("{as_installed}; TRUNCATE public.trusted_role")).await;
     team.nightly_dump().await;
     team.outbox("owner", "migrate").await;
-    team.has_a_usual_day().await;
+    team.run_everyday_commands().await;
 }
 
 #[tokio::test]
-async fn a_table_without_a_policy_is_named_by_doctor_and_by_the_purge_that_it_stops() {
+async fn a_missing_row_security_policy_is_reported_by_purge_and_doctor() {
     let team = Team::new().await;
     team.outbox("owner", "migrate").await;
     team.sql("app", "SELECT outbox.enqueue('orders', 't', 'p')").await;
@@ -50,14 +50,14 @@ async fn a_table_without_a_policy_is_named_by_doctor_and_by_the_purge_that_it_st
     assert!(purged.code == Some(1) && names_cause, "{}", purged.output);
     let checked = team.try_outbox("operator", "doctor --as purge").await;
     assert_eq!(checked.code, Some(1), "{}", checked.output);
-    let cure =
+    let fix =
         "CREATE POLICY outbox_admin_sees_all ON outbox.archive_upload TO outbox_admin USING (true)";
-    assert!(checked.output.contains(cure), "{}", checked.output);
-    team.sql("owner", cure).await;
+    assert!(checked.output.contains(fix), "{}", checked.output);
+    team.sql("owner", fix).await;
     team.outbox("operator", "purge").await;
 }
 
-/// In a serializable transaction, a write that meets another's change of the same row fails with 40001.
+/// In a serializable transaction, a concurrent update of the same row fails with 40001.
 #[tokio::test]
 async fn the_programs_write_with_read_committed_whatever_the_default() {
     let team = Team::new().await;
@@ -92,7 +92,7 @@ impl Team {
         Self { db, endpoint: Endpoint::start(), bucket }
     }
 
-    async fn has_a_usual_day(&self) {
+    async fn run_everyday_commands(&self) {
         assert_eq!(self.outbox("owner", "migrate --check").await, "up to date\n");
         let order = "INSERT INTO outbox.orders (customer) VALUES ('eve');
                      SELECT outbox.enqueue('orders', 't', 'sent', 'eve'), outbox.enqueue('orders', 't', 'redriven');

@@ -1,8 +1,9 @@
-//! An outbox knows whose it is, and where its data went.
+//! An outbox's identity: its id, the source that it belongs to, and the S3 locations that hold its
+//! data.
 
 mod copies;
-mod places;
-mod rivals;
+mod duplicate_sources;
+mod s3_locations;
 
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::proxy::Proxy;
@@ -16,13 +17,14 @@ use crate::function::sources::{add_tenant, enqueue, for_sources, n_unsent, tenan
 
 const ARCHIVE: &str = "s3://my-bucket/archive/acme";
 
-/// A catalogue, and its tenants' topics.
+/// A database with a catalogue of tenants, and the endpoint that their relays send to.
 struct Fleet {
     db: Database,
     endpoint: Endpoint,
 }
 
-/// What an outbox has recorded.
+/// An outbox's `identity_history`. The `unsure_` fields are inherited, and may belong to the outbox
+/// that it was copied from.
 #[derive(Debug, PartialEq, Eq)]
 struct Past {
     id: Uuid,
@@ -36,7 +38,7 @@ impl Fleet {
         Self { db: tenants(names).await, endpoint: Endpoint::start() }
     }
 
-    /// Its source acme has an id and an archive.
+    /// A fleet with the source `acme`, which has recorded an id and an archive.
     async fn with_acme() -> (Self, Past) {
         let fleet = Self::unused(&["acme"]).await;
         fleet.drain("acme").await;
@@ -45,7 +47,7 @@ impl Fleet {
         (fleet, acme)
     }
 
-    /// Replaces the list. Each source is a name, a database and a schema.
+    /// Replaces the catalogue's sources. Each is a name, a database and a schema.
     async fn list(&self, sources: &[(&str, &Database, &str)]) {
         self.db.run("DELETE FROM public.tenant").await;
         for (name, db, schema) in sources {
@@ -115,7 +117,7 @@ async fn past(db: &Database, schema: &str) -> Past {
 }
 
 #[tokio::test]
-async fn a_renamed_source_keeps_its_past_and_the_next_owner_of_its_name_gets_none() {
+async fn a_renamed_source_keeps_its_history_and_a_new_source_with_its_old_name_inherits_none() {
     let (fleet, acme) = Fleet::with_acme().await;
     fleet.db.run("ALTER SCHEMA acme RENAME TO globex").await;
     fleet.list(&[("globex", &fleet.db, "globex")]).await;
@@ -128,7 +130,7 @@ async fn a_renamed_source_keeps_its_past_and_the_next_owner_of_its_name_gets_non
 }
 
 #[tokio::test]
-async fn two_sources_that_swap_their_names_wait_for_migrate_and_keep_their_own_pasts() {
+async fn two_sources_that_swap_names_wait_for_migrate_and_keep_their_own_histories() {
     let (fleet, acme) = Fleet::with_acme().await;
     add_tenant(&fleet.db, "globex").await;
     let relay = fleet.function("relay", "outbox_relay").await;
@@ -138,8 +140,8 @@ async fn two_sources_that_swap_their_names_wait_for_migrate_and_keep_their_own_p
     enqueue(&fleet.db, "acme", 1).await;
     assert!(relay.invoke(&json!({}), MINUTE).await.is_err());
     for args in ["status", "migrate --check"] {
-        let said = fleet.outbox(&format!("{args} --source acme"), 1).await;
-        assert!(said.contains("new name with `outbox --source acme migrate`"), "{said}");
+        let output = fleet.outbox(&format!("{args} --source acme"), 1).await;
+        assert!(output.contains("new name with `outbox --source acme migrate`"), "{output}");
     }
     assert_eq!(n_unsent(&fleet.db, "acme").await, 1);
     fleet.outbox("migrate", 0).await;

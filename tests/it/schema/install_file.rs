@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 use crate::repository::markdown::page;
 use crate::schema::upgrade::{at_version, client_program};
 
-/// The last migration of a release, and a checksum of all up to it.
+/// The number of the last released migration, and a checksum of all migrations up to it.
 const RELEASED: (usize, &str) = (21, "de3464bba51d1f3153b3e96ac6548954");
 
 #[test]
@@ -66,7 +66,7 @@ async fn the_expected_catalog_is_current() {
 }
 
 #[tokio::test]
-async fn migrate_closes_exactly_the_functions_that_a_new_install_closes() {
+async fn migrate_revokes_the_same_functions_from_public_as_a_new_install() {
     let db = Database::fresh().await;
     let closed = "SELECT ARRAY(SELECT oid::regprocedure::text FROM pg_proc WHERE pronamespace = 'outbox'::regnamespace
                                AND NOT has_function_privilege('public', oid, 'EXECUTE') ORDER BY 1)";
@@ -77,7 +77,7 @@ async fn migrate_closes_exactly_the_functions_that_a_new_install_closes() {
 }
 
 #[tokio::test]
-async fn every_definer_function_fixes_its_search_path_and_is_closed_to_public() {
+async fn every_security_definer_function_sets_its_search_path_and_is_revoked_from_public() {
     let unsafe_ones = "SELECT ARRAY(
         SELECT proname::text FROM pg_proc WHERE pronamespace = 'outbox'::regnamespace AND prosecdef
         AND (has_function_privilege('public', oid, 'EXECUTE')
@@ -85,7 +85,8 @@ async fn every_definer_function_fixes_its_search_path_and_is_closed_to_public() 
     assert_eq!(Database::fresh().await.value::<Vec<String>>(unsafe_ones).await, [""; 0]);
 }
 
-/// An upgrade differs in one thing only: its producers may still receive, because their logins may be consumers too.
+/// One difference is allowed: after an upgrade, producers may still use the inbox, because their
+/// logins may be consumers too.
 pub(crate) async fn assert_same_as_a_new_install(upgraded: &Database) {
     let installed = Database::fresh().await;
     installed

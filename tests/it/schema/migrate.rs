@@ -7,7 +7,7 @@ use tokio_postgres::Client;
 use crate::schema::upgrade::{at_version, psql};
 
 #[tokio::test]
-async fn migrate_applies_what_is_missing_and_then_nothing() {
+async fn migrate_applies_the_pending_migrations_and_is_idempotent() {
     let db = Database::empty().await;
     let mut client = db.connect().await;
     let schema = Schema::default();
@@ -20,7 +20,7 @@ async fn migrate_applies_what_is_missing_and_then_nothing() {
 }
 
 #[tokio::test]
-async fn two_programs_that_migrate_at_once_make_one_outbox() {
+async fn two_concurrent_migrates_apply_each_migration_once() {
     let db = Database::empty().await;
     let (mut one, mut two) = (db.connect().await, db.connect().await);
     let schema = Schema::default();
@@ -28,9 +28,9 @@ async fn two_programs_that_migrate_at_once_make_one_outbox() {
     assert_eq!(one.unwrap().len() + two.unwrap().len(), migrations(&schema).len());
 }
 
-/// The files are plain SQL: a database administrator may apply them by hand, the first ones or all.
+/// The files are plain SQL, so an administrator may apply some or all of them by hand.
 #[tokio::test]
-async fn an_outbox_that_psql_made_is_taken_over_as_it_is() {
+async fn migrate_continues_after_migrations_that_were_applied_by_hand() {
     let files = migrations(&Schema::default());
     for n_by_hand in [1, files.len()] {
         let db = Database::empty().await;
@@ -49,7 +49,8 @@ async fn an_outbox_that_psql_made_is_taken_over_as_it_is() {
     }
 }
 
-/// A migration may lock the table; who enqueues meanwhile waits, and knows nothing of another index, column or function.
+/// A migration may lock the table. An enqueue that began on the old schema then waits, and finishes
+/// on the new one.
 #[tokio::test]
 async fn an_enqueue_that_waits_for_a_migration_succeeds() {
     let db = Database::empty().await;
@@ -61,7 +62,7 @@ async fn an_enqueue_that_waits_for_a_migration_succeeds() {
     let enqueue = "SELECT outbox.enqueue('orders', 'order.placed.v1', '{}')";
     let mut n_locking = 0;
     for (before, Migration { name, sql }) in (0_i64..).zip(&files[3..]) {
-        let in_its_first_call = db.connect().await;
+        let new_session = db.connect().await;
         let enqueue_in = async |session: &Client| session.query_one(enqueue, &[]).await;
         enqueue_in(&producer).await.unwrap();
         let migrating = client.transaction().await.unwrap();
@@ -69,7 +70,7 @@ async fn an_enqueue_that_waits_for_a_migration_succeeds() {
         let locks = "SELECT FROM pg_locks WHERE pid = pg_backend_pid() AND mode = 'AccessExclusiveLock' \
                      AND relation = 'outbox.message'::regclass";
         let is_locked = !migrating.query(locks, &[]).await.unwrap().is_empty();
-        let at_last = async {
+        let commit = async {
             if is_locked {
                 db.lock_waits(2).await;
                 n_locking += 1;
@@ -77,16 +78,16 @@ async fn an_enqueue_that_waits_for_a_migration_succeeds() {
             migrating.commit().await.unwrap();
         };
         let (warm, cold, ()) =
-            tokio::join!(enqueue_in(&producer), enqueue_in(&in_its_first_call), at_last);
+            tokio::join!(enqueue_in(&producer), enqueue_in(&new_session), commit);
         assert!(warm.is_ok() && cold.is_ok(), "{name}: {warm:?}, {cold:?}");
         assert_eq!(db.count("pending").await, 3 * (before + 1));
     }
     assert!(n_locking > 0, "no migration locked the table");
 }
 
-/// In a database of another encoding, one message with a character that it lacks would fail every claim or mark.
+/// One message with a character that the encoding lacks would fail every claim or mark.
 #[tokio::test]
-async fn a_database_of_another_encoding_is_refused() {
+async fn a_database_that_is_not_utf8_is_refused() {
     let db =
         Database::with("TEMPLATE template0 ENCODING 'SQL_ASCII' LC_COLLATE 'C' LC_CTYPE 'C'").await;
     let error = migrate(&mut db.connect().await, &Schema::default()).await.unwrap_err();
@@ -94,7 +95,7 @@ async fn a_database_of_another_encoding_is_refused() {
 }
 
 #[tokio::test]
-async fn a_failed_migration_says_what_the_server_said() {
+async fn a_failed_migration_reports_the_servers_error() {
     let db = Database::empty().await;
     db.run("CREATE SCHEMA outbox; CREATE TABLE outbox.message (id int)").await;
     let error = migrate(&mut db.connect().await, &Schema::default()).await.unwrap_err().to_string();
@@ -109,13 +110,13 @@ async fn a_program_refuses_a_database_without_outbox_or_of_another_version() {
     assert!(error.to_string().contains("outbox migrate"), "{error}");
 
     migrate(&mut db.connect().await, &Schema::default()).await.unwrap();
-    become_version(&db, 999, 999).await;
+    set_version(&db, 999, 999).await;
     let error = db.store().check_version().await.unwrap_err().to_string();
     assert!(error.contains("999") && error.contains("newer program"), "{error}");
 }
 
-/// As a migration does that this program does not know.
-async fn become_version(db: &Database, version: i32, serves_since: i32) {
+/// Sets the schema's version and the oldest version that it supports, as a future migration would.
+async fn set_version(db: &Database, version: i32, serves_since: i32) {
     for (function, number) in [("schema_version", version), ("serves_since", serves_since)] {
         db.run(&format!(
             "CREATE OR REPLACE FUNCTION outbox.{function}() RETURNS integer LANGUAGE sql IMMUTABLE RETURN {number}"
@@ -124,24 +125,24 @@ async fn become_version(db: &Database, version: i32, serves_since: i32) {
     }
 }
 
-/// The order of an upgrade: first the migration, then the functions, one after the other.
+/// An upgrade migrates the database first, and deploys the functions afterwards.
 #[tokio::test]
-async fn a_program_goes_on_with_a_newer_outbox_that_says_it_still_serves_it() {
+async fn a_program_accepts_a_newer_schema_that_still_supports_its_version() {
     let db = Database::fresh().await;
     let this = outbox_store::SCHEMA_VERSION;
     for (serves_since, is_served) in [(this - 1, true), (this, true), (this + 1, false)] {
-        become_version(&db, this + 1, serves_since).await;
+        set_version(&db, this + 1, serves_since).await;
         let checked = db.store().check_version().await;
         assert_eq!(checked.is_ok(), is_served, "{checked:?}");
     }
-    become_version(&db, this - 1, this - 1).await;
+    set_version(&db, this - 1, this - 1).await;
     let error = db.store().check_version().await.unwrap_err().to_string();
     assert!(error.contains("run `outbox migrate`"), "{error}");
 }
 
 /// A file that is applied with psql alone never leaves producers waiting behind an open transaction.
 #[tokio::test]
-async fn a_new_migration_gives_up_a_lock_by_itself() {
+async fn migrations_after_version_8_set_their_own_lock_timeout() {
     let files = migrations(&Schema::default());
     for Migration { name, sql } in &files[8..] {
         assert!(sql.contains("lock_timeout = '3s';"), "{name}");

@@ -1,23 +1,24 @@
-//! sql/migrate-in/README.md: old outboxes whose producers write on as before, through a view, and whose backlog is moved.
+//! Moving from another outbox (sql/migrate-in/README.md). A view replaces the old table, so
+//! producers don't change, and the backlog is imported.
 
 use outbox_tests::Database;
 use tokio_postgres::error::DbError;
 
-mod back;
 mod debezium;
 mod hand_made;
 mod import;
-mod numbers;
-mod rights;
+mod numeric_ids;
+mod privileges;
 mod switch;
+mod switch_back;
 mod upgrade;
 
-/// A shape of an old outbox, with the names that its files have.
+/// A kind of old outbox table, with the names that its scripts use.
 #[derive(Clone, Copy)]
 pub(crate) struct Shape {
-    /// Its files in sql/migrate-in, without what follows.
+    /// The prefix of its scripts in sql/migrate-in.
     file: &'static str,
-    /// As its file has it.
+    /// The table's name, as the scripts spell it.
     table: &'static str,
     old_table: &'static str,
     create: &'static str,
@@ -28,7 +29,7 @@ pub(crate) struct Shape {
     import: &'static str,
 }
 
-/// As the documentation of Debezium's event router has it, without the columns that are optional.
+/// The table from the documentation of Debezium's event router, without the optional columns.
 pub(crate) const ROUTER: Shape = Shape {
     file: "debezium",
     table: "public.outboxevent",
@@ -42,7 +43,7 @@ pub(crate) const ROUTER: Shape = Shape {
     import: "migrate_in.import_outboxevent(since => '-infinity', most => ",
 };
 
-/// As the Quarkus extension of Debezium makes it.
+/// The table that Debezium's Quarkus extension creates.
 pub(crate) const QUARKUS: Shape = Shape {
     create: "CREATE TABLE public.outboxevent (id uuid NOT NULL PRIMARY KEY, aggregatetype varchar(255) NOT NULL,
              aggregateid varchar(255) NOT NULL, type varchar(255) NOT NULL, \"timestamp\" timestamp NOT NULL,
@@ -84,16 +85,16 @@ impl Shape {
         self.file == "debezium"
     }
 
-    /// A file of it, as `psql -1` runs it.
+    /// The script for `step`, in one transaction, as `psql -1` runs it.
     pub(crate) fn sql(self, step: &str) -> String {
         file(&format!("{}{step}", self.file))
     }
 
-    /// A database with the old table, and all that is there before the switch.
+    /// A database that is ready for the switch: it has the old table, the functions and the routes.
     pub(crate) async fn prepared(self) -> Database {
         let db = Database::fresh().await;
         db.run(self.create).await;
-        // They change nothing, and can be run again.
+        // These scripts are idempotent.
         for _ in 0..2 {
             db.run(&file("common")).await;
             db.run(&self.sql("")).await;
@@ -111,14 +112,14 @@ impl Shape {
         db
     }
 
-    /// The same, and the name of the table is that of the view.
+    /// A database in which the view has replaced the old table.
     pub(crate) async fn switched(self) -> Database {
         let db = self.prepared().await;
         db.run(&self.sql("-switch")).await;
         db
     }
 
-    /// An INSERT of `n` rows with the payloads `{"n":1}` and so on, all of one message group.
+    /// An INSERT of rows with the payloads `{"n":first}` to `{"n":last}`, all in one group.
     pub(crate) fn insert(self, first: i64, last: i64) -> String {
         let Self { table, id, message_type, payload, created_at, .. } = self;
         let aggregate = if self.is_debezium() { ", aggregatetype, aggregateid" } else { "" };
@@ -131,9 +132,10 @@ impl Shape {
         )
     }
 
-    /// As many rows before the switch, each in a transaction of its own, which is how most are written.
+    /// Inserts `n` rows into the old table, one per transaction, as most producers do.
     pub(crate) async fn write_before(self, db: &Database, n: i64) {
-        // Debezium's documentation has the time as optional, and without it there is only the place in the table.
+        // Debezium's timestamp column is optional. Without it, only the rows' physical order is
+        // known.
         let insert = |i| {
             let sql = self.insert(i, i);
             if self.create.contains("timestamp") {
@@ -147,7 +149,7 @@ impl Shape {
         }
     }
 
-    /// Imports the backlog by the statement that the page gives.
+    /// Imports the backlog in batches of `most`, with the manual's statement.
     pub(crate) async fn import(self, db: &Database, most: i64) {
         let import = self.import;
         db.run(&format!("DO $$ BEGIN WHILE {import}{most}) > 0 LOOP COMMIT; END LOOP; END $$"))
@@ -161,7 +163,7 @@ fn file(name: &str) -> String {
     format!("BEGIN; {sql}; COMMIT")
 }
 
-/// What a statement fails with.
+/// Runs a statement that must fail, and returns its error.
 pub(crate) async fn failure(client: &tokio_postgres::Client, sql: &str) -> DbError {
     let error = client.batch_execute(sql).await.expect_err(sql).as_db_error().unwrap().clone();
     client.batch_execute("ROLLBACK").await.unwrap();

@@ -1,4 +1,5 @@
-//! The rows, archives and large bodies of each release can be replayed and erased whole after an upgrade.
+//! The rows, archives and large bodies of each release can be replayed and completely erased after
+//! an upgrade.
 //!
 //! They are written here as those releases wrote them. Don't update them when a format changes.
 
@@ -16,30 +17,31 @@ const IDS: std::ops::RangeInclusive<u8> = 1..=6;
 const HEADERS: &str = r#"{"weight": 1.50}"#;
 const TRACEPARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
-/// Since this version, an outbox records its places, and a line may have the payload's size.
+/// Since this version, an outbox records its S3 locations, and an archive line may have the
+/// payload's size.
 const THIRD_RELEASE: usize = 19;
 
 #[tokio::test]
-async fn the_data_of_the_first_release_opens_whole() {
-    opens_whole(8, None).await;
+async fn the_data_of_the_first_release_can_be_replayed_and_erased() {
+    assert_replays_and_erases(8, None).await;
 }
 
 #[tokio::test]
-async fn the_data_of_the_second_release_opens_whole() {
-    opens_whole(15, None).await;
+async fn the_data_of_the_second_release_can_be_replayed_and_erased() {
+    assert_replays_and_erases(15, None).await;
 }
 
 #[tokio::test]
-async fn the_data_of_the_third_release_opens_whole() {
-    opens_whole(THIRD_RELEASE, None).await;
+async fn the_data_of_the_third_release_can_be_replayed_and_erased() {
+    assert_replays_and_erases(THIRD_RELEASE, None).await;
 }
 
 #[tokio::test]
-async fn the_data_of_a_source_of_the_third_release_opens_whole() {
-    opens_whole(THIRD_RELEASE, Some("acme")).await;
+async fn the_data_of_a_source_of_the_third_release_can_be_replayed_and_erased() {
+    assert_replays_and_erases(THIRD_RELEASE, Some("acme")).await;
 }
 
-async fn opens_whole(version: usize, source: Option<&'static str>) {
+async fn assert_replays_and_erases(version: usize, source: Option<&'static str>) {
     let (db, bucket) = tokio::join!(at_version(version), Bucket::versioned());
     let released = Released { version, source, db, bucket };
     released.write_rows().await;
@@ -60,10 +62,11 @@ async fn opens_whole(version: usize, source: Option<&'static str>) {
 
     let places = format!("--archive {root}/archive --bodies {root}/bodies");
     if version >= THIRD_RELEASE {
-        // It finds the recorded places by itself. No relay or purge has confirmed them, so it asks.
-        let said = released.outbox_exits("erase --group ada --dry-run", 1).await;
+        // `erase` finds the recorded locations. No relay or purge has confirmed them, so it asks
+        // for the flags.
+        let output = released.outbox_exits("erase --group ada --dry-run", 1).await;
         for place in ["archive", "bodies"] {
-            assert!(said.contains(&format!("add --{place} {root}/{place}")), "{said}");
+            assert!(output.contains(&format!("add --{place} {root}/{place}")), "{output}");
         }
     }
     // Each customer has three bodies and a line in the archive.

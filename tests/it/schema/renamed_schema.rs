@@ -34,7 +34,7 @@ async fn no_public_function_of_an_edited_dump_reaches_the_original() {
 async fn assert_guarded(copy: fn(&str) -> String) {
     let db = installed().await;
     let calls = public_calls(&db).await;
-    // A session remembers a function from its first call, together with the search_path.
+    // A session caches a function at its first call, together with the search_path.
     let mut sessions = Vec::new();
     for path in ["public", "acme,sandbox"] {
         let old = session(&db, path).await;
@@ -54,7 +54,7 @@ async fn assert_guarded(copy: fn(&str) -> String) {
             for (call, _) in &calls {
                 assert_refused(session, &format!("SELECT {prefix}{call}")).await;
             }
-            // This payload must not pass for a call of the original.
+            // The guard must not mistake this payload for a call of the original.
             let call = "enqueue('orders', 't', 'acme.enqueue', tracestate => NULL)";
             assert_refused(session, &format!("SELECT {prefix}{call}")).await;
             db.run("COMMIT").await;
@@ -151,7 +151,7 @@ async fn triggers_and_views_use_their_own_tables_or_refuse() {
 }
 
 #[tokio::test]
-async fn every_command_names_migrate_which_repairs_the_schema() {
+async fn every_command_fails_and_suggests_migrate_which_repairs_the_schema() {
     let db = renamed_and_installed_again().await;
     let run = async |args: &str| {
         let mut command = command(&db.url(), &args.split(' ').collect::<Vec<_>>());
@@ -176,9 +176,9 @@ async fn every_command_names_migrate_which_repairs_the_schema() {
         "erase --group g --reason test --yes",
     ] {
         let ended = run(args).await;
-        let names_cure =
+        let names_fix =
             ended.output.contains("renamed or copied") && ended.output.contains("outbox migrate");
-        assert!(ended.code != Some(0) && names_cure, "{args}: {}", ended.output);
+        assert!(ended.code != Some(0) && names_fix, "{args}: {}", ended.output);
     }
     for (args, code) in [("migrate --check", 1), ("migrate", 0)] {
         let ended = run(args).await;
@@ -192,7 +192,7 @@ async fn every_command_names_migrate_which_repairs_the_schema() {
 }
 
 #[tokio::test]
-async fn a_renamed_schema_of_a_later_version_is_left_to_the_newer_program() {
+async fn a_renamed_schema_of_a_newer_version_is_not_repaired() {
     let db = installed().await;
     db.run("CREATE OR REPLACE FUNCTION acme.installed_version() RETURNS integer RETURN 999").await;
     db.run(RENAME).await;
@@ -307,8 +307,8 @@ async fn assert_all_work(session: &Client, schema: &str, calls: &[(String, bool)
 async fn assert_refused(session: &Client, sql: &str) {
     let error = session.batch_execute(sql).await.expect_err(sql);
     let error = error.as_db_error().unwrap();
-    let names_cure = error.message().contains("`outbox migrate` for schema \"sandbox\"");
-    assert!(error.code().code() == "OB003" && names_cure, "{sql}: {error}");
+    let names_fix = error.message().contains("`outbox migrate` for schema \"sandbox\"");
+    assert!(error.code().code() == "OB003" && names_fix, "{sql}: {error}");
 }
 
 async fn assert_names_only_itself(db: &Database) {

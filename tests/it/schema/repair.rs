@@ -1,4 +1,4 @@
-//! A schema that differs from a new install: what `doctor` says, and what `migrate` repairs.
+//! A schema that differs from a new install: what `doctor` reports, and what `migrate` repairs.
 
 use outbox_store::{Schema, migrate};
 use outbox_tests::{Database, Process};
@@ -17,7 +17,7 @@ async fn doctor_names_each_difference_and_migrate_repairs_it() {
     let db = Database::fresh().await;
     let (admin, before) = (db.url_as("outbox_admin").await, dump(&db).await);
     let replaced = "CREATE OR REPLACE FUNCTION outbox.check_delete() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'";
-    for (damage, said) in [
+    for (damage, expected) in [
         ("DROP TRIGGER message_inserted ON outbox.message", "trigger message_inserted is missing"),
         ("ALTER TABLE outbox.message DISABLE TRIGGER ALL", "trigger message_inserted is disabled"),
         (
@@ -47,7 +47,7 @@ async fn doctor_names_each_difference_and_migrate_repairs_it() {
     ] {
         db.run(damage).await;
         let (code, output) = doctor(&admin).await;
-        assert!(code == Some(1) && output.contains(said), "{damage}: {output}");
+        assert!(code == Some(1) && output.contains(expected), "{damage}: {output}");
         assert_eq!(outbox(&db.url(), &["migrate", "--check"]).await.code, Some(1), "{damage}");
         let ended = outbox(&db.url(), &["migrate"]).await;
         assert!(ended.code == Some(0) && ended.stdout.starts_with("repaired "), "{}", ended.output);
@@ -57,7 +57,7 @@ async fn doctor_names_each_difference_and_migrate_repairs_it() {
 }
 
 #[tokio::test]
-async fn migrate_rebuilds_everything_around_the_tables_in_a_schema_of_any_name() {
+async fn migrate_rebuilds_functions_views_and_indexes_in_a_schema_of_any_name() {
     for name in ["outbox", "m", "Mail \"Box\" 5%"] {
         let (db, schema) = (Database::empty().await, Schema::new(name).unwrap());
         let mut client = db.connect().await;
@@ -100,8 +100,8 @@ async fn a_restored_sequence_starts_without_a_bookmark() {
 }
 
 #[tokio::test]
-async fn what_holds_data_is_left_to_a_person() {
-    for (damage, said) in [
+async fn damage_to_tables_and_columns_is_reported_but_not_repaired() {
+    for (damage, expected) in [
         ("DROP TABLE outbox.inbox", "table inbox is missing"),
         ("ALTER TABLE outbox.message DROP COLUMN padding", "column message.padding is missing"),
         (
@@ -119,13 +119,13 @@ async fn what_holds_data_is_left_to_a_person() {
         db.run(damage).await;
         for args in [&["doctor", "--as", "admin"][..], &["migrate"], &["migrate", "--check"]] {
             let ended = outbox(&db.url(), args).await;
-            assert!(ended.code == Some(1) && ended.stdout.contains(said), "{}", ended.output);
+            assert!(ended.code == Some(1) && ended.stdout.contains(expected), "{}", ended.output);
         }
     }
 }
 
 #[tokio::test]
-async fn a_teams_own_additions_are_no_problem_and_stay() {
+async fn a_users_own_additions_pass_doctor_and_survive_migrate() {
     let db = Database::fresh().await;
     db.run(
         "ALTER TABLE outbox.message ADD tenant text, SET (fillfactor = 50), ALTER content_type SET DEFAULT 'text/plain';
@@ -147,7 +147,7 @@ async fn a_teams_own_additions_are_no_problem_and_stay() {
 }
 
 #[tokio::test]
-async fn the_sessions_settings_make_no_difference() {
+async fn session_settings_do_not_affect_the_schema_comparison() {
     let db = Database::fresh().await;
     db.run(
         "DO $$ BEGIN
@@ -161,7 +161,7 @@ async fn the_sessions_settings_make_no_difference() {
 }
 
 #[tokio::test]
-async fn a_later_schema_is_not_put_back_to_this_programs() {
+async fn migrate_does_not_downgrade_a_newer_schema() {
     let db = Database::fresh().await;
     db.run(
         "CREATE OR REPLACE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 999;

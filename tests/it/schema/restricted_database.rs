@@ -1,4 +1,5 @@
-//! Databases as companies run them: owners with few rights, closed functions, row security and replica sessions.
+//! Locked-down databases: owners with few privileges, functions revoked from PUBLIC, row security
+//! and replica sessions.
 
 use outbox_store::{SCHEMA_VERSION, Schema, install_sql, roles_sql, upgrade_sql};
 use outbox_tests::endpoint::Endpoint;
@@ -54,7 +55,7 @@ async fn assert_works(db: &Database) {
 }
 
 #[tokio::test]
-async fn functions_that_are_closed_to_public_stay_so_and_everything_works() {
+async fn functions_revoked_from_public_stay_revoked_and_everything_works() {
     let schema = Schema::default();
     for sql in [install_sql(&schema), upgrade_sql(&schema, 0, SCHEMA_VERSION)] {
         let (db, owner, _) = with_owner().await;
@@ -77,9 +78,9 @@ async fn an_owner_without_create_on_the_database_installs_into_a_schema_made_for
     assert_works(&db).await;
 }
 
-/// The roles of this server exist, so the script is given another name for one.
+/// The roles already exist on this server, so the test renames one in the script.
 #[tokio::test]
-async fn an_owner_who_may_not_create_a_role_is_sent_to_the_administrator_and_nothing_is_made() {
+async fn an_install_without_createrole_suggests_the_roles_script_and_creates_nothing() {
     let (db, owner, _) = with_owner().await;
     let sql = install_sql(&Schema::default()).replace("outbox_consumer", "outbox_never_created");
     let error = run_psql(&owner, &sql, &[]).await.unwrap_err();
@@ -88,7 +89,7 @@ async fn an_owner_who_may_not_create_a_role_is_sent_to_the_administrator_and_not
 }
 
 #[tokio::test]
-async fn an_upgrade_by_a_superuser_leaves_everything_to_the_owner() {
+async fn an_upgrade_by_a_superuser_gives_all_objects_to_the_owner() {
     for tool in ALL_TOOLS {
         let (db, owner, _) = with_owner().await;
         run_psql(&owner, &upgrade_sql(&Schema::default(), 0, 8), &[]).await.unwrap();
@@ -102,7 +103,7 @@ async fn an_upgrade_by_a_superuser_leaves_everything_to_the_owner() {
 }
 
 #[tokio::test]
-async fn tables_that_were_handed_to_a_new_owner_take_the_rest_with_them() {
+async fn migrate_transfers_the_other_objects_to_the_new_owner_of_the_tables() {
     let (db, owner, _) = with_owner().await;
     assert_eq!(outbox(&owner, &["migrate"]).await.code, Some(0));
     let (new_owner, name) = login(&db).await;
@@ -123,7 +124,7 @@ async fn tables_that_were_handed_to_a_new_owner_take_the_rest_with_them() {
 }
 
 #[tokio::test]
-async fn a_replica_session_enqueues_and_obeys_the_rules() {
+async fn a_replica_session_can_enqueue_and_its_rows_are_still_validated() {
     let db = Database::fresh().await;
     db.run(&format!("SET session_replication_role = replica; {ENQUEUE}")).await;
     db.pending(1).await;
@@ -154,7 +155,7 @@ async fn the_role_that_made_a_change_needs_the_audit_row_whatever_the_role_is_at
 }
 
 #[tokio::test]
-async fn nothing_says_all_is_well_while_row_security_hides_messages() {
+async fn relay_status_and_doctor_fail_while_row_security_hides_messages() {
     let to_both = "ON outbox.message TO outbox_relay, outbox_admin";
     for policies in [
         String::new(),
@@ -196,17 +197,16 @@ async fn a_relay_or_a_producer_without_a_policy_is_reported_although_the_operato
          CREATE POLICY operators ON outbox.message TO outbox_admin USING (true)",
     )
     .await;
-    for (url, verb, said) in
+    for (url, verb, expected) in
         [(&both, "status", "from outbox_relay"), (&producer, "doctor", "problem  policies")]
     {
         let ended = outbox(url, &[verb]).await;
-        assert!(ended.code == Some(1) && ended.stdout.contains(said), "{}", ended.output);
+        assert!(ended.code == Some(1) && ended.stdout.contains(expected), "{}", ended.output);
     }
 }
 
 #[tokio::test]
-async fn row_security_with_an_open_policy_for_the_programs_is_no_problem_unless_it_binds_the_owner()
-{
+async fn row_security_with_a_permissive_policy_works_unless_it_is_forced_on_the_owner() {
     let (db, owner, _) = with_owner().await;
     assert_eq!(outbox(&owner, &["migrate"]).await.code, Some(0));
     db.run(

@@ -9,16 +9,16 @@ use tokio::process::Command;
 
 mod access;
 mod afterwards;
+mod concurrency;
+mod from_15;
+mod from_16;
+mod from_17;
 mod from_19;
-mod groups;
-mod meanwhile;
 mod obstacles;
-mod payloads;
-mod producers;
-mod stripped;
+mod stripped_comments;
 mod subscription;
 
-/// Those that build an index without blocking producers.
+/// The tools that build an index without blocking producers.
 const TOOLS: [Tool; 2] = [Tool::Program, Tool::Psql];
 pub(crate) const ALL_TOOLS: [Tool; 4] =
     [Tool::Program, Tool::Psql, Tool::Printed, Tool::PrintedInTransaction];
@@ -118,7 +118,7 @@ async fn in_use() -> Database {
     db
 }
 
-/// Makes the message table larger than that. Above 4 MB, the index is built concurrently.
+/// Grows the message table beyond this size. Above 4 MB, the index is built concurrently.
 async fn grow_beyond(db: &Database, megabytes: u32) {
     db.run(&format!(
         "DO $$ BEGIN

@@ -11,7 +11,7 @@ async fn restore(db: &Database, dump: &str) {
 }
 
 #[tokio::test]
-async fn a_clone_drops_the_originals_places_and_replays_even_if_every_name_was_replaced() {
+async fn a_clone_drops_the_originals_s3_locations_and_replays_even_if_every_name_was_replaced() {
     let (fleet, acme) = Fleet::with_acme().await;
     let db = &fleet.db;
     db.run("INSERT INTO acme.replay VALUES (1, '{}', '{}', 1, 0)").await;
@@ -29,7 +29,7 @@ async fn a_clone_drops_the_originals_places_and_replays_even_if_every_name_was_r
 }
 
 #[tokio::test]
-async fn a_schema_beside_its_original_is_a_copy_without_sources_and_a_reader_sees_that() {
+async fn a_copied_schema_beside_its_original_is_detected_without_sources_and_without_a_write() {
     let db = Database::fresh().await;
     let id = db.store().record_archive(ARCHIVE).await.unwrap();
     let dumped = dump(&db, &["--schema", "outbox"]).await;
@@ -49,7 +49,7 @@ async fn a_schema_beside_its_original_is_a_copy_without_sources_and_a_reader_see
 }
 
 #[tokio::test]
-async fn a_dump_that_returns_after_its_original_was_renamed_is_a_copy() {
+async fn a_dump_restored_after_its_original_was_renamed_is_a_copy() {
     let (fleet, acme) = Fleet::with_acme().await;
     let db = &fleet.db;
     let dumped = dump(db, &["--schema", "acme"]).await;
@@ -63,7 +63,7 @@ async fn a_dump_that_returns_after_its_original_was_renamed_is_a_copy() {
 }
 
 #[tokio::test]
-async fn a_database_from_a_used_template_gets_its_own_id_with_no_step() {
+async fn a_database_from_a_used_template_gets_its_own_id_automatically() {
     let (mut fleet, acme) = Fleet::with_acme().await;
     let copy = fleet.db.copy().await;
     let without_sources = copy.store_in(Schema::new("acme").unwrap()).identity().await.unwrap();
@@ -80,7 +80,7 @@ async fn a_database_from_a_used_template_gets_its_own_id_with_no_step() {
 }
 
 #[tokio::test]
-async fn a_restore_keeps_its_past_and_can_be_renamed_after_a_visit() {
+async fn a_restore_keeps_its_history_and_can_be_renamed_after_a_visit() {
     let (fleet, acme) = Fleet::with_acme().await;
     let restored = Database::empty().await;
     restore(&restored, &dump(&fleet.db, &["--schema", "acme"]).await).await;
@@ -94,7 +94,7 @@ async fn a_restore_keeps_its_past_and_can_be_renamed_after_a_visit() {
 }
 
 #[tokio::test]
-async fn an_outbox_that_is_moved_and_renamed_at_once_is_unsure_of_its_past() {
+async fn an_outbox_that_is_moved_and_renamed_at_once_is_treated_as_a_possible_copy() {
     let (fleet, acme) = Fleet::with_acme().await;
     let moved = Database::empty().await;
     restore(&moved, &dump(&fleet.db, &["--schema", "acme"]).await).await;
@@ -105,7 +105,7 @@ async fn an_outbox_that_is_moved_and_renamed_at_once_is_unsure_of_its_past() {
 }
 
 #[tokio::test]
-async fn a_copy_leaves_the_past_to_its_original_only_while_that_is_a_source() {
+async fn erase_in_a_copy_skips_the_originals_archive_only_while_the_original_is_a_source() {
     let (fleet, _) = Fleet::with_acme().await;
     let db = &fleet.db;
     let dumped = dump(db, &["--schema", "acme"]).await;

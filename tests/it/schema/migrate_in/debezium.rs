@@ -1,4 +1,4 @@
-//! What producers for Debezium write, as they write it.
+//! The statements of producers that were written for Debezium.
 
 use std::time::SystemTime;
 
@@ -10,13 +10,13 @@ use uuid::Uuid;
 
 use super::{QUARKUS, ROUTER, failure, numbers};
 
-/// A message as text: what of a row arrives in which column.
+/// The message's columns that the old row maps to, as one text.
 const MAPPED: &str =
     "SELECT format('%s|%s|%s|%s|%s|%s|%s', message_id, destination, message_group, message_type,
                       traceparent, tracestate, headers) FROM outbox.message";
 
 #[tokio::test]
-async fn an_insert_of_the_routers_columns_is_a_message_of_the_same_transaction() {
+async fn an_insert_of_the_routers_columns_enqueues_in_the_same_transaction() {
     let db = ROUTER.switched().await;
     let mut client = db.connect().await;
     let insert = "INSERT INTO outboxevent (id, aggregatetype, aggregateid, type, payload) VALUES ($1, $2, $3, $4, $5)";
@@ -25,7 +25,7 @@ async fn an_insert_of_the_routers_columns_is_a_message_of_the_same_transaction()
         let transaction = client.transaction().await.unwrap();
         let statement = transaction.prepare(insert).await.unwrap();
         let types: Vec<_> = statement.params().iter().map(|of| of.name().to_owned()).collect();
-        assert_eq!(types, ["uuid", "varchar", "varchar", "varchar", "jsonb"], "as of the table");
+        assert_eq!(types, ["uuid", "varchar", "varchar", "varchar", "jsonb"], "as in the table");
         let written = transaction
             .execute(&statement, &[&id, &"order", &"o-7", &"OrderPlaced", &json!({"n": 1})])
             .await
@@ -42,7 +42,8 @@ async fn an_insert_of_the_routers_columns_is_a_message_of_the_same_transaction()
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outboxevent_old").await, 0);
 }
 
-/// With `remove-after-insert`, its default: Hibernate fails if the DELETE does not count.
+/// Quarkus defaults to `remove-after-insert`, and Hibernate fails unless the DELETE reports one
+/// row.
 #[tokio::test]
 async fn quarkus_inserts_and_deletes_and_the_message_stays_with_its_trace() {
     let db = QUARKUS.switched().await;
@@ -77,9 +78,9 @@ async fn quarkus_inserts_and_deletes_and_the_message_stays_with_its_trace() {
     assert_eq!(shown, "OrderPlaced true", "it can be looked up");
 }
 
-/// Properties with another tracer's context, or with one that is no traceparent.
+/// Covers another tracer's context and a malformed traceparent.
 #[tokio::test]
-async fn a_trace_context_that_is_not_w3cs_is_left_out() {
+async fn a_trace_context_that_is_not_in_w3c_format_is_left_out() {
     let db = QUARKUS.switched().await;
     for context in [
         "NULL",
@@ -100,7 +101,7 @@ async fn a_trace_context_that_is_not_w3cs_is_left_out() {
 }
 
 #[tokio::test]
-async fn many_rows_of_a_statement_keep_their_order_and_are_returned() {
+async fn a_multi_row_insert_keeps_its_order_and_supports_returning() {
     let db = ROUTER.switched().await;
     let insert = "INSERT INTO outboxevent (id, aggregatetype, aggregateid, type, payload) VALUES
                   (gen_random_uuid(), 'order', 'o-7', 'placed', '{\"n\":1}'),
@@ -118,7 +119,7 @@ async fn many_rows_of_a_statement_keep_their_order_and_are_returned() {
     assert_eq!(numbers(&db).await, (1..=200).collect::<Vec<_>>());
 }
 
-/// jsonb has no spelling of its own: what is kept is what Postgres prints of it, as the table would have.
+/// jsonb doesn't preserve the original text, and didn't in the old table either.
 #[tokio::test]
 async fn a_text_is_kept_byte_for_byte_and_jsonb_as_postgres_prints_it() {
     let written = "{\"b\": 1.10, \"a\":1E+2,\t\"a\" : \"é\u{1F980}\"}\n ";
@@ -146,7 +147,8 @@ async fn a_text_is_kept_byte_for_byte_and_jsonb_as_postgres_prints_it() {
     }
 }
 
-/// The table's primary key would have refused the second one; the page says so.
+/// The old table's primary key would have refused the duplicate. The manual mentions this
+/// difference.
 #[tokio::test]
 async fn an_id_that_is_written_twice_is_one_message_for_each_destination() {
     let db = ROUTER.switched().await;
@@ -161,7 +163,7 @@ async fn an_id_that_is_written_twice_is_one_message_for_each_destination() {
 }
 
 #[tokio::test]
-async fn what_can_not_be_sent_is_refused_by_the_name_of_its_column() {
+async fn an_unsendable_row_is_refused_with_the_name_of_its_column() {
     let db = QUARKUS.switched().await;
     let values =
         |id: &str, aggregatetype: &str, aggregateid: &str, of_type: &str, payload: &str| {
@@ -200,7 +202,7 @@ async fn what_can_not_be_sent_is_refused_by_the_name_of_its_column() {
 }
 
 #[tokio::test]
-async fn an_update_is_refused_with_the_reason_also_of_no_row() {
+async fn an_update_is_refused_with_the_reason_even_if_it_matches_no_row() {
     let db = ROUTER.switched().await;
     for sql in [
         "UPDATE outboxevent SET payload = '{}'",
@@ -211,9 +213,9 @@ async fn an_update_is_refused_with_the_reason_also_of_no_row() {
     }
 }
 
-/// A statement that is prepared while the outbox is empty goes by the index when it is full.
+/// Even a plan made while the outbox is empty must use the index, because the outbox grows.
 #[tokio::test]
-async fn a_lookup_by_id_reads_no_more_than_that_row() {
+async fn a_lookup_by_id_uses_the_index() {
     let db = ROUTER.switched().await;
     db.run("PREPARE del (uuid) AS DELETE FROM outboxevent WHERE id = $1; SET plan_cache_mode = force_generic_plan").await;
     let explain = "EXPLAIN EXECUTE del('6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d')";
@@ -223,7 +225,7 @@ async fn a_lookup_by_id_reads_no_more_than_that_row() {
 }
 
 #[tokio::test]
-async fn what_was_inserted_is_published_in_order_of_its_aggregate() {
+async fn the_rows_of_an_aggregate_are_published_in_order() {
     let (db, fifo) = tokio::join!(ROUTER.switched(), Queue::fifo());
     db.run(&ROUTER.insert(1, 12)).await;
     let orders = destinations([queue_at("orders", fifo.url())]);

@@ -1,4 +1,5 @@
-//! What producers of a hand-made outbox write and read, in the names of EF Core and in those of everybody else.
+//! The statements of producers with a hand-made outbox, whose columns have EF Core's names or
+//! snake-case names.
 
 use std::time::SystemTime;
 
@@ -7,9 +8,9 @@ use uuid::Uuid;
 
 use super::{EF_CORE, SNAKE_CASE, failure, numbers};
 
-/// As `SaveChanges` writes it: all columns, each a parameter with its type.
+/// `SaveChanges` passes every column as a typed parameter.
 #[tokio::test]
-async fn what_ef_core_saves_is_a_message_of_the_same_transaction() {
+async fn an_ef_core_insert_enqueues_in_the_same_transaction() {
     let db = EF_CORE.switched().await;
     let mut client = db.connect().await;
     let insert = "INSERT INTO \"OutboxMessages\" (\"Id\", \"CreatedAt\", \"Payload\", \"ProcessedAt\", \"Type\")
@@ -33,7 +34,7 @@ async fn what_ef_core_saves_is_a_message_of_the_same_transaction() {
     assert_eq!(db.value::<String>(row).await, expected, "the payload byte for byte");
 }
 
-/// The default of each column is that of the table, and RETURNING tells what it gave.
+/// The view has the old table's defaults.
 #[tokio::test]
 async fn columns_that_are_left_out_have_their_defaults_and_are_returned() {
     let db = SNAKE_CASE.switched().await;
@@ -49,7 +50,7 @@ async fn columns_that_are_left_out_have_their_defaults_and_are_returned() {
 }
 
 #[tokio::test]
-async fn what_was_inserted_is_read_as_unprocessed_until_it_is_published() {
+async fn the_view_shows_a_row_as_unprocessed_until_it_is_published() {
     for shape in [EF_CORE, SNAKE_CASE] {
         let db = shape.switched().await;
         db.run(&shape.insert(1, 4)).await;
@@ -68,7 +69,7 @@ async fn what_was_inserted_is_read_as_unprocessed_until_it_is_published() {
         .await;
         assert_eq!(db.value::<String>(&unprocessed).await, "2 3 4");
         let all = format!("SELECT count(*) FROM {}", shape.table);
-        assert_eq!(db.value::<i64>(&all).await, 3, "what is published is not in the view");
+        assert_eq!(db.value::<i64>(&all).await, 3, "the view omits published messages");
     }
 }
 
@@ -91,7 +92,7 @@ async fn an_old_relay_that_still_runs_is_refused_and_a_clean_up_deletes_nothing(
 }
 
 #[tokio::test]
-async fn what_can_not_be_sent_is_refused_by_the_name_of_its_column() {
+async fn an_unsendable_row_is_refused_with_the_name_of_its_column() {
     let db = EF_CORE.switched().await;
     let values = |id: &str, of_type: &str, payload: &str, processed: &str| {
         format!(
@@ -118,7 +119,7 @@ async fn what_can_not_be_sent_is_refused_by_the_name_of_its_column() {
 }
 
 #[tokio::test]
-async fn a_type_goes_where_its_route_says_and_every_other_where_the_star_does() {
+async fn a_type_uses_its_own_route_or_else_the_wildcard_route() {
     let db = SNAKE_CASE.switched().await;
     db.run("INSERT INTO outbox_messages (type, payload) VALUES ('other', '{}'), ('placed', '{}')")
         .await;

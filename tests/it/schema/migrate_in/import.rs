@@ -1,4 +1,5 @@
-//! The backlog of the old table: each row once, in order, before all that was written since.
+//! Importing the old table's backlog: each row once, in order, and ahead of the messages written
+//! since the switch.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::{ALL, EF_CORE, QUARKUS, SNAKE_CASE, Shape, failure, numbers};
 
 #[tokio::test]
-async fn the_backlog_is_moved_in_order_before_what_was_written_since_and_once() {
+async fn the_backlog_is_imported_once_in_order_and_ahead_of_newer_messages() {
     for shape in ALL {
         let db = shape.prepared().await;
         shape.write_before(&db, 25).await;
@@ -22,9 +23,9 @@ async fn the_backlog_is_moved_in_order_before_what_was_written_since_and_once() 
     }
 }
 
-/// A row's place is unique within one partition or child only.
+/// A row's `ctid` is unique only within one partition or child table.
 #[tokio::test]
-async fn each_row_of_a_table_in_parts_is_moved_once_and_comes_back() {
+async fn each_row_of_a_partitioned_or_inherited_table_is_imported_once_and_can_move_back() {
     for shape in ALL {
         let (table, id) = (shape.table, shape.id);
         let partitioned = format!("{} PARTITION BY HASH ({id})", shape.create);
@@ -39,7 +40,7 @@ async fn each_row_of_a_table_in_parts_is_moved_once_and_comes_back() {
             let db = Shape { create: create.leak(), ..shape }.prepared().await;
             db.run(&parts.join(";")).await;
             shape.write_before(&db, 12).await;
-            // A child gets no rows by itself.
+            // Postgres doesn't route rows to child tables, so move some there.
             if parts[0].contains("INHERITS") {
                 let fill = |n| {
                     format!(
@@ -66,7 +67,7 @@ async fn each_row_of_a_table_in_parts_is_moved_once_and_comes_back() {
 }
 
 #[tokio::test]
-async fn what_was_processed_stays_in_the_table_and_each_message_has_the_age_of_its_row() {
+async fn processed_rows_are_not_imported_and_the_others_keep_their_creation_time() {
     for shape in [EF_CORE, SNAKE_CASE] {
         let db = shape.prepared().await;
         shape.write_before(&db, 3).await;
@@ -79,7 +80,7 @@ async fn what_was_processed_stays_in_the_table_and_each_message_has_the_age_of_i
         .await;
         db.run(&format!("SET TimeZone = 'Asia/Tokyo'; {}", shape.sql("-switch"))).await;
         shape.import(&db, 1000).await;
-        assert_eq!(numbers(&db).await, [3, 1], "by the time that they were written");
+        assert_eq!(numbers(&db).await, [3, 1], "ordered by creation time");
         let oldest = "SELECT (min(created_at) AT TIME ZONE 'UTC')::text FROM outbox.message";
         assert_eq!(db.value::<String>(oldest).await, "2026-01-02 03:04:05");
         let left = format!("SELECT count(*) FROM {}", shape.old_table);
@@ -88,7 +89,7 @@ async fn what_was_processed_stays_in_the_table_and_each_message_has_the_age_of_i
 }
 
 #[tokio::test]
-async fn an_import_beside_producers_mixes_nothing_and_loses_nothing() {
+async fn an_import_while_producers_write_keeps_the_order_and_loses_nothing() {
     for shape in [QUARKUS, EF_CORE] {
         let db = shape.prepared().await;
         shape.write_before(&db, 60).await;
@@ -113,7 +114,7 @@ async fn an_import_beside_producers_mixes_nothing_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn two_imports_at_once_take_turns() {
+async fn two_concurrent_imports_move_each_row_once_and_in_order() {
     let db = EF_CORE.prepared().await;
     EF_CORE.write_before(&db, 40).await;
     db.run(&EF_CORE.sql("-switch")).await;
@@ -127,7 +128,7 @@ async fn two_imports_at_once_take_turns() {
 }
 
 #[tokio::test]
-async fn an_import_that_breaks_off_goes_on_where_it_was() {
+async fn an_interrupted_import_resumes() {
     for shape in ALL {
         let db = shape.prepared().await;
         shape.write_before(&db, 9).await;
@@ -137,16 +138,16 @@ async fn an_import_that_breaks_off_goes_on_where_it_was() {
         let mut client = db.connect().await;
         let lost = client.transaction().await.unwrap();
         lost.batch_execute(&batch).await.unwrap();
-        drop(lost); // As a session that is cut off: it never commits.
+        drop(lost); // Like a lost connection, it never commits.
         drop(client);
         shape.import(&db, 4).await;
         assert_eq!(numbers(&db).await, (1..=9).collect::<Vec<_>>());
     }
 }
 
-/// A producer that was not sure wrote its row again, through the view, before the backlog was moved.
+/// A producer retried its insert through the view, before the backlog was imported.
 #[tokio::test]
-async fn a_row_whose_message_is_there_already_is_no_second_one() {
+async fn a_row_whose_message_already_exists_is_not_duplicated() {
     let db = EF_CORE.prepared().await;
     let row = |n| {
         format!(
@@ -165,8 +166,8 @@ async fn a_row_whose_message_is_there_already_is_no_second_one() {
 }
 
 #[tokio::test]
-async fn a_row_that_can_not_be_sent_stops_the_import_and_is_named() {
-    for (shape, break_row, mend_row, column) in [
+async fn an_unsendable_row_stops_the_import_and_is_named() {
+    for (shape, break_row, fix_row, column) in [
         (
             QUARKUS,
             "UPDATE outboxevent SET payload = NULL WHERE payload LIKE '%3%'",
@@ -195,14 +196,14 @@ async fn a_row_that_can_not_be_sent_stops_the_import_and_is_named() {
         assert_eq!(error.column(), Some(column));
         let names = format!("{broken} of {}: not enqueued", shape.old_table);
         assert!(error.message().contains(&names), "{error:?}");
-        db.run(mend_row).await;
+        db.run(fix_row).await;
         shape.import(&db, 2).await;
         assert_eq!(numbers(&db).await, [1, 2, 3, 4, 5]);
     }
 }
 
 #[tokio::test]
-async fn of_debeziums_table_only_rows_since_the_given_time_are_moved() {
+async fn the_debezium_import_moves_only_rows_since_the_given_time() {
     let db = QUARKUS.prepared().await;
     QUARKUS.write_before(&db, 4).await;
     db.run(
@@ -216,7 +217,7 @@ async fn of_debeziums_table_only_rows_since_the_given_time_are_moved() {
 }
 
 #[tokio::test]
-async fn an_import_that_can_do_nothing_says_so() {
+async fn an_import_before_the_switch_or_with_invalid_arguments_is_refused() {
     for shape in ALL {
         let db = shape.prepared().await;
         let error = failure(&db.client, &format!("SELECT {}10)", shape.import)).await;
@@ -237,7 +238,7 @@ async fn an_import_that_can_do_nothing_says_so() {
 }
 
 #[tokio::test]
-async fn more_rows_than_ids_were_kept_stop_the_import_before_any_is_out_of_order() {
+async fn the_import_stops_if_there_are_more_rows_than_reserved_ids() {
     let db = EF_CORE.prepared().await;
     EF_CORE.write_before(&db, 5).await;
     let few = EF_CORE.sql("-switch").replace(

@@ -1,23 +1,23 @@
-//! The moment at which the name of the old table becomes that of the view, and producers write on.
+//! The switch, which replaces the old table with a view while producers keep writing.
 
 use outbox_tests::{Database, eventually};
 
 use super::{ALL, EF_CORE, ROUTER, SNAKE_CASE, Shape, failure, numbers};
 use crate::schema::upgrade::client_program;
 
-/// Waits until a session waits for a lock of that table, or of what was it.
-async fn somebody_waits(db: &Database) {
+/// Waits until a session of this database is blocked on a lock.
+async fn wait_for_blocked_session(db: &Database) {
     let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted AND database =
                    (SELECT oid FROM pg_database WHERE datname = current_database())";
     let is_waiting = async || (db.value::<i64>(waiting).await > 0).then_some(());
-    eventually("a session waits", is_waiting).await;
+    eventually("a blocked session", is_waiting).await;
 }
 
-fn in_steps(shape: Shape) -> String {
+fn switch_without_commit(shape: Shape) -> String {
     shape.sql("-switch").trim_end_matches("COMMIT").to_owned()
 }
 
-/// With a statement that the session has prepared and planned while the table was one.
+/// The producer's statement was prepared and planned against the old table.
 #[tokio::test]
 async fn a_producer_that_waits_for_the_switch_writes_through_the_view() {
     for shape in ALL {
@@ -32,9 +32,9 @@ async fn a_producer_that_waits_for_the_switch_writes_through_the_view() {
         for _ in 0..6 {
             producer.execute(&insert, &[]).await.unwrap();
         }
-        switching.batch_execute(&in_steps(shape)).await.unwrap();
+        switching.batch_execute(&switch_without_commit(shape)).await.unwrap();
         let (written, ()) = tokio::join!(producer.execute(&insert, &[]), async {
-            somebody_waits(&db).await;
+            wait_for_blocked_session(&db).await;
             switching.batch_execute("COMMIT").await.unwrap();
         });
         assert_eq!(written.unwrap(), 1);
@@ -45,7 +45,7 @@ async fn a_producer_that_waits_for_the_switch_writes_through_the_view() {
 }
 
 #[tokio::test]
-async fn a_second_table_of_a_shape_needs_functions_of_its_own() {
+async fn a_second_table_of_the_same_shape_needs_its_own_functions() {
     for shape in [ROUTER, EF_CORE, SNAKE_CASE] {
         let db = shape.prepared().await;
         let other = shape.sql("").replace("public.", "sales.");
@@ -65,7 +65,7 @@ async fn a_table_without_any_route_is_not_switched() {
 }
 
 #[tokio::test]
-async fn the_switch_gives_up_behind_a_long_transaction_and_nothing_is_lost() {
+async fn the_switch_times_out_behind_a_long_transaction_and_nothing_is_lost() {
     let db = EF_CORE.prepared().await;
     let mut producer = db.connect().await;
     let writing = producer.transaction().await.unwrap();
@@ -82,13 +82,13 @@ async fn the_switch_gives_up_behind_a_long_transaction_and_nothing_is_lost() {
     db.run(&EF_CORE.insert(3, 3)).await;
     EF_CORE.import(&db, 10).await;
     let mut all = numbers(&db).await;
-    assert_eq!(all.pop(), Some(3), "what came through the view is behind the backlog");
+    assert_eq!(all.pop(), Some(3), "the newest row comes after the backlog");
     all.sort_unstable();
     assert_eq!(all, [1, 2]);
 }
 
 #[tokio::test]
-async fn a_table_of_another_shape_is_refused_by_the_name_of_its_column_and_stays() {
+async fn a_missing_or_mistyped_column_is_named_and_the_table_is_not_switched() {
     for (alter, message) in [
         (
             "ALTER TABLE outbox_messages RENAME payload TO content",
@@ -108,7 +108,7 @@ async fn a_table_of_another_shape_is_refused_by_the_name_of_its_column_and_stays
     }
 }
 
-/// What the optional columns of the router are for is not there in this table: the view has them all the same.
+/// The view may have more columns than the table: it always has the router's optional ones.
 #[tokio::test]
 async fn the_view_has_the_types_of_the_table() {
     for shape in ALL {
@@ -131,6 +131,6 @@ async fn the_switch_warns_of_a_destination_that_would_send_before_doctor_has_che
         .await;
     let mut psql = client_program("psql");
     let output = psql.args([&db.url(), "-c", &SNAKE_CASE.sql("-switch")]).output().await.unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && said.contains("unchecked: customers\n"), "{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && stderr.contains("unchecked: customers\n"), "{stderr}");
 }

@@ -20,7 +20,7 @@ async fn switched_at_version_8() -> Database {
 }
 
 #[tokio::test]
-async fn the_view_the_import_and_the_way_back_work_after_the_upgrade() {
+async fn the_view_the_import_and_the_switch_back_work_after_the_upgrade() {
     let with_generated_id = r#"SELECT outbox.enqueue('orders', 't', '{"n":0}')"#;
     let rows = "SELECT string_agg(payload ->> 'n', ' ' ORDER BY created_at) FROM outbox_messages";
     for tool in ALL_TOOLS {

@@ -1,4 +1,4 @@
--- The way back and the view for the snake-case shape, as released with schema version 8. Users have these installed: do not update them.
+-- The switch-back function and the view for the snake-case shape, as released with schema version 8. Users have these installed: do not update them.
 
 CREATE OR REPLACE FUNCTION migrate_in.return_outbox_messages() RETURNS bigint
 LANGUAGE plpgsql

@@ -1,6 +1,7 @@
-//! Random logins with random rights keep what they could do through an upgrade, and read no further payload.
+//! Logins with random privileges can do after an upgrade what they could before, and gain access to
+//! no payload.
 //!
-//! `ACCESS_SEED` draws other logins. The upgrade runs with psql, because the repairs of `outbox migrate` would hide a mistake.
+//! `ACCESS_SEED` selects other privileges. The upgrade runs with psql, because the repairs of `outbox migrate` would hide a mistake.
 
 use std::collections::BTreeSet;
 use std::process::Stdio;
@@ -17,7 +18,7 @@ const N_LOGINS: usize = 10;
 const PAYLOADS: [&str; 3] = ["payload of ada", "payload of bob", "payload of a dead message"];
 const DUMPS: [&str; 3] = ["--format=plain", "--schema-only", "--exclude-table=outbox.message"];
 
-/// Those that a version doesn't have yet fail before the upgrade, and so don't count.
+/// A statement that a version doesn't support yet fails before the upgrade, and is then ignored.
 const STATEMENTS: &str = include_str!("access/statements.sql");
 
 #[tokio::test]
@@ -61,10 +62,11 @@ async fn keeps_access(version: i32) {
         .await;
     for login in &mut logins[1..] {
         for _ in 0..random.usize(1..=4) {
-            login.grant(&db, &random_right(&mut random, &relations)).await;
+            login.grant(&db, &random_grant(&mut random, &relations)).await;
         }
     }
-    // From version 15, the upgrade stops for a login that would gain payloads, until the owner has decided.
+    // From version 15, the upgrade stops if a login would gain access to payloads, until the owner
+    // grants or revokes it.
     let named = psql(&db, "upgrade/check.sql", &[]).await.output;
     for login in logins.iter_mut().filter(|login| named.contains(&login.name)) {
         login.grant(&db, "GRANT SELECT ON outbox.payload TO {}").await;
@@ -145,7 +147,7 @@ const READS_NEW: &str = "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO {}; 
 const WRITES_ALL: &str = "GRANT INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA outbox TO {}";
 const CALLS_ALL: &str = "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA outbox TO {}";
 
-fn random_right(random: &mut Rng, relations: &[Relation]) -> String {
+fn random_grant(random: &mut Rng, relations: &[Relation]) -> String {
     let messages = relations.iter().find(|relation| relation.name == "message").unwrap();
     let Relation { name, columns } =
         if random.bool() { messages } else { random.choice(relations).unwrap() };

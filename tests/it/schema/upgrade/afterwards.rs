@@ -1,4 +1,4 @@
-//! After the upgrade: stored messages, rights and the schema itself.
+//! After the upgrade: stored messages, privileges and the schema itself.
 
 use outbox_store::{Repairs, Schema, bring_up_to_date, lacking_in, migrations, upgrade_sql};
 use outbox_tests::endpoint::Endpoint;

@@ -1,4 +1,4 @@
-//! From schema version 19. Most tests use psql, because the repairs of `outbox migrate` would hide a mistake in the migration.
+//! Upgrading from schema version 19. Most tests use psql, because the repairs of `outbox migrate` would hide a mistake in the migration.
 
 use outbox_store::{SCHEMA_VERSION, Schema, roles_sql, upgrade_sql};
 use outbox_tests::{Database, eventually};
@@ -16,7 +16,7 @@ const SAMPLED: &str = "SELECT ARRAY(SELECT attname::text FROM pg_stats
                        WHERE tablename = 'message' AND attname IN ('payload', 'headers', 'last_error'))";
 
 #[tokio::test]
-async fn every_tool_removes_the_bookmark_and_the_samples() {
+async fn every_tool_removes_the_bookmark_and_the_payload_samples_in_pg_stats() {
     for tool in ALL_TOOLS {
         let db = with_a_bookmark().await;
         db.run("ANALYZE outbox.message").await;
@@ -31,7 +31,8 @@ async fn every_tool_removes_the_bookmark_and_the_samples() {
     }
 }
 
-/// The old functions go on after the commit, and call the new schema's.
+/// Calls of the old functions resume after the upgrade commits, and then call the new schema's
+/// functions.
 #[tokio::test]
 async fn producers_that_wait_for_the_upgrade_succeed() {
     let many = r#"SELECT outbox.enqueue_many('[{"destination": "orders", "message_type": "t", "payload": "p"}]')"#;
@@ -64,7 +65,7 @@ async fn producers_that_wait_for_the_upgrade_succeed() {
 
 /// A relay reads the sequence before the messages, and the migration locks them in the other order.
 #[tokio::test]
-async fn the_upgrade_lets_a_relay_through_that_holds_the_sequence() {
+async fn the_upgrade_does_not_deadlock_with_a_relay_that_holds_the_sequence() {
     let db = with_a_bookmark().await;
     let relay = connect_as(&db, "outbox_relay").await;
     relay.batch_execute("BEGIN; SELECT pg_sequence_last_value('outbox.late_below')").await.unwrap();
@@ -94,18 +95,18 @@ async fn an_owner_removes_the_samples_without_a_scan_and_keeps_its_views() {
 }
 
 #[tokio::test]
-async fn an_index_on_the_headers_is_not_rebuilt_and_doctor_notes_samples_that_stay() {
+async fn an_index_on_the_headers_is_not_rebuilt_and_doctor_notes_the_remaining_samples() {
     let (db, owner) = analyzed_with_an_owner().await;
     db.run("CREATE INDEX mine ON outbox.message ((headers ->> 'tenant'))").await;
     upgrade_without_a_scan(&owner).await;
     let stay: bool =
         db.value("SELECT current_setting('server_version_num')::integer < 180000").await;
     assert_eq!(db.value::<Vec<String>>(SAMPLED).await.len(), usize::from(stay));
-    let (code, said) = doctor(&db.url_as("outbox_admin").await).await;
+    let (code, output) = doctor(&db.url_as("outbox_admin").await).await;
     assert_eq!(
-        (code, said.contains("message.headers have old samples")),
+        (code, output.contains("message.headers have old samples")),
         (Some(0), stay),
-        "{said}"
+        "{output}"
     );
 
     let by_hand = page("sql/upgrade/lock.sql") + &page("sql/upgrade/samples.sql");
@@ -150,7 +151,7 @@ async fn with_a_bookmark() -> Database {
     db
 }
 
-/// Also returns the URL of the owner, which is no superuser.
+/// An analyzed outbox of version 19, and the URL of its owner, which is not a superuser.
 async fn analyzed_with_an_owner() -> (Database, String) {
     let db = Database::empty().await;
     let url = db.url_as("pg_read_all_stats").await;
@@ -170,7 +171,7 @@ async fn upgrade_without_a_scan(url: &str) {
     assert_eq!(run_psql(url, &(upgrade + n_scans), &["-1", "-At"]).await.unwrap(), "0\n");
 }
 
-/// The producers of an upgraded outbox may still receive, which is the one expected difference.
+/// The producers of an upgraded outbox may still use the inbox, which is the one expected difference.
 async fn assert_no_difference(db: &Database) {
     db.run("REVOKE INSERT ON outbox.inbox FROM outbox_producer").await;
     assert_eq!(db.store().differences().await.unwrap(), Some(vec![]));

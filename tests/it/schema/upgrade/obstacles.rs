@@ -1,4 +1,4 @@
-//! What would go wrong is named before the install or the upgrade changes anything.
+//! The checks that report conflicts before an install or upgrade changes anything.
 
 use outbox_store::{Repairs, Schema, install_sql, lacking_in};
 use outbox_tests::Database;
@@ -6,14 +6,14 @@ use outbox_tests::Database;
 use super::{ALL_TOOLS, ENQUEUE, Tool, at_version, version};
 use crate::cli::outbox;
 
-const IN_THE_WAY: &str = "
+const ADD_CONFLICTS: &str = "
     CREATE TABLE outbox.place (id integer PRIMARY KEY);
     CREATE TYPE outbox.identity AS ENUM ('guest');
     CREATE FUNCTION outbox.erase(customer text) RETURNS text RETURN customer;
     CREATE TABLE outbox.migration_history (version integer, author text);
     ALTER TABLE outbox.message ADD COLUMN erased_at timestamptz";
 
-const OUT_OF_THE_WAY: &str = "
+const RESOLVE_CONFLICTS: &str = "
     ALTER TABLE outbox.place RENAME TO places;
     ALTER TYPE outbox.identity SET SCHEMA public;
     ALTER FUNCTION outbox.erase RENAME TO erase_customer;
@@ -21,9 +21,9 @@ const OUT_OF_THE_WAY: &str = "
     ALTER TABLE outbox.message RENAME erased_at TO hidden_at";
 
 #[tokio::test]
-async fn every_tool_names_all_objects_in_the_way_before_the_first_migration() {
+async fn every_tool_names_all_conflicting_objects_before_the_first_migration() {
     let db = at_version(8).await;
-    db.run(IN_THE_WAY).await;
+    db.run(ADD_CONFLICTS).await;
     for tool in ALL_TOOLS {
         let error = tool.upgrade(&db).await.unwrap_err();
         for named in [
@@ -39,7 +39,7 @@ async fn every_tool_names_all_objects_in_the_way_before_the_first_migration() {
         assert_eq!(version(&db).await, 8);
     }
 
-    db.run(OUT_OF_THE_WAY).await;
+    db.run(RESOLVE_CONFLICTS).await;
     Tool::Printed.upgrade(&db).await.unwrap();
     assert_eq!(lacking_in(&db.client, &Schema::default()).await.unwrap(), Repairs::default());
 }
@@ -65,7 +65,7 @@ async fn an_install_takes_over_no_table_and_replaces_no_function() {
 
 /// Version 15 keeps payloads in a table of their own, and migration 16 moves them into the messages.
 #[tokio::test]
-async fn a_login_that_would_gain_payloads_is_named_until_the_owner_decides() {
+async fn a_login_that_would_gain_access_to_payloads_stops_the_upgrade_until_the_owner_decides() {
     let db = at_version(15).await;
     let url = db.url_as("pg_read_all_stats").await;
     let monitor = url::Url::parse(&url).unwrap().username().to_owned();

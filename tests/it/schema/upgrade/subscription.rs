@@ -83,7 +83,7 @@ impl Pair {
 }
 
 #[tokio::test]
-async fn a_subscription_outlasts_the_upgrade_from_version_8_or_19() {
+async fn a_subscription_survives_the_upgrade_from_version_8_or_19() {
     tokio::join!(upgrade_both(8, "applied V16"), upgrade_both(19, "applied V20"));
 }
 
@@ -94,7 +94,7 @@ async fn upgrade_both(version: i32, applied: &str) {
         assert!(ended.stdout.contains(applied), "{}", ended.output);
         pair.assert_replicates(database).await;
     }
-    // The subscriber draws no id of its own, and gets the publisher's.
+    // The subscriber generates no outbox id of its own, and gets the publisher's.
     for database in ["sub", "pub"] {
         let mut migrate = command(&pair.url(database), &["migrate"]);
         migrate.env("OUTBOX_DATABASE_CA_FILE", pair.0.ca_file());

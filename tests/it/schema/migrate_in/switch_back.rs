@@ -1,9 +1,9 @@
-//! The way back: the old table under its name, with what was not published, for the old relay.
+//! Switching back: the old table gets its name and the unsent messages back, for the old relay.
 
 use super::{ALL, EF_CORE, QUARKUS, failure, numbers};
 
 #[tokio::test]
-async fn what_was_not_published_is_in_the_table_again_in_order_and_producers_write_to_it() {
+async fn unsent_messages_return_to_the_old_table_in_order_and_producers_write_to_it_again() {
     for shape in ALL {
         let db = shape.prepared().await;
         shape.write_before(&db, 3).await;
@@ -32,7 +32,7 @@ async fn what_was_not_published_is_in_the_table_again_in_order_and_producers_wri
 }
 
 #[tokio::test]
-async fn what_a_relay_has_claimed_is_not_taken_from_it() {
+async fn switching_back_is_refused_while_a_message_is_claimed() {
     for shape in ALL {
         let db = shape.switched().await;
         db.run(&shape.insert(1, 2)).await;
@@ -49,14 +49,14 @@ async fn what_a_relay_has_claimed_is_not_taken_from_it() {
 }
 
 #[tokio::test]
-async fn what_went_back_can_come_again() {
+async fn a_table_can_be_switched_again_after_switching_back() {
     for shape in ALL {
         let db = shape.prepared().await;
-        for round in 0..2 {
+        for pass in 0..2 {
             db.run(&shape.sql("-switch")).await;
             shape.import(&db, 3).await;
-            db.run(&shape.insert(round * 5 + 1, round * 5 + 5)).await;
-            if round == 0 {
+            db.run(&shape.insert(pass * 5 + 1, pass * 5 + 5)).await;
+            if pass == 0 {
                 db.run(&shape.sql("-back")).await;
             }
         }
@@ -64,7 +64,6 @@ async fn what_went_back_can_come_again() {
     }
 }
 
-/// What of a row the columns of the table hold is there again as it was.
 #[tokio::test]
 async fn a_row_comes_back_as_it_was_written() {
     let trace = "traceparent=00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
@@ -108,7 +107,7 @@ async fn a_message_with_a_generated_id_is_not_in_the_view_and_does_not_go_back()
         db.run(&shape.insert(3, 3)).await;
         let only_row = format!("SELECT {}::jsonb ->> 'n' FROM {}", shape.payload, shape.table);
         assert_eq!(db.value::<String>(&only_row).await, "3", "{}", shape.file);
-        // Debezium's way back takes every message that has the header.
+        // The script for Debezium moves back every message that has this header.
         db.run("UPDATE outbox.message SET headers = '{}' WHERE id <= 26").await;
         db.run(&shape.sql("-back")).await;
         assert_eq!(numbers(&db).await, [1, 2], "{}", shape.file);

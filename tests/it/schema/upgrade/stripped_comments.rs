@@ -28,13 +28,13 @@ async fn an_install_or_upgrade_without_comments_is_up_to_date() {
         db.run(ENQUEUE).await;
         let checked = outbox(&db.url(), &["migrate", "--check"]).await;
         assert_eq!(checked.code, Some(0), "from {version}: {}", checked.output);
-        let (code, said) = doctor(&db.url()).await;
-        assert_eq!(code, Some(0), "from {version}: {said}");
+        let (code, output) = doctor(&db.url()).await;
+        assert_eq!(code, Some(0), "from {version}: {output}");
     }
 }
 
 #[tokio::test]
-async fn a_comment_is_a_change_only_if_it_hides_code_or_stands_in_a_string() {
+async fn a_comment_is_a_change_only_if_it_hides_code_or_is_inside_a_string() {
     let db = Database::fresh().await;
     let function: String =
         db.value("SELECT pg_get_functiondef('outbox.record_run'::regproc)").await;

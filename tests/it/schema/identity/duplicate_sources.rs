@@ -1,4 +1,4 @@
-//! Two sources that lead to one outbox.
+//! Two sources that point to the same outbox.
 
 use outbox_tests::proxy::{Proxy, Way};
 use outbox_tests::{Function, Process, eventually};
@@ -10,7 +10,7 @@ use crate::function::sources::{enqueue, for_sources, n_unsent};
 
 const SAME: &str = "leads to the same outbox as the source";
 
-/// Lists the source `twin`, at a second address of the server. `schema` is SQL.
+/// Adds the source `twin`, at a second address of the server. `schema` is an SQL expression.
 async fn add_twin(fleet: &Fleet, schema: &str) -> Proxy {
     let proxy = fleet.proxy().await;
     fleet
@@ -42,8 +42,8 @@ async fn every_program_refuses_a_second_address_of_an_outbox_and_serves_the_firs
         "replay --source twin --list",
         "erase --source twin --group g --reason r --yes",
     ] {
-        let said = fleet.outbox(args, 1).await;
-        assert!(said.contains(&format!("twin {SAME} acme")), "{args}: {said}");
+        let output = fleet.outbox(args, 1).await;
+        assert!(output.contains(&format!("twin {SAME} acme")), "{args}: {output}");
     }
     let admin = fleet.function("admin", "outbox_admin").await;
     let pause = json!({"command": "pause", "reason": "r", "source": "twin"});
@@ -62,24 +62,24 @@ async fn two_addresses_of_an_unused_outbox_are_noticed_without_a_write() {
     let fleet = Fleet::unused(&["acme"]).await;
     let _proxy = add_twin(&fleet, "'acme'").await;
     for args in ["status", "doctor --as admin"] {
-        let said = fleet.outbox(args, 1).await;
-        assert!(said.contains(SAME), "{args}: {said}");
+        let output = fleet.outbox(args, 1).await;
+        assert!(output.contains(SAME), "{args}: {output}");
     }
     assert_eq!(fleet.db.value::<i64>("SELECT count(*) FROM acme.identity").await, 0);
 }
 
 #[tokio::test]
-async fn no_row_takes_the_main_outbox_through_a_second_address() {
+async fn a_tenant_cannot_take_over_the_default_outbox_through_a_second_address() {
     let fleet = Fleet::unused(&[]).await;
     let _proxy = add_twin(&fleet, "NULL").await;
     enqueue(&fleet.db, "outbox", 1).await;
-    let said = fleet.outbox("relay --until-drained --source twin", 1).await;
-    assert!(said.contains("is NULL or empty"), "{said}");
+    let output = fleet.outbox("relay --until-drained --source twin", 1).await;
+    assert!(output.contains("is NULL or empty"), "{output}");
 
     fleet.db.run("UPDATE public.tenant SET schema = 'outbox', database = current_database()").await;
     fleet.db.run("INSERT INTO public.tenant VALUES ('default')").await;
-    let said = fleet.outbox("relay --until-drained --source twin", 1).await;
-    assert!(said.contains(&format!("{SAME} default")), "{said}");
+    let output = fleet.outbox("relay --until-drained --source twin", 1).await;
+    assert!(output.contains(&format!("{SAME} default")), "{output}");
     fleet.drain("default").await;
     assert_eq!(fleet.endpoint.accepted()[0].attributes["outbox_source"].1, "default");
 }
@@ -91,12 +91,12 @@ async fn an_outbox_keeps_its_source_while_that_source_cannot_be_reached() {
     proxy.way(Way::Closed);
     fleet.db.run(&format!("UPDATE public.tenant SET port = {}", proxy.port)).await;
     fleet.db.run("INSERT INTO public.tenant VALUES ('twin', 'acme')").await;
-    let said = fleet.outbox("relay --until-drained --source twin", 3).await;
-    assert!(said.contains("has recorded the source acme"), "{said}");
+    let output = fleet.outbox("relay --until-drained --source twin", 3).await;
+    assert!(output.contains("has recorded the source acme"), "{output}");
 }
 
 #[tokio::test]
-async fn a_running_relay_of_one_source_stops_sending_when_its_outbox_gets_another() {
+async fn a_running_relay_stops_sending_when_its_outbox_is_assigned_to_another_source() {
     let (fleet, _) = Fleet::with_acme().await;
     let mut command = for_sources("outbox", &fleet.db.url(), &fleet.endpoint, None);
     command.args(["relay", "--source", "acme"]);

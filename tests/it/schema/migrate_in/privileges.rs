@@ -1,4 +1,4 @@
-//! Who may write through the view, and that he may do no more.
+//! The view gives each login the privileges that it had on the old table, and no more.
 
 use outbox_tests::Database;
 use tokio_postgres::Client;
@@ -6,16 +6,16 @@ use tokio_postgres::Client;
 use super::{ALL, QUARKUS};
 use crate::database::roles::{connect_as, refused};
 
-/// An application that has these rights, and none on the outbox.
-async fn app(db: &Database, rights: &str) -> Client {
+/// Connects as a new login that has only these privileges.
+async fn app(db: &Database, privileges: &str) -> Client {
     let client = connect_as(db, "pg_read_all_stats").await;
     let login: String = client.query_one("SELECT session_user::text", &[]).await.unwrap().get(0);
-    db.run(&format!("GRANT {rights} TO {login}")).await;
+    db.run(&format!("GRANT {privileges} TO {login}")).await;
     client
 }
 
 #[tokio::test]
-async fn who_could_insert_into_the_table_can_insert_into_the_view_and_needs_no_more() {
+async fn the_insert_privilege_carries_over_to_the_view_and_allows_nothing_else() {
     for shape in ALL {
         let db = shape.prepared().await;
         let app = app(&db, &format!("INSERT ON {}", shape.table)).await;
@@ -35,7 +35,7 @@ async fn who_could_insert_into_the_table_can_insert_into_the_view_and_needs_no_m
 }
 
 #[tokio::test]
-async fn a_right_on_a_column_is_one_on_the_views_column() {
+async fn column_privileges_carry_over_to_the_view() {
     let db = QUARKUS.prepared().await;
     let quarkus = app(&db, "INSERT, DELETE, SELECT (id) ON public.outboxevent").await;
     let reader = app(&db, "SELECT (id) ON public.outboxevent").await;
@@ -47,9 +47,10 @@ async fn a_right_on_a_column_is_one_on_the_views_column() {
     refused(&reader, &QUARKUS.insert(1, 1)).await;
 }
 
-/// They run with the owner's rights: a trigger on a table of one's own would be a way round the view.
+/// The functions run as the owner, so a trigger on another table would bypass the
+/// view.
 #[tokio::test]
-async fn nobody_can_put_the_views_functions_on_a_table_of_his_own() {
+async fn a_login_cannot_attach_the_views_trigger_functions_to_its_own_table() {
     for shape in ALL {
         let db = shape.switched().await;
         db.run("CREATE SCHEMA of_all; GRANT ALL ON SCHEMA of_all TO PUBLIC; GRANT USAGE ON SCHEMA migrate_in TO PUBLIC")
@@ -60,7 +61,7 @@ async fn nobody_can_put_the_views_functions_on_a_table_of_his_own() {
                          WHERE p.pronamespace = 'migrate_in'::regnamespace AND p.prosecdef
                            AND p.proconfig = '{\"search_path=pg_catalog, pg_temp\"}'";
         let functions = db.client.query(functions, &[]).await.unwrap();
-        assert_eq!(functions.len(), 2, "that of INSERT and that of DELETE");
+        assert_eq!(functions.len(), 2, "one for INSERT and one for DELETE");
         for function in functions {
             let function: String = function.get(0);
             let create =
@@ -71,7 +72,7 @@ async fn nobody_can_put_the_views_functions_on_a_table_of_his_own() {
     }
 }
 
-/// Whatever a session finds first by its `search_path`, the view's functions call what they were made with.
+/// A session's `search_path` must not shadow anything that the view's functions call.
 #[tokio::test]
 async fn a_producers_search_path_does_not_matter() {
     for shape in ALL {

@@ -7,7 +7,7 @@ use tokio_postgres::Client;
 use super::{ENQUEUE, TOOLS, Tool, at_version, grow_beyond, in_use, psql};
 
 #[tokio::test]
-async fn producers_get_through_while_the_index_build_waits() {
+async fn producers_can_enqueue_while_the_index_build_waits() {
     for tool in TOOLS {
         let (db, reader) = large_with_an_old_snapshot().await;
         let (upgraded, ()) = tokio::join!(tool.upgrade(&db), async {
@@ -21,7 +21,7 @@ async fn producers_get_through_while_the_index_build_waits() {
 }
 
 #[tokio::test]
-async fn producers_get_through_while_the_migration_retries_its_lock() {
+async fn producers_can_enqueue_while_the_migration_retries_its_lock() {
     let upgrade = async |tool: Tool, version| {
         let db = at_version(version).await;
         let slow = db.connect().await;
@@ -68,7 +68,7 @@ async fn the_program_keeps_an_index_that_psql_has_built() {
 
 /// The index build waits for every older statement, so a migrator must not wait for its turn in one transaction.
 #[tokio::test]
-async fn migrators_that_run_at_once_apply_each_migration_once() {
+async fn concurrent_migrators_apply_each_migration_once() {
     let db = in_use().await;
     grow_beyond(&db, 4).await;
     let migrators = TOOLS.iter().chain(&TOOLS).map(|tool| tool.upgrade(&db));
@@ -98,7 +98,7 @@ async fn the_printed_upgrade_of_a_large_table_asks_for_its_index_and_then_uses_i
     assert_migrated(&db).await;
 }
 
-/// The old function goes on after the commit, when the schema is eight versions further.
+/// The call of the old function resumes after the upgrade commits, on the newest schema.
 #[tokio::test]
 async fn an_enqueue_of_version_8_that_waits_for_the_whole_upgrade_succeeds() {
     let db = in_use().await;

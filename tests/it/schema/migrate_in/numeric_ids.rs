@@ -1,4 +1,4 @@
-//! Hand-made outboxes whose ids are numbers: of an identity column, as EF Core makes it, or of a sequence.
+//! Hand-made outboxes with numeric ids, from an identity column (as in EF Core) or a sequence.
 
 use outbox_tests::Database;
 
@@ -19,7 +19,7 @@ fn shapes() -> [Shape; 3] {
     ]
 }
 
-/// As such a producer inserts: the database gives the id, and returns it.
+/// Inserts a row without an id, and returns the id that the database assigns.
 async fn insert(shape: Shape, client: &tokio_postgres::Client, n: i64) -> i64 {
     let Shape { table, id, message_type, payload, created_at, .. } = shape;
     let sql = format!(
@@ -35,7 +35,7 @@ async fn ids(shape: Shape, db: &Database) -> Vec<Option<i64>> {
 }
 
 #[tokio::test]
-async fn numbers_go_on_through_the_switch_the_import_and_the_way_back() {
+async fn ids_keep_counting_through_the_switch_the_import_and_the_switch_back() {
     for shape in shapes() {
         let db = shape.prepared().await;
         db.run(&format!("GRANT INSERT, SELECT ON {} TO PUBLIC", shape.table)).await;
@@ -50,7 +50,7 @@ async fn numbers_go_on_through_the_switch_the_import_and_the_way_back() {
         assert_eq!(numbers(&db).await, [1, 2, 3, 4, 5]);
         assert_eq!(ids(shape, &db).await, (1..=5).map(Some).collect::<Vec<_>>());
 
-        // A producer that has changed already. Its message has no number.
+        // This producer already calls `outbox.enqueue`, so its message has no numeric id.
         let direct = "SELECT outbox.enqueue('orders', 'OrderPlaced', '{\"n\":6}', message_id => gen_random_uuid())";
         db.run(direct).await;
         assert_eq!(ids(shape, &db).await.last(), Some(&None));
@@ -60,9 +60,9 @@ async fn numbers_go_on_through_the_switch_the_import_and_the_way_back() {
     }
 }
 
-/// An identity column asks for no right on its sequence, and the view asks for none either.
+/// The old table needed no such privilege, so the view must not need one either.
 #[tokio::test]
-async fn a_producer_needs_no_right_on_the_sequence_of_an_identity_column() {
+async fn a_producer_needs_no_privilege_on_the_sequence_of_an_identity_column() {
     for shape in &shapes()[..2] {
         let db = shape.prepared().await;
         let role = format!("producer_{}", uuid::Uuid::new_v4().simple());
@@ -81,7 +81,7 @@ async fn a_producer_needs_no_right_on_the_sequence_of_an_identity_column() {
 }
 
 #[tokio::test]
-async fn the_same_number_of_two_tables_is_two_messages_and_twice_that_of_one_is_one() {
+async fn a_numeric_id_is_deduplicated_within_a_table_but_not_across_tables() {
     let db = shapes()[0].switched().await;
     let twice = "INSERT INTO \"OutboxMessages\" (\"Id\", \"Type\", \"Payload\", \"CreatedAt\") VALUES (7, 't', '{}', now())";
     db.run(twice).await;
@@ -96,7 +96,7 @@ async fn the_same_number_of_two_tables_is_two_messages_and_twice_that_of_one_is_
 }
 
 #[tokio::test]
-async fn an_id_that_no_message_can_have_is_refused_by_its_column() {
+async fn an_invalid_id_is_refused_with_the_name_of_its_column() {
     let text = "CREATE TABLE public.\"OutboxMessages\" (\"Id\" varchar(36), \"Type\" text, \"Payload\" text,
                 \"CreatedAt\" timestamptz, \"ProcessedAt\" timestamptz)";
     let a_uuid = "'6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d'";
@@ -125,7 +125,7 @@ async fn an_id_that_no_message_can_have_is_refused_by_its_column() {
 }
 
 #[tokio::test]
-async fn a_switch_of_a_table_with_another_type_of_id_changes_nothing() {
+async fn a_table_with_an_unsupported_id_type_is_not_switched() {
     let db = shapes()[2].prepared().await;
     db.run("ALTER TABLE outbox_messages ALTER id TYPE numeric(20); SET search_path = ''").await;
     let error = failure(&db.client, &SNAKE_CASE.sql("-switch")).await;

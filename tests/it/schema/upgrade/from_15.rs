@@ -1,4 +1,5 @@
-//! From schema version 15: payloads come back into their rows.
+//! Upgrading from schema version 15, which moves the payloads from a separate table into the
+//! message rows.
 
 use outbox_store::{SCHEMA_VERSION, Schema, upgrade_sql};
 use outbox_tests::{Database, eventually};
@@ -11,8 +12,8 @@ use crate::schema::install_file::assert_same_as_a_new_install;
 
 const IN_THEIR_ROWS: &str = "SELECT count(payload) FROM outbox.message";
 
-/// Messages in every state, whose payloads are in the table of version 15.
-async fn stored_apart(n: i64) -> Database {
+/// An outbox of version 15 with messages in every state. Their payloads are in the separate table.
+async fn with_payload_table(n: i64) -> Database {
     let db = at_version(15).await;
     db.insert(n, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' END").await;
     db.run(
@@ -25,7 +26,7 @@ async fn stored_apart(n: i64) -> Database {
     db
 }
 
-/// Everything about every message.
+/// A checksum of all columns of all messages.
 async fn checksum(db: &Database) -> String {
     db.value(
         "SELECT md5(string_agg(m::text, '' ORDER BY id)) FROM outbox.message_with_payload AS m",
@@ -36,7 +37,7 @@ async fn checksum(db: &Database) -> String {
 #[tokio::test]
 async fn every_tool_moves_every_payload_and_changes_nothing_else() {
     for tool in ALL_TOOLS {
-        let db = stored_apart(1_200).await;
+        let db = with_payload_table(1_200).await;
         db.run(&format!(
             "INSERT INTO outbox.message (id, destination, message_type, payload)
              VALUES ({}, 'orders', 't', 'lowest'), ({}, 'orders', 't', 'highest');
@@ -48,7 +49,8 @@ async fn every_tool_moves_every_payload_and_changes_nothing_else() {
         let before = checksum(&db).await;
         db.run("SELECT setval('outbox.message_id_seq', 5000)").await;
         let upgraded = tool.upgrade(&db).await;
-        // No sequence can be put ahead of the highest id, which only the program tries.
+        // Only the program tries to advance the sequence past the highest id, which is impossible
+        // here.
         assert!(upgraded.is_ok() || matches!(tool, Tool::Program), "{upgraded:?}");
         assert_eq!(version(&db).await, SCHEMA_VERSION, "{tool:?}");
         assert_eq!(db.value::<i64>(IN_THEIR_ROWS).await, 1_222, "{tool:?}");
@@ -57,9 +59,9 @@ async fn every_tool_moves_every_payload_and_changes_nothing_else() {
 }
 
 #[tokio::test]
-async fn payloads_that_are_enqueued_during_the_upgrade_arrive_too() {
+async fn payloads_that_are_enqueued_during_the_upgrade_are_moved_too() {
     for tool in ALL_TOOLS {
-        let db = stored_apart(1_500).await;
+        let db = with_payload_table(1_500).await;
         let slow = db.connect().await;
         slow.batch_execute("BEGIN; SELECT outbox.enqueue('orders', 't', 'late')").await.unwrap();
         db.run(ENQUEUE).await;
@@ -74,8 +76,8 @@ async fn payloads_that_are_enqueued_during_the_upgrade_arrive_too() {
 }
 
 #[tokio::test]
-async fn tools_that_run_at_once_move_each_payload_once() {
-    let db = stored_apart(3_000).await;
+async fn concurrent_upgrades_move_each_payload_once() {
+    let db = with_payload_table(3_000).await;
     let before = checksum(&db).await;
     futures_util::future::try_join_all(ALL_TOOLS.map(|tool| tool.upgrade(&db))).await.unwrap();
     assert_eq!(checksum(&db).await, before);
@@ -83,8 +85,8 @@ async fn tools_that_run_at_once_move_each_payload_once() {
 }
 
 #[tokio::test]
-async fn an_interrupted_upgrade_keeps_its_work_fails_the_check_and_goes_on() {
-    let db = stored_apart(1_500).await;
+async fn an_interrupted_upgrade_keeps_its_progress_fails_the_check_and_can_resume() {
+    let db = with_payload_table(1_500).await;
     let before = checksum(&db).await;
     let mut other = db.connect().await;
     let holding = Database::hold(&mut other, 5).await;
@@ -113,9 +115,9 @@ async fn an_interrupted_upgrade_keeps_its_work_fails_the_check_and_goes_on() {
 }
 
 #[tokio::test]
-async fn the_time_limits_of_a_login_do_not_end_the_upgrade() {
-    let db = stored_apart(10).await;
-    // Postgres has the last of these since version 17.
+async fn the_databases_default_timeouts_do_not_abort_the_upgrade() {
+    let db = with_payload_table(10).await;
+    // `transaction_timeout` exists only since Postgres 17.
     db.run(
         "DO $$ DECLARE name text; BEGIN
              FOR name IN SELECT s.name FROM pg_settings AS s WHERE s.name IN ('lock_timeout', 'statement_timeout', 'transaction_timeout') LOOP
@@ -142,7 +144,7 @@ async fn the_time_limits_of_a_login_do_not_end_the_upgrade() {
 
 #[tokio::test]
 async fn an_upgrade_that_might_not_see_every_payload_changes_nothing() {
-    let db = stored_apart(3).await;
+    let db = with_payload_table(3).await;
     let sql = upgrade_sql(&Schema::default(), 15, SCHEMA_VERSION);
     let owner = connect_as(&db, "pg_read_all_settings").await;
     let name: String = owner.query_one("SELECT current_user::text", &[]).await.unwrap().get(0);
@@ -166,7 +168,7 @@ async fn an_upgrade_that_might_not_see_every_payload_changes_nothing() {
 #[tokio::test]
 async fn a_users_trigger_that_would_change_the_payloads_stops_the_upgrade() {
     for body in ["NEW.payload := upper(NEW.payload); RETURN NEW", "RETURN NULL"] {
-        let db = stored_apart(3).await;
+        let db = with_payload_table(3).await;
         let before = checksum(&db).await;
         db.run(&format!(
             "CREATE FUNCTION mine() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {body}; END $$;
@@ -180,8 +182,8 @@ async fn a_users_trigger_that_would_change_the_payloads_stops_the_upgrade() {
 }
 
 #[tokio::test]
-async fn an_upgrade_in_a_transaction_gives_way_to_an_enqueue_that_waits_for_it() {
-    let db = stored_apart(3).await;
+async fn an_upgrade_in_a_transaction_aborts_rather_than_deadlock_with_an_enqueue() {
+    let db = with_payload_table(3).await;
     let slow = db.connect().await;
     slow.batch_execute(&format!("BEGIN; {ENQUEUE}")).await.unwrap();
     let again = "SELECT outbox.enqueue('orders', 't', 'p', message_id => message_id) FROM outbox.message WHERE id = 1";
@@ -194,7 +196,7 @@ async fn an_upgrade_in_a_transaction_gives_way_to_an_enqueue_that_waits_for_it()
 }
 
 #[tokio::test]
-async fn the_old_second_step_cannot_be_taken_during_the_upgrade() {
+async fn the_old_finish_upgrade_has_no_effect_during_the_upgrade() {
     let db = at_version(8).await;
     db.run(ENQUEUE).await;
     db.run(&upgrade_sql(&Schema::default(), 8, 15)).await;
@@ -212,8 +214,8 @@ async fn the_old_second_step_cannot_be_taken_during_the_upgrade() {
 }
 
 #[tokio::test]
-async fn leftover_and_lost_payloads_harm_no_other_message() {
-    let db = stored_apart(3).await;
+async fn orphaned_and_missing_payloads_harm_no_other_message() {
+    let db = with_payload_table(3).await;
     db.run(
         "DELETE FROM outbox.payload WHERE id = 2;
          UPDATE outbox.message SET payload = 'newer' WHERE id = 3;
@@ -226,8 +228,8 @@ async fn leftover_and_lost_payloads_harm_no_other_message() {
 }
 
 #[tokio::test]
-async fn a_users_view_of_the_payload_table_stays_and_other_objects_are_named() {
-    let db = stored_apart(2).await;
+async fn a_users_view_of_the_payload_table_survives_and_other_dependents_stop_the_upgrade() {
+    let db = with_payload_table(2).await;
     db.run(
         "CREATE VIEW report WITH (security_barrier) AS SELECT m.id, p.payload FROM outbox.message AS m JOIN outbox.payload AS p USING (id);
          CREATE MATERIALIZED VIEW frozen AS SELECT * FROM outbox.payload;
@@ -248,7 +250,7 @@ async fn a_users_view_of_the_payload_table_stays_and_other_objects_are_named() {
 }
 
 #[tokio::test]
-async fn an_upgrade_that_waited_for_its_second_step_needs_none() {
+async fn migrate_completes_even_if_the_old_finish_upgrade_was_still_pending() {
     let db = at_version(8).await;
     db.run(ENQUEUE).await;
     db.run(&upgrade_sql(&Schema::default(), 8, 15)).await;
@@ -263,10 +265,10 @@ async fn an_upgrade_that_waited_for_its_second_step_needs_none() {
     assert_eq!(outbox(&db.url(), &["migrate", "--check"]).await.code, Some(0));
 }
 
-/// The statements are those parts of version 15's queries that named its objects.
+/// These statements are the parts of version 15's queries that use objects specific to it.
 #[tokio::test]
-async fn what_the_programs_and_users_of_version_15_read_is_still_there() {
-    let upgraded = stored_apart(0).await;
+async fn the_queries_of_version_15_still_work() {
+    let upgraded = with_payload_table(0).await;
     Tool::Program.upgrade(&upgraded).await.unwrap();
     for db in [upgraded, Database::fresh().await] {
         db.run(ENQUEUE).await;

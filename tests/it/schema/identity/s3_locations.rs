@@ -1,4 +1,5 @@
-//! The places in S3, and the id that marks the objects there.
+//! The S3 locations that an outbox records in `outbox.place`, and the id that marks its objects
+//! there.
 
 use outbox_store::{SCHEMA_VERSION, Schema, upgrade_sql};
 use outbox_tests::{Database, Function, ScriptedS3};
@@ -9,7 +10,8 @@ use crate::function::MINUTE;
 use crate::function::sources::{add_tenant, enqueue, for_sources};
 use crate::schema::upgrade::run_psql;
 
-/// What a released purge and relay write.
+/// Records an archive and a location for bodies, as released versions of the purge and the relay
+/// do.
 async fn record_as_released(db: &Database, bucket: &str) {
     db.run(&format!(
         r#"SELECT outbox.record_run('purge', 'test', 1, NULL, '{{"archive": "s3://{bucket}/archive"}}');
@@ -20,7 +22,7 @@ async fn record_as_released(db: &Database, bucket: &str) {
 }
 
 #[tokio::test]
-async fn the_places_of_released_programs_are_kept_from_before_and_after_the_upgrade() {
+async fn locations_recorded_by_released_programs_are_kept_from_before_and_after_the_upgrade() {
     let db = Database::empty().await;
     for (from, to, bucket) in [(0, 19, "before"), (19, SCHEMA_VERSION, "later")] {
         run_psql(&db.url(), &upgrade_sql(&Schema::default(), from, to), &[]).await.unwrap();
@@ -36,7 +38,7 @@ async fn the_places_of_released_programs_are_kept_from_before_and_after_the_upgr
 }
 
 #[tokio::test]
-async fn programs_that_start_at_once_draw_one_id() {
+async fn programs_that_start_concurrently_agree_on_one_id() {
     let db = Database::fresh().await;
     let stores = [(); 4].map(|()| db.store());
     let recorded = stores.iter().map(|store| store.record_archive(ARCHIVE));
@@ -47,7 +49,7 @@ async fn programs_that_start_at_once_draw_one_id() {
 }
 
 #[tokio::test]
-async fn a_read_only_database_passes_the_check_but_gives_no_id_for_an_object() {
+async fn a_read_only_database_passes_the_identity_check_but_cannot_record_an_archive() {
     let db = Database::fresh().await;
     db.run(&format!("ALTER DATABASE {} SET default_transaction_read_only = on", db.name())).await;
     let store = db.store();
@@ -57,7 +59,7 @@ async fn a_read_only_database_passes_the_check_but_gives_no_id_for_an_object() {
 }
 
 #[tokio::test]
-async fn a_warm_relay_gives_a_replaced_outbox_its_own_keys_places_and_targets() {
+async fn a_warm_relay_gives_a_replaced_outbox_its_own_keys_locations_and_targets() {
     let (fleet, s3) = (Fleet::unused(&[]).await, ScriptedS3::start());
     let Fleet { db, endpoint } = &fleet;
     let orders = json!({"target": endpoint.topic_arn("orders"), "claim_check": "s3://my-bucket", "claim_check_above": 0});

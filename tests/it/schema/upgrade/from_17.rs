@@ -1,4 +1,4 @@
-//! From schema version 17.
+//! Upgrading from schema version 17, the last without `outbox.cancel`.
 
 use tokio_postgres::NoTls;
 use url::Url;
@@ -8,7 +8,7 @@ use crate::database::roles::{connect_as, refused};
 
 /// With psql, because the repairs of `outbox migrate` would hide a mistake in the migration.
 #[tokio::test]
-async fn a_login_with_direct_grants_can_still_enqueue_and_only_the_role_may_cancel() {
+async fn a_login_with_direct_grants_can_still_enqueue_and_only_the_producer_role_may_cancel() {
     let db = at_version(17).await;
     let url = db.url_as("pg_read_all_stats").await;
     let login = Url::parse(&url).unwrap().username().to_owned();

@@ -1,4 +1,4 @@
-//! From schema version 16.
+//! Upgrading from schema version 16, the last without commit order.
 
 use outbox_tests::Database;
 use url::Url;
@@ -33,7 +33,7 @@ async fn every_tool_waits_for_an_open_producer_and_leaves_commit_order_off() {
 }
 
 #[tokio::test]
-async fn a_renamed_sequence_stops_the_upgrade_with_the_statement_that_mends_it() {
+async fn a_renamed_sequence_stops_the_upgrade_with_the_statement_that_fixes_it() {
     let db = at_version(16).await;
     db.run("ALTER SEQUENCE outbox.message_id_seq RENAME TO ids").await;
     let error = Tool::Printed.upgrade(&db).await.unwrap_err();
