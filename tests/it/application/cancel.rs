@@ -1,4 +1,5 @@
-//! Cancel and reschedule: they win against a relay or are too late, and never both.
+//! Cancel and reschedule. They either take effect before a relay claims the message, or report that
+//! it is too late.
 
 use std::time::{Duration, SystemTime};
 
@@ -52,7 +53,7 @@ async fn a_cancelled_message_is_never_sent_and_frees_its_group() {
 }
 
 #[tokio::test]
-async fn a_message_id_names_the_message_of_one_destination_and_is_free_after_a_cancel() {
+async fn a_message_id_selects_the_message_of_one_destination_and_is_reusable_after_a_cancel() {
     let db = Database::fresh().await;
     let (producer, id) = (connect_as(&db, "outbox_producer").await, Uuid::new_v4());
     let order = message("first").with_message_id(id);
@@ -70,7 +71,7 @@ async fn a_message_id_names_the_message_of_one_destination_and_is_free_after_a_c
 }
 
 #[tokio::test]
-async fn a_message_that_was_ever_claimed_is_too_late() {
+async fn a_message_that_was_ever_claimed_cannot_be_changed() {
     let db = Database::fresh().await;
     let (store, producer) = (db.store(), connect_as(&db, "outbox_producer").await);
     let id = db.pending(1).await[0];
@@ -100,7 +101,7 @@ async fn a_message_that_was_ever_claimed_is_too_late() {
 }
 
 #[tokio::test]
-async fn a_message_is_too_late_after_a_redrive_that_clears_its_claim_as_released_programs_do() {
+async fn a_message_cannot_be_changed_after_a_released_programs_redrive_cleared_its_claim() {
     let db = Database::fresh().await;
     let id = dead(&db, 1, "orders", "x").await[0];
     let operator = connect_as(&db, "outbox_admin").await;
@@ -132,7 +133,7 @@ async fn a_call_that_waits_while_its_message_is_replaced_changes_the_new_one() {
 }
 
 #[tokio::test]
-async fn an_open_cancel_holds_back_only_its_message_and_the_rest_of_its_group() {
+async fn an_uncommitted_cancel_holds_back_only_its_message_and_the_rest_of_its_group() {
     for (end, expected) in [("COMMIT", vec![3]), ("ROLLBACK", vec![2, 3, 5])] {
         let db = Database::fresh().await;
         db.insert(6, "'orders'", "CASE WHEN i <= 3 THEN 'g' WHEN i = 4 THEN 'h' END").await;

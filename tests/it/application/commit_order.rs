@@ -7,8 +7,8 @@ use tokio_postgres::error::SqlState;
 
 use crate::database::roles::{connect_as, refused};
 
-mod crowd;
 mod many_groups;
+mod many_producers;
 
 const ENQUEUE: &str = "SELECT outbox.enqueue('orders', 't', 'p', 'g')";
 const INSERT: &str =
@@ -30,7 +30,8 @@ pub(crate) async fn begun(db: &Database, sql: &str) -> Client {
     producer
 }
 
-/// The advisory locks with one key that all sessions of the database hold. The doorbell's have two keys.
+/// Counts the database's granted advisory locks with one key. That leaves out the doorbell's, which
+/// have two.
 pub(crate) async fn n_locks(db: &Database) -> i64 {
     db.value(
         "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objsubid = 1 AND granted
@@ -130,7 +131,7 @@ async fn a_repeated_message_id_that_waited_for_its_group_returns_the_first_id() 
 }
 
 #[tokio::test]
-async fn an_id_that_the_statement_gives_is_kept() {
+async fn an_explicit_id_is_kept() {
     let db = ordered().await;
     let upsert = |id: i64| {
         format!(
@@ -138,23 +139,27 @@ async fn an_id_that_the_statement_gives_is_kept() {
              ON CONFLICT (id) DO UPDATE SET payload = 'again' RETURNING id"
         )
     };
-    assert_eq!(id_of(&db.client, &upsert(700)).await, 700, "before the session has drawn an id");
+    assert_eq!(
+        id_of(&db.client, &upsert(700)).await,
+        700,
+        "before the session has generated an id"
+    );
     let own = id_of(&db.client, ENQUEUE).await;
     db.connect().await.batch_execute(ENQUEUE).await.unwrap();
     assert_eq!(id_of(&db.client, &upsert(800)).await, 800);
     db.run("BEGIN ISOLATION LEVEL SERIALIZABLE").await;
-    assert_eq!(id_of(&db.client, &upsert(own)).await, own, "the last id that the session drew");
+    assert_eq!(id_of(&db.client, &upsert(own)).await, own, "the session's last generated id");
 }
 
 #[tokio::test]
-async fn a_replica_session_takes_no_turn() {
+async fn a_replica_session_does_not_wait_for_its_group() {
     let db = ordered().await;
     let _open = begun(&db, ENQUEUE).await;
     at_once(&db, &format!("SET LOCAL session_replication_role = replica; {INSERT}")).await;
 }
 
 #[tokio::test]
-async fn a_login_that_may_only_insert_takes_its_turn_too() {
+async fn a_login_that_may_only_insert_locks_its_group_too() {
     let db = ordered().await;
     let writer = connect_as(&db, "pg_read_all_stats").await;
     let login: String = writer.query_one("SELECT session_user::text", &[]).await.unwrap().get(0);
@@ -186,7 +191,7 @@ async fn only_producers_lock_groups_and_only_operators_switch_commit_order() {
 }
 
 #[tokio::test]
-async fn the_callers_lock_timeout_ends_a_wait_and_stays_as_it_was() {
+async fn the_callers_lock_timeout_ends_a_wait_and_is_not_changed() {
     let db = ordered().await;
     let _open = begun(&db, ENQUEUE).await;
     let producer = connect_as(&db, "outbox_producer").await;
@@ -200,7 +205,7 @@ async fn the_callers_lock_timeout_ends_a_wait_and_stays_as_it_was() {
         let error = producer.batch_execute(sql).await.expect_err(sql);
         assert_eq!(error.code(), Some(&SqlState::LOCK_NOT_AVAILABLE), "{sql}");
     }
-    assert_eq!(n_locks(&db).await, 2, "only those of the open transaction");
+    assert_eq!(n_locks(&db).await, 2, "only the open transaction holds locks");
 
     producer.batch_execute("BEGIN; SELECT outbox.lock_groups('{orders}', '{a, b}')").await.unwrap();
     let timeout: String = producer.query_one("SHOW lock_timeout", &[]).await.unwrap().get(0);
@@ -208,7 +213,7 @@ async fn the_callers_lock_timeout_ends_a_wait_and_stays_as_it_was() {
 }
 
 #[tokio::test]
-async fn lock_groups_refuses_lists_that_do_not_match() {
+async fn lock_groups_refuses_lists_of_different_lengths() {
     let db = ordered().await;
     for destinations in ["'{orders, ledger}'", "'{}'", "NULL"] {
         let sql = format!("SELECT outbox.lock_groups({destinations}, '{{a, b, c}}')");

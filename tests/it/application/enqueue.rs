@@ -1,4 +1,4 @@
-//! Enqueue and receive: in the caller's transaction, once.
+//! `enqueue` and `receive` run in the caller's transaction, and are idempotent.
 
 use outbox::NewMessage;
 use outbox_store::{Producer, Schema};
@@ -8,18 +8,17 @@ use uuid::Uuid;
 
 mod bytes;
 mod many;
-mod other_type;
 mod own_transaction;
 mod refusals;
+mod reused_id;
 mod types;
 
 fn order(payload: &str) -> NewMessage {
     NewMessage::new("orders", "order.placed.v1", payload)
 }
 
-/// Hands-on tests A and B.
 #[tokio::test]
-async fn a_message_is_there_with_its_business_row_or_not_at_all() {
+async fn a_message_commits_or_rolls_back_with_its_business_row() {
     let db = Database::fresh().await;
     db.run("CREATE TABLE orders (id int PRIMARY KEY)").await;
     let mut client = db.connect().await;
@@ -58,7 +57,7 @@ async fn enqueue_repeated_with_one_message_id_returns_the_first_id_and_inserts_n
 }
 
 #[tokio::test]
-async fn the_sql_function_takes_named_arguments_and_fills_in_the_rest() {
+async fn the_sql_function_takes_named_arguments_and_has_defaults_for_the_rest() {
     let db = Database::fresh().await;
     let id: i64 = db
         .value(
@@ -74,7 +73,7 @@ async fn the_sql_function_takes_named_arguments_and_fills_in_the_rest() {
 }
 
 #[tokio::test]
-async fn the_sql_function_rolled_back_leaves_no_row_and_called_twice_one() {
+async fn the_sql_function_is_transactional_and_idempotent() {
     let db = Database::fresh().await;
     let call = "SELECT outbox.enqueue('orders', 'order.placed.v1', '{}',
                 message_id => '6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d')";
@@ -87,8 +86,7 @@ async fn the_sql_function_rolled_back_leaves_no_row_and_called_twice_one() {
 }
 
 #[tokio::test]
-async fn a_concurrent_enqueue_of_one_message_id_waits_and_takes_the_place_of_one_that_rolled_back()
-{
+async fn a_concurrent_enqueue_of_one_message_id_inserts_only_if_the_first_rolls_back() {
     let db = Database::fresh().await;
     let message = order("{}").with_message_id(Uuid::new_v4());
     for first_commits in [true, false] {
@@ -116,7 +114,7 @@ async fn a_plain_insert_works_and_every_other_column_has_a_default() {
 }
 
 #[tokio::test]
-async fn what_no_index_or_relay_could_take_is_refused_by_a_constraint_with_a_name() {
+async fn an_invalid_insert_is_refused_by_a_named_constraint() {
     let db = Database::fresh().await;
     for (values, constraint) in [
         ("'', 't', 'p', NULL, '{}'", "message_destination_length"),
@@ -133,7 +131,6 @@ async fn what_no_index_or_relay_could_take_is_refused_by_a_constraint_with_a_nam
     }
 }
 
-/// Case P29: what is stored is what comes back, byte for byte.
 #[tokio::test]
 async fn a_payload_is_kept_byte_for_byte() {
     let db = Database::fresh().await;
@@ -145,7 +142,7 @@ async fn a_payload_is_kept_byte_for_byte() {
 }
 
 #[tokio::test]
-async fn a_consumer_takes_a_message_once_and_another_consumer_too() {
+async fn each_consumer_receives_a_message_once() {
     let db = Database::fresh().await;
     let id = Uuid::new_v4();
     let receive = |consumer: &'static str| outbox_store::receive(&db.client, consumer, id);
@@ -155,7 +152,7 @@ async fn a_consumer_takes_a_message_once_and_another_consumer_too() {
 }
 
 #[tokio::test]
-async fn a_receive_that_rolled_back_was_none() {
+async fn a_message_can_be_received_again_after_a_rollback() {
     let db = Database::fresh().await;
     let id = Uuid::new_v4();
     let mut client = db.connect().await;
@@ -165,7 +162,7 @@ async fn a_receive_that_rolled_back_was_none() {
     assert!(outbox_store::receive(&db.client, "billing", id).await.unwrap());
 }
 
-/// Case A23: a number of the headers is an attribute with the digits that the producer wrote.
+/// The number becomes a message attribute, which must have the digits that the producer wrote.
 #[tokio::test]
 async fn a_number_in_the_headers_keeps_its_digits() {
     let db = Database::fresh().await;

@@ -16,11 +16,11 @@ use crate::function::MINUTE;
 
 const SCHEMA: &str = include_str!("../../../examples/consumer/schema.sql");
 
-/// A database with the table of the effect, and its URL for a consumer with no rights but those that it needs.
+/// A database with the example's table, and the URL of a consumer with minimal privileges.
 async fn database() -> (Database, String) {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_consumer").await;
-    // Not in the schema of the outbox, which is the superuser's first, having its name.
+    // The superuser is named `outbox`, so by default its tables would go into that schema.
     db.run("SET search_path TO public").await;
     db.run(SCHEMA).await;
     db.run("GRANT SELECT, INSERT, UPDATE ON revenue TO outbox_consumer").await;
@@ -33,7 +33,7 @@ async fn consumer(url: &str) -> Function {
     Function::start(command).await
 }
 
-/// Enqueues `n` orders of `i` cents each; customer, group and whole payloads are SQL expressions over `i`.
+/// Enqueues `n` orders of `i` cents each. `customer` and `group` are SQL expressions over `i`.
 async fn enqueue(db: &Database, n: usize, customer: &str, group: &str) {
     let sql = format!(
         "SELECT outbox.enqueue('orders', 'order.placed.v1',
@@ -44,7 +44,7 @@ async fn enqueue(db: &Database, n: usize, customer: &str, group: &str) {
     db.run(&sql).await;
 }
 
-/// Publishes all that is due to a target on the local stack, and returns how many messages that was.
+/// Publishes all due messages to a target on the local stack, and returns their number.
 async fn publish(db: &Database, target: &str) -> usize {
     publish_by(db, &Queue::sdk_config(), target).await
 }
@@ -70,7 +70,7 @@ fn logged(consumer: &Function, field: &str) -> usize {
     batches.map(|line| line[field].as_u64().unwrap()).sum::<u64>().try_into().unwrap()
 }
 
-/// Each order had one effect, each copy was recognised, and both consumers took part.
+/// Each order had one effect, each duplicate was recognized, and both consumers took part.
 async fn assert_one_effect_each(
     db: &Database,
     consumers: [&Function; 2],
@@ -92,7 +92,7 @@ async fn assert_one_effect_each(
 }
 
 #[tokio::test]
-async fn messages_that_come_twice_through_sqs_have_one_effect_each() {
+async fn messages_delivered_twice_by_sqs_have_one_effect_each() {
     const MESSAGES: usize = 300;
     const COPIES: usize = 90;
     let (db, url) = database().await;
@@ -115,14 +115,16 @@ async fn messages_that_come_twice_through_sqs_have_one_effect_each() {
         forget_marks(&db, COPIES).await;
         assert_eq!(publish(&db, queue.url()).await, COPIES);
     };
-    // Two containers; while one invocation of each is at work, the next batch is received.
+    // Two containers with two pollers each, so that the next batch is received during an
+    // invocation.
     tokio::join!(publish_twice, consume(&a), consume(&a), consume(&b), consume(&b));
 
     assert_one_effect_each(&db, [&a, &b], MESSAGES, COPIES).await;
     assert!(queue.is_drained().await && dead.is_drained().await);
 }
 
-/// The same at volume. The scripted endpoint stands in for SQS, as the local stack takes only a hundred requests a second.
+/// The scripted endpoint stands in for SQS, because the local stack handles only a hundred requests
+/// a second.
 #[tokio::test]
 async fn ten_thousand_messages_of_which_three_thousand_come_twice_have_ten_thousand_effects() {
     const MESSAGES: usize = 10_000;
@@ -135,7 +137,7 @@ async fn ten_thousand_messages_of_which_three_thousand_come_twice_have_ten_thous
     forget_marks(&db, COPIES).await;
     assert_eq!(publish_by(&db, &endpoint.sdk_config(), &target).await, COPIES);
 
-    // A standard queue keeps no order, so a copy may come before its original, or at the same time.
+    // A standard queue keeps no order, so a duplicate may come before its original, or at the same time.
     let mut accepted = endpoint.accepted();
     fastrand::Rng::with_seed(7).shuffle(&mut accepted);
     let (for_a, for_b) = accepted.split_at(accepted.len() / 2);
@@ -166,9 +168,9 @@ fn record(message: &Received) -> Value {
     })
 }
 
-/// By way of a topic whose subscription wraps each message.
+/// The messages go through a topic without raw message delivery.
 #[tokio::test]
-async fn what_cannot_be_handled_ends_in_the_dead_letter_queue_and_the_rest_has_its_effect() {
+async fn poison_messages_end_in_the_dead_letter_queue_and_the_rest_are_handled() {
     let (db, url) = database().await;
     let dead = Queue::standard().await;
     let queue = Queue::with_dead_letters(&dead, 2, 1).await;
@@ -198,12 +200,12 @@ async fn what_cannot_be_handled_ends_in_the_dead_letter_queue_and_the_rest_has_i
 }
 
 #[tokio::test]
-async fn on_a_fifo_queue_a_failure_holds_the_rest_of_its_group_in_order_and_no_other_group() {
+async fn on_a_fifo_queue_a_failure_blocks_only_its_own_group_which_stays_in_order() {
     let (db, url) = database().await;
     let dead = Queue::fifo().await;
     let queue = Queue::with_dead_letters(&dead, 100, 1).await;
     let consumer = consumer(&url).await;
-    // What has its effect when.
+    // Log the effects in sequence, and make the message with 5 cents fail.
     db.run(
         "CREATE TABLE effect (n int GENERATED ALWAYS AS IDENTITY, customer text, cents bigint);
          CREATE FUNCTION told() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $$
@@ -229,7 +231,7 @@ async fn on_a_fifo_queue_a_failure_holds_the_rest_of_its_group_in_order_and_no_o
     while effects("even").await != evens || n_reported == 0 {
         n_reported += queue.poll(&consumer).await.map_or(0, |polled| polled.reported.len());
     }
-    assert_eq!(effects("odd").await, [1, 3], "the group waits for what failed");
+    assert_eq!(effects("odd").await, [1, 3], "the group waits for its failed message");
     assert!(consumer.process.output().contains("not_five"), "{}", consumer.process.output());
 
     db.run("ALTER TABLE effect DROP CONSTRAINT not_five").await;

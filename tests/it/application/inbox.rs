@@ -1,4 +1,4 @@
-//! `Inbox::consume` with batches made by hand: copies, failures of every kind, and the end of the time.
+//! `Inbox::consume` with hand-made batches: duplicates, failures and deadlines.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -20,7 +20,7 @@ use uuid::Uuid;
 /// A database with a table of effects, and an inbox under the role that a consumer needs.
 async fn set_up() -> (Database, Inbox) {
     let db = Database::fresh().await;
-    // Not in the schema of the outbox, which is the superuser's first, having its name.
+    // The superuser is named `outbox`, so by default its tables would go into that schema.
     db.run("SET search_path TO public").await;
     db.run("CREATE TABLE effect (body text); GRANT INSERT ON effect TO outbox_consumer").await;
     let inbox = inbox(&db.url_as("outbox_consumer").await);
@@ -32,7 +32,7 @@ fn inbox(url: &str) -> Inbox {
     Inbox::new(outbox_runtime::pool(&settings.database).unwrap(), "test")
 }
 
-/// A batch of these bodies, each with an identity of its own.
+/// A batch of these bodies, each with a new message id.
 fn batch<'a>(bodies: impl IntoIterator<Item = &'a str>) -> Vec<Value> {
     let record = |(n, body): (usize, &str)| {
         json!({
@@ -61,7 +61,7 @@ fn counts(handled: usize, copies: usize, failed: usize, not_tried: usize) -> Cou
     Counts { handled, copies, failed, not_tried }
 }
 
-/// Its effect is a row; what the body asks for besides is a fault.
+/// Inserts the body as a row. Certain bodies then trigger a fault.
 async fn handler(transaction: &mut Transaction<'_>, message: &Message) -> Result<(), HandlerError> {
     transaction.execute("INSERT INTO effect VALUES ($1)", &[&message.body]).await?;
     match &*message.body {
@@ -97,7 +97,7 @@ async fn effects(db: &Database) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn copies_have_no_second_effect_within_a_batch_and_after_it() {
+async fn duplicates_have_no_second_effect_in_the_same_or_a_later_batch() {
     let (db, inbox) = set_up().await;
     let mut records = batch(["a", "b"]);
     records.push(records[0].clone());
@@ -118,7 +118,7 @@ fn bus_events(bodies: &[&str]) -> BusEvents {
 }
 
 #[tokio::test]
-async fn a_bus_batch_fails_at_its_first_failure_and_continues_there_when_it_comes_again() {
+async fn a_bus_batch_stops_at_its_first_failure_and_resumes_there_on_redelivery() {
     let (db, inbox) = set_up().await;
     for fault in ["fail", "panic", "pass over", "end", "lose"] {
         let events = bus_events(&["a", fault, "c"]);
@@ -141,9 +141,10 @@ async fn a_bus_batch_fails_if_an_event_is_unreadable_or_was_not_tried() {
     assert_eq!(unreadable.unwrap_err().counts, counts(0, 0, 1, 0));
 }
 
-/// The shared cases all have one `message_id`. Only the source `default` is a copy, of the message without a source.
+/// The shared cases all have one `message_id`. The only duplicate is the source `default`, which
+/// counts as no source.
 #[tokio::test]
-async fn equal_ids_of_two_sources_are_no_copies_and_plain_sql_derives_the_same_inbox_id() {
+async fn equal_ids_of_two_sources_are_not_duplicates_and_plain_sql_derives_the_same_inbox_id() {
     let (db, inbox) = set_up().await;
     let cases: Value = serde_json::from_str(include_str!("../../../clients/cases.json")).unwrap();
     let cases = cases["inbox_ids"].as_array().unwrap();
@@ -175,9 +176,9 @@ async fn equal_ids_of_two_sources_are_no_copies_and_plain_sql_derives_the_same_i
     }
 }
 
-/// The first container is frozen before its commit; the second gets a copy meanwhile.
+/// One container is frozen before its commit, while another receives a duplicate.
 #[tokio::test]
-async fn a_copy_waits_for_the_first_and_is_handled_if_that_is_rolled_back() {
+async fn a_duplicate_waits_for_the_first_delivery_and_is_handled_if_that_rolls_back() {
     let (db, inbox) = set_up().await;
     let records = batch(["a"]);
     let message_id = records[0]["messageAttributes"]["message_id"]["stringValue"].clone();
@@ -194,7 +195,7 @@ async fn a_copy_waits_for_the_first_and_is_handled_if_that_is_rolled_back() {
 }
 
 #[tokio::test]
-async fn what_fails_is_reported_without_an_effect_and_handled_when_it_comes_again() {
+async fn a_failed_message_is_reported_has_no_effect_and_is_handled_on_redelivery() {
     let (db, inbox) = set_up().await;
     let records = batch(["a", "fail", "panic", "pass over", "b"]);
     let response = inbox.consume(event(&records), in_a_minute(), handler).await;
@@ -202,16 +203,16 @@ async fn what_fails_is_reported_without_an_effect_and_handled_when_it_comes_agai
     assert_eq!(effects(&db).await, ["a", "b"]);
 
     let calls = AtomicUsize::new(0);
-    let mended = async |_: &mut Transaction<'_>, _: &Message| -> Result<(), HandlerError> {
+    let fixed_handler = async |_: &mut Transaction<'_>, _: &Message| -> Result<(), HandlerError> {
         calls.fetch_add(1, Ordering::SeqCst);
         Ok(())
     };
-    let again = inbox.consume(event(&records), in_a_minute(), mended).await;
+    let again = inbox.consume(event(&records), in_a_minute(), fixed_handler).await;
     assert_eq!((again.counts, calls.into_inner()), (counts(3, 2, 0, 0), 3));
 }
 
 #[tokio::test]
-async fn what_a_handler_undoes_by_a_savepoint_does_not_fail_its_message() {
+async fn an_error_that_a_handler_rolls_back_to_a_savepoint_does_not_fail_its_message() {
     let (db, inbox) = set_up().await;
     let response = inbox.consume(event(&batch(["undo"])), in_a_minute(), handler).await;
     assert_eq!(response.counts, counts(1, 0, 0, 0));
@@ -224,11 +225,11 @@ async fn execute(transaction: &mut Transaction<'_>, message: &Message) -> anyhow
 }
 
 #[tokio::test]
-async fn a_failure_is_told_by_its_kind_and_by_names_and_never_by_values() {
+async fn a_failure_is_logged_with_its_code_and_object_names_but_never_with_values() {
     let (_db, inbox) = set_up().await;
-    let kept = Kept::default();
+    let buffer = LogBuffer::default();
     let (everything, writer) =
-        (Logs { level: LevelFilter::TRACE, format: LogFormat::Json }, kept.clone());
+        (Logs { level: LevelFilter::TRACE, format: LogFormat::Json }, buffer.clone());
     let _guard = logs::subscriber(&everything, move || writer.clone()).set_default();
     let failures = [
         ("SELECT * FROM nowhere", "42P01", "relation \"nowhere\" does not exist"),
@@ -246,27 +247,27 @@ async fn a_failure_is_told_by_its_kind_and_by_names_and_never_by_values() {
     let records = batch(failures.map(|(sql, ..)| sql));
     let response = inbox.consume(event(&records), in_a_minute(), execute).await;
     assert_eq!(response.counts, counts(0, 0, failures.len(), 0));
-    let text = kept.text();
+    let text = buffer.text();
     assert!(!text.contains("s3cret"), "{text}");
     let lines = text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let told: Vec<Value> = lines.filter(|line| line["message"] == "message failed").collect();
-    for ((sql, code, error), told) in failures.into_iter().zip(&told) {
-        assert_eq!(told["error.type"], code, "{sql}");
-        assert!(told["error"].as_str().unwrap().contains(error), "{sql}: {told}");
+    let logged: Vec<Value> = lines.filter(|line| line["message"] == "message failed").collect();
+    for ((sql, code, error), logged) in failures.into_iter().zip(&logged) {
+        assert_eq!(logged["error.type"], code, "{sql}");
+        assert!(logged["error"].as_str().unwrap().contains(error), "{sql}: {logged}");
     }
-    assert_eq!(told.len(), failures.len());
+    assert_eq!(logged.len(), failures.len());
 }
 
 #[derive(Clone, Default)]
-struct Kept(Arc<Mutex<Vec<u8>>>);
+struct LogBuffer(Arc<Mutex<Vec<u8>>>);
 
-impl Kept {
+impl LogBuffer {
     fn text(&self) -> String {
         String::from_utf8(self.0.lock().unwrap().clone()).unwrap()
     }
 }
 
-impl Write for Kept {
+impl Write for LogBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.lock().unwrap().write(bytes)
     }
@@ -277,7 +278,7 @@ impl Write for Kept {
 }
 
 #[tokio::test]
-async fn what_cannot_be_read_is_reported_and_the_rest_is_handled() {
+async fn an_unreadable_message_is_reported_and_the_rest_are_handled() {
     let (db, inbox) = set_up().await;
     let mut records = batch(["nameless", "a"]);
     records[0]["messageAttributes"] = json!({});
@@ -298,7 +299,7 @@ fn batch_with_one_in_s3() -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn a_panic_while_a_body_is_fetched_fails_its_message_alone() {
+async fn a_panic_while_a_body_is_fetched_fails_only_its_message() {
     let (db, inbox) = set_up().await;
     let inbox = inbox.fetching_by(|pointer| async move {
         assert_eq!(pointer.bytes, 0, "it was told to panic");
@@ -311,7 +312,7 @@ async fn a_panic_while_a_body_is_fetched_fails_its_message_alone() {
 }
 
 #[tokio::test]
-async fn a_body_in_s3_is_fetched_and_without_a_way_to_it_its_message_fails_alone() {
+async fn a_body_in_s3_is_fetched_and_a_missing_fetcher_or_truncated_body_fails_only_its_message() {
     let (db, inbox) = set_up().await;
     let records = batch_with_one_in_s3();
     let response = inbox.clone().consume(event(&records), in_a_minute(), handler).await;
@@ -331,7 +332,7 @@ async fn a_body_in_s3_is_fetched_and_without_a_way_to_it_its_message_fails_alone
 }
 
 #[tokio::test]
-async fn a_failed_group_is_not_tried_further_on_a_fifo_queue_and_others_are() {
+async fn on_a_fifo_queue_a_failure_skips_the_rest_of_its_group_but_not_other_groups() {
     let (db, inbox) = set_up().await;
     let mut records = batch(["a1", "fail", "a3", "b1", "a4", "nameless", "c2", "b2"]);
     let groups = ["a", "a", "a", "b", "a", "c", "c", "b"];
@@ -353,13 +354,14 @@ async fn a_lost_connection_leaves_the_rest_to_the_next_delivery() {
     let response = inbox.consume(event(&records), in_a_minute(), handler).await;
     assert_eq!((reported(&response), response.counts), (vec!["1", "2", "3"], counts(1, 0, 1, 2)));
     let again = inbox.consume(event(&records[2..]), in_a_minute(), handler).await;
-    assert_eq!(again.counts, counts(2, 0, 0, 0), "with a connection anew");
+    assert_eq!(again.counts, counts(2, 0, 0, 0), "with a new connection");
     assert_eq!(effects(&db).await, ["a", "b", "c"]);
 }
 
-/// A connection to it passes every probe, and would fail each message until that is in the dead-letter queue.
+/// Such a connection passes every ping, but would fail each message until it reaches the
+/// dead-letter queue.
 #[tokio::test]
-async fn after_a_fail_over_no_connection_to_the_replica_is_kept() {
+async fn after_a_failover_the_connection_to_the_replica_is_replaced() {
     let (db, inbox) = set_up().await;
     let first = inbox.consume(event(&batch(["fail over"])), in_a_minute(), handler).await;
     assert_eq!(first.counts, counts(1, 0, 0, 0));
@@ -379,7 +381,7 @@ async fn without_a_database_the_whole_batch_is_reported() {
 }
 
 #[tokio::test]
-async fn what_is_under_way_at_the_end_of_the_time_is_rolled_back_and_reported_with_the_rest() {
+async fn at_the_deadline_the_current_message_is_rolled_back_and_reported_with_the_rest() {
     with_enough_time(Duration::from_secs(1), async |time| {
         let (db, inbox) = set_up().await;
         let records = batch(["a", "hang", "b"]);
@@ -391,26 +393,26 @@ async fn what_is_under_way_at_the_end_of_the_time_is_rolled_back_and_reported_wi
         }
         assert_eq!((reported(&response), response.counts), (vec!["1", "2"], counts(1, 0, 1, 1)));
         assert_eq!(effects(&db).await, ["a"]);
-        let mended =
+        let fixed_handler =
             async |_: &mut Transaction<'_>, _: &Message| -> Result<(), HandlerError> { Ok(()) };
-        let again = inbox.consume(event(&records[1..]), in_a_minute(), mended).await;
-        assert_eq!(again.counts, counts(2, 0, 0, 0), "no statement is left that holds the message");
+        let again = inbox.consume(event(&records[1..]), in_a_minute(), fixed_handler).await;
+        assert_eq!(again.counts, counts(2, 0, 0, 0), "no statement still locks the message");
         Limit::LongEnough
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_handler_that_ends_the_transaction_itself_has_failed() {
+async fn a_handler_that_ends_the_transaction_fails_its_message() {
     let (db, inbox) = set_up().await;
     let response = inbox.consume(event(&batch(["end", "a"])), in_a_minute(), handler).await;
     assert_eq!((reported(&response), response.counts), (vec!["0"], counts(1, 0, 1, 0)));
     assert_eq!(effects(&db).await, ["a"]);
 }
 
-/// Who waits for a body that does not come, or for another container's copy.
+/// One message waits for its body from S3, and one for another container's transaction.
 #[tokio::test]
-async fn a_message_that_hangs_before_its_handler_leaves_time_for_its_neighbours() {
+async fn a_message_that_hangs_before_its_handler_leaves_time_for_the_rest_of_the_batch() {
     with_enough_time(Duration::from_secs(4), async |time| {
         let (db, inbox) = set_up().await;
         let mut records = batch(["", "held", "a"]);
@@ -437,7 +439,7 @@ async fn a_message_that_hangs_before_its_handler_leaves_time_for_its_neighbours(
 }
 
 #[tokio::test]
-async fn nothing_is_begun_without_time() {
+async fn no_message_is_started_after_the_deadline() {
     let (db, inbox) = set_up().await;
     let response = inbox.consume(event(&batch(["a"])), Instant::now(), handler).await;
     assert_eq!((reported(&response), response.counts), (vec!["0"], counts(0, 0, 0, 1)));
@@ -445,7 +447,7 @@ async fn nothing_is_begun_without_time() {
 }
 
 #[tokio::test]
-async fn each_consumer_takes_a_message_once() {
+async fn each_consumer_handles_a_message_once() {
     let (db, inbox) = set_up().await;
     let records = batch(["a"]);
     inbox.consume(event(&records), in_a_minute(), handler).await;

@@ -18,7 +18,7 @@ fn enqueue_sql(destination: &str, message_id: Uuid) -> String {
     format!("SELECT outbox.enqueue('{destination}', 'a.v1', '{{}}', message_id => '{message_id}')")
 }
 
-/// An id of version 8, as schema versions 7 to 11 generated it for that row.
+/// A UUID of version 8, as schema versions 7 to 11 generated it for that row.
 fn old_id_of_row(id: i64) -> Uuid {
     format!("{id:012x}80008000000000000001").parse().unwrap()
 }
@@ -29,17 +29,17 @@ async fn a_message_without_a_message_id_gets_a_uuid_of_version_7() {
     db.run("SELECT outbox.enqueue('orders', 'order.placed.v1', '{}')").await;
     db.run(&format!("{INSERT}) VALUES ('orders', 'order.placed.v1', '{{}}'), ('orders', 'order.placed.v1', '{{}}')"))
         .await;
-    // As some clients send what was never set.
+    // Some clients send NULL or the nil UUID for an unset field.
     db.run(&format!(
         "{INSERT}, message_id) VALUES ('orders', 'a.v1', '', NULL), ('orders', 'a.v1', '', '{}')",
         Uuid::nil()
     ))
     .await;
     for id in 1..=5 {
-        let made = message_id(&db, id).await;
-        assert_eq!(made.get_version_num(), 7, "{made}");
-        assert_eq!(made.get_variant(), uuid::Variant::RFC4122, "{made}");
-        assert_eq!(db.store().show_ids(made).await, [id]);
+        let generated = message_id(&db, id).await;
+        assert_eq!(generated.get_version_num(), 7, "{generated}");
+        assert_eq!(generated.get_variant(), uuid::Variant::RFC4122, "{generated}");
+        assert_eq!(db.store().show_ids(generated).await, [id]);
     }
 }
 
@@ -66,21 +66,21 @@ async fn a_row_with_any_id_gets_a_message_id() {
     let db = Database::fresh().await;
     for id in [i64::MAX, 0, -1, i64::MIN] {
         db.run(&format!("{INSERT}, id) VALUES ('orders', 'a.v1', '', {id})")).await;
-        let made = message_id(&db, id).await;
-        assert_eq!(made.get_version_num(), 7);
-        assert_eq!(db.store().show_ids(made).await, [id]);
+        let generated = message_id(&db, id).await;
+        assert_eq!(generated.get_version_num(), 7);
+        assert_eq!(db.store().show_ids(generated).await, [id]);
     }
 }
 
-/// Whoever reads the message id of a message and enqueues it again has enqueued it once, by whichever way.
+/// This holds for `outbox.enqueue` and for a plain INSERT.
 #[tokio::test]
-async fn a_made_message_id_is_enqueued_to_a_destination_once_like_a_chosen_one() {
+async fn a_generated_message_id_deduplicates_per_destination_like_a_chosen_one() {
     let db = Database::fresh().await;
     db.run("SELECT outbox.enqueue('orders', 'order.placed.v1', '{}')").await;
-    let (made, chosen) = (message_id(&db, 1).await, Uuid::new_v4());
+    let (generated, chosen) = (message_id(&db, 1).await, Uuid::new_v4());
     db.run(&format!("SELECT outbox.enqueue('orders', 'a.v1', '{{}}', message_id => '{chosen}')"))
         .await;
-    for (id, first) in [(made, 1), (chosen, 2)] {
+    for (id, first) in [(generated, 1), (chosen, 2)] {
         let again =
             format!("SELECT outbox.enqueue('orders', 'a.v1', '{{}}', message_id => '{id}')");
         assert_eq!(db.value::<i64>(&again).await, first);
@@ -98,9 +98,9 @@ async fn a_made_message_id_is_enqueued_to_a_destination_once_like_a_chosen_one()
     }
 }
 
-/// The row that the message id was made for is there, and not to be seen by whoever has an older snapshot.
+/// The row with that message id exists, but the older snapshot can't see it.
 #[tokio::test]
-async fn under_repeatable_read_a_message_id_made_since_is_no_second_message() {
+async fn under_repeatable_read_a_message_id_from_after_the_snapshot_is_not_duplicated() {
     let db = Database::fresh().await;
     let older = db.connect().await;
     for (again, code) in [
@@ -198,19 +198,20 @@ async fn serializable_producers_with_different_message_ids_do_not_conflict() {
     assert_eq!(db.count("pending").await, 6);
 }
 
-/// What was purged, enqueued again from the archive, and then put back from a dump.
+/// The message was purged, enqueued again from the archive, and then restored from a dump.
 #[tokio::test]
-async fn a_row_put_back_under_its_old_id_is_refused_where_its_message_was_enqueued_again() {
+async fn a_restored_row_is_refused_if_its_message_was_enqueued_again() {
     let db = Database::fresh().await;
     let id: i64 = db.value("SELECT outbox.enqueue('orders', 'order.placed.v1', '{}')").await;
-    let made = message_id(&db, id).await;
+    let generated = message_id(&db, id).await;
     let put_back =
-        format!("{INSERT}, id, message_id) VALUES ('orders', 'a.v1', '{{}}', {id}, '{made}')");
+        format!("{INSERT}, id, message_id) VALUES ('orders', 'a.v1', '{{}}', {id}, '{generated}')");
     let delete = "UPDATE outbox.message SET dispatched_at = now(); DELETE FROM outbox.message";
     db.run(delete).await;
     db.run(&put_back).await;
     db.run(delete).await;
-    let again = format!("SELECT outbox.enqueue('orders', 'a.v1', '{{}}', message_id => '{made}')");
+    let again =
+        format!("SELECT outbox.enqueue('orders', 'a.v1', '{{}}', message_id => '{generated}')");
     assert_eq!(db.value::<i64>(&again).await, db.value::<i64>(&again).await);
     assert_eq!(code_of(&db.connect().await, &put_back).await, SqlState::UNIQUE_VIOLATION);
 }

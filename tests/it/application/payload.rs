@@ -1,4 +1,5 @@
-//! Payloads: in their messages' rows, read back unchanged, and stored at little cost.
+//! Payloads are stored in the message table, are read back unchanged, and need little extra disk
+//! space.
 
 use std::io::Cursor;
 use std::pin::pin;
@@ -159,9 +160,10 @@ async fn a_row_that_was_loaded_without_a_payload_makes_only_its_own_message_dead
     assert_eq!(db.count("dispatched").await, 4);
 }
 
-/// A compressible payload must leave the row too, and the short columns must not.
+/// A large payload must move to the TOAST table even if it compresses well. The short columns must
+/// stay inline.
 #[tokio::test]
-async fn toast_takes_a_sizeable_payload_and_nothing_else() {
+async fn only_large_payloads_are_stored_in_toast() {
     let db = Database::fresh().await;
     let toast: String =
         db.value("SELECT reltoastrelid::regclass::text FROM pg_class WHERE oid = 'outbox.message'::regclass").await;

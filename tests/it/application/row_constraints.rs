@@ -1,4 +1,5 @@
-//! The rules of a message's row, which the relay relies on: they hold for every INSERT and UPDATE, also the owner's.
+//! The constraints on a message's row that the relay relies on. They hold for every INSERT and
+//! UPDATE, even the owner's.
 
 use outbox_tests::Database;
 use tokio_postgres::error::SqlState;
@@ -7,7 +8,7 @@ use crate::database::roles::connect_as;
 use crate::schema::upgrade::at_version;
 
 #[tokio::test]
-async fn a_row_that_breaks_a_rule_is_refused_as_by_a_constraint_of_that_name() {
+async fn a_row_that_breaks_a_rule_gets_a_check_violation_with_the_rules_name() {
     let db = Database::fresh().await;
     db.pending(1).await;
     for (rule, columns, values) in [
@@ -70,7 +71,7 @@ async fn a_row_at_every_limit_is_accepted() {
 }
 
 #[tokio::test]
-async fn a_login_without_rights_on_the_schema_inserts_through_a_view() {
+async fn a_login_without_privileges_on_the_schema_inserts_through_a_view() {
     let db = Database::fresh().await;
     db.run(
         "CREATE VIEW public.events AS SELECT destination, message_type, payload, message_group FROM outbox.message;

@@ -47,7 +47,7 @@ async fn a_transaction_with_fifty_thousand_groups_holds_34_locks() {
 }
 
 #[tokio::test]
-async fn many_messages_in_32_groups_hold_up_no_other_group() {
+async fn many_messages_in_32_groups_block_no_other_group() {
     let db = ordered().await;
     let groups = "ARRAY(SELECT (i % 32)::text FROM generate_series(1, 100) AS i)";
     let lock = format!("SELECT outbox.lock_groups('{{orders}}', {groups})");
@@ -56,7 +56,7 @@ async fn many_messages_in_32_groups_hold_up_no_other_group() {
 }
 
 #[tokio::test]
-async fn a_large_transaction_holds_up_no_other_destination_and_no_message_without_a_group() {
+async fn a_large_transaction_blocks_no_other_destination_and_no_message_without_a_group() {
     let db = ordered().await;
     for large in [enqueue(1, 40), lock_groups(1, 40)] {
         let open = begun(&db, &large).await;
@@ -70,7 +70,7 @@ async fn a_large_transaction_holds_up_no_other_destination_and_no_message_withou
 }
 
 #[tokio::test]
-async fn groups_after_the_32nd_take_turns_too() {
+async fn groups_after_the_32nd_keep_commit_order_too() {
     let db = ordered().await;
     let (many, one) = (enqueue(1, 40), enqueue(40, 40));
 
@@ -81,7 +81,7 @@ async fn groups_after_the_32nd_take_turns_too() {
     assert_waits(&db, (&large, &many), (&small, &one)).await;
 }
 
-/// With one lock for the destination that both hold shared and then want exclusively, this would deadlock.
+/// This would deadlock if both held one shared lock on the destination and then upgraded it.
 #[tokio::test]
 async fn large_transactions_without_a_common_group_do_not_deadlock() {
     let db = ordered().await;
@@ -91,14 +91,14 @@ async fn large_transactions_without_a_common_group_do_not_deadlock() {
 }
 
 #[tokio::test]
-async fn a_bulk_statement_waits_for_one_in_the_opposite_order_that_is_under_way() {
+async fn a_bulk_statement_waits_for_a_running_one_that_uses_the_opposite_order() {
     let db = ordered().await;
     let (upwards, downwards) = (begun(&db, &enqueue(1, 33)).await, begun(&db, "").await);
     assert_waits(&db, (&downwards, &enqueue(200, 1)), (&upwards, &enqueue(34, 200))).await;
 }
 
 #[tokio::test]
-async fn lock_groups_lets_a_transaction_finish_that_goes_in_the_opposite_order() {
+async fn lock_groups_does_not_deadlock_with_a_transaction_that_uses_the_opposite_order() {
     let db = ordered().await;
     for last in [3, 200] {
         let (downwards, locking) = (begun(&db, &enqueue(last, last)).await, begun(&db, "").await);
@@ -110,7 +110,7 @@ async fn lock_groups_lets_a_transaction_finish_that_goes_in_the_opposite_order()
     }
 }
 
-/// No order of their commits fits the ids that they have drawn.
+/// This is unavoidable: no commit order would match the ids that they already have.
 #[tokio::test]
 async fn two_transactions_that_each_hold_the_others_next_group_deadlock() {
     let db = ordered().await;

@@ -1,4 +1,5 @@
-//! What `outbox.enqueue` refuses: the message that could never be sent, told to the producer who can still change it.
+//! `outbox.enqueue` refuses a message that could never be sent, while its producer can still fix
+//! it.
 
 use outbox::{Destination, Entry, NewMessage, Target};
 use outbox_store::{Producer, Schema};
@@ -10,10 +11,10 @@ use tokio_postgres::error::DbError;
 
 use super::order;
 
-/// Most bytes of a message of any queue.
+/// The largest message that any queue accepts.
 const MAX_BYTES: usize = 1_048_576;
 
-/// The refusal of a call with these arguments, of which the first three have good values if they are not given.
+/// The error of a call with these arguments. Required arguments that are left out get valid values.
 async fn refusal(db: &Database, arguments: &str) -> DbError {
     let required = [
         ("destination", "'orders'"),
@@ -27,9 +28,8 @@ async fn refusal(db: &Database, arguments: &str) -> DbError {
     error.as_db_error().expect(&call).clone()
 }
 
-/// Cases A10, A11, A16, A19, A20 and A23, before they are rows.
 #[tokio::test]
-async fn a_refusal_names_argument_problem_what_is_allowed_and_an_example() {
+async fn a_refusal_gives_the_argument_the_problem_the_allowed_values_and_an_example() {
     let db = Database::fresh().await;
     for (arguments, problem) in [
         ("destination => ''", "is empty"),
@@ -93,8 +93,8 @@ async fn a_refusal_names_argument_problem_what_is_allowed_and_an_example() {
         let hint = error.hint().unwrap_or_default();
         assert!(hint.starts_with(&format!("For example {argument} => ")), "{hint}");
         assert_eq!(error.where_().unwrap_or_default().lines().count(), 1, "{error:?}");
-        let said = format!("{message} {hint} {:?} {:?}", error.detail(), error.where_());
-        assert!(!said.contains("secret"), "{said}");
+        let text = format!("{message} {hint} {:?} {:?}", error.detail(), error.where_());
+        assert!(!text.contains("secret"), "{text}");
     }
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.message").await, 0);
 }
@@ -110,8 +110,8 @@ fn headers(n: usize) -> Value {
     (0..n).map(|n| (format!("h{n}"), json!("x"))).collect()
 }
 
-/// Messages around every rule that holds for every destination; `h` stands for a header.
-fn around_every_rule() -> Vec<NewMessage> {
+/// Messages on both sides of each rule that applies to all destinations. `h` is a header's name.
+fn boundary_cases() -> Vec<NewMessage> {
     let mut fields = Vec::new();
     for text in ["null", "\"\"", "\t\n\r", "\u{1}", "\u{8}", "\u{B}", "\u{1F}", "\u{7F}", "\u{85}"]
     {
@@ -177,7 +177,8 @@ fn around_every_rule() -> Vec<NewMessage> {
     fields.iter().map(with).collect()
 }
 
-/// Numbers around the rule for them, digit for digit.
+/// Numbers on both sides of the limits for range and precision. They are text, to keep their
+/// digits.
 const NUMBERS: [&str; 18] = [
     "0",
     "-0.0",
@@ -199,11 +200,11 @@ const NUMBERS: [&str; 18] = [
     "0.0012345678901234567890123456789012345678",
 ];
 
-/// Enqueue and relay have the rules in two languages.
+/// The rules exist twice: in SQL for enqueue, and in Rust for the relay.
 #[tokio::test]
 async fn enqueue_refuses_what_the_relay_could_never_send_and_nothing_else() {
     let db = Database::fresh().await;
-    let messages = around_every_rule().into_iter().map(|message| {
+    let messages = boundary_cases().into_iter().map(|message| {
         let headers = serde_json::to_string(&message.headers).unwrap();
         (message, headers)
     });
@@ -230,9 +231,9 @@ async fn enqueue_refuses_what_the_relay_could_never_send_and_nothing_else() {
     assert!(n_refused > 50 && messages.len() - n_refused > 50, "{n_refused} of {}", messages.len());
 }
 
-/// Case A05: to the byte, with everything that counts.
+/// The size includes all attributes.
 #[tokio::test]
-async fn a_message_of_just_the_most_bytes_is_enqueued_and_one_byte_more_is_not() {
+async fn a_message_at_the_size_limit_is_enqueued_and_one_byte_more_is_refused() {
     let db = Database::fresh().await;
     let queue = Target::parse("arn:aws:sqs:eu-west-1:000000000000:orders").unwrap();
     let queue = Destination::new("orders", queue);
@@ -264,7 +265,7 @@ async fn a_message_of_just_the_most_bytes_is_enqueued_and_one_byte_more_is_not()
 }
 
 #[tokio::test]
-async fn a_producers_own_role_and_settings_make_no_difference() {
+async fn validation_does_not_depend_on_the_producers_role_or_session_settings() {
     let db = Database::fresh().await;
     let (client, connection) =
         tokio_postgres::connect(&db.url_as("outbox_producer").await, NoTls).await.unwrap();
@@ -283,9 +284,9 @@ async fn a_producers_own_role_and_settings_make_no_difference() {
     }
 }
 
-/// What is refused aborts the transaction, as any failed statement does: the business change is not made either.
+/// As with any failed statement, the business change is rolled back too.
 #[tokio::test]
-async fn a_refusal_fails_the_transaction_it_is_in() {
+async fn a_refusal_aborts_its_transaction() {
     let db = Database::fresh().await;
     db.run("CREATE TABLE orders (id int PRIMARY KEY)").await;
     let mut client = db.connect().await;
@@ -298,9 +299,9 @@ async fn a_refusal_fails_the_transaction_it_is_in() {
     assert_eq!(db.value::<i64>("SELECT count(*) FROM orders").await, 0);
 }
 
-/// What depends on the relay's settings can't be told here.
+/// The database doesn't know the relay's settings.
 #[tokio::test]
-async fn what_only_the_relays_settings_could_forbid_is_enqueued() {
+async fn a_message_that_only_the_relays_settings_could_forbid_is_enqueued() {
     let db = Database::fresh().await;
     let grouped = |group: &str| order("{}").in_group(group);
     db.enqueue([grouped("a b"), grouped(&"g".repeat(129)), grouped("🦀")]).await;

@@ -19,14 +19,14 @@ async fn a_payload_may_be_json_or_jsonb_and_a_group_a_number_or_a_uuid() {
     let json = r#"'{"b": 1,  "a": 1.10}'"#;
     let (text, printed) = (json.trim_matches('\''), r#"{"a": 1.10, "b": 1}"#);
     let uuid = "6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d";
-    for (payload, is_sent) in [
+    for (payload, stored_payload) in [
         (json.to_owned(), text),
         (format!("{json}::text"), text),
         (format!("{json}::varchar"), text),
         (format!("{json}::json"), text),
         (format!("{json}::jsonb"), printed),
     ] {
-        for (group, is_group) in [
+        for (group, stored_group) in [
             ("'customer-7'".to_owned(), "customer-7"),
             ("'customer-7'::text".to_owned(), "customer-7"),
             ("'customer-7'::varchar".to_owned(), "customer-7"),
@@ -35,12 +35,12 @@ async fn a_payload_may_be_json_or_jsonb_and_a_group_a_number_or_a_uuid() {
             ("7::bigint".to_owned(), "7"),
             ("7::numeric".to_owned(), "7"),
             (format!("'{uuid}'::uuid"), uuid),
-            // As an application takes it out of a document.
+            // A group that is extracted from a JSON document.
             ("'{\"customer\": \"customer-7\"}'::jsonb -> 'customer'".to_owned(), "customer-7"),
         ] {
-            let expected = format!("{is_sent} of {is_group}");
-            let by_place = format!("'orders', 't', {payload}, {group}");
-            assert_eq!(enqueued(&db, &by_place).await, expected, "{by_place}");
+            let expected = format!("{stored_payload} of {stored_group}");
+            let by_position = format!("'orders', 't', {payload}, {group}");
+            assert_eq!(enqueued(&db, &by_position).await, expected, "{by_position}");
             let by_name = format!(
                 "headers => '{{}}', message_group => {group}, payload => {payload}, available_at => now(),
                  message_type => 't'::varchar, destination => 'orders'::varchar, correlation_id => NULL"
@@ -49,12 +49,13 @@ async fn a_payload_may_be_json_or_jsonb_and_a_group_a_number_or_a_uuid() {
         }
         for none in ["", ", NULL", ", NULL::text", ", NULL::bigint", ", message_id => NULL"] {
             let arguments = format!("'orders', 't', {payload}{none}");
-            assert_eq!(enqueued(&db, &arguments).await, is_sent, "{arguments}");
+            assert_eq!(enqueued(&db, &arguments).await, stored_payload, "{arguments}");
         }
     }
 }
 
-/// The functions for other types must never compete with those for text, whatever a driver makes of the other arguments.
+/// The overloads for other types must never compete with those for text, whatever types a driver
+/// gives the other arguments.
 #[tokio::test]
 async fn a_correlation_id_may_be_a_number_or_a_uuid_and_no_call_is_ambiguous() {
     let db = Database::fresh().await;
@@ -93,9 +94,9 @@ async fn a_correlation_id_may_be_a_number_or_a_uuid_and_no_call_is_ambiguous() {
     }
 }
 
-/// What a driver is told of parameters without a type decides how it encodes them.
+/// A driver encodes each parameter by the type that Postgres infers for it.
 #[tokio::test]
-async fn parameters_without_a_type_are_text_as_ever() {
+async fn untyped_parameters_are_inferred_as_text() {
     let db = Database::fresh().await;
     for (call, types) in [
         ("outbox.enqueue($1, $2, $3)", &[Type::TEXT; 3][..]),
@@ -117,9 +118,8 @@ async fn parameters_without_a_type_are_text_as_ever() {
     }
 }
 
-/// With the rights that it has by its role, and refused in the same words.
 #[tokio::test]
-async fn a_producer_may_use_every_type_and_is_refused_in_one_sentence() {
+async fn the_producer_role_can_call_every_overload_and_gets_a_one_line_refusal() {
     let db = Database::fresh().await;
     let client = connect_as(&db, "outbox_producer").await;
     for payload in ["'{}'", "'{}'::json", "'{}'::jsonb"] {

@@ -44,7 +44,7 @@ const ONE_OF_8_GROUPS: Work = Work {
     locks_first: false,
 };
 
-/// Runs the producers. Any error fails the test, also a deadlock. Returns how many messages are out of order.
+/// Runs the producers. Any error fails the test, including a deadlock. Returns how many messages are out of order.
 async fn n_out_of_order(db: &Database, url: &str, producers: Vec<Work>) -> i64 {
     db.run(
         "CREATE TABLE committed (position bigint GENERATED ALWAYS AS IDENTITY, tag text);
@@ -124,7 +124,7 @@ async fn transactions_that_lock_their_groups_first_never_deadlock() {
 }
 
 #[tokio::test]
-async fn large_transactions_with_groups_of_their_own_deadlock_with_nobody() {
+async fn large_transactions_with_disjoint_groups_never_deadlock() {
     let db = ordered().await;
     let producers = (0..4).flat_map(|number| {
         let groups = number * 100..=number * 100 + 59;

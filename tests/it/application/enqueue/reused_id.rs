@@ -1,4 +1,5 @@
-//! A known message id: a retry is quiet, and another event is not.
+//! Enqueueing an existing message id, and deriving ids. A retry succeeds silently, but a different
+//! message type is reported.
 
 use outbox_producer::{Error, NewMessage, enqueue_strict, message_id_for};
 use outbox_tests::Database;
@@ -18,7 +19,7 @@ async fn warnings(db: &Database, sql: &str) -> String {
 }
 
 #[tokio::test]
-async fn another_type_under_a_known_message_id_gets_a_warning_and_a_retry_none() {
+async fn reusing_a_message_id_warns_for_another_type_but_not_for_a_retry() {
     let db = Database::fresh().await;
     let id = message_id_for("placed", 42);
     let one =
@@ -33,9 +34,9 @@ async fn another_type_under_a_known_message_id_gets_a_warning_and_a_retry_none()
         assert_eq!(warnings(&db, &sql).await, "");
     }
     for sql in [one("paid"), many("paid")] {
-        let said = warnings(&db, &sql).await;
-        assert!(said.starts_with("WARNING") && said.contains(&id.to_string()), "{said}");
-        assert!(!said.contains("private") && !said.contains("placed"), "{said}");
+        let stderr = warnings(&db, &sql).await;
+        assert!(stderr.starts_with("WARNING") && stderr.contains(&id.to_string()), "{stderr}");
+        assert!(!stderr.contains("private") && !stderr.contains("placed"), "{stderr}");
     }
     assert_eq!(db.value::<String>("SELECT message_type FROM outbox.message").await, "placed");
 }
