@@ -1,4 +1,4 @@
-//! What the relay sends to SQS, SNS, EventBridge and S3, and how it reads their responses.
+//! What the relay sends to SQS, SNS, `EventBridge` and S3, and how it reads their responses.
 
 mod cloud_events;
 mod eventbridge;

@@ -1,4 +1,5 @@
-//! Events as consumers of others' making get them: published by the relay to a real queue, read by the SDKs of `CloudEvents`.
+//! The `CloudEvents` envelope: the relay publishes to a real queue, and the official SDKs parse the
+//! events.
 
 use std::collections::BTreeMap;
 
@@ -14,23 +15,27 @@ use crate::relay::claim::{TERMS, quota};
 
 const TRACEPARENT: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 
-fn of_events(queue: &Queue) -> Destination {
+fn cloud_events_destination(queue: &Queue) -> Destination {
     let source = Source::parse("https://shop.example.com/orders").unwrap();
     Destination { envelope: Envelope::CloudEvents { source }, ..queue_at("orders", queue.url()) }
 }
 
-/// What a relay makes of these, in the order of their ids.
+/// Enqueues and relays the messages, and returns what the queue received.
 async fn published(queue: &Queue, messages: &[NewMessage]) -> (Database, Vec<Received>) {
     let db = Database::fresh().await;
     db.enqueue(messages.iter().cloned()).await;
-    let relay =
-        relay(&db, &Queue::sdk_config(), destinations([of_events(queue)]), RunPolicy::default());
+    let relay = relay(
+        &db,
+        &Queue::sdk_config(),
+        destinations([cloud_events_destination(queue)]),
+        RunPolicy::default(),
+    );
     let report = relay.run(None, &CancellationToken::new()).await.unwrap();
     assert_eq!(report.dispatched, messages.len() as u64);
     (db, queue.received(messages.len()).await)
 }
 
-fn full() -> NewMessage {
+fn full_message() -> NewMessage {
     let payload = "{\"total\": 1.10, \"text\": \"\u{e9}\\n\"}";
     NewMessage {
         correlation_id: Some("order-42".into()),
@@ -49,11 +54,11 @@ fn of_type(content_type: &str, payload: &str) -> NewMessage {
 }
 
 #[tokio::test]
-async fn the_cloudevents_sdk_of_rust_takes_what_the_relay_sends() {
+async fn the_rust_cloudevents_sdk_parses_what_the_relay_sends() {
     let queue = Queue::fifo().await;
-    let (db, received) = published(&queue, &[full()]).await;
+    let (db, received) = published(&queue, &[full_message()]).await;
     let [got] = &received[..] else { panic!("{received:?}") };
-    assert!(got.body.ends_with(&format!(",\"data\":{}}}", full().payload)), "{}", got.body);
+    assert!(got.body.ends_with(&format!(",\"data\":{}}}", full_message().payload)), "{}", got.body);
 
     let event: Event = serde_json::from_str(&got.body).unwrap();
     assert_eq!(event.id(), "00000000-0000-0000-0000-000000000007");
@@ -76,10 +81,10 @@ async fn the_cloudevents_sdk_of_rust_takes_what_the_relay_sends() {
 }
 
 #[tokio::test]
-async fn the_cloudevents_sdk_of_python_takes_what_the_relay_sends() {
+async fn the_python_cloudevents_sdk_parses_what_the_relay_sends() {
     let queue = Queue::standard().await;
     let messages = [
-        full(),
+        full_message(),
         of_type("application/vnd.shop+json", "[1, null]"),
         of_type("text/csv", "id\r\n\"7\""),
     ];
@@ -105,9 +110,9 @@ async fn the_cloudevents_sdk_of_python_takes_what_the_relay_sends() {
 }
 
 #[tokio::test]
-async fn an_events_attributes_are_those_of_a_raw_message_but_for_its_type() {
+async fn an_event_has_the_attributes_of_a_raw_message_except_for_its_content_type() {
     let queue = Queue::fifo().await;
-    let (_db, received) = published(&queue, &[full()]).await;
+    let (_db, received) = published(&queue, &[full_message()]).await;
     let got = &received[0];
     let values: BTreeMap<&str, &str> =
         got.attributes.iter().map(|(name, (_, value))| (&**name, &**value)).collect();
@@ -126,15 +131,18 @@ async fn an_events_attributes_are_those_of_a_raw_message_but_for_its_type() {
     assert!(got.trace_header.is_some());
 }
 
-/// It is at fault itself, and its neighbours are not.
 #[tokio::test]
-async fn what_says_json_and_is_none_is_dead_alone() {
+async fn an_invalid_json_payload_makes_only_its_own_message_dead() {
     let queue = Queue::standard().await;
     let db = Database::fresh().await;
     let payloads = ["{}", "{s3cret}", "[]"];
     let ids = db.enqueue(payloads.map(|payload| NewMessage::new("orders", "t", payload))).await;
-    let relay =
-        relay(&db, &Queue::sdk_config(), destinations([of_events(&queue)]), RunPolicy::default());
+    let relay = relay(
+        &db,
+        &Queue::sdk_config(),
+        destinations([cloud_events_destination(&queue)]),
+        RunPolicy::default(),
+    );
     let report = relay.run(None, &CancellationToken::new()).await.unwrap();
     assert_eq!((report.dispatched, report.dead), (2, 1));
     assert_eq!(db.status(ids[1]).await, "dead");
@@ -148,11 +156,10 @@ async fn what_says_json_and_is_none_is_dead_alone() {
     assert_eq!(queue.received(2).await.len(), 2);
 }
 
-/// A relay without an envelope asks the database for nothing that only an envelope tells.
 #[tokio::test]
-async fn what_only_an_envelope_tells_comes_only_where_it_is_asked_for() {
+async fn a_claim_reads_the_creation_time_only_if_an_envelope_needs_it() {
     let db = Database::fresh().await;
-    let message = full();
+    let message = full_message();
     let ungrouped = NewMessage { message_group: None, message_id: None, ..message.clone() };
     db.enqueue([message, ungrouped]).await;
     for for_envelopes in [false, true] {

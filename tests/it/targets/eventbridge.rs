@@ -96,8 +96,8 @@ async fn an_event_has_the_configured_names_and_the_producers_trace() {
     assert_eq!([&event.source, &event.detail_type], ["shop", "Order Changed"]);
     assert_eq!(event.body.parse::<Value>().unwrap()["metadata"]["traceparent"], traceparent);
     assert!(event.trace_header.as_ref().unwrap().starts_with("Root=1-4bf92f35-"));
-    let noted: String = db.value("SELECT broker_message_id FROM outbox.message").await;
-    assert_eq!(noted, event.broker_message_id);
+    let stored: String = db.value("SELECT broker_message_id FROM outbox.message").await;
+    assert_eq!(stored, event.broker_message_id);
 }
 
 #[tokio::test]
@@ -141,7 +141,7 @@ async fn a_request_has_at_most_ten_events_and_stays_under_one_mebibyte() {
 
 /// Some regions take only 256 KiB.
 #[tokio::test]
-async fn a_lower_size_limit_costs_only_the_events_that_are_too_large_alone() {
+async fn with_a_lower_size_limit_only_individually_oversized_events_become_dead() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     endpoint.limit_bytes(262_144);
     let padded = |n| order(&json!({"a": "x".repeat(n)}).to_string());
@@ -151,7 +151,7 @@ async fn a_lower_size_limit_costs_only_the_events_that_are_too_large_alone() {
 }
 
 #[tokio::test]
-async fn an_odd_answer_dispatches_only_what_it_clearly_accepts() {
+async fn a_malformed_response_dispatches_only_the_events_that_it_clearly_accepts() {
     const UNKNOWN: &str = "pending not_listed";
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let ok = json!({"EventId": "e"});
@@ -175,7 +175,7 @@ async fn an_odd_answer_dispatches_only_what_it_clearly_accepts() {
 }
 
 #[tokio::test]
-async fn a_message_that_cannot_be_an_event_dies_alone() {
+async fn a_message_that_is_not_a_valid_event_becomes_dead_and_the_rest_are_sent() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     db.enqueue([order("[1]"), NewMessage::new("orders", "t".repeat(129), "{}"), order("{}")]).await;
     run(&db, &endpoint).await;

@@ -1,4 +1,4 @@
-//! Existing consumers need no change. The tests send a shape of message with AWS's SDK, and then through the relay. The same
+//! Existing consumers need no change. The tests send each kind of message with AWS's SDK, and then through the relay. The same
 //! filters and rules must match, and the consumer must get the same message.
 
 mod bus;
@@ -12,7 +12,7 @@ use outbox_tests::{Database, relay};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-/// Parsing and printing it would change its order, its spaces and its number.
+/// Parsing and printing this JSON would change its key order, its spaces and its number.
 const DELIVERED: &str =
     r#"{"status": "delivered",  "kg":1.50, "to": "Zoë", "depot": {"name": "north"}}"#;
 const LOST: &str = r#"{"status": "lost", "depot": {"name": "north"}}"#;

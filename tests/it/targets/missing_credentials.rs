@@ -1,4 +1,5 @@
-//! A relay that can't sign its requests: it says what mends it, and neither messages nor other relays notice it.
+//! A relay with missing or invalid AWS credentials reports how to fix them, and affects neither
+//! messages nor other relays.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -13,13 +14,13 @@ use tokio_util::sync::CancellationToken;
 use crate::cli::sentence;
 use crate::function::{MINUTE, set_up};
 
-/// Every message waits as if nobody had touched it, and no relay is told that a destination fails.
-async fn nothing_has_happened(db: &Database, n_messages: i64) {
+/// The messages are untouched, and no circuit breaker has counted a failure.
+async fn assert_nothing_changed(db: &Database, n_messages: i64) {
     let untouched = "SELECT count(*) FROM outbox.message
         WHERE attempts = 0 AND available_at IS NULL AND locked_until IS NULL AND last_error IS NULL";
     assert_eq!(db.value::<i64>(untouched).await, n_messages);
-    let told = "SELECT count(*) FROM outbox.destination WHERE failed_requests > 0 OR breaker_opened_at IS NOT NULL";
-    assert_eq!(db.value::<i64>(told).await, 0);
+    let failing = "SELECT count(*) FROM outbox.destination WHERE failed_requests > 0 OR breaker_opened_at IS NOT NULL";
+    assert_eq!(db.value::<i64>(failing).await, 0);
 }
 
 #[tokio::test]
@@ -34,7 +35,7 @@ async fn refused_credentials_end_the_run_and_leave_messages_and_breaker_as_they_
         let endpoint = Endpoint::start();
         endpoint.answer_always(move |_| Answer::error(status, code, "not yours"));
         db.insert(60, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i % 10 END").await;
-        // It would poll on for a minute.
+        // Without the error, the run would keep polling for a minute.
         let policy = RunPolicy { linger: MINUTE, ..RunPolicy::default() };
         let to = destinations(
             ["orders", "idle"].map(|name| queue_at(name, &endpoint.queue_url("q.fifo"))),
@@ -44,7 +45,7 @@ async fn refused_credentials_end_the_run_and_leave_messages_and_breaker_as_they_
         let fault = report.own_fault.unwrap();
         assert!(code.starts_with(&fault.code) && fault.detail.contains("renew them"), "{fault:?}");
         assert!(endpoint.calls() <= 3, "{}", endpoint.calls());
-        nothing_has_happened(&db, 60).await;
+        assert_nothing_changed(&db, 60).await;
 
         endpoint.answer_always(|_| Answer::Accept);
         let report = relay.run_for(Duration::ZERO, None, &CancellationToken::new()).await.unwrap();
@@ -52,9 +53,10 @@ async fn refused_credentials_end_the_run_and_leave_messages_and_breaker_as_they_
     }
 }
 
-/// A region that does not know the account. Its breaker is open and due for a probe, as an older relay left it.
+/// The destination's region doesn't know the account. An older relay left its breaker open and due
+/// for a trial request.
 #[tokio::test]
-async fn a_destination_that_alone_refuses_the_credentials_holds_up_no_other() {
+async fn a_destination_that_refuses_the_credentials_does_not_block_one_that_accepts_them() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     endpoint.answer_always(|request| {
@@ -91,11 +93,12 @@ async fn a_function_with_an_expired_token_fails_its_invocation_with_the_code() {
     let relay = Function::start(set_up("relay", &db.url(), &endpoint)).await;
     let error = relay.invoke(&json!({}), MINUTE).await.unwrap_err();
     assert_eq!(error["errorType"], "ExpiredToken", "{error}");
-    nothing_has_happened(&db, 3).await;
+    assert_nothing_changed(&db, 3).await;
 }
 
-/// A machine without credentials of its own, with these profiles. It asks no metadata service.
-pub(crate) fn at_a_desk(mut command: Command, profile: &str) -> Command {
+/// Runs the command as on a developer's machine: with a profile of `missing_credentials/config`, no
+/// access key, and no instance metadata.
+pub(crate) fn with_aws_profile(mut command: Command, profile: &str) -> Command {
     let home = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("it/targets/missing_credentials");
     command
         .env_remove("AWS_ACCESS_KEY_ID")
@@ -108,7 +111,7 @@ pub(crate) fn at_a_desk(mut command: Command, profile: &str) -> Command {
 }
 
 #[tokio::test]
-async fn without_credentials_no_command_begins_and_each_says_how_to_sign_in() {
+async fn without_credentials_the_relay_refuses_to_start_and_relay_and_doctor_say_how_to_sign_in() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(3).await;
@@ -120,28 +123,28 @@ async fn without_credentials_no_command_begins_and_each_says_how_to_sign_in() {
         ("default", "there are no AWS credentials"),
     ] {
         for args in [&["relay"][..], &["relay", "--until-drained"]] {
-            let mut command = at_a_desk(set_up("outbox", &db.url(), &endpoint), profile);
+            let mut command = with_aws_profile(set_up("outbox", &db.url(), &endpoint), profile);
             command.args(args).env("OUTBOX_LOG_LEVEL", "error");
             let ended = Process::start(command).ended().await;
             assert_eq!(ended.code, Some(2), "{}", ended.output);
             assert!(sentence(&ended).contains(advice), "{}", ended.output);
             assert!(!ended.output.contains("s3cret"), "{}", ended.output);
         }
-        let mut command = at_a_desk(set_up("outbox", &db.url(), &endpoint), profile);
+        let mut command = with_aws_profile(set_up("outbox", &db.url(), &endpoint), profile);
         command.args(["doctor", "--as", "relay"]);
-        let said = Process::start(command).ended().await.output;
-        assert_eq!(said.matches(advice).count(), 1, "{said}");
+        let output = Process::start(command).ended().await.output;
+        assert_eq!(output.matches(advice).count(), 1, "{output}");
     }
     assert_eq!(endpoint.calls(), 0);
-    nothing_has_happened(&db, 3).await;
+    assert_nothing_changed(&db, 3).await;
 }
 
 #[tokio::test]
-async fn a_relay_signs_in_by_the_credential_process_of_a_profile() {
+async fn a_relay_authenticates_with_the_credential_process_of_a_profile() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(3).await;
-    let mut command = at_a_desk(set_up("outbox", &db.url(), &endpoint), "process");
+    let mut command = with_aws_profile(set_up("outbox", &db.url(), &endpoint), "process");
     command.args(["relay", "--until-drained"]).env_remove("AWS_REGION");
     let ended = Process::start(command).ended().await;
     assert_eq!((ended.code, endpoint.accepted().len()), (Some(0), 3), "{}", ended.output);
@@ -155,6 +158,6 @@ async fn a_relay_without_a_region_names_the_destination_that_needs_one() {
     command.arg("relay").env("AWS_REGION", " ").env("AWS_CONFIG_FILE", "/dev/null");
     let ended = Process::start(command).ended().await;
     assert_eq!(ended.code, Some(2), "{}", ended.output);
-    let said = sentence(&ended);
-    assert!(said.contains("destination orders") && said.contains("set AWS_REGION"), "{said}");
+    let output = sentence(&ended);
+    assert!(output.contains("destination orders") && output.contains("set AWS_REGION"), "{output}");
 }

@@ -1,12 +1,13 @@
-//! The publisher against the scripted endpoint: what is on the wire. What answers are taken for has a file of its own.
+//! The requests that the publisher sends to the scripted endpoint. `responses.rs` tests how it
+//! reads the responses.
 
 use outbox::{Destination, Entry, Message, Outcome, Target};
 use outbox_publish::{AwsPublisher, Publish};
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
 use uuid::Uuid;
 
-mod answers;
 mod limits;
+mod responses;
 
 fn destination(target: &str) -> Destination {
     Destination::new("orders", Target::parse(target).unwrap())
@@ -69,9 +70,9 @@ async fn an_entry_arrives_as_it_was_prepared() {
     }
 }
 
-/// Whatever the text is, the message goes out with it, and its neighbours too.
+/// An invalid traceparent fails neither its own message nor the others in the request.
 #[tokio::test]
-async fn a_traceparent_is_sent_as_it_is_and_told_to_a_queue_as_x_ray_writes_it() {
+async fn a_traceparent_is_sent_unchanged_and_a_queue_also_gets_it_as_an_x_ray_header() {
     let endpoint = Endpoint::start();
     let publisher = AwsPublisher::new(&endpoint.sdk_config());
     let traces = [
@@ -98,7 +99,7 @@ async fn a_traceparent_is_sent_as_it_is_and_told_to_a_queue_as_x_ray_writes_it()
     }
 }
 
-/// Cases A25, A31 and A35: the endpoint refuses FIFO entries without ids or with a delay, as AWS does.
+/// Like AWS, the endpoint refuses FIFO entries without ids or with a delay.
 #[tokio::test]
 async fn a_fifo_target_is_sent_group_and_deduplication_id_and_no_delay() {
     let endpoint = Endpoint::start();
@@ -115,9 +116,8 @@ async fn a_fifo_target_is_sent_group_and_deduplication_id_and_no_delay() {
     }
 }
 
-/// Case A14.
 #[tokio::test]
-async fn entry_ids_are_indexes_whatever_the_messages() {
+async fn entry_ids_are_the_indexes_in_the_request() {
     let endpoint = Endpoint::start();
     let publisher = AwsPublisher::new(&endpoint.sdk_config());
     let destination = destination(&endpoint.queue_url("q"));
@@ -126,9 +126,8 @@ async fn entry_ids_are_indexes_whatever_the_messages() {
     assert_eq!(endpoint.requests()[0].ids(), expected);
 }
 
-/// Case R31 in small.
 #[tokio::test]
-async fn nothing_to_send_makes_no_call() {
+async fn an_empty_batch_makes_no_request() {
     let endpoint = Endpoint::start();
     let publisher = AwsPublisher::new(&endpoint.sdk_config());
     let destination = destination(&endpoint.queue_url("q"));
@@ -136,7 +135,7 @@ async fn nothing_to_send_makes_no_call() {
     assert_eq!(endpoint.calls(), 0);
 }
 
-/// Case B18: signed for the region of the target, not of the client.
+/// It is signed for the target's region, not the client's.
 #[tokio::test]
 async fn a_request_goes_to_the_region_of_its_target() {
     let endpoint = Endpoint::start();
@@ -153,9 +152,9 @@ async fn a_request_goes_to_the_region_of_its_target() {
     }
 }
 
-/// Case A26: the copy that the SDK's own second attempt makes, and the one of a later run.
+/// One duplicate comes from the SDK's own retry, and one from a later run.
 #[tokio::test]
-async fn every_copy_carries_the_same_ids() {
+async fn every_duplicate_carries_the_same_ids() {
     let endpoint = Endpoint::start();
     let publisher = AwsPublisher::new(&endpoint.sdk_config());
     let destination = destination(&endpoint.queue_url("q.fifo"));
@@ -175,7 +174,7 @@ async fn every_copy_carries_the_same_ids() {
 
 /// A test of the endpoint, which crash tests rely on.
 #[tokio::test]
-async fn what_is_held_behind_a_gate_is_accepted_before_it_is_answered() {
+async fn a_request_behind_a_gate_is_accepted_before_it_gets_a_response() {
     let endpoint = Endpoint::start();
     let gate = Gate::closed();
     let held = gate.clone();
@@ -186,7 +185,7 @@ async fn what_is_held_behind_a_gate_is_accepted_before_it_is_answered() {
 
     let mut publishing = Box::pin(publisher.publish(&destination, &request));
     tokio::select! {
-        _ = &mut publishing => panic!("answered though held"),
+        _ = &mut publishing => panic!("got a response while the gate was closed"),
         () = endpoint.calls_reached(1) => {}
     }
     assert_eq!(endpoint.bodies(), ["a"]);
@@ -194,7 +193,7 @@ async fn what_is_held_behind_a_gate_is_accepted_before_it_is_answered() {
     assert_eq!(accepted(&publishing.await), [true]);
 }
 
-/// Case B19. The test runs itself again with the variables set, because they belong to a process.
+/// Environment variables are process-wide, so the test runs itself in a child process.
 #[tokio::test]
 async fn a_service_specific_endpoint_variable_serves_that_service_alone() {
     const TARGETS: &str = "OUTBOX_TEST_TARGETS";

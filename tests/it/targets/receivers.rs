@@ -1,4 +1,4 @@
-//! Who would receive a message: reading topics and Classic buses.
+//! Predicting which subscriptions of a topic, or rules of a Classic bus, would receive a message.
 
 use std::time::Duration;
 
@@ -103,7 +103,7 @@ fn last_part(address: &str) -> &str {
 }
 
 #[tokio::test]
-async fn a_topic_names_what_each_subscription_misses() {
+async fn each_subscription_that_does_not_match_is_listed_with_the_reason() {
     let (setup, topic) = (Setup::new(), Topic::standard().await);
     setup.subscribe(&topic, "a", "MessageAttributes", &json!({"eventType": ["x"]})).await;
     setup.subscribe(&topic, "b", "MessageBody", &json!({"total": [2]})).await;
@@ -155,7 +155,7 @@ async fn a_rule_must_match_and_be_enabled_and_have_a_target() {
 }
 
 #[tokio::test]
-async fn the_test_call_decides_a_rule_that_our_matcher_leaves_open() {
+async fn the_test_event_pattern_api_decides_a_rule_that_our_matcher_cannot() {
     let (setup, bus) = (Setup::new(), Bus::missing().create().await);
     // The total is 1.5, which is closer to this limit than the precision that AWS documents.
     for (name, operator) in [("a", ">"), ("b", "<")] {
@@ -168,7 +168,7 @@ async fn the_test_call_decides_a_rule_that_our_matcher_leaves_open() {
 }
 
 #[tokio::test]
-async fn a_denied_list_names_the_permission_and_leaves_the_answer_open() {
+async fn a_denied_list_call_names_the_permission_and_the_result_is_unknown() {
     let endpoint = Endpoint::start();
     for (arn, action) in [
         (endpoint.topic_arn("t"), "sns:ListSubscriptionsByTopic"),
@@ -182,7 +182,7 @@ async fn a_denied_list_names_the_permission_and_leaves_the_answer_open() {
 }
 
 #[tokio::test]
-async fn reading_ends_if_aws_never_answers() {
+async fn reading_the_receivers_times_out_if_aws_never_responds() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", silent.local_addr().unwrap());
     let aws = Queue::sdk_config().into_builder().endpoint_url(url).build();

@@ -50,8 +50,8 @@ async fn an_event_has_its_group_id_and_time_and_a_consumer_reads_it() {
     assert_eq!(event.group_id.as_deref(), Some("customer-1"));
     assert_eq!(event.deduplication_id, Some(id.to_string()));
     assert_eq!(event.time.as_deref(), Some("1700000000.25"));
-    let noted: String = db.value("SELECT broker_message_id FROM outbox.message").await;
-    assert_eq!(noted, event.broker_message_id);
+    let stored: String = db.value("SELECT broker_message_id FROM outbox.message").await;
+    assert_eq!(stored, event.broker_message_id);
 
     let record = json!({"messageId": "1", "body": event.as_delivered()});
     let message = Message::read(&serde_json::from_value(record).unwrap()).unwrap();
@@ -87,7 +87,7 @@ async fn a_request_stays_within_one_mebibyte_with_the_envelopes_that_the_bus_add
 }
 
 #[tokio::test]
-async fn a_group_waits_for_its_failed_message_while_other_groups_go_on() {
+async fn a_group_waits_for_its_failed_message_while_other_groups_continue() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     db.enqueue(of_group("a", 3).chain(of_group("b", 3))).await;
     endpoint.answer_always(|request| {
@@ -113,7 +113,7 @@ async fn with_batch_groups_a_request_carries_a_hundred_events_of_a_group() {
 }
 
 #[tokio::test]
-async fn an_event_whose_answer_was_lost_is_deduplicated_and_dispatched() {
+async fn an_event_whose_response_was_lost_is_deduplicated_and_dispatched() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     db.pending(1).await;
     endpoint.answer_next([Answer::Garble { status: 200, body: "{}".into() }]);
@@ -150,7 +150,7 @@ async fn each_event_has_its_own_outcome_and_only_a_clear_success_is_dispatched()
 }
 
 #[tokio::test]
-async fn a_fault_of_the_bus_costs_no_attempt() {
+async fn a_fault_of_the_bus_does_not_count_as_an_attempt() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     for (status, code, text) in [
         (404, "ResourceNotFound", ""),
@@ -168,7 +168,7 @@ async fn a_fault_of_the_bus_costs_no_attempt() {
 }
 
 #[tokio::test]
-async fn an_invalid_event_dies_alone_and_its_neighbours_are_resent_ten_at_a_time() {
+async fn an_invalid_event_becomes_dead_and_the_rest_are_resent_with_ten_concurrent_requests() {
     let (db, endpoint, gate) = (Database::fresh().await, Endpoint::start(), Gate::closed());
     db.pending(99).await;
     db.enqueue([NewMessage::new("orders", "t".repeat(129), "{}")]).await;

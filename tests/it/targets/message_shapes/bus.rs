@@ -1,4 +1,5 @@
-//! What applications put on buses.
+//! An event passes the same rules and looks the same, whether it is put on a bus directly or
+//! through the relay.
 
 use aws_sdk_eventbridge::Client;
 use aws_sdk_eventbridge::types::PutEventsRequestEntry;
@@ -51,7 +52,7 @@ async fn a_detail_with_an_id_passes_the_same_rule_and_differs_by_one_key() {
 
 /// The local stack has no Custom Event Bus.
 #[tokio::test]
-async fn a_message_that_cannot_take_the_shape_dies_alone_and_a_consumer_reads_the_next() {
+async fn a_payload_that_cannot_hold_the_id_becomes_dead_and_a_consumer_reads_the_next() {
     let bus = "arn:aws:events:eu-west-1:000000000000:event-busv2/depot/0123456789abcdefghijklmno";
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let parcel = |body| message("Parcel Changed", body, &[]);

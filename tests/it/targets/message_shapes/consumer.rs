@@ -45,7 +45,8 @@ pub(super) fn sns() -> aws_sdk_sns::Client {
     aws_sdk_sns::Client::new(&Queue::sdk_config())
 }
 
-/// Takes the one message that was sent directly and passed the filter, and then the one of `messages` that passes it.
+/// Receives the message that the test sent directly. Then relays `messages`, and receives the one
+/// that passes the filter.
 pub(super) async fn direct_and_relayed(
     queue: &Queue,
     delivery: Delivery,
@@ -60,7 +61,8 @@ pub(super) async fn direct_and_relayed(
     (direct, only_message(queue, delivery).await)
 }
 
-/// Waits for a message, and deletes it. Tests send what a filter must drop first, so that it would show up here.
+/// Receives and deletes the queue's only message. Tests send non-matching messages first, so a
+/// leaky filter shows up here.
 pub(super) async fn only_message(queue: &Queue, delivery: Delivery) -> Value {
     let client = sqs();
     let receive = client.receive_message().queue_url(queue.url()).wait_time_seconds(1);

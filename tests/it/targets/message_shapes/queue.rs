@@ -1,4 +1,4 @@
-//! What applications send to queues.
+//! A message looks the same, whether it is sent to a queue directly or through the relay.
 
 use aws_sdk_sqs::operation::send_message::builders::SendMessageFluentBuilder;
 use aws_sdk_sqs::types::MessageAttributeValue;

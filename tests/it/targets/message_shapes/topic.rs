@@ -1,4 +1,5 @@
-//! What applications publish to topics.
+//! A message passes the same filters and looks the same, whether it is published to a topic
+//! directly or through the relay.
 
 use aws_sdk_sns::operation::publish::builders::PublishFluentBuilder;
 use aws_sdk_sns::primitives::Blob;

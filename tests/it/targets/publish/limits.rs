@@ -1,4 +1,5 @@
-//! Limits of SQS and SNS through the whole relay: what is over one is never sent, and never lost without a word.
+//! The limits of SQS and SNS, through the whole relay. A message over a limit is never sent, and
+//! never silently lost.
 
 use outbox::{Destination, NewMessage, RunPolicy, Target};
 use outbox_engine::RunReport;
@@ -18,18 +19,17 @@ fn topic(endpoint: &Endpoint) -> Destination {
     Destination::new("events", Target::parse(&endpoint.topic_arn("events")).unwrap())
 }
 
-/// A message with so many headers.
 fn with_headers(destination: &str, n_headers: usize) -> NewMessage {
     let headers = (0..n_headers).map(|n| (format!("h{n}"), json!("x"))).collect();
     NewMessage { headers, ..NewMessage::new(destination, "order.placed.v1", "{}") }
 }
 
-/// Code and text of the dead message.
+/// The error code and text of the only dead message.
 async fn why_dead(db: &Database) -> String {
     db.value("SELECT format('%s: %s', last_error_code, last_error) FROM outbox.dead_letter").await
 }
 
-/// Case A18. SNS would answer success, and lose the message at a subscription with raw delivery.
+/// SNS would report success, and then drop the message for a subscription with raw delivery.
 #[tokio::test]
 async fn a_message_of_more_than_eight_headers_to_a_topic_is_dead_and_never_dispatched() {
     let db = Database::fresh().await;
@@ -46,7 +46,7 @@ async fn a_message_of_more_than_eight_headers_to_a_topic_is_dead_and_never_dispa
     }
 }
 
-/// Case A16: and to a queue, where SQS would refuse it each time.
+/// SQS would refuse it on every attempt.
 #[tokio::test]
 async fn a_message_of_more_than_eight_headers_to_a_queue_is_dead_at_once() {
     let db = Database::fresh().await;
@@ -58,9 +58,9 @@ async fn a_message_of_more_than_eight_headers_to_a_queue_is_dead_at_once() {
     assert_eq!(endpoint.calls(), 1);
 }
 
-/// Case A33: the type is an attribute, which takes all that a subject would not; no subject is sent.
+/// The type is sent as an attribute, which allows text that a subject doesn't.
 #[tokio::test]
-async fn a_type_that_could_be_no_subject_goes_out_to_a_topic_without_one() {
+async fn a_type_that_is_not_a_valid_subject_is_published_without_a_subject() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let long = "t".repeat(150);
@@ -74,7 +74,6 @@ async fn a_type_that_could_be_no_subject_goes_out_to_a_topic_without_one() {
     assert_eq!(sent, types);
 }
 
-/// Cases A05 and A06: one message, and two destinations of which one takes it.
 #[tokio::test]
 async fn a_message_over_one_destinations_limit_is_dead_there_and_sent_to_the_other() {
     let db = Database::fresh().await;
@@ -93,7 +92,8 @@ async fn a_message_over_one_destinations_limit_is_dead_there_and_sent_to_the_oth
     }
 }
 
-/// Case A23: a number that SQS does not carry is dead and does not go out as a string, also not on a later attempt.
+/// A number that SQS doesn't support makes its message dead. It is never sent as a string, even on
+/// a retry.
 #[tokio::test]
 async fn a_header_keeps_its_type_on_every_attempt_or_is_not_sent() {
     let db = Database::fresh().await;
@@ -116,9 +116,9 @@ async fn a_header_keeps_its_type_on_every_attempt_or_is_not_sent() {
     assert_eq!(sent, [number("1.10"), number("1.10"), number("100"), number("100")]);
 }
 
-/// Cases B09 and B11: the queue is gone, or the key, or the permission. The messages wait, and nobody waits with them.
+/// The queue, the KMS key or the permission is gone. Only that destination's messages wait.
 #[tokio::test]
-async fn a_destination_at_fault_kills_no_message_and_holds_nobody_back() {
+async fn a_failing_destination_makes_no_message_dead_and_blocks_no_other_destination() {
     for (status, code) in [
         (400, "QueueDoesNotExist"),
         (403, "AccessDeniedException"),
@@ -134,13 +134,13 @@ async fn a_destination_at_fault_kills_no_message_and_holds_nobody_back() {
             if is_broken { Answer::error(status, code, "repair me") } else { Answer::Accept }
         });
         let to = ["broken", "orders"].map(|name| queue_at(name, &endpoint.queue_url(name)));
-        // At the cap already: one more that counted would be the last.
+        // With this limit, a single counted attempt would make a message dead.
         let policy = RunPolicy { max_attempts: 1, ..late_retries() };
         let relay = relay(&db, &endpoint.sdk_config(), destinations(to), policy);
         let report = relay.run(None, &CancellationToken::new()).await.unwrap();
         assert_eq!((report.dispatched, report.dead), (3, 0), "{code}");
-        let kept =
+        let uncounted =
             "SELECT count(*) FROM outbox.message WHERE destination = 'broken' AND attempts = 0";
-        assert_eq!(db.value::<i64>(kept).await, 3, "{code}");
+        assert_eq!(db.value::<i64>(uncounted).await, 3, "{code}");
     }
 }

@@ -1,4 +1,4 @@
-//! On generated filters and messages, our answer agrees with what the emulator delivers.
+//! On generated filters and messages, our prediction agrees with what the emulator delivers.
 //!
 //! The generator avoids the cases in which the emulator departs from AWS's documentation. Other tests cover those:
 //!
@@ -109,12 +109,12 @@ impl Generator {
 }
 
 /// Messages, and filters with a queue each.
-struct Trial {
+struct Sample {
     messages: Vec<Message>,
     filters: Vec<(Value, Queue)>,
 }
 
-impl Trial {
+impl Sample {
     async fn generate(place: Place) -> Self {
         let mut generator = Generator { rng: Rng::with_seed(SEED), place };
         let filters = generator.filters().into_iter().map(async |it| (it, Queue::standard().await));
@@ -178,7 +178,7 @@ impl Trial {
         }
     }
 
-    /// Compares our answers with the deliveries, and returns each filter's deliveries.
+    /// Compares our predictions with the deliveries, and returns each filter's deliveries.
     async fn compare(&self, arn: &str) -> Vec<BTreeSet<usize>> {
         self.publish(arn).await;
         let receptions = self.predict(&Queue::sdk_config(), arn).await;
@@ -207,11 +207,11 @@ impl Trial {
 
 async fn compare_on_topic(place: Place, scope: &str) {
     let (setup, topic) = (Setup::new(), Topic::standard().await);
-    let trial = Trial::generate(place).await;
-    for (policy, queue) in &trial.filters {
+    let sample = Sample::generate(place).await;
+    for (policy, queue) in &sample.filters {
         setup.subscribe(&topic, last_part(queue.url()), scope, policy).await;
     }
-    trial.compare(topic.arn()).await;
+    sample.compare(topic.arn()).await;
 }
 
 #[tokio::test]
@@ -227,19 +227,19 @@ async fn body_policies_match_what_the_emulator_delivers() {
 #[tokio::test]
 async fn event_patterns_match_what_the_emulator_delivers() {
     let (setup, bus) = (Setup::new(), Bus::missing().create().await);
-    let mut trial = Trial::generate(Place::Event).await;
-    for (pattern, queue) in &mut trial.filters {
+    let mut sample = Sample::generate(Place::Event).await;
+    for (pattern, queue) in &mut sample.filters {
         *pattern = json!({"source": ["orders"], "detail": {"data": pattern}});
         setup.add_rule(&bus, last_part(queue.url()), pattern, RuleState::Enabled).await;
         setup.add_target(&bus, last_part(queue.url())).await;
     }
-    let deliveries = trial.compare(&bus.arn()).await;
+    let deliveries = sample.compare(&bus.arn()).await;
 
-    // A subscriber's filter gets no test call, so this compares our matcher alone.
+    // `TestEventPattern` isn't used for a subscriber's filter, so this checks our matcher alone.
     let (endpoint, arn) = custom_bus::start();
-    for ((pattern, _), delivered) in trial.filters.iter().zip(deliveries) {
+    for ((pattern, _), delivered) in sample.filters.iter().zip(deliveries) {
         custom_bus::set_filters(&endpoint, &[("DATA", pattern)]);
-        let receptions = trial.predict(&endpoint.sdk_config(), &arn).await;
-        assert_eq!(Trial::matching(&receptions, "subscriber s"), delivered, "{pattern}");
+        let receptions = sample.predict(&endpoint.sdk_config(), &arn).await;
+        assert_eq!(Sample::matching(&receptions, "subscriber s"), delivered, "{pattern}");
     }
 }

@@ -1,4 +1,5 @@
-//! What the publisher takes an answer for: of each entry, accepted or which failure.
+//! How the publisher classifies responses: each entry is accepted, or fails with a class and a
+//! scope.
 
 use outbox::{Failure, FailureClass, Outcome, Scope};
 use outbox_publish::{AwsPublisher, Publish};
@@ -18,7 +19,8 @@ fn failures(outcomes: &[Outcome]) -> Vec<&Failure> {
 const QUEUE: fn(&Endpoint) -> String = |endpoint| endpoint.queue_url("q");
 const TOPIC: fn(&Endpoint) -> String = |endpoint| endpoint.topic_arn("t");
 
-/// The failure that ten entries meet alike when every request is answered so.
+/// Publishes ten entries with `answer` as every response, and returns the failure that they all
+/// share.
 async fn failure_of_all(target: fn(&Endpoint) -> String, answer: Answer) -> Failure {
     let endpoint = Endpoint::start();
     endpoint.answer_always(move |_| answer.clone());
@@ -31,7 +33,6 @@ async fn failure_of_all(target: fn(&Endpoint) -> String, answer: Answer) -> Fail
     failures[0].clone()
 }
 
-/// Case B02.
 #[tokio::test]
 async fn a_partial_failure_fails_the_entries_it_lists() {
     let endpoint = Endpoint::start();
@@ -50,7 +51,6 @@ async fn a_partial_failure_fails_the_entries_it_lists() {
     assert_eq!(endpoint.calls(), 2);
 }
 
-/// Case B01.
 #[tokio::test]
 async fn a_success_that_lists_nothing_accepts_nothing() {
     let nothing = "<PublishBatchResponse><PublishBatchResult/></PublishBatchResponse>";
@@ -62,7 +62,7 @@ async fn a_success_that_lists_nothing_accepts_nothing() {
 }
 
 #[tokio::test]
-async fn a_success_that_is_no_answer_at_all_is_unknown() {
+async fn an_unparsable_200_response_leaves_the_outcome_unknown() {
     for target in [QUEUE, TOPIC] {
         let failure = failure_of_all(target, Answer::raw(200, "<html>Welcome</html>")).await;
         assert_eq!((failure.class, failure.scope), (FailureClass::Unknown, Scope::Request));
@@ -70,9 +70,8 @@ async fn a_success_that_is_no_answer_at_all_is_unknown() {
     }
 }
 
-/// Case B09.
 #[tokio::test]
-async fn a_missing_target_is_the_destinations_fault_in_every_spelling() {
+async fn a_missing_target_is_the_destinations_fault_under_each_of_its_error_codes() {
     let missing_queue = |query_code: Option<&str>| Answer::Error {
         status: 400,
         code: "QueueDoesNotExist".into(),
@@ -93,9 +92,9 @@ async fn a_missing_target_is_the_destinations_fault_in_every_spelling() {
     }
 }
 
-/// Case B13: with the SDK's waits, so all at once.
+/// The cases run concurrently, because the SDK backs off between its retries.
 #[tokio::test]
-async fn a_page_instead_of_an_answer_is_the_destinations_fault_and_is_not_quoted() {
+async fn a_5xx_error_page_is_the_destinations_fault_and_is_not_quoted() {
     let mut tests = JoinSet::new();
     for (status, body) in
         [(500, ""), (502, "<html>Bad Gateway</html>"), (503, "<html>"), (504, "x")]
@@ -112,7 +111,6 @@ async fn a_page_instead_of_an_answer_is_the_destinations_fault_and_is_not_quoted
     tests.join_all().await;
 }
 
-/// Case B17.
 #[tokio::test]
 async fn a_refused_connection_is_the_destinations_fault_until_it_is_back() {
     let endpoint = Endpoint::start();
@@ -133,7 +131,6 @@ async fn a_refused_connection_is_the_destinations_fault_until_it_is_back() {
     assert_eq!(accepted(&outcomes), [true; 10]);
 }
 
-/// Case B17: a name that does not resolve.
 #[tokio::test]
 async fn an_unknown_host_is_the_destinations_fault() {
     let endpoint = Endpoint::start();
@@ -142,12 +139,12 @@ async fn an_unknown_host_is_the_destinations_fault() {
     let destination = destination(&endpoint.queue_url("q"));
     let outcomes = publisher.publish(&destination, &ten(&destination)).await;
     for failure in failures(&outcomes) {
-        // At once or by time-out, as the resolver has it.
+        // Depending on the resolver, the lookup fails at once or times out.
         assert_eq!(failure.class, FailureClass::DestinationFault, "{failure:?}");
     }
 }
 
-/// Case B17: a port that speaks no TLS, as behind a proxy that cuts connections open.
+/// The port doesn't speak TLS, which can happen behind an intercepting proxy.
 #[tokio::test]
 async fn a_failed_tls_handshake_is_the_destinations_fault() {
     let endpoint = Endpoint::start();
@@ -168,9 +165,9 @@ async fn a_failed_tls_handshake_is_the_destinations_fault() {
     assert_eq!(endpoint.calls(), 0);
 }
 
-/// Case A26: accepted each time, and never learnt of.
+/// The endpoint accepts all three of the SDK's attempts, but no response arrives.
 #[tokio::test]
-async fn a_lost_connection_leaves_open_whether_it_was_accepted() {
+async fn a_lost_connection_leaves_the_outcome_unknown() {
     let endpoint = Endpoint::start();
     endpoint.answer_always(|_| Answer::Drop);
     let publisher = AwsPublisher::new(&endpoint.sdk_config());
@@ -182,7 +179,7 @@ async fn a_lost_connection_leaves_open_whether_it_was_accepted() {
     assert_eq!(endpoint.bodies(), ["a"; 3]);
 }
 
-/// Case A08, as AWS answers it: with the refusal of the whole request.
+/// AWS refuses the whole request, so the publisher resends each entry separately.
 #[tokio::test]
 async fn one_oversize_entry_is_refused_alone_and_nine_are_accepted() {
     let endpoint = Endpoint::start();
@@ -201,7 +198,8 @@ async fn one_oversize_entry_is_refused_alone_and_nine_are_accepted() {
     assert_eq!(endpoint.calls(), 11);
 }
 
-/// Cases A11 and A24: a refusal of the whole request for one entry, whether its code is known here or not.
+/// One entry makes the whole request fail. The publisher isolates it even if it doesn't know the
+/// error code.
 #[tokio::test]
 async fn one_invalid_entry_is_refused_alone_and_nine_are_accepted() {
     for code in ["InvalidMessageContents", "InvalidParameterValue", "SomethingNew"] {
@@ -218,9 +216,9 @@ async fn one_invalid_entry_is_refused_alone_and_nine_are_accepted() {
     }
 }
 
-/// Guarantee 5: SNS says of a topic in another region what it says of a bad message.
+/// Guarantee 5: SNS uses the same error code for a topic in another region as for a bad message.
 #[tokio::test]
-async fn a_refused_topic_arn_kills_no_message() {
+async fn a_refused_topic_arn_is_the_destinations_fault() {
     let answer = Answer::error(400, "InvalidParameter", "Invalid parameter: TopicArn");
     let failure = failure_of_all(TOPIC, answer).await;
     assert_eq!((failure.class, failure.scope), (FailureClass::DestinationFault, Scope::Request));
