@@ -1,4 +1,4 @@
-//! A broker in the place of the SDK's network: the real clients of SQS and SNS, and answers out of the dice.
+//! The real SQS and SNS clients, with a fake HTTP connector that returns fuzzed responses.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -17,34 +17,34 @@ use aws_smithy_types::body::SdkBody;
 use outbox::{Destination, Entry, Outcome};
 use outbox_publish::{AwsPublisher, Publish};
 
-/// What comes back for a request.
+/// The result of a request.
 #[derive(Clone, Debug)]
 pub enum Reply {
-    /// An answer.
+    /// An HTTP response.
     Http {
         /// From 100 to 999.
         status: u16,
-        /// Of SQS, the code in the words of the query protocol.
+        /// SQS's header `x-amzn-query-error`, with the error code of the query protocol.
         query_error: Option<String>,
-        /// Anything.
+        /// Arbitrary bytes.
         body: Vec<u8>,
     },
-    /// No connection, or none any more.
+    /// The connection is reset.
     Lost,
-    /// Nothing, ever.
+    /// No response ever arrives.
     Silence,
 }
 
-/// One request as it left, and what it was answered.
+/// A request and its reply.
 #[derive(Clone, Debug)]
 pub struct Call {
     /// The request's body.
     pub body: String,
-    /// Its answer.
+    /// Its reply.
     pub reply: Reply,
 }
 
-/// A publisher whose requests are answered one after the other as it is told; the last answer serves all that follow.
+/// A publisher whose requests get scripted replies in order. The last reply repeats.
 pub struct Broker {
     publisher: AwsPublisher,
     runtime: tokio::runtime::Runtime,
@@ -67,7 +67,7 @@ impl Default for Broker {
 }
 
 impl Broker {
-    /// With a clock that is paused: where the SDK would wait, it does not.
+    /// Uses a paused clock, so that the SDK's backoff and timeouts take no real time.
     pub fn new() -> Self {
         let wire = Wire::default();
         let connector = SharedHttpConnector::new(wire.clone());
@@ -86,7 +86,7 @@ impl Broker {
         Self { publisher: AwsPublisher::new(&config), runtime, wire }
     }
 
-    /// Publishes, and tells what became of each entry and which requests were made.
+    /// Publishes the entries, and returns their outcomes and the requests that were made.
     pub fn publish(
         &self,
         destination: &Destination,
@@ -115,10 +115,10 @@ impl HttpConnector for Wire {
         state.calls.push(Call { body, reply: reply.clone() });
         match reply {
             Reply::Http { status, query_error, body } => {
-                let status = status.try_into().expect("the target throws none but statuses");
+                let status = status.try_into().expect("the fuzzed status is valid");
                 let mut answer = HttpResponse::new(status, SdkBody::from(body));
                 if let Some(error) = query_error {
-                    // What is no header's value can't arrive either.
+                    // Skip an invalid header value, which couldn't arrive over HTTP either.
                     _ = answer.headers_mut().try_append("x-amzn-query-error", error);
                 }
                 HttpConnectorFuture::ready(Ok(answer))

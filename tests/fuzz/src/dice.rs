@@ -1,7 +1,7 @@
-//! Bytes as throws: numbers, choices and texts, and valid texts with a few things wrong.
+//! Turns the fuzzer's bytes into numbers, choices, texts and mutations of valid texts.
 
-/// What turns one grammar's text into something else.
-const WORDS: [&str; 34] = [
+/// The tokens that mutations insert. They are special in JSON, XML or URLs.
+const TOKENS: [&str; 34] = [
     "\"",
     "\\",
     "{",
@@ -38,15 +38,15 @@ const WORDS: [&str; 34] = [
     "<![CDATA[",
 ];
 
-/// Most changes to a valid text.
-const MOST_CHANGES: usize = 6;
+/// The maximum number of mutations of one text.
+const MAX_MUTATIONS: usize = 6;
 
-/// The bytes that are not thrown yet. Used up, they throw nothing but zeros.
+/// A source of random choices that consumes the fuzzer's bytes. Once they run out, it reads zeros.
 #[derive(Clone, Copy, Debug)]
 pub struct Dice<'a>(&'a [u8]);
 
 impl<'a> Dice<'a> {
-    /// Dice that throw these bytes.
+    /// Makes choices from these bytes.
     pub fn new(bytes: &'a [u8]) -> Self {
         Self(bytes)
     }
@@ -58,7 +58,7 @@ impl<'a> Dice<'a> {
         *first
     }
 
-    /// A number below that one, which is not 0.
+    /// A number below `limit`, which must not be 0.
     pub fn below(&mut self, limit: usize) -> usize {
         let number = if limit <= 256 {
             usize::from(self.byte())
@@ -68,9 +68,9 @@ impl<'a> Dice<'a> {
         number % limit
     }
 
-    /// True once in so many throws; never once they are used up.
-    pub fn once_in(&mut self, throws: usize) -> bool {
-        self.below(throws) == throws - 1
+    /// True one time in `n`. Always false once the bytes have run out.
+    pub fn once_in(&mut self, n: usize) -> bool {
+        self.below(n) == n - 1
     }
 
     /// One of these.
@@ -78,7 +78,7 @@ impl<'a> Dice<'a> {
         &these[self.below(these.len())]
     }
 
-    /// Up to so many bytes.
+    /// Up to `most` bytes.
     pub fn bytes(&mut self, most: usize) -> &'a [u8] {
         let n_bytes = self.below(most + 1).min(self.0.len());
         let (bytes, rest) = self.0.split_at(n_bytes);
@@ -86,39 +86,39 @@ impl<'a> Dice<'a> {
         bytes
     }
 
-    /// Any text of up to so many bytes.
+    /// Any text, made from up to `most` bytes.
     pub fn text(&mut self, most: usize) -> String {
         String::from_utf8_lossy(self.bytes(most)).into_owned()
     }
 
-    /// One of these texts, as it is or with a few things wrong.
-    pub fn nearly(&mut self, seeds: &[&str]) -> Vec<u8> {
+    /// One of the seeds, unchanged or with a few mutations.
+    pub fn mutated(&mut self, seeds: &[&str]) -> Vec<u8> {
         let mut text = self.one_of(seeds).as_bytes().to_vec();
-        for _ in 0..self.below(MOST_CHANGES + 1) {
-            self.change(&mut text, seeds);
+        for _ in 0..self.below(MAX_MUTATIONS + 1) {
+            self.mutate(&mut text, seeds);
         }
         text
     }
 
-    /// The same as text.
-    pub fn nearly_text(&mut self, seeds: &[&str]) -> String {
-        String::from_utf8_lossy(&self.nearly(seeds)).into_owned()
+    /// Like [`Self::mutated`], as a string.
+    pub fn mutated_text(&mut self, seeds: &[&str]) -> String {
+        String::from_utf8_lossy(&self.mutated(seeds)).into_owned()
     }
 
-    fn change(&mut self, text: &mut Vec<u8>, seeds: &[&str]) {
+    fn mutate(&mut self, text: &mut Vec<u8>, seeds: &[&str]) {
         let from = self.below(text.len() + 1);
         let to = (from + self.below(16)).min(text.len());
         match self.below(6) {
             0 => drop(text.drain(from..to)),
             1 => drop(text.splice(from..to, self.bytes(8).iter().copied())),
-            2 => drop(text.splice(from..from, self.one_of(&WORDS).bytes())),
-            3 => drop(text.splice(from..to, self.one_of(&WORDS).bytes())),
+            2 => drop(text.splice(from..from, self.one_of(&TOKENS).bytes())),
+            3 => drop(text.splice(from..to, self.one_of(&TOKENS).bytes())),
             4 => {
                 let copy = text[from..to].to_vec();
                 text.splice(from..from, copy);
             }
             _ => {
-                // The end of one text on the beginning of another.
+                // Crossover: replace the end of the text with the end of a seed.
                 let other = self.one_of(seeds).as_bytes();
                 text.truncate(from);
                 text.extend(&other[self.below(other.len() + 1).min(other.len())..]);

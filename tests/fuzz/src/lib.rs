@@ -1,12 +1,14 @@
-//! What the fuzz targets are made of: input out of bytes, and a broker that answers with it.
+//! Support for the fuzz targets: an input generator, and a fake broker that returns fuzzed
+//! responses.
 //!
-//! Each target of `targets/` reads its bytes as throws of [`Dice`]: which seed to take, where to change it, what to answer.
-//! So the same target serves random bytes in `cargo nextest run`, a second each, and those that libFuzzer grows from its coverage
-//! in `make fuzz`. An input that is found to fail is written down as a seed or as a test beside the code that was mended.
+//! Each target in `targets/` uses [`Dice`] to turn its bytes into choices: which seed to take, how
+//! to mutate it, and what to respond. `cargo nextest run` gives each target random bytes for about
+//! a second. `make fuzz` gives it libFuzzer's coverage-guided inputs. Add a failing input as a
+//! seed, or as a test beside the fixed code.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
-// All that is instrumented is linked to libFuzzer, this library's own test binary too.
+// Every instrumented binary must link libFuzzer, including this library's own test binary.
 use bolero as _;
 
 mod broker;

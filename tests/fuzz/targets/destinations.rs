@@ -1,4 +1,5 @@
-//! The map of destinations: any text is a map of them, or refused with what is allowed and without a secret.
+//! Parsing the destinations setting. Any text either parses, or gives an error that says what is
+//! allowed and leaks no secret.
 
 use std::collections::BTreeSet;
 
@@ -21,8 +22,8 @@ const MAPS: [&str; 10] = [
     "{}",
 ];
 
-/// Values with a secret that has gone astray into them.
-const ASTRAY: [&str; 22] = [
+/// Invalid values into which a secret was pasted by mistake.
+const MISPLACED_SECRETS: [&str; 22] = [
     r#""S3cr3tC4n4ry""#,
     r#""postgres://u:S3cr3tC4n4ry@db/shop""#,
     r#""https://u:S3cr3tC4n4ry@sqs.eu-west-1.amazonaws.com/1/q""#,
@@ -48,22 +49,25 @@ const ASTRAY: [&str; 22] = [
 ];
 
 #[test]
-fn any_text_is_a_map_of_destinations_or_is_refused_with_what_is_allowed() {
+fn any_text_parses_as_destinations_or_the_error_says_what_is_allowed() {
     bolero::check!().for_each(|bytes: &[u8]| {
-        let text = Dice::new(bytes).nearly_text(&MAPS);
+        let text = Dice::new(bytes).mutated_text(&MAPS);
         match Destinations::from_json(&text) {
-            Ok(destinations) => is_what_the_text_says(&destinations, &text),
+            Ok(destinations) => assert_matches_text(&destinations, &text),
             Err(error) => {
-                let said = error.to_string();
-                assert!(said.contains("allowed: ") && said.contains("for example "), "{said}");
-                assert_eq!(said.lines().count(), 1, "{said:?}");
+                let message = error.to_string();
+                assert!(
+                    message.contains("allowed: ") && message.contains("for example "),
+                    "{message}"
+                );
+                assert_eq!(message.lines().count(), 1, "{message:?}");
             }
         }
     });
 }
 
-/// By a reading of its own: each name once, each target the one given, each size in its range.
-fn is_what_the_text_says(destinations: &Destinations, text: &str) {
+/// Parses the text independently. Names and targets must match, and each size must be in range.
+fn assert_matches_text(destinations: &Destinations, text: &str) {
     let Ok(Value::Object(given)) = serde_json::from_str(text) else { panic!("{text} is a map") };
     let spellings = given.keys().flat_map(|name| [name.as_str(), name.trim()]);
     let names: BTreeSet<&str> = spellings.filter(|name| !["", "*"].contains(name)).collect();
@@ -76,12 +80,13 @@ fn is_what_the_text_says(destinations: &Destinations, text: &str) {
         assert!((1_024..=1_048_576).contains(&destination.max_bytes), "{text}");
         let Some(given) = given.get(name) else { continue };
         let target = given.as_str().or_else(|| given["target"].as_str()).unwrap();
-        is_what_it_was_given_as(&destination.target, target.trim());
+        assert_target_matches(&destination.target, target.trim());
     }
 }
 
-/// A queue's URL goes to SQS as it is, an ARN to SNS; of a queue's ARN the last three parts are in the URL.
-fn is_what_it_was_given_as(target: &Target, given: &str) {
+/// A queue's URL and a topic's ARN stay unchanged. A queue's ARN becomes a URL with the same
+/// region, account and name.
+fn assert_target_matches(target: &Target, given: &str) {
     let is_fifo = given.trim_end_matches('/').strip_suffix(".fifo").is_some();
     assert_eq!(target.is_fifo(), is_fifo, "{given}");
     match target {
@@ -106,16 +111,16 @@ fn is_what_it_was_given_as(target: &Target, given: &str) {
 }
 
 #[test]
-fn no_refusal_of_a_map_repeats_a_secret_that_has_gone_astray_into_it() {
+fn a_destinations_error_never_leaks_a_misplaced_secret() {
     bolero::check!().for_each(|bytes: &[u8]| {
         let mut dice = Dice::new(bytes);
         let name = serde_json::to_string(&dice.text(8)).unwrap();
-        let astray = dice.one_of(&ASTRAY);
+        let misplaced = dice.one_of(&MISPLACED_SECRETS);
         let text = match dice.below(4) {
-            0 => (*astray).to_owned(),
-            1 => format!("{{{name}: {astray}"),
-            2 => format!("{{\"orders\": \"arn:aws:sqs:eu-west-1:1:q\", {name}: {astray}}}"),
-            _ => format!("{{{name}: {astray}}}"),
+            0 => (*misplaced).to_owned(),
+            1 => format!("{{{name}: {misplaced}"),
+            2 => format!("{{\"orders\": \"arn:aws:sqs:eu-west-1:1:q\", {name}: {misplaced}}}"),
+            _ => format!("{{{name}: {misplaced}}}"),
         };
         let error = Destinations::from_json(&text).expect_err(&text);
         assert!(!format!("{error} {error:?}").contains(SECRET), "{text}: {error}");

@@ -1,5 +1,5 @@
-//! Events of the functions and lines of `outbox enqueue`: any bytes are one, or refused in words; a runtime that would answer in
-//! its own words never gets to.
+//! Parsing the functions' events and the lines of `outbox enqueue`. Deserializing an event never
+//! fails, so users get our error message and not the Lambda runtime's.
 
 #[path = "../../../shared/outbox-function/src/event.rs"]
 #[allow(dead_code, unreachable_pub, reason = "a file of the relay function")]
@@ -52,44 +52,45 @@ const LINES: [&str; 3] = [
         "available_at":"2026-12-24T18:00:00Z","correlation_id":"c","traceparent":"00-a-b-01","tracestate":"x=1"}"#,
 ];
 
-/// As the runtime reads it.
+/// Deserializes an event as the Lambda runtime does.
 fn read<'de, T: Deserialize<'de>>(event: &'de [u8]) -> T {
     T::deserialize(&mut Deserializer::from_slice(event)).expect("reading never fails")
 }
 
 #[test]
-fn any_event_starts_a_run_and_only_one_that_names_a_helper_a_helpers() {
+fn any_event_is_readable_and_the_helper_flag_marks_an_extra_relay() {
     bolero::check!().for_each(|bytes: &[u8]| {
-        let event = Dice::new(bytes).nearly(&EVENTS);
+        let event = Dice::new(bytes).mutated(&EVENTS);
         let _: AnyEvent = read(&event);
         let _: purge_event::PurgeEvent = read(&event);
         let event::RelayEvent { is_extra_relay, .. } = read(&event);
         let helper = serde_json::from_slice::<Value>(&event).ok();
         let helper = helper.and_then(|event| event.pointer("/outbox/helper").cloned());
-        // Behind its end the runtime may read more; then this reading sees none, and that one may.
+        // Check one direction only: the runtime ignores trailing bytes, so it may find a flag in
+        // text that isn't valid JSON.
         assert!(is_extra_relay || helper.is_none_or(|helper| helper == Value::Bool(false)));
     });
 }
 
 #[test]
-fn any_event_of_the_admin_function_is_a_command_or_is_refused_in_words() {
+fn any_admin_event_parses_as_a_command_or_gives_a_usage_hint() {
     bolero::check!().for_each(|bytes: &[u8]| {
-        let event = Dice::new(bytes).nearly(&COMMANDS);
+        let event = Dice::new(bytes).mutated(&COMMANDS);
         let Event { request, operator, .. } = read(&event);
         assert!(operator.is_none_or(|name| (1..=128).contains(&name.chars().count())));
         match request {
-            Ok(request) => survives_the_way_to_json_and_back(&request),
+            Ok(request) => assert_round_trips(&request),
             Err(error) => {
                 let text = error.to_string();
                 let says_how = ["for example ", "command line", "allowed: {"];
-                assert!(says_how.iter().any(|said| text.contains(said)), "{text}");
+                assert!(says_how.iter().any(|hint| text.contains(hint)), "{text}");
                 assert!(matches!(error, VerbError::Usage(_) | VerbError::Unreadable(_)));
             }
         }
     });
 }
 
-fn survives_the_way_to_json_and_back(request: &Request) {
+fn assert_round_trips(request: &Request) {
     let json = serde_json::to_value(request).unwrap();
     assert_eq!(&serde_json::from_value::<Request>(json).unwrap(), request);
     if let Request::Redrive(operation) | Request::Discard(operation) = request {
@@ -103,11 +104,11 @@ fn survives_the_way_to_json_and_back(request: &Request) {
 }
 
 #[test]
-fn any_line_of_a_file_to_enqueue_is_a_message_that_survives_the_way_to_json_and_back() {
+fn any_parsable_enqueue_line_survives_a_json_round_trip() {
     bolero::check!().for_each(|bytes: &[u8]| {
-        let line = Dice::new(bytes).nearly(&LINES);
+        let line = Dice::new(bytes).mutated(&LINES);
         let Ok(message) = serde_json::from_slice::<NewMessage>(&line) else { return };
-        // A fraction may come back with another last digit.
+        // A float may come back with a different last digit.
         if message.headers.values().any(Value::is_f64) {
             return;
         }

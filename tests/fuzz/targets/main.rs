@@ -1,8 +1,8 @@
-//! The fuzz targets: what comes from outside, in any shape it may come in.
+//! Fuzz targets for all input that comes from outside.
 //!
-//! Each of them holds what must be true of whatever comes: it is taken or refused, and nothing panics; a refusal names the thing;
-//! no secret and no payload is repeated; and nothing is accepted that the broker's answer does not list. What an input means is
-//! told again here in other words than the code's, where that can be done in a few lines.
+//! For any input, nothing panics, an error names its cause, and no secret or payload leaks. No
+//! message counts as accepted unless the broker's response lists it. Where a few lines suffice, a
+//! target also parses the input independently and compares the results.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 

@@ -1,4 +1,5 @@
-//! Batches of a queue, as a consumer gets them: whoever may send to the queue writes what is in them.
+//! The SQS batches that a consumer receives. Their content is untrusted, as any sender to the queue
+//! controls it.
 
 use outbox_consumer::{Message, SqsEvent};
 use outbox_fuzz::Dice;
@@ -6,7 +7,7 @@ use serde_json::{Value, json};
 
 const ID: &str = "6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d";
 
-/// A secret of every body; no refusal may tell it.
+/// A secret in the bodies, which no error may contain.
 const SECRET: &str = "s3cret";
 
 const BODIES: [&str; 5] = [
@@ -27,16 +28,16 @@ const ATTRIBUTES: [&str; 4] = [
 ];
 
 #[test]
-fn a_record_is_a_message_with_the_identity_that_it_names_or_is_refused_without_its_body() {
+fn a_record_parses_with_its_own_message_id_or_fails_without_leaking_its_body() {
     bolero::check!().for_each(|bytes: &[u8]| {
         let dice = &mut Dice::new(bytes);
-        let body = dice.nearly_text(&BODIES);
-        let attributes = dice.nearly(&ATTRIBUTES);
+        let body = dice.mutated_text(&BODIES);
+        let attributes = dice.mutated(&ATTRIBUTES);
         let attributes: Value = serde_json::from_slice(&attributes).unwrap_or_default();
         let event = json!({ "Records": [{
             "messageId": "1", "body": body, "messageAttributes": attributes, "eventSourceARN": "arn:aws:sqs:r:0:q",
         }] });
-        // What SQS would never hand over is refused as a whole.
+        // Skip malformed events, which SQS never delivers.
         let Ok(event) = serde_json::from_value::<SqsEvent>(event) else { return };
         match Message::read(&event.records[0]) {
             Ok(message) => {
@@ -53,7 +54,7 @@ fn a_record_is_a_message_with_the_identity_that_it_names_or_is_refused_without_i
 }
 
 #[test]
-fn any_bytes_are_a_batch_or_none() {
+fn parsing_any_bytes_as_a_batch_never_panics() {
     let whole = json!({ "Records": [{
         "messageId": "1", "body": BODIES[0], "eventSourceARN": "arn:aws:sqs:r:0:q.fifo",
         "messageAttributes": { "message_id": { "stringValue": ID, "dataType": "String" } },
@@ -62,7 +63,7 @@ fn any_bytes_are_a_batch_or_none() {
     let seeds = [whole.to_string()];
     let seeds = [seeds[0].as_str()];
     bolero::check!().for_each(|bytes: &[u8]| {
-        let event = Dice::new(bytes).nearly(&seeds);
+        let event = Dice::new(bytes).mutated(&seeds);
         let Ok(event) = serde_json::from_slice::<SqsEvent>(&event) else { return };
         for record in &event.records {
             _ = Message::read(record);

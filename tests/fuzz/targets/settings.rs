@@ -7,13 +7,13 @@ use std::time::Duration;
 use outbox_fuzz::Dice;
 use outbox_runtime::settings::{Allowed, Program, Settings, all};
 
-/// A password, as an operator has one: it is found again in any form of an error.
+/// A canary password. It is alphanumeric, so no escaping can hide it in an error.
 const SECRET: &str = "S3cr3tC4n4ry";
 
 const PROGRAMS: [Program; 4] =
     [Program::Relay, Program::Purge, Program::Admin, Program::CommandLine];
 
-/// What is never shown, wherever a variable's value is repeated.
+/// Values that an error must never quote, whichever variable holds them.
 const SECRETS: [&str; 5] = [
     "postgres://relay:S3cr3tC4n4ry@db.example.com:5432/shop",
     "postgresql://relay:S3cr3tC4n4ry@db/shop?sslmode=require",
@@ -22,7 +22,7 @@ const SECRETS: [&str; 5] = [
     r#"{"username":"relay","password":"S3cr3tC4n4ry"}"#,
 ];
 
-/// Values of variables that hold a secret, to be changed in any way.
+/// Seeds for the variables that hold a secret.
 const CONNECTIONS: [&str; 8] = [
     "postgres://relay:S3cr3tC4n4ry@db.example.com:5432/shop",
     "postgresql://relay:S3cr3tC4n4ry@127.0.0.1,[::1]:6543/shop?sslmode=verify-full&sslrootcert=/ca%20+1.pem",
@@ -70,7 +70,7 @@ const OTHER_NAMES: [&str; 8] = [
     "OUTBOX_\u{e4}",
 ];
 
-/// Holds a secret by its name, whatever its value is.
+/// Whether this variable's value is always treated as a secret.
 fn is_secret(name: &str) -> bool {
     matches!(name, "OUTBOX_DATABASE_URL" | "DATABASE_URL" | "OUTBOX_DATABASE_PASSWORD")
 }
@@ -84,22 +84,22 @@ fn name(dice: &mut Dice<'_>) -> String {
 }
 
 fn value(dice: &mut Dice<'_>, name: &str) -> OsString {
-    // Whatever is there is read, and some files never end.
+    // Use fixed paths: the file is really read, and a random path could be an endless device.
     if matches!(name, "OUTBOX_DESTINATIONS_FILE" | "OUTBOX_SOURCES_FILE") {
         return (*dice.one_of(&["/nowhere/destinations.json", "/", "", SECRETS[0]])).into();
     }
     if is_secret(name) {
-        return OsString::from_vec(dice.nearly(&CONNECTIONS));
+        return OsString::from_vec(dice.mutated(&CONNECTIONS));
     }
     match dice.below(8) {
         0 => (*dice.one_of(&SECRETS)).into(),
         1 => OsString::from_vec([b"\xff", SECRET.as_bytes()].concat()),
         2 => usize::from(dice.byte()).pow(dice.below(5).try_into().unwrap()).to_string().into(),
-        _ => dice.nearly_text(&VALUES).replace(SECRET, "").into(),
+        _ => dice.mutated_text(&VALUES).replace(SECRET, "").into(),
     }
 }
 
-/// The least that a program needs, in half of the cases, and a few more.
+/// A few random variables. Half of the time, valid values for the required ones come first.
 fn variables(dice: &mut Dice<'_>) -> Vec<(String, OsString)> {
     let mut variables = Vec::new();
     if !dice.once_in(2) {
@@ -122,15 +122,15 @@ fn any_environment_gives_settings_or_an_error_that_names_the_variable_and_shows_
         let variables = variables(&mut dice);
         match Settings::from_vars(program, variables.clone()) {
             Ok(settings) => {
-                is_within_every_range(&settings, program);
-                if !variables.iter().any(|(name, value)| shows(name, value)) {
+                assert_within_ranges(&settings, program);
+                if !variables.iter().any(|(name, value)| may_show_secret(name, value)) {
                     assert!(!format!("{settings:?} {}", settings.database).contains(SECRET));
                 }
             }
             Err(error) => {
                 assert!(!error.problems().is_empty());
                 for problem in error.problems() {
-                    names_a_variable(problem, &variables);
+                    assert_names_a_variable(problem, &variables);
                     assert_eq!(problem.lines().count(), 1, "{problem:?}");
                 }
                 assert!(!format!("{error} {error:?}").contains(SECRET), "{error}");
@@ -139,21 +139,22 @@ fn any_environment_gives_settings_or_an_error_that_names_the_variable_and_shows_
     });
 }
 
-/// A password in a variable that is for none, or in a URL that has become another, may be the name of a database or a role.
-fn shows(name: &str, value: &OsString) -> bool {
+/// Whether the settings may show the secret. In the wrong variable, or in a mutated URL, it can
+/// become the name of a database or role.
+fn may_show_secret(name: &str, value: &OsString) -> bool {
     let value = value.to_string_lossy();
     let is_a_password = name == "OUTBOX_DATABASE_PASSWORD" || CONNECTIONS.contains(&&*value);
     value.contains(SECRET) && !(is_secret(name) && is_a_password)
 }
 
-fn names_a_variable(problem: &str, variables: &[(String, OsString)]) {
+fn assert_names_a_variable(problem: &str, variables: &[(String, OsString)]) {
     let names = |name: &str| problem.starts_with(&format!("{}: ", name.trim().escape_debug()));
     let is_known = names("DATABASE_URL") || all().iter().any(|setting| names(setting.name));
     assert!(is_known || variables.iter().any(|(name, _)| names(name)), "{problem:?}");
 }
 
-/// What `.env.example` promises of each number, and of some together.
-fn is_within_every_range(settings: &Settings, program: Program) {
+/// Checks the ranges that `.env.example` documents, and the rules between settings.
+fn assert_within_ranges(settings: &Settings, program: Program) {
     let (policy, purge) = (&settings.relay.policy, &settings.purge);
     let numbers = [
         ("OUTBOX_BATCH_SIZE", u128::from(policy.batch_size)),
@@ -170,7 +171,7 @@ fn is_within_every_range(settings: &Settings, program: Program) {
     ];
     for (name, number) in numbers {
         let setting = all().iter().find(|setting| setting.name == name).unwrap();
-        let Allowed::Whole(range) = &setting.allowed else { panic!("{name} is no number") };
+        let Allowed::Whole(range) = &setting.allowed else { panic!("{name} is not a number") };
         let range = u128::from(*range.start())..=u128::from(*range.end());
         assert!(range.contains(&number), "{name} is {number}");
     }

@@ -1,4 +1,5 @@
-//! Answers of SNS, which are XML: whatever comes, each entry has one outcome, and none is accepted that is not listed.
+//! Fuzzed XML responses of SNS. Each entry gets one outcome, and is accepted only if a response
+//! lists it as successful.
 
 use std::fmt::Write as _;
 
@@ -10,15 +11,15 @@ use crate::wire::{self, CODES, TEXTS};
 
 const TOPIC: &str = "arn:aws:sns:us-east-1:000000000000:t";
 
-/// Half of the answers, which are as they are printed here; the others have something wrong.
-const PRINTED: &str = "<!-- as printed -->";
+/// Marks the half of the responses that are not mutated.
+const UNMUTATED: &str = "<!-- as printed -->";
 
 fn body(dice: &mut Dice<'_>, status: u16) -> Vec<u8> {
     let body = if status < 300 { answer(dice) } else { refusal(dice) };
     if dice.once_in(2) {
-        dice.nearly(&[&body, "<html>", "<a/>"])
+        dice.mutated(&[&body, "<html>", "<a/>"])
     } else {
-        format!("{body}{PRINTED}").into_bytes()
+        format!("{body}{UNMUTATED}").into_bytes()
     }
 }
 
@@ -44,7 +45,8 @@ fn accepted(dice: &mut Dice<'_>) -> String {
 }
 
 fn failed(dice: &mut Dice<'_>) -> String {
-    let (id, code, text) = (wire::id(dice, 10), dice.nearly_text(&CODES), dice.nearly_text(&TEXTS));
+    let (id, code, text) =
+        (wire::id(dice, 10), dice.mutated_text(&CODES), dice.mutated_text(&TEXTS));
     let fault = dice.once_in(2);
     format!(
         "<member><Id>{id}</Id><Code>{}</Code><Message>{}</Message><SenderFault>{fault}</SenderFault></member>",
@@ -54,7 +56,7 @@ fn failed(dice: &mut Dice<'_>) -> String {
 }
 
 fn refusal(dice: &mut Dice<'_>) -> String {
-    let (code, text) = (dice.nearly_text(&CODES), dice.nearly_text(&TEXTS));
+    let (code, text) = (dice.mutated_text(&CODES), dice.mutated_text(&TEXTS));
     format!(
         "<ErrorResponse><Error><Type>Sender</Type><Code>{}</Code><Message>{}</Message></Error></ErrorResponse>",
         escaped(&code),
@@ -67,14 +69,14 @@ fn escaped(text: &str) -> String {
 }
 
 #[test]
-fn whatever_sns_answers_each_entry_has_one_outcome_and_none_is_accepted_unlisted() {
+fn any_sns_response_gives_one_outcome_per_entry_and_accepts_only_listed_entries() {
     let broker = std::panic::AssertUnwindSafe(Broker::new());
     bolero::check!().with_test_time(wire::TEST_TIME).for_each(|bytes: &[u8]| {
         let mut dice = Dice::new(bytes);
         let (destination, request) = wire::entries(&mut dice, TOPIC);
         let replies = wire::replies(&mut dice, body);
         let (outcomes, calls) = broker.publish(&destination, &request, replies);
-        wire::are_sound(&outcomes, &request, calls.len());
+        wire::assert_invariants(&outcomes, &request, calls.len());
         for (outcome, entry) in outcomes.iter().zip(&request) {
             let may_be_listed = calls.iter().any(|call| may_list(call, &entry.message.payload));
             let is_accepted = matches!(outcome, Outcome::Accepted { .. });
@@ -83,13 +85,13 @@ fn whatever_sns_answers_each_entry_has_one_outcome_and_none_is_accepted_unlisted
     });
 }
 
-/// Whether the call sent this payload, and its answer has it among the accepted, once and nowhere else. Of an answer with
-/// something wrong no more is known here than that there is a list of the accepted.
+/// Whether the call sent this payload, and its response lists it once as successful and never as
+/// failed. A mutated response only has to contain the word `Successful`.
 fn may_list(call: &Call, payload: &str) -> bool {
     let Reply::Http { status: 200..300, body, .. } = &call.reply else { return false };
     let body = String::from_utf8_lossy(body);
     let Some(id) = id_of(&call.body, payload) else { return false };
-    if !body.ends_with(PRINTED) {
+    if !body.ends_with(UNMUTATED) {
         return body.contains("Successful");
     }
     let list_of = |name: &str| {
@@ -100,7 +102,8 @@ fn may_list(call: &Call, payload: &str) -> bool {
     times("Successful") == 1 && times("Failed") == 0
 }
 
-/// `PublishBatchRequestEntries.member.1.Message=...` stands beside `PublishBatchRequestEntries.member.1.Id=...`.
+/// Finds the payload in `PublishBatchRequestEntries.member.N.Message`, and returns that member's
+/// `Id`.
 fn id_of(form: &str, payload: &str) -> Option<String> {
     let fields: Vec<_> = form_urlencoded::parse(form.as_bytes()).collect();
     let (name, _) = fields.iter().find(|(_, value)| value == payload)?;

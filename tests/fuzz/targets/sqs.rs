@@ -1,4 +1,5 @@
-//! Answers of SQS, which are JSON: whatever comes, each entry has one outcome, and none is accepted that is not listed.
+//! Fuzzed JSON responses of SQS. Each entry gets one outcome, and is accepted only if a response
+//! lists it as successful.
 
 use outbox::Outcome;
 use outbox_fuzz::{Broker, Call, Dice, Reply};
@@ -10,7 +11,7 @@ const QUEUE: &str = "https://sqs.us-east-1.amazonaws.com/000000000000/q";
 
 fn body(dice: &mut Dice<'_>, status: u16) -> Vec<u8> {
     let body = if status < 300 { answer(dice) } else { refusal(dice) }.to_string();
-    if dice.once_in(3) { dice.nearly(&[&body, "<html>", "{}"]) } else { body.into_bytes() }
+    if dice.once_in(3) { dice.mutated(&[&body, "<html>", "{}"]) } else { body.into_bytes() }
 }
 
 fn answer(dice: &mut Dice<'_>) -> Value {
@@ -35,25 +36,25 @@ fn accepted(dice: &mut Dice<'_>) -> Value {
 fn failed(dice: &mut Dice<'_>) -> Value {
     json!({
         "Id": wire::id(dice, 10),
-        "Code": dice.nearly_text(&CODES),
-        "Message": dice.nearly_text(&TEXTS),
+        "Code": dice.mutated_text(&CODES),
+        "Message": dice.mutated_text(&TEXTS),
         "SenderFault": dice.once_in(2),
     })
 }
 
 fn refusal(dice: &mut Dice<'_>) -> Value {
-    json!({ "__type": dice.nearly_text(&CODES), "message": dice.nearly_text(&TEXTS) })
+    json!({ "__type": dice.mutated_text(&CODES), "message": dice.mutated_text(&TEXTS) })
 }
 
 #[test]
-fn whatever_sqs_answers_each_entry_has_one_outcome_and_none_is_accepted_unlisted() {
+fn any_sqs_response_gives_one_outcome_per_entry_and_accepts_only_listed_entries() {
     let broker = std::panic::AssertUnwindSafe(Broker::new());
     bolero::check!().with_test_time(wire::TEST_TIME).for_each(|bytes: &[u8]| {
         let mut dice = Dice::new(bytes);
         let (destination, request) = wire::entries(&mut dice, QUEUE);
         let replies = wire::replies(&mut dice, body);
         let (outcomes, calls) = broker.publish(&destination, &request, replies);
-        wire::are_sound(&outcomes, &request, calls.len());
+        wire::assert_invariants(&outcomes, &request, calls.len());
         for (outcome, entry) in outcomes.iter().zip(&request) {
             let is_listed = calls.iter().any(|call| lists(call, &entry.message.payload));
             let is_accepted = matches!(outcome, Outcome::Accepted { .. });
@@ -62,7 +63,8 @@ fn whatever_sqs_answers_each_entry_has_one_outcome_and_none_is_accepted_unlisted
     });
 }
 
-/// Whether the call sent this payload, and its answer has it among the accepted, once and nowhere else.
+/// Whether the call sent this payload, and its response lists it once as successful and never as
+/// failed.
 fn lists(call: &Call, payload: &str) -> bool {
     let Reply::Http { status: 200..300, body, .. } = &call.reply else { return false };
     let (Ok(sent), Ok(answer)) =

@@ -1,4 +1,5 @@
-//! What both services' targets have in common: the messages sent, the replies thrown, and what is true of every outcome.
+//! Shared by the SQS and SNS fuzz targets: the messages, the generated replies, and the invariants
+//! of every outcome.
 
 use std::time::Duration;
 
@@ -6,13 +7,14 @@ use outbox::{Destination, Entry, Message, Outcome, Target};
 use outbox_fuzz::{Dice, Reply};
 use uuid::Uuid;
 
-/// A client of the SDK takes milliseconds for an input, where everything else takes microseconds.
+/// These targets run longer, because the SDK takes milliseconds per input and not microseconds.
 pub(crate) const TEST_TIME: Duration = Duration::from_secs(4);
 
-/// In every payload and header value, and in some answers: neither code nor text of a failure may repeat it.
+/// A canary in every payload and header value, and in some responses. A failure's code and text
+/// must not contain it.
 pub(crate) const SECRET: &str = "C4n4ryOfAPayload";
 
-/// Codes of both services, and what is none.
+/// Real error codes of both services, and some invented ones.
 pub(crate) const CODES: [&str; 14] = [
     "InternalError",
     "com.amazonaws.sqs#QueueDoesNotExist",
@@ -39,7 +41,7 @@ pub(crate) const TEXTS: [&str; 6] = [
     "",
 ];
 
-/// Up to ten entries, each with a payload that tells which it is.
+/// Up to ten entries, each with its index in its payload.
 pub(crate) fn entries(dice: &mut Dice<'_>, target: &str) -> (Destination, Vec<Entry>) {
     let destination = Destination::new("orders", Target::parse(target).unwrap());
     let entries = (0..=dice.below(10)).map(|index| entry(index, &destination)).collect();
@@ -72,7 +74,7 @@ pub(crate) fn payload(index: usize) -> String {
     format!("{{\"card\":\"{SECRET}\",\"index\":{index}}}")
 }
 
-/// An id in an answer: mostly of an entry, at times of none.
+/// An entry id for a response. It is usually valid.
 pub(crate) fn id(dice: &mut Dice<'_>, n_entries: usize) -> String {
     match dice.below(8) {
         0 => (*dice.one_of(&["", "00", "-1", "10", "+1", " 0", "0 ", "\u{0660}"])).to_owned(),
@@ -80,7 +82,7 @@ pub(crate) fn id(dice: &mut Dice<'_>, n_entries: usize) -> String {
     }
 }
 
-/// Up to four replies: answers, which the service's own target throws, and none.
+/// Up to four replies. Each is a response made by `body`, a lost connection, or no response.
 pub(crate) fn replies(
     dice: &mut Dice<'_>,
     body: impl Fn(&mut Dice<'_>, u16) -> Vec<u8>,
@@ -95,7 +97,11 @@ pub(crate) fn replies(
                 _ => *dice.one_of(&[400, 403, 404, 413, 429, 500, 503]),
             };
             let query_error = dice.once_in(4).then(|| {
-                format!("{};{}", dice.nearly_text(&CODES), dice.one_of(&["Sender", "Receiver", ""]))
+                format!(
+                    "{};{}",
+                    dice.mutated_text(&CODES),
+                    dice.one_of(&["Sender", "Receiver", ""])
+                )
             });
             Reply::Http { status, query_error, body: body(dice, status) }
         }
@@ -103,10 +109,10 @@ pub(crate) fn replies(
     (0..=dice.below(4)).map(|_| reply(dice)).collect()
 }
 
-/// What is true of the outcomes of any request, whatever was answered.
-pub(crate) fn are_sound(outcomes: &[Outcome], request: &[Entry], n_calls: usize) {
+/// Checks the invariants that hold for any request and any response.
+pub(crate) fn assert_invariants(outcomes: &[Outcome], request: &[Entry], n_calls: usize) {
     assert_eq!(outcomes.len(), request.len());
-    // Three attempts of the request, and of each entry by itself.
+    // At most three attempts for the batch, and three for each entry sent separately.
     assert!(n_calls <= 3 * (1 + request.len()), "{n_calls} calls");
     for outcome in outcomes {
         match outcome {
