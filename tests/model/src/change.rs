@@ -1,9 +1,9 @@
-//! What a step changes.
+//! Applies a step to the state.
 
 use outbox::Mark;
 
 use crate::promise::Promise;
-use crate::setting::{Mutation, Outbox};
+use crate::scenario::{Mutation, Outbox};
 use crate::step::Step;
 use crate::world::{Answer, Holder, Lease, Progress, Row, Transaction, World};
 
@@ -16,10 +16,10 @@ impl World {
             Step::Claim(relay, claim) => self.claim(outbox, relay, claim),
             Step::Send(relay, id) => self.send(outbox, relay, id),
             Step::Accept(relay, id) => {
-                self.take(id);
+                self.accept(id);
                 self.relays[relay].progress[id] = Progress::Accepted;
             }
-            Step::RefuseForGood(relay, id) => {
+            Step::RefusePermanently(relay, id) => {
                 self.relays[relay].progress[id] = Progress::Failed(Answer::Poison);
             }
             Step::RefuseEntry(relay, id) => {
@@ -35,14 +35,14 @@ impl World {
                 self.faults.lost_answers -= 1;
                 self.relays[relay].progress[id] = Progress::Failed(Answer::TimedOut);
                 self.rows[id].may_repeat = true;
-                self.leave_on_its_way(outbox, id);
+                self.abandon_request(outbox, id);
             }
-            Step::TakeLate(id) => {
+            Step::AcceptLate(id) => {
                 self.rows[id].is_late = false;
-                self.take(id);
+                self.accept(id);
             }
             Step::Mark(relay) => self.mark(outbox, relay, true),
-            Step::MarkUntold(relay) => {
+            Step::MarkUnconfirmed(relay) => {
                 self.faults.lost_marks -= 1;
                 self.mark(outbox, relay, false);
             }
@@ -53,15 +53,15 @@ impl World {
             Step::Crash(relay) => self.crash(outbox, relay),
             Step::Stall(relay) => self.stall(relay),
             Step::Expire(at) => {
-                let of_it = self.rows.iter_mut().filter(|r| r.holder == Some(Holder::Gone(at)));
-                of_it.for_each(|row| (row.holder, row.lease) = (None, Lease::None));
+                let held = self.rows.iter_mut().filter(|r| r.holder == Some(Holder::Gone(at)));
+                held.for_each(|row| (row.holder, row.lease) = (None, Lease::None));
             }
             Step::Redrive(id) => self.redrive(id),
             Step::Age(id) => {
                 self.faults.agings -= 1;
                 self.rows[id].is_too_old = true;
             }
-            Step::Sweep(id) => self.mark_expired(id),
+            Step::ExpiryScan(id) => self.mark_expired(id),
             Step::CheckAges(relay) => self.check_ages(outbox, relay),
         }
     }
@@ -76,33 +76,34 @@ impl World {
         }
     }
 
-    /// The broker takes a message. The first time is the one whose place in the order counts.
-    fn take(&mut self, id: usize) {
+    /// The broker accepts a message. Only its first acceptance counts for the order.
+    fn accept(&mut self, id: usize) {
         let row = &mut self.rows[id];
-        let was_taken = std::mem::replace(&mut row.is_taken, true);
+        let was_accepted = std::mem::replace(&mut row.is_accepted, true);
         if row.transaction != Transaction::Committed {
             self.broken.add(Promise::OnlyCommittedIsPublished);
         }
-        if was_taken && !row.may_repeat {
-            self.broken.add(Promise::CopiesInNamedCasesOnly);
+        if was_accepted && !row.may_repeat {
+            self.broken.add(Promise::OnlyDocumentedDuplicates);
         }
-        if !was_taken && row.ahead != 0 {
+        if !was_accepted && row.ahead != 0 {
             self.broken.add(Promise::OrderWithinGroup);
         }
-        self.lets_others_pass(id);
+        self.unblock_group(id);
     }
 
-    /// Nobody waits for the request any more. It may arrive all the same; of poison nothing comes of it.
-    fn leave_on_its_way(&mut self, outbox: &Outbox, id: usize) {
+    /// The relay stops waiting for the request. The broker may still accept it, unless it is a
+    /// poison message.
+    fn abandon_request(&mut self, outbox: &Outbox, id: usize) {
         self.rows[id].is_late = !outbox.messages[id].is_poison;
     }
 
     fn crash(&mut self, outbox: &Outbox, relay: usize) {
         self.faults.crashes -= 1;
-        self.may_repeat_what_is_sent(relay);
+        self.allow_duplicates(relay);
         for id in outbox.ids() {
             if self.relays[relay].progress[id] == Progress::Sent {
-                self.leave_on_its_way(outbox, id);
+                self.abandon_request(outbox, id);
             }
             let row = &mut self.rows[id];
             if row.holder == Some(Holder::relay(relay)) {
@@ -115,13 +116,14 @@ impl World {
 
     fn stall(&mut self, relay: usize) {
         self.faults.stalls -= 1;
-        self.may_repeat_what_is_sent(relay);
-        let of_it = self.rows.iter_mut().filter(|row| row.holder == Some(Holder::relay(relay)));
-        of_it.for_each(|row| row.lease = Lease::RanOut);
+        self.allow_duplicates(relay);
+        let held = self.rows.iter_mut().filter(|row| row.holder == Some(Holder::relay(relay)));
+        held.for_each(|row| row.lease = Lease::RanOut);
     }
 
-    /// The named cases: what is on its way, or taken and not marked, when its relay is killed or its lease runs out.
-    fn may_repeat_what_is_sent(&mut self, relay: usize) {
+    /// A message may be duplicated if it is in flight, or accepted but not marked, when its relay
+    /// is killed or its lease expires.
+    fn allow_duplicates(&mut self, relay: usize) {
         for (row, progress) in self.rows.iter_mut().zip(self.relays[relay].progress) {
             row.may_repeat |= matches!(progress, Progress::Sent | Progress::Accepted);
         }
@@ -132,7 +134,7 @@ impl World {
         let row = self.rows[id];
         self.rows[id] = Row {
             transaction: row.transaction,
-            is_taken: row.is_taken,
+            is_accepted: row.is_accepted,
             is_late: row.is_late,
             was_claimed: row.was_claimed,
             may_repeat: true,

@@ -1,14 +1,16 @@
-//! The claim, as `claim.sql` and `claim_groups.sql` make it. It is one step: that it is one to others, too, the tests of
-//! `tests/it/relay/order` show of the SQL.
+//! Models the claims of `claim.sql` and `claim_groups.sql` as one atomic step. The tests in
+//! `tests/it/relay/order` show that the SQL behaves that way.
 
 use crate::promise::Promise;
-use crate::setting::{Mutation, Outbox};
+use crate::scenario::{Mutation, Outbox};
 use crate::world::{Answer, Holder, Lease, Progress, Relay, Transaction, World};
 
 impl World {
-    /// All that a claim of this relay could take now, as masks of rows: of each group its first unfinished rows without a gap, up to the batch's
-    /// size, and of those without a group any. It may take less than it could, because of its quotas, its bound in bytes,
-    /// and of rows that somebody has locked.
+    /// Every claim that this relay could make now, as bit masks of rows.
+    ///
+    /// A claim takes a group's first unfinished rows without a gap, and any ungrouped rows, up to
+    /// the batch size. Smaller claims are included, because quotas, byte limits and locked rows can
+    /// shorten a real claim.
     pub(crate) fn claims(&self, outbox: &Outbox, relay: Relay) -> Vec<u8> {
         let mut claims = vec![0u8];
         for id in outbox.ids() {
@@ -42,7 +44,7 @@ impl World {
         row.is_claimable()
     }
 
-    /// Whether this row can go with those.
+    /// Whether this row can be added to the claim.
     fn fits(&self, outbox: &Outbox, claim: u8, id: usize) -> bool {
         let is_in = |other: usize| claim & 1 << other != 0;
         let grouped = outbox.messages[id].group.is_some();
@@ -57,36 +59,36 @@ impl World {
             (0..id).filter(alike).filter(|&other| is_in(other)).count() < outbox.batch_size;
         let mut before = outbox.before(id);
         let has_no_gap = outbox.has(Mutation::ClaimWithGap)
-            || before.all(|other| is_in(other) || !self.is_in_the_way(outbox, other));
+            || before.all(|other| is_in(other) || !self.blocks_group(outbox, other));
         has_room && has_no_gap
     }
 
-    fn is_in_the_way(&self, outbox: &Outbox, id: usize) -> bool {
+    fn blocks_group(&self, outbox: &Outbox, id: usize) -> bool {
         let row = &self.rows[id];
         row.is_unfinished() && !(outbox.has(Mutation::HoldIsIgnored) && row.is_dead())
     }
 
-    /// One statement: a fresh token, a lease, and one attempt more for each.
+    /// Gives each row a new token and a lease, and counts an attempt.
     pub(crate) fn claim(&mut self, outbox: &Outbox, relay: usize, claim: u8) {
         let before = self.rows;
         for id in outbox.ids().filter(|id| claim & 1 << id != 0) {
             if before[id].is_dead() {
                 self.broken.add(Promise::DeadIsKept);
             }
-            let is_to_go_out = |&other: &usize| {
+            let is_unsent = |&other: &usize| {
                 let other = &before[other];
-                other.is_unfinished() && !other.is_taken
+                other.is_unfinished() && !other.is_accepted
             };
-            let ahead = outbox.before(id).filter(is_to_go_out).fold(0, |mask, id| mask | 1 << id);
+            let ahead = outbox.before(id).filter(is_unsent).fold(0, |mask, id| mask | 1 << id);
             let row = &mut self.rows[id];
             row.attempts += 1;
-            // A claim that was lost. Of one that was killed, the end has been counted.
+            // Count a stalled relay's lost claim. A killed relay's claim was counted at the crash.
             let is_lost =
                 row.lease == Lease::RanOut && matches!(row.holder, Some(Holder::Relay(_)));
             row.n_faults += u8::from(is_lost);
             row.holder = Some(Holder::relay(relay));
             row.lease = Lease::Running;
-            if !row.was_claimed && !row.is_taken {
+            if !row.was_claimed && !row.is_accepted {
                 (row.was_claimed, row.ahead) = (true, ahead);
             }
             let relay = &mut self.relays[relay];

@@ -1,10 +1,10 @@
 //! Messages that pass their `max_age`, as `expire.sql` marks them.
 
-use crate::setting::Outbox;
+use crate::scenario::Outbox;
 use crate::world::{End, Holder, Lease, Progress, Row, World};
 
 impl Row {
-    /// Whether `expire.sql` marks it for a caller with that token. A sweep has none.
+    /// Whether `expire.sql` marks it for a caller with that token. The expiry scan has no token.
     pub(crate) fn can_expire(&self, caller: Option<Holder>) -> bool {
         let is_held_by_caller = caller.is_some() && self.holder == caller;
         self.is_too_old && self.end.is_none() && (self.lease != Lease::Running || is_held_by_caller)
@@ -17,7 +17,7 @@ impl World {
         let row = &mut self.rows[id];
         (row.holder, row.lease) = (None, Lease::None);
         row.end = Some(End::Dead { holds_group: false });
-        self.lets_others_pass(id);
+        self.unblock_group(id);
     }
 
     /// Takes the expired messages out of a new claim, and queues the rest.

@@ -1,27 +1,29 @@
-//! The protocol of claim, publish and mark as a model that a checker explores whole: every order of the steps of producers,
-//! relays, broker and clock, with crashes, stalls, answers that are lost and requests that arrive late.
+//! A model of the claim, publish and mark protocol. A model checker explores every interleaving of
+//! producers, relays, broker and clock, with crashes, stalls, lost responses and late requests.
 //!
-//! The rest of the tests shows of the programs what happens in the orders that come about; this shows of the protocol that
-//! nothing else can happen, in a small world. What becomes of an outcome is decided by the relay's own [`outbox::decide`].
-//! It sends one message of a group at a time, as the relay does where guarantee 4 applies. `contributing/testing.md` says what is left out.
+//! Other tests cover only the interleavings that happen to occur. The model covers all of them, for
+//! a very small outbox. It calls the relay's own [`outbox::decide`] to turn an outcome into a mark.
+//! It sends one message of a group at a time, as the relay does where guarantee 4 applies.
+//! `contributing/testing.md` says what is left out.
 //!
-//! Start at [`Outbox`], which says what is explored. `step.rs` has what can happen, `change.rs`, `claim.rs`, `expiry.rs` and `mark.rs` what
-//! that changes, `promise.rs` and `model.rs` what must hold.
+//! Start at [`Outbox`], which describes a scenario. `step.rs` lists the possible steps.
+//! `change.rs`, `claim.rs`, `expiry.rs` and `mark.rs` apply them. `promise.rs` and `model.rs`
+//! define the properties that must hold.
 
 mod change;
 mod claim;
+mod coverage;
 mod expiry;
 mod mark;
 mod model;
+mod normalise;
 mod promise;
-mod replay;
-mod same;
-mod setting;
-mod sight;
+mod scenario;
 mod step;
+mod stepwise;
 mod world;
 
-pub use crate::replay::Seen;
-pub use crate::setting::{Faults, Message, Mutation, Outbox};
+pub use crate::scenario::{Faults, Message, Mutation, Outbox};
 pub use crate::step::Step;
+pub use crate::stepwise::Seen;
 pub use crate::world::World;

@@ -1,9 +1,9 @@
-//! The mark: what became of a message, decided by the relay's own code and written under the claim's token.
+//! Models the mark. The relay's own code chooses it, and the claim's token guards the write.
 
 use outbox::{Failure, FailureClass, Mark, OnDead, Outcome, RunPolicy, Scope, decide};
 
 use crate::promise::Promise;
-use crate::setting::{Mutation, Outbox};
+use crate::scenario::{Mutation, Outbox};
 use crate::world::{Answer, End, Holder, Lease, Progress, World};
 
 impl World {
@@ -11,11 +11,11 @@ impl World {
     pub(crate) fn can_mark(&self, outbox: &Outbox, relay: usize) -> bool {
         let is_known =
             |progress: &Progress| matches!(progress, Progress::Accepted | Progress::Failed(_));
-        self.relays[relay].progress.iter().any(is_known) || self.is_through(outbox, relay)
+        self.relays[relay].progress.iter().any(is_known) || self.is_claim_finished(outbox, relay)
     }
 
-    /// Whether nothing of the claim is on its way, and nothing more will be sent.
-    fn is_through(&self, outbox: &Outbox, relay: usize) -> bool {
+    /// Whether the claim has no request in flight and nothing more to send.
+    fn is_claim_finished(&self, outbox: &Outbox, relay: usize) -> bool {
         let is_open = |progress: &Progress| matches!(progress, Progress::TooOld | Progress::Sent);
         let work = &self.relays[relay];
         !work.is_idle()
@@ -23,24 +23,24 @@ impl World {
             && outbox.ids().all(|id| !self.can_send(outbox, relay, id))
     }
 
-    /// Marks what is known. When the claim is through, what was never sent is released in the same transaction, and the relay is
-    /// free for the next claim. One that does not learn that its mark was written keeps all in its hands.
-    pub(crate) fn mark(&mut self, outbox: &Outbox, relay: usize, is_told: bool) {
-        let is_through = self.is_through(outbox, relay);
+    /// Marks the known outcomes. If the claim is finished, this also releases its unsent messages
+    /// and frees the relay. A relay that gets no confirmation keeps its claim, and will mark again.
+    pub(crate) fn mark(&mut self, outbox: &Outbox, relay: usize, is_confirmed: bool) {
+        let is_claim_finished = self.is_claim_finished(outbox, relay);
         for (id, mark, next) in self.marks(outbox, relay) {
             self.write(outbox, relay, id, &mark);
-            if is_told {
+            if is_confirmed {
                 self.relays[relay].progress[id] = next;
             }
         }
-        if is_told && is_through {
+        if is_confirmed && is_claim_finished {
             self.relays[relay] = self.relays[relay].emptied();
         }
     }
 
-    /// Of each message that the relay can mark the mark, and how far it has come with it then.
+    /// The id, the mark and the resulting progress of each message that the relay can mark.
     pub(crate) fn marks(&self, outbox: &Outbox, relay: usize) -> Vec<(usize, Mark, Progress)> {
-        let is_through = self.is_through(outbox, relay);
+        let is_claim_finished = self.is_claim_finished(outbox, relay);
         let mark_of = |id: usize| {
             let attempts = self.rows[id].attempts;
             match self.relays[relay].progress[id] {
@@ -48,7 +48,9 @@ impl World {
                 Progress::Failed(answer) => {
                     Some((id, failed(outbox, answer, attempts), Progress::Stopped))
                 }
-                Progress::Waiting if is_through => Some((id, Mark::Released, Progress::None)),
+                Progress::Waiting if is_claim_finished => {
+                    Some((id, Mark::Released, Progress::None))
+                }
                 Progress::None
                 | Progress::TooOld
                 | Progress::Waiting
@@ -67,7 +69,7 @@ impl World {
         }
         let before = self.rows[id];
         let row = &mut self.rows[id];
-        // What a mark leaves behind no later mark of the same claim changes: the token could as well be gone.
+        // A claim never changes a row that it has already marked, so the model drops the token.
         (row.holder, row.lease) = (None, Lease::None);
         match mark {
             Mark::Dispatched { .. } => row.end = Some(End::Dispatched),
@@ -88,16 +90,18 @@ impl World {
             self.broken.add(Promise::DeadIsKept);
         }
         match mark {
-            Mark::Dispatched { .. } if !after.is_taken => {
+            Mark::Dispatched { .. } if !after.is_accepted => {
                 self.broken.add(Promise::DispatchedAfterAccepted);
             }
-            Mark::Dead { .. } if !outbox.messages[id].is_poison && !after.is_worn_out(outbox) => {
+            Mark::Dead { .. }
+                if !outbox.messages[id].is_poison && !after.is_out_of_attempts(outbox) =>
+            {
                 self.broken.add(Promise::OutageKillsNothing);
             }
             _ => {}
         }
         if after.end == Some(End::Dead { holds_group: false }) {
-            self.lets_others_pass(id);
+            self.unblock_group(id);
         }
     }
 }

@@ -1,9 +1,9 @@
-//! The model as the checker sees it: where it starts, what may happen next, what must hold, and what must be seen.
+//! Connects the model to Stateright: the initial state, the transitions and the properties.
 
 use stateright::{Model, Property};
 
 use crate::promise::Promise;
-use crate::setting::Outbox;
+use crate::scenario::Outbox;
 use crate::step::Step;
 use crate::world::World;
 
@@ -39,23 +39,23 @@ impl Model for Outbox {
             keeps("an outage kills nothing", |_, world| {
                 !world.broken.has(Promise::OutageKillsNothing)
             }),
-            keeps("a dead one is kept until redriven", |_, world| {
+            keeps("a dead message is kept until redriven", |_, world| {
                 !world.broken.has(Promise::DeadIsKept)
             }),
             keeps("a lost lease changes nothing", |_, world| {
                 !world.broken.has(Promise::LostLeaseChangesNothing)
             }),
-            keeps("a copy in the named cases only", |_, world| {
-                !world.broken.has(Promise::CopiesInNamedCasesOnly)
+            keeps("duplicates only in documented cases", |_, world| {
+                !world.broken.has(Promise::OnlyDocumentedDuplicates)
             }),
             keeps("an expired message is not sent", |_, world| {
                 !world.broken.has(Promise::ExpiredIsNotSent)
             }),
             keeps("at least once in the end", |outbox, world| {
-                world.is_settled(outbox) || world.goes_on(outbox)
+                world.is_settled(outbox) || world.can_progress(outbox)
             }),
         ];
-        properties.extend(self.sights());
+        properties.extend(self.coverage());
         properties
     }
 }

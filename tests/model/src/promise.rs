@@ -1,6 +1,6 @@
-//! What must hold: the promises of `docs/concepts/guarantees.md`, each under a name of its own.
+//! The promises of `docs/concepts/guarantees.md` that the model checks.
 
-use crate::setting::Outbox;
+use crate::scenario::Outbox;
 use crate::step::Step;
 use crate::world::{End, Transaction, World};
 
@@ -13,7 +13,7 @@ pub(crate) enum Promise {
     OutageKillsNothing,
     DeadIsKept,
     LostLeaseChangesNothing,
-    CopiesInNamedCasesOnly,
+    OnlyDocumentedDuplicates,
     ExpiredIsNotSent,
 }
 
@@ -32,23 +32,23 @@ impl Promises {
 }
 
 impl World {
-    /// Whether a step is still to come, faults or not. Each history ends, as faults are counted: so "in the end" is a matter of
-    /// where it does.
-    pub(crate) fn goes_on(&self, outbox: &Outbox) -> bool {
+    /// Whether progress is still possible without a fault or an operator. Faults are limited, so
+    /// every history ends, and eventual delivery can be checked in the states where this is false.
+    pub(crate) fn can_progress(&self, outbox: &Outbox) -> bool {
         let mut steps = Vec::new();
         self.steps(outbox, &mut steps);
-        steps.into_iter().any(Step::is_owed)
+        steps.into_iter().any(Step::is_inevitable)
     }
 
-    /// Whether nothing is left to do for anybody: each committed message was taken and is known to be, or is dead, or held by one
-    /// that is.
+    /// Whether every transaction has ended, and each committed message is accepted and marked,
+    /// dead, or held behind a dead message.
     pub(crate) fn is_settled(&self, outbox: &Outbox) -> bool {
         outbox.ids().all(|id| {
             let row = &self.rows[id];
             match (row.transaction, row.end) {
                 (Transaction::Open, _) => false,
                 (Transaction::RolledBack, _) | (_, Some(End::Dead { .. })) => true,
-                (_, Some(End::Dispatched)) => row.is_taken,
+                (_, Some(End::Dispatched)) => row.is_accepted,
                 (_, None) => {
                     let held_by = Some(End::Dead { holds_group: true });
                     outbox.before(id).any(|other| self.rows[other].end == held_by)

@@ -1,65 +1,65 @@
-//! What can happen next.
+//! The steps of the model, and when each is possible.
 
-use crate::setting::{Mutation, Outbox};
+use crate::scenario::{Mutation, Outbox};
 use crate::world::{Answer, Holder, Lease, Progress, Relay, Transaction, World};
 
-/// One step of somebody. Relays, and the rows of messages, are told by their places.
+/// One atomic action. Relays and messages are identified by their indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Step {
     /// The producer's transaction of this row commits.
     Commit(usize),
-    /// It is rolled back.
+    /// The producer's transaction of this row rolls back.
     RollBack(usize),
     /// This relay claims the rows of that mask.
     Claim(usize, u8),
     /// This relay sends that message.
     Send(usize, usize),
-    /// The broker takes the message that this relay sent, and says so.
+    /// The broker accepts the message that this relay sent, and responds.
     Accept(usize, usize),
-    /// It refuses it for good.
-    RefuseForGood(usize, usize),
-    /// It does not take the entry this time.
+    /// The broker rejects the message permanently.
+    RefusePermanently(usize, usize),
+    /// The broker rejects the entry with a transient error.
     RefuseEntry(usize, usize),
-    /// It takes nothing of the request.
+    /// The broker rejects the whole request.
     RefuseRequest(usize, usize),
-    /// The relay waits for the answer no longer.
+    /// The relay stops waiting for the response.
     TimeOut(usize, usize),
-    /// The broker takes a message for which nobody waits any more. It need not come to that.
-    TakeLate(usize),
-    /// This relay marks what it can.
+    /// The broker accepts a message after its sender timed out or crashed. This may never happen.
+    AcceptLate(usize),
+    /// This relay marks the outcomes that it knows.
     Mark(usize),
-    /// It does, and is not told that it has.
-    MarkUntold(usize),
+    /// Like `Mark`, but the database's confirmation is lost.
+    MarkUnconfirmed(usize),
     /// This relay is about to end: it sends nothing more.
     End(usize),
-    /// It is killed.
+    /// This relay is killed.
     Crash(usize),
-    /// The lease of this relay's claim runs out, while it stands still.
+    /// This relay stalls until its lease expires.
     Stall(usize),
-    /// The lease of the relay that was killed at that time runs out.
+    /// The lease of a killed relay expires. The number identifies the crash.
     Expire(u8),
-    /// The time of this message's retry has come.
+    /// This message's retry becomes due.
     Due(usize),
     /// An operator redrives that dead message.
     Redrive(usize),
     /// That message passes its `max_age`.
     Age(usize),
-    /// A sweep marks that message as expired. It may miss the message.
-    Sweep(usize),
+    /// The expiry scan marks that message as expired. It may miss the message.
+    ExpiryScan(usize),
     /// This relay has the database check the messages that were too old at its claim.
     CheckAges(usize),
 }
 
 impl Step {
-    /// Whether it comes in the end, if nothing else does. Faults, and what only an operator decides, need not.
-    pub(crate) fn is_owed(self) -> bool {
+    /// Whether the step must happen eventually. Faults and an operator's actions may never happen.
+    pub(crate) fn is_inevitable(self) -> bool {
         match self {
             Self::Commit(_)
             | Self::RollBack(_)
             | Self::Claim(..)
             | Self::Send(..)
             | Self::Accept(..)
-            | Self::RefuseForGood(..)
+            | Self::RefusePermanently(..)
             | Self::Mark(_)
             | Self::Expire(_)
             | Self::CheckAges(_)
@@ -67,26 +67,27 @@ impl Step {
             Self::RefuseEntry(..)
             | Self::RefuseRequest(..)
             | Self::TimeOut(..)
-            | Self::TakeLate(_)
-            | Self::MarkUntold(_)
+            | Self::AcceptLate(_)
+            | Self::MarkUnconfirmed(_)
             | Self::End(_)
             | Self::Crash(_)
             | Self::Stall(_)
             | Self::Age(_)
-            | Self::Sweep(_)
+            | Self::ExpiryScan(_)
             | Self::Redrive(_) => false,
         }
     }
 }
 
 impl World {
-    /// All that can happen now.
+    /// Adds all steps that are possible now.
     pub(crate) fn steps(&self, outbox: &Outbox, steps: &mut Vec<Step>) {
         self.steps_of_rows(outbox, steps);
         let relays = &self.relays[..outbox.n_relays];
-        // Relays without a claim are alike, but for their settings.
-        for lacks_one in [false, true] {
-            let is_first = |relay: &Relay| relay.is_idle() && relay.lacks_one == lacks_one;
+        // Idle relays with the same settings are interchangeable, so only the first one claims.
+        for lacks_destination in [false, true] {
+            let is_first =
+                |relay: &Relay| relay.is_idle() && relay.lacks_destination == lacks_destination;
             if let Some(idle) = relays.iter().position(is_first) {
                 let claims = self.claims(outbox, relays[idle]).into_iter();
                 steps.extend(claims.map(|claim| Step::Claim(idle, claim)));
@@ -113,10 +114,10 @@ impl World {
                 steps.push(Step::Age(id));
             }
             if row.can_expire(None) {
-                steps.push(Step::Sweep(id));
+                steps.push(Step::ExpiryScan(id));
             }
             if row.is_late {
-                steps.push(Step::TakeLate(id));
+                steps.push(Step::AcceptLate(id));
             }
             if row.is_dead() && self.faults.redrives > 0 {
                 steps.push(Step::Redrive(id));
@@ -139,7 +140,7 @@ impl World {
                 continue;
             }
             if outbox.messages[id].is_poison {
-                steps.push(Step::RefuseForGood(relay, id));
+                steps.push(Step::RefusePermanently(relay, id));
             } else {
                 steps.push(Step::Accept(relay, id));
                 if self.faults.refusals > 0 {
@@ -158,7 +159,7 @@ impl World {
         }
         if self.can_mark(outbox, relay) {
             steps.push(Step::Mark(relay));
-            steps.extend((self.faults.lost_marks > 0).then_some(Step::MarkUntold(relay)));
+            steps.extend((self.faults.lost_marks > 0).then_some(Step::MarkUnconfirmed(relay)));
         }
         if self.faults.ends > 0 && !work.ends {
             steps.push(Step::End(relay));
@@ -171,8 +172,8 @@ impl World {
         }
     }
 
-    /// Whether the relay may send that message now: the lease runs, the run does not end, it is not too old, and all of its group
-    /// before it was accepted.
+    /// Whether the relay may send that message now. The lease must be valid, the run not ending,
+    /// the message not too old, and all earlier messages of its group accepted.
     pub(crate) fn can_send(&self, outbox: &Outbox, relay: usize, id: usize) -> bool {
         let work = &self.relays[relay];
         let lets_pass = |progress: Progress| match progress {

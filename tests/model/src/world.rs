@@ -1,59 +1,57 @@
-//! The state: rows of the table, claims in relays' hands, and what may still go wrong.
+//! The model's state: the table's rows, the relays' claims and the remaining faults.
 //!
-//! All of it lies in arrays of small values, as millions of worlds are copied and compared.
+//! It uses arrays of small values, because millions of states are copied and compared.
 
 use outbox::{FailureClass, Scope};
 
 use crate::promise::Promises;
-use crate::setting::{Faults, Outbox};
+use crate::scenario::{Faults, Outbox};
 
-/// Most messages of an outbox.
 pub(crate) const MAX_MESSAGES: usize = 3;
-/// Most claims in hands at once.
+/// Also the limit of concurrent claims.
 pub(crate) const MAX_RELAYS: usize = 3;
 
-/// Everything that there is at one moment.
+/// The state of the whole system at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct World {
     /// In order of their ids.
     pub(crate) rows: [Row; MAX_MESSAGES],
     pub(crate) relays: [Relay; MAX_RELAYS],
-    /// What may still go wrong.
+    /// The faults that may still happen.
     pub(crate) faults: Faults,
-    /// How many ids lie behind the cursor, which only a mutation looks at.
+    /// One more than the highest id ever claimed. Only `Mutation::CursorPersisted` uses it.
     pub(crate) cursor: u8,
-    /// What a step has broken.
+    /// The promises broken so far.
     pub(crate) broken: Promises,
 }
 
-/// A row, and what the broker has of its message.
+/// A message's state in the table and at the broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "they are facts, none of which follows from others"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent of each other")]
 pub(crate) struct Row {
     pub(crate) transaction: Transaction,
     pub(crate) attempts: i8,
-    /// Who knows the token that it carries, if anybody does.
+    /// The owner of the row's claim token.
     pub(crate) holder: Option<Holder>,
     pub(crate) lease: Lease,
-    /// Of a retry whose time has not come.
+    /// Whether it is waiting for a retry.
     pub(crate) waits: bool,
     /// Whether it has passed its `max_age`.
     pub(crate) is_too_old: bool,
     pub(crate) end: Option<End>,
-    /// Whether the broker has taken it, once at least.
-    pub(crate) is_taken: bool,
-    /// Whether a request is on its way for which nobody waits. One stands for several: after the first that arrives, others
-    /// change nothing.
+    /// Whether the broker has accepted it at least once.
+    pub(crate) is_accepted: bool,
+    /// Whether an abandoned request is still in flight. A flag is enough, because only the first
+    /// one to arrive changes the state.
     pub(crate) is_late: bool,
-    /// What counts against it: its own failures, and claims that ended without an outcome.
+    /// The attempts that rightly count against it: its own failures, and claims that ended without
+    /// an outcome.
     pub(crate) n_faults: u8,
-    /// Whether one of the cases has happened in which a copy may go out.
+    /// Whether the guarantees allow a duplicate by now.
     pub(crate) may_repeat: bool,
     pub(crate) was_claimed: bool,
-    /// Which rows of its group were there to be published when it was first claimed, and are not out yet: a bit for each.
+    /// A bit mask of the rows that must be accepted first: the earlier rows of its group that were
+    /// committed and unsent at its first claim.
     pub(crate) ahead: u8,
 }
 
@@ -65,17 +63,17 @@ pub(crate) enum Transaction {
     RolledBack,
 }
 
-/// A claim's token, told by who knows it.
+/// A claim's token, identified by its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Holder {
     Relay(u8),
-    /// One that is no more. The number tells those that were killed apart.
+    /// A killed relay. The number identifies the crash.
     Gone(u8),
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) enum Lease {
-    /// There is none, or nobody is left to whom it matters that it ran out.
+    /// No lease, or an expired one that no relay depends on.
     #[default]
     None,
     Running,
@@ -88,20 +86,20 @@ pub(crate) enum End {
     Dead { holds_group: bool },
 }
 
-/// A relay with the claim that it works at: a run that works at two is two of these.
+/// A relay with one claim. A run with two concurrent claims is modelled as two relays.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Relay {
-    /// How far it has come with each row.
+    /// Its progress with each row.
     pub(crate) progress: [Progress; MAX_MESSAGES],
-    /// It sends nothing more, as before its deadline.
+    /// It has stopped sending, as it does shortly before its deadline.
     pub(crate) ends: bool,
     /// Its settings lack the destination that [`Outbox::missing`] names.
-    pub(crate) lacks_one: bool,
+    pub(crate) lacks_destination: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Progress {
-    /// It is not in the claim, or is marked dispatched.
+    /// The message is not in the claim, or is marked dispatched.
     #[default]
     None,
     /// It was too old at its claim, and the database has yet to check it.
@@ -110,20 +108,20 @@ pub(crate) enum Progress {
     Sent,
     Accepted,
     Failed(Answer),
-    /// Its failure is marked; whatever is behind it in its group stays unsent.
+    /// Its failure is marked. Later messages of its group stay unsent.
     Stopped,
 }
 
 /// The ways in which a message can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Answer {
-    /// The broker never takes this message.
+    /// The broker rejects this message permanently.
     Poison,
-    /// It did not take this entry, this time.
+    /// The broker rejected this entry with a transient error.
     EntryFailed,
-    /// It did not take the request: it is down, or throttles.
+    /// The broker rejected the whole request, because of an outage or throttling.
     RequestFailed,
-    /// There was no answer; it may have taken the message.
+    /// There was no response. The broker may have accepted the message.
     TimedOut,
 }
 
@@ -147,18 +145,18 @@ impl World {
                 .for_each(|row| row.transaction = Transaction::Committed);
         }
         let mut relays = [Relay::default(); MAX_RELAYS];
-        relays[0].lacks_one = outbox.missing.is_some();
+        relays[0].lacks_destination = outbox.missing.is_some();
         Self { rows, relays, faults: outbox.faults, cursor: 0, broken: Promises::default() }
     }
 
-    /// Whether this relay's claim still has its lease, by a clock that nobody has stopped.
+    /// Whether this relay's lease is still valid.
     pub(crate) fn has_lease(&self, relay: usize) -> bool {
         let holder = Holder::relay(relay);
         self.rows.iter().any(|row| row.holder == Some(holder) && row.lease == Lease::Running)
     }
 
-    /// The message is out, or will not go out: whoever was behind it waits no longer.
-    pub(crate) fn lets_others_pass(&mut self, row: usize) {
+    /// Lets later messages of the group go out, because this one was accepted or given up.
+    pub(crate) fn unblock_group(&mut self, row: usize) {
         self.rows.iter_mut().for_each(|other| other.ahead &= !(1 << row));
     }
 }
@@ -170,7 +168,7 @@ impl Holder {
 }
 
 impl Row {
-    /// What `claim_groups.sql` counts as unfinished: whatever stands in the way of the rest of its group.
+    /// Whether the row blocks the rest of its group, which `claim_groups.sql` calls unfinished.
     pub(crate) fn is_unfinished(&self) -> bool {
         self.transaction == Transaction::Committed
             && matches!(self.end, None | Some(End::Dead { holds_group: true }))
@@ -183,13 +181,12 @@ impl Row {
             && self.lease != Lease::Running
     }
 
-    /// Whether it has failed as often as it may.
-    pub(crate) fn is_worn_out(&self, outbox: &Outbox) -> bool {
+    pub(crate) fn is_out_of_attempts(&self, outbox: &Outbox) -> bool {
         u32::from(self.n_faults) >= outbox.max_attempts
     }
 
-    /// Whether it is out and known to be, or was never there: nothing changes it any more.
-    pub(crate) fn is_through(&self) -> bool {
+    /// Whether no step can change its status any more.
+    pub(crate) fn is_final(&self) -> bool {
         self.end == Some(End::Dispatched) || self.transaction == Transaction::RolledBack
     }
 
@@ -203,8 +200,8 @@ impl Relay {
         self.progress == [Progress::None; MAX_MESSAGES]
     }
 
-    /// The same relay with nothing in hands.
+    /// The same relay without its claim.
     pub(crate) fn emptied(self) -> Self {
-        Self { lacks_one: self.lacks_one, ..Self::default() }
+        Self { lacks_destination: self.lacks_destination, ..Self::default() }
     }
 }

@@ -1,5 +1,5 @@
-//! Defects that are put into the protocol: each must be found, by the promises that it breaks and no others. A model that finds
-//! nothing in them would find nothing in the protocol either.
+//! Plants defects in the protocol, to show that the model can find bugs. Each defect must break
+//! exactly the expected promises.
 
 use std::collections::BTreeSet;
 
@@ -14,34 +14,34 @@ type Defect = (Mutation, &'static str, Outbox, &'static [&'static str]);
 const ORDER: &str = "order within a group";
 const AFTER_ACCEPTED: &str = "dispatched only after accepted";
 const AT_LEAST_ONCE: &str = "at least once in the end";
-const NAMED_CASES: &str = "a copy in the named cases only";
+const DUPLICATES: &str = "duplicates only in documented cases";
 const OUTAGE: &str = "an outage kills nothing";
-const DEAD: &str = "a dead one is kept until redriven";
+const DEAD: &str = "a dead message is kept until redriven";
 const LOST_LEASE: &str = "a lost lease changes nothing";
 const COMMITTED: &str = "only what is committed is published";
 const EXPIRED: &str = "an expired message is not sent";
 
-const CALM: Outbox = Outbox::of(&[A, A]);
-const REFUSED: Outbox = Outbox { faults: Faults { refusals: 1, ..Faults::NONE }, ..CALM };
-const REFUSED_TWICE: Outbox = Outbox { faults: Faults { refusals: 2, ..Faults::NONE }, ..CALM };
-const ENDING: Outbox = Outbox { faults: Faults { refusals: 1, ends: 1, ..Faults::NONE }, ..CALM };
-const CRASHED: Outbox = Outbox { faults: Faults { crashes: 1, ..Faults::NONE }, ..CALM };
-const UNANSWERED: Outbox = Outbox { faults: Faults { lost_answers: 1, ..Faults::NONE }, ..CALM };
-const STALLED: Outbox = Outbox { faults: Faults { stalls: 1, ..Faults::NONE }, ..CALM };
-const WEARING_OUT: Outbox =
-    Outbox { faults: Faults { stalls: 1, refusals: 1, ..Faults::NONE }, ..CALM };
-const AGING: Outbox = Outbox { faults: Faults { agings: 1, ..Faults::NONE }, ..CALM };
+const BASE: Outbox = Outbox::of(&[A, A]);
+const REFUSED: Outbox = Outbox { faults: Faults { refusals: 1, ..Faults::NONE }, ..BASE };
+const REFUSED_TWICE: Outbox = Outbox { faults: Faults { refusals: 2, ..Faults::NONE }, ..BASE };
+const ENDING: Outbox = Outbox { faults: Faults { refusals: 1, ends: 1, ..Faults::NONE }, ..BASE };
+const CRASHED: Outbox = Outbox { faults: Faults { crashes: 1, ..Faults::NONE }, ..BASE };
+const UNANSWERED: Outbox = Outbox { faults: Faults { lost_answers: 1, ..Faults::NONE }, ..BASE };
+const STALLED: Outbox = Outbox { faults: Faults { stalls: 1, ..Faults::NONE }, ..BASE };
+const OUT_OF_ATTEMPTS: Outbox =
+    Outbox { faults: Faults { stalls: 1, refusals: 1, ..Faults::NONE }, ..BASE };
+const AGING: Outbox = Outbox { faults: Faults { agings: 1, ..Faults::NONE }, ..BASE };
 const POISONED: Outbox = Outbox::of(&[POISON, A]);
 const HELD: Outbox = Outbox { holds_group: true, ..POISONED };
-const ONE_LACKS_IT: Outbox = Outbox { missing: Some(1), ..CALM };
+const MISSING_DESTINATION: Outbox = Outbox { missing: Some(1), ..BASE };
 const UNGROUPED: Outbox = Outbox::of(&[ALONE, ALONE]);
 
 const DEFECTS: [Defect; 14] = [
     (
         Mutation::NoToken,
-        "no token: a mark looks at the id alone",
-        WEARING_OUT,
-        &[LOST_LEASE, NAMED_CASES, DEAD],
+        "no token: a mark matches on the id alone",
+        OUT_OF_ATTEMPTS,
+        &[LOST_LEASE, DUPLICATES, DEAD],
     ),
     (
         Mutation::MarkBeforePublish,
@@ -51,39 +51,34 @@ const DEFECTS: [Defect; 14] = [
     ),
     (
         Mutation::CursorPersisted,
-        "claims go on behind the highest id ever claimed",
+        "claims start after the highest id ever claimed",
         UNGROUPED,
         &[AT_LEAST_ONCE],
     ),
-    (Mutation::ClaimWithGap, "a claim passes by a group's head that waits", REFUSED, &[ORDER]),
-    (Mutation::SendPastFailure, "a group goes on behind a failure", REFUSED, &[ORDER]),
-    (Mutation::HoldIsIgnored, "a group goes on behind a dead one that holds it", HELD, &[ORDER]),
-    (
-        Mutation::SendWithoutLease,
-        "the lease is not looked at before sending",
-        STALLED,
-        &[NAMED_CASES],
-    ),
+    (Mutation::ClaimWithGap, "a claim skips a group's waiting head", REFUSED, &[ORDER]),
+    (Mutation::SendPastFailure, "a group continues after a failure", REFUSED, &[ORDER]),
+    (Mutation::HoldIsIgnored, "a claim ignores that a group is held", HELD, &[ORDER]),
+    (Mutation::SendWithoutLease, "the lease is not checked before sending", STALLED, &[DUPLICATES]),
     (Mutation::OutageCounts, "a failed request counts as an attempt", REFUSED_TWICE, &[OUTAGE]),
-    (Mutation::ReleaseCounts, "a release keeps the attempt", ENDING, &[OUTAGE]),
+    (Mutation::ReleaseCounts, "a release uses up an attempt", ENDING, &[OUTAGE]),
     (
         Mutation::TimeoutIsDispatched,
-        "a request without an answer is marked dispatched",
+        "a request that timed out is marked dispatched",
         UNANSWERED,
         &[AFTER_ACCEPTED, AT_LEAST_ONCE, ORDER],
     ),
-    (Mutation::DeadIsClaimed, "a claim does not look whether a message is dead", POISONED, &[DEAD]),
+    (Mutation::DeadIsClaimed, "a claim takes dead messages", POISONED, &[DEAD]),
     (
         Mutation::UnknownIsClaimed,
-        "a relay claims what its settings have no destination for, and marks it dead",
-        ONE_LACKS_IT,
+        "a relay claims a message for an unknown destination, and marks it dead",
+        MISSING_DESTINATION,
         &[OUTAGE],
     ),
     (Mutation::AgeOnlyAtClaim, "a message that expires in the queue is sent", AGING, &[EXPIRED]),
-    (Mutation::EnqueueApart, "the row is enqueued in a transaction of its own", CALM, &[COMMITTED]),
+    (Mutation::EnqueueApart, "the row is enqueued in a transaction of its own", BASE, &[COMMITTED]),
 ];
 
-/// The promises that are broken, in all that can happen.
+/// The promises that are broken in any reachable state.
 fn broken(outbox: &Outbox) -> BTreeSet<&'static str> {
     let checker = outbox.checker().spawn_dfs().join();
     let found: BTreeSet<&str> = checker.discoveries().into_keys().collect();
@@ -91,16 +86,20 @@ fn broken(outbox: &Outbox) -> BTreeSet<&'static str> {
 }
 
 fn promises() -> BTreeSet<&'static str> {
-    let properties = CALM.properties().into_iter();
+    let properties = BASE.properties().into_iter();
     let promises = properties.filter(|it| matches!(it.expectation, Expectation::Always));
     promises.map(|promise| promise.name).collect()
 }
 
 #[test]
 fn every_defect_breaks_its_promises_and_no_others() {
-    for (mutation, words, outbox, breaks) in DEFECTS {
-        assert!(broken(&outbox).is_empty(), "{words}: so does what has no defect");
-        assert_eq!(broken(&outbox.with(mutation)), BTreeSet::from_iter(breaks.to_vec()), "{words}");
+    for (mutation, description, outbox, breaks) in DEFECTS {
+        assert!(broken(&outbox).is_empty(), "{description}: fails even without the defect");
+        assert_eq!(
+            broken(&outbox.with(mutation)),
+            BTreeSet::from_iter(breaks.to_vec()),
+            "{description}"
+        );
     }
 }
 

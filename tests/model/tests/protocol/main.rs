@@ -1,8 +1,8 @@
-//! The model, explored: the protocol keeps its promises, and each defect that is put into it breaks one.
+//! Runs the model checker: the protocol keeps its promises, and each planted defect breaks some.
 
 mod defects;
-mod ends;
-mod whole;
+mod promises;
+mod termination;
 
 use outbox_model::Message;
 

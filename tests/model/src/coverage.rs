@@ -1,39 +1,43 @@
-//! What an exploration must have come by: without it, that nothing was broken would say little.
+//! States that an exploration must reach. Otherwise the promises could hold only because nothing
+//! interesting happened.
 
 use stateright::Property;
 
-use crate::setting::Outbox;
+use crate::scenario::Outbox;
 use crate::world::{End, Holder, Progress, Row, Transaction, World};
 
 impl Outbox {
-    /// As far as the outbox and its faults make it possible.
-    pub(crate) fn sights(&self) -> Vec<Property<Self>> {
+    /// The coverage properties that are reachable in this scenario.
+    pub(crate) fn coverage(&self) -> Vec<Property<Self>> {
         let faults = self.faults;
         let is_repeated = faults.crashes + faults.stalls + faults.lost_answers > 0;
         let can_die = u32::from(faults.refusals) >= self.max_attempts || faults.agings > 0;
         let has_poison = self.messages.iter().any(|message| message.is_poison);
         let has_group = self.ids().any(|id| self.before(id).next().is_some());
-        let sights: [(bool, Property<Self>); 8] = [
+        let properties: [(bool, Property<Self>); 8] = [
             (!has_poison, Property::sometimes("all is dispatched", World::is_all_dispatched)),
             (!self.is_committed, Property::sometimes("rolled back", World::is_one_rolled_back)),
-            (is_repeated, Property::sometimes("a copy is on its way", World::is_copy_on_its_way)),
+            (is_repeated, Property::sometimes("duplicate in flight", World::is_resending)),
             (faults.stalls > 0, Property::sometimes("a mark is late", World::is_mark_late)),
             (can_die || has_poison, Property::sometimes("dead", World::is_one_dead)),
             (
                 (can_die || has_poison) && faults.redrives > 0,
                 Property::sometimes("redriven", World::is_one_redriven),
             ),
-            (faults.ends > 0, Property::sometimes("handed back", World::is_one_handed_back)),
+            (faults.ends > 0, Property::sometimes("released", World::is_one_released)),
             (
                 has_group && !self.is_committed,
                 Property::sometimes("a lower id comes late", World::is_lower_id_late),
             ),
         ];
-        sights.into_iter().filter_map(|(is_possible, sight)| is_possible.then_some(sight)).collect()
+        properties
+            .into_iter()
+            .filter_map(|(is_possible, property)| is_possible.then_some(property))
+            .collect()
     }
 }
 
-// The checker hands the outbox to each.
+// Stateright passes the outbox to every predicate, so some ignore it.
 impl World {
     fn is_all_dispatched(outbox: &Outbox, world: &Self) -> bool {
         outbox.ids().all(|id| world.rows[id].end == Some(End::Dispatched))
@@ -43,12 +47,12 @@ impl World {
         world.rows.iter().any(|row| row.transaction == Transaction::RolledBack)
     }
 
-    fn is_copy_on_its_way(outbox: &Outbox, world: &Self) -> bool {
+    fn is_resending(outbox: &Outbox, world: &Self) -> bool {
         let is_sent = |id: usize| world.relays.iter().any(|r| r.progress[id] == Progress::Sent);
-        outbox.ids().any(|id| world.rows[id].is_taken && is_sent(id))
+        outbox.ids().any(|id| world.rows[id].is_accepted && is_sent(id))
     }
 
-    /// A relay knows what became of a message that another has claimed since.
+    /// A relay is about to mark a message that another relay has claimed since.
     fn is_mark_late(outbox: &Outbox, world: &Self) -> bool {
         world.relays.iter().enumerate().any(|(relay, work)| {
             outbox.ids().any(|id| {
@@ -69,16 +73,16 @@ impl World {
         world.faults.redrives < outbox.faults.redrives && world.rows.iter().any(is_pending)
     }
 
-    fn is_one_handed_back(_: &Outbox, world: &Self) -> bool {
+    fn is_one_released(_: &Outbox, world: &Self) -> bool {
         world.rows.iter().any(|row| row.was_claimed && row.attempts == 0 && row.end.is_none())
     }
 
-    /// It was committed after a later one of its group had been claimed, and goes out behind it.
+    /// A committed message is still unsent, although a higher id of its group was accepted.
     fn is_lower_id_late(outbox: &Outbox, world: &Self) -> bool {
-        outbox.ids().filter(|&id| world.rows[id].is_taken).any(|id| {
+        outbox.ids().filter(|&id| world.rows[id].is_accepted).any(|id| {
             let is_behind = |other: usize| {
                 let row = &world.rows[other];
-                row.transaction == Transaction::Committed && row.end.is_none() && !row.is_taken
+                row.transaction == Transaction::Committed && row.end.is_none() && !row.is_accepted
             };
             outbox.before(id).any(is_behind)
         })

@@ -1,6 +1,7 @@
-//! Worlds that differ only in what no step looks at any more, or in which relay is which, are made one.
+//! Shrinks the state space by merging equivalent states. They differ only in the order of the
+//! relays, or in fields that no step will read again.
 
-use crate::setting::{Faults, Outbox};
+use crate::scenario::{Faults, Outbox};
 use crate::world::{Holder, Lease, MAX_RELAYS, Progress, Relay, Row, World};
 
 impl World {
@@ -16,20 +17,20 @@ impl World {
             self.normalise_row(outbox, id);
         }
         self.sort_relays();
-        // Where nothing happens any more nothing can go wrong.
+        // Once all work is done, the remaining faults don't matter.
         let mut rows = self.rows[outbox.ids()].iter();
-        if self.relays.into_iter().all(Relay::is_idle) && rows.all(Row::is_through) {
+        if self.relays.into_iter().all(Relay::is_idle) && rows.all(Row::is_final) {
             self.faults = Faults::default();
         }
     }
 
     fn normalise_row(&mut self, outbox: &Outbox, id: usize) {
-        let in_hands =
+        let has_claimed =
             |relay: &Relay| !matches!(relay.progress[id], Progress::None | Progress::Stopped);
-        let is_in_hands = self.relays.iter().any(in_hands);
+        let is_claimed = self.relays.iter().any(has_claimed);
         let row = &mut self.rows[id];
         let matters = match row.holder {
-            Some(Holder::Relay(relay)) => in_hands(&self.relays[usize::from(relay)]),
+            Some(Holder::Relay(relay)) => has_claimed(&self.relays[usize::from(relay)]),
             Some(Holder::Gone(_)) | None => row.lease == Lease::Running,
         };
         if !matters || row.end.is_some() {
@@ -38,17 +39,17 @@ impl World {
         if row.end.is_some() {
             (row.attempts, row.n_faults, row.is_too_old) = (0, 0, false);
         }
-        // More than enough is as good as enough.
+        // All counts from `max_attempts` on are equivalent.
         row.n_faults = row.n_faults.min(u8::try_from(outbox.max_attempts).unwrap_or(u8::MAX));
-        if row.is_taken {
+        if row.is_accepted {
             (row.is_late, row.was_claimed, row.ahead) = (false, false, 0);
         }
-        if row.end.is_some() && !is_in_hands {
+        if row.end.is_some() && !is_claimed {
             row.may_repeat = false;
         }
     }
 
-    /// By what they have in hands, and of those that have the same by who holds what.
+    /// Sorts the relays by their progress, and then by the rows that they hold.
     fn sort_relays(&mut self) {
         let mut order: [usize; MAX_RELAYS] = std::array::from_fn(|relay| relay);
         let held = |relay: usize| {
@@ -74,11 +75,10 @@ mod tests {
     use std::collections::HashSet;
 
     use super::*;
-    use crate::setting::Message;
+    use crate::scenario::Message;
     use crate::step::Step;
 
-    /// What can come next, each as one with all that are the same, and without the world itself: a step that changes nothing which
-    /// matters is none.
+    /// The normalised successors of a state, except those equivalent to the state itself.
     fn next(outbox: &Outbox, world: World) -> HashSet<World> {
         let mut steps = Vec::new();
         world.steps(outbox, &mut steps);
@@ -97,9 +97,9 @@ mod tests {
         world
     }
 
-    /// Without being made one, worlds are many more; and each goes on as the one does that stands for it.
+    /// Also checks that normalising reduces the number of states.
     #[test]
-    fn worlds_that_are_made_one_go_on_alike() {
+    fn normalising_a_state_does_not_change_its_successors() {
         const GROUP: Message = Message::of_group(1);
         const POISON: Message = GROUP.poisonous();
         let each = Faults { redrives: 0, ..Faults::EACH_ONCE };
@@ -120,9 +120,9 @@ mod tests {
                 let after = steps.into_iter().map(|step| changed(&outbox, world, step));
                 open.extend(after.filter(|after| seen.insert(*after)));
             }
-            let ones: HashSet<_> = seen.iter().map(|world| normalised(&outbox, *world)).collect();
-            assert!(ones.len() > 1_000, "{}", ones.len());
-            assert!(seen.len() > ones.len() * 5 / 4, "{} of {}", ones.len(), seen.len());
+            let merged: HashSet<_> = seen.iter().map(|world| normalised(&outbox, *world)).collect();
+            assert!(merged.len() > 1_000, "{}", merged.len());
+            assert!(seen.len() > merged.len() * 5 / 4, "{} of {}", merged.len(), seen.len());
         }
     }
 }

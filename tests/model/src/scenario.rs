@@ -1,4 +1,4 @@
-//! What is explored: a small outbox, what may go wrong with it, and a defect that it may have.
+//! A scenario to explore: a small outbox, its faults, and optionally a planted defect.
 
 use crate::world::Relay;
 
@@ -7,17 +7,17 @@ use crate::world::Relay;
 pub struct Outbox {
     /// In order of their ids; three at most.
     pub messages: &'static [Message],
-    /// How many claims may be in hands at once; three at most.
+    /// The number of concurrent claims; three at most.
     pub n_relays: usize,
-    /// Most messages of a group, and most without one, in one claim.
+    /// The most messages that a claim takes per group. Ungrouped messages share the same limit.
     pub batch_size: usize,
-    /// Attempts after which a message that fails is dead.
+    /// A failing message is dead after this many attempts.
     pub max_attempts: u32,
     /// `on_dead: hold`.
     pub holds_group: bool,
     /// The group whose destination one of the relays does not have in its settings.
     pub missing: Option<u8>,
-    /// Whether all is committed at the start; else transactions commit in any order, or are rolled back.
+    /// Whether all messages start committed. Otherwise they commit in any order, or roll back.
     pub is_committed: bool,
     /// What may go wrong, and how often.
     pub faults: Faults,
@@ -30,24 +30,24 @@ pub struct Outbox {
 pub struct Message {
     /// Its group, if it has one.
     pub group: Option<u8>,
-    /// Whether the broker refuses it for good.
+    /// Whether the broker rejects it permanently.
     pub is_poison: bool,
 }
 
-/// How often each thing may happen in one history.
+/// How often each fault may happen in one history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Faults {
-    /// A relay is killed, or loses the database, or the answer of its claim.
+    /// A relay is killed, loses its database connection, or never gets the result of its claim.
     pub crashes: u8,
-    /// A lease runs out while its relay lives.
+    /// A lease expires while its relay is still alive.
     pub stalls: u8,
-    /// No answer comes to a request, which the broker takes at once, later, or never.
+    /// A request gets no response. The broker accepts it at once, later, or never.
     pub lost_answers: u8,
-    /// An answer says no, to this entry or to the whole request.
+    /// The broker rejects one entry or the whole request.
     pub refusals: u8,
-    /// A run ends with messages in hand.
+    /// A run ends while it still has claimed messages.
     pub ends: u8,
-    /// A mark is written, and its relay is not told so and writes it again.
+    /// A mark is written, but the relay gets no confirmation and writes it again.
     pub lost_marks: u8,
     /// An operator redrives a dead message.
     pub redrives: u8,
@@ -55,30 +55,30 @@ pub struct Faults {
     pub agings: u8,
 }
 
-/// Defects: those that other systems have, and some that are a line away here.
+/// Defects to plant. Other systems have some of them, and the rest would be easy to introduce here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutation {
-    /// A mark looks at the id alone.
+    /// A mark matches on the id and ignores the token.
     NoToken,
-    /// Dispatched is written before the broker is asked.
+    /// A message is marked dispatched before it is sent.
     MarkBeforePublish,
-    /// Claims go on behind the highest id that was ever claimed.
+    /// Claims start after the highest id that was ever claimed.
     CursorPersisted,
-    /// A claim takes of a group whatever is due, also behind a message that is not.
+    /// A claim takes a group's due messages even if an earlier one is not due.
     ClaimWithGap,
-    /// A group goes on behind a message that failed.
+    /// A relay keeps sending a group after one of its messages has failed.
     SendPastFailure,
-    /// The lease is not looked at before sending.
+    /// The lease is not checked before sending.
     SendWithoutLease,
     /// A failed request counts as an attempt of its messages.
     OutageCounts,
-    /// A request without an answer is taken for accepted.
+    /// A request that times out counts as accepted.
     TimeoutIsDispatched,
-    /// A claim does not look whether a message is dead.
+    /// A claim takes dead messages.
     DeadIsClaimed,
-    /// A claim does not look whether a dead message holds its group.
+    /// A claim ignores that a dead message holds its group.
     HoldIsIgnored,
-    /// A release does not give the attempt back.
+    /// A released message still uses up an attempt.
     ReleaseCounts,
     /// The row is enqueued in a transaction of its own.
     EnqueueApart,
@@ -89,16 +89,16 @@ pub enum Mutation {
 }
 
 impl Message {
-    /// Without a group.
+    /// A message without a group.
     pub const ALONE: Self = Self { group: None, is_poison: false };
 
-    /// Of that group.
+    /// A message in that group.
     #[must_use]
     pub const fn of_group(group: u8) -> Self {
         Self { group: Some(group), is_poison: false }
     }
 
-    /// The same, but such that the broker refuses it for good.
+    /// Turns it into a poison message, which the broker rejects permanently.
     #[must_use]
     pub const fn poisonous(self) -> Self {
         Self { is_poison: true, ..self }
@@ -118,7 +118,7 @@ impl Faults {
         agings: 0,
     };
 
-    /// Each thing may happen once, at a destination without a `max_age`.
+    /// Each fault may happen once, except that no message passes a `max_age`.
     pub const EACH_ONCE: Self = Self {
         crashes: 1,
         stalls: 1,
@@ -132,7 +132,7 @@ impl Faults {
 }
 
 impl Outbox {
-    /// Two relays that claim two messages at most, each of which is dead of two failures, and that meet no fault.
+    /// The default scenario: two relays, batches of two, two attempts per message and no faults.
     #[must_use]
     pub const fn of(messages: &'static [Message]) -> Self {
         Self {
@@ -148,7 +148,7 @@ impl Outbox {
         }
     }
 
-    /// The same with that defect.
+    /// Plants a defect in this scenario.
     #[must_use]
     pub fn with(self, mutation: Mutation) -> Self {
         Self { mutation: Some(mutation), ..self }
@@ -164,7 +164,7 @@ impl Outbox {
 
     /// Whether that relay has the message's destination in its settings.
     pub(crate) fn has_destination(&self, relay: Relay, id: usize) -> bool {
-        !relay.lacks_one || self.messages[id].group != self.missing
+        !relay.lacks_destination || self.messages[id].group != self.missing
     }
 
     pub(crate) fn in_one_group(&self, id: usize, other: usize) -> bool {

@@ -1,4 +1,5 @@
-//! The whole space of small outboxes: no history breaks a promise, and what can be seen is seen.
+//! Explores every state of small scenarios. No history may break a promise, and all coverage
+//! properties must be reached.
 
 use outbox_model::{Faults, Outbox};
 use stateright::{Checker, Model};
@@ -23,8 +24,8 @@ const ONE_MESSAGE: Outbox = Outbox {
     ..Outbox::of(&[A])
 };
 const TWO_OF_A_GROUP: Outbox = Outbox { faults: Faults::EACH_ONCE, ..Outbox::of(&[A, A]) };
-const POISONOUS_HEAD: Outbox = Outbox { faults: Faults::EACH_ONCE, ..Outbox::of(&[POISON, A]) };
-const WEARING_OUT: Outbox = Outbox {
+const POISON_FIRST: Outbox = Outbox { faults: Faults::EACH_ONCE, ..Outbox::of(&[POISON, A]) };
+const OUT_OF_ATTEMPTS: Outbox = Outbox {
     holds_group: true,
     faults: Faults { crashes: 1, stalls: 1, refusals: 3, ends: 1, redrives: 1, ..Faults::NONE },
     ..Outbox::of(&[A, A])
@@ -83,52 +84,52 @@ fn explore(outbox: &Outbox) {
 }
 
 #[test]
-fn one_message_keeps_its_promises_through_most_faults_twice() {
+fn promises_hold_for_one_message_with_repeated_faults() {
     explore(&ONE_MESSAGE);
 }
 
 #[test]
-fn two_of_a_group_keep_their_promises_through_each_fault() {
+fn promises_hold_for_a_group_of_two_with_each_fault_once() {
     explore(&TWO_OF_A_GROUP);
 }
 
 #[test]
-fn a_poisonous_head_breaks_no_promise() {
-    explore(&POISONOUS_HEAD);
+fn promises_hold_when_a_group_starts_with_a_poison_message() {
+    explore(&POISON_FIRST);
 }
 
 #[test]
-fn a_poisonous_head_that_holds_its_group_breaks_no_promise() {
-    explore(&Outbox { holds_group: true, ..POISONOUS_HEAD });
+fn promises_hold_when_a_poison_message_blocks_its_group() {
+    explore(&Outbox { holds_group: true, ..POISON_FIRST });
 }
 
 #[test]
-fn messages_that_wear_out_keep_their_promises() {
-    explore(&WEARING_OUT);
+fn promises_hold_when_messages_run_out_of_attempts() {
+    explore(&OUT_OF_ATTEMPTS);
 }
 
 #[test]
-fn three_relays_keep_the_promises() {
+fn promises_hold_with_three_relays() {
     explore(&THREE_RELAYS);
 }
 
 #[test]
-fn three_of_a_group_keep_their_promises() {
+fn promises_hold_for_a_group_of_three() {
     explore(&THREE_OF_A_GROUP);
 }
 
 #[test]
-fn two_groups_keep_their_promises() {
+fn promises_hold_for_two_groups() {
     explore(&TWO_GROUPS);
 }
 
 #[test]
-fn a_group_and_a_message_without_keep_their_promises() {
+fn promises_hold_for_a_group_and_an_ungrouped_message() {
     explore(&GROUP_AND_ALONE);
 }
 
 #[test]
-fn two_messages_without_a_group_keep_their_promises() {
+fn promises_hold_for_two_ungrouped_messages() {
     explore(&TWO_ALONE);
 }
 

@@ -1,42 +1,43 @@
-//! The model step by step, for whoever does the same to a real database beside it: `tests/it/relay/model_conformance.rs`.
+//! Runs the model one step at a time, so that `tests/it/relay/model_conformance.rs` can compare it
+//! with a real database.
 
 use outbox::Mark;
 
-use crate::setting::Outbox;
+use crate::scenario::Outbox;
 use crate::step::Step;
 use crate::world::{End, Lease, Progress, Row, Transaction, World};
 
-/// What can be seen of a row in the table.
+/// The state of a row as a query sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Seen {
-    /// It is not there, or not yet.
+    /// The row is uncommitted or rolled back.
     Nothing,
-    /// It is to be published.
+    /// The message is waiting to be published.
     Pending {
-        /// Tries so far.
+        /// Attempts so far.
         attempts: i32,
-        /// Whether its lease has not run out.
+        /// Whether it has an unexpired lease.
         is_leased: bool,
-        /// Whether the time of its retry has not come.
+        /// Whether it is waiting for a retry.
         waits: bool,
     },
-    /// The broker has it.
+    /// The message is marked as sent.
     Dispatched,
-    /// It is given up.
+    /// The relay has given up on the message.
     Dead {
-        /// Whether its group waits for a person.
+        /// Whether it blocks its group until an operator acts.
         holds_group: bool,
     },
 }
 
 impl Outbox {
-    /// Where each history begins.
+    /// The initial state.
     #[must_use]
     pub fn start(&self) -> World {
         World::new(self)
     }
 
-    /// All that can happen next.
+    /// All possible next steps.
     #[must_use]
     pub fn steps(&self, world: &World) -> Vec<Step> {
         let mut steps = Vec::new();
@@ -44,7 +45,7 @@ impl Outbox {
         steps
     }
 
-    /// The world after a step. Relays keep their places, as they do not in what is explored.
+    /// The state after a step. It is not normalised, so relays keep their indexes.
     #[must_use]
     pub fn after(&self, world: &World, step: Step) -> World {
         let mut next = *world;
@@ -52,13 +53,13 @@ impl Outbox {
         next
     }
 
-    /// What this relay would mark now, by the places of the messages.
+    /// The marks that this relay would write now, by message index.
     #[must_use]
     pub fn marks(&self, world: &World, relay: usize) -> Vec<(usize, Mark)> {
         world.marks(self, relay).into_iter().map(|(id, mark, _)| (id, mark)).collect()
     }
 
-    /// Whether a claim would get something, if anybody made one.
+    /// Whether any relay could claim a message now.
     #[must_use]
     pub fn has_claimable(&self, world: &World) -> bool {
         world.relays[..self.n_relays].iter().any(|&relay| !world.claims(self, relay).is_empty())
@@ -66,14 +67,14 @@ impl Outbox {
 }
 
 impl World {
-    /// The places of the messages that this relay has yet to have checked for their age.
+    /// The indexes of this relay's messages whose age the database must still check.
     #[must_use]
     pub fn too_old_at_claim(&self, relay: usize) -> Vec<usize> {
         let progress = self.relays[relay].progress.into_iter().enumerate();
         progress.filter(|(_, it)| *it == Progress::TooOld).map(|(id, _)| id).collect()
     }
 
-    /// What can be seen of the message at that place.
+    /// The visible state of the message with that index.
     #[must_use]
     pub fn seen(&self, id: usize) -> Seen {
         let Row { transaction, attempts, lease, waits, end, .. } = self.rows[id];

@@ -1,5 +1,5 @@
-//! Each history ends. "At least once in the end" is asked where nothing is left to do, so that a circle would hide a message that
-//! waits in it for ever.
+//! Checks that the state graph has no cycle. Eventual delivery is checked only where a history
+//! ends, so a cycle could hide a message that waits for ever.
 
 use std::collections::HashMap;
 
@@ -8,9 +8,9 @@ use stateright::Model;
 
 use crate::{A, POISON};
 
-/// How many states there are, or one that leads back to itself.
-fn count_unless_circle(outbox: &Outbox) -> Result<usize, World> {
-    // Of each state whether all that comes after it was seen.
+/// Returns the number of states, or fails with a state that is part of a cycle.
+fn count_acyclic_states(outbox: &Outbox) -> Result<usize, World> {
+    // False while a state is on the current path, and true once all its successors are visited.
     let mut is_seen: HashMap<World, bool> = HashMap::new();
     let mut path: Vec<(World, Vec<World>)> = Vec::new();
     let mut next = outbox.init_states().pop();
@@ -45,7 +45,7 @@ fn each_history_ends() {
         Outbox { faults: refused, ..Outbox::of(&[POISON, A]) },
     ];
     for outbox in outboxes {
-        let n_states = count_unless_circle(&outbox).unwrap_or_else(|world| panic!("{world:?}"));
+        let n_states = count_acyclic_states(&outbox).unwrap_or_else(|world| panic!("{world:?}"));
         assert!(n_states > 2_000, "{n_states}");
     }
 }
