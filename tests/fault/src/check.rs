@@ -1,13 +1,14 @@
-//! The verdict over a campaign. [`Findings::violations`] lists the counts that must be 0.
+//! Checks a campaign's history against the guarantees. [`Findings::violations`] lists the counts
+//! that must be 0.
 
 mod cancels;
-mod copies;
 mod delivery;
+mod duplicates;
 mod erasures;
 mod expiry;
+mod health;
 mod journal;
 mod order;
-mod probes;
 mod replays;
 mod requests;
 mod sources;
@@ -26,11 +27,11 @@ use crate::history::{
     CancelOutcome, Change, ChangeKind, Ended, History, Message, Receipt, Request, Transaction,
 };
 
-/// How many examples are told of each finding.
+/// The most examples that are reported for each kind of violation.
 const EXAMPLES: usize = 5;
 
-/// The pulse beats twice a second. A longer gap than this means that the machine stood still.
-const LONGEST_BEAT: i64 = 2_000_000;
+/// Heartbeats come twice a second. A longer gap than this means that the machine was suspended.
+const MAX_HEARTBEAT_GAP: i64 = 2_000_000;
 
 /// What the checker found.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -39,19 +40,19 @@ pub struct Findings {
     pub messages: usize,
     /// Transactions that had enqueued, and were rolled back or lost.
     pub rolled_back: usize,
-    /// Places of relays, each for one at a time, from which messages were marked dispatched.
+    /// Relay slots that marked at least one message as dispatched.
     pub relays: usize,
     /// Pairs of a destination and a message group.
     pub groups: usize,
-    /// Sources with committed messages. A single outbox is none.
+    /// Sources with committed messages. 0 for a single outbox.
     pub sources: usize,
     /// Message ids that were committed in several sources.
     pub shared_ids: usize,
     /// Faults that were injected.
     pub faults: usize,
-    /// Of how many kinds they were.
+    /// The number of different kinds of faults.
     pub fault_kinds: usize,
-    /// The same, by kind.
+    /// The number of faults of each kind.
     pub faults_by_kind: BTreeMap<String, usize>,
     /// Committed, and neither received, nor dead for a cause, nor discarded, nor cancelled. Also a row whose payload is missing.
     pub lost: usize,
@@ -65,7 +66,7 @@ pub struct Findings {
     pub sent_as_other_source: usize,
     /// Changes of a row with the claim or the broker's id of another source's message.
     pub marked_in_other_source: usize,
-    /// First received before a message that its group owed first.
+    /// First received before a message of its group that should have come first.
     pub reordered: usize,
     /// First received before an earlier message of its group that the same request failed, as `batch_groups` allows.
     pub overtaking: usize,
@@ -79,25 +80,26 @@ pub struct Findings {
     pub full_requests: BTreeMap<String, usize>,
     /// Requests with more than ten entries, which only a bus takes.
     pub large_requests: usize,
-    /// Received again.
+    /// Duplicates: receipts of a message after its first.
     pub copies: usize,
-    /// The same, by the window that explains them.
+    /// Duplicates by the documented window that explains them.
     pub copies_by_window: BTreeMap<&'static str, usize>,
-    /// Copies that no fault explains.
+    /// Duplicates that no fault explains.
     pub copies_unexplained: usize,
-    /// Claims of what another held, marks by another than the holder, and dispatched without having been accepted before.
+    /// Claims of a leased row, marks by a relay that didn't hold the row, and rows marked
+    /// dispatched before they were accepted.
     pub stale_marks: usize,
     /// Neither dispatched nor dead long after the last fault.
     pub stuck: usize,
     /// Deleted before they were dispatched, and neither by an operator nor by a cancel.
     pub purged_undispatched: usize,
-    /// Dead, though the endpoint would have taken them.
+    /// Dead, though the endpoint would have accepted them.
     pub dead_without_cause: usize,
     /// Messages that a committed cancel deleted.
     pub cancelled: usize,
-    /// Cancels that were told "too late".
+    /// Cancels that returned "too late".
     pub cancelled_too_late: usize,
-    /// Cancels whose answer was false, such as "cancelled" for a message that was sent.
+    /// Cancels with a wrong result, such as "cancelled" for a message that was sent.
     pub wrong_cancels: usize,
     /// Messages that a successful replay copied.
     pub replayed: usize,
@@ -125,7 +127,7 @@ pub struct Findings {
     pub left_behind: usize,
     /// Commands on a staging copy that changed the original's bucket.
     pub changed_by_copy: usize,
-    /// How often the machine stood still for longer than a lease.
+    /// How often the machine was suspended for longer than a lease.
     pub standstills: usize,
     /// Some of the messages behind the counts.
     pub examples: BTreeMap<&'static str, Vec<String>>,
@@ -137,7 +139,7 @@ impl Findings {
         self.violations().iter().all(|(_, n)| *n == 0)
     }
 
-    /// What must be 0, by the name that it has in summary.json.
+    /// The counts that must be 0, with their names in summary.json.
     pub fn violations(&self) -> [(&'static str, usize); 22] {
         [
             ("lost", self.lost),
@@ -173,15 +175,15 @@ impl Findings {
     }
 }
 
-/// What belongs to one message.
+/// Everything that the history records about one message.
 struct Traces<'a> {
     message: &'a Message,
-    /// The message that it is a replay's copy of.
+    /// The original, if a replay created this message.
     original: Option<&'a Message>,
     is_committed: bool,
-    /// Whether a cancel was told "cancelled", and committed.
+    /// Whether a cancel returned "cancelled", and committed.
     is_cancelled: bool,
-    /// With their places in the order of acceptance.
+    /// Its receipts, each with its position in the order of acceptance.
     receipts: Vec<(usize, &'a Receipt)>,
     /// The requests that carried it, in order of arrival.
     requests: Vec<&'a Request>,
@@ -203,7 +205,7 @@ impl Traces<'_> {
     }
 }
 
-/// Judges a campaign.
+/// Checks a campaign's history.
 ///
 /// # Errors
 /// If the history contradicts itself: a transaction whose COMMIT was answered and whose business row is missing, or one that
@@ -216,10 +218,10 @@ pub fn check(history: &History) -> anyhow::Result<Findings> {
         *findings.faults_by_kind.entry(fault.kind.clone()).or_default() += 1;
     }
     findings.fault_kinds = findings.faults_by_kind.len();
-    let came_to_nothing = |(number, transaction): &(&u64, &Transaction)| {
+    let was_rolled_back = |(number, transaction): &(&u64, &Transaction)| {
         transaction.ended != Ended::BrokenOff && !history.bookings.contains_key(number)
     };
-    findings.rolled_back = history.transactions.iter().filter(came_to_nothing).count();
+    findings.rolled_back = history.transactions.iter().filter(was_rolled_back).count();
     let marks = history.journal.iter().filter(|change| change.kind == ChangeKind::Dispatched);
     let places = marks.filter_map(|change| Some(change.who.rsplit_once('_')?.0));
     findings.relays = places.collect::<HashSet<_>>().len();
@@ -238,15 +240,16 @@ pub fn check(history: &History) -> anyhow::Result<Findings> {
     order::check(history, &traces, &mut findings);
     requests::check(history, &traces, &mut findings);
     journal::check(&traces, &mut findings);
-    copies::check(history, &traces, &mut findings);
-    probes::check(history, &traces, &mut findings);
+    duplicates::check(history, &traces, &mut findings);
+    health::check(history, &traces, &mut findings);
     trials::check(history, &mut findings);
     Ok(findings)
 }
 
-/// The time between two moments, without the gaps in the machine's pulse.
+/// The time between two moments, minus the time in which the machine was suspended.
 fn running_time(history: &History, from: i64, until: i64) -> i64 {
-    let gaps = history.pulse.windows(2).filter(|beats| beats[1] - beats[0] > LONGEST_BEAT);
+    let gaps =
+        history.heartbeats.windows(2).filter(|beats| beats[1] - beats[0] > MAX_HEARTBEAT_GAP);
     let stood_still = gaps.map(|beats| (beats[1].min(until) - beats[0].max(from)).max(0));
     until - from - stood_still.sum::<i64>()
 }
@@ -265,7 +268,7 @@ fn traces<'a>(
         };
         ensure!(
             is_possible,
-            "transaction {number} is {:?}: its row {is_booked}",
+            "transaction {number} is {:?}, but is_booked is {is_booked}",
             transaction.ended
         );
     }
@@ -274,7 +277,7 @@ fn traces<'a>(
     for (message, original) in history.messages.iter().map(|it| (it, None)).chain(copies) {
         let is_committed = history.bookings.contains_key(&original.unwrap_or(message).transaction);
         let (receipts, requests, changes) = (Vec::new(), Vec::new(), Vec::new());
-        let of_it = Traces {
+        let trace = Traces {
             message,
             original,
             is_committed,
@@ -284,33 +287,33 @@ fn traces<'a>(
             changes,
             status: None,
         };
-        traces.insert(&message.message_id, of_it);
+        traces.insert(&message.message_id, trace);
     }
     for cancel in history.cancels.iter().filter(|it| it.outcome == CancelOutcome::Cancelled) {
-        if let Some(of_it) = traces.get_mut(cancel.message_id.as_str()) {
-            of_it.is_cancelled |= history.bookings.contains_key(&cancel.transaction);
+        if let Some(trace) = traces.get_mut(cancel.message_id.as_str()) {
+            trace.is_cancelled |= history.bookings.contains_key(&cancel.transaction);
         }
     }
     for (place, receipt) in history.receipts.iter().enumerate() {
-        if let Some(of_it) = traces.get_mut(receipt.message_id.as_str()) {
-            of_it.receipts.push((place, receipt));
+        if let Some(trace) = traces.get_mut(receipt.message_id.as_str()) {
+            trace.receipts.push((place, receipt));
         }
     }
     for request in &history.requests {
         for id in &request.message_ids {
-            if let Some(of_it) = traces.get_mut(id.as_str()) {
-                of_it.requests.push(request);
+            if let Some(trace) = traces.get_mut(id.as_str()) {
+                trace.requests.push(request);
             }
         }
     }
     for change in &history.journal {
-        if let Some(of_it) = traces.get_mut(change.message_id.as_str()) {
-            of_it.changes.push(change);
+        if let Some(trace) = traces.get_mut(change.message_id.as_str()) {
+            trace.changes.push(change);
         }
     }
     for row in &history.table {
-        if let Some(of_it) = traces.get_mut(row.message_id.as_str()) {
-            of_it.status = Some(&row.status);
+        if let Some(trace) = traces.get_mut(row.message_id.as_str()) {
+            trace.status = Some(&row.status);
         }
     }
     Ok(traces)

@@ -1,8 +1,9 @@
-//! What a campaign leaves behind, as files of tab-separated lines. All times are microseconds since 1970 on the one clock
-//! of the machine, which Postgres and the endpoint read too; a relay's own may be shifted.
+//! The history that a campaign records, as tab-separated files. All times are microseconds since
+//! 1970 on the machine's clock, which Postgres and the endpoint share. A relay's own clock may be
+//! shifted.
 //!
-//! Sources may use the same message ids and destinations. So where a relay serves many, each of these is written `SOURCE:NAME`. For
-//! what the endpoint got, that is the source which the payload names.
+//! Sources may use the same message ids and destinations, so with sources both are written as
+//! `SOURCE:NAME`. The endpoint takes the source from the payload.
 
 mod read;
 mod trials;
@@ -10,7 +11,7 @@ mod trials;
 use std::collections::HashMap;
 
 pub use read::{Fields, read};
-pub use trials::{Listing, Probe, Span, Switchover};
+pub use trials::{HealthCheck, Listing, Span, Switchover};
 
 /// Splits a message id or a destination's name into its source and the rest. A single outbox has no source.
 pub fn split_source(name: &str) -> (&str, &str) {
@@ -20,17 +21,17 @@ pub fn split_source(name: &str) -> (&str, &str) {
 /// How a producer's transaction ended, as far as the producer knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// Its COMMIT was answered.
+    /// Its COMMIT succeeded.
     Committed,
     /// It was rolled back, or its connection ended before the COMMIT was sent.
     RolledBack,
-    /// Something broke it off before its end, perhaps before it had enqueued anything.
+    /// A fault aborted it, perhaps before it had enqueued anything.
     BrokenOff,
-    /// The connection ended between COMMIT and its answer; the business row tells.
+    /// The connection ended between COMMIT and its response. The business row shows the outcome.
     Unknown,
 }
 
-/// A producer's transaction. `transactions.tsv`: number, end, begun, ended.
+/// A producer's transaction. `transactions.tsv`: number, outcome, end time.
 #[derive(Clone, Debug)]
 pub struct Transaction {
     /// How it ended.
@@ -39,38 +40,38 @@ pub struct Transaction {
     pub ended_at: i64,
 }
 
-/// A message that a producer enqueued, whether its transaction came to anything or not. `messages.tsv`: message id,
-/// transaction, place in it, moment before the INSERT, destination, group, sequence, kind, digest.
+/// A message that a producer enqueued, whether or not it was committed. `messages.tsv`: its fields
+/// in their order.
 #[derive(Clone, Debug)]
 pub struct Message {
     /// Its message id.
     pub message_id: String,
     /// The number of its transaction.
     pub transaction: u64,
-    /// Its place among the messages of the transaction.
+    /// Its position among the messages of the transaction.
     pub place: u32,
     /// The moment before it was inserted.
     pub enqueued_at: i64,
     /// The name of its destination.
     pub destination: String,
-    /// Its message group, or nothing.
+    /// Its message group, or empty.
     pub group: String,
     /// Its transaction's place in the order of its group, where the producer locked the aggregate's row.
     pub sequence: Option<u64>,
-    /// Whether the endpoint refuses it for good until it is cured.
+    /// Whether the endpoint rejects it until the operator redrives it.
     pub is_poison: bool,
     /// Digest of everything that must arrive: body and attributes.
     pub digest: String,
 }
 
-/// An answer of `outbox.cancel`. `cancels.tsv`: message id, transaction, outcome.
+/// A result of `outbox.cancel`. `cancels.tsv`: message id, transaction, outcome.
 #[derive(Clone, Debug)]
 pub struct Cancel {
     /// The message that was to be cancelled.
     pub message_id: String,
     /// The number of its transaction. It has a booking if it committed.
     pub transaction: u64,
-    /// What the producer was told.
+    /// What the function returned.
     pub outcome: CancelOutcome,
 }
 
@@ -111,7 +112,7 @@ pub struct ReplayedRow {
 #[derive(Clone, Debug)]
 pub struct Erasure {
     /// The group or correlation id, with its source in front.
-    pub whose: String,
+    pub selector: String,
     /// When it started.
     pub from: i64,
     /// When it had ended.
@@ -123,15 +124,15 @@ pub struct Erasure {
 impl Erasure {
     /// Whether it applies to a producer's message, whose correlation id is `transaction-NUMBER`.
     pub fn selects(&self, message: &Message) -> bool {
-        let (source, whose) = split_source(&self.whose);
-        let transaction = whose.strip_prefix("transaction-").and_then(|it| it.parse().ok());
-        (whose == message.group || transaction == Some(message.transaction))
+        let (source, selector) = split_source(&self.selector);
+        let transaction = selector.strip_prefix("transaction-").and_then(|it| it.parse().ok());
+        (selector == message.group || transaction == Some(message.transaction))
             && source == split_source(&message.message_id).0
     }
 }
 
-/// An entry that the endpoint accepted. `receipts.tsv`, in order of acceptance: moment, message id, target, group id,
-/// deduplication id, digest, sender, the broker's id, what became of the answer, the source that it names.
+/// An entry that the endpoint accepted. `receipts.tsv`, in order of acceptance: its fields in their
+/// order.
 #[derive(Clone, Debug)]
 pub struct Receipt {
     /// When it was accepted.
@@ -140,19 +141,19 @@ pub struct Receipt {
     pub message_id: String,
     /// The last part of the queue's URL or the topic's ARN.
     pub target: String,
-    /// `MessageGroupId`, or nothing.
+    /// `MessageGroupId`, or empty.
     pub group_id: String,
-    /// `MessageDeduplicationId`, or nothing.
+    /// `MessageDeduplicationId`, or empty.
     pub deduplication_id: String,
     /// Digest of what arrived.
     pub digest: String,
-    /// Which relay sent it; nothing where the endpoint cannot tell.
+    /// The relay that sent it. Empty on `LocalStack`.
     pub sender: String,
     /// The id that the endpoint gave it.
     pub broker_message_id: String,
-    /// Whether the endpoint answered at once that it was accepted.
+    /// Whether the endpoint's response listed it as accepted.
     pub is_answered: bool,
-    /// The attribute `outbox_source`, or nothing.
+    /// The attribute `outbox_source`, or empty.
     pub source: String,
 }
 
@@ -172,45 +173,45 @@ pub struct Request {
     pub refused: Vec<String>,
 }
 
-/// Something that was done to the system. `faults.tsv`: kind, whom it hit, from, until.
+/// An injected fault. `faults.tsv`: kind, victim, from, until.
 #[derive(Clone, Debug)]
 pub struct Fault {
     /// Its kind, such as `killed`.
     pub kind: String,
     /// A relay's login, or `*`.
-    pub whom: String,
+    pub victim: String,
     /// When it began.
     pub from: i64,
     /// When it was over.
     pub until: i64,
 }
 
-/// A change of a row, as a trigger saw it. `journal.tsv`, in order: moment, message id, destination, change, who, whether the
-/// lease before still ran, whether the row is leased after, the broker's id, the code of the last failure, what was left of the lease,
-/// the claim's token. The changes of one statement are in order of the rows' ids.
+/// A change of a row, as a trigger saw it. `journal.tsv`, oldest first: its fields in their order.
+/// The changes of one statement are sorted by row id.
 #[derive(Clone, Debug)]
 pub struct Change {
     /// When it was made.
     pub at: i64,
-    /// Which row.
+    /// The row's message id.
     pub message_id: String,
     /// The row's destination.
     pub destination: String,
-    /// What it was.
+    /// The kind of change.
     pub kind: ChangeKind,
     /// The login that made it.
     pub who: String,
-    /// Whether somebody else's lease still ran.
+    /// Whether the row had an unexpired lease before the change.
     pub was_leased: bool,
-    /// Whether a lease is in the row after it.
+    /// Whether the row has a lease after the change.
     pub is_leased: bool,
-    /// The broker's id in the row after it.
+    /// The row's broker id after the change.
     pub broker_message_id: String,
-    /// The code of the last failure in the row after it, or nothing.
+    /// The row's last error code after the change, or empty.
     pub error_code: String,
-    /// Microseconds that were left of the lease before; none, or fewer, if there was none or it had ended.
+    /// Microseconds left of the previous lease: 0 if there was none, and negative if it had
+    /// expired.
     pub lease_left: i64,
-    /// The token of the last claim in the row after it, or nothing.
+    /// The row's claim token after the change, or empty.
     pub claim_token: String,
 }
 
@@ -227,21 +228,21 @@ pub enum ChangeKind {
     Expired,
     /// Its payload and headers were removed.
     Erased,
-    /// It became pending out of dead.
+    /// A dead message became pending again.
     Redriven,
     /// It was dispatched, and is no longer.
     Undispatched,
-    /// Anything else: a retry, a release, an announcement.
+    /// Anything else, such as a retry or a release.
     Changed,
     /// A dispatched row was deleted.
     Purged,
-    /// A dead row was deleted.
+    /// The operator deleted a dead row.
     Discarded,
-    /// A row was deleted that was neither.
+    /// Any other deletion.
     Vanished,
 }
 
-/// A row of the table when all was over. `table.tsv`: message id, destination, status.
+/// A row of the table at the end. `table.tsv`: message id, status.
 #[derive(Clone, Debug)]
 pub struct Row {
     /// Its message id.
@@ -250,7 +251,7 @@ pub struct Row {
     pub status: String,
 }
 
-/// Everything that a campaign leaves behind.
+/// Everything that a campaign records.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     /// By number.
@@ -271,12 +272,12 @@ pub struct History {
     pub requests: Vec<Request>,
     /// In no order.
     pub faults: Vec<Fault>,
-    /// When each invocation of a relay was to end, by its login: `deadlines.tsv`: login, moment.
+    /// The deadlines of each relay's invocations. `deadlines.tsv`: login, time.
     pub deadlines: HashMap<String, Vec<i64>>,
     /// What each relay logged as a warning or an error. `warnings.tsv`: login, moment, text.
     pub warnings: HashMap<String, Vec<(i64, String)>>,
-    /// Moments in which the machine went on, one each half second. `pulse.tsv`: moment.
-    pub pulse: Vec<i64>,
+    /// The machine's heartbeats, two per second. `pulse.tsv`: time.
+    pub heartbeats: Vec<i64>,
     /// In order.
     pub journal: Vec<Change>,
     /// The table at the end.
@@ -286,9 +287,9 @@ pub struct History {
     /// By name. `destinations.tsv`: name, then the fields in their order.
     pub destinations: HashMap<String, Destination>,
     /// The answers of `outbox status`, in no order.
-    pub statuses: Vec<Probe>,
+    pub statuses: Vec<HealthCheck>,
     /// The answers of `/readyz`, in no order.
-    pub readiness: Vec<Probe>,
+    pub readiness: Vec<HealthCheck>,
     /// In no order.
     pub read_only: Vec<Span>,
     /// In no order.

@@ -1,7 +1,8 @@
-//! The checker of a fault campaign: it reads what producers committed, what the endpoint received, what was done to the
-//! table and which faults there were, and says which promise was broken, and of which copy of a message no fault tells.
+//! The checker of a fault campaign. It reads the recorded commits, receipts, row changes and
+//! faults. It reports broken promises, and duplicates that no fault explains.
 //!
-//! It shares no code with the relay and asks nothing of it. Start at [`check`]; the files are described in [`history`].
+//! It shares no code with the relay and never calls it. Start at [`check`]; the files are described
+//! in [`history`].
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 

@@ -1,6 +1,6 @@
-//! Judges the history of a fault campaign: `fault-check DIRECTORY`.
+//! Checks the history of a fault campaign: `fault-check DIRECTORY`.
 
-#![allow(clippy::print_stdout, reason = "a program for people")]
+#![allow(clippy::print_stdout, reason = "a command-line tool")]
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -1,4 +1,5 @@
-//! Whether what was committed arrived, as it was and where it should, and nothing else did.
+//! Checks that every committed message arrived unchanged at the right target, and that nothing else
+//! arrived.
 
 use std::collections::HashMap;
 
@@ -10,32 +11,32 @@ pub(super) fn check(
     traces: &HashMap<&str, Traces<'_>>,
     findings: &mut Findings,
 ) {
-    for of_it in traces.values().filter(|of_it| of_it.is_committed) {
-        let id = &of_it.message.message_id;
-        let is_waiting = matches!(of_it.status, Some("pending" | "claimed"));
+    for trace in traces.values().filter(|trace| trace.is_committed) {
+        let id = &trace.message.message_id;
+        let is_waiting = matches!(trace.status, Some("pending" | "claimed"));
         let is_given_up =
-            of_it.status == Some("dead") || of_it.has(ChangeKind::Discarded) || of_it.is_cancelled;
+            trace.status == Some("dead") || trace.has(ChangeKind::Discarded) || trace.is_cancelled;
         if is_waiting {
             findings.stuck += 1;
-            findings.example("stuck", format!("{id} at {}", of_it.message.destination));
-        } else if of_it.status == Some("no_payload") || (of_it.receipts.is_empty() && !is_given_up)
+            findings.example("stuck", format!("{id} at {}", trace.message.destination));
+        } else if trace.status == Some("no_payload") || (trace.receipts.is_empty() && !is_given_up)
         {
             findings.lost += 1;
-            findings.example("lost", format!("{id}, in the table: {:?}", of_it.status));
+            findings.example("lost", format!("{id}, in the table: {:?}", trace.status));
         }
     }
     for receipt in &history.receipts {
         let id = &receipt.message_id;
-        let Some(of_it) = traces.get(id.as_str()).filter(|of_it| of_it.is_committed) else {
+        let Some(trace) = traces.get(id.as_str()).filter(|trace| trace.is_committed) else {
             findings.phantom += 1;
             findings.example("phantom", format!("{id} from {}", receipt.sender));
             continue;
         };
-        if !is_as_enqueued(history, of_it, receipt) {
+        if !is_as_enqueued(history, trace, receipt) {
             findings.altered += 1;
             findings.example("altered", format!("{id} at {}", receipt.target));
         }
-        let target = history.destinations.get(&of_it.message.destination).map(|d| &d.target);
+        let target = history.destinations.get(&trace.message.destination).map(|d| &d.target);
         if target != Some(&receipt.target) {
             findings.misrouted += 1;
             findings.example("misrouted", format!("{id}: {} and not {target:?}", receipt.target));
@@ -43,8 +44,8 @@ pub(super) fn check(
     }
 }
 
-fn is_as_enqueued(history: &History, of_it: &Traces<'_>, receipt: &Receipt) -> bool {
-    let message = of_it.message;
+fn is_as_enqueued(history: &History, trace: &Traces<'_>, receipt: &Receipt) -> bool {
+    let message = trace.message;
     let destination = history.destinations.get(&message.destination);
     let (_, own_id) = split_source(&message.message_id);
     let group = if message.group.is_empty() { own_id } else { &message.group };

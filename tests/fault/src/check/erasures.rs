@@ -1,4 +1,5 @@
-//! Whether an erasure that succeeded left none of its messages or their copies, and whether nothing else was erased.
+//! Checks that a successful erasure removed all its messages and their replayed copies, and nothing
+//! else.
 
 use std::collections::HashMap;
 
@@ -13,10 +14,10 @@ pub(super) fn check(
     traces: &HashMap<&str, Traces<'_>>,
     findings: &mut Findings,
 ) {
-    for (id, of_it) in traces {
-        let original = of_it.original.unwrap_or(of_it.message);
+    for (id, trace) in traces {
+        let original = trace.original.unwrap_or(trace.message);
         let erasures: Vec<_> = history.erasures.iter().filter(|it| it.selects(original)).collect();
-        let erased = of_it.changes.iter().find(|change| change.kind == ChangeKind::Erased);
+        let erased = trace.changes.iter().find(|change| change.kind == ChangeKind::Erased);
         findings.erased += usize::from(erased.is_some() && erasures.iter().any(|it| it.is_done));
 
         let transaction = history.transactions.get(&original.transaction);
@@ -24,7 +25,7 @@ pub(super) fn check(
         let has_missed_it = |erasure: &&Erasure| {
             erasure.is_done
                 && committed.is_some_and(|it| it.ended_at < erasure.from)
-                && !REMOVALS.iter().any(|&kind| of_it.had(kind, erasure.until))
+                && !REMOVALS.iter().any(|&kind| trace.had(kind, erasure.until))
         };
         let problem = if erasures.iter().any(has_missed_it) {
             "still had its payload after its erasure succeeded"

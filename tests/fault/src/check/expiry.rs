@@ -1,4 +1,5 @@
-//! Whether only messages past their destination's `max_age` expired, and whether a relay sent one that was too old at its claim.
+//! Checks that only messages past their `max_age` expired, and that no relay sent a message that
+//! was too old at its claim.
 //!
 //! A fault can delay a request for any time, so its arrival proves nothing.
 
@@ -12,12 +13,12 @@ pub(super) fn check(
     traces: &HashMap<&str, Traces<'_>>,
     findings: &mut Findings,
 ) {
-    for (id, of_it) in traces {
-        let message = of_it.message;
+    for (id, trace) in traces {
+        let message = trace.message;
         let max_age = history.destinations.get(&message.destination).and_then(|it| it.max_age);
-        let expired = of_it.changes.iter().find(|change| change.kind == ChangeKind::Expired);
+        let expired = trace.changes.iter().find(|change| change.kind == ChangeKind::Expired);
         findings.expired += usize::from(expired.is_some());
-        findings.sent_in_time += usize::from(max_age.is_some() && !of_it.receipts.is_empty());
+        findings.sent_in_time += usize::from(max_age.is_some() && !trace.receipts.is_empty());
 
         // Its age starts between the start and the commit of its transaction.
         let earliest_end = max_age.map(|age| message.enqueued_at + age);
@@ -25,7 +26,7 @@ pub(super) fn check(
         let latest_end = max_age.zip(committed_at).map(|(age, at)| at + age);
         let problem = if expired.is_some_and(|it| earliest_end.is_none_or(|end| it.at < end)) {
             "expired too early"
-        } else if latest_end.is_some_and(|end| was_sent_after(of_it, end)) {
+        } else if latest_end.is_some_and(|end| was_sent_after(trace, end)) {
             "sent, though it was too old when it was claimed"
         } else {
             continue;
@@ -35,13 +36,13 @@ pub(super) fn check(
     }
 }
 
-/// Whether a relay sent it that had not claimed it by then. A redrive restarts the age.
-fn was_sent_after(of_it: &Traces<'_>, end: i64) -> bool {
+/// Whether a relay sent the message without having claimed it by `end`. A redrive restarts the age.
+fn was_sent_after(trace: &Traces<'_>, end: i64) -> bool {
     let is_late = |request: &&Request| {
         let is_its_claim =
             |it: &&Change| it.kind == ChangeKind::Claimed && it.who == request.sender;
-        !of_it.changes.iter().any(|it| is_its_claim(it) && it.at <= end)
-            && !of_it.had(ChangeKind::Redriven, request.at)
+        !trace.changes.iter().any(|it| is_its_claim(it) && it.at <= end)
+            && !trace.had(ChangeKind::Redriven, request.at)
     };
-    of_it.requests.iter().any(is_late)
+    trace.requests.iter().any(is_late)
 }

@@ -1,5 +1,6 @@
-//! Whether each row was claimed only when nobody held it, marked only by whoever held it, and marked dispatched only after
-//! the endpoint had accepted it; and whether nothing died, or was deleted, that should not have.
+//! Checks each row's changes. A row may be claimed only while it is free, marked only by its
+//! holder, and marked dispatched only after it was accepted. No message may die or be deleted
+//! without a cause.
 
 use std::collections::HashMap;
 
@@ -7,11 +8,11 @@ use super::{Findings, Traces};
 use crate::history::{Change, ChangeKind};
 
 pub(super) fn check(traces: &HashMap<&str, Traces<'_>>, findings: &mut Findings) {
-    for of_it in traces.values() {
+    for trace in traces.values() {
         let mut holder: Option<&str> = None;
         let mut is_cured = false;
-        for change in &of_it.changes {
-            if let Some(problem) = problem_of(of_it, change, holder) {
+        for change in &trace.changes {
+            if let Some(problem) = problem_of(trace, change, holder) {
                 findings.stale_marks += 1;
                 let id = &change.message_id;
                 findings.example("stale_marks", format!("{id}: {problem} by {}", change.who));
@@ -22,13 +23,13 @@ pub(super) fn check(traces: &HashMap<&str, Traces<'_>>, findings: &mut Findings)
                 _ => None,
             };
             match change.kind {
-                // The operator has the endpoint take it before he redrives it.
+                // The endpoint accepts a poison message once it is redriven.
                 ChangeKind::Redriven => is_cured = true,
-                ChangeKind::Dead if is_cured || !of_it.message.is_poison => {
+                ChangeKind::Dead if is_cured || !trace.message.is_poison => {
                     findings.dead_without_cause += 1;
                     findings.example("dead_without_cause", change.message_id.clone());
                 }
-                ChangeKind::Vanished if !of_it.is_cancelled => {
+                ChangeKind::Vanished if !trace.is_cancelled => {
                     findings.purged_undispatched += 1;
                     findings.example("purged_undispatched", change.message_id.clone());
                 }
@@ -38,12 +39,12 @@ pub(super) fn check(traces: &HashMap<&str, Traces<'_>>, findings: &mut Findings)
     }
 }
 
-fn problem_of(of_it: &Traces<'_>, change: &Change, holder: Option<&str>) -> Option<&'static str> {
+fn problem_of(trace: &Traces<'_>, change: &Change, holder: Option<&str>) -> Option<&'static str> {
     let is_holder = holder == Some(change.who.as_str());
     match change.kind {
         ChangeKind::Claimed if change.was_leased => Some("claimed though held"),
         ChangeKind::Dispatched if !is_holder => Some("marked dispatched though not held"),
-        ChangeKind::Dispatched if !was_accepted(of_it, change) => {
+        ChangeKind::Dispatched if !was_accepted(trace, change) => {
             Some("marked dispatched though not accepted")
         }
         ChangeKind::Dead if !is_holder => Some("marked dead though not held"),
@@ -54,10 +55,11 @@ fn problem_of(of_it: &Traces<'_>, change: &Change, holder: Option<&str>) -> Opti
     }
 }
 
-/// Whether the endpoint had accepted this message under the id that the mark tells, by then. A queue that tells no sender may
-/// have taken it for a copy, and then it gave it another id.
-fn was_accepted(of_it: &Traces<'_>, change: &Change) -> bool {
-    let mut receipts = of_it.receipts.iter().map(|(_, receipt)| receipt);
+/// Whether the endpoint had accepted the message before the mark, under the broker id in that mark.
+/// Ids are not compared for `LocalStack`, whose receipts have no sender, because it gives a
+/// deduplicated message another id.
+fn was_accepted(trace: &Traces<'_>, change: &Change) -> bool {
+    let mut receipts = trace.receipts.iter().map(|(_, receipt)| receipt);
     receipts.any(|receipt| {
         let is_same = receipt.broker_message_id == change.broker_message_id;
         receipt.at <= change.at && (is_same || receipt.sender.is_empty())

@@ -1,4 +1,4 @@
-//! Whether each message group went out in the order that guarantee 4 promises.
+//! Checks that each message group went out in the order that guarantee 4 promises.
 //!
 //! The checker never looks at row ids. A message must come after these messages of its group:
 //!
@@ -22,10 +22,10 @@ pub(super) fn check(
     findings: &mut Findings,
 ) {
     let mut groups: HashMap<(&str, &str), Vec<&Traces<'_>>> = HashMap::new();
-    for of_it in traces.values() {
-        let message = of_it.message;
-        if of_it.is_committed && !message.group.is_empty() && of_it.first_receipt().is_some() {
-            groups.entry((&message.destination, &message.group)).or_default().push(of_it);
+    for trace in traces.values() {
+        let message = trace.message;
+        if trace.is_committed && !message.group.is_empty() && trace.first_receipt().is_some() {
+            groups.entry((&message.destination, &message.group)).or_default().push(trace);
         }
     }
     for ((name, group), mut members) in groups {
@@ -33,9 +33,9 @@ pub(super) fn check(
         let Some(destination) = destination.filter(|it| it.is_fifo || it.holds_group) else {
             continue;
         };
-        members.retain(|of_it| destination.holds_group || !of_it.has(ChangeKind::Dead));
-        members.retain(|of_it| !of_it.has(ChangeKind::Expired));
-        members.sort_by_key(|of_it| of_it.first_receipt());
+        members.retain(|trace| destination.holds_group || !trace.has(ChangeKind::Dead));
+        members.retain(|trace| !trace.has(ChangeKind::Expired));
+        members.sort_by_key(|trace| trace.first_receipt());
         let early = Early::in_group(history, destination, &members);
         findings.overtaking += early.allowed.len();
         for id in early.forbidden {
@@ -62,25 +62,25 @@ impl<'a> Early<'a> {
         let mut early = Self { may_overtake: !destination.keeps_order(), ..Self::default() };
 
         let mut transactions: HashMap<u64, Vec<&Traces<'a>>> = HashMap::new();
-        for of_it in members {
-            transactions.entry(of_it.message.transaction).or_default().push(of_it);
+        for trace in members {
+            transactions.entry(trace.message.transaction).or_default().push(trace);
         }
-        let place = |of_it: &Traces<'_>| Some(of_it.message.place);
+        let place = |trace: &Traces<'_>| Some(trace.message.place);
         for of_transaction in transactions.values() {
             early.find(of_transaction, place, place);
         }
 
-        let known_committed_at = |of_it: &Traces<'_>| {
-            let transaction = history.transactions.get(&of_it.message.transaction)?;
+        let known_committed_at = |trace: &Traces<'_>| {
+            let transaction = history.transactions.get(&trace.message.transaction)?;
             (transaction.ended == Ended::Committed).then_some(transaction.ended_at)
         };
-        early.find(members, known_committed_at, |of_it| Some(of_it.message.enqueued_at));
+        early.find(members, known_committed_at, |trace| Some(trace.message.enqueued_at));
 
-        let sequence = |of_it: &Traces<'_>| of_it.message.sequence;
+        let sequence = |trace: &Traces<'_>| trace.message.sequence;
         early.find(members, sequence, sequence);
 
         if destination.has_commit_order {
-            let committed_at = |of_it: &Traces<'_>| Some(committed_at(history, of_it));
+            let committed_at = |trace: &Traces<'_>| Some(committed_at(history, trace));
             early.find(members, committed_at, committed_at);
         }
         early
@@ -95,16 +95,16 @@ impl<'a> Early<'a> {
     ) {
         // Walking back from the last receipt, these are the ranks and places of the messages received later.
         let mut later: BTreeSet<(K, usize)> = BTreeSet::new();
-        for (place, of_it) in members.iter().enumerate().rev() {
-            let owed = bound(of_it).into_iter().flat_map(|bound| later.range(..(bound, 0)));
+        for (place, trace) in members.iter().enumerate().rev() {
+            let owed = bound(trace).into_iter().flat_map(|bound| later.range(..(bound, 0)));
             for &(_, passed) in owed {
-                if !(self.may_overtake && was_refused_before(members[passed], of_it)) {
-                    self.forbidden.insert(&of_it.message.message_id);
+                if !(self.may_overtake && was_refused_before(members[passed], trace)) {
+                    self.forbidden.insert(&trace.message.message_id);
                     break;
                 }
-                self.allowed.insert(&of_it.message.message_id);
+                self.allowed.insert(&trace.message.message_id);
             }
-            later.extend(rank(of_it).map(|rank| (rank, place)));
+            later.extend(rank(trace).map(|rank| (rank, place)));
         }
     }
 }
@@ -119,14 +119,14 @@ fn was_refused_before(passed: &Traces<'_>, early: &Traces<'_>) -> bool {
     })
 }
 
-fn committed_at(history: &History, of_it: &Traces<'_>) -> i64 {
-    history.bookings[&of_it.message.transaction]
+fn committed_at(history: &History, trace: &Traces<'_>) -> i64 {
+    history.bookings[&trace.message.transaction]
 }
 
 /// Counts the transactions that began before the previous one of their group had committed. Only these test commit order.
 fn n_contended(history: &History, mut members: Vec<&Traces<'_>>) -> usize {
-    members.sort_by_key(|of_it| committed_at(history, of_it));
-    members.dedup_by_key(|of_it| of_it.message.transaction);
+    members.sort_by_key(|trace| committed_at(history, trace));
+    members.dedup_by_key(|trace| trace.message.transaction);
     let overlaps =
         |pair: &&[&Traces<'_>]| pair[1].message.enqueued_at < committed_at(history, pair[0]);
     members.windows(2).filter(overlaps).count()

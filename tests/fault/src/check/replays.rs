@@ -1,4 +1,5 @@
-//! Whether a replay copied each of its messages once. A copy then counts as a message, so all other rules apply to it.
+//! Checks that a replay copied each of its messages once. A copy then counts as a message, so all
+//! other rules apply to it.
 //!
 //! A campaign replays whole transactions with new ids, and none of them twice.
 
@@ -42,20 +43,20 @@ pub(super) fn check(
 ) {
     let mut problems = Vec::new();
     let mut copied = HashSet::new();
-    for original in traces.values().filter_map(|of_it| of_it.original) {
+    for original in traces.values().filter_map(|trace| trace.original) {
         let id = original.message_id.as_str();
         if !copied.insert(id) {
             problems.push(format!("{id}: copied twice"));
         }
     }
     for replay in &history.replays {
-        for of_it in replay.originals.iter().filter_map(|id| traces.get(id.as_str())) {
-            let id = of_it.message.message_id.as_str();
-            let was_purged = of_it.had(ChangeKind::Purged, replay.until);
+        for trace in replay.originals.iter().filter_map(|id| traces.get(id.as_str())) {
+            let id = trace.message.message_id.as_str();
+            let was_purged = trace.had(ChangeKind::Purged, replay.until);
             let mut erasures = history.erasures.iter().filter(|it| it.from <= replay.until);
             if copied.contains(id) {
                 findings.replayed += 1;
-            } else if !was_purged && !erasures.any(|it| it.selects(of_it.message)) {
+            } else if !was_purged && !erasures.any(|it| it.selects(trace.message)) {
                 problems.push(format!("{id}: not copied, though its replay succeeded"));
             }
         }

@@ -1,4 +1,5 @@
-//! Whether each request had one message of a group where order is kept, and as many as it could take elsewhere.
+//! Checks how requests were filled: one message per group where order is guaranteed, and as many as
+//! fit elsewhere.
 //!
 //! No message of a campaign is large. So a request with fewer entries than its target takes has room for the next claimed message of each
 //! of its groups. The journal shows whether there was one.
@@ -64,8 +65,8 @@ fn groups_of<'t, 'a>(
 ) -> HashMap<&'a str, Vec<&'t Traces<'a>>> {
     let mut groups: HashMap<&str, Vec<_>> = HashMap::new();
     let known = request.message_ids.iter().filter_map(|id| traces.get(id.as_str()));
-    for of_it in known.filter(|of_it| !of_it.message.group.is_empty()) {
-        groups.entry(&of_it.message.group).or_default().push(of_it);
+    for trace in known.filter(|trace| !trace.message.group.is_empty()) {
+        groups.entry(&trace.message.group).or_default().push(trace);
     }
     groups
 }

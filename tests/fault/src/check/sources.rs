@@ -1,4 +1,5 @@
-//! Whether sources stayed apart: no message went out as another source's, and no row was changed for another source's message.
+//! Checks that sources stayed apart: no message went out as another source's, and no row was
+//! changed for another source's message.
 
 use std::collections::{HashMap, HashSet};
 
@@ -11,7 +12,7 @@ pub(super) fn check(
     findings: &mut Findings,
 ) {
     let (mut sources, mut n_uses) = (HashSet::new(), HashMap::<&str, usize>::new());
-    let committed = traces.iter().filter(|(_, of_it)| of_it.is_committed);
+    let committed = traces.iter().filter(|(_, trace)| trace.is_committed);
     for (source, id) in committed.map(|(id, _)| split_source(id)).filter(|it| !it.0.is_empty()) {
         sources.insert(source);
         *n_uses.entry(id).or_default() += 1;

@@ -1,10 +1,11 @@
-//! Each promise, broken by hand in a history that is whole otherwise: the checker finds it, and nothing else.
+//! Tests the checker. Each test breaks a promise in a valid history, and expects exactly that
+//! violation.
 
 mod cancels;
 mod expiry;
 mod groups;
+mod replays_and_erasures;
 mod sources;
-mod support;
 mod trials;
 
 use std::collections::HashMap;
@@ -13,7 +14,7 @@ use super::*;
 use crate::history::{Destination, Fault, Row, Transaction};
 
 /// Two messages of one group at a FIFO queue, each in its own transaction, both delivered.
-fn whole() -> History {
+fn valid_history() -> History {
     let destination =
         Destination { target: "orders.fifo".into(), is_fifo: true, ..Destination::default() };
     let transaction = |ended_at| Transaction { ended: Ended::Committed, ended_at };
@@ -28,7 +29,7 @@ fn whole() -> History {
         table: [row("a", "dispatched"), row("b", "dispatched")].into(),
         bookings: [(1, 105), (2, 205)].into(),
         deadlines: HashMap::new(),
-        pulse: Vec::new(),
+        heartbeats: Vec::new(),
         destinations: HashMap::from([("orders".to_owned(), destination)]),
         ..History::default()
     }
@@ -101,24 +102,24 @@ fn row(id: &str, status: &str) -> Row {
     Row { message_id: id.into(), status: status.into() }
 }
 
-/// What is not 0, after this was done to a history that is whole.
-fn found(breaks: impl FnOnce(&mut History)) -> Vec<(&'static str, usize)> {
-    let mut history = whole();
+/// Applies `breaks` to a valid history, and returns the violations that the checker finds.
+fn violations(breaks: impl FnOnce(&mut History)) -> Vec<(&'static str, usize)> {
+    let mut history = valid_history();
     breaks(&mut history);
     let findings = check(&history).unwrap();
     findings.violations().into_iter().filter(|(_, n)| *n > 0).collect()
 }
 
 #[test]
-fn a_whole_history_is_clean() {
-    assert!(found(|_| ()).is_empty());
-    let findings = check(&whole()).unwrap();
+fn a_valid_history_has_no_violations() {
+    assert!(violations(|_| ()).is_empty());
+    let findings = check(&valid_history()).unwrap();
     assert_eq!((findings.messages, findings.groups, findings.copies), (2, 1, 0));
 }
 
 #[test]
 fn a_committed_message_that_never_arrived_is_lost() {
-    let lost = found(|history| {
+    let lost = violations(|history| {
         history.receipts.pop();
         history.journal.truncate(2);
         history.table.pop();
@@ -128,16 +129,16 @@ fn a_committed_message_that_never_arrived_is_lost() {
 
 #[test]
 fn a_message_whose_payload_is_missing_is_lost_even_if_it_arrived() {
-    assert_eq!(found(|history| history.table[1] = row("b", "no_payload")), [("lost", 1)]);
+    assert_eq!(violations(|history| history.table[1] = row("b", "no_payload")), [("lost", 1)]);
 }
 
 #[test]
-fn a_transaction_whose_commit_was_not_answered_is_judged_by_its_business_row() {
+fn the_business_row_decides_whether_an_unconfirmed_commit_happened() {
     let unknown = |history: &mut History| {
         history.transactions.get_mut(&2).unwrap().ended = Ended::Unknown;
     };
-    assert!(found(unknown).is_empty());
-    let phantom = found(|history| {
+    assert!(violations(unknown).is_empty());
+    let phantom = violations(|history| {
         unknown(history);
         history.bookings.remove(&2);
     });
@@ -145,36 +146,36 @@ fn a_transaction_whose_commit_was_not_answered_is_judged_by_its_business_row() {
 }
 
 #[test]
-fn a_message_of_a_transaction_that_was_rolled_back_is_a_phantom_and_so_is_one_that_nobody_knows() {
-    let rolled_back = found(|history| {
+fn a_rolled_back_or_unknown_message_that_arrives_is_a_phantom() {
+    let rolled_back = violations(|history| {
         history.transactions.get_mut(&2).unwrap().ended = Ended::RolledBack;
         history.bookings.remove(&2);
     });
     assert_eq!(rolled_back, [("phantom", 1)]);
-    assert_eq!(found(|history| history.receipts.push(receipt("c", 500))), [("phantom", 1)]);
+    assert_eq!(violations(|history| history.receipts.push(receipt("c", 500))), [("phantom", 1)]);
 }
 
 #[test]
-fn another_body_group_or_deduplication_id_is_altered() {
+fn a_changed_body_group_or_deduplication_id_counts_as_altered() {
     for alter in [
         |receipt: &mut Receipt| receipt.digest = "another".into(),
         |receipt: &mut Receipt| receipt.group_id = "customer-8".into(),
         |receipt: &mut Receipt| receipt.deduplication_id = "another".into(),
     ] {
-        assert_eq!(found(|history| alter(&mut history.receipts[1])), [("altered", 1)]);
+        assert_eq!(violations(|history| alter(&mut history.receipts[1])), [("altered", 1)]);
     }
 }
 
 #[test]
-fn another_queue_is_misrouted() {
-    let misrouted = found(|history| history.receipts[1].target = "mail".into());
+fn a_message_at_the_wrong_queue_is_misrouted() {
+    let misrouted = violations(|history| history.receipts[1].target = "mail".into());
     assert_eq!(misrouted, [("misrouted", 1)]);
 }
 
 #[test]
-fn the_order_of_a_locked_group_is_that_of_its_transactions() {
-    // Even where the earlier one's commit was answered late.
-    let reordered = found(|history| {
+fn a_group_must_arrive_in_the_order_in_which_producers_locked_it() {
+    // The lock decides the order, even if the first COMMIT's response came late.
+    let reordered = violations(|history| {
         history.transactions.get_mut(&1).unwrap().ended_at = 10_000;
         history.receipts.swap(0, 1);
     });
@@ -182,21 +183,21 @@ fn the_order_of_a_locked_group_is_that_of_its_transactions() {
 }
 
 #[test]
-fn without_a_lock_only_what_was_committed_before_comes_before() {
+fn without_a_lock_only_transactions_that_do_not_overlap_are_ordered() {
     let swapped = |first_ended_at: i64| {
-        found(|history| {
+        violations(|history| {
             history.messages.iter_mut().for_each(|message| message.sequence = None);
             history.transactions.get_mut(&1).unwrap().ended_at = first_ended_at;
             history.receipts.swap(0, 1);
         })
     };
     assert_eq!(swapped(199), [("reordered", 1)]);
-    assert!(swapped(201).is_empty(), "the one exception");
+    assert!(swapped(201).is_empty(), "overlapping transactions have no order");
 }
 
 #[test]
-fn within_one_transaction_order_is_that_of_the_inserts() {
-    let reordered = found(|history| {
+fn messages_of_one_transaction_must_arrive_in_insert_order() {
+    let reordered = violations(|history| {
         history.messages[1] = Message { place: 1, ..message("b", 1, 100) };
         history.messages.iter_mut().for_each(|message| message.sequence = None);
         history.receipts.swap(0, 1);
@@ -207,7 +208,7 @@ fn within_one_transaction_order_is_that_of_the_inserts() {
 #[test]
 fn a_message_that_was_dead_may_be_late_unless_it_holds_its_group() {
     let redriven = |holds_group: bool| {
-        found(|history| {
+        violations(|history| {
             history.destinations.get_mut("orders").unwrap().holds_group = holds_group;
             history.messages[0].is_poison = true;
             history.journal.insert(1, change("a", 260, ChangeKind::Dead, "relay_1"));
@@ -220,9 +221,10 @@ fn a_message_that_was_dead_may_be_late_unless_it_holds_its_group() {
     assert_eq!(redriven(true), [("reordered", 1)]);
 }
 
-/// The message arrives again, and this lies between.
+/// Delivers `a` twice, with that fault and those claims. Returns the number of unexplained
+/// duplicates.
 fn copied(answered: bool, fault: Option<(&str, &str, i64, i64)>, claims: &[(i64, &str)]) -> usize {
-    let mut history = whole();
+    let mut history = valid_history();
     history.receipts[0].is_answered = answered;
     history.receipts.push(Receipt { sender: "relay_2".into(), ..receipt("a", 900) });
     history.journal.retain(|change| change.message_id == "b");
@@ -231,8 +233,8 @@ fn copied(answered: bool, fault: Option<(&str, &str, i64, i64)>, claims: &[(i64,
         history.journal.push(change("a", *at, ChangeKind::Claimed, who));
     }
     history.journal.push(change("a", 950, ChangeKind::Dispatched, "relay_2"));
-    if let Some((kind, whom, from, until)) = fault {
-        history.faults.push(Fault { kind: kind.into(), whom: whom.into(), from, until });
+    if let Some((kind, victim, from, until)) = fault {
+        history.faults.push(Fault { kind: kind.into(), victim: victim.into(), from, until });
     }
     let findings = check(&history).unwrap();
     assert_eq!(findings.copies, 1);
@@ -241,7 +243,7 @@ fn copied(answered: bool, fault: Option<(&str, &str, i64, i64)>, claims: &[(i64,
 }
 
 #[test]
-fn a_copy_is_explained_by_what_befell_its_sender_in_between_and_by_nothing_else() {
+fn a_fault_explains_a_duplicate_only_if_it_hit_a_sender_between_the_arrivals() {
     let again = &[(800, "relay_2")][..];
     assert_eq!(copied(true, None, again), 1);
     assert_eq!(copied(false, None, again), 0, "the first was not answered");
@@ -255,10 +257,10 @@ fn a_copy_is_explained_by_what_befell_its_sender_in_between_and_by_nothing_else(
 }
 
 #[test]
-fn what_was_accepted_just_before_its_senders_end_may_stay_without_a_mark() {
+fn a_message_accepted_just_before_the_deadline_or_lease_end_may_stay_unmarked() {
     const S: i64 = 1_000_000;
     let unexplained_with = |deadline, lease_ended, warnings: &[(i64, &str)]| {
-        let mut history = whole();
+        let mut history = valid_history();
         let warnings = warnings.iter().map(|&(at, text)| (at, text.to_owned()));
         history.warnings.insert("relay_1".into(), warnings.collect());
         history.receipts[0].at = 5 * S;
@@ -293,10 +295,10 @@ fn what_was_accepted_just_before_its_senders_end_may_stay_without_a_mark() {
 }
 
 #[test]
-fn the_copies_that_a_fault_explains_use_up_its_report() {
+fn duplicates_that_a_fault_explains_count_against_the_reported_unmarked_messages() {
     const S: i64 = 1_000_000;
     let unexplained = |n_reported: usize| {
-        let mut history = whole();
+        let mut history = valid_history();
         history.receipts.clear();
         history.journal.clear();
         for (id, at) in [("a", S), ("b", 8 * S)] {
@@ -307,8 +309,8 @@ fn the_copies_that_a_fault_explains_use_up_its_report() {
             history.receipts.push(Receipt { sender: "relay_2".into(), ..receipt(id, 21 * S) });
             history.journal.push(change(id, 20 * S, ChangeKind::Claimed, "relay_2"));
         }
-        let (kind, whom) = ("database_silent".into(), "relay_1".into());
-        history.faults.push(Fault { kind, whom, from: 8 * S, until: 18 * S });
+        let (kind, victim) = ("database_silent".into(), "relay_1".into());
+        history.faults.push(Fault { kind, victim, from: 8 * S, until: 18 * S });
         let report =
             format!(r#""run failed" "timeout" "...; {n_reported} messages are not marked""#);
         history.warnings.insert("relay_1".into(), vec![(18 * S, report)]);
@@ -317,17 +319,19 @@ fn the_copies_that_a_fault_explains_use_up_its_report() {
     assert_eq!([1, 2].map(unexplained), [1, 0]);
 }
 
-/// Nobody may have had anything to write: a pause of the relays that is their own explains nothing.
+/// Only a gap between heartbeats counts. Relays that merely did nothing for a while explain no
+/// duplicate.
 #[test]
-fn a_machine_that_stood_still_explains_the_copies_of_what_was_not_marked_yet() {
+fn a_suspended_machine_explains_duplicates_of_unmarked_messages() {
     const S: i64 = 1_000_000;
     let unexplained = |stood_still: std::ops::Range<i64>| {
-        let mut history = whole();
+        let mut history = valid_history();
         history.receipts.push(Receipt { sender: "relay_2".into(), ..receipt("a", 62 * S) });
         let again = change("a", 61 * S, ChangeKind::Claimed, "relay_2");
         let marked = change("a", 63 * S, ChangeKind::Dispatched, "relay_2");
         history.journal.splice(1..2, [again, marked]);
-        history.pulse = (0..70).filter(|at| !stood_still.contains(at)).map(|at| at * S).collect();
+        history.heartbeats =
+            (0..70).filter(|at| !stood_still.contains(at)).map(|at| at * S).collect();
         let findings = check(&history).unwrap();
         (findings.copies_unexplained, findings.standstills)
     };
@@ -337,29 +341,29 @@ fn a_machine_that_stood_still_explains_the_copies_of_what_was_not_marked_yet() {
     assert_eq!(unexplained(0..0), (1, 0));
 }
 
-/// It would have been marked by then: whatever comes later is no excuse.
+/// The relay should have marked the message before the fault began.
 #[test]
-fn a_fault_that_began_long_after_the_acceptance_explains_no_copy() {
+fn a_fault_that_began_long_after_the_acceptance_explains_no_duplicate() {
     const S: i64 = 1_000_000;
     let unexplained = |from| {
-        let mut history = whole();
+        let mut history = valid_history();
         history.receipts.push(Receipt { sender: "relay_2".into(), ..receipt("a", 12 * S) });
         let again = change("a", 11 * S, ChangeKind::Claimed, "relay_2");
         let marked = change("a", 13 * S, ChangeKind::Dispatched, "relay_2");
         history.journal.splice(1..2, [again, marked]);
-        let (kind, whom) = ("killed".into(), "relay_1".into());
-        history.faults.push(Fault { kind, whom, from, until: i64::MAX });
+        let (kind, victim) = ("killed".into(), "relay_1".into());
+        history.faults.push(Fault { kind, victim, from, until: i64::MAX });
         check(&history).unwrap().copies_unexplained
     };
     assert_eq!((unexplained(2 * S), unexplained(5 * S)), (0, 1));
 }
 
-/// A slow machine does that without any fault.
+/// This happens on a slow machine without any fault.
 #[test]
-fn a_copy_is_explained_if_its_sender_gave_up_near_its_own_end_and_not_earlier() {
+fn a_timeout_explains_a_duplicate_only_near_the_deadline_or_lease_end() {
     const S: i64 = 1_000_000;
     let unexplained = |given_up: Change, deadline: Option<i64>| {
-        let mut history = whole();
+        let mut history = valid_history();
         history.receipts.push(Receipt { sender: "relay_2".into(), ..receipt("a", 9 * S) });
         let again = change("a", 8 * S, ChangeKind::Claimed, "relay_2");
         let marked = change("a", 10 * S, ChangeKind::Dispatched, "relay_2");
@@ -386,7 +390,7 @@ fn a_copy_is_explained_if_its_sender_gave_up_near_its_own_end_and_not_earlier() 
 /// The message is accepted from `relay_2`, and also at `at` from `relay_1`, which claimed it at the start.
 fn unexplained_late(at: i64, gave_up: Option<&str>, fault: (&str, &str, i64, i64)) -> usize {
     const S: i64 = 1_000_000;
-    let mut history = whole();
+    let mut history = valid_history();
     history.receipts[0].at = at * S;
     history.receipts.push(Receipt { sender: "relay_2".into(), ..receipt("a", 12 * S) });
     history.receipts.sort_by_key(|receipt| receipt.at);
@@ -399,15 +403,15 @@ fn unexplained_late(at: i64, gave_up: Option<&str>, fault: (&str, &str, i64, i64
     let again = change("a", claimed_at, ChangeKind::Claimed, "relay_2");
     let marked = change("a", 12 * S + S / 4, ChangeKind::Dispatched, "relay_2");
     history.journal.splice(1..2, gave_up.into_iter().chain([again, marked]));
-    let (kind, whom, from, until) = fault;
+    let (kind, victim, from, until) = fault;
     let (from, until) = (from * S, until * S - 1);
-    history.faults.push(Fault { kind: kind.into(), whom: whom.into(), from, until });
+    history.faults.push(Fault { kind: kind.into(), victim: victim.into(), from, until });
     check(&history).unwrap().copies_unexplained
 }
 
 #[test]
-fn a_request_that_the_network_held_past_its_timeout_explains_a_copy() {
-    let silence = |whom, from, until| ("endpoint_silent", whom, from, until);
+fn a_request_that_the_network_held_past_its_timeout_explains_a_duplicate() {
+    let silence = |victim, from, until| ("endpoint_silent", victim, from, until);
     let timeout = Some("timeout");
     assert_eq!(unexplained_late(13, timeout, silence("relay_1", 1, 13)), 0);
     assert_eq!(unexplained_late(13, timeout, silence("relay_3", 1, 13)), 1);
@@ -418,60 +422,65 @@ fn a_request_that_the_network_held_past_its_timeout_explains_a_copy() {
 }
 
 #[test]
-fn a_request_that_was_frozen_with_its_sender_explains_a_copy() {
+fn a_request_that_was_frozen_with_its_sender_explains_a_duplicate() {
     let freeze = |from, until| ("stalled_past_lease", "relay_1", from, until);
     assert_eq!(unexplained_late(11, None, freeze(1, 11)), 0);
     assert_eq!(unexplained_late(11, None, freeze(1, 9)), 1, "sent long after it resumed");
 }
 
 #[test]
-fn a_copy_of_what_was_claimed_after_it_was_dispatched_is_never_explained() {
-    let mut history = whole();
+fn no_fault_explains_a_duplicate_from_claiming_a_dispatched_message() {
+    let mut history = valid_history();
     history.receipts.push(Receipt { sender: "relay_2".into(), ..receipt("a", 900) });
     history.journal.push(change("a", 800, ChangeKind::Claimed, "relay_2"));
-    history.faults.push(Fault { kind: "restarted".into(), whom: "*".into(), from: 0, until: 9000 });
+    history.faults.push(Fault {
+        kind: "restarted".into(),
+        victim: "*".into(),
+        from: 0,
+        until: 9000,
+    });
     assert_eq!(check(&history).unwrap().copies_unexplained, 1);
 }
 
 #[test]
-fn a_claim_of_what_is_held_and_a_mark_by_who_does_not_hold_are_stale() {
+fn claiming_a_leased_row_or_marking_without_the_lease_is_a_stale_mark() {
     let stale = [("stale_marks", 1)];
     let stolen = Change { was_leased: true, ..change("a", 320, ChangeKind::Claimed, "relay_1") };
-    assert_eq!(found(|history| history.journal.insert(1, stolen)), stale);
+    assert_eq!(violations(|history| history.journal.insert(1, stolen)), stale);
     for kind in [ChangeKind::Dispatched, ChangeKind::Changed] {
         let by_another = change("b", 350, kind, "relay_2");
-        assert_eq!(found(|history| history.journal.insert(3, by_another)), stale, "{kind:?}");
+        assert_eq!(violations(|history| history.journal.insert(3, by_another)), stale, "{kind:?}");
     }
     let retried = Change { is_leased: false, ..change("a", 320, ChangeKind::Changed, "relay_1") };
     assert_eq!(
-        found(|history| history.journal.insert(1, retried)),
+        violations(|history| history.journal.insert(1, retried)),
         stale,
-        "given back, then marked"
+        "released, then marked"
     );
 }
 
 #[test]
-fn dispatched_before_it_was_accepted_is_a_false_mark() {
-    assert_eq!(found(|history| history.journal[1].at = 299), [("stale_marks", 1)]);
-    let another_id = found(|history| history.journal[1].broker_message_id = "broker b".into());
+fn marking_a_message_dispatched_before_its_acceptance_is_a_stale_mark() {
+    assert_eq!(violations(|history| history.journal[1].at = 299), [("stale_marks", 1)]);
+    let another_id = violations(|history| history.journal[1].broker_message_id = "broker b".into());
     assert_eq!(another_id, [("stale_marks", 1)]);
 }
 
 #[test]
-fn what_still_waits_is_stuck() {
-    assert_eq!(found(|history| history.table[1] = row("b", "claimed")), [("stuck", 1)]);
+fn a_message_that_is_still_claimed_at_the_end_is_stuck() {
+    assert_eq!(violations(|history| history.table[1] = row("b", "claimed")), [("stuck", 1)]);
 }
 
 #[test]
-fn a_row_that_vanished_before_it_was_dispatched_was_purged() {
+fn deleting_an_undispatched_row_is_a_violation() {
     let vanished = change("a", 500, ChangeKind::Vanished, "purge");
-    assert_eq!(found(|history| history.journal.push(vanished)), [("purged_undispatched", 1)]);
+    assert_eq!(violations(|history| history.journal.push(vanished)), [("purged_undispatched", 1)]);
 }
 
 #[test]
-fn only_poison_may_die() {
+fn only_a_poison_message_may_be_marked_dead() {
     let dead = |is_poison: bool| {
-        found(|history| {
+        violations(|history| {
             history.messages[1].is_poison = is_poison;
             history.journal[3].kind = ChangeKind::Dead;
             history.receipts.pop();
@@ -483,8 +492,8 @@ fn only_poison_may_die() {
 }
 
 #[test]
-fn what_was_redriven_may_not_die_again_for_the_endpoint_takes_it_now() {
-    let dead_again = found(|history| {
+fn a_redriven_message_may_not_be_marked_dead_again() {
+    let dead_again = violations(|history| {
         history.messages[1].is_poison = true;
         let dies = |at| Change { is_leased: false, ..change("b", at, ChangeKind::Dead, "relay_1") };
         let again = [
@@ -502,7 +511,7 @@ fn what_was_redriven_may_not_die_again_for_the_endpoint_takes_it_now() {
 
 #[test]
 fn a_history_that_contradicts_itself_is_refused() {
-    let mut history = whole();
+    let mut history = valid_history();
     history.bookings.remove(&1);
     assert!(check(&history).unwrap_err().to_string().contains("transaction 1"));
 }

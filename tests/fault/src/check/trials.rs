@@ -1,4 +1,5 @@
-//! Whether relays followed the host name after a switchover, and whether a staging copy changed the original's objects.
+//! Checks that relays followed the host name after a switchover, and that no staging copy changed
+//! the original's objects.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,8 @@
 //! The relays' own reports of marks that timed out.
 //!
-//! A campaign overloads a small machine, so the database may answer too late without any fault. The relay then logs how many messages it
-//! may have left for a second send. A report explains at most that many copies, all from the invocation that it ends.
+//! A campaign overloads a small machine, so the database may respond too late without any fault.
+//! The relay then logs how many messages it could not mark. Such a report explains at most that
+//! many duplicates, all from the same invocation.
 
 use std::collections::HashMap;
 

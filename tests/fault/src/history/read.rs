@@ -7,8 +7,8 @@ use std::path::Path;
 use anyhow::{Context, bail, ensure};
 
 use super::{
-    Cancel, CancelOutcome, Change, ChangeKind, Destination, Ended, Erasure, Fault, History,
-    Listing, Message, Probe, Receipt, Replay, ReplayedRow, Request, Row, Span, Switchover,
+    Cancel, CancelOutcome, Change, ChangeKind, Destination, Ended, Erasure, Fault, HealthCheck,
+    History, Listing, Message, Receipt, Replay, ReplayedRow, Request, Row, Span, Switchover,
     Transaction,
 };
 
@@ -25,7 +25,7 @@ impl<'a> Fields<'a> {
     }
 
     fn text(&mut self) -> anyhow::Result<&'a str> {
-        self.rest.next().with_context(|| format!("line breaks off: {:?}", self.line))
+        self.rest.next().with_context(|| format!("line is too short: {:?}", self.line))
     }
 
     fn owned(&mut self) -> anyhow::Result<String> {
@@ -39,7 +39,7 @@ impl<'a> Fields<'a> {
     fn number<T: std::str::FromStr>(&mut self) -> anyhow::Result<T> {
         let text = self.text()?;
         let number = text.parse().ok();
-        number.with_context(|| format!("{text:?} is no number, in {:?}", self.line))
+        number.with_context(|| format!("{text:?} is not a number, in {:?}", self.line))
     }
 
     fn flag(&mut self) -> anyhow::Result<bool> {
@@ -93,7 +93,7 @@ fn read_producers(directory: &Path, history: &mut History) -> anyhow::Result<()>
             "rolled_back" => Ended::RolledBack,
             "broken_off" => Ended::BrokenOff,
             "unknown" => Ended::Unknown,
-            other => bail!("{other:?} is no end of a transaction"),
+            other => bail!("{other:?} is not a transaction outcome"),
         };
         history.transactions.insert(number, Transaction { ended, ended_at: f.number()? });
         Ok(())
@@ -104,7 +104,7 @@ fn read_producers(directory: &Path, history: &mut History) -> anyhow::Result<()>
             "cancelled" => CancelOutcome::Cancelled,
             "too_late" => CancelOutcome::TooLate,
             "not_found" => CancelOutcome::NotFound,
-            other => bail!("{other:?} is no outcome of a cancel"),
+            other => bail!("{other:?} is not a cancel outcome"),
         };
         history.cancels.push(Cancel { message_id, transaction, outcome });
         Ok(())
@@ -143,8 +143,8 @@ fn read_support(directory: &Path, history: &mut History) -> anyhow::Result<()> {
         Ok(())
     })?;
     each(directory, "erasures.tsv", |f| {
-        let (whose, from, until) = (f.owned()?, f.number()?, f.number()?);
-        history.erasures.push(Erasure { whose, from, until, is_done: f.flag()? });
+        let (selector, from, until) = (f.owned()?, f.number()?, f.number()?);
+        history.erasures.push(Erasure { selector, from, until, is_done: f.flag()? });
         Ok(())
     })
 }
@@ -180,8 +180,8 @@ fn read_endpoint(directory: &Path, history: &mut History) -> anyhow::Result<()> 
 
 fn read_machine(directory: &Path, history: &mut History) -> anyhow::Result<()> {
     each(directory, "faults.tsv", |f| {
-        let (kind, whom) = (f.owned()?, f.owned()?);
-        history.faults.push(Fault { kind, whom, from: f.number()?, until: f.number()? });
+        let (kind, victim) = (f.owned()?, f.owned()?);
+        history.faults.push(Fault { kind, victim, from: f.number()?, until: f.number()? });
         Ok(())
     })?;
     each(directory, "deadlines.tsv", |f| {
@@ -195,18 +195,18 @@ fn read_machine(directory: &Path, history: &mut History) -> anyhow::Result<()> {
         Ok(())
     })?;
     each(directory, "pulse.tsv", |f| {
-        history.pulse.push(f.number()?);
+        history.heartbeats.push(f.number()?);
         Ok(())
     })
 }
 
 fn read_trials(directory: &Path, history: &mut History) -> anyhow::Result<()> {
-    for (name, probes) in
+    for (name, checks) in
         [("statuses.tsv", &mut history.statuses), ("readiness.tsv", &mut history.readiness)]
     {
         each(directory, name, |f| {
             let (outbox, from, until) = (f.owned()?, f.number()?, f.number()?);
-            probes.push(Probe { outbox, from, until, has_passed: f.flag()? });
+            checks.push(HealthCheck { outbox, from, until, has_passed: f.flag()? });
             Ok(())
         })?;
     }
@@ -271,7 +271,7 @@ fn change_kind(text: &str) -> anyhow::Result<ChangeKind> {
         "purged" => ChangeKind::Purged,
         "discarded" => ChangeKind::Discarded,
         "vanished" => ChangeKind::Vanished,
-        other => bail!("{other:?} is no change"),
+        other => bail!("{other:?} is not a kind of change"),
     })
 }
 

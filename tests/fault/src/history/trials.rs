@@ -2,12 +2,13 @@
 
 /// An answer of `outbox status` (`statuses.tsv`) or of `/readyz` (`readiness.tsv`): its fields in their order.
 #[derive(Clone, Debug)]
-pub struct Probe {
-    /// The outbox that it is about. For those of the round, that is the source, or nothing.
+pub struct HealthCheck {
+    /// The outbox that was checked: a source's name, a trial's schema, or empty for a single
+    /// outbox.
     pub outbox: String,
-    /// When it was asked.
+    /// When the check started.
     pub from: i64,
-    /// When it had answered.
+    /// When the check ended.
     pub until: i64,
     /// Whether the answer was "healthy" or "ready".
     pub has_passed: bool,

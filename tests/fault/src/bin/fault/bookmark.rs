@@ -1,7 +1,8 @@
-//! Counts how often the bookmark comes and goes in a round, and makes sure that it does.
+//! Makes sure that the bookmark is started and ended repeatedly during a phase, and counts both.
 //!
-//! Relays start and end it as long transactions come and go. If they leave it as it is for too long, the campaign takes the same
-//! steps itself. That is no fault, and excuses nothing.
+//! Relays do this themselves as long transactions begin and end. If the bookmark's state stays the
+//! same for too long, the campaign toggles it. That doesn't count as a fault, so it can't explain a
+//! duplicate.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,13 +26,13 @@ pub(crate) fn n_errors(log: &str) -> usize {
         .sum()
 }
 
-/// Returns the counts once there is enough.
-pub(crate) async fn come_and_go(world: Arc<World>) -> Value {
+/// Runs until the load stops, and returns the counts.
+pub(crate) async fn keep_toggling(world: Arc<World>) -> Value {
     let mut rng = world.rng("bookmark");
     let mut counts =
         json!({ "started": 0, "ended": 0, "started_by_relays": 0, "ended_by_relays": 0 });
     let mut states: HashMap<String, (bool, Instant)> = HashMap::new();
-    while !world.enough.is_cancelled() {
+    while !world.stop_load.is_cancelled() {
         let found = world
             .outboxes
             .query_each(&world.cluster, "SELECT is_in_use FROM outbox.bookmark_state");

@@ -1,4 +1,4 @@
-//! The endpoint: it accepts, and fails in every way that it knows.
+//! The campaign's stand-in for AWS. It records requests, and fails some of them at random.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -14,7 +14,7 @@ use crate::local::Local;
 use crate::log::{Log, digest, flag, now};
 use crate::outbox::qualified;
 
-/// What every poisonous body holds.
+/// The text that identifies a poison message's body.
 pub(crate) const POISON: &str = "\"poison\": true";
 
 /// What the body of a source's message starts with, before the source's name.
@@ -23,32 +23,33 @@ pub(crate) const FROM_SOURCE: &str = "{\"source\": \"";
 /// The attribute in which the relay names the source.
 const SOURCE: &str = "outbox_source";
 
-/// How poison is refused: by a queue or topic, and by a bus.
+/// The error codes for a poison message: from a queue or topic, and from a bus.
 const POISON_CODES: [&str; 2] = ["InvalidMessageContents", "InvalidInputException"];
 
-/// A request that is never answered takes a place in flight until the relay's time-out, so there are few at once.
+/// A hanging request occupies one of the relay's request slots until it times out, so keep them
+/// rare.
 const BETWEEN_UNANSWERED: Duration = Duration::from_secs(4);
 
-/// Who takes the messages, and what the operator tells the endpoint.
+/// The service that receives the messages, and the controls for its failures.
 pub(crate) struct Broker {
-    pub(crate) taker: Taker,
-    pub(crate) moods: Arc<Moods>,
+    pub(crate) backend: Backend,
+    pub(crate) responder: Arc<Responder>,
 }
 
-/// The scripted endpoint, or `LocalStack`, which fails only where something befalls it on the way.
-pub(crate) enum Taker {
+/// The scripted endpoint, or `LocalStack`, which fails only through network faults.
+pub(crate) enum Backend {
     Endpoint(Endpoint),
     Local(Local),
 }
 
-/// What it answers by.
+/// Decides how the scripted endpoint responds.
 #[derive(Default)]
-pub(crate) struct Moods {
-    /// Whether it still fails by itself.
-    is_calm: AtomicBool,
-    /// Poisonous messages that it takes from now on.
+pub(crate) struct Responder {
+    /// Whether random failures are turned off.
+    is_reliable: AtomicBool,
+    /// The ids of poison messages that it now accepts.
     cured: Mutex<HashSet<String>>,
-    /// Targets that are down, until when.
+    /// The targets that are down, and when each recovers.
     down: Mutex<HashMap<String, Instant>>,
     last_unanswered: Mutex<Option<Instant>>,
     pub(crate) n_accepted: AtomicUsize,
@@ -57,62 +58,64 @@ pub(crate) struct Moods {
 impl Broker {
     pub(crate) fn scripted(seed: u64, log: Arc<Log>) -> Self {
         let endpoint = Endpoint::start();
-        let moods = Arc::new(Moods::default());
-        let (asked, told) = (Arc::clone(&moods), Arc::clone(&moods));
+        let responder = Arc::new(Responder::default());
+        let (answering, recording) = (Arc::clone(&responder), Arc::clone(&responder));
         let rng = Mutex::new(Rng::with_seed(seed));
         endpoint.answer_always(move |request| {
-            asked.answer(
+            answering.answer(
                 &as_enqueued(request),
                 &mut rng.lock().unwrap_or_else(PoisonError::into_inner),
             )
         });
-        endpoint.tell(move |request, answer| told.note(&as_enqueued(request), answer, &log));
-        Self { taker: Taker::Endpoint(endpoint), moods }
+        endpoint.tell(move |request, answer| recording.record(&as_enqueued(request), answer, &log));
+        Self { backend: Backend::Endpoint(endpoint), responder }
     }
 
     pub(crate) async fn local(destinations: &[Destination]) -> Self {
-        Self { taker: Taker::Local(Local::start(destinations).await), moods: Arc::default() }
+        Self {
+            backend: Backend::Local(Local::start(destinations).await),
+            responder: Arc::default(),
+        }
     }
 
-    /// Where it listens.
     pub(crate) fn url(&self) -> String {
-        match &self.taker {
-            Taker::Endpoint(endpoint) => endpoint.url().to_owned(),
-            Taker::Local(_) => outbox_tests::Queue::endpoint_url(),
+        match &self.backend {
+            Backend::Endpoint(endpoint) => endpoint.url().to_owned(),
+            Backend::Local(_) => outbox_tests::Queue::endpoint_url(),
         }
     }
 
     /// The URL or ARN of a destination, for that source.
     pub(crate) fn target(&self, destination: &Destination, source: &str) -> String {
-        match (&self.taker, destination.kind) {
-            (Taker::Local(local), _) => local.url(destination),
-            (Taker::Endpoint(endpoint), Kind::Queue) => {
+        match (&self.backend, destination.kind) {
+            (Backend::Local(local), _) => local.url(destination),
+            (Backend::Endpoint(endpoint), Kind::Queue) => {
                 endpoint.queue_url(&destination.target(source))
             }
-            (Taker::Endpoint(endpoint), Kind::Topic) => {
+            (Backend::Endpoint(endpoint), Kind::Topic) => {
                 endpoint.topic_arn(&destination.target(source))
             }
-            (Taker::Endpoint(endpoint), Kind::Bus) => {
+            (Backend::Endpoint(endpoint), Kind::Bus) => {
                 endpoint.custom_bus_arn(&destination.target(source))
             }
         }
     }
 
-    /// Whether it can refuse what the campaign calls poison.
-    pub(crate) fn knows_poison(&self) -> bool {
-        matches!(self.taker, Taker::Endpoint(_))
+    /// Only the scripted endpoint rejects the campaign's poison messages.
+    pub(crate) fn rejects_poison(&self) -> bool {
+        matches!(self.backend, Backend::Endpoint(_))
     }
 }
 
-impl Moods {
-    /// From now on nothing fails but poison.
-    pub(crate) fn calm(&self) {
-        self.is_calm.store(true, Ordering::Relaxed);
+impl Responder {
+    /// Turns random failures off. Poison messages are still rejected.
+    pub(crate) fn stop_failing(&self) {
+        self.is_reliable.store(true, Ordering::Relaxed);
     }
 
-    /// It fails again.
-    pub(crate) fn rouse(&self) {
-        self.is_calm.store(false, Ordering::Relaxed);
+    /// Turns random failures on again.
+    pub(crate) fn resume_failing(&self) {
+        self.is_reliable.store(false, Ordering::Relaxed);
     }
 
     pub(crate) fn cure(&self, message_id: String) {
@@ -147,14 +150,14 @@ impl Moods {
             );
         }
         drop(cured);
-        if self.is_calm.load(Ordering::Relaxed) {
+        if self.is_reliable.load(Ordering::Relaxed) {
             return Answer::Accept;
         }
-        self.mood(request, rng)
+        self.random_answer(request, rng)
     }
 
-    /// Nine requests of a hundred go wrong.
-    fn mood(&self, request: &Request, rng: &mut Rng) -> Answer {
+    /// Fails or delays about 9% of the requests.
+    fn random_answer(&self, request: &Request, rng: &mut Rng) -> Answer {
         let slow = |rng: &mut Rng| Duration::from_millis(rng.u64(50..1500));
         match rng.u32(..10_000) {
             0..100 => Answer::error(403, "RequestThrottled", "too fast"),
@@ -195,24 +198,31 @@ impl Moods {
         may
     }
 
-    /// Writes down the request, what is accepted, and what went wrong.
-    fn note(&self, request: &Request, answer: &Answer, log: &Log) {
+    /// Records the request, its accepted entries and any fault in the history.
+    fn record(&self, request: &Request, answer: &Answer, log: &Log) {
         let at = now();
-        let whom = &request.access_key;
+        let victim = &request.access_key;
         let is_answered = |id: &str| match answer {
             Answer::Accept | Answer::Fail(_) | Answer::After(..) => true,
-            // Its results match the entries only by position, so a shorter list answers for none of them.
+            // A bus's results match the entries only by position, so a shorter list confirms none
+            // of them.
             Answer::Omit(ids) if request.target.contains(":event-busv2/") => ids.is_empty(),
             Answer::Omit(ids) => !ids.contains(id),
             _ => false,
         };
         if let Some(kind) = kind_of(answer) {
-            log.fault(kind, whom, at, at);
+            log.fault(kind, victim, at, at);
         }
         let all: Vec<_> = request.entries.iter().map(id_of).collect();
         let refused = request.entries.iter().filter(|entry| !answer.accepts(&entry.id));
         let refused: Vec<_> = refused.map(id_of).collect();
-        log.request(&[&at, &last_part(&request.target), whom, &all.join(" "), &refused.join(" ")]);
+        log.request(&[
+            &at,
+            &last_part(&request.target),
+            victim,
+            &all.join(" "),
+            &refused.join(" "),
+        ]);
         for entry in request.entries.iter().filter(|entry| answer.accepts(&entry.id)) {
             self.n_accepted.fetch_add(1, Ordering::Relaxed);
             let attributes = entry
@@ -228,7 +238,7 @@ impl Moods {
                 &entry.group_id.as_deref().unwrap_or_default(),
                 &entry.deduplication_id.as_deref().unwrap_or_default(),
                 &digest(&entry.body, attributes),
-                whom,
+                victim,
                 &entry.broker_message_id,
                 &flag(is_answered(&entry.id)),
                 &entry.attribute(SOURCE),
@@ -243,7 +253,7 @@ fn id_of(entry: &Received) -> String {
     qualified(source.unwrap_or_default(), entry.message_id())
 }
 
-/// Fails each entry by the toss of a coin.
+/// Fails each entry with a probability of 50%.
 fn fail_some(request: &Request, rng: &mut Rng) -> Answer {
     let failing: Vec<&str> = request.ids().into_iter().filter(|_| rng.bool()).collect();
     Answer::fail(failing, ["InternalError", "ServiceUnavailable"][rng.usize(..2)])
@@ -255,7 +265,8 @@ fn repeats_a_group(request: &Request) -> bool {
     request.entries.iter().filter_map(|entry| entry.group_id.as_ref()).any(|id| !seen.insert(id))
 }
 
-/// What the fault is called. Poison is no fault of the endpoint, and an outage is written down as one, not for each request.
+/// The fault's name in the history. Rejecting a poison message is not a fault, and an outage is
+/// recorded once instead of for each request.
 fn kind_of(answer: &Answer) -> Option<&'static str> {
     match answer {
         Answer::Error { status: 403, .. } => Some("throttled"),

@@ -1,4 +1,4 @@
-//! A producer that changes its mind: it cancels the messages that the relays are about to claim, or have just claimed.
+//! A producer that cancels messages which the relays are about to claim, or have just claimed.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -20,12 +20,12 @@ const AT_THE_FRONT: &str = "
     LIMIT 3";
 
 /// With sources, it moves on to another one after this many transactions.
-const IN_ONE_SOURCE: usize = 20;
+const TRANSACTIONS_PER_SOURCE: usize = 20;
 
-/// Cancels until there is enough, with new connections after each fault that hits it.
+/// Cancels messages until the load stops. It reconnects after each fault that hits it.
 pub(crate) async fn cancel(world: Arc<World>) {
     let mut rng = world.rng("canceller");
-    while !world.enough.is_cancelled() {
+    while !world.stop_load.is_cancelled() {
         _ = cancel_while_connected(&world, &mut rng).await;
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -35,8 +35,8 @@ async fn cancel_while_connected(world: &World, rng: &mut Rng) -> anyhow::Result<
     let outbox = world.outboxes.any(rng);
     let observer = world.cluster.superuser_in(outbox.database).await?;
     let producer = world.cluster.connect("producer", outbox.database).await?;
-    let n_transactions = if world.has_sources { IN_ONE_SOURCE } else { usize::MAX };
-    for _ in (0..n_transactions).take_while(|_| !world.enough.is_cancelled()) {
+    let n_transactions = if world.has_sources { TRANSACTIONS_PER_SOURCE } else { usize::MAX };
+    for _ in (0..n_transactions).take_while(|_| !world.stop_load.is_cancelled()) {
         tokio::time::sleep(Duration::from_millis(rng.u64(..200))).await;
         let destination = world.destinations[rng.usize(..world.destinations.len())].name;
         let rows = observer.query(&outbox.sql(AT_THE_FRONT), &[&destination]).await?;

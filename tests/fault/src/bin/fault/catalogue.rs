@@ -1,6 +1,6 @@
 //! Changes the catalogue while the relays run: sources are added, removed, and taken off the list for a while by mistake.
 //!
-//! The history has these changes as faults, but none of them excuses a copy.
+//! The history records these changes as faults, but none of them can explain a duplicate.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::operator::UNSETTLED;
 use crate::outbox::Outbox;
 use crate::world::World;
 
-/// What the relays take as `OUTBOX_SOURCES`.
+/// The relays' `OUTBOX_SOURCES`.
 pub(crate) const QUERY: &str = "SELECT name, database, schema FROM public.tenant";
 
 /// The kinds of change, as the history names them.
@@ -22,11 +22,11 @@ const ADDED: &str = "source_added";
 const REMOVED: &str = "source_removed";
 const UNLISTED: &str = "source_unlisted";
 
-const AT_THE_START: usize = 9;
+const INITIAL_SOURCES: usize = 9;
 
 /// Adds the first sources, before any fault.
 pub(crate) async fn fill(world: &World) -> anyhow::Result<()> {
-    for outbox in (0..AT_THE_START).map(Outbox::source) {
+    for outbox in (0..INITIAL_SOURCES).map(Outbox::source) {
         outbox.install(&world.cluster, world.destinations).await?;
         list(world, &outbox).await;
         world.outboxes.open(outbox);
@@ -34,11 +34,11 @@ pub(crate) async fn fill(world: &World) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes each kind of change in turn, until there is enough. A removal may go on after that.
+/// Makes each kind of change in turn, until the load stops. A removal may go on after that.
 pub(crate) async fn change(world: Arc<World>) {
     let mut rng = world.rng("catalogue");
     let mut removals = JoinSet::new();
-    for number in AT_THE_START.. {
+    for number in INITIAL_SOURCES.. {
         if !add(&world, Outbox::source(number)).await {
             break;
         }
@@ -47,15 +47,16 @@ pub(crate) async fn change(world: Arc<World>) {
         }
         unlist_for_a_while(&world, &mut rng).await;
         let pause = Duration::from_millis(rng.u64(2_000..6_000));
-        world.enough.run_until_cancelled(tokio::time::sleep(pause)).await;
+        world.stop_load.run_until_cancelled(tokio::time::sleep(pause)).await;
     }
     removals.join_all().await;
 }
 
-/// Its row comes first, so relays also meet it before it is migrated. Returns false if there is enough.
+/// Lists the source first, so that relays also see it before it is migrated. Returns false if the
+/// load stops first.
 async fn add(world: &World, outbox: Outbox) -> bool {
     let from = now();
-    while !world.enough.is_cancelled() {
+    while !world.stop_load.is_cancelled() {
         list(world, &outbox).await;
         if outbox.install(&world.cluster, world.destinations).await.is_ok() {
             world.log.fault(ADDED, &outbox.source, from, now());
@@ -67,13 +68,14 @@ async fn add(world: &World, outbox: Outbox) -> bool {
     false
 }
 
-/// As docs/many-outboxes/tenants.md says: it waits for the producers, and until nothing is left to send.
+/// Removes a source as docs/many-outboxes/tenants.md says: after its producers have finished and
+/// all its messages are sent.
 async fn remove(world: Arc<World>, outbox: Arc<Outbox>) {
     let from = now();
     outbox.unused().await;
     let unsent = format!("SELECT 1 FROM outbox.message WHERE {UNSETTLED} LIMIT 1");
     loop {
-        let was_over = world.over.is_cancelled();
+        let was_over = world.shutdown.is_cancelled();
         if outbox.query(&world.cluster, &unsent).await.is_ok_and(|rows| rows.is_empty()) {
             unlist(&world, &outbox).await;
             world.log.fault(REMOVED, &outbox.source, from, now());
@@ -86,7 +88,7 @@ async fn remove(world: Arc<World>, outbox: Arc<Outbox>) {
     }
 }
 
-/// Its producers go on, and relays may be sending its messages.
+/// The source's producers keep running, and relays may be sending its messages.
 async fn unlist_for_a_while(world: &World, rng: &mut Rng) {
     let (outbox, from) = (world.outboxes.any(rng), now());
     unlist(world, &outbox).await;
@@ -99,10 +101,10 @@ async fn list(world: &World, Outbox { source, database, schema, .. }: &Outbox) {
     let sql = format!(
         "INSERT INTO public.tenant VALUES ('{source}', '{database}', '{schema}') ON CONFLICT DO NOTHING"
     );
-    world.cluster.run(&sql).await.expect("the catalogue takes writes");
+    world.cluster.run(&sql).await.expect("the catalogue is writable");
 }
 
 async fn unlist(world: &World, Outbox { source, .. }: &Outbox) {
     let sql = format!("DELETE FROM public.tenant WHERE name = '{source}'");
-    world.cluster.run(&sql).await.expect("the catalogue takes writes");
+    world.cluster.run(&sql).await.expect("the catalogue is writable");
 }

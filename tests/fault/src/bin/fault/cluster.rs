@@ -17,11 +17,11 @@ use crate::log::now;
 /// The database that every server has. It holds the catalogue.
 pub(crate) const MAIN: &str = "postgres";
 
-/// Most connections that are no superuser's.
+/// The connection limit for logins other than superusers.
 pub(crate) const CONNECTIONS: usize = 80;
 
-/// Commits are durable for as long as the machine lives, which is all that a campaign takes away from a server: its
-/// processes are killed, and their memory with them. Checkpoints keep a restart short.
+/// `fsync` can be off, because a campaign kills only the server's processes, never the machine.
+/// Frequent checkpoints keep a restart short.
 const SETTINGS: [&str; 10] = [
     "listen_addresses=127.0.0.1",
     "fsync=off",
@@ -69,7 +69,7 @@ impl Cluster {
         self.start_from_backup(&[]).await
     }
 
-    /// The same as a standby that follows this one.
+    /// A standby that replicates from this server.
     pub(crate) async fn standby(&self) -> anyhow::Result<Self> {
         self.start_from_backup(&["--write-recovery-conf"]).await
     }
@@ -93,7 +93,7 @@ impl Cluster {
         Self::start_in(directory).await
     }
 
-    /// Returns once it takes connections.
+    /// Returns once the server accepts connections.
     async fn start_in(directory: PathBuf) -> anyhow::Result<Self> {
         let port = free_port().await;
         let process = Mutex::new(spawn(&directory.join("data").display().to_string(), port)?);
@@ -102,7 +102,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Kills all its processes at once, as a crash does, and starts it again. Returns when it takes connections, with the moment
+    /// Crashes the server and restarts it. Waits until it accepts connections, and returns the time
     /// of the crash.
     pub(crate) async fn crash(&self) -> anyhow::Result<i64> {
         let mut process = self.process.lock().await;
@@ -110,13 +110,14 @@ impl Cluster {
         quit(&process);
         process.wait().await?;
         *process = spawn(&self.directory.join("data").display().to_string(), self.port)?;
-        // Held until then: who is in the background may have been told to ignore SIGQUIT, and so has a server that has only begun.
+        // Hold the lock until the server is up. A background job may ignore SIGQUIT, and a starting
+        // server inherits that, so it would miss the next crash's signal.
         self.superuser().await?;
         drop(process);
         Ok(at)
     }
 
-    /// A superuser's connection, once the server gives one.
+    /// Connects as the superuser, and retries for up to two minutes.
     pub(crate) async fn superuser(&self) -> anyhow::Result<Client> {
         self.superuser_in(MAIN).await
     }
@@ -127,7 +128,7 @@ impl Cluster {
             match self.connect("postgres", database).await {
                 Ok(client) => return Ok(client),
                 Err(error) if started.elapsed() > Duration::from_mins(2) => {
-                    return Err(error).context("Postgres gives no connection");
+                    return Err(error).context("could not connect to Postgres");
                 }
                 Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
             }
@@ -143,7 +144,7 @@ impl Cluster {
         Ok(client)
     }
 
-    /// Runs SQL as the superuser, again and again until the server has done it.
+    /// Runs SQL as the superuser, and retries for up to two minutes.
     pub(crate) async fn run(&self, sql: &str) -> anyhow::Result<()> {
         let started = Instant::now();
         loop {
@@ -158,7 +159,7 @@ impl Cluster {
         }
     }
 
-    /// The address as that login, by a port that leads to it.
+    /// The connection URL for that login. `port` is the server's or a proxy's.
     #[expect(clippy::unused_self, reason = "an address of this server")]
     pub(crate) fn url(&self, login: &str, port: u16, database: &str) -> String {
         format!("postgres://{login}@127.0.0.1:{port}/{database}?sslmode=disable")
@@ -186,7 +187,7 @@ fn spawn(data: &str, port: u16) -> anyhow::Result<Child> {
     Ok(command.stderr(Stdio::null()).kill_on_drop(true).spawn()?)
 }
 
-/// SIGQUIT: at once, without a checkpoint, and its shared memory with it; SIGKILL would leave that behind.
+/// SIGQUIT stops the server at once, without a checkpoint. SIGKILL would leak its shared memory.
 fn quit(process: &Child) {
     if let Some(id) = process.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
         _ = kill_process(id, Signal::QUIT);

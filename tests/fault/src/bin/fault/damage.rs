@@ -1,7 +1,7 @@
 //! Damages the bookmark at random under an open snapshot. Every message must still go out.
 //!
-//! The trials run beside a round, with a server, relays and an endpoint of their own. So the damage excuses nothing in that round,
-//! and none of its faults can repair the bookmark by chance.
+//! The trials run beside a phase, with their own server, relays and endpoint. So the damage can't
+//! explain a violation in that phase, and the phase's faults can't repair the bookmark by chance.
 
 pub(crate) mod verdict;
 
@@ -37,7 +37,7 @@ const KINDS: [&str; 10] = [
 ];
 
 /// A relay has this long to send everything after the damage.
-const TO_SEND: Duration = Duration::from_mins(10);
+const SEND_TIMEOUT: Duration = Duration::from_mins(10);
 
 const PAUSE: Duration = Duration::from_millis(300);
 
@@ -55,20 +55,20 @@ enum Relay {
     Function(Function),
 }
 
-/// Tries every kind in random order, again and again until there is enough. Returns figures for the summary.
-pub(crate) async fn run(mut rng: Rng, enough: CancellationToken) -> anyhow::Result<Value> {
+/// Tries every kind in random order, again and again until the load stops. Returns figures for the summary.
+pub(crate) async fn run(mut rng: Rng, stop_load: CancellationToken) -> anyhow::Result<Value> {
     let mut trials = Trials::start().await?;
     let snapshot = trials.cluster.superuser().await?;
     snapshot.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await?;
     trials.sql("CALL fault.slow_scans_down()").await?;
     trials.client.execute("SELECT setseed($1)", &[&rng.f64()]).await?;
     let mut kinds = Vec::new();
-    while !enough.is_cancelled() && trials.n_waiting().await? == 0 {
+    while !stop_load.is_cancelled() && trials.n_waiting().await? == 0 {
         if kinds.is_empty() {
             kinds.extend(KINDS);
         }
         let kind = kinds.swap_remove(rng.usize(..kinds.len()));
-        trials.try_one(kind, &mut rng, &enough).await?;
+        trials.try_one(kind, &mut rng, &stop_load).await?;
     }
     let (verdict, n_stuck) = (trials.judge().await?, trials.n_waiting().await?);
     // This fails if the snapshot has not lasted.
@@ -98,14 +98,14 @@ impl Trials {
         &mut self,
         kind: &str,
         rng: &mut Rng,
-        enough: &CancellationToken,
+        stop_load: &CancellationToken,
     ) -> anyhow::Result<()> {
         // A relay checks the table in its first run. Let that pass, so that the damage must be found by a later check.
         self.move_bookmark().await?;
         let relay = self.start_relay(rng.bool()).await;
         self.sql("SELECT outbox.enqueue('orders', 'first', '1')").await?;
         self.drain(&relay).await?;
-        if enough.is_cancelled() {
+        if stop_load.is_cancelled() {
             return Ok(());
         }
 
@@ -150,7 +150,7 @@ impl Trials {
         self.sql("CALL fault.enqueue('g'); CALL fault.enqueue('new')").await
     }
 
-    /// Starts or moves it as a relay does. What an earlier damage has left may take a few calls to go.
+    /// Starts or moves the bookmark as a relay does. Clearing earlier damage may take a few calls.
     async fn move_bookmark(&self) -> anyhow::Result<()> {
         for _ in 0..20 {
             if self.client.query_one("SELECT outbox.prepare_bookmark(true)", &[]).await?.get(0) {
@@ -170,10 +170,11 @@ impl Trials {
         Relay::Service(Process::start(command))
     }
 
-    /// Lets the relay work until nothing waits, or its time is over. Returns how long that took.
+    /// Runs the relay until all messages are sent or the timeout passes. Returns how long that
+    /// took.
     async fn drain(&self, relay: &Relay) -> anyhow::Result<Duration> {
         let began = Instant::now();
-        while self.n_waiting().await? > 0 && began.elapsed() < TO_SEND {
+        while self.n_waiting().await? > 0 && began.elapsed() < SEND_TIMEOUT {
             if let Relay::Function(function) = relay {
                 // A run may fail on the damage, as long as a later one sends the messages.
                 function.try_invoke(&json!({}), Duration::from_mins(1)).await;

@@ -7,11 +7,10 @@ use serde_json::{Map, Value, json};
 use crate::log::{Log, flag};
 use crate::outbox::{Outbox, qualified};
 
-/// A destination.
 pub(crate) struct Destination {
     pub(crate) name: &'static str,
     pub(crate) kind: Kind,
-    /// How many message groups it has; none: its messages have no group.
+    /// The number of message groups. With 0, its messages are ungrouped.
     pub(crate) n_groups: u32,
     pub(crate) order: Order,
     max_age_seconds: Option<u32>,
@@ -44,7 +43,8 @@ const fn destination(name: &'static str, kind: Kind, n_groups: u32, order: Order
     Destination { name, kind, n_groups, order, max_age_seconds: None }
 }
 
-/// Those of a campaign on the scripted endpoint. `stock`, `prices` and `rates` have few groups, so that each is busy.
+/// The destinations on the scripted endpoint. `stock`, `prices` and `rates` have few groups, so
+/// that each group is busy.
 pub(crate) const ALL: [Destination; 13] = [
     destination("orders", Kind::Queue, 160, Order::Fifo),
     destination("events", Kind::Topic, 120, Order::Fifo),
@@ -68,7 +68,8 @@ pub(crate) const ALL: [Destination; 13] = [
 /// All sources share the targets of these. For the others, each source has its own.
 const SHARED: [&str; 6] = ["events", "invoices", "prices", "ledger", "mail", "rates"];
 
-/// Those of one on `LocalStack`: of a standard queue nobody can tell in which order it took what.
+/// The destinations on `LocalStack`. Only FIFO queues have groups here, because a standard queue
+/// doesn't report the order of arrival.
 pub(crate) const LOCAL: [Destination; 3] = [
     destination("orders", Kind::Queue, 40, Order::Fifo),
     destination("payments", Kind::Queue, 20, Order::FifoHeld),
@@ -108,7 +109,7 @@ impl Destination {
     }
 }
 
-/// What the relays take as `OUTBOX_DESTINATIONS`, with where each queue or topic is.
+/// The relays' `OUTBOX_DESTINATIONS`. `target` gives a destination's URL or ARN.
 pub(crate) fn setting(
     destinations: &[Destination],
     target: impl Fn(&Destination) -> String,
@@ -127,7 +128,8 @@ pub(crate) fn setting(
     Value::Object(of_each.collect::<Map<_, _>>()).to_string()
 }
 
-/// Tells the checker. `target` gives a destination's URL or ARN for a source.
+/// Writes `destinations.tsv` for the checker. `target` gives a destination's URL or ARN for a
+/// source.
 pub(crate) fn write(
     destinations: &[Destination],
     outboxes: &[Arc<Outbox>],
@@ -151,7 +153,7 @@ pub(crate) fn write(
     Ok(std::fs::write(log.directory.join("destinations.tsv"), lines.collect::<String>())?)
 }
 
-/// The rows that the producers of that source lock.
+/// The SQL that inserts the aggregate rows which that source's producers lock.
 pub(crate) fn aggregates(destinations: &[Destination], source: &str) -> String {
     let of_each = destinations.iter().filter(|destination| destination.n_groups > 0).map(|destination| {
         let (name, last) = (qualified(source, destination.name), destination.n_groups - 1);

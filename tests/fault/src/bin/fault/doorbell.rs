@@ -1,6 +1,6 @@
 //! Loses the doorbell's rings, and freezes and kills a sleeping relay. Every message must still go out, once and in order.
 //!
-//! The round's relays are too busy to sleep. So these trials run beside it, with a server, a relay and an endpoint of their own.
+//! The main campaign's relays are too busy to sleep. So these trials run beside it, with a server, a relay and an endpoint of their own.
 
 use anyhow::ensure;
 use outbox_store::Schema;
@@ -50,8 +50,8 @@ struct Trials {
     endpoint: Endpoint,
 }
 
-/// Tries every kind once, and then again until there is enough. Returns how often each was tried.
-pub(crate) async fn run(enough: CancellationToken) -> anyhow::Result<Value> {
+/// Tries every kind once, and then again until the load stops. Returns how often each was tried.
+pub(crate) async fn run(stop_load: CancellationToken) -> anyhow::Result<Value> {
     let cluster = Cluster::start(&[MAIN]).await?;
     let mut client = cluster.superuser().await?;
     outbox_store::migrate(&mut client, &Schema::default()).await?;
@@ -59,7 +59,7 @@ pub(crate) async fn run(enough: CancellationToken) -> anyhow::Result<Value> {
     let trials = Trials { cluster, client, endpoint: Endpoint::start() };
     let (mut relay, mut counts) = (trials.start_relay(), Value::Null);
     for (number, kind) in Kind::ALL.into_iter().cycle().enumerate() {
-        if number >= Kind::ALL.len() && enough.is_cancelled() {
+        if number >= Kind::ALL.len() && stop_load.is_cancelled() {
             break;
         }
         trials.wait_for_sleepers("the relay to sleep", 1).await?;

@@ -1,4 +1,4 @@
-//! The schedule of faults: which kind comes next, whom it hits and when is drawn from the seed.
+//! Schedules the faults. The seed decides their kinds, their victims and their timing.
 
 mod database;
 mod long;
@@ -19,7 +19,8 @@ use crate::world::World;
 
 pub(crate) use long::Long;
 
-/// What may be done, beside what the endpoint does by itself (`broker.rs`), the operator and the purge (`operator.rs`).
+/// The kinds of faults. The endpoint (`broker.rs`), the operator and the purge (`operator.rs`) add
+/// their own.
 #[derive(Clone, Copy, Debug)]
 enum Kind {
     Kill,
@@ -44,7 +45,7 @@ enum Kind {
     Pause,
 }
 
-/// How often each is drawn, of all together.
+/// The relative frequency of each kind.
 const WEIGHTS: [(Kind, u32); 20] = [
     (Kind::Kill, 50),
     (Kind::KillAtStep, 90),
@@ -68,14 +69,15 @@ const WEIGHTS: [(Kind, u32); 20] = [
     (Kind::Pause, 15),
 ];
 
-/// The pause between the begin of one fault and that of the next, at most.
+/// The longest pause between the starts of two faults.
 const PACE_MS: u64 = 700;
 
-/// Once a minute everything is left alone for a while, the endpoint too: a copy has no excuse then.
+/// Once a minute, random faults stop for a while, also at the endpoint. A bug that causes
+/// duplicates can't hide behind them then.
 const BETWEEN_CALMS: Duration = Duration::from_secs(45);
 const CALM: Duration = Duration::from_secs(15);
 
-/// Injects faults until there is enough, and returns when all of them are over.
+/// Injects faults until the load stops, and returns when all of them are over.
 pub(crate) async fn inject(world: Arc<World>) {
     let mut rng = world.rng("faults");
     let mut under_way = JoinSet::new();
@@ -85,29 +87,29 @@ pub(crate) async fn inject(world: Arc<World>) {
     let mut calmed = Instant::now();
     loop {
         if calmed.elapsed() > BETWEEN_CALMS {
-            world.broker.moods.calm();
+            world.broker.responder.stop_failing();
             tokio::select! {
-                () = world.enough.cancelled() => break,
+                () = world.stop_load.cancelled() => break,
                 () = tokio::time::sleep(CALM) => {}
             }
-            world.broker.moods.rouse();
+            world.broker.responder.resume_failing();
             calmed = Instant::now();
         }
         let pause = Duration::from_millis(rng.u64(..PACE_MS));
         tokio::select! {
-            () = world.enough.cancelled() => break,
+            () = world.stop_load.cancelled() => break,
             () = tokio::time::sleep(pause) => {}
         }
         let kind = draw(&mut rng);
         let slot = Arc::clone(&world.slots[rng.usize(..world.slots.len())]);
-        let of_it = rng.fork();
-        under_way.spawn(happen(Arc::clone(&world), kind, slot, of_it));
+        let fault_rng = rng.fork();
+        under_way.spawn(inject_one(Arc::clone(&world), kind, slot, fault_rng));
         while let Some(ended) = under_way.try_join_next() {
-            ended.expect("a fault is carried out");
+            ended.expect("a fault's task does not panic");
         }
     }
     while let Some(ended) = under_way.join_next().await {
-        ended.expect("a fault is carried out");
+        ended.expect("a fault's task does not panic");
     }
 }
 
@@ -119,12 +121,12 @@ fn draw(rng: &mut Rng) -> Kind {
             Some(rest) => at = rest,
         }
     }
-    unreachable!("it is less than the sum of all")
+    unreachable!("the number is below the sum of the weights")
 }
 
-/// A fault, from its begin to its end. One that finds nobody to hit is none, and one whose own statements fail because
-/// another fault is under way ends early.
-async fn happen(world: Arc<World>, kind: Kind, slot: Arc<Slot>, mut rng: Rng) {
+/// Runs one fault from start to end. It is skipped if its victim isn't running, and ends early if
+/// another fault makes its statements fail.
+async fn inject_one(world: Arc<World>, kind: Kind, slot: Arc<Slot>, mut rng: Rng) {
     let (world, slot, rng) = (&*world, &*slot, &mut rng);
     let seconds =
         |rng: &mut Rng, from: f64, to: f64| Duration::from_secs_f64(from + rng.f64() * (to - from));
@@ -162,21 +164,21 @@ async fn happen(world: Arc<World>, kind: Kind, slot: Arc<Slot>, mut rng: Rng) {
             network::slow(world, slot, network::Side::Endpoint, rng).await;
         }
         Kind::RefuseEndpoint => network::refuse(world, slot, seconds(rng, 0.2, 2.0)).await,
-        Kind::TakeDestinationDown if world.broker.knows_poison() => {
+        Kind::TakeDestinationDown if world.broker.rejects_poison() => {
             let of = world.outboxes.any(rng);
             let target =
                 world.destinations[rng.usize(..world.destinations.len())].target(&of.source);
             let (time, from) = (seconds(rng, 0.5, 3.0), now());
-            world.broker.moods.take_down(&target, time);
+            world.broker.responder.take_down(&target, time);
             tokio::time::sleep(time).await;
             world.log.fault("destination_down", &target, from, now());
         }
-        // LocalStack does not go down by word.
+        // LocalStack can't be scripted to go down, so pause a destination instead.
         Kind::TakeDestinationDown | Kind::Pause => pause(world, rng).await,
     }
 }
 
-/// The operator pauses a destination, and lets it go on.
+/// The operator pauses a destination, and resumes it.
 async fn pause(world: &World, rng: &mut Rng) {
     let name = world.destinations[rng.usize(..world.destinations.len())].name;
     let (of, from) = (world.outboxes.any(rng), now());
@@ -188,7 +190,8 @@ async fn pause(world: &World, rng: &mut Rng) {
     }
 }
 
-/// Ends a pause, again and again until there is none. A breaker has to close by itself.
+/// Retries `resume` until the destination is no longer paused. An open breaker must close by
+/// itself.
 pub(crate) async fn resume(world: &World, of: &Outbox, name: &str) {
     let reason = ["--reason", "a fault campaign"];
     while is_paused(world, of, name).await.unwrap_or(true) {

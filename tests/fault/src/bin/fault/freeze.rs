@@ -1,7 +1,7 @@
 //! Connections to AWS die while the relay function is frozen. Its next run must send every message
 //! at the first attempt, and open no breaker.
 //!
-//! In a round, other relays would hide a lost run. So these trials have their own server.
+//! The campaign's other relays would hide a lost run. So these trials have their own server.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, MAIN};
 
-/// More than the SDK has attempts.
+/// More connections than the SDK's retries could use up.
 const CONNECTIONS: usize = 8;
 
 const LONG: Duration = Duration::from_secs(4);
@@ -29,7 +29,7 @@ enum Freeze {
     Long,
     /// The monotonic clock stands still.
     LongByTheWallClock,
-    /// No clock shows it.
+    /// Too short to detect with any clock.
     Short,
 }
 

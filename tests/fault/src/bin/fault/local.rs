@@ -1,4 +1,4 @@
-//! `LocalStack` as who takes the messages: its queues, and what comes out of them.
+//! Uses `LocalStack` as the target: creates the queues, and records the messages that arrive.
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
@@ -31,21 +31,22 @@ impl Local {
         self.queues[destination.name].url().to_owned()
     }
 
-    /// Receives from a destination's queue until all is over and it is empty.
+    /// Receives from a destination's queue until the phase is over and the queue is empty.
     pub(crate) async fn receive(&self, world: &World, destination: &Destination) {
         loop {
-            let was_over = world.over.is_cancelled();
+            let was_over = world.shutdown.is_cancelled();
             let batch = self.queues[destination.name].receive().await;
             if batch.is_empty() && was_over {
                 return;
             }
-            world.broker.moods.n_accepted.fetch_add(batch.len(), Ordering::Relaxed);
+            world.broker.responder.n_accepted.fetch_add(batch.len(), Ordering::Relaxed);
             let mut received = self.received.lock().unwrap_or_else(PoisonError::into_inner);
             received.extend(batch.into_iter().map(|message| (destination.name, message)));
         }
     }
 
-    /// Writes all of it down, in the order in which the queues took it. Who sent it they do not tell.
+    /// Writes the receipts to the history, in order of acceptance. The queues don't report which
+    /// relay sent a message.
     pub(crate) fn write(&self, world: &World) {
         let mut received = self.received.lock().unwrap_or_else(PoisonError::into_inner);
         received.sort_by_key(|(_, message)| (message.sequence_number, message.sent_at_ms));

@@ -13,60 +13,60 @@ use sha2::{Digest, Sha256};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-/// Until when whatever a killed process had sent counts as sent by it: for good.
-const FOR_GOOD: i64 = i64::MAX;
+/// The end time of a fault that kills a process.
+const FOREVER: i64 = i64::MAX;
 
 /// The history of a campaign.
 pub(crate) struct Log {
     pub(crate) directory: PathBuf,
-    transactions: Sheet,
-    messages: Sheet,
-    cancels: Sheet,
-    replays: Sheet,
-    erasures: Sheet,
-    requests: Sheet,
-    receipts: Sheet,
-    faults: Sheet,
-    deadlines: Sheet,
-    warnings: Sheet,
-    pulse: Sheet,
-    statuses: Sheet,
-    readiness: Sheet,
-    read_only: Sheet,
-    switchovers: Sheet,
-    staging: Sheet,
+    transactions: TsvFile,
+    messages: TsvFile,
+    cancels: TsvFile,
+    replays: TsvFile,
+    erasures: TsvFile,
+    requests: TsvFile,
+    receipts: TsvFile,
+    faults: TsvFile,
+    deadlines: TsvFile,
+    warnings: TsvFile,
+    pulse: TsvFile,
+    statuses: TsvFile,
+    readiness: TsvFile,
+    read_only: TsvFile,
+    switchovers: TsvFile,
+    staging: TsvFile,
     n_faults: AtomicU64,
 }
 
-struct Sheet(Mutex<BufWriter<File>>);
+struct TsvFile(Mutex<BufWriter<File>>);
 
 impl Log {
-    /// A history in that directory, in place of what was there.
+    /// Starts a history in that directory, and deletes the previous one.
     pub(crate) fn begin(directory: &Path) -> anyhow::Result<Self> {
         _ = fs::remove_dir_all(directory);
         fs::create_dir_all(directory)?;
-        let sheet = |name: &str| -> anyhow::Result<Sheet> {
+        let tsv = |name: &str| -> anyhow::Result<TsvFile> {
             let file = File::create(directory.join(name).with_extension("tsv"))?;
-            Ok(Sheet(Mutex::new(BufWriter::with_capacity(1 << 18, file))))
+            Ok(TsvFile(Mutex::new(BufWriter::with_capacity(1 << 18, file))))
         };
         Ok(Self {
             directory: directory.to_owned(),
-            transactions: sheet("transactions")?,
-            messages: sheet("messages")?,
-            cancels: sheet("cancels")?,
-            replays: sheet("replays")?,
-            erasures: sheet("erasures")?,
-            requests: sheet("requests")?,
-            receipts: sheet("receipts")?,
-            faults: sheet("faults")?,
-            deadlines: sheet("deadlines")?,
-            warnings: sheet("warnings")?,
-            pulse: sheet("pulse")?,
-            statuses: sheet("statuses")?,
-            readiness: sheet("readiness")?,
-            read_only: sheet("read_only")?,
-            switchovers: sheet("switchovers")?,
-            staging: sheet("staging")?,
+            transactions: tsv("transactions")?,
+            messages: tsv("messages")?,
+            cancels: tsv("cancels")?,
+            replays: tsv("replays")?,
+            erasures: tsv("erasures")?,
+            requests: tsv("requests")?,
+            receipts: tsv("receipts")?,
+            faults: tsv("faults")?,
+            deadlines: tsv("deadlines")?,
+            warnings: tsv("warnings")?,
+            pulse: tsv("pulse")?,
+            statuses: tsv("statuses")?,
+            readiness: tsv("readiness")?,
+            read_only: tsv("read_only")?,
+            switchovers: tsv("switchovers")?,
+            staging: tsv("staging")?,
             n_faults: AtomicU64::new(0),
         })
     }
@@ -119,21 +119,22 @@ impl Log {
         self.staging.line(fields);
     }
 
-    pub(crate) fn fault(&self, kind: &str, whom: &str, from: i64, until: i64) {
+    pub(crate) fn fault(&self, kind: &str, victim: &str, from: i64, until: i64) {
         self.n_faults.fetch_add(1, Ordering::Relaxed);
-        self.faults.line(&[&kind, &whom, &from, &until]);
+        self.faults.line(&[&kind, &victim, &from, &until]);
     }
 
-    /// The end of a relay: whatever it has sent and not marked, it never will.
-    pub(crate) fn fatal_fault(&self, kind: &str, whom: &str, from: i64) {
-        self.fault(kind, whom, from, FOR_GOOD);
+    /// Records a relay's death. The fault never ends, because the relay will never mark what it has
+    /// sent.
+    pub(crate) fn fatal_fault(&self, kind: &str, victim: &str, from: i64) {
+        self.fault(kind, victim, from, FOREVER);
     }
 
     pub(crate) fn n_faults(&self) -> u64 {
         self.n_faults.load(Ordering::Relaxed)
     }
 
-    /// When an invocation of a relay is to end.
+    /// Records the deadline of a relay's invocation.
     pub(crate) fn deadline(&self, login: &str, at: i64) {
         self.deadlines.line(&[&login, &at]);
     }
@@ -146,8 +147,8 @@ impl Log {
         }
     }
 
-    /// That the machine goes on.
-    pub(crate) fn beat(&self) {
+    /// Records a heartbeat, which shows that the machine is running.
+    pub(crate) fn heartbeat(&self) {
         self.pulse.line(&[&now()]);
     }
 
@@ -159,14 +160,14 @@ impl Log {
         let of_machine = [&self.faults, &self.deadlines, &self.warnings, &self.pulse];
         let of_trials =
             [&self.statuses, &self.readiness, &self.read_only, &self.switchovers, &self.staging];
-        for sheet in of_work.into_iter().chain(of_support).chain(of_machine).chain(of_trials) {
-            sheet.0.lock().unwrap_or_else(PoisonError::into_inner).flush()?;
+        for tsv in of_work.into_iter().chain(of_support).chain(of_machine).chain(of_trials) {
+            tsv.0.lock().unwrap_or_else(PoisonError::into_inner).flush()?;
         }
         Ok(())
     }
 }
 
-impl Sheet {
+impl TsvFile {
     fn line(&self, fields: &[&dyn Display]) {
         let mut file = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         for (place, field) in fields.iter().enumerate() {

@@ -1,42 +1,47 @@
-//! A fault campaign: producers, relays, a purge and an operator at work, the real programs on a real Postgres and an
-//! endpoint that records, while everything is done to them that happens to such a system. Then `fault-check` judges.
+//! Runs a fault campaign. The real relays, purge and operator commands work on a real Postgres and
+//! a recording endpoint, while producers enqueue and faults are injected. Then `fault-check` checks
+//! the recorded history.
 //!
 //! ```text
 //! make fault                              two minutes, a fresh seed
-//! make fault SEED=7 SECONDS=300           what is drawn follows the seed; when it happens, the machine
-//! make fault SOURCES=1                    only a round with many outboxes
+//! make fault SEED=7 SECONDS=300           repeat a seed's faults, though timing varies
+//! make fault SOURCES=1                    only a phase with many outboxes
 //! ```
 //!
-//! `relays.rs` runs the relays, `producer.rs` the producers, `broker.rs` the endpoint, `operator.rs` operator and purge,
-//! `canceller.rs` the cancels, `faults.rs` the faults, `wakes.rs` the wake queue, `catalogue.rs` the sources; `log.rs` writes the history.
-//! `bookmark.rs` makes the bookmark come and go, and `damage.rs` damages that of another outbox. `support.rs` replays and erases.
-//! `probes.rs` asks `status` and `/readyz`. `switchover.rs`, `refusals.rs`, `staging.rs` and `freeze.rs` are trials beside a round.
+//! `relays.rs` runs the relays, `producer.rs` the producers, `broker.rs` the endpoint,
+//! `operator.rs` the operator and the purge, `canceller.rs` the cancels, `faults.rs` the faults,
+//! `wakes.rs` the wake queue, and `catalogue.rs` the sources. `customer_support.rs` replays and
+//! erases. `bookmark.rs` toggles the bookmark. `health.rs` polls `status` and `/readyz`. `log.rs`
+//! writes the history.
+//!
+//! `damage.rs`, `doorbell.rs`, `switchover.rs`, `refusals.rs`, `staging.rs` and `freeze.rs` are
+//! trials that run on separate servers.
 
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for people")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 
 mod bookmark;
 mod broker;
 mod canceller;
 mod catalogue;
 mod cluster;
+mod customer_support;
 mod damage;
 mod destination;
 mod doorbell;
 mod event;
 mod faults;
 mod freeze;
+mod health;
 mod local;
 mod log;
 mod operator;
 mod outbox;
-mod probes;
+mod phase;
 mod producer;
 mod refusals;
 mod relays;
-mod round;
 mod staging;
 mod summary;
-mod support;
 mod switchover;
 mod wakes;
 mod world;
@@ -54,56 +59,58 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::broker::{Broker, Taker};
+use crate::broker::{Backend, Broker};
 use crate::cluster::Cluster;
 use crate::destination::Destination;
 use crate::log::Log;
 use crate::outbox::{Outbox, Outboxes};
+use crate::phase::Phase;
 use crate::producer::Work;
 use crate::relays::Slot;
-use crate::round::Round;
 use crate::summary::Summary;
 use crate::wakes::WakeQueue;
 use crate::world::World;
 
-/// Every other one is the function, the others processes.
+/// Half are Lambda functions, and half are services.
 const RELAYS: usize = 4;
 
-/// Of the ordinary mix, and again for each destination with commit order.
+/// The number of producers for the mixed load. Each destination with commit order gets as many
+/// again.
 const PRODUCERS: u32 = 16;
 
 /// With sources there are fewer, because each has a connection to every database.
 const PRODUCERS_OF_SOURCES: u32 = 5;
 
-/// How long after the last fault everything must be sent. A breaker probes once a minute at the least.
-const TO_SETTLE: Duration = Duration::from_mins(4);
+/// Everything must be sent within this time after the last fault. An open breaker makes a trial
+/// request at least once a minute.
+const SETTLE_TIMEOUT: Duration = Duration::from_mins(4);
 
 #[derive(Parser)]
 #[command(name = "fault", about = "Runs a seeded fault campaign and judges it")]
 struct Args {
-    /// What everything is drawn from; a fresh one if left out.
+    /// The seed for all random choices. By default, a new one.
     #[arg(long)]
     seed: Option<u64>,
     /// How long producers produce and faults happen, in seconds.
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(5..=86_400))]
     seconds: u64,
-    /// As long as it takes to commit so many messages, instead.
+    /// Run until this many messages are committed, instead of for a fixed time.
     #[arg(long, conflicts_with = "seconds")]
     messages: Option<usize>,
-    /// Run only a round with sources. Without this, a campaign has one from 200 seconds on.
+    /// Run only a phase with sources. Without this, a campaign has one from 200 seconds on.
     #[arg(long, conflicts_with = "stack")]
     sources: bool,
     /// Also try switchovers, refused sessions, staging copies and freezes, which takes over a minute.
     /// Without this, a campaign does from 120 seconds on.
     #[arg(long)]
     trials: bool,
-    /// Who takes the messages.
+    /// The service that receives the messages.
     #[arg(long, value_enum, default_value_t = Stack::Endpoint)]
     stack: Stack,
     /// Where the history and summary.json go.
     #[arg(long, default_value = "target/fault")]
     to: PathBuf,
-    /// Judge the history that is there again, as after a change of the checker, and run nothing.
+    /// Only check the existing history again, for example after a change to the checker.
     #[arg(long)]
     again: bool,
     /// Accepted for older scripts. No page is written.
@@ -112,14 +119,14 @@ struct Args {
 }
 
 impl Args {
-    fn rounds(&self) -> Vec<Round> {
+    fn phases(&self) -> Vec<Phase> {
         if self.sources || self.messages.is_some() || self.stack == Stack::Localstack {
-            return vec![Round { has_sources: self.sources, seconds: self.seconds }];
+            return vec![Phase { has_sources: self.sources, seconds: self.seconds }];
         }
-        Round::share(self.seconds)
+        Phase::share(self.seconds)
     }
 
-    /// Whether the campaign must have had some of everything.
+    /// Whether the campaign is long enough to require full coverage.
     fn is_long(&self) -> bool {
         self.messages.is_some() || self.seconds >= summary::ENOUGH_SECONDS
     }
@@ -128,7 +135,7 @@ impl Args {
         self.trials || self.is_long()
     }
 
-    /// How `make fault` is told the length and the stack.
+    /// The variables that make `make fault` repeat these arguments.
     fn length(&self) -> String {
         let length = match self.messages {
             Some(messages) => format!("MESSAGES={messages}"),
@@ -140,7 +147,8 @@ impl Args {
     }
 }
 
-/// Who takes the messages: one that fails in every way, or real queues, which show that a real service takes part in it all.
+/// The scripted endpoint can inject failures. `LocalStack` has an independent implementation of
+/// SQS.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Stack {
     Endpoint,
@@ -151,29 +159,29 @@ enum Stack {
 async fn main() -> anyhow::Result<ExitCode> {
     let args = Args::parse();
     if args.again {
-        return tell(&Summary::again(&args.to)?, &args);
+        return report(&Summary::again(&args.to)?, &args);
     }
     let seed = args.seed.unwrap_or_else(|| fastrand::u64(..1 << 32));
     println!(
-        "seed {seed}, commit {}; make fault SEED={seed} {} draws the same again, as far as it gets",
+        "seed {seed}, commit {}; make fault SEED={seed} {} repeats the same random choices",
         summary::commit(),
         args.length()
     );
     let began = Instant::now();
     for has_sources in [false, true] {
-        _ = std::fs::remove_dir_all(round::history(&args.to, has_sources));
+        _ = std::fs::remove_dir_all(phase::history(&args.to, has_sources));
     }
     let (mut counted, mut crashes) = (Value::Null, Vec::new());
-    for round in args.rounds() {
-        println!("a round with {}", if round.has_sources { "sources" } else { "one outbox" });
-        let round_began = Instant::now();
-        let world = begin(seed, &args, round).await?;
-        let bookmark = tokio::spawn(bookmark::come_and_go(Arc::clone(&world)));
-        let damage = (args.is_long() && !round.has_sources)
-            .then(|| tokio::spawn(damage::run(world.rng("damage"), world.enough.clone())));
+    for phase in args.phases() {
+        println!("a phase with {}", if phase.has_sources { "sources" } else { "one outbox" });
+        let phase_began = Instant::now();
+        let world = begin(seed, &args, phase).await?;
+        let bookmark = tokio::spawn(bookmark::keep_toggling(Arc::clone(&world)));
+        let damage = (args.is_long() && !phase.has_sources)
+            .then(|| tokio::spawn(damage::run(world.rng("damage"), world.stop_load.clone())));
         let doorbell =
-            (!round.has_sources).then(|| tokio::spawn(doorbell::run(world.enough.clone())));
-        run(&world, &args, round, round_began).await?;
+            (!phase.has_sources).then(|| tokio::spawn(doorbell::run(world.stop_load.clone())));
+        run(&world, &args, phase, phase_began).await?;
         write(&world).await?;
         let n_transactions = world.n_transactions.load(Ordering::Relaxed);
         summary::add(
@@ -181,7 +189,7 @@ async fn main() -> anyhow::Result<ExitCode> {
             json!({ "transactions": n_transactions, "wakes": world.wakes.counts() }),
         );
         let n_wrong = world.n_wrong_bookmarks.load(Ordering::Relaxed);
-        let name = summary::BOOKMARKS[usize::from(round.has_sources)];
+        let name = summary::BOOKMARKS[usize::from(phase.has_sources)];
         summary::add(&mut counted, json!({ name: bookmark.await?, "wrong_bookmarks": n_wrong }));
         if let Some(damage) = damage {
             match damage.await? {
@@ -201,13 +209,13 @@ async fn main() -> anyhow::Result<ExitCode> {
         }
         crashes.append(&mut world.crashes.lock().unwrap_or_else(PoisonError::into_inner));
     }
-    // The checker is a program of its own, which knows the files only.
-    let verdict = tell(&Summary::new(seed, began.elapsed(), counted, &args.to)?, &args)?;
-    ensure!(crashes.is_empty(), "relays ended by themselves, or trials broke off: {crashes:#?}");
+    // The checker is a separate program that sees only the history's files.
+    let verdict = report(&Summary::new(seed, began.elapsed(), counted, &args.to)?, &args)?;
+    ensure!(crashes.is_empty(), "relays crashed or trials failed: {crashes:#?}");
     Ok(verdict)
 }
 
-fn tell(summary: &Summary, args: &Args) -> anyhow::Result<ExitCode> {
+fn report(summary: &Summary, args: &Args) -> anyhow::Result<ExitCode> {
     summary.write(&args.to)?;
     summary.print();
     let is_long = args.is_long();
@@ -225,7 +233,7 @@ fn tell(summary: &Summary, args: &Args) -> anyhow::Result<ExitCode> {
         summary.ensure_bookmarks()?;
     }
     if is_long && args.stack == Stack::Endpoint {
-        summary.ensure_in_each_round()?;
+        summary.ensure_in_each_phase()?;
     }
     // Spread over many sources, no group is sure to be busy.
     if is_long && args.stack == Stack::Endpoint && !args.sources {
@@ -240,15 +248,15 @@ fn tell(summary: &Summary, args: &Args) -> anyhow::Result<ExitCode> {
 async fn begin(
     seed: u64,
     args: &Args,
-    Round { has_sources, .. }: Round,
+    Phase { has_sources, .. }: Phase,
 ) -> anyhow::Result<Arc<World>> {
-    let log = Arc::new(Log::begin(&round::history(&args.to, has_sources))?);
+    let log = Arc::new(Log::begin(&phase::history(&args.to, has_sources))?);
     let cluster = Cluster::start(databases(has_sources)).await?;
-    let (destinations, most_waiting, broker) = match args.stack {
+    let (destinations, max_backlog, broker) = match args.stack {
         Stack::Endpoint => {
             (&destination::ALL[..], 15_000, Broker::scripted(seed, Arc::clone(&log)))
         }
-        // It takes some fifty requests a second.
+        // LocalStack handles only about fifty requests a second.
         Stack::Localstack => {
             (&destination::LOCAL[..], 500, Broker::local(&destination::LOCAL).await)
         }
@@ -268,7 +276,7 @@ async fn begin(
         broker,
         wakes: Arc::new(WakeQueue::new(seed)),
         destinations,
-        most_waiting,
+        max_backlog,
         slots,
         clock: ClockShift::build().await,
         crashes: Mutex::default(),
@@ -276,8 +284,8 @@ async fn begin(
         n_committed: AtomicUsize::new(0),
         n_transactions: AtomicU64::new(0),
         backlog: AtomicUsize::new(0),
-        enough: CancellationToken::new(),
-        over: CancellationToken::new(),
+        stop_load: CancellationToken::new(),
+        shutdown: CancellationToken::new(),
     };
     if has_sources {
         catalogue::fill(&world).await?;
@@ -289,84 +297,85 @@ async fn begin(
     Ok(Arc::new(world))
 }
 
-/// Everything at once, until there is enough; then without faults until everything is sent.
-async fn run(world: &Arc<World>, args: &Args, round: Round, began: Instant) -> anyhow::Result<()> {
+/// Runs load and faults for the phase's length. Then waits, without faults, until everything is
+/// sent.
+async fn run(world: &Arc<World>, args: &Args, phase: Phase, began: Instant) -> anyhow::Result<()> {
     let mut parts = JoinSet::new();
     let mut ending = JoinSet::new();
     for slot in &world.slots {
         parts.spawn(relays::keep_running(Arc::clone(world), Arc::clone(slot)));
     }
-    if let Taker::Local(_) = &world.broker.taker {
+    if let Backend::Local(_) = &world.broker.backend {
         for destination in world.destinations {
             parts.spawn(receive(Arc::clone(world), destination));
         }
     }
     parts.spawn(wakes::wake_after_commits(Arc::clone(world)));
-    parts.spawn(beat(Arc::clone(world)));
+    parts.spawn(heartbeat(Arc::clone(world)));
     parts.spawn(operator::watch(Arc::clone(world)));
-    parts.spawn(operator::look_after_the_dead(Arc::clone(world)));
-    parts.spawn(probes::watch_status(Arc::clone(world)));
+    parts.spawn(operator::handle_dead_messages(Arc::clone(world)));
+    parts.spawn(health::watch_status(Arc::clone(world)));
     parts.spawn(operator::purge(Arc::clone(world)));
-    if round.has_sources {
+    if phase.has_sources {
         parts.spawn(catalogue::change(Arc::clone(world)));
     }
-    for number in 0..if round.has_sources { PRODUCERS_OF_SOURCES } else { PRODUCERS } {
+    for number in 0..if phase.has_sources { PRODUCERS_OF_SOURCES } else { PRODUCERS } {
         ending.spawn(producer::produce(Arc::clone(world), number, Work::Mixed));
         for destination in world.destinations.iter().filter(|it| it.has_commit_order()) {
             ending.spawn(producer::produce(Arc::clone(world), number, Work::Racing(destination)));
         }
     }
     ending.spawn(canceller::cancel(Arc::clone(world)));
-    ending.spawn(support::replay_and_erase(Arc::clone(world)));
+    ending.spawn(customer_support::replay_and_erase(Arc::clone(world)));
     ending.spawn(faults::inject(Arc::clone(world)));
-    let trials = start_trials(world, args, round);
+    let trials = start_trials(world, args, phase);
 
-    let mut told = Instant::now();
+    let mut reported_at = Instant::now();
     loop {
         tokio::time::sleep(Duration::from_millis(200)).await;
         let n_committed = world.n_committed.load(Ordering::Relaxed);
         let is_enough = match args.messages {
             Some(n_messages) => n_committed >= n_messages,
-            None => began.elapsed() >= Duration::from_secs(round.seconds),
+            None => began.elapsed() >= Duration::from_secs(phase.seconds),
         };
-        if told.elapsed() > Duration::from_secs(10) {
-            told = Instant::now();
+        if reported_at.elapsed() > Duration::from_secs(10) {
+            reported_at = Instant::now();
             progress(world, began);
         }
         if is_enough {
             break;
         }
     }
-    world.enough.cancel();
+    world.stop_load.cancel();
     while let Some(ended) = ending.join_next().await {
         ended?;
     }
-    world.broker.moods.calm();
+    world.broker.responder.stop_failing();
     for outbox in world.outboxes.all() {
         for destination in world.destinations {
             faults::resume(world, &outbox, destination.name).await;
         }
     }
-    println!("no more faults; what waits is to be sent within {TO_SETTLE:?}");
+    println!("no more faults; the backlog must be sent within {SETTLE_TIMEOUT:?}");
     settle(world).await;
     trials.join_all().await;
     progress(world, began);
-    world.over.cancel();
+    world.shutdown.cancel();
     while let Some(ended) = parts.join_next().await {
         ended?;
     }
     Ok(())
 }
 
-/// Each round has switchovers, and the first has the other trials.
-fn start_trials(world: &Arc<World>, args: &Args, round: Round) -> JoinSet<()> {
+/// Each phase has switchovers, and the first has the other trials.
+fn start_trials(world: &Arc<World>, args: &Args, phase: Phase) -> JoinSet<()> {
     let mut trials = JoinSet::new();
     if args.has_trials() {
         let switchovers = switchover::run(Arc::clone(world));
         trials.spawn(Arc::clone(world).try_beside("switchovers", switchovers));
-        if round == args.rounds()[0] {
-            let spells = refusals::run(Arc::clone(world));
-            trials.spawn(Arc::clone(world).try_beside("refused sessions", spells));
+        if phase == args.phases()[0] {
+            let refusing = refusals::run(Arc::clone(world));
+            trials.spawn(Arc::clone(world).try_beside("refused sessions", refusing));
             let copies = staging::run(Arc::clone(world));
             trials.spawn(Arc::clone(world).try_beside("staging copies", copies));
             trials.spawn(Arc::clone(world).try_beside("freezes", freeze::run()));
@@ -375,16 +384,16 @@ fn start_trials(world: &Arc<World>, args: &Args, round: Round) -> JoinSet<()> {
     trials
 }
 
-/// The machine's pulse, from which the checker knows when it stood still.
-async fn beat(world: Arc<World>) {
-    while !world.over.is_cancelled() {
-        world.log.beat();
+/// Records heartbeats. A gap shows the checker that the whole machine was suspended.
+async fn heartbeat(world: Arc<World>) {
+    while !world.shutdown.is_cancelled() {
+        world.log.heartbeat();
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
 }
 
 async fn receive(world: Arc<World>, destination: &'static Destination) {
-    if let Taker::Local(local) = &world.broker.taker {
+    if let Backend::Local(local) = &world.broker.backend {
         local.receive(&world, destination).await;
     }
 }
@@ -394,16 +403,16 @@ fn progress(world: &World, began: Instant) {
         "{:>6.0} s  {:>9} committed  {:>9} accepted  {:>6} waiting  {:>6} faults",
         began.elapsed().as_secs_f64(),
         world.n_committed.load(Ordering::Relaxed),
-        world.broker.moods.n_accepted.load(Ordering::Relaxed),
+        world.broker.responder.n_accepted.load(Ordering::Relaxed),
         world.backlog.load(Ordering::Relaxed),
         world.log.n_faults(),
     );
 }
 
-/// Returns when nothing waits and nothing is dead, or when that takes too long.
+/// Waits until no message needs a relay or the operator, or until the timeout.
 async fn settle(world: &World) {
     let began = Instant::now();
-    while began.elapsed() < TO_SETTLE {
+    while began.elapsed() < SETTLE_TIMEOUT {
         let is_clear = operator::is_settled(world).await.unwrap_or(false);
         if is_clear {
             return;
@@ -412,9 +421,9 @@ async fn settle(world: &World) {
     }
 }
 
-/// The database's side of the history.
+/// Completes the history with the databases' journals and tables.
 async fn write(world: &World) -> anyhow::Result<()> {
-    if let Taker::Local(local) = &world.broker.taker {
+    if let Backend::Local(local) = &world.broker.backend {
         local.write(world);
     }
     world.log.flush()?;

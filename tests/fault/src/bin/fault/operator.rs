@@ -1,4 +1,4 @@
-//! The operator: looks after what is dead, pauses and resumes, and has the purge run, all with the command line.
+//! Plays the operator, who uses the CLI to redrive or discard dead messages and to run the purge.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,9 +15,9 @@ use crate::world::World;
 pub(crate) const UNSETTLED: &str =
     "dispatched_at IS NULL AND dead_reason IS DISTINCT FROM 'expired'";
 
-/// Keeps an eye on how much waits.
+/// Keeps `World::backlog` up to date.
 pub(crate) async fn watch(world: Arc<World>) {
-    while !world.over.is_cancelled() {
+    while !world.shutdown.is_cancelled() {
         if let Ok(waiting) = waiting(&world).await {
             world.backlog.store(waiting, Ordering::Relaxed);
         }
@@ -40,9 +40,10 @@ async fn count(world: &World, sql: &str) -> anyhow::Result<usize> {
     Ok(usize::try_from(counts.iter().map(|(_, rows)| rows[0].get::<_, i64>(0)).sum::<i64>())?)
 }
 
-/// Every few seconds: half of the dead are cured and redriven, the others discarded. Expired messages stay, as they hold no group.
-pub(crate) async fn look_after_the_dead(world: Arc<World>) {
-    while !world.over.is_cancelled() {
+/// Every two seconds, redrives half of the dead messages and discards the others. The endpoint
+/// accepts the redriven ones from then on. Expired messages stay, as they hold no group.
+pub(crate) async fn handle_dead_messages(world: Arc<World>) {
+    while !world.shutdown.is_cancelled() {
         let sql = "SELECT id, message_id::text, erased_at IS NOT NULL FROM outbox.message
                    WHERE dead_at IS NOT NULL AND dead_reason <> 'expired' ORDER BY id LIMIT 200";
         for (of, rows) in world.outboxes.query_each(&world.cluster, sql).await.unwrap_or_default() {
@@ -69,7 +70,7 @@ async fn redrive_and_discard(world: &World, of: &Outbox, rows: &[Row]) {
         }
         if verb == "redrive" {
             for (_, id, _) in chosen {
-                world.broker.moods.cure(of.qualified(id));
+                world.broker.responder.cure(of.qualified(id));
             }
         }
         let ids: Vec<String> = chosen.iter().map(|(id, ..)| id.to_string()).collect();
@@ -82,13 +83,13 @@ async fn redrive_and_discard(world: &World, of: &Outbox, rows: &[Row]) {
     }
 }
 
-/// Runs the purge again and again; the chosen moment now and then is its end.
+/// Runs the purge repeatedly, and kills one run in four at a random moment.
 pub(crate) async fn purge(world: Arc<World>) {
     let mut rng = world.rng("purge");
-    while !world.over.is_cancelled() {
+    while !world.shutdown.is_cancelled() {
         let of = world.outboxes.any(&mut rng);
         let process = Process::start(command(&world, &of, "purge", &["purge"]));
-        if rng.u32(..4) == 0 && !world.enough.is_cancelled() {
+        if rng.u32(..4) == 0 && !world.stop_load.is_cancelled() {
             tokio::time::sleep(Duration::from_millis(rng.u64(20..400))).await;
             let from = now();
             process.signal_if_running(rustix::process::Signal::KILL);
@@ -99,7 +100,7 @@ pub(crate) async fn purge(world: Arc<World>) {
     }
 }
 
-/// Whether the command succeeded.
+/// Runs an `outbox` command, and returns whether it succeeded.
 pub(crate) async fn outbox(world: &World, of: &Outbox, login: &str, args: &[&str]) -> bool {
     let process = Process::start(command(world, of, login, args));
     let ended = tokio::time::timeout(Duration::from_secs(30), process.ended_at_last()).await;
@@ -117,7 +118,7 @@ fn command(world: &World, of: &Outbox, login: &str, args: &[&str]) -> tokio::pro
     command
 }
 
-/// Whether nothing waits any more, and nothing is dead that the operator has not looked at.
+/// Whether every message in the tables is dispatched or expired.
 pub(crate) async fn is_settled(world: &World) -> anyhow::Result<bool> {
     Ok(count(world, &format!("SELECT count(*) FROM outbox.message WHERE {UNSETTLED}")).await? == 0)
 }

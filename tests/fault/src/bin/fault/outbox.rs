@@ -1,4 +1,4 @@
-//! The outboxes of a round: a single one, or sources in several databases and schemas.
+//! The outboxes of a phase: a single one, or sources in several databases and schemas.
 
 use std::fmt::Display;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,7 +11,7 @@ use tokio_postgres::Row;
 use crate::cluster::{Cluster, MAIN};
 use crate::destination::{self, Destination};
 
-/// Those of a round with sources.
+/// The databases of a phase with sources.
 pub(crate) const DATABASES: [&str; 3] = [MAIN, "east", "west"];
 
 pub(crate) struct Outbox {
@@ -34,9 +34,9 @@ pub(crate) struct Outboxes(Mutex<Lists>);
 
 #[derive(Default)]
 struct Lists {
-    /// Also those that were removed.
+    /// Includes the removed outboxes.
     all: Vec<Arc<Outbox>>,
-    /// Those that producers write to. There is always one.
+    /// The outboxes that producers write to. Never empty.
     open: Vec<Arc<Outbox>>,
 }
 
@@ -51,7 +51,7 @@ impl Outbox {
         Self { source: String::new(), database: MAIN, schema, in_use: Arc::default() }
     }
 
-    /// The databases take turns, so each has the same names of schemas.
+    /// Sources are spread over the databases in turn, so the same schema names occur in each.
     pub(crate) fn source(number: usize) -> Self {
         Self {
             source: format!("s{number}"),
@@ -102,7 +102,7 @@ impl Outboxes {
         lists.open.push(outbox);
     }
 
-    /// Keeps producers from beginning transactions in one of them. The last one stays open.
+    /// Closes a random outbox to new producer transactions, unless it is the last open one.
     pub(crate) fn close_one(&self, rng: &mut Rng) -> Option<Arc<Outbox>> {
         let open = &mut self.lists().open;
         (open.len() > 1).then(|| open.swap_remove(rng.usize(..open.len())))
@@ -112,22 +112,22 @@ impl Outboxes {
         self.lists().all.clone()
     }
 
-    /// One of the open ones.
+    /// A random open outbox.
     pub(crate) fn any(&self, rng: &mut Rng) -> Arc<Outbox> {
         self.take(rng, 1).remove(0).outbox
     }
 
-    /// Between one and `most` different open ones.
+    /// Picks between one and `most` different open outboxes.
     pub(crate) fn take(&self, rng: &mut Rng, most: usize) -> Vec<InUse> {
         let take = |outbox: &Arc<Outbox>| {
             let guard = Arc::clone(&outbox.in_use).try_read_owned();
             InUse {
                 outbox: Arc::clone(outbox),
-                _guard: guard.expect("nobody waits for an open one"),
+                _guard: guard.expect("only a closed outbox is locked for writing"),
             }
         };
         let lists = self.lists();
-        // A single outbox draws nothing, so that it does not change the faults of a seed.
+        // With a single outbox, use no random number, so that a seed's faults stay the same.
         if let [only] = &lists.open[..] {
             return vec![take(only)];
         }

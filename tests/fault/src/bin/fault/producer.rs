@@ -1,4 +1,5 @@
-//! Producers: each books something and enqueues messages in one transaction, which commits, at once or late, or does not.
+//! The producers. Each transaction inserts a business row (a booking) and enqueues messages. It
+//! then commits, at once or late, or rolls back.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -17,16 +18,16 @@ use crate::log::{digest, flag, now};
 use crate::outbox::{InUse, Outbox};
 use crate::world::World;
 
-/// One message of a thousand is refused by the endpoint for good.
-const POISONOUS: u32 = 1000;
+/// One message in this many is a poison message, which the endpoint rejects permanently.
+const POISON_ONE_IN: u32 = 1000;
 
 /// One transaction with a group in this many is an import: many messages for one of the first groups.
-const IMPORTING: u32 = 150;
+const IMPORT_ONE_IN: u32 = 150;
 const LARGEST_IMPORT: u32 = 200;
 const IMPORTING_GROUPS: u32 = 7;
 
 /// A producer repeats a transaction in up to this many sources, with the same message ids and groups.
-const MOST_TWINS: usize = 3;
+const MAX_SOURCES: usize = 3;
 
 /// What a producer does.
 #[derive(Clone, Copy)]
@@ -37,7 +38,7 @@ pub(crate) enum Work {
     Racing(&'static Destination),
 }
 
-/// What a transaction is going to be.
+/// The plan for one transaction.
 struct Plan {
     destination: &'static Destination,
     group: Option<String>,
@@ -46,7 +47,7 @@ struct Plan {
     messages: Vec<Draft>,
     ending: Ending,
     /// How long it stays open after the last INSERT.
-    lingers: Duration,
+    open_for: Duration,
 }
 
 struct Draft {
@@ -68,15 +69,15 @@ enum Ending {
     Vanish,
 }
 
-/// Produces until there is enough.
+/// Produces until the load stops.
 pub(crate) async fn produce(world: Arc<World>, number: u32, work: Work) {
     let mut rng = match work {
         Work::Mixed => world.rng(&format!("producer {number}")),
         Work::Racing(to) => world.rng(&format!("producer {number} of {}", to.name)),
     };
     let mut connections = HashMap::new();
-    while !world.enough.is_cancelled() {
-        if world.backlog.load(Ordering::Relaxed) > world.most_waiting {
+    while !world.stop_load.is_cancelled() {
+        if world.backlog.load(Ordering::Relaxed) > world.max_backlog {
             tokio::time::sleep(Duration::from_millis(50)).await;
             continue;
         }
@@ -84,7 +85,7 @@ pub(crate) async fn produce(world: Arc<World>, number: u32, work: Work) {
             // Its few groups go out one message at a time, and must not take up the whole backlog.
             tokio::time::sleep(Duration::from_millis(rng.u64(..400))).await;
         }
-        let outboxes = world.outboxes.take(&mut rng, MOST_TWINS);
+        let outboxes = world.outboxes.take(&mut rng, MAX_SOURCES);
         let seed = rng.u64(..);
         for InUse { outbox, .. } in &outboxes {
             let client = match connections.entry(outbox.database) {
@@ -105,7 +106,7 @@ pub(crate) async fn produce(world: Arc<World>, number: u32, work: Work) {
                 Work::Racing(destination) => Plan::racing(&world, rng, transaction, destination),
             };
             let done =
-                carry_out(&world, client, outbox, transaction, &plan.signed_by(outbox)).await;
+                run_transaction(&world, client, outbox, transaction, &plan.signed_by(outbox)).await;
             if done.is_lost || client.is_closed() {
                 connections.remove(outbox.database);
             }
@@ -113,14 +114,14 @@ pub(crate) async fn produce(world: Arc<World>, number: u32, work: Work) {
     }
 }
 
-/// Enqueues in a transaction that stays open for that time, or until there is enough. Returns whether it committed.
+/// Enqueues in a transaction that stays open for that time, or until the load stops. Returns whether it committed.
 ///
 /// It takes no lock that other producers wait for, so they go on and their messages get higher ids.
 pub(crate) async fn commit_late(
     world: &World,
     rng: &mut Rng,
     is_grouped: bool,
-    lingers: Duration,
+    open_for: Duration,
 ) -> bool {
     let in_use = world.outboxes.take(rng, 1);
     let outbox = &in_use[0].outbox;
@@ -129,19 +130,21 @@ pub(crate) async fn commit_late(
     };
     let transaction = world.n_transactions.fetch_add(1, Ordering::Relaxed);
     let plan = Plan::draw(world, rng, transaction, is_grouped);
-    let plan = Plan { locks: false, ending: Ending::Commit, lingers, ..plan };
-    carry_out(world, &mut client, outbox, transaction, &plan.signed_by(outbox)).await.is_committed
+    let plan = Plan { locks: false, ending: Ending::Commit, open_for, ..plan };
+    run_transaction(world, &mut client, outbox, transaction, &plan.signed_by(outbox))
+        .await
+        .is_committed
 }
 
-/// What came of a transaction.
+/// The outcome of a transaction.
 struct Done {
     is_committed: bool,
     /// Whether the connection must not be used again.
     is_lost: bool,
 }
 
-/// Carries out a transaction and writes down what came of it.
-async fn carry_out(
+/// Runs a transaction, and records its outcome.
+async fn run_transaction(
     world: &World,
     client: &mut Client,
     outbox: &Outbox,
@@ -151,7 +154,7 @@ async fn carry_out(
     let enqueued_at = now();
     let begun = book_and_enqueue(client, outbox, number, plan).await;
     if begun.is_ok() {
-        world.enough.run_until_cancelled(tokio::time::sleep(plan.lingers)).await;
+        world.stop_load.run_until_cancelled(tokio::time::sleep(plan.open_for)).await;
     }
     let mut is_lost = begun.is_err();
     let (sequence, ended) = match (begun, plan.ending) {
@@ -169,7 +172,7 @@ async fn carry_out(
         }
         (Err(error), ending) => {
             is_lost = client.batch_execute("ROLLBACK").await.is_err();
-            // Whatever broke off before its end may not even have enqueued anything.
+            // Only the planned failure is known to come after the messages were enqueued.
             let has_enqueued = ending == Ending::Fail
                 && error.code() == Some(&tokio_postgres::error::SqlState::UNIQUE_VIOLATION);
             (None, if has_enqueued { "rolled_back" } else { "broken_off" })
@@ -180,11 +183,11 @@ async fn carry_out(
         world.n_committed.fetch_add(plan.messages.len(), Ordering::Relaxed);
         world.wakes.note_commit(&outbox.source);
     }
-    write_down(world, outbox, number, plan, enqueued_at, sequence, ended);
+    record(world, outbox, number, plan, enqueued_at, sequence, ended);
     Done { is_committed: ended == "committed", is_lost }
 }
 
-/// A COMMIT that the server answers with an error is none; one that is not answered may be one.
+/// A COMMIT that returns an error has rolled back. Without a response, its outcome is unknown.
 fn ended(committed: &Result<(), Error>) -> &'static str {
     match committed {
         Ok(()) => "committed",
@@ -198,7 +201,7 @@ fn is_shutdown(error: &tokio_postgres::error::DbError) -> bool {
     error.code().code().starts_with("57P")
 }
 
-fn write_down(
+fn record(
     world: &World,
     outbox: &Outbox,
     number: u64,
@@ -232,7 +235,8 @@ fn write_down(
     world.log.transaction(number, ended, now());
 }
 
-/// Opens the transaction. Returns its place in the order of its group, if it locked the aggregate.
+/// Begins the transaction and writes its rows. Returns its sequence number in the group, if it
+/// locked the aggregate.
 async fn book_and_enqueue(
     client: &Client,
     outbox: &Outbox,
@@ -257,7 +261,7 @@ async fn book_and_enqueue(
         }
     }
     if plan.ending == Ending::Fail {
-        // Its own booking is there already.
+        // Inserting the booking again causes a unique violation.
         client.execute("INSERT INTO fault.booking VALUES ($1)", &[&number]).await?;
     }
     Ok(sequence)
@@ -282,7 +286,7 @@ async fn enqueue(
     Ok(())
 }
 
-/// Many at once, by a plain INSERT.
+/// Enqueues all messages with one plain INSERT.
 async fn insert(client: &Client, outbox: &Outbox, plan: &Plan) -> Result<(), Error> {
     let sql = "INSERT INTO outbox.message (destination, message_group, message_id, message_type, payload, headers, correlation_id)
                SELECT $1, $2, draft.message_id, draft.message_type, draft.payload, draft.headers::jsonb, draft.correlation_id
@@ -336,7 +340,7 @@ impl Plan {
             locks: false,
             messages: Draft::draw_many(world, rng, transaction, 2),
             ending: Ending::draw(rng),
-            lingers: Duration::from_millis(rng.u64(..80)),
+            open_for: Duration::from_millis(rng.u64(..80)),
         }
     }
 
@@ -346,12 +350,12 @@ impl Plan {
         let destination = fits[rng.usize(..fits.len())];
         let (number, most_messages) = if !is_grouped {
             (None, 50)
-        } else if rng.u32(..IMPORTING) == 0 {
+        } else if rng.u32(..IMPORT_ONE_IN) == 0 {
             (Some(rng.u32(..IMPORTING_GROUPS.min(destination.n_groups))), LARGEST_IMPORT)
         } else {
             (Some(rng.u32(..destination.n_groups)), 4)
         };
-        let lingers = match rng.u32(..100) {
+        let open_for = match rng.u32(..100) {
             0..2 => Duration::from_millis(rng.u64(100..1500)),
             2..10 => Duration::from_millis(rng.u64(1..30)),
             _ => Duration::ZERO,
@@ -363,7 +367,7 @@ impl Plan {
             locks: number.is_some_and(|number| number % 3 != 0),
             messages: Draft::draw_many(world, rng, transaction, most_messages),
             ending: Ending::draw(rng),
-            lingers,
+            open_for,
         }
     }
 }
@@ -385,7 +389,7 @@ impl Draft {
     }
 
     fn draw(world: &World, rng: &mut Rng, transaction: u64, place: u32) -> Self {
-        let is_poison = rng.u32(..POISONOUS) == 0 && world.broker.knows_poison();
+        let is_poison = rng.u32(..POISON_ONE_IN) == 0 && world.broker.rejects_poison();
         let text: String = (0..rng.usize(..300)).map(|_| rng.alphanumeric()).collect();
         let poison = if is_poison { POISON } else { "\"poison\": false" };
         Self {

@@ -1,6 +1,6 @@
-//! Spells in which the database admits no new session, while the open ones keep working.
+//! Periods in which the database admits no new session, while the open ones keep working.
 //!
-//! The round's relays are killed too often to keep a connection. So these trials run beside it, with
+//! The main campaign's relays are killed too often to keep a connection. So these trials run beside it, with
 //! a server of their own. A service and a function each have an outbox there.
 
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::switchover::{
 use crate::world::World;
 
 /// Longer than a connection's life.
-const SPELL: Duration = Duration::from_secs(35);
+const REFUSAL_TIME: Duration = Duration::from_secs(35);
 
 struct Trials<'a> {
     client: Client,
@@ -29,7 +29,7 @@ struct Trials<'a> {
     relays: [&'a Process; 2],
 }
 
-/// Makes a spell of each kind, and then more until there is enough.
+/// Refuses sessions once in each way, and then repeats until the load stops.
 pub(crate) async fn run(world: Arc<World>) -> anyhow::Result<()> {
     let (cluster, endpoint) = (Cluster::start(&[MAIN]).await?, Endpoint::start());
     let mut client = cluster.superuser().await?;
@@ -49,15 +49,15 @@ pub(crate) async fn run(world: Arc<World>) -> anyhow::Result<()> {
     let service = Process::start(relay("outbox", &["relay"], SERVICE));
     let function = Function::start(relay("relay", &[], FUNCTION)).await;
     let trials = Trials { client, endpoint, relays: [&service, &function.process] };
-    let spells = async {
+    let refusing = async {
         trials.each_kind().await?;
-        while let Some(tried) = world.enough.run_until_cancelled(trials.each_kind()).await {
+        while let Some(tried) = world.stop_load.run_until_cancelled(trials.each_kind()).await {
             tried?;
         }
         Ok(())
     };
     tokio::select! {
-        ended = Box::pin(spells) => ended,
+        ended = Box::pin(refusing) => ended,
         () = invoke_every_second(&function) => unreachable!("it never ends"),
     }
 }
@@ -65,19 +65,19 @@ pub(crate) async fn run(world: Arc<World>) -> anyhow::Result<()> {
 impl Trials<'_> {
     async fn each_kind(&self) -> anyhow::Result<()> {
         let limit = |n: i32| format!("ALTER DATABASE {MAIN} CONNECTION LIMIT {n}");
-        self.spell(&limit(0), &limit(-1)).await?;
-        self.spell("ALTER ROLE relay NOLOGIN", "ALTER ROLE relay LOGIN").await
+        self.refuse_sessions(&limit(0), &limit(-1)).await?;
+        self.refuse_sessions("ALTER ROLE relay NOLOGIN", "ALTER ROLE relay LOGIN").await
     }
 
-    async fn spell(&self, begin: &str, end: &str) -> anyhow::Result<()> {
-        self.send("a message before the spell").await?;
+    async fn refuse_sessions(&self, begin: &str, end: &str) -> anyhow::Result<()> {
+        self.send("a message before sessions are refused").await?;
         let log_lengths = self.relays.map(|it| it.output().len());
         let have_logged = async |text: &str| {
             let mut logs = self.relays.iter().zip(log_lengths);
             Ok(logs.all(|(relay, from)| relay.output()[from..].contains(text)))
         };
         self.client.batch_execute(begin).await?;
-        let until = Instant::now() + SPELL;
+        let until = Instant::now() + REFUSAL_TIME;
         while Instant::now() < until {
             sleep(Duration::from_secs(1)).await;
             self.send("a message while no session is admitted").await?;

@@ -1,7 +1,7 @@
-//! The relays: the real programs, each behind two proxies, started anew whenever one ends.
+//! Runs the real relay programs, each behind two proxies, and restarts them when they exit.
 //!
-//! Each process signs in to Postgres as a role of its own, and to SQS and SNS with a key of that name: so the journal tells who
-//! made a change, and the endpoint who sent a message.
+//! Each process has its own Postgres role and an AWS key of the same name. So the journal shows
+//! which relay made a change, and the endpoint knows which one sent a message.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -29,19 +29,19 @@ const TIME_TO_FINISH: Duration = Duration::from_secs(1);
 /// With sources, a function needs this much more time to start a sweep at all.
 const TIME_TO_SWEEP: Duration = Duration::from_secs(2);
 
-/// A place for one relay at a time.
+/// Holds one relay process at a time. The proxies outlive its restarts.
 pub(crate) struct Slot {
     number: usize,
     is_function: bool,
     pub(crate) database: Proxy,
     pub(crate) endpoint: Proxy,
-    /// How far the next one's clock is off, in seconds.
+    /// The clock offset for the next relay, in seconds.
     pub(crate) clock: AtomicI64,
     n_started: AtomicU64,
     running: Mutex<Option<Running>>,
 }
 
-/// A relay that runs.
+/// A running relay.
 pub(crate) struct Running {
     /// Its role, and the id of its key.
     pub(crate) login: String,
@@ -49,7 +49,7 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// Sends it a signal. Returns false if it has just ended, and got none.
+    /// Sends it a signal. Returns false if it has already exited.
     pub(crate) fn signal(&self, signal: Signal) -> bool {
         kill_process(self.pid, signal).is_ok()
     }
@@ -74,7 +74,7 @@ impl Slot {
         }
     }
 
-    /// Who runs here; nobody else does anything to it meanwhile.
+    /// Locks the running relay, so that no other fault can signal it meanwhile.
     pub(crate) async fn running(&self) -> MutexGuard<'_, Option<Running>> {
         self.running.lock().await
     }
@@ -90,14 +90,14 @@ impl Slot {
     }
 }
 
-/// Keeps a relay running there until all is over.
+/// Keeps a relay running in the slot until the phase is over.
 pub(crate) async fn keep_running(world: Arc<World>, slot: Arc<Slot>) {
     let aws_port = if slot.is_function {
         wakes::api::start(Arc::clone(&world.wakes), slot.endpoint.port).await
     } else {
         slot.endpoint.port
     };
-    while !world.over.is_cancelled() {
+    while !world.shutdown.is_cancelled() {
         let number = slot.n_started.fetch_add(1, Ordering::Relaxed);
         let login = format!("relay_{}_{number}", slot.number);
         let role = format!("CREATE ROLE {login} LOGIN IN ROLE outbox_relay");
@@ -126,7 +126,7 @@ async fn process(world: &World, slot: &Slot, login: &str, mut command: Command) 
     slot.set(login, &process).await;
     tokio::select! {
         ended = process.ended_at_last() => world.note_end(login, &ended),
-        () = world.over.cancelled() => {
+        () = world.shutdown.cancelled() => {
             process.terminate();
             _ = tokio::time::timeout(Duration::from_secs(20), process.ended_at_last()).await;
         }
@@ -134,16 +134,18 @@ async fn process(world: &World, slot: &Slot, login: &str, mut command: Command) 
     process.output()
 }
 
-/// The function `relay`, invoked again and again with little time, and ended at its deadline as Lambda does. Returns its log.
+/// Invokes the relay function repeatedly with short timeouts, and kills it if it misses a deadline,
+/// as Lambda does. Returns its log.
 async fn function(world: &World, slot: &Slot, login: &str, command: Command) -> String {
-    // A start that something disturbs ends with a panic of the scripted Lambda, and its process with it.
+    // A fault during the start makes the scripted Lambda panic and kill its process. A separate
+    // task contains that panic.
     let starting = tokio::spawn(Function::start(command));
     let Ok(function) = starting.await else { return String::new() };
     slot.set(login, &function.process).await;
     let mut rng = world.rng(login);
-    // A container is taken away after some invocations.
+    // Lambda recycles a container after some invocations.
     for _ in 0..rng.u32(5..40) {
-        if world.over.is_cancelled() {
+        if world.shutdown.is_cancelled() {
             break;
         }
         let time = Duration::from_millis(rng.u64(3000..9000));
@@ -155,7 +157,7 @@ async fn function(world: &World, slot: &Slot, login: &str, command: Command) -> 
         let invoked_at = now();
         let time_us = i64::try_from(for_runs.as_micros()).expect("seconds");
         world.log.deadline(login, invoked_at + time_us);
-        // The timer has one turn in three, and every turn without a visible wake.
+        // One invocation in three comes from the timer, as does any for which no wake is visible.
         let records = if rng.u32(..3) == 0 { Vec::new() } else { world.wakes.receive() };
         let event = if records.is_empty() { json!({}) } else { json!({ "Records": records }) };
         let answer = function.try_invoke(&event, time).await;
@@ -179,7 +181,7 @@ fn command(world: &World, slot: &Slot, login: &str, aws_port: u16) -> Command {
     let mut command = program(if slot.is_function { "relay" } else { "outbox" });
     let url = world.cluster.url(login, slot.database.port, MAIN);
     let source = if world.has_sources { "{source}" } else { "" };
-    // One lets failed messages wait for so long that whatever could overtake them has the time to.
+    // One relay has a long backoff, so that an ordering bug has time to show.
     let backoff_ms = if slot.number == 2 { 6000 } else { 20 };
     command.envs([
         ("OUTBOX_DATABASE_URL", url),
@@ -193,7 +195,8 @@ fn command(world: &World, slot: &Slot, login: &str, aws_port: u16) -> Command {
         ("OUTBOX_POLL_MS", "50".to_owned()),
         ("OUTBOX_DEADLINE_MARGIN_MS", "1000".to_owned()),
         ("OUTBOX_LINGER_SECONDS", if slot.is_function { "2" } else { "0" }.to_owned()),
-        // Claims that killed relays lose count as attempts. Of 56,000 messages three were claimed seven times, none more often.
+        // A killed relay's claim counts as an attempt. In a run of 56,000 messages, none needed
+        // more than seven.
         ("OUTBOX_MAX_ATTEMPTS", "15".to_owned()),
     ]);
     if world.has_sources {

@@ -1,7 +1,7 @@
 //! Staging copies of an outbox that has an archive and large bodies. An operator purges and erases on them, with an AWS login that
 //! also reaches the original's bucket. The checker compares that bucket before and after each command.
 //!
-//! The commands may refuse, so their exit codes don't count. The trial runs beside a round, with servers of its own and `LocalStack`'s S3.
+//! The commands may refuse, so their exit codes don't count. The trial runs beside a phase, with servers of its own and `LocalStack`'s S3.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ struct Site<'a> {
     endpoint: &'a Endpoint,
 }
 
-/// What an operator's command knows beside the database.
+/// Whether an operator's command gets the site's settings, or only the database URL.
 #[derive(Clone, Copy, Debug)]
 enum Settings {
     None,

@@ -13,9 +13,9 @@ use serde_json::{Map, Value, json};
 
 use crate::cluster::Cluster;
 use crate::faults::Long;
-use crate::{RELAYS, catalogue, destination, doorbell, round};
+use crate::{RELAYS, catalogue, destination, doorbell, phase};
 
-/// What must be 0.
+/// The counts that must be 0.
 const VIOLATIONS: [&str; 22] = [
     "lost",
     "phantom",
@@ -41,8 +41,8 @@ const VIOLATIONS: [&str; 22] = [
     "changed_by_copy",
 ];
 
-/// Each round of a long campaign must have some of these.
-const IN_EACH_ROUND: [&str; 4] = ["replayed", "expired", "sent_in_time", "erased"];
+/// Each phase of a long campaign must have some of these.
+const IN_EACH_PHASE: [&str; 4] = ["replayed", "expired", "sent_in_time", "erased"];
 
 /// These must be 0 too. The campaign counts them itself, and a short one has no damage.
 const BOOKMARK_VIOLATIONS: [&str; 6] = [
@@ -54,11 +54,11 @@ const BOOKMARK_VIOLATIONS: [&str; 6] = [
     "reordered_after_damage",
 ];
 
-/// How often the bookmark came and went in the round with one outbox, and in the round with sources.
+/// How often the bookmark was started and ended in the phase with one outbox, and in the phase with sources.
 pub(crate) const BOOKMARKS: [&str; 2] = ["bookmark", "bookmarks_of_sources"];
 const ENOUGH_BOOKMARKS: u64 = 3;
 
-/// From how long on a campaign must have had some of everything, and how much that is.
+/// A campaign of at least this length must meet the coverage checks below.
 pub(crate) const ENOUGH_SECONDS: u64 = 120;
 const ENOUGH_KINDS: u64 = 14;
 
@@ -66,7 +66,7 @@ const ENOUGH_KINDS: u64 = 14;
 pub(crate) struct Summary(pub(crate) Map<String, Value>);
 
 impl Summary {
-    /// `counted` is what the rounds counted themselves, and `of` the folder with their histories.
+    /// `counted` is what the phases counted themselves, and `of` the folder with their histories.
     pub(crate) fn new(
         seed: u64,
         took: Duration,
@@ -82,23 +82,23 @@ impl Summary {
         Self::judged(figures, of)
     }
 
-    /// The same campaign, with what the checker finds in its histories now.
+    /// Checks the histories of an earlier campaign again.
     pub(crate) fn again(of: &Path) -> anyhow::Result<Self> {
         Self::judged(serde_json::from_str(&std::fs::read_to_string(of.join("summary.json"))?)?, of)
     }
 
-    /// Adds the checker's findings, summed over the rounds.
+    /// Adds the checker's findings, summed over the phases.
     fn judged(mut figures: Map<String, Value>, of: &Path) -> anyhow::Result<Self> {
         let (mut sum, mut n_relays) = (Value::Null, Vec::new());
         for has_sources in [false, true] {
-            let history = round::history(of, has_sources);
+            let history = phase::history(of, has_sources);
             if history.exists() {
                 let mut findings = judge(&history)?;
                 findings["rounds"] = json!(1);
                 findings["rounds_with_sources"] = json!(u8::from(has_sources));
                 findings["messages_of_sources"] =
                     if has_sources { findings["messages"].clone() } else { json!(0) };
-                for name in IN_EACH_ROUND {
+                for name in IN_EACH_PHASE {
                     findings["by_round"][name] = json!([findings[name]]);
                 }
                 n_relays.extend(findings["relays"].as_u64());
@@ -119,7 +119,7 @@ impl Summary {
         self.0
             .get(name)
             .and_then(Value::as_u64)
-            .unwrap_or_else(|| panic!("the checker tells {name}"))
+            .unwrap_or_else(|| panic!("the summary lacks {name}"))
     }
 
     pub(crate) fn is_clean(&self) -> bool {
@@ -131,7 +131,8 @@ impl Summary {
         VIOLATIONS.into_iter().chain(counted)
     }
 
-    /// The bookmark must have come and gone, and some damage must have hidden a message.
+    /// The bookmark must have been started and ended often enough, and some damage must have hidden
+    /// a message.
     pub(crate) fn ensure_bookmarks(&self) -> anyhow::Result<()> {
         for counts in BOOKMARKS.into_iter().filter_map(|name| self.0.get(name)) {
             let n_ended = counts["ended"].as_u64();
@@ -152,7 +153,7 @@ impl Summary {
         }
         let (relays, kinds) = (self.number("relays"), self.number("fault_kinds"));
         ensure!(relays == RELAYS as u64, "only {relays} of {RELAYS} relays have sent anything");
-        ensure!(kinds >= ENOUGH_KINDS, "only {kinds} kinds of faults; {ENOUGH_KINDS} are due");
+        ensure!(kinds >= ENOUGH_KINDS, "only {kinds} kinds of faults; expected {ENOUGH_KINDS}");
         for kind in ["killed_at_step", "stalled_at_step"] {
             ensure!(
                 !self.0["faults_by_kind"][kind].is_null(),
@@ -174,16 +175,17 @@ impl Summary {
         Ok(())
     }
 
-    /// The rules for replay, expiry and erasure prove nothing in a round that had none.
-    pub(crate) fn ensure_in_each_round(&self) -> anyhow::Result<()> {
-        for name in IN_EACH_ROUND {
-            let counts = self.0["by_round"][name].as_array().context("there is no round")?;
-            ensure!(!counts.contains(&json!(0)), "{name} is 0 in a round");
+    /// The rules for replay, expiry and erasure prove nothing in a phase that had none.
+    pub(crate) fn ensure_in_each_phase(&self) -> anyhow::Result<()> {
+        for name in IN_EACH_PHASE {
+            let counts = self.0["by_round"][name].as_array().context("there is no phase")?;
+            ensure!(!counts.contains(&json!(0)), "{name} is 0 in a phase");
         }
         Ok(())
     }
 
-    /// The rules for probes prove nothing unless both answers were given, and some were due in times of trouble.
+    /// The rules for health checks prove nothing unless some checks passed, and some failed while
+    /// there was a real problem.
     pub(crate) fn ensure_trials(&self) -> anyhow::Result<()> {
         for name in [
             "status_passed",
@@ -191,7 +193,7 @@ impl Summary {
             "readyz_passed",
             "readyz_failed_while_read_only",
         ] {
-            ensure!(!self.0["probes"][name].is_null(), "too few probes: {name} is 0");
+            ensure!(!self.0["probes"][name].is_null(), "too few health checks: {name} is 0");
         }
         for name in ["switchover_read_only", "switchover_writable", "staging_commands"] {
             ensure!(!self.0["trials"][name].is_null(), "too few trials: {name} is 0");
@@ -209,7 +211,8 @@ impl Summary {
         Ok(())
     }
 
-    /// A round with sources proves nothing unless they had equal ids, and came and went.
+    /// A phase with sources proves nothing unless they shared message ids, and were added and
+    /// removed.
     pub(crate) fn ensure_sources(&self) -> anyhow::Result<()> {
         ensure!(self.number("shared_ids") > 0, "no message id was committed in several sources");
         for kind in catalogue::CHANGES {
@@ -262,7 +265,7 @@ impl Summary {
         }
         for (title, name) in [
             ("faults by kind", "faults_by_kind"),
-            ("messages in each round", "by_round"),
+            ("messages in each phase", "by_round"),
             ("wakes", "wakes"),
             ("trials of the doorbell", "doorbell"),
             ("the bookmark", BOOKMARKS[0]),
@@ -296,7 +299,7 @@ impl Summary {
     }
 }
 
-/// Has the checker judge the history.
+/// Runs the checker on the history.
 fn judge(history: &Path) -> anyhow::Result<Value> {
     let checker = std::env::current_exe()?.with_file_name("fault-check");
     let output = Command::new(&checker).arg(history).output();
@@ -305,7 +308,7 @@ fn judge(history: &Path) -> anyhow::Result<Value> {
     serde_json::from_slice(&output.stdout).with_context(|| format!("the checker fails: {text}"))
 }
 
-/// The commit that the campaign is of; with a mark if the tree has changes.
+/// The commit under test, with `-dirty` if the tree has changes.
 pub(crate) fn commit() -> String {
     let output =
         Command::new("git").args(["describe", "--always", "--dirty", "--abbrev=12"]).output();
@@ -313,7 +316,7 @@ pub(crate) fn commit() -> String {
     commit.unwrap_or_default()
 }
 
-/// Adds the figures of a round to those of the others. Lists are joined.
+/// Adds the figures of a phase to those of the others. Lists are joined.
 pub(crate) fn add(sum: &mut Value, more: Value) {
     match (sum, more) {
         (Value::Object(sum), Value::Object(more)) => {
@@ -351,7 +354,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_violation_in_any_round_stays_in_the_sum() {
+    fn a_violation_in_any_phase_stays_in_the_sum() {
         let mut sum = Value::Null;
         add(&mut sum, json!({"lost": 1, "stuck": 0, "examples": {"lost": ["a"]}}));
         add(&mut sum, json!({"lost": 0, "stuck": 2, "examples": {"stuck": ["b", "c"]}}));

@@ -1,6 +1,6 @@
 //! Switchovers behind one host name: a standby is promoted, and the name moves to it. Open connections stay where they are.
 //!
-//! Only an idle relay can be left behind, and the round's relays are never idle. So these trials run beside it, with servers of their
+//! Only an idle relay can be left behind, and the main campaign's relays are never idle. So these trials run beside it, with servers of their
 //! own. A service and a function each have an outbox there, so that neither can do the other's work.
 
 use std::sync::Arc;
@@ -18,8 +18,8 @@ use tokio::time::sleep;
 use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, MAIN};
+use crate::health::{BETWEEN_STATUSES, check_readyz, check_status};
 use crate::log::{flag, now};
-use crate::probes::{BETWEEN_STATUSES, ask_readyz, ask_status};
 use crate::world::World;
 
 /// The schemas of the two outboxes, and their names in the history.
@@ -27,11 +27,12 @@ pub(crate) const SERVICE: &str = "of_service";
 pub(crate) const FUNCTION: &str = "of_function";
 pub(crate) const OUTBOXES: [&str; 2] = [SERVICE, FUNCTION];
 
-/// The name leads to the read-only database for longer than the checker lets `/readyz` pass.
+/// How long the host name still points to the read-only database. The checker requires `/readyz` to
+/// fail sooner.
 const NAME_LAGS_BY: Duration = Duration::from_secs(25);
 
-/// Longer than the checker allows for anything.
-const PATIENCE: Duration = Duration::from_secs(75);
+/// Longer than any of the checker's limits.
+const TIMEOUT: Duration = Duration::from_secs(75);
 
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -62,7 +63,7 @@ struct Trials<'a> {
     endpoint: Endpoint,
 }
 
-/// Makes a switchover of each kind, and then more until there is enough.
+/// Makes a switchover of each kind, and then more until the load stops.
 pub(crate) async fn run(world: Arc<World>) -> anyhow::Result<()> {
     let first = Cluster::start(&[MAIN]).await?;
     let mut client = first.superuser().await?;
@@ -100,7 +101,7 @@ impl Trials<'_> {
             let has_followed = if number < Kind::ALL.len() {
                 switch.await?
             } else {
-                self.world.enough.run_until_cancelled(switch).await.unwrap_or(Ok(false))?
+                self.world.stop_load.run_until_cancelled(switch).await.unwrap_or(Ok(false))?
             };
             if !has_followed {
                 break;
@@ -123,7 +124,7 @@ impl Trials<'_> {
             let id = enqueue(&in_old, schema).await?;
             wait_for("a message before the switchover", || is_sent(&in_old, schema, &id)).await?;
         }
-        let is_ready = || async { Ok(ask_readyz(self.world, SERVICE, service).await) };
+        let is_ready = || async { Ok(check_readyz(self.world, SERVICE, service).await) };
         wait_for("the service to be ready", is_ready).await?;
 
         if kind == Kind::ReadOnly {
@@ -164,8 +165,9 @@ impl Trials<'_> {
         id: &str,
         mut unsent_at: i64,
     ) -> anyhow::Result<(i64, bool)> {
-        // Counting the pauses leaves out a time in which the machine stands still.
-        for _ in 0..PATIENCE.as_millis() / PAUSE.as_millis() {
+        // Count pauses instead of elapsed time, so that a suspended machine doesn't cause a
+        // timeout.
+        for _ in 0..TIMEOUT.as_millis() / PAUSE.as_millis() {
             let asked_at = now();
             if is_sent(client, schema, id).await? {
                 let accepted = self.endpoint.accepted();
@@ -177,24 +179,24 @@ impl Trials<'_> {
         Ok((unsent_at, false))
     }
 
-    /// It asks the writer, because the read-only database would be unhealthy for that reason alone.
+    /// Polls the writer, because the status of a read-only database is always unhealthy.
     async fn watch_status(&self) {
         for schema in OUTBOXES.into_iter().cycle() {
             let port = self.writer.load(Ordering::Relaxed);
             let url = self.world.cluster.url("operator", port, MAIN);
-            ask_status(self.world, schema, &url, schema).await;
+            check_status(self.world, schema, &url, schema).await;
             sleep(BETWEEN_STATUSES).await;
         }
     }
 
     async fn watch_readyz(&self, service: &str) {
         loop {
-            ask_readyz(self.world, SERVICE, service).await;
+            check_readyz(self.world, SERVICE, service).await;
             sleep(PAUSE).await;
         }
     }
 
-    /// In a round with sources, its outbox is one.
+    /// In a phase with sources, the relay serves its outbox as a source.
     fn relay(&self, name: &str, schema: &str) -> Command {
         let destinations = json!({ "orders": self.endpoint.queue_url("orders") });
         let mut command = program(name);
@@ -251,7 +253,7 @@ where
 {
     let began = Instant::now();
     while !is_done().await? {
-        ensure!(began.elapsed() < PATIENCE, "waited {PATIENCE:?} for {what}");
+        ensure!(began.elapsed() < TIMEOUT, "waited {TIMEOUT:?} for {what}");
         sleep(PAUSE).await;
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! The wake queue, which loses, delays, duplicates and refuses the wakes of producers and relays.
 //!
-//! These faults are counted here and stay out of the history, because none of them may excuse a copy.
+//! These faults are counted here and stay out of the history, because they must never explain a
+//! duplicate.
 
 pub(crate) mod api;
 
@@ -20,19 +21,19 @@ const BATCH: usize = 10;
 const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(2);
 const BETWEEN_PRODUCER_WAKES: Duration = Duration::from_millis(250);
 
-/// Each sender's wakes meet these in turn, so that even a rare sender meets them all.
-const FATES: [Fate; 7] = [
-    Fate::Intact,
-    Fate::Lost,
-    Fate::Duplicated,
-    Fate::Intact,
-    Fate::Refused,
-    Fate::Late,
-    Fate::Intact,
+/// Each sender's wakes cycle through these outcomes, so that even a rare sender gets them all.
+const OUTCOMES: [Outcome; 7] = [
+    Outcome::Intact,
+    Outcome::Lost,
+    Outcome::Duplicated,
+    Outcome::Intact,
+    Outcome::Refused,
+    Outcome::Late,
+    Outcome::Intact,
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum Outcome {
     Intact,
     Lost,
     Late,
@@ -66,7 +67,7 @@ impl WakeQueue {
         Self { committed: Notify::new(), state: Mutex::new(state) }
     }
 
-    /// Has a wake sent for that source soon. A single outbox has an empty name.
+    /// Schedules a wake for that source. A single outbox has an empty name.
     pub(crate) fn note_commit(&self, source: &str) {
         self.state().unwoken.insert(source.to_owned());
         self.committed.notify_one();
@@ -95,22 +96,22 @@ impl WakeQueue {
         self.state().counts.clone()
     }
 
-    fn send(&self, sender: &str, body: &str, delay: Duration) -> Fate {
+    fn send(&self, sender: &str, body: &str, delay: Duration) -> Outcome {
         let mut state = self.state();
-        let fate = FATES[state.count(format!("{sender}_sent")) % FATES.len()];
-        state.count(format!("{sender}_{fate:?}").to_lowercase());
+        let outcome = OUTCOMES[state.count(format!("{sender}_sent")) % OUTCOMES.len()];
+        state.count(format!("{sender}_{outcome:?}").to_lowercase());
         let due = Instant::now() + delay;
         let late = due + Duration::from_millis(state.rng.u64(500..12_000));
-        let times = match fate {
-            Fate::Intact => vec![due],
-            Fate::Late => vec![late],
-            Fate::Duplicated => vec![due, late],
-            Fate::Lost | Fate::Refused => vec![],
+        let times = match outcome {
+            Outcome::Intact => vec![due],
+            Outcome::Late => vec![late],
+            Outcome::Duplicated => vec![due, late],
+            Outcome::Lost | Outcome::Refused => vec![],
         };
         let attributes = json!({ "SentTimestamp": (now() / 1000).to_string() });
         let record = json!({ "eventSource": "aws:sqs", "body": body, "attributes": attributes });
         state.waiting.extend(times.into_iter().map(|at| (at, record.clone())));
-        fate
+        outcome
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -129,7 +130,7 @@ impl State {
 
 /// Coalesces the producers' commits into wakes, as an application does.
 pub(crate) async fn wake_after_commits(world: Arc<World>) {
-    while world.over.run_until_cancelled(world.wakes.committed.notified()).await.is_some() {
+    while world.shutdown.run_until_cancelled(world.wakes.committed.notified()).await.is_some() {
         let sources = std::mem::take(&mut world.wakes.state().unwoken);
         for source in sources {
             let named = json!({ "source": source }).to_string();

@@ -19,7 +19,7 @@ fn deleted_unsent(history: &mut History) {
 #[test]
 fn only_a_committed_cancel_excuses_a_message_that_was_deleted_unsent() {
     let after = |outcome, is_committed| {
-        found(|history| {
+        violations(|history| {
             deleted_unsent(history);
             answered(history, outcome, is_committed);
         })
@@ -32,7 +32,8 @@ fn only_a_committed_cancel_excuses_a_message_that_was_deleted_unsent() {
 
 #[test]
 fn a_message_that_was_sent_must_not_have_been_cancelled() {
-    let after = |outcome, is_committed| found(|history| answered(history, outcome, is_committed));
+    let after =
+        |outcome, is_committed| violations(|history| answered(history, outcome, is_committed));
     assert_eq!(after(CancelOutcome::TooLate, true), []);
     assert_eq!(after(CancelOutcome::Cancelled, false), []);
     assert_eq!(after(CancelOutcome::Cancelled, true), [("wrong_cancels", 1)]);
@@ -41,7 +42,7 @@ fn a_message_that_was_sent_must_not_have_been_cancelled() {
 
 #[test]
 fn a_cancelled_message_must_not_arrive_even_if_its_row_is_gone() {
-    let wrong = found(|history| {
+    let wrong = violations(|history| {
         deleted_unsent(history);
         answered(history, CancelOutcome::Cancelled, true);
         history.receipts.push(receipt("b", 310));

@@ -1,4 +1,4 @@
-//! The messages `a` and `b` are committed at 105 and 205, and claimed at 250.
+//! The rules for `max_age`. The messages `a` and `b` are committed at 105 and 205, and claimed at 250.
 
 use super::*;
 
@@ -9,7 +9,7 @@ fn set_max_age(history: &mut History, max_age: Option<i64>) {
 #[test]
 fn a_message_expires_only_past_its_max_age_and_outside_another_relays_lease() {
     let expired = |max_age, was_leased| {
-        found(|history| {
+        violations(|history| {
             set_max_age(history, max_age);
             history.receipts.pop();
             history.requests.pop();
@@ -25,8 +25,8 @@ fn a_message_expires_only_past_its_max_age_and_outside_another_relays_lease() {
 }
 
 #[test]
-fn a_message_may_arrive_late_but_not_from_a_late_claim() {
-    let with = |max_age| found(|history| set_max_age(history, Some(max_age)));
+fn a_message_may_arrive_after_its_max_age_only_if_it_was_claimed_in_time() {
+    let with = |max_age| violations(|history| set_max_age(history, Some(max_age)));
     assert_eq!(with(145), []);
     assert_eq!(with(144), [("wrong_expiries", 1)]);
 }

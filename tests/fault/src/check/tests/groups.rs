@@ -43,7 +43,7 @@ fn claim_again(history: &mut History) {
 #[test]
 fn order_is_checked_on_fifo_targets_and_where_groups_are_held() {
     let swapped = |kind: fn(&mut Destination)| {
-        found(|history| {
+        violations(|history| {
             kind(orders(history));
             claim_again(history);
             send(history, &[(&["b"], &[]), (&["a"], &[])]);
@@ -56,8 +56,8 @@ fn order_is_checked_on_fifo_targets_and_where_groups_are_held() {
 }
 
 #[test]
-fn with_batch_groups_a_message_may_pass_one_that_its_own_request_failed() {
-    let mut history = whole();
+fn with_batch_groups_a_message_may_overtake_one_that_failed_in_the_same_request() {
+    let mut history = valid_history();
     claim_again(&mut history);
     send(&mut history, &[(&["a", "b"], &["a"]), (&["a"], &[])]);
     let findings = check(&history).unwrap();
@@ -71,14 +71,18 @@ fn with_batch_groups_a_message_may_pass_one_that_its_own_request_failed() {
 #[test]
 fn batch_groups_allows_no_other_change_of_order() {
     let sent = |requests: &[(&[&str], &[&str])]| {
-        found(|history| {
+        violations(|history| {
             batched_fifo(orders(history));
             claim_again(history);
             send(history, requests);
         })
     };
     assert_eq!(sent(&[(&["b", "a"], &[])]), REORDERED, "swapped within the request");
-    assert_eq!(sent(&[(&["b", "a"], &["a"]), (&["a"], &[])]), REORDERED, "it stood behind");
+    assert_eq!(
+        sent(&[(&["b", "a"], &["a"]), (&["a"], &[])]),
+        REORDERED,
+        "the failed one came later"
+    );
     let in_a_later_request = sent(&[(&["a", "b"], &["a", "b"]), (&["b"], &[]), (&["a"], &[])]);
     assert_eq!(in_a_later_request, REORDERED);
 }
@@ -87,7 +91,7 @@ fn batch_groups_allows_no_other_change_of_order() {
 fn with_commit_order_a_message_comes_after_all_that_committed_before_it() {
     // Both transactions lock nothing and are open at once. The messages arrive in the order of their enqueueing.
     let judge = |has_commit_order: bool, first_committed_at: i64| {
-        let mut history = whole();
+        let mut history = valid_history();
         orders(&mut history).has_commit_order = has_commit_order;
         history.messages.iter_mut().for_each(|message| message.sequence = None);
         history.transactions.get_mut(&1).unwrap().ended_at = 220;
@@ -104,7 +108,7 @@ fn with_commit_order_a_message_comes_after_all_that_committed_before_it() {
 #[test]
 fn two_messages_of_a_group_may_not_share_a_request_where_order_is_kept() {
     let together = |kind: fn(&mut Destination)| {
-        found(|history| {
+        violations(|history| {
             kind(orders(history));
             send(history, &[(&["a", "b"], &[])]);
         })
@@ -118,7 +122,7 @@ fn two_messages_of_a_group_may_not_share_a_request_where_order_is_kept() {
 #[test]
 fn two_messages_of_a_group_and_claim_must_share_a_request_where_groups_are_batched() {
     let apart = |kind: fn(&mut Destination), second_token: Option<&str>| {
-        found(|history| {
+        violations(|history| {
             kind(orders(history));
             if let Some(token) = second_token {
                 history.journal[2].claim_token = token.to_owned();
@@ -132,10 +136,10 @@ fn two_messages_of_a_group_and_claim_must_share_a_request_where_groups_are_batch
 }
 
 #[test]
-fn a_request_of_ten_is_full_although_its_group_has_more_except_for_a_bus() {
+fn ten_entries_fill_a_request_unless_the_target_is_a_bus() {
     let ids = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k"];
     let judge = |n_first: usize, is_bus: bool| {
-        let mut history = whole();
+        let mut history = valid_history();
         standard(orders(&mut history));
         orders(&mut history).is_bus = is_bus;
         let of_one_transaction = |(place, id)| Message { place, ..message(id, 1, 100) };

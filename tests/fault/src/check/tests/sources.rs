@@ -23,16 +23,16 @@ fn with_sources(history: &mut History) {
     }
 }
 
-fn found_with_sources(breaks: impl FnOnce(&mut History)) -> Vec<(&'static str, usize)> {
-    found(|history| {
+fn violations_with_sources(breaks: impl FnOnce(&mut History)) -> Vec<(&'static str, usize)> {
+    violations(|history| {
         with_sources(history);
         breaks(history);
     })
 }
 
 #[test]
-fn equal_ids_and_groups_in_two_sources_are_no_copies_and_have_no_order() {
-    let mut history = whole();
+fn equal_ids_and_groups_in_two_sources_are_independent() {
+    let mut history = valid_history();
     with_sources(&mut history);
     history.receipts.reverse();
     let findings = check(&history).unwrap();
@@ -42,7 +42,7 @@ fn equal_ids_and_groups_in_two_sources_are_no_copies_and_have_no_order() {
 
 #[test]
 fn sources_may_share_a_target() {
-    let shared = found_with_sources(|history| {
+    let shared = violations_with_sources(|history| {
         for destination in history.destinations.values_mut() {
             destination.target = "orders.fifo".into();
         }
@@ -55,34 +55,35 @@ fn sources_may_share_a_target() {
 
 #[test]
 fn a_message_at_another_sources_target_is_found() {
-    let astray = found_with_sources(|it| it.receipts[0].target = "orders-globex.fifo".into());
+    let astray = violations_with_sources(|it| it.receipts[0].target = "orders-globex.fifo".into());
     assert_eq!(astray, [("misrouted", 1), ("sent_as_other_source", 1)]);
 }
 
 #[test]
-fn a_message_must_name_its_source_and_that_of_a_single_outbox_none() {
+fn a_message_must_name_its_source_if_and_only_if_it_has_one() {
     for name in ["globex", ""] {
-        let misnamed = found_with_sources(|history| history.receipts[0].source = name.into());
+        let misnamed = violations_with_sources(|history| history.receipts[0].source = name.into());
         assert_eq!(misnamed, [("sent_as_other_source", 1)]);
     }
-    let named = found(|history| history.receipts[0].source = "acme".into());
+    let named = violations(|history| history.receipts[0].source = "acme".into());
     assert_eq!(named, [("sent_as_other_source", 1)]);
 }
 
 #[test]
 fn a_deduplication_id_without_the_source_is_altered() {
-    let bare = found_with_sources(|history| history.receipts[0].deduplication_id = "a".into());
+    let bare = violations_with_sources(|history| history.receipts[0].deduplication_id = "a".into());
     assert_eq!(bare, [("altered", 1)]);
 }
 
 #[test]
 fn a_row_that_is_marked_for_another_sources_message_is_found() {
-    let marked = found_with_sources(|it| it.journal[3].broker_message_id = "broker acme:a".into());
+    let marked =
+        violations_with_sources(|it| it.journal[3].broker_message_id = "broker acme:a".into());
     assert_eq!(marked, [("marked_in_other_source", 1), ("stale_marks", 1)]);
 }
 
 #[test]
 fn a_claim_that_reaches_into_another_source_is_found() {
-    let claimed = found_with_sources(|history| history.journal[2].claim_token = "acme".into());
+    let claimed = violations_with_sources(|history| history.journal[2].claim_token = "acme".into());
     assert_eq!(claimed, [("marked_in_other_source", 1)]);
 }

@@ -1,13 +1,13 @@
-//! Probes, switchovers and staging copies. The message `b` is committed at 205.
+//! Health checks, switchovers and staging copies. The message `b` is committed at 205.
 
 use super::*;
-use crate::history::{Listing, Probe, Span, Switchover};
+use crate::history::{HealthCheck, Listing, Span, Switchover};
 
 const SECOND: i64 = 1_000_000;
 
-fn passed(outbox: &str, second: i64) -> Probe {
+fn passed(outbox: &str, second: i64) -> HealthCheck {
     let from = second * SECOND;
-    Probe { outbox: outbox.into(), from, until: from + SECOND / 2, has_passed: true }
+    HealthCheck { outbox: outbox.into(), from, until: from + SECOND / 2, has_passed: true }
 }
 
 fn switchover(unsent_second: i64, has_arrived: bool) -> Switchover {
@@ -17,8 +17,8 @@ fn switchover(unsent_second: i64, has_arrived: bool) -> Switchover {
 
 #[test]
 fn status_may_not_be_healthy_while_a_message_of_its_outbox_is_overdue() {
-    let with = |status: Probe| {
-        found(|history| {
+    let with = |status: HealthCheck| {
+        violations(|history| {
             history.journal[3].at = 10 * SECOND; // The mark of b.
             history.switchovers.push(switchover(20, true));
             history.statuses.push(status);
@@ -26,7 +26,7 @@ fn status_may_not_be_healthy_while_a_message_of_its_outbox_is_overdue() {
     };
     for overdue in [passed("", 4), passed("a", 15)] {
         assert_eq!(with(overdue.clone()), [("false_healthy", 1)]);
-        assert_eq!(with(Probe { has_passed: false, ..overdue }), []);
+        assert_eq!(with(HealthCheck { has_passed: false, ..overdue }), []);
     }
     for in_time in [passed("", 2), passed("", 10), passed("a", 20), passed("other", 4)] {
         assert_eq!(with(in_time), []);
@@ -34,12 +34,12 @@ fn status_may_not_be_healthy_while_a_message_of_its_outbox_is_overdue() {
 }
 
 #[test]
-fn readyz_may_not_keep_passing_on_a_read_only_database_unless_the_machine_stood_still() {
-    let with = |probe: Probe, pulse: &[i64]| {
-        found(|history| {
+fn readyz_must_soon_fail_on_a_read_only_database_unless_the_machine_was_suspended() {
+    let with = |health: HealthCheck, heartbeats: &[i64]| {
+        violations(|history| {
             history.read_only.push(Span { outbox: "a".into(), from: 0, until: 25 * SECOND });
-            history.readiness.push(probe);
-            history.pulse = pulse.to_vec();
+            history.readiness.push(health);
+            history.heartbeats = heartbeats.to_vec();
         })
     };
     assert_eq!(with(passed("a", 21), &[]), [("false_ready", 1)]);
@@ -51,19 +51,20 @@ fn readyz_may_not_keep_passing_on_a_read_only_database_unless_the_machine_stood_
 
 #[test]
 fn a_message_in_the_new_database_must_arrive_within_a_minute() {
-    let with = |it| found(|history| history.switchovers.push(it));
+    let with = |it| violations(|history| history.switchovers.push(it));
     assert_eq!(with(switchover(60, true)), []);
     assert_eq!(with(switchover(61, true)), [("left_behind", 1)]);
     assert_eq!(with(switchover(1, false)), [("left_behind", 1)]);
 }
 
 #[test]
-fn a_copy_may_not_add_change_or_delete_an_object() {
+fn a_staging_copy_may_not_add_change_or_delete_the_originals_objects() {
     let listing = |objects: &str| Listing {
         step: "purge".into(),
         objects: objects.split(' ').map(str::to_owned).collect(),
     };
-    let with = |after| found(|history| history.staging = vec![listing("a=1 b=1"), listing(after)]);
+    let with =
+        |after| violations(|history| history.staging = vec![listing("a=1 b=1"), listing(after)]);
     assert_eq!(with("b=1 a=1"), []);
     for changed in ["a=1", "a=1 b=2", "a=1 b=1 c=1"] {
         assert_eq!(with(changed), [("changed_by_copy", 1)]);

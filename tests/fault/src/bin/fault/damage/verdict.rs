@@ -13,11 +13,11 @@ pub(crate) struct Enqueued {
 pub(crate) struct Verdict {
     /// Messages that did not arrive as they were enqueued.
     pub(crate) lost: usize,
-    /// Copies, and messages that nobody enqueued.
+    /// Duplicates, and messages that were never enqueued.
     pub(crate) surplus: usize,
     /// Messages that a later one of their group overtook, although they were not hidden.
     pub(crate) reordered: usize,
-    /// This is the only thing that damage excuses.
+    /// Hidden messages that were overtaken. This is the only effect that damage is allowed to have.
     pub(crate) hidden_and_overtaken: usize,
 }
 
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hidden_message_may_be_overtaken_and_nothing_else_is_excused() {
+    fn only_a_hidden_message_may_be_overtaken_and_none_may_be_lost_or_duplicated() {
         let clean = Verdict::default;
         assert_eq!(verdict("a b c"), clean());
         assert_eq!(verdict("a c b"), Verdict { hidden_and_overtaken: 1, ..clean() });

@@ -1,4 +1,5 @@
-//! Faults of the database: sessions ended, server crashed, fail-over, no connection left, rows locked.
+//! Database faults: terminated sessions, a crash, a failover, exhausted connections and locked
+//! rows.
 
 use std::time::Duration;
 
@@ -9,11 +10,12 @@ use crate::log::now;
 use crate::outbox::Outbox;
 use crate::world::World;
 
-/// Sessions of everybody but the superuser, of whom these faults themselves come, and the long transactions.
+/// All sessions except those that inject faults or hold the long transactions.
 const OTHERS: &str = "FROM pg_stat_activity WHERE backend_type = 'client backend' AND usename NOT IN ('postgres', 'hog', 'batch_job')";
 
-/// What a relay does after its session is gone takes a moment, in which it holds what it cannot mark.
-const AFTERMATH_US: i64 = 2_000_000;
+/// A fault is recorded as lasting this much longer, because a relay can't mark until it has
+/// reconnected.
+const RECOVERY_US: i64 = 2_000_000;
 
 pub(super) async fn terminate_backend(world: &World, rng: &mut Rng) {
     let Ok(client) = world.cluster.superuser().await else { return };
@@ -29,16 +31,16 @@ pub(super) async fn terminate_backend(world: &World, rng: &mut Rng) {
     let row = &rows[rng.usize(..rows.len())];
     let (pid, login): (i32, String) = (row.get(0), row.get(1));
     if client.query_one("SELECT pg_terminate_backend($1)", &[&pid]).await.is_ok() {
-        world.log.fault("backend_terminated", &login, from, now() + AFTERMATH_US);
+        world.log.fault("backend_terminated", &login, from, now() + RECOVERY_US);
     }
 }
 
 pub(super) async fn restart(world: &World) {
     let from = world.cluster.crash().await.expect("the server starts again");
-    world.log.fault("restarted", "*", from, now() + AFTERMATH_US);
+    world.log.fault("restarted", "*", from, now() + RECOVERY_US);
 }
 
-/// As a replica, and then as the one that was promoted.
+/// Simulates a failover: the server is read-only like a replica, and then writable again.
 pub(super) async fn read_only(world: &World, time: Duration) {
     let from = now();
     let set = "ALTER SYSTEM SET default_transaction_read_only = on";
@@ -47,9 +49,9 @@ pub(super) async fn read_only(world: &World, time: Duration) {
     _ = world.cluster.run(&format!("{reload}; SELECT pg_terminate_backend(pid) {OTHERS}")).await;
     tokio::time::sleep(time).await;
     let reset = "ALTER SYSTEM RESET default_transaction_read_only";
-    world.cluster.run(reset).await.expect("it takes writes again");
-    world.cluster.run(reload).await.expect("it takes writes again");
-    world.log.fault("read_only", "*", from, now() + AFTERMATH_US);
+    world.cluster.run(reset).await.expect("the server becomes writable again");
+    world.cluster.run(reload).await.expect("the server becomes writable again");
+    world.log.fault("read_only", "*", from, now() + RECOVERY_US);
 }
 
 pub(super) async fn exhaust_connections(world: &World, time: Duration) {
@@ -62,7 +64,7 @@ pub(super) async fn exhaust_connections(world: &World, time: Duration) {
         }
     }
     if let Ok(client) = world.cluster.superuser().await {
-        // They come back and find no place.
+        // Disconnect the others, so that they find the server full when they reconnect.
         _ = client.query(&format!("SELECT pg_terminate_backend(pid) {OTHERS}"), &[]).await;
     }
     while hogs.len() < CONNECTIONS {
@@ -73,10 +75,10 @@ pub(super) async fn exhaust_connections(world: &World, time: Duration) {
     }
     tokio::time::sleep(time).await;
     drop(hogs);
-    world.log.fault("connections_exhausted", "*", from, now() + AFTERMATH_US);
+    world.log.fault("connections_exhausted", "*", from, now() + RECOVERY_US);
 }
 
-/// Somebody looks at rows with `FOR UPDATE` and goes for coffee.
+/// Locks some unsent rows with `FOR UPDATE`, and leaves the transaction idle.
 pub(super) async fn lock_rows(world: &World, of: &Outbox, time: Duration) {
     let Ok(client) = world.cluster.superuser_in(of.database).await else { return };
     let from = now();
@@ -84,6 +86,6 @@ pub(super) async fn lock_rows(world: &World, of: &Outbox, time: Duration) {
                 WHERE dispatched_at IS NULL AND dead_at IS NULL AND id % 7 = 0 ORDER BY id LIMIT 40 FOR UPDATE SKIP LOCKED";
     if client.batch_execute(&of.sql(lock)).await.is_ok() {
         tokio::time::sleep(time).await;
-        world.log.fault("rows_locked", "*", from, now() + AFTERMATH_US);
+        world.log.fault("rows_locked", "*", from, now() + RECOVERY_US);
     }
 }

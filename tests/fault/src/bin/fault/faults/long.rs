@@ -1,6 +1,7 @@
 //! Long transactions: a report that keeps its snapshot, and jobs that enqueue and commit late.
 //!
-//! They are not drawn like the other faults. Each kind comes and goes on its own schedule, so that every campaign has them all.
+//! They are not chosen at random like the other faults. Each kind has its own schedule, so that
+//! every campaign has them all.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,13 +31,13 @@ impl Long {
         }
     }
 
-    /// Repeats this fault until there is enough. The pauses are long, so that there are times without any of the three.
+    /// Repeats this fault until the load stops. The pauses are long, so that there are times without any of the three.
     pub(super) async fn repeat(self, world: Arc<World>) {
         let mut rng = world.rng(self.name());
         let mut pause = Duration::from_secs(rng.u64(2..10));
-        while world.enough.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
+        while world.stop_load.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
             let from = now();
-            if self.happen(&world, &mut rng).await {
+            if self.inject_one(&world, &mut rng).await {
                 world.log.fault(self.name(), "*", from, now());
                 pause = Duration::from_secs(rng.u64(20..50));
             } else {
@@ -46,7 +47,7 @@ impl Long {
     }
 
     /// Returns whether it lasted to its end, which another fault can prevent.
-    async fn happen(self, world: &World, rng: &mut Rng) -> bool {
+    async fn inject_one(self, world: &World, rng: &mut Rng) -> bool {
         let time = Duration::from_secs(rng.u64(8..25));
         match self {
             Self::Snapshot => hold_snapshot(world, rng, time).await.is_ok(),
@@ -61,6 +62,6 @@ async fn hold_snapshot(world: &World, rng: &mut Rng, time: Duration) -> anyhow::
     let client = world.cluster.superuser_in(of.database).await?;
     let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM outbox.message LIMIT 1";
     client.batch_execute(&of.sql(begin)).await?;
-    world.enough.run_until_cancelled(tokio::time::sleep(time)).await;
+    world.stop_load.run_until_cancelled(tokio::time::sleep(time)).await;
     Ok(client.batch_execute("COMMIT").await?)
 }

@@ -1,4 +1,4 @@
-//! Faults of the network: on the way from a relay to Postgres, or to SQS and SNS.
+//! Network faults between a relay and Postgres, or between a relay and AWS.
 
 use std::time::Duration;
 
@@ -9,15 +9,16 @@ use crate::log::now;
 use crate::relays::Slot;
 use crate::world::World;
 
-/// Which way.
+/// Which of a relay's two proxies a fault hits.
 #[derive(Clone, Copy)]
 pub(super) enum Side {
     Database,
     Endpoint,
 }
 
-/// What a relay does after a way is open again takes a moment, in which it holds what it cannot mark.
-const AFTERMATH_US: i64 = 2_000_000;
+/// A fault is recorded as lasting this much longer, because a relay needs time to recover before it
+/// can mark.
+const RECOVERY_US: i64 = 2_000_000;
 
 impl Side {
     fn of(self, slot: &Slot) -> &Proxy {
@@ -39,15 +40,16 @@ async fn login(slot: &Slot) -> Option<String> {
     slot.running().await.as_ref().map(|relay| relay.login.clone())
 }
 
-/// Every connection is closed.
+/// Closes every connection.
 pub(super) async fn cut(world: &World, slot: &Slot, side: Side) {
     let Some(login) = login(slot).await else { return };
     let from = now();
     side.of(slot).cut();
-    world.log.fault(&side.fault("cut"), &login, from, now() + AFTERMATH_US);
+    world.log.fault(&side.fault("cut"), &login, from, now() + RECOVERY_US);
 }
 
-/// A black hole. What waits in it is lost at its end, but arrives late if another fault opens the way first.
+/// Holds back all traffic, and drops it at the end. If another fault reopens the proxy first, the
+/// traffic arrives late instead.
 pub(super) async fn silence(world: &World, slot: &Slot, side: Side, time: Duration) {
     let Some(login) = login(slot).await else { return };
     let from = now();
@@ -55,7 +57,7 @@ pub(super) async fn silence(world: &World, slot: &Slot, side: Side, time: Durati
     tokio::time::sleep(time).await;
     side.of(slot).cut();
     side.of(slot).way(Way::Open);
-    note(world, slot, &side.fault("silent"), login, from).await;
+    record(world, slot, &side.fault("silent"), login, from).await;
 }
 
 pub(super) async fn slow(world: &World, slot: &Slot, side: Side, rng: &mut Rng) {
@@ -64,10 +66,10 @@ pub(super) async fn slow(world: &World, slot: &Slot, side: Side, rng: &mut Rng) 
     side.of(slot).way(Way::Slow(Duration::from_millis(rng.u64(5..120))));
     tokio::time::sleep(Duration::from_millis(rng.u64(500..4000))).await;
     side.of(slot).way(Way::Open);
-    note(world, slot, &side.fault("slow"), login, from).await;
+    record(world, slot, &side.fault("slow"), login, from).await;
 }
 
-/// New connections are refused, and those that there are closed.
+/// Refuses new connections to the endpoint, and closes the open ones.
 pub(super) async fn refuse(world: &World, slot: &Slot, time: Duration) {
     let Some(login) = login(slot).await else { return };
     let from = now();
@@ -75,12 +77,12 @@ pub(super) async fn refuse(world: &World, slot: &Slot, time: Duration) {
     slot.endpoint.cut();
     tokio::time::sleep(time).await;
     slot.endpoint.way(Way::Open);
-    note(world, slot, "endpoint_refused", login, from).await;
+    record(world, slot, "endpoint_refused", login, from).await;
 }
 
-/// It hit whoever was there at its begin, and whoever is there at its end.
-async fn note(world: &World, slot: &Slot, kind: &str, login: String, from: i64) {
-    let until = now() + AFTERMATH_US;
+/// Records the fault for the relay that ran at its start, and for a successor that runs at its end.
+async fn record(world: &World, slot: &Slot, kind: &str, login: String, from: i64) {
+    let until = now() + RECOVERY_US;
     world.log.fault(kind, &login, from, until);
     if let Some(later) = self::login(slot).await.filter(|later| *later != login) {
         world.log.fault(kind, &later, from, until);

@@ -1,4 +1,4 @@
-//! Faults of a relay's process: killed, frozen, and begun with a wrong clock.
+//! Process faults: a relay is killed, frozen, or restarted with a wrong clock.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::log::now;
 use crate::relays::{LEASE, Slot};
 use crate::world::World;
 
-/// The steps of a run, each held before its server sees it or before the relay sees the answer.
+/// The steps of a run at which a proxy can hold back the request or the response.
 const STEPS: [&str; 15] = [
     "connect",
     "check_version",
@@ -30,8 +30,8 @@ const STEPS: [&str; 15] = [
     "record_run",
 ];
 
-/// How long a step may let itself be waited for.
-const PATIENCE: Duration = Duration::from_secs(6);
+/// How long to wait for the relay to reach a step.
+const TIMEOUT: Duration = Duration::from_secs(6);
 
 pub(super) async fn kill(world: &World, slot: &Slot) {
     let running = slot.running().await;
@@ -84,7 +84,7 @@ pub(super) async fn stall_at_step(world: &World, slot: &Slot, rng: &mut Rng) {
     world.log.fault("stalled_at_step", &relay.login, from, now());
 }
 
-/// The next relay there begins with a clock that is off, up to a quarter of an hour.
+/// Kills the slot's relay. Its successor starts with a clock that is off by up to 15 minutes.
 pub(super) async fn shift_clock(world: &World, slot: &Slot, rng: &mut Rng) {
     let seconds = rng.i64(10..900) * if rng.bool() { 1 } else { -1 };
     slot.clock.store(seconds, Ordering::Relaxed);
@@ -97,12 +97,12 @@ pub(super) async fn shift_clock(world: &World, slot: &Slot, rng: &mut Rng) {
     world.log.fault("clock_shifted", &relay.login, from, now());
 }
 
-/// Holds the relay at a step drawn from all, once it comes to it.
+/// Picks a random step, and holds the relay when it gets there.
 async fn trap(slot: &Slot, rng: &mut Rng) -> Option<Trap> {
     let step = STEPS[rng.usize(..STEPS.len())];
     let side = if rng.bool() { Side::Request } else { Side::Answer };
     let proxy = if step == "publish" { &slot.endpoint } else { &slot.database };
     let trap = proxy.trap(step, rng.usize(1..4), side);
-    tokio::time::timeout(PATIENCE, trap.sprung()).await.ok()?;
+    tokio::time::timeout(TIMEOUT, trap.sprung()).await.ok()?;
     Some(trap)
 }

@@ -1,6 +1,7 @@
 //! The relay function's `AWS_ENDPOINT_URL`. `SendMessage` goes to the wake queue, and all else to the slot's proxy.
 //!
-//! Each connection has its own to the proxy and ends with it, so the proxy's faults still reach the relay.
+//! Each incoming connection gets its own connection to the proxy, and closes with it. So the
+//! proxy's faults still reach the relay.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
-use super::{Fate, WakeQueue};
+use super::{Outcome, WakeQueue};
 
 /// Listens until the campaign ends. Returns the port.
 pub(crate) async fn start(queue: Arc<WakeQueue>, proxy_port: u16) -> u16 {
@@ -70,7 +71,7 @@ fn send_message(queue: &WakeQueue, request: &Value) -> anyhow::Result<Response<F
     let sender = if delay.is_zero() { "relay_immediate" } else { "relay_delayed" };
     let body = request["MessageBody"].as_str().unwrap_or_default();
     let (status, answer) = match queue.send(sender, body, delay) {
-        Fate::Refused => (400, json!({ "__type": "com.amazonaws.sqs#QueueDoesNotExist" })),
+        Outcome::Refused => (400, json!({ "__type": "com.amazonaws.sqs#QueueDoesNotExist" })),
         _ => (200, json!({ "MessageId": Uuid::new_v4() })),
     };
     Ok(Response::builder().status(status).body(answer.to_string().into())?)

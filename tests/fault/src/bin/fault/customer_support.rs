@@ -12,7 +12,8 @@ use crate::operator::outbox;
 use crate::outbox::{InUse, Outbox};
 use crate::world::World;
 
-/// The transaction with the latest sent message. The checker knows no commit time of a copy, so commit order is left out.
+/// Finds the transaction with the latest sent message. It skips destinations with commit order,
+/// because the checker doesn't know when a replayed copy was committed.
 const JUST_SENT: &str = "
     SELECT correlation_id, message_group, array_agg(message_id::text)
     FROM outbox.message
@@ -23,7 +24,7 @@ const JUST_SENT: &str = "
     LIMIT 1";
 
 /// After this many failures, a replay is left unfinished.
-const MOST_TRIES: usize = 2;
+const MAX_ATTEMPTS: usize = 2;
 
 /// The dispatched messages of one transaction.
 struct Sent {
@@ -32,12 +33,12 @@ struct Sent {
     message_ids: Vec<String>,
 }
 
-/// Takes turns at a replay, an erasure and both at once, until there is enough.
+/// Cycles through a replay, an erasure and both at once, until the load stops.
 pub(crate) async fn replay_and_erase(world: Arc<World>) {
     let mut rng = world.rng("support");
     let mut chosen = HashSet::new();
     let mut turn = 0;
-    while !world.enough.is_cancelled() {
+    while !world.stop_load.is_cancelled() {
         sleep(Duration::from_millis(500)).await;
         // A replay adds messages, so its source must not be removed meanwhile.
         let in_use = world.outboxes.take(&mut rng, 1);
@@ -57,7 +58,7 @@ pub(crate) async fn replay_and_erase(world: Arc<World>) {
                 true
             }
         };
-        // Each round needs a replay and an erasure that succeed, so the first two turns repeat until they do.
+        // Each phase needs a replay and an erasure that succeed, so the first two turns repeat until they do.
         if is_done || turn >= 2 {
             turn += 1;
         }
@@ -69,7 +70,8 @@ async fn just_sent(world: &World, of: &Outbox) -> Option<Sent> {
     Some(Sent { correlation_id: row.get(0), group: row.get(1), message_ids: row.get(2) })
 }
 
-/// Half of the replays are killed once, and go on with the same command. Returns whether it succeeded.
+/// Kills half of the replays once, and resumes them with the same command. Returns whether the
+/// replay succeeded.
 async fn replay(world: &World, of: &Outbox, sent: &Sent, rng: &mut Rng) -> bool {
     let how = ["replay", "--ids", "new", "--rate", "50", "--yes", "--reason", "a consumer's bug"];
     let args = [&how[..], &["--correlation-id", &sent.correlation_id]].concat();
@@ -78,7 +80,7 @@ async fn replay(world: &World, of: &Outbox, sent: &Sent, rng: &mut Rng) -> bool 
     if rng.bool() && timeout(Duration::from_millis(rng.u64(50..800)), run()).await.is_err() {
         world.log.fault("replay_killed", "operator", from, now());
     }
-    for _ in 0..MOST_TRIES {
+    for _ in 0..MAX_ATTEMPTS {
         if run().await {
             let originals: Vec<_> = sent.message_ids.iter().map(|id| of.qualified(id)).collect();
             world.log.replay(&[&now(), &originals.join(" ")]);

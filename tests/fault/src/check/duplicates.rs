@@ -1,12 +1,14 @@
-//! Which of the named windows each copy fell into.
+//! Checks that each duplicate (`copy` in the code) falls into a window that the guarantees
+//! document.
 //!
-//! A copy is explained by a fault that hit whoever sent the message before, or all, between that moment and the copy; never
-//! by the mere fact that there were faults. A message that was marked dispatched before it was claimed for the copy is
-//! explained by an operator's redrive only. Either arrival may also be a request that a fault delayed: see `arrived_late`.
+//! A fault explains a duplicate only if it hit the previous sender, or all relays, between the two
+//! arrivals. If the message was claimed again after it was marked dispatched, only a redrive
+//! explains it. Either arrival may also be a request that a fault delayed: see `arrived_late`.
 //!
-//! Windows open without a fault, too, where the machine is slow, but only near the end of a relay's lease or of its invocation. It
-//! then gives up what has not answered yet, which counts if it wrote that down; and what was accepted last may stay without a mark.
-//! `unmarked.rs` covers marks that time out earlier.
+//! A slow machine can cause duplicates without a fault, but only near the end of a relay's lease or
+//! invocation. The relay then abandons its open requests, which counts if it recorded a timeout.
+//! Its last accepted messages may also stay unmarked. `unmarked.rs` covers marks that time out
+//! earlier.
 
 use std::collections::HashMap;
 
@@ -20,7 +22,7 @@ const CRASH: &str = "crash after acceptance, before the mark";
 const LEASE: &str = "lease ran out while publishing";
 const REDRIVE: &str = "operator's redrive";
 
-/// What kinds of faults open which window. Any other kind opens none.
+/// The window that each kind of fault opens. Other kinds explain no duplicate.
 const OPENS: &[(&str, &str)] = &[
     ("endpoint_cut", NO_ANSWER),
     ("endpoint_silent", NO_ANSWER),
@@ -44,22 +46,24 @@ const OPENS: &[(&str, &str)] = &[
     (STANDSTILL, LEASE),
 ];
 
-/// The relays of a campaign stop sending a second before the end of their lease of ten, or of their invocation, wait half a
-/// second longer for answers, and a quarter for marks. The lease of the database began a moment later than the relay counts.
+/// The campaign's relays stop sending one second before their lease or invocation ends. They then
+/// wait half a second for responses, and a quarter for marks. The margin is larger, because the
+/// lease starts slightly later in the database than in the relay.
 const NEAR_THE_END: i64 = 1_500_000;
 
 const STANDSTILL: &str = "machine_stood_still";
 
-/// How long the relays of a campaign have leased. Only a pulse that stops for longer excuses all of them.
+/// The lease of the campaign's relays. Only a longer gap between heartbeats counts as a fault.
 const LEASE_TIME: i64 = 10_000_000;
 
-/// A relay writes its marks four times a second. A fault that begins later than this after an acceptance kept nobody from it.
+/// A relay marks four times a second. A fault that begins more than this long after an acceptance
+/// can't have prevented the mark.
 const MARKED_WITHIN: i64 = 3_000_000;
 
 /// How long a delayed request may take to arrive once its fault is over.
 const ARRIVES_WITHIN: i64 = 1_000_000;
 
-/// How long after its acceptance a message may be received where the endpoint tells only that.
+/// The longest delay between acceptance and receipt, for a target that reports only the receipt.
 const RECEIVED_WITHIN: i64 = 20_000_000;
 
 pub(super) fn check(
@@ -69,20 +73,21 @@ pub(super) fn check(
 ) {
     let standstills = standstills(history);
     findings.standstills = standstills.len();
-    let faults = by_whom(history.faults.iter().chain(&standstills));
+    let faults = by_victim(history.faults.iter().chain(&standstills));
     let mut reports = Reports::of(history);
     let mut unexplained = Vec::new();
-    for of_it in traces.values() {
-        for pair in of_it.receipts.windows(2) {
+    for trace in traces.values() {
+        for pair in trace.receipts.windows(2) {
             let [(_, before), (_, copy)] = pair else { continue };
             findings.copies += 1;
-            let own_end = || near_its_end(history, &of_it.changes, before, copy);
-            if let Some(window) = window(&faults, &of_it.changes, before, copy, own_end) {
+            let own_end = || near_its_end(history, &trace.changes, before, copy);
+            if let Some(window) = window(&faults, &trace.changes, before, copy, own_end) {
                 *findings.copies_by_window.entry(window).or_default() += 1;
-                // A report that a fault has caused must not be left over for other copies.
-                count_as_reported(&mut reports, &of_it.changes, before, copy);
+                // Use up the report that the fault caused, so that it can't explain another
+                // duplicate.
+                count_as_reported(&mut reports, &trace.changes, before, copy);
             } else {
-                unexplained.push((&of_it.changes, before, copy));
+                unexplained.push((&trace.changes, before, copy));
             }
         }
     }
@@ -109,7 +114,7 @@ fn count_as_reported(
     let was_marked =
         between(changes, before, copy).any(|it| it.who == before.sender && !is_claim(it));
     let was_claimed_again = between(changes, before, copy).any(is_claim);
-    // A run ends only when all its claims have, and the last one may be a whole lease younger.
+    // A run ends only after all its claims, and the last one may start a whole lease later.
     let until = before.at + 2 * LEASE_TIME;
     was_claimed_again && !was_marked && !was_dispatched && reports.take(before, until)
 }
@@ -122,11 +127,11 @@ fn timeline(history: &History, changes: &[&Change], before: &Receipt, copy: &Rec
     });
     let faults = (history.faults.iter())
         .filter(|it| it.from <= copy.at && it.until >= before.at - LEASE_TIME)
-        .filter(|it| [&*before.sender, &*copy.sender, "*"].contains(&&*it.whom))
+        .filter(|it| [&*before.sender, &*copy.sender, "*"].contains(&&*it.victim))
         .filter(|it| opens(&it.kind).is_some())
-        .map(|Fault { kind, whom, from, until }| match *until {
-            i64::MAX => (*from, format!("{whom} {kind}")),
-            _ => (*from, format!("{whom} {kind} for {} ms", (until - from) / 1000)),
+        .map(|Fault { kind, victim, from, until }| match *until {
+            i64::MAX => (*from, format!("{victim} {kind}")),
+            _ => (*from, format!("{victim} {kind} for {} ms", (until - from) / 1000)),
         });
     let sender = &before.sender;
     let deadlines = (history.deadlines.get(sender).into_iter().flatten())
@@ -143,29 +148,29 @@ fn timeline(history: &History, changes: &[&Change], before: &Receipt, copy: &Rec
     lines.join("\n")
 }
 
-/// The times in which the machine itself stood still, as a virtual one does now and then: its pulse has a gap. Leases ran out
-/// meanwhile as if every relay had been frozen.
+/// The gaps between heartbeats in which the machine was suspended, as happens to virtual machines.
+/// Leases expired meanwhile, as if every relay had been frozen.
 fn standstills(history: &History) -> Vec<Fault> {
-    let gaps = history.pulse.windows(2).filter(|pair| pair[1] - pair[0] > LEASE_TIME);
+    let gaps = history.heartbeats.windows(2).filter(|pair| pair[1] - pair[0] > LEASE_TIME);
     let standstill = |pair: &[i64]| Fault {
         kind: STANDSTILL.to_owned(),
-        whom: "*".to_owned(),
+        victim: "*".to_owned(),
         from: pair[0],
         until: pair[1],
     };
     gaps.map(standstill).collect()
 }
 
-/// Faults by whom they hit, in order of their begin.
-fn by_whom<'a>(faults: impl Iterator<Item = &'a Fault>) -> HashMap<&'a str, Vec<&'a Fault>> {
-    let mut by_whom: HashMap<&str, Vec<&Fault>> = HashMap::new();
+/// Groups the faults by victim, sorted by start time.
+fn by_victim<'a>(faults: impl Iterator<Item = &'a Fault>) -> HashMap<&'a str, Vec<&'a Fault>> {
+    let mut by_victim: HashMap<&str, Vec<&Fault>> = HashMap::new();
     for fault in faults {
-        by_whom.entry(&fault.whom).or_default().push(fault);
+        by_victim.entry(&fault.victim).or_default().push(fault);
     }
-    for faults in by_whom.values_mut() {
+    for faults in by_victim.values_mut() {
         faults.sort_by_key(|fault| fault.from);
     }
-    by_whom
+    by_victim
 }
 
 fn window(
@@ -190,22 +195,22 @@ fn window(
     if !before.is_answered {
         return Some(NO_ANSWER);
     }
-    let meanwhile = |whom: &str| {
-        let all = faults.get(whom).into_iter().flatten();
+    let meanwhile = |victim: &str| {
+        let all = faults.get(victim).into_iter().flatten();
         all.filter(|fault| fault.from <= copy.at && fault.until >= before.at)
     };
-    let hit = |whom: &str| {
-        let mut in_time = meanwhile(whom).filter(|fault| fault.from <= before.at + MARKED_WITHIN);
+    let hit = |victim: &str| {
+        let mut in_time = meanwhile(victim).filter(|fault| fault.from <= before.at + MARKED_WITHIN);
         in_time.find_map(|fault| opens(&fault.kind))
     };
     if before.sender.is_empty() {
-        // Who sent it is not known: any of them may have, but nobody who was dead by then.
+        // The sender is unknown, so consider every relay that was still alive.
         let was_alive =
             |fault: &&&Fault| fault.from >= before.at - RECEIVED_WITHIN || fault.until < i64::MAX;
-        let mut of_all = faults.keys().flat_map(|whom| meanwhile(whom)).filter(was_alive);
+        let mut of_all = faults.keys().flat_map(|victim| meanwhile(victim)).filter(was_alive);
         return of_all.find_map(|fault| opens(&fault.kind));
     }
-    // A frozen sender of the copy may have had its request under way before the other one's.
+    // If the duplicate's sender was frozen, its request may have started before the other one.
     let was_frozen = |fault: &&Fault| opens(&fault.kind) == Some(LEASE);
     let by_stall = || meanwhile(&copy.sender).any(was_frozen).then_some(LEASE);
     let by_delay = || [before, copy].into_iter().find_map(|it| arrived_late(faults, changes, it));
@@ -247,7 +252,8 @@ fn between<'a>(
     changes.iter().copied().filter(move |change| time.contains(&change.at))
 }
 
-/// What a sender can't do any more when little is left of its lease or its invocation: wait for the answer, or write the mark.
+/// The window of a sender that was too close to the end of its lease or invocation to wait for the
+/// response, or to write the mark.
 fn near_its_end(
     history: &History,
     changes: &[&Change],
@@ -272,7 +278,7 @@ fn near_its_end(
     if is_near_deadline(before.at) {
         return Some(CRASH);
     }
-    // The next claim tells how long ago the lease had ended.
+    // The next claim's journal entry shows when the lease ended.
     let next = between(changes, before, copy).find(|change| change.kind == ChangeKind::Claimed)?;
     let lease_end = next.at + next.lease_left;
     (before.at > lease_end - NEAR_THE_END).then_some(LEASE)

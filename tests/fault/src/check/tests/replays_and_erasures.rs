@@ -12,22 +12,22 @@ fn replay(history: &mut History, copies: &[&str]) {
     }
 }
 
-fn erase(history: &mut History, whose: &str, is_done: bool, erased: &[&str]) {
-    history.erasures.push(Erasure { whose: whose.into(), from: 410, until: 430, is_done });
+fn erase(history: &mut History, selector: &str, is_done: bool, erased: &[&str]) {
+    history.erasures.push(Erasure { selector: selector.into(), from: 410, until: 430, is_done });
     history.journal.extend(erased.iter().map(|id| change(id, 420, ChangeKind::Erased, "operator")));
 }
 
 #[test]
 fn a_replay_copies_a_message_exactly_once() {
-    assert_eq!(found(|history| replay(history, &["c"])), []);
-    assert_eq!(found(|history| replay(history, &[])), [("wrong_replays", 1)]);
-    assert_eq!(found(|history| replay(history, &["c", "d"])), [("wrong_replays", 1)]);
+    assert_eq!(violations(|history| replay(history, &["c"])), []);
+    assert_eq!(violations(|history| replay(history, &[])), [("wrong_replays", 1)]);
+    assert_eq!(violations(|history| replay(history, &["c", "d"])), [("wrong_replays", 1)]);
 }
 
 #[test]
 fn a_replay_may_miss_a_message_only_if_it_was_purged_in_the_meantime() {
     let purged_at = |at| {
-        found(|history| {
+        violations(|history| {
             replay(history, &[]);
             history.journal.push(change("b", at, ChangeKind::Purged, "purge"));
         })
@@ -39,7 +39,7 @@ fn a_replay_may_miss_a_message_only_if_it_was_purged_in_the_meantime() {
 #[test]
 fn a_replayed_message_must_arrive_like_its_original() {
     let after = |breaks: fn(&mut History)| {
-        found(|history| {
+        violations(|history| {
             replay(history, &["c"]);
             breaks(history);
         })
@@ -50,8 +50,9 @@ fn a_replayed_message_must_arrive_like_its_original() {
 
 #[test]
 fn an_erasure_that_succeeds_erases_its_messages_and_no_others() {
-    let after =
-        |whose: &str, is_done, erased: &[&str]| found(|it| erase(it, whose, is_done, erased));
+    let after = |selector: &str, is_done, erased: &[&str]| {
+        violations(|it| erase(it, selector, is_done, erased))
+    };
     assert_eq!(after("transaction-2", true, &["b"]), []);
     assert_eq!(after("customer-7", true, &["a", "b"]), []);
     assert_eq!(after("customer-7", false, &["b"]), []);
@@ -63,7 +64,7 @@ fn an_erasure_that_succeeds_erases_its_messages_and_no_others() {
 #[test]
 fn a_replay_must_not_bring_an_erased_message_back() {
     let after = |copies: &[&str]| {
-        found(|history| {
+        violations(|history| {
             erase(history, "transaction-2", true, &["b"]);
             replay(history, copies);
         })

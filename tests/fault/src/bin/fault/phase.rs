@@ -1,0 +1,47 @@
+//! The phases of a campaign: one with a single outbox, and one with sources. Each has its own
+//! server, relays and history. `summary.json` counts them as `rounds`.
+
+use std::path::{Path, PathBuf};
+
+/// From this length on, a campaign also has a phase with sources. The other phase is then still long enough for every kind of fault.
+pub(crate) const SECONDS_FOR_BOTH: u64 = 200;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Phase {
+    pub(crate) has_sources: bool,
+    /// How long producers produce and faults happen, unless a number of messages ends it.
+    pub(crate) seconds: u64,
+}
+
+impl Phase {
+    /// Splits the campaign's time. A tenth is left for starting the second phase and for sending
+    /// its last messages.
+    pub(crate) fn share(seconds: u64) -> Vec<Self> {
+        if seconds < SECONDS_FOR_BOTH {
+            return vec![Self { has_sources: false, seconds }];
+        }
+        vec![
+            Self { has_sources: false, seconds: seconds * 6 / 10 },
+            Self { has_sources: true, seconds: seconds * 3 / 10 },
+        ]
+    }
+}
+
+/// The folder of a phase's history.
+pub(crate) fn history(to: &Path, has_sources: bool) -> PathBuf {
+    to.join(if has_sources { "history-sources" } else { "history" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::summary::ENOUGH_SECONDS;
+
+    #[test]
+    fn a_long_campaign_has_a_phase_with_sources_and_keeps_enough_time_for_the_other() {
+        let phase = |has_sources, seconds| Phase { has_sources, seconds };
+        assert_eq!(Phase::share(120), [phase(false, 120)]);
+        assert_eq!(Phase::share(300), [phase(false, 180), phase(true, 90)]);
+        assert!(Phase::share(SECONDS_FOR_BOTH)[0].seconds >= ENOUGH_SECONDS);
+    }
+}
