@@ -1,4 +1,4 @@
-//! A Postgres server of the bench's own, with the durability that Postgres has by default.
+//! The benchmark's own Postgres server, with default durability.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use outbox_tests::tls::Certificate;
 use tokio::process::Child;
 use tokio_postgres::{Client, NoTls};
 
-/// All that makes a commit durable is as Postgres ships it.
+/// None of these settings weakens durability.
 const SETTINGS: [&str; 4] = [
     "listen_addresses=127.0.0.1",
     "shared_buffers=4GB",
@@ -45,18 +45,18 @@ impl Cluster {
         let log = File::options().create(true).append(true).open(directory.join("log"))?;
         let process = command.stderr(log).kill_on_drop(true).spawn()?;
         let cluster = Self { directory, port, process };
-        cluster.awaited().await?;
+        cluster.wait_until_ready().await?;
         Ok(cluster)
     }
 
-    async fn awaited(&self) -> anyhow::Result<()> {
+    async fn wait_until_ready(&self) -> anyhow::Result<()> {
         for _ in 0..300 {
             if self.client_of("postgres").await.is_ok() {
                 return Ok(());
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        anyhow::bail!("Postgres does not start")
+        anyhow::bail!("Postgres did not start")
     }
 
     /// Keeps all later sessions on the first core.
@@ -104,7 +104,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// A database of that name with an empty outbox, in place of what there was.
+    /// Recreates the database, with an empty outbox.
     pub(crate) async fn fresh(&self, name: &str) -> anyhow::Result<Client> {
         self.empty(name).await?;
         let mut client = self.client_of(name).await?;
@@ -114,7 +114,7 @@ impl Cluster {
         Ok(client)
     }
 
-    /// A database of that name with nothing in it.
+    /// Recreates the database, without an outbox.
     pub(crate) async fn empty(&self, name: &str) -> anyhow::Result<()> {
         let server = self.client_of("postgres").await?;
         server.batch_execute(&format!("DROP DATABASE IF EXISTS {name} WITH (FORCE)")).await?;
@@ -141,7 +141,7 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         if let Some(id) = self.process.id() {
-            // At once, and its shared memory with it; SIGKILL would leave that behind.
+            // SIGQUIT stops it at once. SIGKILL would leak its shared memory.
             _ = std::process::Command::new("kill").args(["-QUIT", &id.to_string()]).status();
         }
         for _ in 0..500 {
@@ -164,7 +164,7 @@ pub(crate) fn program(name: &str) -> String {
     postgres_bin().join(name).display().to_string()
 }
 
-/// One number of the database.
+/// Runs a query that returns one `float8`.
 pub(crate) async fn number(client: &Client, sql: &str) -> anyhow::Result<f64> {
     let row = client.query_one(sql, &[]).await.with_context(|| sql.to_owned())?;
     Ok(row.try_get::<_, f64>(0)?)

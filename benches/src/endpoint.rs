@@ -44,8 +44,8 @@ pub(crate) struct Arrivals {
     pub(crate) by_number: Vec<Option<Instant>>,
     pub(crate) n_messages: u64,
     pub(crate) n_requests: u64,
-    /// Messages of one source that came to the queue of another, or without their source's name.
-    pub(crate) n_astray: usize,
+    /// Messages that arrived at another source's queue, or without their own source's name.
+    pub(crate) n_misrouted: usize,
 }
 
 impl Endpoint {
@@ -54,7 +54,8 @@ impl Endpoint {
         Self::with_wakes(delay, None)
     }
 
-    /// It also takes single messages, which are wakes. Their bodies go to `wakes` when their delay has passed.
+    /// Also accepts `SendMessage` requests, as a wake queue. Their bodies go to `wakes` when their
+    /// delay has passed.
     pub(crate) fn with_wakes(
         delay: Duration,
         wakes: Option<UnboundedSender<String>>,
@@ -142,7 +143,7 @@ impl Server {
             stream.set_nodelay(true)?;
             let server = Arc::clone(&self);
             tokio::spawn(async move {
-                // An error here is a sender that went away.
+                // An error here only means that the sender disconnected.
                 let _ = hyper::server::conn::http1::Builder::new()
                     .serve_connection(TokioIo::new(stream), service_fn(|it| server.answer(it)))
                     .await;
@@ -202,11 +203,12 @@ impl Server {
         let numbers = accepted.iter().filter_map(|entry| load::number_of(&entry.message_body));
         self.n_unnumbered.fetch_add(accepted.len() - numbers.clone().count(), Ordering::Relaxed);
         self.arrivals().note_request(numbers, Instant::now());
-        let n_astray = accepted.iter().filter(|entry| entry.is_astray(&batch.queue_url)).count();
-        self.arrivals().n_astray += n_astray;
+        let n_misrouted =
+            accepted.iter().filter(|entry| entry.is_misrouted(&batch.queue_url)).count();
+        self.arrivals().n_misrouted += n_misrouted;
         let successful = accepted.iter().map(|it| accept(it.id, &it.message_body)).collect();
         let failed = refused.into_iter().map(refuse).collect();
-        Ok(serde_json::to_vec(&Taken { successful, failed })?)
+        Ok(serde_json::to_vec(&BatchResponse { successful, failed })?)
     }
 }
 
@@ -253,7 +255,7 @@ struct Attribute<'a> {
 
 impl Entry<'_> {
     /// A source's queue has a name that ends in `-SOURCE`.
-    fn is_astray(&self, queue_url: &str) -> bool {
+    fn is_misrouted(&self, queue_url: &str) -> bool {
         let Some(source) = load::source_of(&self.message_body) else { return false };
         let named = self.message_attributes.outbox_source.as_ref().map(|it| it.string_value);
         named != Some(source) || queue_url.rsplit('-').next() != Some(source)
@@ -262,7 +264,7 @@ impl Entry<'_> {
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Taken<'a> {
+struct BatchResponse<'a> {
     successful: Vec<Accepted<'a>>,
     failed: Vec<Refused<'a>>,
 }
@@ -299,18 +301,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_astray_in_another_sources_queue_or_under_its_name() {
+    fn a_message_with_the_wrong_queue_or_source_attribute_is_misrouted() {
         let body = load::body_of_source(7, "acme");
-        let is_astray = |queue_url, name: Option<&'static str>| {
+        let is_misrouted = |queue_url, name: Option<&'static str>| {
             let outbox_source = name.map(|string_value| Attribute { string_value });
             let message_attributes = Attributes { outbox_source };
             Entry { id: "0", message_body: Cow::from(&body), message_attributes }
-                .is_astray(queue_url)
+                .is_misrouted(queue_url)
         };
-        assert!(!is_astray("bench-acme", Some("acme")));
-        assert!(is_astray("bench-globex", Some("acme")));
-        assert!(is_astray("bench-acme", Some("globex")));
-        assert!(is_astray("bench-acme", None));
+        assert!(!is_misrouted("bench-acme", Some("acme")));
+        assert!(is_misrouted("bench-globex", Some("acme")));
+        assert!(is_misrouted("bench-acme", Some("globex")));
+        assert!(is_misrouted("bench-acme", None));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Figures: medians over rounds, and what a part tells with them.
+//! A part's results, and the statistics and number formats for them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,7 +41,8 @@ impl Results {
         self.notes.push(text.into());
     }
 
-    /// A number that is none, because nothing was measured, is an error and no figure.
+    /// Adds a figure to the summary. It panics on NaN or infinity, which mean that nothing was
+    /// measured.
     pub(crate) fn figure(&mut self, name: &str, value: f64) {
         assert!(value.is_finite(), "{name} is {value}");
         self.summary.insert(name.to_owned(), round(value));
@@ -53,7 +54,7 @@ impl Results {
     }
 }
 
-/// The middle one; of an even number the mean of both.
+/// Returns NaN if there are no values.
 pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> f64 {
     let mut values: Vec<f64> = values.into_iter().collect();
     values.sort_unstable_by(f64::total_cmp);
@@ -65,7 +66,8 @@ pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> f64 {
     }
 }
 
-/// Of each round, so that what the machine does to a round is in both parts of its ratio.
+/// The median of the pairwise ratios. Each pair was measured together, so changes in the machine's
+/// speed cancel out.
 pub(crate) fn median_ratio<T>(over: &[T], under: &[T], figure: impl Fn(&T) -> f64) -> f64 {
     median(over.iter().zip(under).map(|(over, under)| figure(over) / figure(under)))
 }
@@ -99,12 +101,12 @@ impl Latency {
     }
 }
 
-/// To three places.
+/// Rounds to three decimal places.
 fn round(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }
 
-/// A count with its thousands told apart.
+/// Formats a whole number with thousands separators.
 pub(crate) fn count(value: f64) -> String {
     let digits = format!("{value:.0}");
     let mut text = String::new();
@@ -135,13 +137,13 @@ mod tests {
     }
 
     #[test]
-    fn a_median_is_the_middle_one() {
+    fn the_median_is_the_middle_value_or_the_mean_of_the_middle_two() {
         assert!((median([3.0, 1.0, 2.0]) - 2.0).abs() < f64::EPSILON);
         assert!((median([4.0, 1.0, 2.0, 3.0]) - 2.5).abs() < f64::EPSILON);
     }
 
     #[test]
-    fn a_percentile_is_one_of_the_times() {
+    fn a_percentile_is_the_nearest_sample_without_interpolation() {
         let times: Vec<Duration> = (1..=100).map(Duration::from_millis).collect();
         assert!((percentile_ms(&times, 50.0) - 51.0).abs() < f64::EPSILON);
         assert!((percentile_ms(&times, 99.0) - 99.0).abs() < f64::EPSILON);
@@ -149,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn thousands_are_told_apart() {
+    fn a_count_has_thousands_separators() {
         assert_eq!(count(1_234_567.4), "1,234,567");
         assert_eq!(count(999.0), "999");
     }

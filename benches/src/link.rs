@@ -14,13 +14,14 @@ use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-/// About that between two zones of an AWS region.
+/// Roughly the round trip between two availability zones of an AWS region.
 pub(crate) const ROUND_TRIP: Duration = Duration::from_millis(1);
 
-/// The size of the alert with which TLS 1.3 closes a connection. Nobody waits for it.
+/// The size of the alert with which TLS 1.3 closes a connection. The client doesn't wait for it, so
+/// it is not a round trip.
 const CLOSE_NOTIFY_BYTES: usize = 24;
 
-/// It takes connections until it is dropped.
+/// A proxy that accepts connections until it is dropped.
 pub(crate) struct Link {
     pub(crate) port: u16,
     counts: Arc<Counts>,
@@ -46,7 +47,8 @@ impl Link {
         self.counts.connections.swap(0, Relaxed)
     }
 
-    /// The same for round trips: TCP handshakes, and the server's bytes that follow the client's.
+    /// The round trips since the last call. Each TCP handshake counts, and each time that the
+    /// server sends after the client.
     pub(crate) fn take_round_trips(&self) -> u32 {
         self.counts.round_trips.swap(0, Relaxed)
     }
@@ -75,8 +77,8 @@ fn connect(client: &TcpStream, server_port: u16, counts: &Counts) -> io::Result<
     server.set_nodelay(true)?;
     let is_waiting = AtomicBool::new(false);
     thread::scope(|scope| {
-        scope.spawn(|| carry(client, &server, |_| is_waiting.store(true, Relaxed)));
-        carry(&server, client, |bytes| {
+        scope.spawn(|| forward(client, &server, |_| is_waiting.store(true, Relaxed)));
+        forward(&server, client, |bytes| {
             if bytes.len() != CLOSE_NOTIFY_BYTES && is_waiting.swap(false, Relaxed) {
                 counts.round_trips.fetch_add(1, Relaxed);
             }
@@ -85,8 +87,9 @@ fn connect(client: &TcpStream, server_port: u16, counts: &Counts) -> io::Result<
     Ok(())
 }
 
-/// One direction. It keeps reading while earlier bytes are on their way, so delays don't add up.
-fn carry(mut from: &TcpStream, mut to: &TcpStream, on_arrival: impl Fn(&[u8])) {
+/// Forwards one direction. It keeps reading while earlier bytes are delayed, so delays don't add
+/// up.
+fn forward(mut from: &TcpStream, mut to: &TcpStream, on_arrival: impl Fn(&[u8])) {
     let (sender, on_the_way) = mpsc::channel();
     thread::scope(|scope| {
         scope.spawn(move || {
@@ -111,7 +114,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_answer_in_pieces_is_one_round_trip() -> io::Result<()> {
+    async fn a_response_in_several_writes_counts_as_one_round_trip() -> io::Result<()> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let link = Link::to(listener.local_addr()?.port()).await?;
         let mut client = tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, link.port)).await?;

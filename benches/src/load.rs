@@ -1,15 +1,14 @@
-//! Messages to relay: by default with payloads of 300 bytes.
+//! Generates the benchmark's messages. Payloads have 300 bytes by default.
 
 use std::sync::LazyLock;
 
 use tokio_postgres::Client;
 use uuid::Uuid;
 
-/// What a payload has.
 pub(crate) const PAYLOAD_BYTES: usize = 300;
 
-/// Rows of one statement; between statements others may work.
-const AT_ONCE: u64 = 50_000;
+/// Large inserts are split, so that other sessions can work between the statements.
+const ROWS_PER_INSERT: u64 = 50_000;
 
 /// The only destination.
 pub(crate) const DESTINATION: &str = "bench";
@@ -17,7 +16,7 @@ pub(crate) const DESTINATION: &str = "bench";
 /// The body of a message that fails at every attempt.
 pub(crate) const REFUSED: &str = "not now";
 
-/// Text of that many bytes, of hexadecimal digits; different in each row, as real payloads are.
+/// SQL for a payload of 300 hexadecimal digits. It differs in each row, as real payloads do.
 const PAYLOAD: &str = "left(md5(i::text) || md5((-i)::text) || repeat(md5((i * 7)::text), 8), 300)";
 
 /// How messages are spread over groups.
@@ -68,7 +67,7 @@ pub(crate) fn numbered_body(number: u64) -> String {
     body
 }
 
-/// A numbered body that also names its source, so that the endpoint can tell whether it went astray.
+/// A numbered body that also names its source, so that the endpoint can detect misrouting.
 pub(crate) fn body_of_source(number: u64, source: &str) -> String {
     let mut body = numbered_body(number).replacen(' ', &format!(" @{source} "), 1);
     body.truncate(PAYLOAD_BYTES);
@@ -108,7 +107,7 @@ pub(crate) async fn import(client: &Client, group: &str, n: u64) -> anyhow::Resu
     Ok(())
 }
 
-/// Inserts so many pending messages, without a group.
+/// Inserts `n` pending messages without a group.
 pub(crate) async fn fill(client: &Client, n: u64) -> anyhow::Result<()> {
     let of = format!("'{DESTINATION}', 'bench.made.v1', {PAYLOAD}");
     insert(client, n, &format!("outbox.message (destination, message_type, payload) SELECT {of}"))
@@ -127,7 +126,7 @@ pub(crate) fn incompressible(size: u64) -> String {
     (0..size).map(|_| fastrand::alphanumeric()).collect()
 }
 
-/// A group whose first message is refused each time, and so many behind it.
+/// Inserts a group whose first message always fails, with `n` messages behind it.
 pub(crate) async fn fill_blocked_group(client: &Client, n: u64) -> anyhow::Result<()> {
     let head = format!("CASE i WHEN 1 THEN '{REFUSED}' ELSE {PAYLOAD} END");
     let columns = "destination, message_group, message_type, payload";
@@ -135,7 +134,7 @@ pub(crate) async fn fill_blocked_group(client: &Client, n: u64) -> anyhow::Resul
     insert(client, n + 1, &format!("outbox.message ({columns}) SELECT {of}")).await
 }
 
-/// The same for the naive table.
+/// Like [`fill`], for the naive outbox's table.
 pub(crate) async fn fill_naive(client: &Client, n: u64) -> anyhow::Result<()> {
     let of = format!("'{DESTINATION}', 'bench.made.v1', {PAYLOAD}");
     insert(client, n, &format!("naive.message (destination, message_type, payload) SELECT {of}"))
@@ -145,7 +144,7 @@ pub(crate) async fn fill_naive(client: &Client, n: u64) -> anyhow::Result<()> {
 async fn insert(client: &Client, n: u64, what: &str) -> anyhow::Result<()> {
     let mut first = 1;
     while first <= n {
-        let last = n.min(first + AT_ONCE - 1);
+        let last = n.min(first + ROWS_PER_INSERT - 1);
         let sql = format!("INSERT INTO {what} FROM generate_series({first}, {last}) AS i");
         client.batch_execute(&sql).await?;
         first = last + 1;
@@ -153,8 +152,8 @@ async fn insert(client: &Client, n: u64, what: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// History: messages dispatched an hour ago, as small as they may be. The table keeps no room for updates meanwhile, so
-/// that ten million take about three gigabytes.
+/// Inserts `n` minimal messages that were dispatched an hour ago. It uses a fillfactor of 100, so
+/// that ten million take only about three gigabytes.
 pub(crate) async fn fill_history(client: &Client, n: u64) -> anyhow::Result<()> {
     client.batch_execute("ALTER TABLE outbox.message SET (fillfactor = 100)").await?;
     let columns = "destination, message_type, payload, attempts, dispatched_at, broker_message_id";

@@ -8,12 +8,12 @@
 //!
 //! The program that is measured is always a process of its own, so that its CPU time and memory can be read.
 
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for people")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 #![allow(
     clippy::cast_precision_loss,
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "figures are told to three places"
+    reason = "figures are rounded to three decimal places"
 )]
 
 mod child;
@@ -48,7 +48,7 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Command {
-    /// A part that is measured; it tells its figures as JSON.
+    /// Runs one measured workload, and prints its figures as JSON.
     #[command(hide = true)]
     Worker(worker::Args),
     /// The peer `PgQ`.

@@ -53,12 +53,12 @@ pub(crate) struct Options {
     /// summary.json.
     #[arg(long)]
     baseline: Option<PathBuf>,
-    /// Also take the peers through the hour, one after the other.
+    /// Also run the hour-long part for each peer, one after the other.
     #[arg(long)]
     hour_with_peers: bool,
 }
 
-/// What a part works with.
+/// The options, server and endpoint that a part uses.
 pub(crate) struct Bench {
     quick: bool,
     baseline: Option<PathBuf>,
@@ -69,7 +69,7 @@ pub(crate) struct Bench {
 }
 
 impl Bench {
-    /// A number of messages, rounds or seconds: that of the whole benchmark, or of the quick one.
+    /// Picks a number of messages, repetitions or seconds, for a full or a quick run.
     fn size(&self, whole: u64, quick: u64) -> u64 {
         if self.quick { quick } else { whole }
     }

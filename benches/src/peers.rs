@@ -23,7 +23,7 @@ pub(crate) enum Peer {
     GraphileWorker,
     OutboxCore,
     Pgq,
-    /// The yardstick of the part `load`. It is no product, so it is not in [`Self::ALL`].
+    /// The reference for the part `load`. It is not a real product, so it is not in [`Self::ALL`].
     Poller,
 }
 
@@ -32,12 +32,12 @@ pub(crate) enum Peer {
 pub(crate) struct Args {
     database: String,
     queue: String,
-    /// Their settings are the same for all.
+    /// Ignored, because these peers use the same settings for every workload.
     workload: Workload,
     purge_seconds: u64,
 }
 
-/// What a peer chooses its settings for.
+/// The workload that a peer tunes its settings for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Workload {
     /// A backlog, and an endpoint that answers at once.
@@ -157,7 +157,7 @@ impl Process {
         Ok(self.child.id().context("the peer has ended")?.to_string())
     }
 
-    /// Fails if it had already ended, because its figures are then not its real ones.
+    /// Kills the peer. Fails if it had already exited, which would make its figures invalid.
     pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
         if let Some(status) = self.child.try_wait()? {
             anyhow::bail!("{} ended with {status}", self.about.name);

@@ -1,10 +1,10 @@
-//! What a process has used so far.
+//! Reads a process's CPU time and peak memory.
 
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// CPU time of all its threads.
+/// The CPU time of all threads of this process.
 pub(crate) fn cpu_time() -> Duration {
     let spent = clock_gettime(ClockId::ProcessCPUTime);
     Duration::new(spent.tv_sec.unsigned_abs(), u32::try_from(spent.tv_nsec).unwrap_or(0))
@@ -18,7 +18,7 @@ pub(crate) fn cpu_seconds_of(process: &str) -> anyhow::Result<f64> {
     Ok(user_and_system.map(str::parse::<f64>).sum::<Result<f64, _>>()? / 100.0)
 }
 
-/// The most memory that a process has held, in MiB; of Linux.
+/// A process's peak resident memory in MiB. Linux only.
 pub(crate) fn peak_rss_mib(process: &str) -> anyhow::Result<f64> {
     let status = std::fs::read_to_string(format!("/proc/{process}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

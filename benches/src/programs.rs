@@ -47,7 +47,7 @@ impl Programs {
     pub(crate) fn command(&self, name: &str) -> anyhow::Result<Command> {
         let program = match &self.checkout {
             Some(checkout) => checkout.join("target/release").join(name),
-            None => beside(name)?,
+            None => sibling_program(name)?,
         };
         anyhow::ensure!(program.exists(), "{} is not built: run make bench", program.display());
         let mut command = Command::new(program);
@@ -102,7 +102,7 @@ impl Service {
 }
 
 /// A program of this build.
-pub(crate) fn beside(name: &str) -> anyhow::Result<PathBuf> {
+pub(crate) fn sibling_program(name: &str) -> anyhow::Result<PathBuf> {
     let this = std::env::current_exe()?;
     Ok(this.parent().context("this program has no folder")?.join(name))
 }

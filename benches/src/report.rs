@@ -76,7 +76,8 @@ fn origin(part: Part, results: &Results) -> String {
     }
 }
 
-/// The command that writes the part's section, if it has one. A quick hour is no hour.
+/// The command that writes the part's section, if it has one. A quick run of `hour` is too short to
+/// publish.
 fn section(part: Part, is_quick: bool) -> Option<String> {
     match part {
         Part::Console | Part::Baseline => None,
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn the_part_live_keeps_its_former_name() {
+    fn day_is_an_alias_of_the_part_live() {
         assert_eq!(Part::from_str("day", false), Ok(Part::Live));
     }
 

@@ -124,7 +124,7 @@ pub(crate) struct Deliveries {
 }
 
 impl Deliveries {
-    /// Of the messages that were due in these seconds.
+    /// The latency of the messages that were due in these seconds.
     pub(crate) fn latency(&self, seconds: Range<u64>) -> Latency {
         Latency::of(&self.times(seconds).collect::<Vec<_>>())
     }
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn the_backlog_is_what_was_due_and_has_not_arrived() {
+    fn the_backlog_counts_due_messages_that_have_not_arrived() {
         assert_eq!(deliveries().backlogs(), [0, 2, 1]);
     }
 }

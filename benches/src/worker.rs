@@ -1,4 +1,4 @@
-//! What is measured, each kind in a process of its own that prints its figures as JSON.
+//! The measured workloads. Each runs in its own process, and prints its figures as JSON.
 
 mod claims;
 mod database;
@@ -16,10 +16,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::process;
 
-/// Requests in flight of every part that sends: the relay's default.
+/// Requests in flight, for every worker that sends.
 const CONCURRENCY: usize = 16;
 
-/// Messages of a claim: the relay's default.
+/// Messages per claim: the relay's default.
 const BATCH: u32 = 500;
 
 /// A worker's task.
@@ -32,16 +32,16 @@ pub(crate) struct Args {
     /// The queue.
     #[arg(long, default_value = "https://sqs.us-east-1.amazonaws.com/000000000000/bench")]
     queue: String,
-    /// Messages to get through; those before them, which warm up, are more.
+    /// The number of messages to measure, not counting the warm-up.
     #[arg(long, default_value_t = 100_000)]
     messages: u64,
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 enum Kind {
-    /// Claim and mark alone.
+    /// Only claims and marks, without sending.
     Database,
-    /// The SDK alone.
+    /// Only sends with the SDK, without a database.
     Wire,
     /// The relay.
     Relay,
@@ -53,15 +53,15 @@ enum Kind {
     Purge,
 }
 
-/// What a worker tells.
+/// A worker's measurements.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Figures {
     pub(crate) messages: u64,
     pub(crate) seconds: f64,
-    /// Of this process.
+    /// The worker's own CPU time.
     pub(crate) cpu_seconds: f64,
     pub(crate) claim_p50_ms: f64,
-    /// WAL of the whole server meanwhile.
+    /// The WAL that the whole server wrote during the measurement.
     pub(crate) wal_bytes: f64,
     pub(crate) peak_rss_mib: f64,
 }
@@ -94,16 +94,15 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Time and CPU from here on.
-struct Watch {
+/// Measures elapsed time, this process's CPU time, and optionally the server's WAL.
+struct Stopwatch {
     started: std::time::Instant,
     cpu: Duration,
     wal: f64,
     client: Option<tokio_postgres::Client>,
 }
 
-impl Watch {
-    /// Of this process, and of the database's WAL.
+impl Stopwatch {
     async fn start(args: &Args) -> anyhow::Result<Self> {
         let client = crate::cluster::connect(&args.database).await?;
         let wal = crate::cluster::wal_bytes(&client).await?;
@@ -144,13 +143,13 @@ fn settings(args: &Args) -> anyhow::Result<Settings> {
     Ok(Settings::from_vars(Program::Relay, vars)?)
 }
 
-/// As a function has it.
+/// Builds the store as the relay function does.
 fn store(settings: &Settings) -> anyhow::Result<Store> {
     let pool = outbox_runtime::pool(&settings.database)?;
     Ok(Store::new(pool, Schema::new(settings.schema.clone())?).owning_its_pool())
 }
 
-/// A configuration of clients that looks at no environment.
+/// An SDK configuration that ignores the environment.
 fn aws(queue: &str) -> aws_config::SdkConfig {
     use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider};
     let credentials = Credentials::new("bench", "bench", None, None, "bench");

@@ -26,7 +26,7 @@ pub(super) async fn run(bench: &Bench, checkout: &Path) -> anyhow::Result<Result
     Ok(results)
 }
 
-/// The messages a second of each round, then and now.
+/// The measured rates in messages a second: the baseline's, and this build's.
 async fn rates(
     bench: &Bench,
     checkout: &Path,

@@ -11,13 +11,13 @@ use crate::peers::{self, Peer};
 
 const GROUPS: [Groups; 2] = [Groups::None, Groups::THOUSAND];
 
-/// A system that is slower is measured by what it has sent until then, and only once.
+/// A system that takes longer is measured only once, by what it has sent in this time.
 const LIMIT: Duration = Duration::from_secs(25);
 
 /// No purge runs while the backlog is loaded and sent.
 const PURGE_SECONDS: u64 = 600;
 
-const TO_CONNECT: Duration = Duration::from_secs(1);
+const CONNECT_TIME: Duration = Duration::from_secs(1);
 
 /// A system's rate in each round, for each of [`GROUPS`].
 struct Series<'a> {
@@ -89,7 +89,7 @@ impl Series<'_> {
             let mut setup = Setup::new(&bench.cluster, self.system, groups, PURGE_SECONDS).await?;
             load::backlog(&setup.client, n, groups).await?;
             setup.stand_by().await?;
-            tokio::time::sleep(TO_CONNECT).await;
+            tokio::time::sleep(CONNECT_TIME).await;
             setup.start().await?;
             let began = Instant::now();
             let arrivals = setup.endpoint.collect(n, began + LIMIT).await;

@@ -22,10 +22,11 @@ const POLLER: System<'_> = System::Peer(Peer::Poller);
 /// No purge runs during a measurement.
 const PURGE_SECONDS: u64 = 600;
 
-/// Under light load, new connections are a real part of the relay's cost. In this time it replaces those that claim and mark.
+/// Under light load, reconnecting is a real part of the relay's cost. This is long enough for it to
+/// replace its pooled connections.
 const LIGHT_SECONDS: u64 = 30;
 
-/// In this time it also starts a new run, with a new connection for the doorbell.
+/// Long enough for the relay to also start a new run, with a new doorbell connection.
 const IDLE_SECONDS: u64 = 60;
 
 /// Messages a second, up to which the load is light.
@@ -40,7 +41,7 @@ struct Series<'a> {
 }
 
 struct Sample {
-    /// For each second.
+    /// Milliseconds of CPU per second.
     cpu_ms: f64,
     /// `None` without traffic.
     p50_ms: Option<f64>,

@@ -7,7 +7,7 @@ use tokio_postgres::Client;
 
 use crate::cluster::Cluster;
 
-/// The program whose workers are that commit's.
+/// That commit's `bench` program, which runs its workers.
 pub(super) fn program(checkout: &Path) -> PathBuf {
     checkout.join("target/release/bench")
 }

@@ -22,7 +22,7 @@ pub(super) const SERVER: &[&str] =
 
 const SIZES_MB: [u32; 3] = [128, 256, 1_769];
 
-/// Keeps the commits and cold starts of stacks that linger side by side apart.
+/// The stacks linger concurrently. This offset keeps their commits and cold starts from coinciding.
 const STAGGER: Duration = Duration::from_millis(700);
 
 /// The figures that the page shows. infra/cost/cost.py finds them by these labels.
@@ -71,7 +71,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     Ok(results)
 }
 
-/// The stacks linger side by side, because they mostly wait. Everything else has the machine alone.
+/// The stacks linger concurrently, because they mostly wait. All other scenarios run one at a time.
 async fn measure(bench: &Bench, stacks: &[Stack<'_>]) -> anyhow::Result<Vec<Column>> {
     let (mut columns, mut frozen) = (Vec::new(), Vec::new());
     for stack in stacks {

@@ -1,5 +1,6 @@
-//! Live producers, the purge and autovacuum, an endpoint as slow as SQS, and a snapshot that stays open for a while.
-//! The short form compares the relay with its peers. The hour shows whether the relay lasts.
+//! Live producers, the purge and autovacuum, an endpoint as slow as SQS, and a snapshot that stays
+//! open for a while. The short form compares the relay with its peers. The hour-long form shows
+//! whether the relay keeps up.
 
 mod measure;
 

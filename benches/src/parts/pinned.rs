@@ -1,5 +1,6 @@
-//! Millions of messages go by while one snapshot stays open, so Postgres keeps their dead rows and index entries. Does that slow the
-//! service, a single run or `outbox status`? And is a message still found whose transaction was open all that time?
+//! Millions of messages pass through the table while one snapshot stays open, so Postgres keeps
+//! their dead rows and index entries. Does that slow the service, a single run or `outbox status`?
+//! And does the relay still find a message whose transaction was open all that time?
 
 use std::time::{Duration, Instant};
 
@@ -22,13 +23,13 @@ const PER_SECOND: u64 = 300;
 /// Short, so that the endpoint hides little of the relay's own time.
 const ENDPOINT_DELAY: Duration = Duration::from_millis(5);
 
-/// Messages that go by in one transaction.
+/// Messages that are inserted and marked in one transaction.
 const CHUNK: u64 = 25_000;
 
 /// Messages that wait for a single run.
 const SINGLE_RUN_MESSAGES: u64 = 30;
 
-const PATIENCE: Duration = Duration::from_mins(2);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 struct Measured {
     before: Latency,
@@ -140,7 +141,7 @@ impl<'a> Case<'a> {
         let writer = self.bench.cluster.client_of(DATABASE).await?;
         writer.batch_execute("BEGIN").await?;
         self.enqueue(&writer, 1).await?;
-        self.let_go_by(n).await?;
+        self.insert_and_mark(n).await?;
         let with_writer = self.live_latency().await?;
         let status_after = self.status_ms().await?;
         service.stop().await?;
@@ -167,7 +168,7 @@ impl<'a> Case<'a> {
         })
     }
 
-    async fn let_go_by(&self, n: u64) -> anyhow::Result<()> {
+    async fn insert_and_mark(&self, n: u64) -> anyhow::Result<()> {
         let n_groups = match self.groups {
             Groups::None => None,
             Groups::InTurn(n_groups) => Some(n_groups.cast_signed()),
@@ -204,7 +205,7 @@ impl<'a> Case<'a> {
             self.enqueue(&self.client, SINGLE_RUN_MESSAGES).await?;
             let function = Function::start(self.programs.command("relay")?).await;
             let began = Instant::now();
-            let report = function.invoke(&json!({}), PATIENCE).await;
+            let report = function.invoke(&json!({}), TIMEOUT).await;
             times.push(began.elapsed().as_secs_f64() * 1e3);
             let report = report.map_err(|error| anyhow::anyhow!("a single run failed: {error}"))?;
             let sent_all = report["dispatched"] == SINGLE_RUN_MESSAGES;
@@ -237,8 +238,8 @@ impl<'a> Case<'a> {
     }
 
     async fn wait_for(&self, n: u64) -> anyhow::Result<()> {
-        let n_arrived = self.endpoint.collect(n, Instant::now() + PATIENCE).await.n_messages;
-        anyhow::ensure!(n_arrived == n, "{n_arrived} of {n} messages arrived within {PATIENCE:?}");
+        let n_arrived = self.endpoint.collect(n, Instant::now() + TIMEOUT).await.n_messages;
+        anyhow::ensure!(n_arrived == n, "{n_arrived} of {n} messages arrived within {TIMEOUT:?}");
         Ok(())
     }
 }

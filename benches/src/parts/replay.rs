@@ -21,7 +21,7 @@ const REPLAY_PER_SECOND: u64 = 1_000;
 
 /// A command of `outbox` that ran beside live traffic.
 #[derive(Default)]
-struct Ran {
+struct CommandRun {
     /// From its start until it had changed a message.
     began_after: Option<Duration>,
     took: Duration,
@@ -107,8 +107,8 @@ impl Case {
     async fn beside_live(
         &self,
         seconds: u64,
-        command: impl Future<Output = anyhow::Result<Ran>>,
-    ) -> anyhow::Result<(Ran, Latency)> {
+        command: impl Future<Output = anyhow::Result<CommandRun>>,
+    ) -> anyhow::Result<(CommandRun, Latency)> {
         let producers = Producers::connect(&self.url, LIVE_PER_SECOND, Groups::THOUSAND).await?;
         let (deliveries, ran) =
             tokio::try_join!(producers.run(Instant::now(), seconds, &self.endpoint), async {
@@ -122,28 +122,28 @@ impl Case {
     }
 
     /// The messages of the type `wrong` are three and a half days old.
-    async fn replay(&self, n_replayed: u64) -> anyhow::Result<Ran> {
+    async fn replay(&self, n_replayed: u64) -> anyhow::Result<CommandRun> {
         let args = format!(
             "replay --type wrong --since 85h --until 80h --ids new --rate {REPLAY_PER_SECOND} --reason bench --yes"
         );
         let first = self.watch(&args, Some(n_replayed / 2)).await?;
         let second = self.watch(&args, None).await?;
         let peak_mib = first.peak_mib.max(second.peak_mib);
-        Ok(Ran { took: first.took + second.took, peak_mib, ..first })
+        Ok(CommandRun { took: first.took + second.took, peak_mib, ..first })
     }
 
-    async fn erase(&self, n: u64) -> anyhow::Result<Ran> {
+    async fn erase(&self, n: u64) -> anyhow::Result<CommandRun> {
         let ran = self.watch("erase --group left --reason bench --yes", None).await?;
         anyhow::ensure!(self.n_changed("erase").await? >= n / 1_000, "it missed messages");
         Ok(ran)
     }
 
     /// Runs a command to its end, or kills it once it has changed `kill_at` messages.
-    async fn watch(&self, args: &str, kill_at: Option<u64>) -> anyhow::Result<Ran> {
+    async fn watch(&self, args: &str, kill_at: Option<u64>) -> anyhow::Result<CommandRun> {
         let action = args.split(' ').next().unwrap_or_default();
         let mut command = self.programs.command("outbox")?;
         command.args(args.split(' ')).stdin(Stdio::null()).stdout(Stdio::null());
-        let (started, mut ran) = (Instant::now(), Ran::default());
+        let (started, mut ran) = (Instant::now(), CommandRun::default());
         let mut child = command.spawn()?;
         let id = child.id().context("it has no process id")?.to_string();
         loop {

@@ -75,7 +75,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     Ok(results)
 }
 
-/// The messages of all of them, and the time until the last has done its share.
+/// Runs several relays at once. Returns their total of messages, and the slowest one's time.
 async fn several_relays(bench: &Bench, n: u64) -> anyhow::Result<Figures> {
     let all =
         try_join_all((0..RELAYS).map(|_| bench.worker("relay", "several", n / RELAYS))).await?;

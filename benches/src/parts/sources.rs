@@ -49,7 +49,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
 }
 
 /// Adds a row to the table, and its figure to the summary.
-fn tell(results: &mut Results, key: &str, value: f64, [label, measured, limit]: [&str; 3]) {
+fn add_row(results: &mut Results, key: &str, value: f64, [label, measured, limit]: [&str; 3]) {
     results.figure(&format!("sources_{key}"), value);
     results.row(&[label, measured, limit].map(str::to_owned));
 }

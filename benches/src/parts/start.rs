@@ -1,4 +1,4 @@
-//! The function itself: how soon it asks for its first event, how large it is, and what memory a long drain takes.
+//! The relay function's start-up time, zip size, peak memory and idle cost.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use tokio::process::Command;
 use super::Bench;
 use crate::cluster::number;
 use crate::figures::{Results, count, median};
-use crate::programs::{Programs, beside};
+use crate::programs::{Programs, sibling_program};
 use crate::{load, process};
 
 const FUNCTIONS: [&str; 3] = ["relay", "purge", "admin"];
@@ -32,10 +32,10 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let at_rest = process::peak_rss_mib(&id)?;
     let answer = function.invoke(&serde_json::json!({}), Duration::from_mins(5)).await;
     let report = answer.map_err(|error| anyhow::anyhow!("the drain failed: {error}"))?;
-    anyhow::ensure!(report["dispatched"] == n, "not all are out: {report}");
+    anyhow::ensure!(report["dispatched"] == n, "not all messages were sent: {report}");
     let peak = process::peak_rss_mib(&id)?;
 
-    let large = large(bench).await?;
+    let large_peak_mib = large_peak_mib(bench).await?;
     let idle = idle_ms_a_second(bench).await?;
 
     let mut results = Results::new("Start-up, memory and idle cost", &["", ""]);
@@ -48,7 +48,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         (drain.as_str(), format!("{peak:.0} MiB")),
         (
             "Peak memory with 500 messages of 1 MiB, in a function of 128 MB",
-            format!("{large:.0} MiB"),
+            format!("{large_peak_mib:.0} MiB"),
         ),
         ("Largest zip of the three functions", format!("{largest:.1} MiB")),
         (
@@ -60,7 +60,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     }
     results.figure("cold_start_ms", start);
     results.figure("drain_peak_rss_mib", peak);
-    results.figure("large_peak_rss_mib", large);
+    results.figure("large_peak_rss_mib", large_peak_mib);
     results.figure("zip_mib_max", largest);
     results.figure("idle_database_ms_a_second", idle);
     results.note(of);
@@ -83,8 +83,8 @@ async fn idle_ms_a_second(bench: &Bench) -> anyhow::Result<f64> {
     Ok(total_ms / seconds as f64)
 }
 
-/// Peak memory of a function of 128 MB that has as many of the largest messages as a batch would take.
-async fn large(bench: &Bench) -> anyhow::Result<f64> {
+/// The peak memory of a 128 MB function that sends a full batch of maximum-size messages.
+async fn large_peak_mib(bench: &Bench) -> anyhow::Result<f64> {
     let client = bench.cluster.fresh("drain").await?;
     let payload = "repeat('0123456789', 104800)";
     let insert = format!(
@@ -98,7 +98,7 @@ async fn large(bench: &Bench) -> anyhow::Result<f64> {
     let function = Function::start(command).await;
     let answer = function.invoke(&serde_json::json!({}), Duration::from_mins(5)).await;
     let report = answer.map_err(|error| anyhow::anyhow!("large messages failed: {error}"))?;
-    anyhow::ensure!(report["dispatched"] == 500, "not all are out: {report}");
+    anyhow::ensure!(report["dispatched"] == 500, "not all messages were sent: {report}");
     process::peak_rss_mib(&function.process.id().to_string())
 }
 
@@ -110,7 +110,8 @@ fn function(bench: &Bench) -> anyhow::Result<Command> {
     programs(bench).command("relay")
 }
 
-/// Of what `make package` has made, or else of this build, which is larger.
+/// The largest zip's size in MiB, and a note on its origin. Without zips from `make package`, it
+/// compresses this build's larger programs.
 fn largest_zip() -> anyhow::Result<(f64, String)> {
     let zips = std::fs::read_dir("target/package").into_iter().flatten().flatten();
     let is_zip = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "zip");
@@ -123,7 +124,7 @@ fn largest_zip() -> anyhow::Result<(f64, String)> {
     }
     let mut largest = 0;
     for name in FUNCTIONS {
-        largest = largest.max(deflated(&beside(name)?)?);
+        largest = largest.max(deflated(&sibling_program(name)?)?);
     }
     let of = "The zip size is that of this build, stripped and deflated. The zips of `make package` are smaller.";
     Ok((mib(largest), of.to_owned()))

@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, NO_CHECKPOINTS, number, wal_bytes};
 use crate::figures::{Results, count};
 use crate::{child, load};
 
-/// The last is 1 MiB, less room for the attributes.
+/// The last size is 1 MiB minus room for the attributes.
 pub(super) const PAYLOAD_BYTES: [u64; 8] = [100, 300, 700, 1_200, 1_900, 5_000, 65_536, 1_048_000];
 
 const DISK_BYTES: &str = "SELECT sum(pg_total_relation_size(oid))::float8 FROM pg_class

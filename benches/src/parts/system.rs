@@ -107,7 +107,8 @@ impl Setup {
         Ok(Self { about, client, endpoint, sender: Sender::Relay(programs, None), _pooler: pooler })
     }
 
-    /// Has the relay running and connected before [`Self::start`], as a peer is. Its destination is paused until then.
+    /// Starts the relay early, so that it is connected like a peer before [`Self::start`]. Its
+    /// destination is paused until then.
     pub(super) async fn stand_by(&mut self) -> anyhow::Result<()> {
         if let Sender::Relay(programs, service) = &mut self.sender {
             programs.must(&["pause", DESTINATION, "--reason", "the backlog is loaded"]).await?;

@@ -20,7 +20,7 @@ const QUIET_PER_SECOND: u64 = 20;
 /// No purge runs during a measurement.
 const PURGE_SECONDS: u64 = 600;
 
-const TO_CONNECT: Duration = Duration::from_secs(1);
+const CONNECT_TIME: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let head = ["system", "busy groups", "quiet groups' latency", "busy groups' messages a second"];
@@ -56,7 +56,7 @@ async fn measure(
     let quiet = Producers::connect(&url, QUIET_PER_SECOND, Groups::Each).await?.irregular();
     quiet.warm_up().await?;
     setup.start().await?;
-    tokio::time::sleep(TO_CONNECT).await;
+    tokio::time::sleep(CONNECT_TIME).await;
     for customer in 0..n_busy {
         load::import(&setup.client, &format!("busy-{customer}"), IMPORTED).await?;
     }

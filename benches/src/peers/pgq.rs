@@ -80,7 +80,7 @@ async fn consume(client: &Client, queue: &str) -> anyhow::Result<()> {
     }
 }
 
-/// Starts a request as soon as there is room for it, and a message that may go.
+/// Sends the batch. A request starts as soon as a slot is free and a message is ready.
 async fn send(
     sqs: &aws_sdk_sqs::Client,
     queue: &str,

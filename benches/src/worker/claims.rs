@@ -16,7 +16,7 @@ const SPAN: &str = "outbox claim";
 pub(super) struct Claims(Arc<Mutex<Vec<Duration>>>);
 
 impl Claims {
-    /// Those since the last time.
+    /// Returns the durations since the last call.
     pub(super) fn take(&self) -> Vec<Duration> {
         std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }

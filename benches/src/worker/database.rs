@@ -1,4 +1,4 @@
-//! The limit of the database: claim and mark in turns, with nothing between.
+//! The highest rate that the database allows: claims and marks, without sending.
 
 use std::time::{Duration, Instant};
 
@@ -6,13 +6,13 @@ use outbox::Mark;
 use outbox_store::{Marks, Quota, Store, Terms, Wanted};
 use uuid::Uuid;
 
-use super::{Args, BATCH, Figures, Watch};
+use super::{Args, BATCH, Figures, Stopwatch};
 use crate::load::DESTINATION;
 
 pub(super) async fn run(args: &Args) -> anyhow::Result<Figures> {
     let store = super::store(&super::settings(args)?)?;
     claim_and_mark(&store, u64::from(BATCH) * 4).await?;
-    let watch = Watch::start(args).await?;
+    let watch = Stopwatch::start(args).await?;
     let (n_messages, claims) = claim_and_mark(&store, args.messages).await?;
     watch.stop(n_messages, &claims).await
 }
@@ -33,7 +33,7 @@ async fn claim_and_mark(store: &Store, n_messages: u64) -> anyhow::Result<(u64, 
         let claim = store.claim(&wanted, 0..=1, terms).await?;
         claims.push(started.elapsed());
         anyhow::ensure!(!claim.messages.is_empty(), "there are too few messages");
-        // Goes on from there, as the relay does.
+        // Continue from the claim's cursor, as the relay does.
         wanted.ungrouped[0].after = claim.ends[DESTINATION];
         let mut marks = Marks::default();
         marks.extend(claim.messages.iter().map(|message| {

@@ -1,5 +1,5 @@
-//! The design that most would write: a status in the predicate of the partial index, so that each change of it is a new
-//! row in every index. It claims and marks in batches.
+//! A typical hand-written outbox, which claims and marks in batches. Its partial index depends on
+//! the status column, so each status change adds an entry to every index.
 
 use std::time::Instant;
 
@@ -8,9 +8,9 @@ use tokio_postgres::{Client, Statement};
 use uuid::Uuid;
 
 use super::wire::{Outgoing, client, send_batch};
-use super::{Args, BATCH, CONCURRENCY, Figures, Watch};
+use super::{Args, BATCH, CONCURRENCY, Figures, Stopwatch};
 
-/// Its table. Beside the columns that say what is sent it has what a lease needs.
+/// The table has the message's own columns, and those for a lease.
 pub(crate) const TABLE: &str = "
     CREATE SCHEMA IF NOT EXISTS naive;
     DROP TABLE IF EXISTS naive.message;
@@ -86,7 +86,7 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<Figures> {
     let (claimer, sqs) = (Claimer::connect(&args.database).await?, client(&args.queue));
     let mut n_done = 0;
     let mut claims = Vec::new();
-    let watch = Watch::start(args).await?;
+    let watch = Stopwatch::start(args).await?;
     while n_done < args.messages {
         let started = Instant::now();
         let rows = claimer.claim().await?;

@@ -1,4 +1,4 @@
-//! The relay from end to end, as the function has it.
+//! The whole relay, set up as in the Lambda function.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,57 +12,57 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use super::claims::Claims;
-use super::{Args, Figures, Watch};
+use super::{Args, Figures, Stopwatch};
 
-/// Messages before those that count.
+/// Messages sent before the measurement starts.
 const WARM_UP: u64 = 5_000;
 
 pub(super) async fn run(args: &Args) -> anyhow::Result<Figures> {
     let claims = Claims::default();
     tracing_subscriber::registry().with(claims.clone()).init();
-    let enough = Arc::new(Enough::default());
-    let relay = relay(args, Arc::clone(&enough))?;
+    let countdown = Arc::new(Countdown::default());
+    let relay = relay(args, Arc::clone(&countdown))?;
     let relay_messages = async |n_messages| {
-        let report = relay.run(None, &enough.after(n_messages)).await?;
+        let report = relay.run(None, &countdown.after(n_messages)).await?;
         anyhow::ensure!(report.dispatched >= n_messages, "there are too few messages: {report:?}");
         anyhow::Ok(report.dispatched)
     };
 
     relay_messages(WARM_UP.min(args.messages)).await?;
     claims.take();
-    let watch = Watch::start(args).await?;
+    let watch = Stopwatch::start(args).await?;
     let n_messages = relay_messages(args.messages).await?;
     watch.stop(n_messages, &claims.take()).await
 }
 
 pub(super) async fn drain(args: &Args) -> anyhow::Result<Figures> {
-    let relay = relay(args, Arc::new(Enough::default()))?;
-    let watch = Watch::without_database();
+    let relay = relay(args, Arc::new(Countdown::default()))?;
+    let watch = Stopwatch::without_database();
     let report = relay.run(None, &CancellationToken::new()).await?;
     watch.stop(report.dispatched, &[]).await
 }
 
-/// As the function builds it.
-fn relay(args: &Args, enough: Arc<Enough>) -> anyhow::Result<Relay<Counted>> {
+fn relay(args: &Args, countdown: Arc<Countdown>) -> anyhow::Result<Relay<CountingPublisher>> {
     let settings = super::settings(args)?;
     let store = super::store(&settings)?;
     let outbox_runtime::settings::RelaySettings { destinations, policy, .. } = settings.relay;
-    let publisher = Counted { publisher: AwsPublisher::new(&super::aws(&args.queue)), enough };
+    let publisher =
+        CountingPublisher { publisher: AwsPublisher::new(&super::aws(&args.queue)), countdown };
     let claimed_by = outbox_runtime::claimed_by(Program::Relay);
     Ok(Relay::new(store, publisher, destinations, policy, claimed_by))
 }
 
 /// The function's publisher, which also counts the accepted messages.
-struct Counted {
+struct CountingPublisher {
     publisher: AwsPublisher,
-    enough: Arc<Enough>,
+    countdown: Arc<Countdown>,
 }
 
-impl Publish for Counted {
+impl Publish for CountingPublisher {
     async fn publish(&self, destination: &Destination, request: &[Entry]) -> Vec<Outcome> {
         let outcomes = self.publisher.publish(destination, request).await;
         let is_accepted = |outcome: &&Outcome| matches!(outcome, Outcome::Accepted { .. });
-        self.enough.accepted(outcomes.iter().filter(is_accepted).count() as u64);
+        self.countdown.accepted(outcomes.iter().filter(is_accepted).count() as u64);
         outcomes
     }
 
@@ -71,14 +71,14 @@ impl Publish for Counted {
     }
 }
 
-/// Ends a run when enough messages were accepted; those on their way beside them are marked, too.
+/// Stops a run once a number of messages were accepted. Those still in flight are marked too.
 #[derive(Default)]
-struct Enough {
+struct Countdown {
     left: AtomicU64,
     stop: Mutex<CancellationToken>,
 }
 
-impl Enough {
+impl Countdown {
     fn after(&self, n_messages: u64) -> CancellationToken {
         let stop = CancellationToken::new();
         self.left.store(n_messages, Ordering::Relaxed);

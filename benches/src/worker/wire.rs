@@ -1,11 +1,11 @@
-//! The limit of the wire: the SDK as it is, sending batches of ten as the relay would, sixteen at once.
+//! The highest rate that the plain SDK allows, with batches of ten and sixteen requests in flight.
 
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::types::{MessageAttributeValue, SendMessageBatchRequestEntry};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use uuid::Uuid;
 
-use super::{Args, CONCURRENCY, Figures, Watch};
+use super::{Args, CONCURRENCY, Figures, Stopwatch};
 use crate::load::PAYLOAD_BYTES;
 
 const ENTRIES: u64 = 10;
@@ -13,7 +13,7 @@ const ENTRIES: u64 = 10;
 pub(super) async fn run(args: &Args) -> anyhow::Result<Figures> {
     let client = client(&args.queue);
     send(&client, &args.queue, 2_000).await?;
-    let watch = Watch::without_database();
+    let watch = Stopwatch::without_database();
     send(&client, &args.queue, args.messages).await?;
     watch.stop(args.messages, &[]).await
 }
@@ -39,7 +39,7 @@ pub(crate) struct Outgoing<'a> {
     pub(crate) group: Option<&'a str>,
 }
 
-/// One request with these messages, and the attributes of the relay.
+/// Sends one request, with the attributes that the relay would set. Returns the broker's ids.
 pub(crate) async fn send_batch<'a>(
     client: &Client,
     queue: &str,

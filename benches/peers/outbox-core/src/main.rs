@@ -25,7 +25,7 @@ const DAY: (u32, u32) = (640, 10);
 
 const CONNECTIONS: u32 = 42;
 
-/// What the crate's own migration makes: the names are its contract.
+/// The schema of the crate's own migration. Its queries depend on these names.
 const SCHEMA: &str = "
     CREATE TYPE status AS ENUM ('Pending', 'Processing', 'Sent');
     CREATE TABLE outbox_events (
@@ -72,7 +72,7 @@ impl Transport<Value> for Gathered {
     }
 }
 
-/// Makes requests of what comes within a millisecond, up to ten.
+/// Batches the events that arrive within a millisecond into requests of up to ten.
 async fn gather(client: Client, queue: String, mut events: mpsc::UnboundedReceiver<Sent>) {
     while let Some(first) = events.recv().await {
         let mut batch = vec![first];

@@ -1,4 +1,4 @@
-//! What one stack is taken through. Each scenario returns its figures by name.
+//! The scenarios that each stack runs. Each returns its figures by name.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ pub(super) type Figures = Vec<(String, f64)>;
 const MINUTE: Duration = Duration::from_mins(1);
 
 /// A lingering run gets this long for its cold start before the traffic begins.
-const TO_START: Duration = Duration::from_secs(4);
+const COLD_START_TIME: Duration = Duration::from_secs(4);
 
 /// Postgres plans a prepared statement anew for its first five calls.
 const WARM_UP: usize = 6;
 
 /// The messages of a minute at five a second.
-const OF_A_MINUTE: u64 = 300;
+const MESSAGES_PER_MINUTE: u64 = 300;
 
 fn named(scenario: &str, figures: &[(&str, f64)]) -> Figures {
     figures.iter().map(|(name, value)| (format!("{scenario}_{name}"), *value)).collect()
@@ -69,25 +69,25 @@ impl<'a> Frozen<'a> {
             let mut idle = stack.instance(Mode::Timer).await?;
             let mut busy = stack.instance(Mode::Timer).await?;
             idle.timer().await?;
-            busy.backlog(OF_A_MINUTE).await?;
+            busy.backlog(MESSAGES_PER_MINUTE).await?;
             frozen.rounds.push([woken, idle_with_wakes, idle, busy]);
         }
         Ok(frozen)
     }
 
     pub(super) async fn thaw(self) -> anyhow::Result<Figures> {
-        let (mut wakes, [mut probes, mut idle_runs, mut busy_runs]) =
+        let (mut wakes, [mut idle_wake_runs, mut idle_runs, mut busy_runs]) =
             (Vec::new(), <[Vec<Run>; 3]>::default());
         for [mut woken, mut idle_with_wakes, mut idle, mut busy] in self.rounds {
             wakes.push(woken.wake().await?);
-            probes.push(idle_with_wakes.timer().await?);
+            idle_wake_runs.push(idle_with_wakes.timer().await?);
             idle_runs.push(idle.timer().await?);
-            busy_runs.push(busy.backlog(OF_A_MINUTE).await?);
+            busy_runs.push(busy.backlog(MESSAGES_PER_MINUTE).await?);
         }
         let figures = [
             of_wakes("cold", self.cold_starts),
             of_wakes("thawed", wakes),
-            of_runs("idle_with_wakes", &probes),
+            of_runs("idle_with_wakes", &idle_wake_runs),
             of_runs("idle", &idle_runs),
             of_runs("timer", &busy_runs),
         ];
@@ -98,12 +98,13 @@ impl<'a> Frozen<'a> {
 /// A whole run at five messages a second, and its hand-over to a new instance.
 pub(super) async fn linger(stack: &Stack<'_>, delay: Duration) -> anyhow::Result<Figures> {
     sleep(delay).await;
-    // In seconds of the traffic. It lasts until the first run has been over for four.
-    let hand_over = MINUTE.as_secs() - TO_START.as_secs();
+    // Both count seconds from the start of the traffic, which ends four seconds after the first
+    // run.
+    let hand_over = MINUTE.as_secs() - COLD_START_TIME.as_secs();
     let end = hand_over + 6;
     let mut first = stack.instance(Mode::Linger).await?;
     let traffic = async {
-        sleep(TO_START).await;
+        sleep(COLD_START_TIME).await;
         stack.traffic(5, end).await
     };
     let both = async { tokio::try_join!(first.timer(), traffic) };

@@ -59,7 +59,7 @@ pub(super) enum Mode {
 
 pub(super) struct Stack<'a> {
     pub(super) memory_mb: u32,
-    /// That of an earlier commit, if the function is not today's.
+    /// The checkout of an earlier commit, or `None` for this build.
     pub(super) checkout: Option<&'a Path>,
     cluster: &'a Cluster,
     tls: &'a Tls,
@@ -121,7 +121,7 @@ pub(super) struct Instance<'a> {
     function: Option<Function>,
 }
 
-/// One invocation. The counts are those of the database.
+/// One invocation. Round trips and sign-ins are counted only for the database.
 pub(super) struct Run {
     pub(super) billed_ms: f64,
     pub(super) round_trips: f64,

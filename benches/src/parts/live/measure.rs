@@ -11,7 +11,7 @@ use crate::traffic::{Deliveries, Producers};
 
 pub(super) const PER_SECOND: u64 = 800;
 
-/// Of all tables, with their indexes.
+/// The size of all tables and their indexes.
 const TABLE_BYTES: &str =
     "SELECT sum(pg_total_relation_size(relid))::float8 FROM pg_stat_user_tables";
 
@@ -21,9 +21,9 @@ pub(super) struct Schedule {
     pub(super) snapshot: Range<u64>,
     /// The end of the recovery, and of the run.
     pub(super) after: Range<u64>,
-    /// Between two purges, and between two of autovacuum's visits.
+    /// The interval of the purge and of autovacuum.
     pub(super) purge_seconds: u64,
-    /// Between two points of the plot.
+    /// The seconds between two points of the plot.
     pub(super) step: u64,
 }
 

@@ -37,7 +37,7 @@ impl Functions {
         Self { programs, idle: RefCell::default() }
     }
 
-    /// They send their own wakes to the endpoint.
+    /// The instances send their own wakes to the endpoint.
     pub(crate) fn with_wake_ups(programs: Programs, endpoint: &Endpoint) -> Self {
         Self::new(programs.with("OUTBOX_WAKE_QUEUE_URL", &(endpoint.queue_url() + "_wakes")))
     }

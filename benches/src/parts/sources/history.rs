@@ -34,7 +34,7 @@ pub(super) async fn send_backlogs(programs: Programs, n_outboxes: u64) -> anyhow
 }
 
 /// Adds and sends a backlog in a database's ordinary outbox.
-pub(super) async fn give_to_single(url: &str, endpoint: &Endpoint) -> anyhow::Result<()> {
+pub(super) async fn add_to_single_outbox(url: &str, endpoint: &Endpoint) -> anyhow::Result<()> {
     add_backlog(&crate::cluster::connect(url).await?, "outbox").await?;
     send_backlogs(Programs::new(url, endpoint, &endpoint.queue_url()), 1).await
 }

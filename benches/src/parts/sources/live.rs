@@ -18,7 +18,8 @@ use crate::{cluster, load};
 pub(super) const PER_SECOND: u64 = 20;
 const PRODUCERS: usize = 4;
 
-/// Commits a second in the slow source. If each wake kept an instance until the answer, no instance would be left.
+/// Commits a second in the slow source. That would use up all instances if each wake held one until
+/// the queue responded.
 const SLOW_PER_SECOND: u64 = 4;
 
 const SWEEP_EVERY: u64 = 30;
@@ -74,7 +75,11 @@ impl Traffic<'_> {
         };
         tokio::try_join!(functions.serve(queue, &stop), traffic)?;
         let arrivals = endpoint.collect(0, Instant::now()).await;
-        anyhow::ensure!(arrivals.n_astray == 0, "{} messages went astray", arrivals.n_astray);
+        anyhow::ensure!(
+            arrivals.n_misrouted == 0,
+            "{} messages were misrouted",
+            arrivals.n_misrouted
+        );
         let ended = due(began, self.n_messages());
         Ok(Delivered { began, ended, arrivals, peak_mib: functions.peak_mib()? })
     }

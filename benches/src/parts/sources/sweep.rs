@@ -3,9 +3,9 @@
 use std::ops::Range;
 use std::time::Instant;
 
+use super::add_row;
 use super::connections::Counter;
 use super::functions::Functions;
-use super::tell;
 use super::tenants::Tenants;
 use crate::figures::{Results, count, median};
 use crate::parts::Bench;
@@ -56,7 +56,7 @@ pub(super) async fn measure(
         ("left_open", left_open, ["Connections left open", &count(left_open), "0"]),
         ("peak_mib", mib, ["Peak memory", &format!("{mib:.0} MiB"), "128 MB"]),
     ] {
-        tell(results, &format!("{kind}_sweep_{key}"), value, row);
+        add_row(results, &format!("{kind}_sweep_{key}"), value, row);
     }
     Ok(())
 }

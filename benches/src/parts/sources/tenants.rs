@@ -20,7 +20,7 @@ const INSTALLERS: usize = 2;
 pub(super) struct Tenants<'a> {
     /// "schemas" or "databases".
     pub(super) kind: &'static str,
-    /// The first has the catalogue.
+    /// The first server holds the catalogue.
     pub(super) servers: Vec<&'a Cluster>,
     pub(super) n: u64,
     /// Connected to the catalogue.
@@ -51,7 +51,7 @@ impl<'a> Tenants<'a> {
         let set_up = async {
             try_join_all((0..INSTALLERS as u64).map(install)).await?;
             history::send_backlogs(tenants.programs(n, endpoint), n).await?;
-            history::give_to_single(&tenants.url(), endpoint).await?;
+            history::add_to_single_outbox(&tenants.url(), endpoint).await?;
             Ok(tenants.client.batch_execute("VACUUM ANALYZE").await?)
         };
         server.without_fsync(set_up).await?;
@@ -67,7 +67,7 @@ impl<'a> Tenants<'a> {
         let tenants = Self::catalogue("databases", servers.into(), n).await?;
         let copy = async |server: &Cluster, first: u64| {
             server.fresh("model").await?;
-            history::give_to_single(&server.url("model"), endpoint).await?;
+            history::add_to_single_outbox(&server.url("model"), endpoint).await?;
             server.client_of("model").await?.batch_execute("VACUUM ANALYZE").await?;
             let client = server.client_of("postgres").await?;
             for name in (first..n).step_by(servers.len()).map(name) {
@@ -82,7 +82,8 @@ impl<'a> Tenants<'a> {
         Ok(tenants)
     }
 
-    /// Its database also has an ordinary outbox, which is no source.
+    /// Creates the catalogue. Its database also has an ordinary outbox, which is not listed as a
+    /// source.
     async fn catalogue(
         kind: &'static str,
         servers: Vec<&'a Cluster>,

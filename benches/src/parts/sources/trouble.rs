@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use anyhow::Context;
 
+use super::add_row;
 use super::live::{Delivered, PER_SECOND, Traffic};
-use super::tell;
 use super::tenants::Tenants;
 use crate::endpoint::{LIKE_SQS, SLOW_SOURCE};
 use crate::figures::{Results, count};
@@ -58,7 +58,7 @@ async fn report_slow(tenants: &Tenants<'_>, results: &mut Results) -> anyhow::Re
     let percent = cluster::number(&tenants.client, &sql).await?;
     anyhow::ensure!(percent > 0.0, "the slow source has sent nothing");
     let label = "Messages of the slow source sent meanwhile";
-    tell(results, "trouble_slow_sent_percent", percent, [label, &format!("{percent:.0}%"), ""]);
+    add_row(results, "trouble_slow_sent_percent", percent, [label, &format!("{percent:.0}%"), ""]);
     Ok(())
 }
 
@@ -92,11 +92,11 @@ fn report_calm(delivered: &Delivered, results: &mut Results) {
         ("calm_p99_ms", latency.p99_ms, title.as_str(), P99_LIMIT),
         ("calm_p50_ms", latency.p50_ms, "Median", ""),
     ] {
-        tell(results, key, ms, [label, &format!("{} ms", count(ms)), limit]);
+        add_row(results, key, ms, [label, &format!("{} ms", count(ms)), limit]);
     }
 }
 
-/// Only the time counts in which there was both live traffic and a backlog.
+/// Counts only the period that had both live traffic and a backlog.
 fn report_trouble(
     traffic: &Traffic<'_>,
     delivered: &Delivered,
@@ -122,7 +122,7 @@ fn report_trouble(
         ("peak_mib", delivered.peak_mib, "Peak memory of an instance", "MiB", "128 MB"),
     ] {
         let measured = format!("{} {unit}", count(value));
-        tell(results, &format!("trouble_{key}"), value, [label, &measured, limit]);
+        add_row(results, &format!("trouble_{key}"), value, [label, &measured, limit]);
     }
     results.note(format!(
         "For the rows with {PER_SECOND} wakes a second, producers commit to random schemas for {seconds:.0} s, and send a wake each \

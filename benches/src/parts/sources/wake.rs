@@ -6,9 +6,9 @@ use anyhow::Context;
 use serde_json::json;
 use tokio::sync::mpsc;
 
+use super::add_row;
 use super::connections::Counter;
 use super::functions::Functions;
-use super::tell;
 use super::tenants::{self, Tenants, enqueue};
 use crate::endpoint::Endpoint;
 use crate::figures::{Results, count, percentile_ms};
@@ -16,7 +16,7 @@ use crate::load;
 use crate::parts::Bench;
 use crate::programs::Programs;
 
-/// Lets the server end the last sessions, and the single outbox's relay notice that.
+/// Time for the sessions to end, and for the single outbox's relay to notice.
 const PAUSE: Duration = Duration::from_millis(30);
 
 const DISCONNECT: &str = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'outbox-relay'";
@@ -38,7 +38,7 @@ pub(super) async fn measure(
         let committed = Instant::now();
         functions.wake(&[wake]).await?;
         let arrivals = endpoint.collect(1, Instant::now()).await;
-        anyhow::ensure!(arrivals.n_astray == 0, "a message of {schema} went astray");
+        anyhow::ensure!(arrivals.n_misrouted == 0, "a message of {schema} was misrouted");
         let arrived = arrivals.by_number.first().copied().flatten();
         let arrived = arrived.with_context(|| format!("a message of {schema} did not arrive"))?;
         tenants.client.batch_execute(DISCONNECT).await?;
@@ -60,9 +60,9 @@ pub(super) async fn measure(
     let title =
         format!("**From commit to queue among {} schemas**, median", count(tenants.n as f64));
     let alone = "The same for a single outbox with a new connection";
-    tell(results, "wake_p50_ms", many, [&title, &format!("{many:.1} ms"), ""]);
-    tell(results, "wake_single_p50_ms", single, [alone, &format!("{single:.1} ms"), ""]);
-    tell(
+    add_row(results, "wake_p50_ms", many, [&title, &format!("{many:.1} ms"), ""]);
+    add_row(results, "wake_single_p50_ms", single, [alone, &format!("{single:.1} ms"), ""]);
+    add_row(
         results,
         "wake_ratio",
         ratio,
