@@ -1,5 +1,5 @@
-//! Signing in with what is fetched: a token of IAM, a secret of Secrets Manager. A connection that is open stays; the
-//! next one asks anew.
+//! Authentication with an IAM token or a Secrets Manager secret. Open connections stay open, and
+//! each new one requests credentials again.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -20,19 +20,19 @@ use server::PasswordServer;
 
 mod server;
 
-/// The sessions of a pool of this process in a test's database.
+/// The sessions that the test's pool has opened.
 const PURGE_SESSIONS: &str = "FROM pg_stat_activity
     WHERE datname = current_database() AND application_name = 'outbox-purge'";
 
-/// A source that counts how often it was asked, and answers with the password that counts at that time.
-struct Source {
+/// Credentials that return the currently valid token, and count their calls.
+struct Tokens {
     user: String,
     asked: AtomicU32,
     renewed: AtomicU32,
     minute: AtomicU32,
 }
 
-impl Source {
+impl Tokens {
     fn of(url: &str) -> Arc<Self> {
         let user = Url::parse(url).unwrap().username().to_owned();
         let (asked, renewed, minute) = Default::default();
@@ -43,7 +43,7 @@ impl Source {
         self.minute.load(Ordering::SeqCst)
     }
 
-    /// Time passes: from now on the server takes this minute's token, and none from before.
+    /// Simulates the passing of time: the server now accepts only the new minute's token.
     async fn advance(&self, db: &Database, minutes: u32) {
         self.minute.fetch_add(minutes, Ordering::SeqCst);
         let (user, token) = (&self.user, token(self.minute()));
@@ -55,15 +55,15 @@ impl Source {
     }
 }
 
-impl Credentials for Source {
+impl Credentials for Tokens {
     fn login(&self) -> Asked<'_, Login> {
         self.asked.fetch_add(1, Ordering::SeqCst);
         Box::pin(async { Ok(Login::new(&self.user, token(self.minute()))) })
     }
 }
 
-/// A source that has nothing but what the server refuses.
-struct Stale(Arc<Source>);
+/// Credentials that the server rejects, even after a renewal.
+struct Stale(Arc<Tokens>);
 
 impl Credentials for Stale {
     fn login(&self) -> Asked<'_, Login> {
@@ -77,7 +77,7 @@ impl Credentials for Stale {
     }
 }
 
-/// A source that fails.
+/// Credentials that can't be fetched.
 struct Broken;
 
 impl Credentials for Broken {
@@ -90,7 +90,7 @@ fn token(minute: u32) -> String {
     format!("token-of-minute-{minute}")
 }
 
-/// The database of a URL whose user and password are to come from elsewhere.
+/// Database settings for this URL, without its password.
 fn database(url: &str) -> outbox_runtime::Database {
     let mut url = Url::parse(url).unwrap();
     url.set_password(None).unwrap();
@@ -98,22 +98,21 @@ fn database(url: &str) -> outbox_runtime::Database {
     Settings::from_vars(Program::Purge, vars).unwrap().database
 }
 
-/// Case P23.
 #[tokio::test]
 async fn a_connection_outlives_its_token_and_each_new_one_is_opened_with_a_fresh_token() {
     let db = Database::empty().await;
     let url = db.url_as("pg_monitor").await;
-    let source = Source::of(&url);
+    let source = Tokens::of(&url);
     source.advance(&db, 0).await;
     let pool = pool_with(&database(&url), source.clone()).unwrap();
-    assert_eq!(source.counts(), (0, 0), "nothing is asked for at the start");
+    assert_eq!(source.counts(), (0, 0), "creating a pool fetches no token");
     let pid = "SELECT pg_backend_pid()";
     let first: i32 = pool.get().await.unwrap().query_one(pid, &[]).await.unwrap().get(0);
 
     source.advance(&db, 20).await;
     let kept = pool.get().await.unwrap();
     assert_eq!(kept.query_one(pid, &[]).await.unwrap().get::<_, i32>(0), first);
-    assert_eq!(source.counts(), (1, 0), "the one that is open needs no other token");
+    assert_eq!(source.counts(), (1, 0), "an open connection needs no new token");
     let second = pool.get().await.unwrap();
     assert_ne!(second.query_one(pid, &[]).await.unwrap().get::<_, i32>(0), first);
     assert_eq!(source.counts(), (2, 0));
@@ -126,10 +125,10 @@ async fn a_connection_outlives_its_token_and_each_new_one_is_opened_with_a_fresh
 }
 
 #[tokio::test]
-async fn a_login_that_stays_refused_is_renewed_once_a_connection_and_then_told() {
+async fn a_rejected_login_is_renewed_once_per_connection_and_then_reported() {
     let db = Database::empty().await;
     let url = db.url_as("pg_monitor").await;
-    let source = Source::of(&url);
+    let source = Tokens::of(&url);
     let database = database(&url);
     let pool = pool_with(&database, Arc::new(Stale(source.clone()))).unwrap();
     for n in 1..=2 {
@@ -140,7 +139,7 @@ async fn a_login_that_stays_refused_is_renewed_once_a_connection_and_then_told()
 }
 
 #[tokio::test]
-async fn a_source_that_fails_is_told_from_a_server_that_refuses() {
+async fn a_failure_to_fetch_credentials_has_its_own_error_code() {
     let db = Database::empty().await;
     let database = database(&db.url());
     let pool = pool_with(&database, Arc::new(Broken)).unwrap();
@@ -150,7 +149,8 @@ async fn a_source_that_fails_is_told_from_a_server_that_refuses() {
     assert!(error.to_string().contains("the source is away"), "{error}");
 }
 
-/// A relay function that signs in to the URL's database so, with the local stack's Secrets Manager at that address.
+/// A relay function with the authentication method `auth`. `secrets_at` is the URL of Secrets
+/// Manager.
 fn relay(url: &str, auth: &str, secrets_at: &str, endpoint: &Endpoint) -> Command {
     let url = Url::parse(url).unwrap();
     let destinations = json!({ "orders": endpoint.queue_url("orders.fifo") });
@@ -167,9 +167,9 @@ fn relay(url: &str, auth: &str, secrets_at: &str, endpoint: &Endpoint) -> Comman
     command
 }
 
-/// Case P23: what arrives in the password's place is a token for this very server, signed now.
+/// The token must be signed for this server and user.
 #[tokio::test]
-async fn a_relay_sends_a_token_of_iam_in_the_place_of_a_password() {
+async fn a_relay_sends_an_iam_token_as_its_password() {
     let server = PasswordServer::start().await;
     let endpoint = Endpoint::start();
     let mut command = relay(&format!("postgres://{}/shop", server.address), "iam", "", &endpoint);
@@ -201,7 +201,7 @@ async fn a_relay_sends_a_token_of_iam_in_the_place_of_a_password() {
     assert!(!output.contains("X-Amz-") && !output.contains("session/token"), "{output}");
 }
 
-/// A password that must not turn up anywhere.
+/// A password that must not appear in any output.
 const ROTATED: &str = "rOtAtEd-aNd-HiDdEn";
 
 fn login(url: &str, password: &str) -> String {
@@ -217,9 +217,9 @@ async fn dispatched(relay: &Function, db: &Database) -> Value {
     relay.invoke(&json!({}), MINUTE).await.unwrap()["dispatched"].clone()
 }
 
-/// Case P24, with SQLSTATE 28P01 for a password that was changed and 28000 for a role that may sign in no more.
+/// A changed password gives SQLSTATE 28P01, and a role with NOLOGIN gives 28000.
 #[tokio::test]
-async fn a_rotation_of_password_or_user_under_a_warm_container_costs_no_run() {
+async fn rotating_the_password_or_user_fails_no_run_of_a_warm_function() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let (first, second) = (db.url_as("outbox_relay").await, db.url_as("outbox_relay").await);
@@ -248,9 +248,8 @@ async fn a_rotation_of_password_or_user_under_a_warm_container_costs_no_run() {
     assert!(!output.contains(ROTATED) && !output.contains("\"ERROR\""), "{output}");
 }
 
-/// Case P24 where the secret is late: the run fails clearly, and the first one after it has the new login succeeds.
 #[tokio::test]
-async fn a_secret_that_still_holds_the_old_password_fails_the_run_and_not_the_next() {
+async fn runs_fail_until_an_outdated_secret_is_updated() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let url = db.url_as("outbox_relay").await;
@@ -269,7 +268,7 @@ async fn a_secret_that_still_holds_the_old_password_fails_the_run_and_not_the_ne
 }
 
 #[tokio::test]
-async fn a_secret_alone_says_where_the_database_is_and_who_signs_in() {
+async fn a_secret_can_supply_the_databases_address_as_well_as_the_login() {
     let db = Database::fresh().await;
     let url = Url::parse(&db.url_as("outbox_admin").await).unwrap();
     let all = json!({
@@ -288,13 +287,13 @@ async fn a_secret_alone_says_where_the_database_is_and_who_signs_in() {
 }
 
 #[tokio::test]
-async fn a_secret_that_cannot_be_had_is_named_with_what_to_check() {
+async fn the_error_for_an_unreadable_secret_names_the_secret_and_the_cause() {
     let endpoint = Endpoint::start();
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let silent = format!("http://{}", silent.local_addr().unwrap());
     let not_a_login = Secret::holding("s3cret").await;
     let nowhere = "arn:aws:secretsmanager:us-east-1:000000000000:secret:nowhere-AbCdEf";
-    for (secrets_at, arn, said) in [
+    for (secrets_at, arn, cause) in [
         (&Queue::endpoint_url(), nowhere, "ResourceNotFoundException"),
         (&Queue::endpoint_url(), not_a_login.arn(), "not a JSON object"),
         (&"http://127.0.0.1:9".to_owned(), nowhere, "Secrets Manager does not answer"),
@@ -307,13 +306,13 @@ async fn a_secret_that_cannot_be_had_is_named_with_what_to_check() {
         let error = relay.invoke(&json!({}), Duration::from_secs(10)).await.unwrap_err();
         assert_eq!(error["errorType"], "database_credentials", "{error}");
         let text = error["errorMessage"].as_str().unwrap();
-        assert!(text.contains(said) && text.contains(arn), "{text}");
+        assert!(text.contains(cause) && text.contains(arn), "{text}");
         assert!(!format!("{text}{}", relay.process.output()).contains("s3cret"), "{text}");
     }
 }
 
 #[tokio::test]
-async fn without_aws_credentials_the_run_says_what_they_are_for() {
+async fn missing_aws_credentials_fail_the_run_with_advice() {
     let endpoint = Endpoint::start();
     let arn = "arn:aws:secretsmanager:us-east-1:000000000000:secret:relay-AbCdEf";
     for (auth, more) in [
@@ -332,7 +331,7 @@ async fn without_aws_credentials_the_run_says_what_they_are_for() {
 }
 
 #[tokio::test]
-async fn a_token_without_a_region_is_refused_with_the_variable_to_set() {
+async fn iam_authentication_without_a_region_names_the_variable_to_set() {
     let endpoint = Endpoint::start();
     let mut command = relay("postgres://127.0.0.1:9/shop", "iam", "", &endpoint);
     command.env("OUTBOX_DATABASE_USER", "relay").env_remove("AWS_REGION");

@@ -1,5 +1,5 @@
-//! Connections to the database: what fails, fails soon, in one sentence and without a secret; what
-//! can be mended, mends itself.
+//! Database connections: errors come quickly, name their cause and contain no secret. Broken
+//! connections are replaced.
 
 use std::time::{Duration, Instant};
 
@@ -17,23 +17,24 @@ pub(crate) mod server;
 mod standby;
 mod tls;
 
-/// The password of every connection that is to fail. It must not turn up anywhere.
+/// The password of connections that should fail. It must not appear in any error or log.
 const PASSWORD: &str = "kEeP-tHiS-tO-yOuRsElF";
 
 const MODE: &str = "OUTBOX_DATABASE_SSLMODE";
 const CA_FILE: &str = "OUTBOX_DATABASE_CA_FILE";
 
-/// The sessions in a test's database that are not the test's own.
+/// The sessions that the code under test has opened.
 const SESSIONS: &str = "FROM pg_stat_activity
     WHERE datname = current_database() AND application_name = 'outbox-purge'";
 
-/// The database of a URL and further settings.
+/// Database settings from a URL and extra environment variables.
 fn database(url: &str, more: &[(&str, &str)]) -> outbox_runtime::Database {
     let vars = [("OUTBOX_DATABASE_URL", url)].into_iter().chain(more.iter().copied());
     Settings::from_vars(Program::Purge, vars).unwrap().database
 }
 
-/// What a single connection and a pool's both fail with: soon, and without the password (case L13).
+/// Returns the connection error. Asserts that it comes quickly, is the same with and without a
+/// pool, and doesn't reveal the password.
 async fn failure(url: &str, more: &[(&str, &str)]) -> Error {
     logged::start();
     let database = database(url, more);
@@ -60,7 +61,7 @@ fn with_password(url: &str, password: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_wrong_password_is_named_with_role_and_database() {
+async fn a_wrong_password_is_reported_with_its_sqlstate_and_advice() {
     let db = Database::empty().await;
     let error = failure(&with_password(&db.url(), PASSWORD), &[]).await;
     assert_eq!(error.code(), "database_sign_in");
@@ -69,7 +70,7 @@ async fn a_wrong_password_is_named_with_role_and_database() {
 }
 
 #[tokio::test]
-async fn a_missing_password_is_named_with_its_setting() {
+async fn the_error_for_a_missing_password_names_the_setting() {
     let db = Database::empty().await;
     let mut url = Url::parse(&db.url()).unwrap();
     url.set_password(None).unwrap();
@@ -79,7 +80,7 @@ async fn a_missing_password_is_named_with_its_setting() {
 }
 
 #[tokio::test]
-async fn a_database_that_does_not_exist_is_named() {
+async fn the_error_for_an_unknown_database_names_it() {
     let db = Database::empty().await;
     let mut url = Url::parse(&db.url()).unwrap();
     url.set_path("nowhere");
@@ -89,9 +90,8 @@ async fn a_database_that_does_not_exist_is_named() {
     assert!(text.contains("\"nowhere\"") && text.contains("3D000"), "{text}");
 }
 
-/// Case P16.
 #[tokio::test]
-async fn a_server_without_free_slots_is_busy_and_not_at_fault() {
+async fn reaching_the_connection_limit_is_a_transient_error() {
     let db = Database::empty().await;
     let url = db.url_as("pg_monitor").await;
     let login = Url::parse(&url).unwrap().username().to_owned();
@@ -102,9 +102,8 @@ async fn a_server_without_free_slots_is_busy_and_not_at_fault() {
     db.run(&format!("DROP ROLE {login}")).await;
 }
 
-/// Case L09.
 #[tokio::test]
-async fn a_closed_port_is_told_from_a_silent_one() {
+async fn the_error_for_a_closed_port_says_that_nothing_listens_there() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);
@@ -117,10 +116,9 @@ async fn a_closed_port_is_told_from_a_silent_one() {
     );
 }
 
-/// Case L09.
 #[tokio::test]
 async fn an_address_that_never_answers_fails_within_the_connect_timeout() {
-    // Connected by the kernel, accepted by nobody.
+    // The kernel completes the TCP handshake, but nothing responds.
     let one = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let two = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let hosts = format!("{},{}", one.local_addr().unwrap(), two.local_addr().unwrap());
@@ -134,7 +132,7 @@ async fn an_address_that_never_answers_fails_within_the_connect_timeout() {
     }
 }
 
-/// Case P10, as a server that closes idle connections while the function is frozen.
+/// A server may close idle connections while the function is frozen.
 #[tokio::test]
 async fn a_connection_closed_by_the_server_is_replaced_without_an_error_or_a_warning() {
     logged::start();
@@ -149,7 +147,7 @@ async fn a_connection_closed_by_the_server_is_replaced_without_an_error_or_a_war
 }
 
 #[tokio::test]
-async fn a_connection_that_the_pool_drops_says_goodbye() {
+async fn the_pool_closes_a_dropped_connection_cleanly() {
     let db = Database::empty().await;
     let pool = pool(&database(&db.url(), &[])).unwrap();
     pool.get().await.unwrap().query_one("SELECT 1", &[]).await.unwrap();
@@ -159,7 +157,8 @@ async fn a_connection_that_the_pool_drops_says_goodbye() {
     assert_eq!(db.value::<i64>(lost).await, 0);
 }
 
-/// From a thread of its own: this one waits for it, so that nothing notices before the thaw.
+/// Ends the pool's sessions from another thread. This thread blocks meanwhile, like a frozen
+/// function, so the pool can't notice.
 fn end_sessions_during_a_freeze(db: &Database) {
     let server = db.config();
     let ending = async move {
@@ -172,7 +171,7 @@ fn end_sessions_during_a_freeze(db: &Database) {
     std::thread::spawn(move || runtime.block_on(ending)).join().unwrap();
 }
 
-/// Case P10, as a firewall that forgets idle connections: no packet comes back.
+/// Simulates a firewall that forgets idle connections and drops their packets.
 #[tokio::test]
 async fn a_connection_that_went_silent_is_replaced_within_seconds() {
     let db = Database::empty().await;
@@ -190,9 +189,9 @@ async fn a_connection_that_went_silent_is_replaced_within_seconds() {
     assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
 }
 
-/// Case L13: what the driver says below warn, it says about whole statements.
+/// Below the level WARN, the driver logs whole statements, which may contain payloads.
 #[tokio::test]
-async fn at_the_level_trace_only_our_own_code_says_more() {
+async fn the_trace_level_does_not_enable_the_drivers_logs() {
     logged::start();
     let db = Database::empty().await;
     let client = connect(&database(&db.url(), &[])).await.unwrap();
@@ -205,7 +204,6 @@ async fn at_the_level_trace_only_our_own_code_says_more() {
     assert!(!logged.contains("of-a-payload") && !logged.contains("tokio_postgres"), "{logged}");
 }
 
-/// Case P42.
 #[tokio::test]
 async fn a_program_holds_two_connections_at_most() {
     let db = Database::empty().await;

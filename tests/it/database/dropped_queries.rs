@@ -1,5 +1,5 @@
-//! The store and its connections: a transaction is written whole or not at all, and a future that is dropped leaves no
-//! connection behind that can't be used.
+//! Interrupted queries: a failed transaction writes nothing, and a dropped future leaves no
+//! unusable connection in the pool.
 
 use std::time::Duration;
 
@@ -9,14 +9,14 @@ use outbox_tests::{Database, eventually};
 
 use crate::relay::claim::{claim, claim_of, claim_ungrouped, ids, quota};
 
-/// Everything that the rows say.
+/// All messages with all their columns, as text.
 async fn rows(db: &Database) -> Vec<String> {
     db.value("SELECT array_agg(m::text ORDER BY id) FROM outbox.message AS m").await
 }
 
-/// The statements of a mark are sent at once; here one between the others fails.
+/// The statements of a mark are pipelined. Here one in the middle fails.
 #[tokio::test]
-async fn a_mark_of_which_one_statement_fails_writes_nothing() {
+async fn a_mark_writes_nothing_if_one_of_its_statements_fails() {
     let db = Database::fresh().await;
     let store = db.store_on_one_connection();
     db.pending(4).await;
@@ -39,7 +39,7 @@ async fn a_mark_of_which_one_statement_fails_writes_nothing() {
     let before = rows(&db).await;
     db.refuse("NEW.dead_at IS NOT NULL", "42501").await;
     let error = store.mark(claimed.token, &marks).await.unwrap_err();
-    assert_eq!(error.code(), "42501", "the first error, not what it led to");
+    assert_eq!(error.code(), "42501", "the first error is returned, not a follow-up");
     assert_eq!(rows(&db).await, before);
 
     db.refuse_nothing().await;
@@ -47,10 +47,10 @@ async fn a_mark_of_which_one_statement_fails_writes_nothing() {
     assert_eq!((tally.dispatched, tally.retried, tally.dead, tally.released), (1, 1, 1, 1));
 }
 
-/// The claim waits for a lock when its future is dropped. The server carries it out all the same: its messages wait for
-/// their lease. The next claim does not wait behind it: it comes on a new connection.
+/// The future is dropped while the claim waits for a lock. The server may still run the claim and
+/// lease its messages. The next claim uses a new connection, so it isn't blocked.
 #[tokio::test]
-async fn a_claim_that_is_dropped_leaves_a_lease_and_a_store_that_works() {
+async fn the_store_still_works_after_a_claims_future_is_dropped() {
     let db = Database::fresh().await;
     let store = db.store_on_one_connection();
     db.pending(5).await;
@@ -70,8 +70,8 @@ async fn a_claim_that_is_dropped_leaves_a_lease_and_a_store_that_works() {
     let one_session = "SELECT count(*) FROM pg_stat_activity
                        WHERE datname = current_database() AND pid <> pg_backend_pid()";
     let left = async || (db.value::<i64>(one_session).await == 1).then_some(());
-    eventually("the end of the session that nobody waits for", left).await;
-    assert_eq!(db.count("claimed").await, 5, "each by one of them");
+    eventually("the abandoned session to end", left).await;
+    assert_eq!(db.count("claimed").await, 5, "each message belongs to one of the two claims");
     let attempts = "SELECT sum(attempts) FROM outbox.message";
     assert_eq!(db.value::<i64>(attempts).await, 5);
 }

@@ -1,5 +1,5 @@
-//! A database that goes away under a run: ends sessions, becomes read-only, or falls silent. It costs a run at most,
-//! mostly not even that, and never a message.
+//! The database ends sessions, becomes read-only or stops responding during a run. At worst the run
+//! fails. No message is lost.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,11 +16,11 @@ use url::Url;
 use crate::function::{MINUTE, SESSIONS, set_up};
 use outbox_tests::proxy::Proxy;
 
-/// The sessions in a test's database that are not this one.
+/// All sessions in the test's database except the current one.
 const OTHERS: &str =
     "FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()";
 
-/// Lets all sessions that there are lead to a server that takes no writes any more, and new ones to its successor.
+/// Simulates a failover: existing sessions get read-only errors, and new ones can write.
 async fn demote(db: &Database, sessions: &str) {
     let pids: String = db.value(&format!("SELECT array_agg(pid)::text {sessions}")).await;
     db.refuse(&format!("pg_backend_pid() = ANY ('{pids}'::int[])"), "25006").await;
@@ -31,9 +31,9 @@ fn relay_to(db: &Database, endpoint: &Endpoint) -> Relay<AwsPublisher> {
     relay(db, &endpoint.sdk_config(), to, RunPolicy::default())
 }
 
-/// Both connections of the pool pass every probe, for their server is well.
+/// Both pooled connections still answer pings, because the old server is up.
 #[tokio::test]
-async fn a_fail_over_under_a_warm_container_costs_no_run() {
+async fn a_failover_fails_no_run_of_a_warm_function() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let mut command = set_up("relay", &db.url(), &endpoint);
@@ -48,9 +48,10 @@ async fn a_fail_over_under_a_warm_container_costs_no_run() {
     assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["dispatched"], 3);
 }
 
-/// As a replica, or a server whose disk is full: connections opened meanwhile are not kept for later.
+/// For example a replica, or a server with a full disk. Connections from that time must not be
+/// reused.
 #[tokio::test]
-async fn a_server_that_is_read_only_for_a_while_fails_the_runs_of_that_while() {
+async fn runs_fail_only_while_the_server_is_read_only() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = Function::start(set_up("relay", &db.url(), &endpoint)).await;
@@ -67,7 +68,7 @@ async fn a_server_that_is_read_only_for_a_while_fails_the_runs_of_that_while() {
 }
 
 #[tokio::test]
-async fn a_fail_over_between_publish_and_mark_sends_nothing_twice() {
+async fn a_failover_between_publish_and_mark_sends_nothing_twice() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let gate = Gate::closed();
@@ -84,8 +85,9 @@ async fn a_fail_over_between_publish_and_mark_sends_nothing_twice() {
     assert_eq!(endpoint.calls(), 1);
 }
 
-/// A run waits for a lock of that mode, and its session is ended with 57P01.
-async fn a_run_whose_session_ends_behind(lock_mode: &str) {
+/// Blocks a run with a table lock and terminates its session (57P01). The run must still send each
+/// message once.
+async fn assert_run_survives_termination(lock_mode: &str) {
     let db = Database::fresh().await;
     db.store().adopt().await.unwrap(); // Otherwise the first use would meet the lock before the scan does.
     let endpoint = Endpoint::start();
@@ -107,18 +109,18 @@ async fn a_run_whose_session_ends_behind(lock_mode: &str) {
 }
 
 #[tokio::test]
-async fn a_session_that_ends_while_it_looks_for_what_is_due_costs_nothing() {
-    a_run_whose_session_ends_behind("ACCESS EXCLUSIVE").await;
+async fn a_run_survives_losing_its_session_during_a_scan() {
+    assert_run_survives_termination("ACCESS EXCLUSIVE").await;
 }
 
 #[tokio::test]
-async fn a_session_that_ends_while_it_claims_costs_nothing() {
-    a_run_whose_session_ends_behind("EXCLUSIVE").await;
+async fn a_run_survives_losing_its_session_during_a_claim() {
+    assert_run_survives_termination("EXCLUSIVE").await;
 }
 
-/// Case P12, with the mark already at the server.
+/// The mark has already reached the server when the session ends.
 #[tokio::test]
-async fn a_session_that_ends_while_it_marks_costs_nothing() {
+async fn a_run_survives_losing_its_session_during_a_mark() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let gate = Gate::closed();
@@ -140,9 +142,9 @@ async fn a_session_that_ends_while_it_marks_costs_nothing() {
     assert_eq!(endpoint.calls(), 1);
 }
 
-/// Case P10 in the midst of a claim: the server carries it out, and its answer never comes.
+/// The server runs the claim, but its response never arrives.
 #[tokio::test]
-async fn a_connection_that_goes_silent_in_a_claim_is_given_up_before_the_deadline() {
+async fn a_claim_on_a_silent_connection_times_out_before_the_deadline() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let mut url = Url::parse(&db.url()).unwrap();
@@ -150,7 +152,7 @@ async fn a_connection_that_goes_silent_in_a_claim_is_given_up_before_the_deadlin
     url.set_host(Some("127.0.0.1")).unwrap();
     url.set_port(Some(proxy.port)).unwrap();
     let mut command = set_up("relay", url.as_str(), &endpoint);
-    command.env("OUTBOX_DEADLINE_MARGIN_MS", "6000"); // Half of it is left when a claim is given up.
+    command.env("OUTBOX_DEADLINE_MARGIN_MS", "6000"); // A claim times out with half of the margin left.
     let relay = Function::start(command).await;
     db.pending(3).await;
     assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["dispatched"], 3);
@@ -163,10 +165,10 @@ async fn a_connection_that_goes_silent_in_a_claim_is_given_up_before_the_deadlin
         db.let_updates_go().await;
     };
     let event = json!({});
-    // The function has an answer before its time is up, or the invocation fails this test.
+    // `invoke` panics if the function misses its deadline.
     let (answer, ()) = tokio::join!(relay.invoke(&event, Duration::from_secs(10)), silence);
     assert_eq!(answer.unwrap_err()["errorType"], "timeout");
-    assert_eq!(db.count("claimed").await, 3, "what the server did waits for its lease");
+    assert_eq!(db.count("claimed").await, 3, "the lost claim's messages stay leased");
 
     db.pending(2).await;
     assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["dispatched"], 2);

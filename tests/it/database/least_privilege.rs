@@ -1,8 +1,7 @@
-//! Least privilege: each function does its job as its role of Postgres and with the policy of its role in AWS, and as
-//! either it can do nothing else.
+//! Least privilege: each function's Postgres role and IAM policy allow its job and nothing else.
 //!
-//! Each runs as Lambda runs it, signed in with a secret, against the local stack. What it asks of AWS is recorded, and held
-//! to the policy that `infra/template.yaml` gives it.
+//! The functions run against the local stack, with logins from secrets. Their AWS calls are
+//! recorded and checked against the policies in `infra/template.yaml`.
 
 use outbox::NewMessage;
 use outbox_tests::{Bucket, Call, Database, Function, Queue, Recorder, Secret, Topic, program};
@@ -27,7 +26,7 @@ const OTHER_SECRET: &str = "arn:aws:secretsmanager:us-east-1:000000000000:secret
 const OTHER_QUEUE: &str = "arn:aws:sqs:us-east-1:000000000000:other";
 const OTHER_TOPIC: &str = "arn:aws:sns:us-east-1:000000000000:other";
 
-/// What none of them may do, on any resource of theirs or of others.
+/// Calls that no function may make.
 const NEVER: [(&str, &str); 16] = [
     ("iam:PassRole", "arn:aws:iam::000000000000:role/admin"),
     ("iam:CreateAccessKey", "arn:aws:iam::000000000000:user/admin"),
@@ -49,7 +48,7 @@ const NEVER: [(&str, &str); 16] = [
 
 fn cannot(role: &Role, calls: &[(&str, &str)]) {
     for (action, resource) in calls {
-        // Not even as a service would ask on its behalf.
+        // Also denied if a service calls on the role's behalf.
         for via in ["sqs", "sns", "s3", "secretsmanager"] {
             let context = [("kms:ViaService", &*format!("{via}.us-east-1.amazonaws.com"))];
             assert!(!role.allows(&Call::new(action, resource), &context), "{action} {resource}");
@@ -62,7 +61,7 @@ fn can(role: &Role, action: &str, resource: &str, via: &str) -> bool {
     role.allows(&Call::new(action, resource), &[("kms:ViaService", &via)])
 }
 
-/// The program signed in with that secret, and on its way to AWS through the recorder.
+/// A program that takes its login from `secret`, and calls AWS through the recorder.
 fn set_up(name: &str, url: &str, secret: &Secret, recorder: &Recorder) -> Command {
     let url = Url::parse(url).unwrap();
     let mut command = program(name);
@@ -87,7 +86,7 @@ async fn connect(url: &str) -> Client {
     client
 }
 
-/// What neither login may do to the schema, to the server or to itself.
+/// Statements that neither the relay's nor the admin's login may run.
 const NEVER_IN_SQL: [&str; 15] = [
     "SELECT outbox.enqueue('d', 't', 'p')",
     "INSERT INTO outbox.message (destination, message_type, payload) VALUES ('d', 't', 'p')",
@@ -151,9 +150,9 @@ async fn the_relay_sends_and_marks_and_can_do_nothing_else() {
     for (key, via) in [(KEY, "sqs"), (KEY, "sns"), (SECRET_KEY, "secretsmanager")] {
         assert!(can(&role, "kms:Decrypt", key, via), "{key} {via}");
     }
-    assert!(!role.allows(&Call::new("kms:Decrypt", KEY), &[]), "with the key itself");
+    assert!(!role.allows(&Call::new("kms:Decrypt", KEY), &[]), "the key can't be used directly");
     assert!(can(&role, "kms:GenerateDataKey", BODIES_KEY, "s3"));
-    assert!(!can(&role, "kms:Decrypt", BODIES_KEY, "s3"), "it reads no body back");
+    assert!(!can(&role, "kms:Decrypt", BODIES_KEY, "s3"), "the relay can't read bodies");
     assert!(!can(&role, "kms:Decrypt", KEY, "s3") && !can(&role, "kms:Decrypt", SECRET_KEY, "sqs"));
     cannot(&role, &NEVER);
     cannot(
@@ -200,10 +199,10 @@ async fn the_relay_sends_and_marks_and_can_do_nothing_else() {
     ] {
         assert_refused(&url, verb).await;
     }
-    assert_eq!(db.count("dead").await, 1, "and nobody has redriven or discarded it");
+    assert_eq!(db.count("dead").await, 1, "it was neither redriven nor discarded");
 }
 
-/// An operator's verb, signed in so: the server refuses it.
+/// Asserts that this CLI command fails because the login lacks privileges.
 async fn assert_refused(url: &str, verb: &[&str]) {
     let mut command = program("outbox");
     command.args(verb).env("OUTBOX_DATABASE_URL", url);
@@ -212,8 +211,8 @@ async fn assert_refused(url: &str, verb: &[&str]) {
     assert!(output.contains("42501"), "{verb:?}: {output}");
 }
 
-/// What the login of purge and admin may not do.
-async fn assert_admin_is_bound(url: &str) {
+/// Checks the statements that the login of the purge and admin functions may not run.
+async fn assert_admin_is_restricted(url: &str) {
     let client = connect(url).await;
     for sql in NEVER_IN_SQL.into_iter().chain([
         "UPDATE outbox.message SET dispatched_at = now()",
@@ -233,7 +232,7 @@ async fn assert_admin_is_bound(url: &str) {
     }
 }
 
-/// Parameters of purge and admin.
+/// Template parameters for the tests of the purge and admin functions.
 fn parameters(secret: &Secret, queue: &str, archive: &str) -> Value {
     json!({
         "DatabaseAuth": "secret", "RelaySecretArn": OTHER_SECRET, "AdminSecretArn": secret.arn(),
@@ -283,7 +282,7 @@ async fn the_purge_archives_and_deletes_and_can_do_nothing_else() {
             ("kms:GenerateDataKey", KEY),
         ],
     );
-    assert_admin_is_bound(&url).await;
+    assert_admin_is_restricted(&url).await;
 }
 
 #[tokio::test]
@@ -325,10 +324,10 @@ async fn the_admin_function_redrives_and_can_do_nothing_else() {
             ("kms:Decrypt", ARCHIVE_KEY),
         ],
     );
-    assert_admin_is_bound(&url).await;
+    assert_admin_is_restricted(&url).await;
 }
 
-/// With IAM in the place of a secret: each signs in as its own user, and reads no secret.
+/// With IAM authentication, no function may read a secret either.
 #[test]
 fn each_function_signs_in_as_its_own_user_and_as_no_other() {
     let parameters = json!({

@@ -1,4 +1,4 @@
-//! Plans and storage: a claim touches no index, and no statistics can lead a statement astray.
+//! Query plans and write costs: a claim updates no index, and stale statistics cause no bad plan.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -10,8 +10,8 @@ use crate::database::statement;
 use crate::relay::claim::{claim, claim_of_both, quota};
 
 mod blocked;
-mod million;
-mod pinned;
+mod million_rows;
+mod open_snapshot;
 mod prepared;
 mod scheduled;
 
@@ -20,7 +20,8 @@ mod scheduled;
 async fn a_claim_is_a_hot_update_that_touches_no_index() {
     let db = Database::fresh().await;
     db.insert(2_000, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i END").await;
-    // What a session did is told to others when it reports; a claim's own connection does so when it ends.
+    // A session publishes its statistics with a delay, or when it ends. So the store is dropped
+    // below.
     let store = db.store();
     for _ in 0..4 {
         assert_eq!(claim_of_both(&store, 250).await.len(), 500);
@@ -35,10 +36,10 @@ async fn a_claim_is_a_hot_update_that_touches_no_index() {
     assert_eq!(seen.await, "2000 of 2000");
 }
 
-/// The statistics of a drained outbox say that the table is empty. Both kinds of lie are told here: a table that was
-/// empty when it was analysed, and one that kept its pages and lost its rows.
+/// The statistics of a drained outbox say that the table is empty. This covers a table that was
+/// analysed while empty, and one that lost its rows but still has its pages.
 #[tokio::test]
-async fn a_claim_right_after_a_burst_into_a_drained_table_is_as_quick_as_with_fresh_statistics() {
+async fn stale_statistics_do_not_slow_a_claim_after_a_burst() {
     let db = Database::fresh().await;
     let store = db.store();
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
@@ -67,7 +68,7 @@ async fn a_claim_right_after_a_burst_into_a_drained_table_is_as_quick_as_with_fr
     );
 }
 
-/// The quickest of three, so that a busy machine does not decide.
+/// The best of three, to reduce the noise of a busy machine.
 async fn quickest_claim(store: &Store) -> Duration {
     let mut quickest = Duration::MAX;
     for _ in 0..3 {
@@ -83,7 +84,7 @@ const TOKEN: &str = "'6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d'";
 /// In microseconds since 1970, in the year 2100.
 const NOW: &str = "4102444800000000";
 
-/// Statements that the store runs in a guarded transaction, with arguments for each way of using them.
+/// Statements that the store runs with its own planner settings, with arguments for each use.
 fn guarded() -> Vec<(&'static str, Vec<String>)> {
     [guarded_for_the_relay(), guarded_for_operators()].concat()
 }
@@ -206,8 +207,8 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
                 .map(|which| format!("{which}, 100000"))
                 .into(),
         ),
-        ("list_dead", both_ways("NULL")),
-        ("list_unfinished", both_ways("'pending'")),
+        ("list_dead", list_arguments("NULL")),
+        ("list_unfinished", list_arguments("'pending'")),
         ("show", vec!["7, NULL, false, false".to_owned(), format!("NULL, {TOKEN}, true, true")]),
         ("audit_of", vec![format!("{ids}, ARRAY[{TOKEN}], ARRAY['orders'], ARRAY['g2'], 0")]),
         ("tail", vec![format!("7, {ids}, ARRAY['', 'dead'], 1000")]),
@@ -217,15 +218,15 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
 /// Destination, type, group, correlation id, code and times of a list.
 const LIST_PARTS: &str = "'orders', NULL, NULL, 'order-42', NULL, 4102444800000, 0";
 
-/// From one end of all destinations, and from somewhere of one.
-fn both_ways(state: &str) -> Vec<String> {
+/// Arguments for two lists: newest first without filters, and oldest first from an id with filters.
+fn list_arguments(state: &str) -> Vec<String> {
     vec![
         format!("{state}, NULL, NULL, NULL, NULL, NULL, NULL, NULL, true, 9223372036854775807, 50"),
         format!("{state}, {LIST_PARTS}, false, 50100, 50"),
     ]
 }
 
-/// Statements for people, which are planned as the planner likes.
+/// Operators' statements that run with the default planner settings.
 fn unguarded() -> Vec<(&'static str, Vec<String>)> {
     vec![
         ("backlog", vec![String::new()]),
@@ -234,8 +235,8 @@ fn unguarded() -> Vec<(&'static str, Vec<String>)> {
     ]
 }
 
-/// Case P34: each statement goes through the indexes that its file names, and through nothing larger; the guarded ones
-/// without statistics, too.
+/// No statement may scan the whole table. Those with planner settings must also pass without
+/// statistics.
 #[tokio::test]
 async fn each_statement_uses_the_indexes_that_its_file_names() {
     let db = Database::fresh().await;
@@ -286,7 +287,7 @@ async fn uses_the_indexes_that_its_file_names(
         session.batch_execute("COMMIT").await.unwrap();
         assert!(!plan.contains("Seq Scan on message"), "{name}:\n{plan}");
         assert!(!plan.contains("Seq Scan on payload"), "{name}:\n{plan}");
-        // A walk for people says so in its file, and ends after as many rows as it is told.
+        // A deliberate range scan is declared in the file's header, and must be bounded.
         let may_walk = query.sql.contains("Walks it on purpose");
         let walks = if may_walk { walks_without_end(&plan) } else { walks_the_primary_key(&plan) };
         assert!(!walks, "{name}:\n{plan}");
@@ -295,31 +296,34 @@ async fn uses_the_indexes_that_its_file_names(
         used.extend(indexes);
     }
     let named = named_indexes(query.sql);
-    // "This, or that for ids": PostgreSQL 18 skips through an index where others take the second one.
-    let is_as_named = if says_or(query.sql) { used.is_subset(&named) } else { used == named };
+    // A header may name alternatives, because PostgreSQL 18 uses a skip scan where older versions
+    // use another index.
+    let is_as_named =
+        if names_alternatives(query.sql) { used.is_subset(&named) } else { used == named };
     assert!(is_as_named, "{name} uses {used:?} and names {named:?}");
 }
 
-/// Whether the plan reads the primary key's index otherwise than by given ids.
+/// Whether the plan scans the primary key instead of looking up ids.
 fn walks_the_primary_key(plan: &str) -> bool {
     let scans = plan.lines().filter(|line| line.contains("message_pkey")).count();
-    let probes = plan.lines().filter(|line| line.contains("Index Cond: (id = ")).count();
-    scans + plan.matches("payload_pkey").count() > probes
+    let lookups = plan.lines().filter(|line| line.contains("Index Cond: (id = ")).count();
+    scans + plan.matches("payload_pkey").count() > lookups
 }
 
-/// Whether the plan reads the primary key's index otherwise than by given ids or up to one, and not straight below a limit.
+/// Whether the plan scans the primary key without a given id, an upper bound or a `Limit` right
+/// above.
 fn walks_without_end(plan: &str) -> bool {
     let lines: Vec<&str> = plan.lines().collect();
     let scans = (0..lines.len()).filter(|&n| lines[n].contains("message_pkey"));
     let mut walks = scans.filter(|&n| {
         let condition = lines.get(n + 1).copied().unwrap_or_default();
-        let is_probe = condition.contains("Index Cond: (id = ") || condition.contains("(id <= ");
-        // A generic plan has a filter between, which decides once whether the scan is made at all.
+        let is_bounded = condition.contains("Index Cond: (id = ") || condition.contains("(id <= ");
+        // A generic plan has a one-time filter between the limit and the scan.
         let mut above = lines[..n].iter().rev();
         let above =
             above.find(|line| !line.contains("One-Time Filter") && !line.contains("Result"));
         let is_limited = above.is_some_and(|line| line.contains("Limit"));
-        !is_probe && !is_limited
+        !is_bounded && !is_limited
     });
     walks.next().is_some()
 }
@@ -329,7 +333,7 @@ fn named_indexes(sql: &str) -> BTreeSet<String> {
     indexes_in(&uses(sql))
 }
 
-fn says_or(sql: &str) -> bool {
+fn names_alternatives(sql: &str) -> bool {
     uses(sql).contains(" or ")
 }
 
@@ -341,17 +345,17 @@ fn uses(sql: &str) -> String {
     sentence.unwrap_or_default().to_owned()
 }
 
-/// The indexes of the table of messages that a text names.
+/// The indexes of the message table that `text` mentions.
 fn indexes_in(text: &str) -> BTreeSet<String> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let indexes = words.filter(|word| word.ends_with("_idx") || word.ends_with("_pkey"));
     indexes.filter(|word| word.starts_with("message_")).map(str::to_owned).collect()
 }
 
-/// A burst into a small table: there are no statistics, or none that know of the claim that holds it all. Marks that
-/// walked the table for each outcome would take the square of their number: 20 s for 10,000, over the time-out.
+/// After a burst into a small table, the statistics are missing or stale. A table scan per message
+/// would be quadratic: 20 s for 10,000 messages, which exceeds the timeout.
 #[tokio::test]
-async fn the_marks_of_a_burst_are_found_by_their_ids() {
+async fn marks_look_up_messages_by_id_after_a_burst() {
     let db = Database::fresh().await;
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
     db.insert(1_000, "'orders'", "NULL").await;
@@ -376,11 +380,11 @@ async fn the_marks_of_a_burst_are_found_by_their_ids() {
     }
 }
 
-/// What a message costs in WAL: the measured figures, each with a tenth for what varies.
+/// The budget is the measured size plus 10%.
 #[tokio::test]
-async fn a_message_costs_no_more_wal_than_the_layout_was_chosen_for() {
+async fn a_message_stays_within_its_wal_budget() {
     let db = Database::fresh().await;
-    // The cheapest of some rounds: somebody else's snapshot can keep a page from being pruned, which adds to one.
+    // Take the best of five. Another session's snapshot can prevent page pruning, which adds WAL.
     let mut cheapest = [u64::MAX; 3];
     for _ in 0..5 {
         for (cheapest, bytes) in cheapest.iter_mut().zip(wal_of_a_message(&db).await) {
@@ -391,7 +395,7 @@ async fn a_message_costs_no_more_wal_than_the_layout_was_chosen_for() {
     assert!(cheapest.iter().zip(allowed).all(|(&bytes, most)| bytes <= most), "{cheapest:?}");
 }
 
-/// What an insert, a claim and a mark of one message write to the WAL, on average of 500.
+/// The WAL bytes of a message's insert, claim and mark, averaged over 500 messages.
 async fn wal_of_a_message(db: &Database) -> [u64; 3] {
     db.run("TRUNCATE outbox.message").await;
     let insert = "EXPLAIN (ANALYZE, WAL)
@@ -415,7 +419,7 @@ async fn wal_of_a_message(db: &Database) -> [u64; 3] {
     [inserted, claimed, marked].map(|bytes| bytes / 500)
 }
 
-/// What a statement writes to the WAL when it is run as the store does.
+/// The WAL bytes of a statement, run with the store's settings.
 async fn wal_of(db: &Database, name: &str, arguments: &str) -> u64 {
     let session = db.connect().await;
     statement::prepare(&session, name).await;

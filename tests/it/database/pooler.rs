@@ -1,4 +1,5 @@
-//! Through a transaction pooler: every statement of every program finds a connection that others have used in between.
+//! The programs behind a transaction pooler, where other clients use a session between any two
+//! transactions.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ pub(crate) use pgbouncer::PgBouncer;
 mod pgbouncer;
 mod prepared;
 
-/// A relay with connections as a program has them.
+/// A relay with the same connection pool as the programs.
 fn relay(url: &str, endpoint: &Endpoint) -> Relay<AwsPublisher> {
     let settings = Settings::from_vars(Program::Purge, [("OUTBOX_DATABASE_URL", url)]).unwrap();
     let store = Store::new(pool(&settings.database).unwrap(), Schema::default());
@@ -33,7 +34,7 @@ fn relay(url: &str, endpoint: &Endpoint) -> Relay<AwsPublisher> {
     Relay::new(store, publisher, to, policy, "test".to_owned())
 }
 
-/// A relay whose machine is gone between its statements and their COMMIT.
+/// Simulates a relay whose machine dies before it sends COMMIT.
 #[tokio::test]
 async fn a_relay_that_vanishes_before_its_commit_frees_its_rows() {
     let db = Database::fresh().await;
@@ -51,8 +52,8 @@ async fn a_relay_that_vanishes_before_its_commit_frees_its_rows() {
     db.run(&format!("SET lock_timeout = '15s'; {lock}")).await;
 }
 
-/// Case P18: four relays with two connections each, on two connections of the server, 52 runs. A thing of a session
-/// that were left behind, such as a prepared statement's name, would meet its like.
+/// Four relays with two connections each share two server connections for 52 runs. Any leftover
+/// session state, such as a prepared statement's name, would collide.
 #[tokio::test]
 async fn relays_share_a_transaction_pooler_and_publish_everything_once() {
     let db = Database::fresh().await;
@@ -76,7 +77,8 @@ async fn four_relays_publish_everything_once(db: &Database, url: &str) {
     let stop = CancellationToken::new();
     let mut n_dispatched = 0;
     for n in 1..=13 {
-        // Failures too, so that every kind of mark goes this way; but for the last time, which is to send all.
+        // Add failures, so that retries go through the pooler too. The last pass sends what is
+        // left.
         if n < 13 {
             endpoint.answer_next([Answer::fail(["0"], "InternalError")]);
             let group = format!("CASE WHEN i % 3 = 0 THEN 'g' || i % {n} END");
@@ -98,7 +100,7 @@ async fn four_relays_publish_everything_once(db: &Database, url: &str) {
     assert!((1..=2).contains(&db.value::<i64>(sessions).await));
 }
 
-/// A secret after a rotation: it was fetched before, and holds another login now.
+/// A rotated secret: the cached password is outdated, and a renewal returns the valid one.
 struct Rotated(String);
 
 impl Credentials for Rotated {
@@ -111,9 +113,9 @@ impl Credentials for Rotated {
     }
 }
 
-/// Case P24 behind a pooler, which refuses a login in words of its own.
+/// A pooler rejects a login with a different error than Postgres does.
 #[tokio::test]
-async fn a_login_that_a_pooler_refuses_is_renewed_or_told_as_a_servers_own() {
+async fn a_login_rejected_by_a_pooler_is_handled_like_one_rejected_by_postgres() {
     let db = Database::empty().await;
     let url = db.url_as("pg_monitor").await;
     let pgbouncer = PgBouncer::start(&[&url]).await;
@@ -129,16 +131,16 @@ async fn a_login_that_a_pooler_refuses_is_renewed_or_told_as_a_servers_own() {
     pool.get().await.unwrap().query_typed("SELECT", &[]).await.unwrap();
 }
 
-/// The program `outbox` with these arguments, as that user.
+/// Runs the CLI on this database URL.
 async fn outbox(url: &str, arguments: &[&str]) -> std::process::Output {
     let mut command: Command = program("outbox");
     command.env("OUTBOX_DATABASE_URL", url).env("OUTBOX_RETENTION_HOURS", "168").args(arguments);
     command.output().await.unwrap()
 }
 
-/// Case P18, for the operator: twice, and between others, so that each finds what an earlier one left behind.
+/// Each command runs twice, so that it meets any session state that an earlier one left.
 #[tokio::test]
-async fn the_operators_verbs_go_through_a_transaction_pooler() {
+async fn cli_commands_work_through_a_transaction_pooler() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_admin").await;
     let pgbouncer = PgBouncer::start(&[&url]).await;
@@ -149,7 +151,7 @@ async fn the_operators_verbs_go_through_a_transaction_pooler() {
             "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', attempts = 1";
         db.run(&format!("{dead} WHERE id = {}", ids[0])).await;
         for (arguments, code) in [
-            (&["status"][..], 1), // Somebody has to look at the dead one.
+            (&["status"][..], 1), // The dead message makes it unhealthy.
             (&["pause", "orders", "--reason", "test"], 0),
             (&["redrive", "--destination", "orders", "--reason", "test", "--yes"], 0),
             (&["resume", "orders", "--reason", "test"], 0),
@@ -163,7 +165,7 @@ async fn the_operators_verbs_go_through_a_transaction_pooler() {
     }
 }
 
-/// Its lock is the session's, and a pooler gives the session away with the lock.
+/// A migration holds a session lock, which the pooler would hand to another client.
 #[tokio::test]
 async fn a_migration_and_a_bench_refuse_to_go_through_a_transaction_pooler() {
     let db = Database::empty().await;
@@ -171,10 +173,10 @@ async fn a_migration_and_a_bench_refuse_to_go_through_a_transaction_pooler() {
     for arguments in [&["migrate"][..], &["migrate", "--check"], &["bench", "--yes"]] {
         let output = outbox(&pgbouncer.url(&db.url()), arguments).await;
         assert_eq!(output.status.code(), Some(2), "{output:?}");
-        let said = String::from_utf8(output.stderr).unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
         assert!(
-            said.contains("transaction pooler") && said.contains("server's own address"),
-            "{said}"
+            stderr.contains("transaction pooler") && stderr.contains("server's own address"),
+            "{stderr}"
         );
     }
     assert!(!db.value::<bool>("SELECT to_regnamespace('outbox') IS NOT NULL").await);

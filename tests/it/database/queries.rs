@@ -1,4 +1,5 @@
-//! Every statement: its file prepares against the migrated schema, and its table entry is true.
+//! Every SQL file can be prepared on the migrated schema, and matches its entry in the table of
+//! queries.
 //!
 //! `make schema` writes the table, and takes the types of the parameters from each file's header.
 
@@ -100,7 +101,7 @@ fn every_statement_file_is_in_the_table() {
 }
 
 #[tokio::test]
-async fn every_statement_names_itself_to_the_server_and_explains_itself_in_its_file() {
+async fn every_statement_starts_with_its_name_and_documents_its_parameters_and_result() {
     for query in statement::all() {
         let first = query.sql.lines().next().unwrap();
         assert_eq!(first, format!("-- outbox.{}", query.name));

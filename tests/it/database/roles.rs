@@ -1,4 +1,4 @@
-//! Roles: each can do its work, and nothing else.
+//! Each database role has the privileges for its job, and no others.
 
 use std::time::Duration;
 
@@ -70,14 +70,18 @@ async fn a_consumer_receives_and_does_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_relay_claims_and_marks_and_changes_nothing_that_is_sent() {
+async fn a_relay_can_claim_and_mark_but_not_change_a_messages_content() {
     let db = Database::fresh().await;
     db.pending(2).await;
     let store = db.store_as(&db.url_as("outbox_relay").await);
     store.check_version().await.unwrap();
     assert_eq!(store.due().await.unwrap().len(), 1);
-    assert_eq!(store.backlog().await.unwrap().len(), 1, "as `outbox relay --until-drained` asks");
-    assert_eq!(store.not_sent(&[], Duration::ZERO).await.unwrap().len(), 1, "and this, too");
+    assert_eq!(
+        store.backlog().await.unwrap().len(),
+        1,
+        "`outbox relay --until-drained` needs this"
+    );
+    assert_eq!(store.not_sent(&[], Duration::ZERO).await.unwrap().len(), 1, "it needs this too");
     let quotas = [crate::relay::claim::quota("orders", 9)];
     let claim = crate::relay::claim::claim_of(&store, &quotas).await;
     let mut marks = Marks::default();
@@ -119,7 +123,7 @@ async fn a_relay_claims_and_marks_and_changes_nothing_that_is_sent() {
 }
 
 #[tokio::test]
-async fn an_admin_purges_and_redrives_and_changes_nothing_that_is_sent() {
+async fn an_admin_can_purge_and_redrive_but_not_change_a_messages_content() {
     let db = Database::fresh().await;
     db.pending(2).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days' WHERE id = 1")
@@ -155,7 +159,7 @@ async fn an_admin_purges_and_redrives_and_changes_nothing_that_is_sent() {
     }
 }
 
-/// By hand, as the program writes both in one statement.
+/// This is about manual SQL. The CLI writes the change and its audit row in one statement.
 #[tokio::test]
 async fn an_admin_changes_a_message_only_with_a_row_in_the_audit() {
     let db = Database::fresh().await;
@@ -180,7 +184,7 @@ async fn an_admin_changes_a_message_only_with_a_row_in_the_audit() {
     }
     let audit = "INSERT INTO outbox.audit (actor, action, n_messages, reason) VALUES ('ada', 'postpone', 1, 'r')";
     client.batch_execute(audit).await.unwrap();
-    refused(&client, later).await; // That was another transaction.
+    refused(&client, later).await; // The audit row was in another transaction.
     for [first, second] in [[later, audit], [audit, later]] {
         client.batch_execute(&format!("BEGIN; {first}; {second}; COMMIT")).await.unwrap();
     }

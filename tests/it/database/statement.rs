@@ -1,4 +1,4 @@
-//! Our statements on a connection of the test's own, where their plans can be chosen and seen.
+//! Helpers that prepare, run and explain the product's statements on a test's own connection.
 
 #[rustfmt::skip]
 mod ops;
@@ -8,7 +8,7 @@ use outbox_store::queries::{self, Query};
 use outbox_tests::Database;
 use tokio_postgres::{Client, Row};
 
-/// The statements of the store, and of the operator's verbs.
+/// The statements of the store and of the operator's commands.
 pub(crate) fn all() -> impl Iterator<Item = &'static Query> {
     queries::ALL.iter().chain(ops::ALL)
 }
@@ -24,10 +24,10 @@ pub(crate) async fn run(db: &Database, name: &str, arguments: &str) -> Vec<Row> 
     execute(&session, name, arguments).await
 }
 
-/// Prepares a statement: the connection then knows it by its own name.
+/// Prepares a statement under its own name.
 pub(crate) async fn prepare(client: &Client, name: &str) {
     let query = named(name);
-    // An array type's own name is that of its element with an underscore before it.
+    // An array type's name is its element's name with a leading underscore.
     let types = query.params.iter().map(|t| match t.name().strip_prefix('_') {
         Some(element) => format!("{element}[]"),
         None => t.name().to_owned(),
@@ -37,7 +37,7 @@ pub(crate) async fn prepare(client: &Client, name: &str) {
     client.batch_execute(&format!("PREPARE \"{name}\"{types} AS {sql}")).await.unwrap();
 }
 
-/// Runs a prepared statement; its arguments are expressions of SQL.
+/// Runs a prepared statement. The arguments are SQL expressions.
 pub(crate) async fn execute(client: &Client, name: &str, arguments: &str) -> Vec<Row> {
     let arguments = in_parentheses(arguments);
     client.query(&format!("EXECUTE \"{name}\"{arguments}"), &[]).await.unwrap()
@@ -51,7 +51,7 @@ pub(crate) async fn explain(client: &Client, options: &str, name: &str, argument
     rows.iter().map(|row| row.get::<_, String>(0)).collect::<Vec<_>>().join("\n")
 }
 
-/// Nothing stays nothing: an empty pair of parentheses is no SQL here.
+/// An empty list gets no parentheses, because `()` is a syntax error here.
 fn in_parentheses(list: &str) -> String {
     if list.is_empty() { String::new() } else { format!("({list})") }
 }

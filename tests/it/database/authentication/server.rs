@@ -1,5 +1,5 @@
-//! As much of a Postgres server as a sign-in takes: it asks for a password in the clear, as RDS does for a token, keeps
-//! it, and refuses it.
+//! A fake Postgres server that requests a cleartext password, as RDS does for an IAM token. It
+//! records the password and rejects it.
 
 use std::sync::{Arc, Mutex};
 
@@ -18,26 +18,26 @@ impl PasswordServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let passwords = Arc::new(Mutex::new(Vec::new()));
-        let kept = Arc::clone(&passwords);
+        let recorded = Arc::clone(&passwords);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let password = refused(stream).await;
-                kept.lock().unwrap().push(password);
+                let password = reject_login(stream).await;
+                recorded.lock().unwrap().push(password);
             }
         });
         Self { address, passwords }
     }
 
-    /// What it has been sent so far, one for each connection.
+    /// The passwords received so far, one per connection.
     pub(super) fn passwords(&self) -> Vec<String> {
         self.passwords.lock().unwrap().clone()
     }
 }
 
-/// Takes the startup message, then one password, and refuses it.
-async fn refused(mut stream: TcpStream) -> String {
+/// Reads the startup message and a password, rejects the login, and returns the password.
+async fn reject_login(mut stream: TcpStream) -> String {
     rest_of_message(&mut stream).await;
-    // Authentication, of kind 3: a password in the clear.
+    // AuthenticationCleartextPassword.
     stream.write_all(b"R\0\0\0\x08\0\0\0\x03").await.unwrap();
     assert_eq!(stream.read_u8().await.unwrap(), b'p');
     let password = rest_of_message(&mut stream).await;
@@ -48,7 +48,7 @@ async fn refused(mut stream: TcpStream) -> String {
     String::from_utf8(password).unwrap().trim_end_matches('\0').to_owned()
 }
 
-/// What comes behind a message's length, which counts itself.
+/// Reads a message's length and returns its body. The length includes its own four bytes.
 async fn rest_of_message(stream: &mut TcpStream) -> Vec<u8> {
     let length = stream.read_u32().await.unwrap();
     let mut rest = vec![0; usize::try_from(length).unwrap() - 4];

@@ -1,4 +1,5 @@
-//! A server between a program and its database, with a certificate of its own: it reads all that passes.
+//! A man in the middle between a program and its database. It terminates TLS with its own
+//! certificate.
 
 use std::sync::Arc;
 
@@ -13,10 +14,10 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::PASSWORD;
 use super::server::{Certificate, Server};
 
-/// Postgres' request for TLS: eight bytes, and this number.
+/// Postgres' `SSLRequest` message: its length and its code.
 const REQUEST_FOR_TLS: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 
-/// It stops with the test's runtime.
+/// A running proxy. It stops with the test's runtime.
 pub(super) struct Impostor {
     port: u16,
 }
@@ -26,10 +27,10 @@ impl Impostor {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let (acceptor, connector) = (certificate.acceptor(), connector(&server.ca_file()));
-        let there = server.port;
+        let upstream = server.port;
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(pass(stream, there, acceptor.clone(), connector.clone()));
+                tokio::spawn(forward(stream, upstream, acceptor.clone(), connector.clone()));
             }
         });
         Self { port }
@@ -40,20 +41,25 @@ impl Impostor {
     }
 }
 
-async fn pass(mut here: TcpStream, there: u16, acceptor: TlsAcceptor, connector: TlsConnector) {
+async fn forward(
+    mut client: TcpStream,
+    upstream: u16,
+    acceptor: TlsAcceptor,
+    connector: TlsConnector,
+) {
     let mut request = [0; 8];
-    here.read_exact(&mut request).await.unwrap();
+    client.read_exact(&mut request).await.unwrap();
     assert_eq!(request, REQUEST_FOR_TLS);
-    here.write_all(b"S").await.unwrap();
+    client.write_all(b"S").await.unwrap();
     // The other side may hang up at any time.
-    let Ok(mut here) = acceptor.accept(here).await else { return };
+    let Ok(mut client) = acceptor.accept(client).await else { return };
 
-    let mut there = TcpStream::connect(("127.0.0.1", there)).await.unwrap();
-    there.write_all(&REQUEST_FOR_TLS).await.unwrap();
-    assert_eq!(there.read_u8().await.unwrap(), b'S');
+    let mut upstream = TcpStream::connect(("127.0.0.1", upstream)).await.unwrap();
+    upstream.write_all(&REQUEST_FOR_TLS).await.unwrap();
+    assert_eq!(upstream.read_u8().await.unwrap(), b'S');
     let name = ServerName::try_from("localhost").unwrap();
-    let Ok(mut there) = connector.connect(name, there).await else { return };
-    let _ = copy_bidirectional(&mut here, &mut there).await;
+    let Ok(mut upstream) = connector.connect(name, upstream).await else { return };
+    let _ = copy_bidirectional(&mut client, &mut upstream).await;
 }
 
 fn connector(ca_file: &str) -> TlsConnector {

@@ -1,4 +1,4 @@
-//! Everything that this process logs, at the level trace.
+//! Captures everything that this process logs, at the trace level.
 
 use std::io::{self, Write};
 use std::sync::{Mutex, Once};
@@ -10,12 +10,12 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 static LOGGED: Mutex<Vec<u8>> = Mutex::new(Vec::new());
 
-/// Starts the logs as a program does, but keeps them.
+/// Sets up logging as the programs do, but writes to memory.
 pub(super) fn start() {
     static STARTED: Once = Once::new();
     STARTED.call_once(|| {
         let everything = Logs { level: LevelFilter::TRACE, format: LogFormat::Json };
-        logs::subscriber(&everything, || Keep).init();
+        logs::subscriber(&everything, || Capture).init();
     });
 }
 
@@ -24,9 +24,9 @@ pub(super) fn text() -> String {
     String::from_utf8(LOGGED.lock().unwrap().clone()).unwrap()
 }
 
-struct Keep;
+struct Capture;
 
-impl Write for Keep {
+impl Write for Capture {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         LOGGED.lock().unwrap().extend_from_slice(bytes);
         Ok(bytes.len())

@@ -1,4 +1,4 @@
-//! A Postgres server of a test's own that speaks TLS.
+//! A Postgres server with TLS, started for a single test.
 
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -22,30 +22,30 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// A server that offers TLS with that certificate, and keeps the authority's own beside its data.
+    /// Starts a server with this certificate, and writes the CA's certificate to `ca_file`.
     pub(super) async fn start(authority: &Authority, certificate: &Certificate) -> Self {
         Self::start_with(authority, certificate, &[]).await
     }
 
-    /// The same with further settings, which win.
+    /// Like `start`, with extra settings that override the defaults.
     pub(crate) async fn start_with(
         authority: &Authority,
         certificate: &Certificate,
         settings: &[&str],
     ) -> Self {
         let directory = fresh_directory("tls").await;
-        let in_it = |name: &str| directory.join(name).to_str().unwrap().to_owned();
-        write(&in_it("password"), PASSWORD).await;
-        write(&in_it("ca.pem"), &authority.pem).await;
-        write(&in_it("server.pem"), &certificate.certificate).await;
-        write(&in_it("server.key"), &certificate.key).await;
-        let (data, password) = (in_it("data"), format!("--pwfile={}", in_it("password")));
+        let path_of = |name: &str| directory.join(name).to_str().unwrap().to_owned();
+        write(&path_of("password"), PASSWORD).await;
+        write(&path_of("ca.pem"), &authority.pem).await;
+        write(&path_of("server.pem"), &certificate.certificate).await;
+        write(&path_of("server.key"), &certificate.key).await;
+        let (data, password) = (path_of("data"), format!("--pwfile={}", path_of("password")));
         let initdb = program("initdb");
-        let how = ["-D", &data, "-U", "postgres", "-A", "scram-sha-256", &password, "--no-sync"];
-        output(&initdb, &how).await;
-        // Whoever comes without TLS is turned away.
-        let who = "hostssl all all all scram-sha-256\n";
-        write(&in_it("data/pg_hba.conf"), who).await;
+        let args = ["-D", &data, "-U", "postgres", "-A", "scram-sha-256", &password, "--no-sync"];
+        output(&initdb, &args).await;
+        // Reject connections without TLS.
+        let rules = "hostssl all all all scram-sha-256\n";
+        write(&path_of("data/pg_hba.conf"), rules).await;
 
         let port = free_port().await;
         let mut command = as_server(&program("postgres"));
@@ -54,8 +54,8 @@ impl Server {
             "listen_addresses=127.0.0.1".to_owned(),
             "fsync=off".to_owned(),
             "ssl=on".to_owned(),
-            format!("ssl_cert_file={}", in_it("server.pem")),
-            format!("ssl_key_file={}", in_it("server.key")),
+            format!("ssl_cert_file={}", path_of("server.pem")),
+            format!("ssl_key_file={}", path_of("server.key")),
         ] {
             command.args(["-c", &setting]);
         }
@@ -64,28 +64,28 @@ impl Server {
         }
         let process = command.stderr(Stdio::null()).kill_on_drop(true).spawn().unwrap();
         let server = Self { directory, port, process };
-        // Being turned away is an answer, too.
+        // The server is up once it rejects a connection without TLS.
         let mut without_tls = Config::new();
         without_tls.host("127.0.0.1").port(port).user("postgres");
-        let turned_away = async || {
+        let rejects_plaintext = async || {
             let error = without_tls.connect(NoTls).await.err()?;
             (error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION)).then_some(())
         };
-        eventually("a server with TLS", turned_away).await;
+        eventually("a server with TLS", rejects_plaintext).await;
         server
     }
 
-    /// The superuser's address of it, by this name of this machine.
+    /// The superuser's URL. `host` must resolve to this machine.
     pub(crate) fn url(&self, host: &str) -> String {
         format!("postgres://postgres:{PASSWORD}@{host}:{}/postgres", self.port)
     }
 
-    /// From now on it shows another certificate, of another authority.
+    /// Replaces the server's certificate and CA, and reloads it.
     pub(super) async fn change(&self, authority: &Authority, certificate: &Certificate) {
-        let in_it = |name: &str| self.directory.join(name).to_str().unwrap().to_owned();
-        write(&in_it("ca.pem"), &authority.pem).await;
-        write(&in_it("server.pem"), &certificate.certificate).await;
-        write(&in_it("server.key"), &certificate.key).await;
+        let path_of = |name: &str| self.directory.join(name).to_str().unwrap().to_owned();
+        write(&path_of("ca.pem"), &authority.pem).await;
+        write(&path_of("server.pem"), &certificate.certificate).await;
+        write(&path_of("server.key"), &certificate.key).await;
         kill_process(self.pid().unwrap(), Signal::HUP).unwrap();
     }
 
@@ -93,7 +93,7 @@ impl Server {
         self.process.id().and_then(|id| Pid::from_raw(id.try_into().ok()?))
     }
 
-    /// The file of the authority that signed its certificate.
+    /// The path of the CA's certificate.
     pub(crate) fn ca_file(&self) -> String {
         self.directory.join("ca.pem").to_str().unwrap().to_owned()
     }
@@ -101,7 +101,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // At once, and its shared memory with it; SIGKILL would leave that behind.
+        // SIGQUIT stops it immediately. SIGKILL would leak its shared memory.
         if let Some(pid) = self.pid() {
             let _ = kill_process(pid, Signal::QUIT);
         }

@@ -1,5 +1,5 @@
-//! TLS to a real server whose authority is a test's own: what is trusted, what is refused and in which words, and the
-//! binding of the sign-in to the connection (SCRAM-SHA-256-PLUS).
+//! TLS to a real server with a private CA: certificate verification, error messages and channel
+//! binding (SCRAM-SHA-256-PLUS).
 
 use outbox_runtime::{connect, pool};
 use outbox_tests::eventually;
@@ -15,16 +15,15 @@ use super::impostor::Impostor;
 use super::server::{Authority, Server};
 use super::{CA_FILE, MODE, PASSWORD, database, failure};
 
-/// What a session is encrypted with.
+/// Returns the session's TLS version.
 const VERSION: &str = "SELECT version FROM pg_stat_ssl WHERE pid = pg_backend_pid()";
 
-fn bound(url: &str) -> String {
+fn requiring_binding(url: &str) -> String {
     format!("{url}?channel_binding=require")
 }
 
-/// Case P21 (a).
 #[tokio::test]
-async fn a_server_of_an_own_authority_is_trusted_with_its_file() {
+async fn a_server_with_a_private_ca_is_trusted_with_the_ca_file() {
     let authority = Authority::new();
     let certificate = authority.certify("localhost", &PKCS_ECDSA_P256_SHA256);
     let server = Server::start(&authority, &certificate).await;
@@ -35,9 +34,10 @@ async fn a_server_of_an_own_authority_is_trusted_with_its_file() {
     assert_eq!(pooled.query_one(VERSION, &[]).await.unwrap().get::<_, &str>(0), "TLSv1.3");
 }
 
-/// The hash that is bound is that of the certificate's signature: the authority's, not the key's.
+/// Channel binding uses the hash of the certificate's signature. That depends on the CA, not on the
+/// server's key.
 #[tokio::test]
-async fn the_sign_in_is_bound_to_certificates_of_rsa_and_ecdsa_with_either_hash() {
+async fn channel_binding_works_with_rsa_and_ecdsa_and_with_sha256_and_sha384() {
     let first = Authority::new();
     let server = Server::start(&first, &first.certify("localhost", &PKCS_RSA_SHA256)).await;
     for (authority, key) in [
@@ -50,30 +50,31 @@ async fn the_sign_in_is_bound_to_certificates_of_rsa_and_ecdsa_with_either_hash(
     ] {
         let signer = Authority::signing_with(authority);
         server.change(&signer, &signer.certify("localhost", key)).await;
-        let database = database(&bound(&server.url("localhost")), &[(CA_FILE, &server.ca_file())]);
-        let bound = async || connect(&database).await.ok();
-        eventually(&format!("a bound sign-in with {authority:?} over {key:?}"), bound).await;
+        let database =
+            database(&requiring_binding(&server.url("localhost")), &[(CA_FILE, &server.ca_file())]);
+        let connects = async || connect(&database).await.ok();
+        eventually(&format!("channel binding with CA {authority:?} and key {key:?}"), connects)
+            .await;
     }
 }
 
-/// So that a bound sign-in means something: it is refused where there is nothing to bind to, as with ECDSA and SHA-512,
-/// which the driver has no hash for. Nobody who does not demand it is locked out.
+/// The driver has no channel binding for ECDSA with SHA-512. This also proves that
+/// `channel_binding=require` is enforced.
 #[tokio::test]
-async fn a_certificate_that_nothing_can_be_bound_to_fails_only_those_who_demand_it() {
+async fn a_certificate_without_channel_binding_fails_only_if_binding_is_required() {
     let authority = Authority::signing_with(&PKCS_ECDSA_P521_SHA512);
     let certificate = authority.certify("localhost", &PKCS_ECDSA_P256_SHA256);
     let server = Server::start(&authority, &certificate).await;
     let ca_file = server.ca_file();
-    let error = failure(&bound(&server.url("localhost")), &[(CA_FILE, &ca_file)]).await;
+    let error = failure(&requiring_binding(&server.url("localhost")), &[(CA_FILE, &ca_file)]).await;
     assert_eq!(error.code(), "database_sign_in");
     assert!(error.to_string().contains("channel_binding=require"), "{error}");
     connect(&database(&server.url("localhost"), &[(CA_FILE, &ca_file)])).await.unwrap();
 }
 
-/// Without anybody asking for it: a server between that has got hold of a certificate of a trusted authority does not
-/// get a sign-in that it could pass on.
+/// Channel binding is on by default, so the proxy can't forward the authentication.
 #[tokio::test]
-async fn a_server_between_with_a_trusted_certificate_is_found_out_by_the_real_one() {
+async fn channel_binding_detects_a_man_in_the_middle_with_a_trusted_certificate() {
     let authority = Authority::new();
     let certify = || authority.certify("localhost", &PKCS_ECDSA_P256_SHA256);
     let server = Server::start(&authority, &certify()).await;
@@ -81,7 +82,7 @@ async fn a_server_between_with_a_trusted_certificate_is_found_out_by_the_real_on
     let error = failure(&impostor.url("localhost"), &[(CA_FILE, &server.ca_file())]).await;
     assert_eq!(error.code(), "database_sign_in");
     assert!(error.to_string().contains("channel binding"), "{error}");
-    // With the real one's own certificate and key it would be the real one.
+    // Control: the same proxy works if it has the real server's certificate and key.
     let own = certify();
     server.change(&authority, &own).await;
     let twin = Impostor::before(&server, &own).await;
@@ -90,38 +91,37 @@ async fn a_server_between_with_a_trusted_certificate_is_found_out_by_the_real_on
     eventually("a sign-in through a server with the same certificate", signed_in).await;
 }
 
-/// The way around the binding: not to do SCRAM at all. Who demands the binding gives no password away, while a token of IAM,
-/// which RDS asks for so, must be given.
+/// A server could avoid channel binding by skipping SCRAM. That can't be forbidden by default,
+/// because RDS requests IAM tokens in cleartext.
 #[tokio::test]
-async fn a_server_that_asks_for_the_password_itself_gets_none_where_the_binding_is_demanded() {
+async fn no_cleartext_password_is_sent_if_channel_binding_is_required() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("postgres://u:{PASSWORD}@{}/shop", listener.local_addr().unwrap());
-    let (heard, mut all_heard) = mpsc::unbounded_channel();
+    let (received, mut all_received) = mpsc::unbounded_channel();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             let length = usize::try_from(stream.read_u32().await.unwrap()).unwrap();
             stream.read_exact(&mut vec![0; length - 4]).await.unwrap();
-            // Authentication, of kind 3: a password in the clear.
+            // AuthenticationCleartextPassword.
             stream.write_all(b"R\0\0\0\x08\0\0\0\x03").await.unwrap();
             let mut rest = Vec::new();
             let _ = stream.read_to_end(&mut rest).await;
-            heard.send(rest).unwrap();
+            received.send(rest).unwrap();
         }
     });
-    let error = failure(&bound(&url), &[]).await;
+    let error = failure(&requiring_binding(&url), &[]).await;
     assert_eq!(error.code(), "database_sign_in");
     for _ in 0..2 {
         assert_eq!(
-            all_heard.recv().await.unwrap(),
+            all_received.recv().await.unwrap(),
             b"",
-            "from the connection alone and the pool's"
+            "neither the single nor the pooled connection may send a password"
         );
     }
 }
 
-/// Case P21 (b).
 #[tokio::test]
-async fn a_server_of_an_own_authority_is_refused_without_its_file() {
+async fn a_server_with_a_private_ca_is_refused_without_the_ca_file() {
     let authority = Authority::new();
     let certificate = authority.certify("localhost", &PKCS_ECDSA_P256_SHA256);
     let server = Server::start(&authority, &certificate).await;
@@ -138,7 +138,7 @@ async fn a_server_of_an_own_authority_is_refused_without_its_file() {
     }
     let error = failure(&url, &[(MODE, "require"), ("OUTBOX_DATABASE_TRUST", "public")]).await;
     assert!(error.to_string().contains("not signed by a built-in or public CA"), "{error}");
-    // And where the server demands TLS, a connection without is told so.
+    // The server requires TLS, so the error of a plain connection names the setting.
     let error = failure(&url, &[]).await;
     assert_eq!(error.code(), "database_sign_in");
     let text = error.to_string();
@@ -146,7 +146,7 @@ async fn a_server_of_an_own_authority_is_refused_without_its_file() {
 }
 
 #[tokio::test]
-async fn a_file_of_another_authority_is_named_and_the_only_one_that_counts() {
+async fn a_wrong_ca_file_fails_the_connection_and_is_named_in_the_error() {
     let (authority, other) = (Authority::new(), Authority::new());
     let certificate = authority.certify("localhost", &PKCS_ECDSA_P256_SHA256);
     let server = Server::start(&other, &certificate).await;
@@ -172,7 +172,7 @@ async fn a_certificate_for_another_host_is_refused() {
 }
 
 #[tokio::test]
-async fn a_certificate_that_has_expired_is_refused_and_called_so() {
+async fn an_expired_certificate_is_refused_and_reported_as_expired() {
     let authority = Authority::new();
     let certificate = authority.certify_until("localhost", &PKCS_ECDSA_P256_SHA256, 2020);
     let server = Server::start(&authority, &certificate).await;
@@ -183,13 +183,13 @@ async fn a_certificate_that_has_expired_is_refused_and_called_so() {
 }
 
 #[tokio::test]
-async fn a_server_of_tls_1_2_will_do_and_an_older_one_will_not() {
+async fn tls_1_2_is_accepted_and_older_versions_are_refused() {
     let authority = Authority::new();
     let certificate = authority.certify("localhost", &PKCS_RSA_SHA256);
     let at_most_1_2 = ["ssl_max_protocol_version=TLSv1.2"];
     let server = Server::start_with(&authority, &certificate, &at_most_1_2).await;
     let ca_file = server.ca_file();
-    let database = database(&bound(&server.url("localhost")), &[(CA_FILE, &ca_file)]);
+    let database = database(&requiring_binding(&server.url("localhost")), &[(CA_FILE, &ca_file)]);
     let client = connect(&database).await.unwrap();
     assert_eq!(client.query_one(VERSION, &[]).await.unwrap().get::<_, &str>(0), "TLSv1.2");
 
@@ -200,16 +200,16 @@ async fn a_server_of_tls_1_2_will_do_and_an_older_one_will_not() {
     assert!(error.to_string().contains("allow TLS 1.2 or 1.3"), "{error}");
 }
 
-/// Case P21 (c): there is no falling back to a connection without TLS.
+/// There is no fallback to an unencrypted connection.
 #[tokio::test]
-async fn a_server_without_tls_is_refused_where_tls_is_demanded() {
+async fn a_server_without_tls_is_refused_if_tls_is_required() {
     let authority = Authority::new();
     let certificate = authority.certify("localhost", &PKCS_ECDSA_P256_SHA256);
     let server = Server::start_with(&authority, &certificate, &["ssl=off"]).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("postgres://u:{PASSWORD}@{}/shop", listener.local_addr().unwrap());
     tokio::spawn(async move {
-        // N is Postgres' answer to a request for TLS that it does not offer.
+        // N is Postgres' response if it doesn't offer TLS.
         while let Ok((mut stream, _)) = listener.accept().await {
             stream.write_all(b"N").await.unwrap();
         }

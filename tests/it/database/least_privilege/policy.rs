@@ -1,4 +1,4 @@
-//! What a role of the deploy template may do, judged as IAM judges it, and more strictly: what is not understood here
+//! Evaluates the IAM policies of the template's roles. Any construct that isn't implemented here
 //! fails the test.
 
 use std::collections::BTreeMap;
@@ -8,10 +8,10 @@ use serde_json::{Map, Value};
 
 use crate::repository::template::cloudformation;
 
-/// Keys of a request that conditions ask for, such as `kms:ViaService`.
+/// A request's condition keys, such as `kms:ViaService`.
 pub(super) type Context<'a> = &'a [(&'a str, &'a str)];
 
-/// The template with its parameters decided.
+/// The template, with a value for each parameter.
 pub(super) struct Stack {
     template: Value,
     parameters: BTreeMap<String, Value>,
@@ -21,7 +21,7 @@ pub(super) struct Stack {
 pub(super) struct Role(Vec<Map<String, Value>>);
 
 impl Stack {
-    /// Those parameters, and of the others the defaults.
+    /// Uses the given parameters, and the defaults for the rest.
     pub(super) fn with(given: &Value) -> Self {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../infra/template.yaml");
         let template = cloudformation::read(&std::fs::read_to_string(path).unwrap());
@@ -63,7 +63,7 @@ impl Stack {
         Role(statements.map(|statement| statement.as_object().unwrap().clone()).collect())
     }
 
-    /// A value without functions; `None` for no value.
+    /// Evaluates intrinsic functions. Returns `None` for `AWS::NoValue`.
     fn resolve(&self, value: &Value) -> Option<Value> {
         match value {
             Value::Array(items) => Some(items.iter().filter_map(|it| self.resolve(it)).collect()),
@@ -85,7 +85,7 @@ impl Stack {
 
     fn call(&self, name: &str, argument: &Value) -> Option<Value> {
         match name {
-            "Ref" => self.referred(argument.as_str().unwrap()),
+            "Ref" => self.resolve_ref(argument.as_str().unwrap()),
             "Fn::If" => {
                 let is_met = self.is_met(argument[0].as_str().unwrap());
                 self.resolve(&argument[if is_met { 1 } else { 2 }])
@@ -106,7 +106,7 @@ impl Stack {
                 let items = self.resolve(&argument[1])?;
                 items.get(argument[0].as_u64().and_then(|n| usize::try_from(n).ok())?).cloned()
             }
-            other => panic!("{other} is not known here"),
+            other => panic!("{other} is not supported by this evaluator"),
         }
     }
 
@@ -118,7 +118,7 @@ impl Stack {
         }
     }
 
-    fn referred(&self, name: &str) -> Option<Value> {
+    fn resolve_ref(&self, name: &str) -> Option<Value> {
         Some(match name {
             "AWS::NoValue" => return None,
             "AWS::Partition" => "aws".into(),
@@ -126,13 +126,15 @@ impl Stack {
             "AWS::AccountId" => "000000000000".into(),
             "AWS::StackName" => "outbox".into(),
             "AWS::URLSuffix" => "amazonaws.com".into(),
-            name => self.parameters.get(name).unwrap_or_else(|| panic!("{name}?")).clone(),
+            name => {
+                self.parameters.get(name).unwrap_or_else(|| panic!("unknown Ref {name}")).clone()
+            }
         })
     }
 
     /// The ARN of a resource of the template.
     fn attribute(&self, path: &str) -> String {
-        let id = path.strip_suffix(".Arn").unwrap_or_else(|| panic!("{path} is no ARN"));
+        let id = path.strip_suffix(".Arn").unwrap_or_else(|| panic!("{path} is not an ARN"));
         let resource = &self.template["Resources"][id];
         let name = |property: &str| self.text(&resource["Properties"][property]);
         let of = |service: &str, rest: String| {
@@ -144,11 +146,11 @@ impl Stack {
             "AWS::Serverless::Function" => {
                 of("lambda", format!("function:{}", name("FunctionName")))
             }
-            other => panic!("what is the ARN of an {other}?"),
+            other => panic!("no ARN format for {other}"),
         }
     }
 
-    /// `"...${Name}..."`, or that and a map of further names.
+    /// Evaluates `Fn::Sub`, with or without a map of variables.
     fn substituted(&self, argument: &Value) -> String {
         let (text, more) = match argument {
             Value::Array(both) => (both[0].as_str().unwrap(), &both[1]),
@@ -182,26 +184,26 @@ impl Stack {
             "Fn::Not" => !self.holds(&argument[0]),
             "Fn::And" => argument.as_array().unwrap().iter().all(|it| self.holds(it)),
             "Fn::Or" => argument.as_array().unwrap().iter().any(|it| self.holds(it)),
-            other => panic!("{other} is not known here"),
+            other => panic!("{other} is not supported by this evaluator"),
         }
     }
 }
 
 impl Role {
-    /// Whether it may do that: some statement allows it, and none denies it.
+    /// Whether some statement allows the call, and none denies it.
     pub(super) fn allows(&self, call: &Call, context: Context<'_>) -> bool {
-        let meant = |effect: &str| {
-            self.0.iter().any(|it| it["Effect"] == effect && is_meant(it, call, context))
+        let applies = |effect: &str| {
+            self.0.iter().any(|it| it["Effect"] == effect && statement_matches(it, call, context))
         };
-        meant("Allow") && !meant("Deny")
+        applies("Allow") && !applies("Deny")
     }
 }
 
-fn is_meant(statement: &Map<String, Value>, call: &Call, context: Context<'_>) -> bool {
+fn statement_matches(statement: &Map<String, Value>, call: &Call, context: Context<'_>) -> bool {
     for name in statement.keys() {
         let is_known =
             ["Sid", "Effect", "Action", "Resource", "Condition"].contains(&name.as_str());
-        assert!(is_known, "{name} is not known here");
+        assert!(is_known, "{name} is not supported by this evaluator");
     }
     texts(&statement["Action"]).iter().any(|action| {
         assert!(!action.contains(['*', '?']), "{action} is more than one action");
@@ -210,7 +212,7 @@ fn is_meant(statement: &Map<String, Value>, call: &Call, context: Context<'_>) -
         && statement.get("Condition").is_none_or(|condition| is_fulfilled(condition, context))
 }
 
-/// Every operator, and of each every key; a key that the request does not have fulfils none.
+/// Every key of every operator must match. A key that the request lacks never matches.
 fn is_fulfilled(condition: &Value, context: Context<'_>) -> bool {
     let operators = condition.as_object().unwrap().iter();
     let keys = operators.flat_map(|(operator, keys)| {
@@ -221,7 +223,7 @@ fn is_fulfilled(condition: &Value, context: Context<'_>) -> bool {
         given.is_some_and(|(_, given)| match operator.as_str() {
             "StringEquals" | "ArnEquals" => texts(wanted).iter().any(|it| it == given),
             "StringLike" | "ArnLike" => texts(wanted).iter().any(|it| is_like(it, given)),
-            other => panic!("{other} is not known here"),
+            other => panic!("{other} is not supported by this evaluator"),
         })
     })
 }
@@ -233,7 +235,7 @@ fn texts(value: &Value) -> Vec<String> {
     }
 }
 
-/// An asterisk stands for anything.
+/// Wildcard match: `*` matches any text.
 fn is_like(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
     let Some(mut text) = text.strip_prefix(start) else { return false };
@@ -250,7 +252,7 @@ fn is_like(pattern: &str, text: &str) -> bool {
 }
 
 #[test]
-fn an_asterisk_stands_for_anything_and_nothing_else_does() {
+fn an_asterisk_is_the_only_wildcard() {
     for (pattern, text, is_match) in [
         ("a", "a", true),
         ("a", "ab", false),

@@ -1,11 +1,11 @@
-//! What waits in a group costs those that look for work nothing, however much it is.
+//! A blocked group doesn't slow down scans and claims, however many messages it has.
 
 use outbox_store::queries;
 use outbox_tests::Database;
 
 use crate::database::statement;
 
-/// The statements that look for work, for a batch of 500.
+/// The statements that find and claim messages, with arguments for a batch of 500.
 fn statements() -> [(&'static str, String); 6] {
     let common = "gen_random_uuid(), 'test', 60000, 0, 1";
     let groups: Vec<_> = (1..=50).map(|n| format!("'g{}'", 2 * n - 1)).collect();
@@ -26,12 +26,12 @@ fn statements() -> [(&'static str, String); 6] {
     ]
 }
 
-/// Pages that each statement touches, run as the store does, in an outbox with ten thousand messages of all kinds for
-/// `orders`, and with a hundred thousand for that destination behind a head that waits for its retry.
+/// The pages that each statement touches. `orders` has 10,000 due messages, and `destination` has
+/// 100,000 in a group whose head waits for a retry.
 async fn pages_beside_blocked(destination: &str) -> Vec<u64> {
     let db = Database::fresh().await;
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
-    // Their ids come first, and the name of their group: they stand in the way, if anything does.
+    // Worst case: the blocked messages sort first, both by id and by group.
     let values = format!("'{destination}', 'blocked'");
     db.fill(100_000, "destination, message_group", &values).await;
     db.run("UPDATE outbox.message SET available_at = now() + interval '1 hour' WHERE id = 1").await;
@@ -63,19 +63,22 @@ pub(super) fn touched(plan: &str) -> u64 {
 }
 
 #[tokio::test]
-async fn a_hundred_thousand_messages_behind_a_failing_head_are_touched_by_no_statement() {
-    // The indexes are as deep in both cases.
+async fn no_statement_reads_the_messages_behind_a_retrying_head() {
+    // The indexes have the same depth in both cases.
     let without = pages_beside_blocked("elsewhere").await;
     let with = pages_beside_blocked("orders").await;
     for ((name, _), (without, with)) in statements().iter().zip(without.into_iter().zip(with)) {
         let most = without + without / 5;
-        assert!(with <= most, "{name} touches {with} pages, and {without} without what is blocked");
+        assert!(
+            with <= most,
+            "{name} touches {with} pages, and {without} without the blocked group"
+        );
     }
 }
 
-/// The end of a group is no place where a walk of the index ends by itself.
+/// An index scan doesn't stop at the end of a group unless the query makes it.
 #[tokio::test]
-async fn to_count_what_waits_in_many_groups_costs_a_few_pages_for_each() {
+async fn counting_claimable_messages_reads_only_a_few_pages_per_group() {
     const N_GROUPS: u64 = 5_000;
     let db = Database::fresh().await;
     db.insert(20_000, "'orders'", &format!("'g' || i % {N_GROUPS}")).await;

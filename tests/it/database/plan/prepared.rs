@@ -1,4 +1,4 @@
-//! A session keeps the plans of a round, and they stay right however the table grows.
+//! A session prepares the statements of a round. Their plans stay good however the table grows.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,11 +15,11 @@ use super::{guarded_for_the_relay, indexes_in, named_indexes, walks_the_primary_
 use crate::database::statement;
 use crate::relay::claim::{TERMS, claim, claim_ungrouped, quota};
 
-const KEPT: &str = "due unfinished groups claim claim_groups mark_dispatched mark_retry mark_dead release next_wake \
+const PREPARED: &str = "due unfinished groups claim claim_groups mark_dispatched mark_retry mark_dead release next_wake \
                     claim_unordered next_wake_unordered";
 
 #[tokio::test]
-async fn a_kept_plan_uses_the_right_indexes_whatever_the_table_held_when_it_was_made() {
+async fn a_prepared_statement_uses_the_right_indexes_whatever_the_table_held_when_it_was_planned() {
     let db = Database::fresh().await;
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
     let without_bookmark = statements_without_a_bookmark(&db).await;
@@ -37,7 +37,7 @@ async fn a_kept_plan_uses_the_right_indexes_whatever_the_table_held_when_it_was_
         db.run(change).await;
         let session = db.connect().await;
         session.batch_execute(&format!("{BEGIN_GUARDED}; {KEEP_PLANS}")).await.unwrap();
-        for name in KEPT.split(' ') {
+        for name in PREPARED.split(' ') {
             let (_, ways) = guarded_for_the_relay().into_iter().find(|it| it.0 == name).unwrap();
             let query = crate::database::statement::named(name);
             let check = async || {
@@ -103,7 +103,7 @@ async fn a_direct_connection_prepares_a_claim_once_and_again_if_the_session_lose
 }
 
 #[tokio::test]
-async fn the_settings_of_kept_statements_reach_no_other_statement() {
+async fn the_settings_of_prepared_statements_affect_no_other_statement() {
     let db = Database::fresh().await;
     db.run(
         "CREATE TABLE seen (id serial, settings text);
@@ -148,17 +148,17 @@ async fn the_settings_of_kept_statements_reach_no_other_statement() {
 }
 
 #[tokio::test]
-async fn a_new_connection_keeps_plans_at_once_only_if_the_last_one_was_used_often() {
+async fn a_new_connection_prepares_statements_at_once_only_if_the_last_one_was_used_often() {
     let db = Database::fresh().await;
     let settings =
         Settings::from_vars(Program::Purge, [("OUTBOX_DATABASE_URL", db.url().as_str())]);
     let pool = pool(&settings.unwrap().database).unwrap();
     let store = Store::new(pool.clone(), Schema::default());
-    for (n_polls, keeps_plans) in [(2, false), (12, true), (2, true), (2, false)] {
+    for (n_polls, prepares) in [(2, false), (12, true), (2, true), (2, false)] {
         for _ in 0..n_polls {
             assert!(store.is_idle().await.unwrap());
         }
-        assert_eq!(pool.get().await.unwrap().statement_cache.size() > 0, keeps_plans, "{n_polls}");
+        assert_eq!(pool.get().await.unwrap().statement_cache.size() > 0, prepares, "{n_polls}");
         pool.retain(|_, _| false);
     }
 }

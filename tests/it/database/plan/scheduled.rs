@@ -70,7 +70,7 @@ async fn every_free_group_is_found_page_by_page_however_many_messages_are_due() 
 }
 
 #[tokio::test]
-async fn an_upgrade_lets_a_role_with_grants_of_its_own_go_on_searching() {
+async fn an_upgrade_keeps_the_group_search_working_for_a_role_with_custom_grants() {
     let db = crate::schema::upgrade::at_version(21).await;
     db.run("GRANT EXECUTE ON FUNCTION outbox.group_heads TO pg_monitor").await;
     outbox_store::migrate(&mut db.connect().await, &outbox_store::Schema::default()).await.unwrap();

@@ -1,5 +1,5 @@
-//! A `PgBouncer` of a test's own, in transaction mode: two connections to the server for whoever comes, and nothing
-//! of a session survives a transaction.
+//! A `PgBouncer` for a single test. By default it is in transaction mode, and all clients share two
+//! server connections.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -19,12 +19,12 @@ pub(crate) struct PgBouncer {
 }
 
 impl PgBouncer {
-    /// One that leads to the server of these URLs, for their users.
+    /// Starts a pooler for the server and the users of these URLs.
     pub(crate) async fn start(urls: &[&str]) -> Self {
         Self::start_with(urls, "").await
     }
 
-    /// The same with more lines of settings, which win.
+    /// Like `start`, with extra lines of settings that override the defaults.
     pub(crate) async fn start_with(urls: &[&str], more: &str) -> Self {
         let program = pgbouncer();
         // Before 1.21, it tracks no prepared statements and doesn't know the setting.
@@ -32,7 +32,8 @@ impl PgBouncer {
         Self::run(&program, urls, &format!("{untracked}\n{more}")).await
     }
 
-    /// One that tracks prepared statements. The first URL's user may change its settings.
+    /// Starts a pooler that tracks prepared statements. The first URL's user may change its
+    /// settings.
     pub(crate) async fn start_tracking(urls: &[&str], more: &str) -> Self {
         let program = tracking_pgbouncer();
         assert!(can_track(&program).await, "set TRACKING_PGBOUNCER to PgBouncer 1.21 or newer");
@@ -51,24 +52,24 @@ impl PgBouncer {
 
     async fn run(program: &Path, urls: &[&str], more: &str) -> Self {
         let directory = fresh_directory("pgbouncer").await;
-        let in_it = |name: &str| directory.join(name).to_str().unwrap().to_owned();
+        let path_of = |name: &str| directory.join(name).to_str().unwrap().to_owned();
         let (program, port) = (program.to_str().unwrap(), free_port().await);
 
         let urls: Vec<Url> = urls.iter().map(|url| Url::parse(url).unwrap()).collect();
         let user = |url: &Url| format!("\"{}\" \"{}\"\n", url.username(), url.password().unwrap());
-        write(&in_it("users"), &urls.iter().map(user).collect::<String>()).await;
+        write(&path_of("users"), &urls.iter().map(user).collect::<String>()).await;
         let (host, server_port) = (urls[0].host_str().unwrap(), urls[0].port().unwrap_or(5432));
         let settings = format!(
             "[databases]\n* = host={host} port={server_port}\n\
              [pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n\
              auth_type = scram-sha-256\nauth_file = {}\n\
              pool_mode = transaction\ndefault_pool_size = 2\nmax_db_connections = 2\n{more}\n",
-            in_it("users")
+            path_of("users")
         );
-        write(&in_it("pgbouncer.ini"), &settings).await;
+        write(&path_of("pgbouncer.ini"), &settings).await;
 
         let mut command = as_server(program);
-        command.arg(in_it("pgbouncer.ini")).stderr(Stdio::null()).kill_on_drop(true);
+        command.arg(path_of("pgbouncer.ini")).stderr(Stdio::null()).kill_on_drop(true);
         let pgbouncer = Self { directory, port, _process: command.spawn().unwrap() };
         let config: Config = pgbouncer.url(urls[0].as_str()).parse().unwrap();
         let answers = async || config.connect(NoTls).await.ok().map(drop);
@@ -76,7 +77,7 @@ impl PgBouncer {
         pgbouncer
     }
 
-    /// The same database and user by way of this pooler.
+    /// Rewrites the URL to go through this pooler.
     pub(crate) fn url(&self, url: &str) -> String {
         let mut url = Url::parse(url).unwrap();
         url.set_host(Some("127.0.0.1")).unwrap();
@@ -91,10 +92,10 @@ impl Drop for PgBouncer {
     }
 }
 
-/// Its version begins like `PgBouncer 1.18.0`.
+/// Whether this version can track prepared statements. It prints `PgBouncer 1.18.0`, for example.
 async fn can_track(program: &Path) -> bool {
-    let said = output(program.to_str().unwrap(), &["--version"]).await;
-    let number = said.split_whitespace().nth(1).unwrap_or_default();
+    let version = output(program.to_str().unwrap(), &["--version"]).await;
+    let number = version.split_whitespace().nth(1).unwrap_or_default();
     let mut parts = number.split('.').map(|part| part.parse().unwrap_or(0));
     [parts.next().unwrap_or(0), parts.next().unwrap_or(0)] >= [1, 21]
 }

@@ -1,4 +1,5 @@
-//! Plans are kept behind a pooler that tracks prepared statements. No pooler gets a wrong statement run, or a setting left behind.
+//! The store uses prepared statements behind a pooler that tracks them. With any pooler, it never
+//! runs another client's statement or leaks a setting.
 
 use outbox_runtime::{Program, Settings};
 use outbox_store::{Schema, Store};
@@ -8,12 +9,12 @@ use tokio_postgres::{Client, NoTls};
 use super::PgBouncer;
 use crate::relay::claim::{claim, quota};
 
-/// All clients then meet in the same session.
+/// Makes all clients share one session.
 const ONE_SESSION: &str = "default_pool_size = 1";
 
 const USES_OF_THE_CLAIM: &str = "SELECT coalesce(sum(generic_plans), 0)::bigint FROM pg_prepared_statements WHERE statement ~ '^-- \\S+claim\\s'";
 
-/// A store as our programs have it.
+/// A store that is set up as in the programs.
 fn store(url: &str) -> Store {
     let settings = Settings::from_vars(Program::Purge, [("OUTBOX_DATABASE_URL", url)]).unwrap();
     outbox_runtime::store(&settings.database, Schema::default()).unwrap()
@@ -36,7 +37,7 @@ async fn number(client: &Client, sql: &str) -> i64 {
     client.query_typed(sql, &[]).await.unwrap()[0].get(0)
 }
 
-/// Enough for a connection to start keeping plans.
+/// Scans and claims often enough for a connection to start preparing statements.
 async fn rounds(db: &Database, store: &Store) {
     db.pending(10).await;
     for _ in 0..10 {
@@ -45,7 +46,8 @@ async fn rounds(db: &Database, store: &Store) {
     }
 }
 
-/// Uses up the names that this process will give its next statements, as another Rust program would. Each statement leaves a trace.
+/// Prepares statements under the names that this process will use next, as another Rust program
+/// would. Running one inserts a row into `public.trace`.
 async fn take_the_names(db: &Database, other: &Client, n_params: usize) {
     db.run("CREATE TABLE IF NOT EXISTS public.trace (); GRANT INSERT ON public.trace TO PUBLIC")
         .await;
@@ -59,7 +61,7 @@ async fn take_the_names(db: &Database, other: &Client, n_params: usize) {
 }
 
 #[tokio::test]
-async fn a_pooler_that_tracks_statements_keeps_the_plans_and_gets_no_setting() {
+async fn behind_a_tracking_pooler_statements_are_prepared_and_no_setting_leaks() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_relay").await;
     let pgbouncer = PgBouncer::start_tracking(&[&url], ONE_SESSION).await;
@@ -76,7 +78,7 @@ async fn a_pooler_that_tracks_statements_keeps_the_plans_and_gets_no_setting() {
 }
 
 #[tokio::test]
-async fn a_pooler_that_tracks_no_statements_is_left_without_any() {
+async fn a_pooler_without_tracking_is_left_with_no_prepared_statement() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_relay").await;
     let switched_off = format!("{ONE_SESSION}\nmax_prepared_statements = 0");
@@ -104,7 +106,7 @@ async fn another_clients_statements_under_the_same_names_are_neither_run_nor_clo
 
 /// The scan has no parameters of its own, and ten with its signature.
 #[tokio::test]
-async fn a_pooler_that_stops_tracking_gets_no_wrong_statement_run_and_fails_no_round() {
+async fn a_pooler_that_stops_tracking_causes_no_wrong_statement_and_no_failure() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_relay").await;
     for n_params in [None, Some(0), Some(10)] {
@@ -123,7 +125,7 @@ async fn a_pooler_that_stops_tracking_gets_no_wrong_statement_run_and_fails_no_r
 }
 
 #[tokio::test]
-async fn a_declared_session_pooler_gets_the_doorbell_and_keeps_plans_and_settings() {
+async fn a_declared_session_pooler_allows_the_doorbell_prepared_statements_and_session_settings() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_relay").await;
     let pgbouncer = PgBouncer::start_with(&[&url], "pool_mode = session").await;
@@ -138,7 +140,8 @@ async fn a_declared_session_pooler_gets_the_doorbell_and_keeps_plans_and_setting
 }
 
 #[tokio::test]
-async fn a_transaction_pooler_that_is_declared_wrongly_gets_no_wrong_statement_and_no_setting() {
+async fn a_transaction_pooler_declared_as_a_session_pooler_causes_no_wrong_statement_or_leaked_setting()
+ {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_relay").await;
     let pgbouncer = PgBouncer::start_with(&[&url], ONE_SESSION).await;

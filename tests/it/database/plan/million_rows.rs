@@ -1,4 +1,4 @@
-//! A table as it is after a week: a million dispatched messages, and a hundred that are due.
+//! Query plans on a large table: a million dispatched messages, and a hundred that are due.
 
 use outbox_store::queries;
 use outbox_tests::Database;
@@ -6,7 +6,7 @@ use outbox_tests::Database;
 use super::{guarded, indexes_in, unguarded, walks_the_primary_key, walks_without_end};
 use crate::database::statement;
 
-/// Whatever the statistics, and whether the server plans for these arguments or for any.
+/// With and without statistics, and with both custom and generic plans.
 #[tokio::test]
 async fn no_statement_reads_a_million_dispatched_messages() {
     let db = Database::fresh().await;
@@ -17,15 +17,15 @@ async fn no_statement_reads_a_million_dispatched_messages() {
     for statistics in ["SELECT", "ANALYZE outbox.message"] {
         db.run(statistics).await;
         for (name, ways) in guarded() {
-            reads_little(&db, name, &ways, queries::BEGIN_GUARDED).await;
+            assert_no_full_scan(&db, name, &ways, queries::BEGIN_GUARDED).await;
         }
     }
     for (name, ways) in unguarded() {
-        reads_little(&db, name, &ways, "BEGIN").await;
+        assert_no_full_scan(&db, name, &ways, "BEGIN").await;
     }
 }
 
-async fn reads_little(db: &Database, name: &str, ways: &[String], begin: &str) {
+async fn assert_no_full_scan(db: &Database, name: &str, ways: &[String], begin: &str) {
     let query = statement::named(name);
     for mode in ["force_custom_plan", "force_generic_plan"] {
         let session = db.connect().await;

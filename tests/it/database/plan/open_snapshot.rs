@@ -32,7 +32,8 @@ fn statements() -> [(&'static str, String); 10] {
     ]
 }
 
-/// The long transaction has enqueued, too. And what is oldest is stuck: a held group, a retry and a scheduled message.
+/// The long transaction has enqueued, too. The oldest messages are stuck: a held group, a retry and
+/// a scheduled message.
 #[tokio::test]
 async fn no_statement_visits_what_was_sent_under_an_open_snapshot() {
     let db = undisturbed_database().await;
