@@ -1,5 +1,5 @@
-//! The functions as Lambda runs them: the real programs under the runtime protocol, frozen, thawed and out of time.
-//! Here the relay; purge and admin have files of their own.
+//! The real function binaries under Lambda's runtime API, including freezes and deadlines. This
+//! file has the shared helpers and the relay function's basic tests.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use tokio::process::Command;
 use url::Url;
 
 mod admin;
+mod auto_pause;
 mod connections;
 mod cost;
 mod deadline;
 mod doctor;
-mod door;
+mod extra_relays;
 mod freeze;
-mod helpers;
 mod lean_metrics;
 mod logs;
 mod memory;
@@ -24,10 +24,10 @@ mod metrics;
 mod migrate;
 mod new_stack;
 mod panic;
-mod pausing;
 mod purge;
 mod shipped;
 pub(crate) mod sources;
+mod unreachable_port;
 mod wake;
 mod wrong_clock;
 
@@ -42,10 +42,11 @@ pub(crate) const LATE_RETRIES: [(&str, &str); 2] =
 pub(crate) const SESSIONS: &str = "FROM pg_stat_activity
     WHERE datname = current_database() AND application_name = 'outbox-relay'";
 
-/// A password that must not turn up anywhere.
+/// A password that must not appear in any output.
 pub(crate) const PASSWORD: &str = "kEeP-tHiS-tO-yOuRsElF";
 
-/// A program on that database, with `orders` as a FIFO queue of the endpoint: its entries carry all ids.
+/// A program on this database, with the destination `orders`. That is a FIFO queue, so its entries
+/// have group and deduplication ids.
 pub(crate) fn set_up(name: &str, database_url: &str, endpoint: &Endpoint) -> Command {
     let destinations = json!({ "orders": endpoint.queue_url("orders.fifo") });
     let mut command = program(name);
@@ -56,7 +57,7 @@ pub(crate) fn set_up(name: &str, database_url: &str, endpoint: &Endpoint) -> Com
     command
 }
 
-/// A relay function on that database, with these settings beside.
+/// Starts a relay function on this database, with extra settings.
 async fn relay(database_url: &str, endpoint: &Endpoint, more: &[(&str, &str)]) -> Function {
     let mut command = set_up("relay", database_url, endpoint);
     command.envs(more.iter().copied());
@@ -70,9 +71,10 @@ pub(crate) fn with_password(url: &str, password: &str) -> String {
     url.into()
 }
 
-/// In Lambda the SDK has the header of the run's own trace on every request, and SQS hands it on.
+/// In Lambda, the SDK adds the invocation's trace header to every request, and SQS would pass it
+/// on.
 #[tokio::test]
-async fn a_message_without_a_trace_does_not_get_that_of_the_run() {
+async fn a_message_without_a_trace_does_not_inherit_the_invocations_trace() {
     let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
     let mut command = program("relay");
     command
@@ -85,7 +87,7 @@ async fn a_message_without_a_trace_does_not_get_that_of_the_run() {
     assert_eq!(queue.received(1).await[0].trace_header, None);
 }
 
-/// Under the role that it is meant for, which has the fewest grants.
+/// Runs with only the privileges of `outbox_relay`.
 #[tokio::test]
 async fn a_run_publishes_what_is_due_and_returns_and_logs_its_report() {
     let db = Database::fresh().await;
@@ -111,13 +113,12 @@ async fn a_run_publishes_what_is_due_and_returns_and_logs_its_report() {
     let logged = || async { relay.process.logged("run finished") };
     let logged = eventually("the run's log line", logged).await;
     for (name, value) in expected.as_object().unwrap() {
-        // A field of a log line is no list.
+        // A list is logged as a string.
         let value = if value.is_array() { &json!("nowhere") } else { value };
         assert_eq!(logged[name], *value, "{name}: {logged}");
     }
 }
 
-/// Case L11.
 #[tokio::test]
 async fn every_event_starts_a_normal_run() {
     let db = Database::fresh().await;
@@ -142,9 +143,8 @@ async fn every_event_starts_a_normal_run() {
     }
 }
 
-/// Case L13.
 #[tokio::test]
-async fn a_wrong_password_is_named_and_shown_nowhere_at_the_level_trace() {
+async fn a_wrong_password_is_reported_but_never_logged_even_at_trace_level() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let url = with_password(&db.url(), PASSWORD);
@@ -163,7 +163,7 @@ async fn a_wrong_password_is_named_and_shown_nowhere_at_the_level_trace() {
 }
 
 #[tokio::test]
-async fn a_relay_that_is_switched_off_asks_neither_the_database_nor_the_queue() {
+async fn a_disabled_relay_contacts_neither_the_database_nor_the_queue() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = relay(&db.url(), &endpoint, &[("OUTBOX_ENABLED", "false")]).await;
@@ -175,10 +175,10 @@ async fn a_relay_that_is_switched_off_asks_neither_the_database_nor_the_queue() 
     assert_eq!(db.count("pending").await, 1);
 }
 
-/// Case L21 among others. Each is refused with its name, what was given (unless it may hold a secret), what is allowed
-/// and an example.
+/// Each error has the setting's name, its value (unless that may be secret), the allowed values and
+/// an example.
 #[tokio::test]
-async fn bad_settings_end_the_program_before_it_asks_for_an_event() {
+async fn invalid_settings_stop_the_function_at_startup() {
     let endpoint = Endpoint::start();
     for (name, value, shown) in [
         (
@@ -199,8 +199,8 @@ async fn bad_settings_end_the_program_before_it_asks_for_an_event() {
         relay.env("OUTBOX_FUNCTION_TIMEOUT_SECONDS", "60").env(name, value);
         let Ended { code, output, .. } = Function::refused(relay).await;
         assert_eq!(code, Some(1), "{output}");
-        for said in [&format!("{name}: "), shown, "allowed: ", "for example "] {
-            assert!(output.contains(said), "no {said:?} in {output}");
+        for part in [&format!("{name}: "), shown, "allowed: ", "for example "] {
+            assert!(output.contains(part), "no {part:?} in {output}");
         }
         assert!(!output.contains("s3cret"), "{output}");
     }
@@ -217,7 +217,7 @@ async fn an_idle_function_ends_at_sigterm() {
 }
 
 #[tokio::test]
-async fn at_sigterm_a_function_marks_what_is_in_flight_and_hands_back_the_rest() {
+async fn at_sigterm_a_function_marks_messages_in_flight_and_releases_the_rest() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let gate = Gate::closed();
@@ -228,11 +228,11 @@ async fn at_sigterm_a_function_marks_what_is_in_flight_and_hands_back_the_rest()
 
     let event = json!({});
     tokio::select! {
-        answer = relay.invoke(&event, MINUTE) => panic!("answered though held: {answer:?}"),
+        answer = relay.invoke(&event, MINUTE) => panic!("responded while its request was blocked: {answer:?}"),
         () = endpoint.calls_reached(2) => relay.process.terminate(),
     }
-    let heard = || async { relay.process.output().contains("SIGTERM").then_some(()) };
-    eventually("the signal to be heard", heard).await;
+    let logged = || async { relay.process.output().contains("SIGTERM").then_some(()) };
+    eventually("the signal in the log", logged).await;
     gate.open();
     assert_eq!(relay.process.ended().await.code, Some(0));
     assert_eq!(db.count("dispatched").await, 20);

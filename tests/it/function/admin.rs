@@ -10,7 +10,7 @@ use super::metrics::metric_lines;
 use super::purge::SLOW_STORAGE;
 use crate::cli::wake::n_wakes;
 
-/// An admin function under the role that it is meant for.
+/// Starts an admin function with only the privileges of `outbox_admin`.
 async fn admin(db: &Database) -> Function {
     admin_with(db, &[]).await
 }
@@ -24,7 +24,7 @@ async fn admin_with(db: &Database, settings: &[(&str, &str)]) -> Function {
 }
 
 #[tokio::test]
-async fn the_admin_function_tells_the_status_and_redrives_what_it_is_told_to() {
+async fn the_admin_function_reports_the_status_and_redrives_by_id_or_destination() {
     let db = Database::fresh().await;
     let admin = admin(&db).await;
     let orders = db.pending(3).await;
@@ -58,7 +58,7 @@ async fn the_admin_function_tells_the_status_and_redrives_what_it_is_told_to() {
 }
 
 #[tokio::test]
-async fn the_admin_function_looks_discards_and_lets_a_held_group_go_on() {
+async fn the_admin_function_previews_and_runs_a_discard_and_resumes_a_held_group() {
     let db = Database::fresh().await;
     let admin = admin(&db).await;
     db.insert(2, "'orders'", "'customer-7'").await;
@@ -99,7 +99,7 @@ async fn the_admin_function_looks_discards_and_lets_a_held_group_go_on() {
 }
 
 #[tokio::test]
-async fn the_admin_function_lists_and_shows_and_keeps_payloads_unless_asked() {
+async fn the_admin_function_lists_and_shows_messages_and_hides_payloads_by_default() {
     let db = Database::fresh().await;
     let admin = admin(&db).await;
     let ids = db.pending(3).await;
@@ -145,7 +145,7 @@ async fn the_admin_function_lists_and_shows_and_keeps_payloads_unless_asked() {
 }
 
 #[tokio::test]
-async fn the_admin_function_examines_its_database_and_login_as_the_command_line_does() {
+async fn the_admin_functions_doctor_checks_its_database_and_login() {
     let db = Database::fresh().await;
     db.pending(2).await;
     let admin = admin(&db).await;
@@ -168,7 +168,7 @@ async fn the_admin_function_examines_its_database_and_login_as_the_command_line_
 }
 
 #[tokio::test]
-async fn who_asks_the_admin_function_is_kept_in_the_audit() {
+async fn the_admin_function_records_the_operator_in_the_audit() {
     let db = Database::fresh().await;
     let admin = admin(&db).await;
     let pause = json!({ "command": "pause", "destination": "orders", "reason": "repair", "operator": "ada" });
@@ -178,7 +178,7 @@ async fn who_asks_the_admin_function_is_kept_in_the_audit() {
 }
 
 #[tokio::test]
-async fn the_admin_function_refuses_what_is_no_command_and_shows_those_there_are() {
+async fn the_admin_function_rejects_an_invalid_command_and_shows_valid_ones() {
     let db = Database::fresh().await;
     let admin = admin(&db).await;
     for event in [
@@ -200,9 +200,9 @@ async fn the_admin_function_refuses_what_is_no_command_and_shows_those_there_are
     assert!(admin.invoke(&json!({ "command": "status" }), MINUTE).await.is_ok());
 }
 
-/// Case L01: each batch takes 2.5 s, and none may begin after 2 s. The long margin lets the first one finish.
+/// Each batch takes 2.5 s, and none may begin after 2 s. The long margin lets the first one finish.
 #[tokio::test]
-async fn the_admin_function_breaks_off_before_its_deadline_and_says_what_it_has_done() {
+async fn the_admin_function_stops_before_its_deadline_and_reports_its_progress() {
     let db = Database::fresh().await;
     let admin = admin_with(&db, &[("OUTBOX_DEADLINE_MARGIN_MS", "40000")]).await;
     admin.invoke(&json!({ "command": "status" }), MINUTE).await.unwrap();
@@ -219,12 +219,12 @@ async fn the_admin_function_breaks_off_before_its_deadline_and_says_what_it_has_
         let command = json!({ "command": verb, "all": true, "reason": "repaired" });
         let error = admin.invoke(&command, Duration::from_secs(42)).await.unwrap_err();
         assert_eq!(error["errorType"], "out_of_time", "{error}");
-        let said = error["errorMessage"].as_str().unwrap();
-        assert!(said.contains(past) && said.contains(" 5000 "), "{said}");
+        let text = error["errorMessage"].as_str().unwrap();
+        assert!(text.contains(past) && text.contains(" 5000 "), "{text}");
         let operation: String = db
             .value("SELECT selection->>'operation' FROM outbox.audit ORDER BY id DESC LIMIT 1")
             .await;
-        assert!(said.contains(&format!("operation {operation}")), "{said}");
+        assert!(text.contains(&format!("operation {operation}")), "{text}");
         assert_eq!(db.count("dead").await, 1);
 
         db.run("DROP TRIGGER slow ON outbox.message").await;

@@ -1,4 +1,4 @@
-//! A relay function's connections to the database: kept, lost, refused, and not there yet.
+//! The relay function's database connections: reuse, loss, limits and an unreachable database.
 
 use std::time::Duration;
 
@@ -7,12 +7,11 @@ use outbox_tests::endpoint::Endpoint;
 use serde_json::json;
 use url::Url;
 
-use super::door::Door;
+use super::unreachable_port::UnreachablePort;
 use super::{MINUTE, SESSIONS, relay};
 
-/// Case P42, and the point of building everything once.
 #[tokio::test]
-async fn connections_are_kept_from_one_invocation_to_the_next_and_are_two_at_most() {
+async fn a_function_reuses_at_most_two_connections_across_invocations() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = relay(&db.url(), &endpoint, &[("OUTBOX_BATCH_SIZE", "50")]).await;
@@ -29,9 +28,8 @@ async fn connections_are_kept_from_one_invocation_to_the_next_and_are_two_at_mos
     assert!(second.len() <= 2, "{second:?}");
 }
 
-/// Case P42.
 #[tokio::test]
-async fn containers_hold_no_more_connections_than_that_each_frozen_or_not() {
+async fn twenty_frozen_functions_hold_at_most_forty_connections() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let mut containers = Vec::new();
@@ -48,9 +46,8 @@ async fn containers_hold_no_more_connections_than_that_each_frozen_or_not() {
     assert!((20..=40).contains(&sessions), "{sessions} sessions of 20 containers");
 }
 
-/// Case P10.
 #[tokio::test]
-async fn sessions_that_end_while_a_container_is_frozen_cost_no_run() {
+async fn losing_its_sessions_while_frozen_does_not_fail_a_functions_next_run() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = relay(&db.url(), &endpoint, &[]).await;
@@ -67,40 +64,37 @@ async fn sessions_that_end_while_a_container_is_frozen_cost_no_run() {
     assert!(!output.contains("WARN") && !output.contains("ERROR"), "{output}");
 }
 
-/// A function starts while nobody answers behind the door: its first run says so, and the first one after the door has
-/// opened is a normal one.
-async fn a_cold_start_at(door: Door) {
+/// Starts a function while the database is unreachable. Its first run must report that, and the
+/// next must succeed once the port is open.
+async fn assert_recovers_after_cold_start(port: UnreachablePort) {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    let url = door.url(&db.url_as("outbox_relay").await);
+    let url = port.url(&db.url_as("outbox_relay").await);
     let relay = relay(&url, &endpoint, &[("OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS", "3")]).await;
     db.pending(3).await;
 
     let error = relay.invoke(&json!({}), Duration::from_secs(10)).await.unwrap_err();
     assert_eq!(error["errorType"], "database_unreachable");
     let text = error["errorMessage"].as_str().unwrap();
-    assert!(text.contains(&door.address()) && text.contains("check"), "{text}");
+    assert!(text.contains(&port.address()) && text.contains("check"), "{text}");
     assert!(!format!("{text}{}", relay.process.output()).contains("secret"), "{text}");
 
-    door.opens_to(&db.url());
+    port.opens_to(&db.url());
     assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["dispatched"], 3);
 }
 
-/// Case L09.
 #[tokio::test]
 async fn a_cold_start_while_the_database_is_down_fails_the_run_and_not_the_function() {
-    a_cold_start_at(Door::refuses()).await;
+    assert_recovers_after_cold_start(UnreachablePort::refuses()).await;
 }
 
-/// Case L09.
 #[tokio::test]
 async fn a_cold_start_while_the_database_is_silent_fails_the_run_and_not_the_function() {
-    a_cold_start_at(Door::is_silent()).await;
+    assert_recovers_after_cold_start(UnreachablePort::is_silent()).await;
 }
 
-/// Case P16.
 #[tokio::test]
-async fn a_server_without_free_slots_fails_the_run_and_not_the_next() {
+async fn a_run_fails_at_the_connection_limit_and_the_next_one_recovers() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let url = db.url_as("outbox_relay").await;

@@ -1,5 +1,5 @@
-//! Functions near their deadline: they answer before it, whatever does not answer them. `RelayFunction::invoke` fails the test
-//! if they do not.
+//! The relay function responds before its deadline, even if the database or the target is slow.
+//! `Function::invoke` panics otherwise.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::function::{MINUTE, set_up};
 
-/// A relay function after its cold start, which is not what these tests are about.
+/// A relay function that has run once, so that its cold start doesn't affect the test.
 async fn warm_relay(db: &Database, endpoint: &Endpoint, margin: Duration) -> Function {
     let mut command = set_up("relay", &db.url(), endpoint);
     command.env("OUTBOX_DEADLINE_MARGIN_MS", margin.as_millis().to_string());
@@ -19,9 +19,9 @@ async fn warm_relay(db: &Database, endpoint: &Endpoint, margin: Duration) -> Fun
     relay
 }
 
-/// Case L01: ten requests, of which four fit into the time until the margin.
+/// Only four of the ten requests fit in before the deadline margin.
 #[tokio::test]
-async fn a_run_near_its_deadline_marks_what_was_sent_and_hands_back_the_rest_in_time() {
+async fn a_run_near_its_deadline_marks_sent_messages_and_releases_the_rest_in_time() {
     with_enough_time(Duration::from_secs(2), a_run_reaches_its_margin_after).await;
 }
 
@@ -49,8 +49,9 @@ async fn a_run_reaches_its_margin_after(time: Duration) -> Limit {
     Limit::LongEnough
 }
 
-/// A run with ten messages, whose updates get no answer if they meet the condition. It has two seconds for its reply.
-async fn a_run_gives_up_at(
+/// Runs a relay on ten messages while updates that match `condition` hang, and returns its error.
+/// It has two seconds for its reply.
+async fn run_with_hanging_updates(
     db: &Database,
     endpoint: &Endpoint,
     condition: &str,
@@ -65,25 +66,24 @@ async fn a_run_gives_up_at(
     (relay, error)
 }
 
-/// Case L01.
 #[tokio::test]
-async fn a_mark_that_gets_no_answer_does_not_keep_a_function_past_its_deadline() {
+async fn a_function_meets_its_deadline_when_a_mark_hangs() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    let (_relay, _) = a_run_gives_up_at(&db, &endpoint, "NEW.dispatched_at IS NOT NULL").await;
+    let (_relay, _) =
+        run_with_hanging_updates(&db, &endpoint, "NEW.dispatched_at IS NOT NULL").await;
     db.let_updates_go().await;
-    // The server still has the mark and carries it out now, so nothing needs to go out again.
+    // The server now completes the mark, so nothing needs to be resent.
     let marked = async || (db.count("dispatched").await == 10).then_some(());
     eventually("the mark that was sent in time", marked).await;
     assert_eq!(endpoint.calls(), 1);
 }
 
-/// Case L01.
 #[tokio::test]
-async fn a_claim_that_gets_no_answer_does_not_keep_a_function_past_its_deadline() {
+async fn a_function_meets_its_deadline_when_a_claim_hangs() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    let (_relay, error) = a_run_gives_up_at(&db, &endpoint, "true").await;
+    let (_relay, error) = run_with_hanging_updates(&db, &endpoint, "true").await;
     assert_eq!(error["errorType"], "timeout", "{error}");
     assert_eq!(endpoint.calls(), 0);
 }

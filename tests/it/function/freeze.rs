@@ -28,7 +28,7 @@ impl Scene {
         Self { function: Function::start(command).await, aws, clock }
     }
 
-    /// Only the wall clock shows these seconds.
+    /// Simulates a freeze that breaks the connections. Only the wall clock advances by `seconds`.
     fn freeze(&self, seconds: u64, loss: Loss) {
         self.function.process.freeze();
         self.aws.lose(loss);

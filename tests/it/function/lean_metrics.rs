@@ -21,7 +21,7 @@ struct Alarm {
     metric: String,
     is_sum: bool,
     threshold: f64,
-    rings_below: bool,
+    fires_below: bool,
 }
 
 impl Alarm {
@@ -31,7 +31,7 @@ impl Alarm {
         let own = own.filter(|it| it["destination"].is_null());
         let values = own.filter_map(|it| it[&self.metric].as_f64());
         let value = if self.is_sum { values.sum() } else { values.fold(0.0, f64::max) };
-        if self.rings_below { value < self.threshold } else { value > self.threshold }
+        if self.fires_below { value < self.threshold } else { value > self.threshold }
     }
 }
 
@@ -56,7 +56,7 @@ fn alarms() -> BTreeMap<String, Alarm> {
             metric: metric["MetricName"].as_str().unwrap().to_owned(),
             is_sum: alarm["Statistic"] == "Sum" || query["Stat"] == "Sum",
             threshold: threshold.as_f64().unwrap(),
-            rings_below: alarm["ComparisonOperator"] == "LessThanThreshold",
+            fires_below: alarm["ComparisonOperator"] == "LessThanThreshold",
         };
         Some((id, alarm))
     };
@@ -80,8 +80,8 @@ async fn lines_of_a_run(command: Command, event: Value) -> Vec<Value> {
     metric_lines(&function).await
 }
 
-/// Stages the trouble that this alarm is for.
-async fn lines_in_trouble(id: &str, function: &str) -> Vec<Value> {
+/// Causes the problem that this alarm is for, and returns the metric lines.
+async fn lines_with_problem(id: &str, function: &str) -> Vec<Value> {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let mut command = lean(function, &db, &endpoint);
     let old_message = || db.fill(1, "destination, created_at", "'orders', now() - interval '2h'");
@@ -130,17 +130,17 @@ async fn lines_in_trouble(id: &str, function: &str) -> Vec<Value> {
             command.env("OUTBOX_WAKE_QUEUE_URL", format!("{sqs}/000000000000/deleted"));
             command.env("AWS_ENDPOINT_URL_SQS", sqs);
         }
-        _ => panic!("stage the trouble of {id} here"),
+        _ => panic!("add a case that triggers {id}"),
     }
     lines_of_a_run(command, json!({})).await
 }
 
 #[tokio::test]
-async fn each_trouble_crosses_the_threshold_of_its_alarm() {
+async fn each_problem_crosses_the_threshold_of_its_alarm() {
     let mut alarms = alarms();
     alarms.get_mut("RelayDurationAlarm").unwrap().threshold *= SHORT_TIMEOUT / timeout();
     for (id, alarm) in alarms {
-        let lines = lines_in_trouble(&id, &alarm.function).await;
+        let lines = lines_with_problem(&id, &alarm.function).await;
         assert!(alarm.is_crossed_by(&lines), "{id}: {lines:?}");
     }
 }
@@ -154,7 +154,11 @@ async fn healthy_runs_cross_no_threshold_and_report_the_age() {
     for (id, alarm) in alarms() {
         assert!(!alarm.is_crossed_by(&lines), "{id}: {lines:?}");
     }
-    assert_eq!(lines[0]["outbox.unpaused.age"].as_f64(), Some(0.0), "its absence notifies");
+    assert_eq!(
+        lines[0]["outbox.unpaused.age"].as_f64(),
+        Some(0.0),
+        "a missing age would raise the alarm"
+    );
 
     let status = json!({ "command": "status" });
     let of_admin = lines_of_a_run(lean("admin", &db, &endpoint), status).await;

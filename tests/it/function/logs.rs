@@ -1,4 +1,4 @@
-//! Log lines as `CloudWatch` gets them: under Lambda's own names, and never at the price of the metrics.
+//! The functions' log lines use Lambda's field names, and the log level doesn't suppress metrics.
 
 use outbox_tests::Database;
 use outbox_tests::endpoint::{Answer, Endpoint};
@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 use super::metrics::metric_lines;
 use super::{MINUTE, relay};
 
-/// What a function says at its start of a filter before which its metrics are lost.
-const TOLD: &str = "Lambda's log level drops all metrics; set ApplicationLogLevel to INFO and use OUTBOX_LOG_LEVEL to reduce logs";
+/// Logged at startup if Lambda's log filter would drop the metrics.
+const METRICS_DROPPED: &str = "Lambda's log level drops all metrics; set ApplicationLogLevel to INFO and use OUTBOX_LOG_LEVEL to reduce logs";
 
-/// The log lines among what it wrote; every line must be one JSON object.
+/// The lines of `stdout` that aren't metrics. Every line must be JSON.
 fn log_lines(stdout: &str) -> Vec<Value> {
     let objects = stdout.lines().map(serde_json::from_str::<Value>);
     let objects = objects.map(|object| object.unwrap_or_else(|error| panic!("{error}: {stdout}")));
@@ -18,7 +18,7 @@ fn log_lines(stdout: &str) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn each_line_of_an_invocation_has_its_request_id_and_whether_it_is_the_first() {
+async fn each_log_line_has_the_request_id_and_the_cold_start_flag() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = relay(&db.url(), &endpoint, &[("OUTBOX_LOG_LEVEL", "debug")]).await;
@@ -40,7 +40,7 @@ async fn each_line_of_an_invocation_has_its_request_id_and_whether_it_is_the_fir
         .collect();
     let mut ids: Vec<_> =
         of_invocations.iter().map(|line| line["requestId"].as_str().unwrap()).collect();
-    assert!(ids.len() >= 4, "a line of a retry and one of the run in each: {lines:?}");
+    assert!(ids.len() >= 4, "each run logs a retry and its report: {lines:?}");
     ids.dedup();
     assert_eq!(ids.len(), 2, "{ids:?}");
     for line in of_invocations {
@@ -48,12 +48,11 @@ async fn each_line_of_an_invocation_has_its_request_id_and_whether_it_is_the_fir
     }
 }
 
-/// Case L16: the level of the logs is not that of the metrics.
 #[tokio::test]
-async fn metrics_are_written_at_every_log_level_and_a_filter_of_lambdas_that_drops_them_is_told() {
+async fn metrics_ignore_the_log_level_and_a_lambda_filter_that_drops_them_is_reported() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    for (settings, is_told) in [
+    for (settings, is_logged) in [
         ([("OUTBOX_LOG_LEVEL", "error"), ("AWS_LAMBDA_LOG_LEVEL", "INFO")], false),
         ([("OUTBOX_LOG_LEVEL", "info"), ("AWS_LAMBDA_LOG_LEVEL", "DEBUG")], false),
         ([("OUTBOX_LOG_LEVEL", "error"), ("AWS_LAMBDA_LOG_LEVEL", "WARN")], true),
@@ -61,9 +60,9 @@ async fn metrics_are_written_at_every_log_level_and_a_filter_of_lambdas_that_dro
     ] {
         let relay = relay(&db.url(), &endpoint, &settings).await;
         relay.invoke(&json!({}), MINUTE).await.unwrap();
-        let told = relay.process.logged(TOLD);
-        assert_eq!(told.is_some(), is_told, "{settings:?}");
-        assert!(told.is_none_or(|line| line["level"] == "ERROR"));
+        let logged = relay.process.logged(METRICS_DROPPED);
+        assert_eq!(logged.is_some(), is_logged, "{settings:?}");
+        assert!(logged.is_none_or(|line| line["level"] == "ERROR"));
         let n_lines = metric_lines(&relay).await.len();
         assert_eq!(n_lines > 0, !settings.contains(&("OUTBOX_METRICS_NAMESPACE", "off")));
     }

@@ -1,4 +1,4 @@
-//! What a function holds in memory.
+//! The relay function's peak memory with large messages.
 
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, ScriptedS3};
@@ -6,14 +6,14 @@ use serde_json::json;
 
 use super::{MINUTE, relay};
 
-/// The most that the process has ever held, in MiB.
+/// The process's peak resident memory, in MiB.
 fn peak_mib(process: i32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
     peak.trim().strip_suffix(" kB").unwrap().trim().parse::<u64>().unwrap() / 1024
 }
 
-/// A batch of them would be more than all of its memory, and so is what it sends in all.
+/// The 150 messages fit one batch by count, but together they exceed the function's memory.
 #[tokio::test]
 async fn a_function_of_128_mb_relays_messages_of_a_megabyte_each() {
     let db = Database::fresh().await;
@@ -29,9 +29,9 @@ async fn a_function_of_128_mb_relays_messages_of_a_megabyte_each() {
     assert!(peak < 128, "{peak} MiB");
 }
 
-/// The largest that `outbox.destination` lets anybody enqueue, in the memory that the template gives a relay.
+/// The largest payload that `outbox.destination` can allow, with the template's memory size.
 #[tokio::test]
-async fn a_function_of_256_mb_relays_messages_of_sixteen_mebibytes_by_way_of_s3() {
+async fn a_function_of_256_mb_relays_messages_of_16_mib_through_s3() {
     let (db, endpoint, s3) = (Database::fresh().await, Endpoint::start(), ScriptedS3::start());
     let orders = json!({
         "target": endpoint.queue_url("orders"), "claim_check": "s3://my-bucket/outbox",

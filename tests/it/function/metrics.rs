@@ -8,11 +8,11 @@ use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{Database, Function, Queue, program};
 use serde_json::{Map, Value, json};
 
-use super::door::Door;
+use super::unreachable_port::UnreachablePort;
 use super::{LATE_RETRIES, MINUTE, relay};
 
-/// Ends the function and returns its metric lines. Every line that it wrote must be one JSON object, and each with
-/// metrics must be one that `CloudWatch` takes whole.
+/// Stops the function and returns its metric lines. Asserts that every line is a JSON object, and
+/// that metric lines follow the embedded metric format of `CloudWatch`.
 pub(super) async fn metric_lines(function: &Function) -> Vec<Value> {
     function.process.terminate();
     let stdout = function.process.ended().await.stdout;
@@ -21,11 +21,11 @@ pub(super) async fn metric_lines(function: &Function) -> Vec<Value> {
         object.unwrap_or_else(|error| panic!("{error} in the line {line:?}"))
     });
     let lines: Vec<_> = objects.filter(|line| line.contains_key("_aws")).collect();
-    lines.iter().for_each(check);
+    lines.iter().for_each(assert_valid_metric_line);
     lines.into_iter().map(Value::Object).collect()
 }
 
-fn check(line: &Map<String, Value>) {
+fn assert_valid_metric_line(line: &Map<String, Value>) {
     let now_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap();
     let timestamp_ms = line["_aws"]["Timestamp"].as_u64().unwrap();
     assert!((now_ms - 120_000..=now_ms).contains(&timestamp_ms), "{timestamp_ms} at {now_ms}");
@@ -47,7 +47,7 @@ fn check(line: &Map<String, Value>) {
     for metric in metrics {
         let name = metric["Name"].as_str().unwrap();
         let known = METRICS.iter().find(|known| known.name == name);
-        let known = known.unwrap_or_else(|| panic!("{name} is in no table"));
+        let known = known.unwrap_or_else(|| panic!("{name} is not in METRICS"));
         assert_eq!(metric["Unit"], known.unit.name(), "{name}");
         assert!(line[name].as_f64().is_some_and(f64::is_finite), "{name}: {}", line[name]);
     }
@@ -67,9 +67,9 @@ const COUNTS: [&str; 5] = [
     "outbox.dead.messages",
 ];
 
-/// Case L16: an empty queue, one with nothing due, one where all fail, and one where all goes well.
+/// Four runs: the outbox is empty, nothing is due, all sends fail, and the retries succeed.
 #[tokio::test]
-async fn each_relay_run_writes_its_metrics_an_empty_one_too() {
+async fn every_relay_run_writes_metrics_even_when_idle() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = relay(&db.url(), &endpoint, &LATE_RETRIES).await;
@@ -100,7 +100,7 @@ async fn each_relay_run_writes_its_metrics_an_empty_one_too() {
         );
         assert!(line["outbox.run.duration"].as_f64().unwrap() < 60.0, "{line}");
     }
-    // What failed and waits for its next attempt is still to be delivered.
+    // A message that waits for its retry counts as backlog.
     let expected = [false, false, true, false];
     assert_eq!(is_something_due(&lines), expected);
     assert_eq!(is_something_due(&of_destinations), expected);
@@ -189,14 +189,14 @@ async fn a_pause_takes_a_failing_destination_out_of_the_metrics_for_incidents() 
     }
 }
 
-/// The ages of the overall lines, or of those of a destination: whether each run found something to be delivered.
+/// For each line, whether its backlog age is above zero.
 fn is_something_due(lines: &[Value]) -> Vec<bool> {
     lines.iter().map(|line| line["outbox.backlog.age"].as_f64().unwrap() > 0.0).collect()
 }
 
-/// A message died in it, and the others wait.
+/// One message becomes dead in this run, and the others stay pending.
 #[tokio::test]
-async fn a_run_whose_credentials_are_refused_counts_as_failed_and_tells_the_rest() {
+async fn a_run_with_rejected_aws_credentials_counts_as_failed_and_writes_its_other_metrics() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     endpoint.answer_always(|_| Answer::error(403, "ExpiredToken", "it has expired"));
@@ -211,7 +211,7 @@ async fn a_run_whose_credentials_are_refused_counts_as_failed_and_tells_the_rest
 
 /// The alarm for dead messages reads only this metric.
 #[tokio::test]
-async fn a_run_that_the_database_fails_still_reports_its_dead_messages() {
+async fn a_run_that_fails_on_a_database_error_still_reports_its_dead_messages() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.insert_raw([NewMessage::new("orders", "t", "")]).await;
@@ -225,13 +225,13 @@ async fn a_run_that_the_database_fails_still_reports_its_dead_messages() {
     assert_eq!(db.value::<String>(recorded).await, "P0001|1");
 }
 
-/// Case L16: a zero would say that all is well.
+/// A zero would wrongly say that all is well.
 #[tokio::test]
-async fn a_run_that_could_not_ask_for_the_age_says_nothing_of_it() {
+async fn a_run_that_did_not_query_the_backlog_age_omits_that_metric() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    let door = Door::refuses();
-    let url = door.url(&db.url());
+    let port = UnreachablePort::refuses();
+    let url = port.url(&db.url());
     let lost = relay(&url, &endpoint, &[]).await;
     lost.invoke(&json!({}), MINUTE).await.unwrap_err();
     let switched_off = relay(&db.url(), &endpoint, &[("OUTBOX_ENABLED", "false")]).await;
@@ -247,9 +247,9 @@ async fn a_run_that_could_not_ask_for_the_age_says_nothing_of_it() {
     }
 }
 
-/// Case L16: destinations that nobody knows, with names that would break a line.
+/// The destinations are not configured, and their names are invalid as dimensions.
 #[tokio::test]
-async fn no_name_and_no_number_of_destinations_spoils_a_line() {
+async fn metric_lines_stay_valid_with_many_oddly_named_destinations() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = relay(&db.url(), &endpoint, &[("OUTBOX_BATCH_SIZE", "10")]).await;
@@ -269,7 +269,6 @@ async fn no_name_and_no_number_of_destinations_spoils_a_line() {
     assert!(of_destinations.len() <= 50, "{} lines", of_destinations.len());
 }
 
-/// Case L16.
 #[tokio::test]
 async fn each_purge_and_each_command_writes_its_metrics() {
     let db = Database::fresh().await;
@@ -297,9 +296,8 @@ async fn each_purge_and_each_command_writes_its_metrics() {
     assert!(lines.iter().all(|line| line["service"] == "admin"), "{lines:?}");
 }
 
-/// Case L16.
 #[tokio::test]
-async fn a_purge_that_gets_no_answer_is_a_failed_run() {
+async fn a_purge_that_times_out_counts_as_a_failed_run() {
     let db = Database::fresh().await;
     let mut command = program("purge");
     command.env("OUTBOX_DATABASE_URL", db.url());
@@ -316,7 +314,7 @@ async fn a_purge_that_gets_no_answer_is_a_failed_run() {
 }
 
 #[tokio::test]
-async fn the_namespace_of_the_metrics_is_a_setting_and_off_writes_none() {
+async fn the_metrics_namespace_is_configurable_and_off_disables_metrics() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     for (namespace, expected) in [("Shop/Outbox", Some("Shop/Outbox")), ("off", None)] {

@@ -51,7 +51,7 @@ async fn migrate(admin: &Function) -> Result<Value, Value> {
     admin.invoke(&json!({ "command": "migrate" }), MINUTE).await
 }
 
-/// It leaves too little time for retries.
+/// Migrates as a deploy does, with a deadline that is too short for retries.
 async fn deploy(admin: &Function) -> Result<Value, Value> {
     admin.invoke(&json!({ "command": "migrate", "deploy": true }), Duration::from_secs(40)).await
 }
@@ -73,7 +73,7 @@ const RDS_IAM: &str = "DO $$ BEGIN CREATE ROLE rds_iam;
 
 #[tokio::test]
 async fn one_migrate_takes_an_empty_database_to_its_first_message() {
-    // The owner is no superuser, as on RDS.
+    // The owner is not a superuser, as on RDS.
     let db = Database::fresh().await;
     let (shop_url, owner_url) = (db.url_as("pg_monitor").await, db.url_as("pg_monitor").await);
     let (shop, owner) = (user_of(&shop_url), user_of(&owner_url));

@@ -1,4 +1,4 @@
-//! A panic inside a run. The database provokes it: a column holds NULL that the program was promised never does.
+//! A panic during a run. The tests cause it with a NULL in a column that is normally NOT NULL.
 
 use outbox_tests::Database;
 use outbox_tests::endpoint::Endpoint;
@@ -7,10 +7,9 @@ use serde_json::{Value, json};
 use super::metrics::metric_lines;
 use super::{MINUTE, relay};
 
-/// More than a container has connections: one that leaked at each would be missed.
+/// More than the pool's size, so that leaking a connection per panic would fail the test.
 const PANICS: i64 = 3;
 
-/// Case L07.
 #[tokio::test]
 async fn a_panic_fails_its_own_run_and_the_same_process_serves_the_next() {
     let db = Database::fresh().await;
@@ -24,7 +23,7 @@ async fn a_panic_fails_its_own_run_and_the_same_process_serves_the_next() {
         let error = relay.invoke(&json!({}), MINUTE).await.unwrap_err();
         let text = error["errorMessage"].as_str().unwrap();
         assert!(text.contains("panicked") && text.contains("message_type"), "{error}");
-        assert_eq!(db.count("claimed").await, 5 * n, "what it had claimed waits for its lease");
+        assert_eq!(db.count("claimed").await, 5 * n, "its messages stay leased");
     }
     assert_eq!(endpoint.calls(), 0);
     let panicked = relay.process.logged("panicked").unwrap();
@@ -34,7 +33,7 @@ async fn a_panic_fails_its_own_run_and_the_same_process_serves_the_next() {
     }
     let output = relay.process.output();
     let is_json = |line: &str| serde_json::from_str::<Value>(line).is_ok();
-    assert!(output.lines().all(is_json), "a panic is told in one line: {output}");
+    assert!(output.lines().all(is_json), "a panic is logged as one JSON line: {output}");
 
     let repair =
         "UPDATE outbox.message SET message_type = 'order.placed.v1' WHERE message_type IS NULL";
@@ -53,7 +52,7 @@ async fn a_panic_fails_its_own_run_and_the_same_process_serves_the_next() {
     assert_eq!(failed, [1, 1, 1, 0, 0]);
 }
 
-/// Case L07: a run's lock is free after its panic, so the handler of SIGTERM need not wait.
+/// A panic releases the run's lock, so the SIGTERM handler doesn't wait for it.
 #[tokio::test]
 async fn after_a_panic_a_function_still_ends_at_sigterm() {
     let db = Database::fresh().await;

@@ -12,7 +12,6 @@ use crate::operations::purge::{left, one_to_purge_and_four_to_keep};
 /// No batch but the first starts in the last twenty seconds before the deadline, and the last five are for the reply.
 const WIDE_MARGIN: (&str, &str) = ("OUTBOX_DEADLINE_MARGIN_MS", "20000");
 
-/// Case R15.
 #[tokio::test]
 async fn the_purge_function_deletes_dispatched_messages_past_retention_and_nothing_else() {
     let db = Database::fresh().await;
@@ -31,9 +30,9 @@ async fn the_purge_function_deletes_dispatched_messages_past_retention_and_nothi
     assert_eq!(left(&db).await, kept);
 }
 
-/// Case R17: within the margin before its deadline it still does one batch, so that it gets on in any case.
+/// It runs one batch even within the deadline margin, so that it always makes progress.
 #[tokio::test]
-async fn the_purge_function_stops_by_its_deadline_and_the_next_invocation_goes_on() {
+async fn the_purge_function_stops_by_its_deadline_and_the_next_invocation_continues() {
     let db = Database::fresh().await;
     let mut command = program("purge");
     command
@@ -49,9 +48,8 @@ async fn the_purge_function_stops_by_its_deadline_and_the_next_invocation_goes_o
     assert_eq!((&report["purged"], &report["drained"]), (&json!(6), &json!(true)));
 }
 
-/// Case L01.
 #[tokio::test]
-async fn a_purge_that_gets_no_answer_does_not_keep_a_function_past_its_deadline() {
+async fn the_purge_function_meets_its_deadline_when_a_query_hangs() {
     let db = Database::fresh().await;
     let mut command = outbox_tests::program("purge");
     command.env("OUTBOX_DATABASE_URL", db.url());
@@ -64,12 +62,12 @@ async fn a_purge_that_gets_no_answer_does_not_keep_a_function_past_its_deadline(
     assert!(answer.is_err(), "{answer:?}");
 }
 
-/// As an operator's ALTER DATABASE would.
+/// A trigger function that simulates slow storage. Its argument is the delay in seconds.
 pub(super) const SLOW_STORAGE: &str = "
     CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS
         $$ BEGIN PERFORM pg_sleep(TG_ARGV[0]::float8); RETURN coalesce(NEW, OLD); END $$";
 
-/// Old dispatched messages, and storage on which each delete of that `kind` takes so many seconds more.
+/// Inserts `n` purgeable messages, and delays deletes by `seconds` per `kind` (ROW or STATEMENT).
 async fn backlog_on_slow_storage(db: &Database, n: i64, kind: &str, seconds: &str) {
     db.pending(n).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
@@ -80,7 +78,7 @@ async fn backlog_on_slow_storage(db: &Database, n: i64, kind: &str, seconds: &st
     .await;
 }
 
-/// Sessions of the database that wait for a lock of another.
+/// Counts the sessions that wait for a lock.
 async fn lock_waits(db: &Database) -> i64 {
     db.value(
         "SELECT count(*) FROM pg_stat_activity
@@ -89,7 +87,8 @@ async fn lock_waits(db: &Database) -> i64 {
     .await
 }
 
-/// Messages that are enqueued and published one after the other while the purge runs; none of it waits for a lock.
+/// Enqueues messages one by one during the purge, and asserts that no session waits for a lock.
+/// Returns the purge's report and the number of messages published.
 async fn published_meanwhile(
     db: &Database,
     endpoint: &Endpoint,
@@ -100,7 +99,7 @@ async fn published_meanwhile(
     loop {
         let n_accepted = endpoint.accepted().len();
         db.pending(1).await;
-        let published = eventually("a message that is published beside a purge", async || {
+        let published = eventually("a message to be published during the purge", async || {
             assert_eq!(lock_waits(db).await, 0);
             (endpoint.accepted().len() > n_accepted).then_some(())
         });
@@ -115,10 +114,10 @@ async fn published_meanwhile(
     }
 }
 
-/// Case R17, with fewer rows and storage that makes up for it: 120 statements of at least 50 ms do not fit into the two
-/// seconds that each run has.
+/// Slow storage stands in for a larger backlog: 120 statements of at least 50 ms don't fit into a
+/// run's two seconds.
 #[tokio::test]
-async fn a_large_backlog_is_purged_run_after_run_beside_a_relay_that_never_waits_for_a_lock() {
+async fn a_large_backlog_is_purged_over_several_runs_without_blocking_the_relay() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     backlog_on_slow_storage(&db, 60_000, "STATEMENT", "0.05").await;
@@ -139,7 +138,7 @@ async fn a_large_backlog_is_purged_run_after_run_beside_a_relay_that_never_waits
         let (report, n_published) = published_meanwhile(&db, &endpoint, invocation).await;
         n_runs += 1;
         purged += report["purged"].as_i64().unwrap();
-        assert_eq!(db.value::<i64>(old).await, 60_000 - purged, "each run keeps what it has done");
+        assert_eq!(db.value::<i64>(old).await, 60_000 - purged, "each run commits its deletes");
         if report["drained"] == json!(true) {
             break;
         }
@@ -150,9 +149,9 @@ async fn a_large_backlog_is_purged_run_after_run_beside_a_relay_that_never_waits
     assert!(n_runs >= 3, "{n_runs}");
 }
 
-/// Case R17: a statement of the full batch would take 20 s, and none would ever come to its end.
+/// A full batch would take 20 s, and never finish in time.
 #[tokio::test]
-async fn on_slow_storage_the_batches_are_small_enough_to_get_on_within_a_short_deadline() {
+async fn on_slow_storage_the_batches_are_small_enough_to_finish_before_the_deadline() {
     let db = Database::fresh().await;
     backlog_on_slow_storage(&db, 2_000, "ROW", "0.01").await;
     let mut command = program("purge");
@@ -169,7 +168,7 @@ async fn on_slow_storage_the_batches_are_small_enough_to_get_on_within_a_short_d
 }
 
 #[tokio::test]
-async fn a_purge_that_fails_answers_and_logs_what_it_had_done() {
+async fn a_failed_purge_reports_and_logs_how_much_it_purged() {
     let db = Database::fresh().await;
     db.pending(1_000).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
@@ -180,13 +179,13 @@ async fn a_purge_that_fails_answers_and_logs_what_it_had_done() {
     let purge = Function::start(command).await;
     let error = purge.invoke(&json!({}), MINUTE).await.unwrap_err();
     assert_eq!(error["errorType"], "23514");
-    let said = error["errorMessage"].as_str().unwrap();
-    assert!(said.ends_with("; purged 100 messages before that"), "{said}");
+    let text = error["errorMessage"].as_str().unwrap();
+    assert!(text.ends_with("; purged 100 messages before that"), "{text}");
     let log = purge.process.output();
     assert!(log.contains(r#""purged":100"#), "{log}");
 }
 
-/// Case R15, under the role that it is meant for.
+/// Runs with only the privileges of `outbox_admin`.
 #[tokio::test]
 async fn the_purge_function_archives_what_it_deletes() {
     let db = Database::fresh().await;
@@ -213,7 +212,7 @@ async fn the_purge_function_archives_what_it_deletes() {
     assert_eq!(bucket.objects().await.into_values().map(|lines| lines.len()).sum::<usize>(), 1);
 }
 
-/// A purge function that archives at the scripted S3.
+/// A purge function that archives to the scripted S3.
 async fn archiving(db: &Database, s3: &ScriptedS3) -> Function {
     let mut command = program("purge");
     command
@@ -225,7 +224,7 @@ async fn archiving(db: &Database, s3: &ScriptedS3) -> Function {
 }
 
 #[tokio::test]
-async fn a_function_killed_between_an_object_and_its_deletes_loses_nothing() {
+async fn a_purge_killed_between_upload_and_delete_loses_nothing() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     let ids = crate::operations::archive::old(&db, 10).await;
@@ -233,7 +232,7 @@ async fn a_function_killed_between_an_object_and_its_deletes_loses_nothing() {
     let killed = archiving(&db, &s3).await;
     let event = json!({});
     tokio::select! {
-        answer = killed.invoke(&event, MINUTE) => panic!("answered though held: {answer:?}"),
+        answer = killed.invoke(&event, MINUTE) => panic!("responded while its request was blocked: {answer:?}"),
         () = s3.calls_reached(1) => killed.process.kill().await,
     }
     assert_eq!(left(&db).await, ids);
@@ -243,7 +242,7 @@ async fn a_function_killed_between_an_object_and_its_deletes_loses_nothing() {
 }
 
 #[tokio::test]
-async fn a_function_whose_archive_refuses_or_hangs_fails_in_time_and_says_which_object() {
+async fn a_purge_whose_upload_is_refused_or_hangs_fails_in_time_and_names_the_object() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     let ids = crate::operations::archive::old(&db, 10).await;
@@ -252,10 +251,10 @@ async fn a_function_whose_archive_refuses_or_hangs_fails_in_time_and_says_which_
     for (answer, code) in [(refusal, "AccessDenied"), (Answer::Hang, "timeout")] {
         s3.answer_next([answer]);
         let error = purge.invoke(&json!({}), Duration::from_secs(10)).await.unwrap_err();
-        let said = error["errorMessage"].as_str().unwrap();
-        assert_eq!(error["errorType"], code, "{said}");
-        assert!(said.contains("s3://archive/outbox/dispatched/2026/01/15/1-10-"), "{said}");
-        assert!(said.ends_with("; nothing was purged"), "{said}");
+        let text = error["errorMessage"].as_str().unwrap();
+        assert_eq!(error["errorType"], code, "{text}");
+        assert!(text.contains("s3://archive/outbox/dispatched/2026/01/15/1-10-"), "{text}");
+        assert!(text.ends_with("; nothing was purged"), "{text}");
         assert_eq!(left(&db).await, ids);
     }
     let report = purge.invoke(&json!({}), MINUTE).await.unwrap();

@@ -1,6 +1,6 @@
 //! The relay and purge functions with many outboxes.
 
-mod trouble;
+mod slow_servers;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -88,7 +88,7 @@ async fn wake(relay: &Function, bodies: &[Value]) -> Value {
         .unwrap()
 }
 
-/// Waits for the queue's next messages other than probes.
+/// Waits for the queue's next wakes, and skips those that only test the queue.
 async fn next_wakes(queue: &Queue) -> Vec<Value> {
     let wakes = || async {
         let bodies = next_bodies(queue)
@@ -180,7 +180,7 @@ async fn sources_that_are_down_locked_paused_unmigrated_or_wrong_stop_no_other()
 }
 
 #[tokio::test]
-async fn a_wake_gives_up_a_silent_server_early_and_the_next_sweep_still_tries_it() {
+async fn a_wake_times_out_early_on_a_silent_server_and_the_next_sweep_still_tries_it() {
     let (db, endpoint) = (tenants(&["slow"]).await, Endpoint::start());
     let port = Url::parse(&db.url()).unwrap().port().unwrap();
     let proxy = Proxy::to(format!("127.0.0.1:{port}")).await;
@@ -269,7 +269,7 @@ async fn a_source_with_a_backlog_takes_turns_and_continues_by_its_own_wake() {
 }
 
 #[tokio::test]
-async fn the_timer_hands_what_it_cannot_visit_to_other_invocations_until_the_sweep_is_too_old() {
+async fn the_timer_passes_unvisited_sources_to_other_invocations_until_the_sweep_expires() {
     let (db, queue, endpoint) =
         (tenants(&["acme", "globex"]).await, Queue::standard().await, Endpoint::start());
     let mut command = for_sources("relay", &db.url(), &endpoint, Some(&queue));
@@ -288,7 +288,7 @@ async fn the_timer_hands_what_it_cannot_visit_to_other_invocations_until_the_swe
 }
 
 #[tokio::test]
-async fn a_catalogue_that_fails_fails_the_timers_run_but_the_last_list_is_still_served() {
+async fn an_unreadable_catalogue_fails_the_timers_run_but_the_last_list_is_still_served() {
     let (db, endpoint) = (tenants(&["acme"]).await, Endpoint::start());
     let relay = relay(&db, &endpoint, None).await;
     relay.invoke(&json!({}), MINUTE).await.unwrap();

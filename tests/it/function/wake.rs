@@ -84,7 +84,7 @@ async fn a_scheduled_message_a_retry_and_an_expired_lease_go_out_without_the_tim
 }
 
 #[tokio::test]
-async fn a_probe_and_a_wake_that_is_not_due_yet_open_no_connection() {
+async fn a_test_wake_and_a_wake_that_is_not_due_yet_open_no_connection() {
     let (db, queue, endpoint) =
         (Database::fresh().await, Queue::standard().await, Endpoint::start());
     let relay = woken_relay(&db, &endpoint, queue.url(), "0").await;
@@ -100,7 +100,7 @@ async fn a_probe_and_a_wake_that_is_not_due_yet_open_no_connection() {
 }
 
 #[tokio::test]
-async fn a_failed_run_fails_its_invocation_and_its_wake_counts_again() {
+async fn a_failed_run_fails_its_invocation_and_the_redelivered_wake_starts_a_run() {
     let (db, queue, endpoint) =
         (Database::fresh().await, Queue::standard().await, Endpoint::start());
     let relay = woken_relay(&db, &endpoint, queue.url(), "0").await;
@@ -158,7 +158,7 @@ fn early_wake(key: u64) -> Value {
 }
 
 #[tokio::test]
-async fn a_wake_comes_back_if_the_next_one_could_not_be_sent_for_now() {
+async fn a_wake_is_redelivered_if_sending_the_next_one_fails_transiently() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(1).await;
@@ -167,7 +167,7 @@ async fn a_wake_comes_back_if_the_next_one_could_not_be_sent_for_now() {
         let (relay, _sqs) = relay_with_scripted_queue(&db, &endpoint, Some(code)).await;
         let woken = relay.invoke(&wake("wake", now_ms()), MINUTE).await;
         assert_eq!(woken.is_err(), comes_back, "{code}: {woken:?}");
-        relay.invoke(&json!({}), MINUTE).await.expect("nothing comes back after a timer's run");
+        relay.invoke(&json!({}), MINUTE).await.expect("a timer's run has no wake to redeliver");
 
         db.run("INSERT INTO outbox.wake (due_at) VALUES (to_timestamp(4e9))").await;
         let passed_on = relay.invoke(&early_wake(4_000_000_000_000), MINUTE).await;
@@ -214,7 +214,7 @@ async fn an_early_wake_is_passed_on_before_its_failing_batch_goes_to_the_failure
 }
 
 #[tokio::test]
-async fn a_wake_stops_coming_back_if_sends_keep_failing() {
+async fn a_wake_is_no_longer_redelivered_if_sends_keep_failing() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(1).await;

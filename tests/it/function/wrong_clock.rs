@@ -1,4 +1,5 @@
-//! A function whose wall clock is wrong: time is the database's, so nothing comes of it.
+//! A wrong clock in the function has no effect, because leases and retries use the database's
+//! clock.
 
 use std::time::Duration;
 
@@ -45,16 +46,16 @@ async fn a_run_with_its_clock_ahead_by(seconds: i32) {
     command.env("OUTBOX_BACKOFF_BASE_MS", "300000").env("OUTBOX_BACKOFF_MAX_MS", "300000");
     shift.shift(&mut command, seconds.into());
     let relay = Function::start(command).await;
-    // Lambda tells the deadline by the function's own clock.
+    // The function compares Lambda's deadline with its own shifted clock.
     let time = MINUTE + Duration::from_secs(seconds.max(0).unsigned_abs().into());
     endpoint.answer_next([Answer::fail(["0"], "InternalError")]);
     let report = relay.invoke(&json!({}), time).await.unwrap();
     let off = seconds_ahead(&db, &relay).await - f64::from(seconds);
-    assert!(off.abs() < 60.0, "its clock is not shifted, but {off} s off");
+    assert!(off.abs() < 60.0, "the clock shift is wrong by {off} s");
 
     assert_eq!((&report["claimed"], &report["dispatched"]), (&json!(3), &json!(2)), "{report}");
     assert_eq!(db.status(held[0]).await, "claimed", "a live lease is not stolen");
-    assert_eq!(db.status(others[0]).await, "pending", "nothing goes early");
+    assert_eq!(db.status(others[0]).await, "pending", "nothing is sent early");
     assert_eq!(
         db.status(held[1]).await,
         "pending",
@@ -65,7 +66,7 @@ async fn a_run_with_its_clock_ahead_by(seconds: i32) {
                          FROM outbox.message WHERE id = {}",
         held[1]
     );
-    assert!(db.value::<bool>(&waits).await, "a retry is not late, nor early");
+    assert!(db.value::<bool>(&waits).await, "the retry is neither late nor early");
     let marked = "SELECT bool_and(dispatched_at BETWEEN created_at AND clock_timestamp())
                   FROM outbox.message WHERE dispatched_at IS NOT NULL";
     assert!(db.value::<bool>(marked).await);
@@ -75,13 +76,11 @@ async fn a_run_with_its_clock_ahead_by(seconds: i32) {
     assert_eq!(db.status(held[0]).await, "claimed");
 }
 
-/// Case P09.
 #[tokio::test]
 async fn a_clock_ten_minutes_fast_steals_no_lease_and_sends_nothing_early() {
     a_run_with_its_clock_ahead_by(TEN_MINUTES).await;
 }
 
-/// Case P09.
 #[tokio::test]
 async fn a_clock_ten_minutes_slow_reclaims_an_expired_lease_at_once() {
     a_run_with_its_clock_ahead_by(-TEN_MINUTES).await;

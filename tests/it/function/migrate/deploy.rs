@@ -89,7 +89,7 @@ async fn a_deploy_leaves_a_newer_schema_alone_and_fails_if_it_cannot_use_it() {
 }
 
 #[tokio::test]
-async fn a_deploy_migrates_all_sources_names_one_that_fails_and_confirms_no_swap() {
+async fn a_deploy_migrates_all_sources_names_one_that_fails_and_rejects_swapped_schemas() {
     let db = tenants(&["acme"]).await;
     db.run("INSERT INTO public.tenant VALUES ('new', 'new')").await;
     let url = db.url_as("outbox_admin").await;
@@ -97,7 +97,8 @@ async fn a_deploy_migrates_all_sources_names_one_that_fails_and_confirms_no_swap
     assert_eq!(deploy(&function).await, Ok(ready(2, 1)));
     assert_eq!(db.value::<i32>("SELECT new.schema_version()").await, SCHEMA_VERSION);
 
-    // The owner now reads the list, but the trial is still the function's own login.
+    // The owner reads the list of sources, but the connection check still uses the function's own
+    // login.
     db.run(&format!("ALTER ROLE {} NOLOGIN", user_of(&url))).await;
     assert_refused(deploy(&function).await, "not_ready", "source acme: a trial");
     db.run(&format!("ALTER ROLE {} LOGIN", user_of(&url))).await;

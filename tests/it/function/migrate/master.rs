@@ -1,4 +1,5 @@
-//! A migration by a master that is no superuser, in databases that it doesn't own or that are closed to PUBLIC.
+//! Migration by a master user without superuser privileges, as on RDS, in databases that it doesn't
+//! own or that are closed to PUBLIC.
 
 use outbox_tests::{Function, Secret};
 use serde_json::json;
@@ -48,7 +49,7 @@ async fn run_in_shop(rds: &Rds, sql: &str) {
     client.batch_execute(sql).await.unwrap();
 }
 
-/// Deploys, and runs the statement that ends the error until the deploy succeeds. Returns the errors.
+/// Deploys until it succeeds, and runs the SQL that each error suggests. Returns the errors.
 async fn follow_advice(rds: &Rds, function: &Function) -> Vec<String> {
     let mut errors = Vec::new();
     while let Err(error) = deploy(function).await {
@@ -61,7 +62,7 @@ async fn follow_advice(rds: &Rds, function: &Function) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_master_migrates_the_closed_database_of_an_application_and_stays_no_member_of_it() {
+async fn a_master_migrates_an_applications_closed_database_without_keeping_its_role() {
     let rds = with_master().await;
     let closed = r#"ALTER DATABASE shop OWNER TO "The shop"; REVOKE ALL ON DATABASE shop FROM PUBLIC;
                     GRANT rds_iam TO "The shop""#;
@@ -71,14 +72,14 @@ async fn a_master_migrates_the_closed_database_of_an_application_and_stays_no_me
     assert_eq!(deploy(&function).await.unwrap()["changed"], 1);
     assert_eq!(deploy(&function).await.unwrap()["changed"], 0);
     assert_eq!(rds.text(MEMBERS).await, n_members);
-    let rights = "SELECT string_agg(grantee::regrole || ' ' || privilege_type, ', '
+    let privileges = "SELECT string_agg(grantee::regrole || ' ' || privilege_type, ', '
                                     ORDER BY grantee, privilege_type)
                   FROM pg_database, aclexplode(datacl) WHERE datname = 'shop' AND grantee <> datdba";
     let expected = "master CONNECT, master CREATE, relay CONNECT, operator CONNECT";
-    assert_eq!(rds.text(rights).await, expected);
+    assert_eq!(rds.text(privileges).await, expected);
 }
 
-/// What the deploy command asks before it creates anything.
+/// Runs the check that precedes a deploy, and returns the obstacles that it finds.
 async fn obstacles(url: &str, producer: &str) -> Vec<String> {
     let check = ["migrate", "--check", "--for-deploy", "--new-logins", "--output", "json"];
     let args = [&check[..], &["--producer", producer]].concat();
@@ -88,7 +89,7 @@ async fn obstacles(url: &str, producer: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn the_check_before_a_deploy_names_a_cure_exactly_if_the_migration_would_fail() {
+async fn the_check_before_a_deploy_suggests_a_fix_exactly_if_the_migration_would_fail() {
     const OWNS: &str = "ALTER DATABASE shop OWNER TO master";
     const CLOSED: &str =
         "REVOKE ALL ON DATABASE shop FROM PUBLIC; GRANT CONNECT ON DATABASE shop TO master";
@@ -129,7 +130,7 @@ async fn the_check_before_a_deploy_names_a_cure_exactly_if_the_migration_would_f
 }
 
 #[tokio::test]
-async fn new_logins_in_the_lived_in_database_pass_the_doctor() {
+async fn new_logins_pass_the_doctor_in_a_database_with_an_existing_application() {
     let rds = with_master().await;
     run_in_shop(&rds, include_str!("../../../lived_in.sql")).await;
     run_in_shop(&rds, &format!("ALTER ROLE shop_owner PASSWORD '{PASSWORD}'")).await;
@@ -156,7 +157,7 @@ async fn a_master_that_may_not_grant_prints_each_statement_and_who_must_run_it()
 }
 
 #[tokio::test]
-async fn a_master_migrates_as_the_owner_of_the_schema_and_other_logins_are_told_how() {
+async fn a_master_migrates_as_the_schemas_owner_and_other_logins_get_advice() {
     let rds = with_master().await;
     let owned = r#"CREATE SCHEMA outbox AUTHORIZATION "The shop"; GRANT rds_iam TO "The shop""#;
     run_in_shop(&rds, owned).await;
@@ -192,7 +193,7 @@ async fn a_server_that_refuses_hashes_gets_the_passwords_and_no_log_shows_them()
     assert!(!log.contains("SCRAM-SHA-256$"), "a hash has passed the proxy");
 }
 
-/// A proxy that replaces each statement with a hash by one that fails as it does on Neon.
+/// A proxy that makes every statement with a password hash fail, as Neon does.
 async fn refusing_hashes(server: u16) -> u16 {
     const REFUSAL: &str = "DO $$ BEGIN RAISE internal_error USING MESSAGE = 'Received HTTP code 400 from \
         control plane: {\"error\":\"Neon only supports being given plaintext passwords\"}'; END $$\0";

@@ -1,4 +1,5 @@
-//! A database that pauses: no function keeps it awake, and the first run after a pause waits for it.
+//! A database that pauses when idle: no function keeps it awake, and the first run after a pause
+//! waits for it.
 
 use outbox_runtime::{Program, Settings, connect, pool};
 use outbox_tests::endpoint::Endpoint;
@@ -8,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_postgres::Client;
 
-use super::door::Door;
+use super::unreachable_port::UnreachablePort;
 use super::{MINUTE, PASSWORD, SESSIONS, relay, with_password};
 use crate::database::pooler::PgBouncer;
 
@@ -26,8 +27,8 @@ async fn show(client: &Client, setting: &str) -> String {
 }
 
 /// Accepts the next connection and reads its startup message.
-async fn accept(door: &Door) -> TcpStream {
-    let Door::Silent(listener) = door else { panic!("nothing listens") };
+async fn accept(port: &UnreachablePort) -> TcpStream {
+    let UnreachablePort::Silent(listener) = port else { panic!("nothing listens") };
     let accepted = tokio::time::timeout(MINUTE, listener.accept()).await;
     let (mut stream, _) = accepted.expect("another attempt to connect").unwrap();
     let mut startup = vec![0; stream.read_u32().await.unwrap() as usize - 4];
@@ -75,17 +76,18 @@ async fn a_pooler_still_works_and_its_sessions_get_no_idle_timeout() {
 
 #[tokio::test]
 async fn a_run_waits_while_the_database_refuses_hangs_up_and_starts() {
-    let (db, endpoint, door) = (Database::fresh().await, Endpoint::start(), Door::refuses());
-    let relay = relay(&door.url(&db.url()), &endpoint, &[IDLE, DEBUG]).await;
+    let (db, endpoint, port) =
+        (Database::fresh().await, Endpoint::start(), UnreachablePort::refuses());
+    let relay = relay(&port.url(&db.url()), &endpoint, &[IDLE, DEBUG]).await;
     db.pending(3).await;
     let resume = async {
         eventually("a refused attempt", async || relay.process.logged(WAITING)).await;
-        let Door::Refuses(socket) = door else { panic!("it listens already") };
-        let door = Door::Silent(socket.listen(16).unwrap());
-        drop(accept(&door).await);
+        let UnreachablePort::Refuses(socket) = port else { panic!("it listens already") };
+        let port = UnreachablePort::Silent(socket.listen(16).unwrap());
+        drop(accept(&port).await);
         let starting = b"E\0\0\0\x20SFATAL\0C57P03\0Mstarting up\0\0";
-        accept(&door).await.write_all(starting).await.unwrap();
-        door.opens_to(&db.url());
+        accept(&port).await.write_all(starting).await.unwrap();
+        port.opens_to(&db.url());
     };
     let event = json!({});
     let (report, ()) = tokio::join!(relay.invoke(&event, MINUTE), resume);
@@ -94,9 +96,9 @@ async fn a_run_waits_while_the_database_refuses_hangs_up_and_starts() {
 
 #[tokio::test]
 async fn a_database_that_never_resumes_fails_the_run_at_the_connect_timeout() {
-    let (endpoint, door) = (Endpoint::start(), Door::refuses());
+    let (endpoint, port) = (Endpoint::start(), UnreachablePort::refuses());
     let limit = ("OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS", "1");
-    let relay = relay(&door.url("postgres://relay@db/shop"), &endpoint, &[IDLE, limit]).await;
+    let relay = relay(&port.url("postgres://relay@db/shop"), &endpoint, &[IDLE, limit]).await;
     let error = relay.invoke(&json!({}), MINUTE).await.unwrap_err();
     assert_eq!(error["errorType"], "database_unreachable");
 }

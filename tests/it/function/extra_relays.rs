@@ -1,4 +1,5 @@
-//! Fan-out: when a run of the relay function invokes helpers, how many, and what comes of it.
+//! When the relay function starts extra relays for a backlog, and how many. The settings call them
+//! helpers.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{MINUTE, relay};
 
-/// A relay that asks for a helper for each two due messages, and for three at most.
+/// A relay that starts one extra relay per two due messages, up to three.
 async fn fanning_out(db: &Database, endpoint: &Endpoint, lambda: &ScriptedLambda) -> Function {
     let role = db.url_as("outbox_relay").await;
     relay(
@@ -29,7 +30,7 @@ async fn dispatched(relay: &Function, event: &Value) -> Value {
 }
 
 #[tokio::test]
-async fn a_run_that_finds_much_to_do_invokes_helpers_of_its_own_function() {
+async fn a_run_with_a_backlog_starts_extra_relays_by_invoking_its_own_function() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let lambda = ScriptedLambda::start(LambdaAnswer::Accept);
     let relay = fanning_out(&db, &endpoint, &lambda).await;
@@ -43,17 +44,17 @@ async fn a_run_that_finds_much_to_do_invokes_helpers_of_its_own_function() {
         assert!(one.path.ends_with("/functions/relay/invocations"), "{}", one.path);
     }
     let logged = async || relay.process.logged("extra relays started");
-    let logged = eventually("the line of the helpers", logged).await;
+    let logged = eventually("the log line about extra relays", logged).await;
     assert_eq!(logged["helpers"], 3, "{logged}");
 
-    // The next run of the same container is one more run, and asks again.
+    // The next run of the same instance starts extra relays again.
     db.pending(4).await;
     assert_eq!(dispatched(&relay, &Value::Null).await, 4);
     assert_eq!(lambda.invoked().len(), 4);
 }
 
 #[tokio::test]
-async fn a_helper_works_and_invokes_nobody() {
+async fn an_extra_relay_sends_messages_but_starts_no_further_relays() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let lambda = ScriptedLambda::start(LambdaAnswer::Accept);
     let relay = fanning_out(&db, &endpoint, &lambda).await;
@@ -65,7 +66,7 @@ async fn a_helper_works_and_invokes_nobody() {
 }
 
 #[tokio::test]
-async fn what_no_claim_could_take_asks_for_no_help() {
+async fn only_claimable_messages_count_towards_extra_relays() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let lambda = ScriptedLambda::start(LambdaAnswer::Accept);
     let relay = fanning_out(&db, &endpoint, &lambda).await;
@@ -80,7 +81,7 @@ async fn what_no_claim_could_take_asks_for_no_help() {
         let ids = db.pending(10).await;
         db.run(&format!("UPDATE outbox.message SET {set} WHERE id >= {}", ids[0])).await;
     }
-    // Nobody works behind a head that waits.
+    // Messages behind a scheduled head don't count.
     let ids = db.insert(100, "'orders'", "'waiting'").await;
     db.run(&format!(
         "UPDATE outbox.message SET available_at = now() + interval '1 hour' WHERE id = {}",
@@ -90,7 +91,7 @@ async fn what_no_claim_could_take_asks_for_no_help() {
     relay.invoke(&json!({}), MINUTE).await.unwrap();
     assert_eq!(lambda.invoked(), [], "two are due, and no more than the threshold");
 
-    // Nor at what follows a head that is due, and is for later itself.
+    // Neither do scheduled messages behind a due head.
     let ids = db.insert(100, "'orders'", "'later'").await;
     db.run(&format!(
         "UPDATE outbox.message SET available_at = now() + interval '1 hour' WHERE id > {}",
@@ -101,7 +102,7 @@ async fn what_no_claim_could_take_asks_for_no_help() {
     relay.invoke(&json!({}), MINUTE).await.unwrap();
     assert_eq!(lambda.invoked(), [], "two are due");
 
-    // A group is the work of one relay at a time.
+    // Only one relay at a time can send a group.
     db.insert(100, "'orders'", "'hot'").await;
     relay.invoke(&json!({}), MINUTE).await.unwrap();
     assert_eq!(lambda.invoked(), [], "one group");
@@ -119,7 +120,7 @@ async fn what_no_claim_could_take_asks_for_no_help() {
 }
 
 #[tokio::test]
-async fn a_run_without_the_setting_never_asks() {
+async fn no_extra_relay_is_started_by_default() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let lambda = ScriptedLambda::start(LambdaAnswer::Accept);
     let relay = relay(&db.url(), &endpoint, &[("AWS_ENDPOINT_URL_LAMBDA", lambda.url())]).await;
@@ -128,9 +129,8 @@ async fn a_run_without_the_setting_never_asks() {
     assert_eq!(lambda.invoked(), []);
 }
 
-/// Help is a bonus: whatever Lambda answers, the run delivers everything itself, and says why it was alone.
 #[tokio::test]
-async fn a_run_that_gets_no_help_does_the_work_alone() {
+async fn a_run_that_cannot_start_extra_relays_logs_why_and_sends_everything_itself() {
     for (answer, code) in [
         (LambdaAnswer::Refuse(429, "TooManyRequestsException"), "TooManyRequestsException"),
         (LambdaAnswer::Refuse(403, "AccessDeniedException"), "AccessDeniedException"),
@@ -143,17 +143,17 @@ async fn a_run_that_gets_no_help_does_the_work_alone() {
         let began = Instant::now();
         assert_eq!(dispatched(&relay, &json!({})).await, 10, "{code}");
         assert!(began.elapsed() < Duration::from_secs(20), "{code}");
-        assert_eq!(lambda.invoked().len(), 1, "{code}: nobody else is asked for");
+        assert_eq!(lambda.invoked().len(), 1, "{code}: it stops after the first failure");
         let logged = async || relay.process.logged("could not start all extra relays");
         let logged = eventually("the warning", logged).await;
         assert_eq!(logged["error.type"], code, "{logged}");
     }
 }
 
-/// A short run keeps its time for its messages: a quarter of it is all that is waited for help.
-/// After the five seconds that a long run waits, this one could claim nothing.
+/// A run waits for Lambda for at most a quarter of its time. After the usual five seconds, this one
+/// could claim nothing.
 #[tokio::test]
-async fn a_run_with_little_time_waits_for_help_no_longer_than_a_part_of_it() {
+async fn a_short_run_still_sends_when_starting_an_extra_relay_hangs() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let lambda = ScriptedLambda::start(LambdaAnswer::Hang);
     let relay = fanning_out(&db, &endpoint, &lambda).await;

@@ -82,7 +82,7 @@ async fn an_upload_that_takes_longer_than_a_turn_is_finished_and_its_message_is_
 }
 
 #[tokio::test]
-async fn after_a_slow_visit_the_sources_wakes_are_put_off_and_others_are_served() {
+async fn after_a_slow_visit_the_sources_wakes_are_postponed_and_others_are_served() {
     let (db, queue, endpoint) =
         (tenants(&["slow", "quick"]).await, Queue::standard().await, Endpoint::start());
     let relay = relay(&db, &endpoint, Some(&queue)).await;
@@ -99,7 +99,7 @@ async fn after_a_slow_visit_the_sources_wakes_are_put_off_and_others_are_served(
 }
 
 #[tokio::test]
-async fn a_wake_is_put_off_twice_at_most_while_its_source_keeps_another_instance_waiting() {
+async fn a_wake_is_postponed_at_most_twice_while_another_instance_has_a_slow_claim_on_its_source() {
     let (db, queue, endpoint) =
         (tenants(&["slow"]).await, Queue::standard().await, Endpoint::start());
     let relay = relay(&db, &endpoint, Some(&queue)).await;

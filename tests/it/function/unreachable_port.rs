@@ -1,4 +1,4 @@
-//! The way to a database that is not there yet.
+//! Simulates a database that is unreachable at first.
 
 use std::net::Ipv4Addr;
 
@@ -6,15 +6,15 @@ use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use url::Url;
 
-/// A port of the loopback interface where nobody answers, until it opens.
-pub(super) enum Door {
+/// A loopback port that doesn't respond until `opens_to` is called.
+pub(super) enum UnreachablePort {
     /// Nothing listens.
     Refuses(TcpSocket),
-    /// The kernel accepts connections, and nobody else.
+    /// The kernel completes the TCP handshake, but nothing responds.
     Silent(TcpListener),
 }
 
-impl Door {
+impl UnreachablePort {
     pub(super) fn refuses() -> Self {
         Self::Refuses(bound())
     }
@@ -33,7 +33,7 @@ impl Door {
         .to_string()
     }
 
-    /// The URL, with this door in the place of its host and port.
+    /// Rewrites the URL to point to this port.
     pub(super) fn url(&self, url: &str) -> String {
         let (mut url, address) = (Url::parse(url).unwrap(), self.address());
         let (host, port) = address.split_once(':').unwrap();
@@ -42,7 +42,7 @@ impl Door {
         url.into()
     }
 
-    /// From now on connections lead to the server of that URL.
+    /// Starts forwarding connections to the server of this URL.
     pub(super) fn opens_to(self, url: &str) {
         let url = Url::parse(url).unwrap();
         let server = format!("{}:{}", url.host().unwrap(), url.port().unwrap_or(5432));
@@ -51,10 +51,10 @@ impl Door {
             Self::Silent(listener) => listener,
         };
         tokio::spawn(async move {
-            while let Ok((mut here, _)) = listener.accept().await {
-                let mut there = TcpStream::connect(&server).await.unwrap();
-                // Either side may go away as it likes.
-                tokio::spawn(async move { copy_bidirectional(&mut here, &mut there).await });
+            while let Ok((mut client, _)) = listener.accept().await {
+                let mut upstream = TcpStream::connect(&server).await.unwrap();
+                // Either side may disconnect at any time.
+                tokio::spawn(async move { copy_bidirectional(&mut client, &mut upstream).await });
             }
         });
     }
