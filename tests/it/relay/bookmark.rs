@@ -1,4 +1,5 @@
-//! The bookmark hides no unfinished message, whoever writes it and however late. `plan/pinned.rs` shows what it saves.
+//! The bookmark never hides an unfinished message, however late it is written.
+//! `database/plan/open_snapshot.rs` tests the work that it saves.
 
 mod damaged;
 mod on_demand;
@@ -20,7 +21,8 @@ pub(crate) async fn slow_database() -> Database {
 
 /// A slow database whose bookmark lists only its own open transactions.
 ///
-/// The real list has those of the whole server. One of another test could end at any time, and make read messages unread again.
+/// The real list covers the whole server. Another test's transaction could end at any time, and
+/// make the bookmark read messages again.
 pub(crate) async fn undisturbed_database() -> Database {
     let db = slow_database().await;
     db.run(include_str!("bookmark/own_transactions.sql")).await;
@@ -147,12 +149,12 @@ async fn a_message_that_another_trigger_makes_due_is_found() {
     assert_eq!(
         db.value::<i64>("SELECT count(*) FROM outbox.late_message").await,
         0,
-        "a claim needs no note"
+        "a claim adds no row to late_message"
     );
 }
 
 #[tokio::test]
-async fn a_change_is_noted_exactly_if_a_bound_depends_on_its_column() {
+async fn a_change_is_recorded_as_late_exactly_if_a_bound_depends_on_its_column() {
     let db = undisturbed_database().await;
     db.insert(1, "'orders'", "'g'").await;
     db.run("SELECT setval('outbox.late_below', 100)").await;
@@ -181,7 +183,7 @@ async fn a_change_is_noted_exactly_if_a_bound_depends_on_its_column() {
 }
 
 #[tokio::test]
-async fn a_move_or_a_scan_that_waits_for_a_rewrite_of_the_notes_misses_none() {
+async fn a_move_or_scan_that_waits_for_a_rewrite_of_late_message_misses_nothing() {
     for query in ["SELECT outbox.move_bookmark()", "SELECT FROM outbox.bounds(NULL)"] {
         let db = undisturbed_database().await;
         traffic_passes(&db, &db.store()).await;
@@ -252,7 +254,7 @@ async fn row_security_that_hides_messages_from_the_owner_keeps_the_bookmark_wher
          GRANT EXECUTE ON FUNCTION outbox.lock_bookmark TO outbox_relay;
          ALTER TABLE outbox.message ENABLE ROW LEVEL SECURITY",
     )
-    .await; // The tests' owner is a superuser, whom no policy binds. So the relay's login stands in for it.
+    .await; // The tests' owner is a superuser and bypasses row security, so the relay's login stands in for it.
     db.pending(300).await;
     let store = db.store_as(&db.url_as("outbox_relay").await);
     assert!(!store.move_bookmark(true).await.unwrap());

@@ -1,6 +1,7 @@
-//! The circuit breaker that all relays share: when it opens, who probes, and what closes it.
+//! The circuit breaker that all relays share: when it opens, which relay makes the trial request,
+//! and what closes it.
 //!
-//! Requests are refused with a code that the SDK does not try again: one call is one request.
+//! Requests fail with a code that the SDK doesn't retry, so one call is one request.
 
 use std::time::Instant;
 
@@ -24,7 +25,7 @@ fn one_by_one(db: &Database, endpoint: &Endpoint) -> Relay<AwsPublisher> {
 
 fn one_by_one_with(db: &Database, endpoint: &Endpoint, policy: &RunPolicy) -> Relay<AwsPublisher> {
     let to = destinations(["orders", "events"].map(|name| {
-        // The FIFO queue takes a group.
+        // FIFO, because some tests use groups.
         queue_at(name, &endpoint.queue_url(&format!("{name}.fifo")))
     }));
     let policy = RunPolicy { concurrency: 1, ..policy.clone() };
@@ -35,7 +36,7 @@ async fn run(relay: &Relay<AwsPublisher>) -> RunReport {
     relay.run(None, &CancellationToken::new()).await.unwrap()
 }
 
-/// State of the breaker of `orders`: whether it is open, failed requests and failed probes.
+/// The breaker of `orders`: whether it is open, its failed requests and its failed trials.
 async fn state(db: &Database) -> (bool, i32, i32) {
     let sql = "SELECT breaker_opened_at IS NOT NULL, failed_requests, failed_probes
                FROM outbox.destination WHERE name = 'orders'";
@@ -43,21 +44,21 @@ async fn state(db: &Database) -> (bool, i32, i32) {
     rows.first().map_or((false, 0, 0), |row| (row.get(0), row.get(1), row.get(2)))
 }
 
-/// Seconds until the next probe.
-async fn seconds_to_probe(db: &Database) -> f64 {
+/// Seconds until the next trial request.
+async fn seconds_to_trial(db: &Database) -> f64 {
     let sql = "SELECT extract(epoch FROM probe_at - now())::float8 FROM outbox.destination
                WHERE name = 'orders'";
     db.value(sql).await
 }
 
-/// Asserts that the next probe was put off by `wait` seconds, at some time after `since`.
-async fn assert_probe_waits(db: &Database, wait: f64, since: Instant) {
-    let left = seconds_to_probe(db).await;
+/// Asserts that the next trial was postponed by `wait` seconds, at some time after `since`.
+async fn assert_trial_waits(db: &Database, wait: f64, since: Instant) {
+    let left = seconds_to_trial(db).await;
     let least = wait - since.elapsed().as_secs_f64();
     assert!((least..=wait).contains(&left), "{left} of {wait} s are left");
 }
 
-/// Opens the breaker of `orders`, with the probe due.
+/// Opens the breaker of `orders`, with a trial due.
 async fn open(db: &Database) {
     db.run(
         "INSERT INTO outbox.destination (name, failed_requests, breaker_opened_at, probe_at)
@@ -67,7 +68,7 @@ async fn open(db: &Database) {
 }
 
 #[tokio::test]
-async fn a_breaker_that_one_relay_opened_keeps_others_away_and_those_that_start_later() {
+async fn a_breaker_opened_by_one_relay_also_stops_a_new_relay() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     endpoint.answer_always(|_| down());
@@ -80,21 +81,21 @@ async fn a_breaker_that_one_relay_opened_keeps_others_away_and_those_that_start_
 }
 
 #[tokio::test]
-async fn of_two_relays_at_once_one_probes_and_with_one_message() {
+async fn only_one_of_two_relays_makes_the_trial_request_and_it_has_one_message() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     endpoint.answer_always(|_| down());
     db.insert(100, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i % 10 END").await;
     open(&db).await;
     let [a, b] = [(); 2].map(|()| one_by_one(&db, &endpoint));
-    for (n_probes, wait) in [(1, 10.0), (2, 20.0), (3, 40.0), (4, 60.0), (5, 60.0)] {
+    for (n_trials, wait) in [(1, 10.0), (2, 20.0), (3, 40.0), (4, 60.0), (5, 60.0)] {
         let since = Instant::now();
         tokio::join!(run(&a), run(&b));
         assert_eq!(
             (endpoint.received().len(), state(&db).await.2),
-            (n_probes, i32::try_from(n_probes).unwrap())
+            (n_trials, i32::try_from(n_trials).unwrap())
         );
-        assert_probe_waits(&db, wait, since).await;
+        assert_trial_waits(&db, wait, since).await;
         db.time_passes(60).await;
     }
     endpoint.answer_always(|_| Answer::Accept);
@@ -103,9 +104,9 @@ async fn of_two_relays_at_once_one_probes_and_with_one_message() {
     assert_eq!((db.count("dispatched").await, state(&db).await), (100, (false, 0, 0)));
 }
 
-/// Somebody holds the probe's row, so that it is another claim that tells the database what has failed.
+/// The trial's row is locked, so the failure is recorded together with another claim.
 #[tokio::test]
-async fn a_failed_probe_beside_busy_traffic_makes_the_next_wait_longer() {
+async fn a_failed_trial_increases_the_backoff_while_another_destination_is_busy() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let gate = Gate::closed();
@@ -128,19 +129,19 @@ async fn a_failed_probe_beside_busy_traffic_makes_the_next_wait_longer() {
         gate.open();
         db.lock_waits(1).await;
         db.insert(10, "'events'", "NULL").await;
-        let told = async || (state(&db).await.1 == 4).then_some(());
-        eventually("the failed probe to be told", told).await;
+        let recorded = async || (state(&db).await.1 == 4).then_some(());
+        eventually("the failed trial to be recorded", recorded).await;
         held.rollback().await.unwrap();
     };
     let since = Instant::now();
     tokio::join!(run(&relay), meanwhile);
     assert_eq!(state(&db).await, (true, 4, 1));
-    assert_probe_waits(&db, 10.0, since).await;
+    assert_trial_waits(&db, 10.0, since).await;
 }
 
-/// The relay that probes is killed: another one probes after a minute, with a message that is free.
+/// The second trial uses a message that isn't leased.
 #[tokio::test]
-async fn a_probe_whose_relay_was_killed_is_made_by_another_after_a_minute() {
+async fn if_a_relay_is_killed_during_a_trial_another_retries_after_a_minute() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     endpoint.answer_next([Answer::Hang]);
@@ -155,7 +156,7 @@ async fn a_probe_whose_relay_was_killed_is_made_by_another_after_a_minute() {
 
     let other = one_by_one(&db, &endpoint);
     assert_eq!((run(&other).await.claimed, endpoint.calls()), (0, 1));
-    assert_probe_waits(&db, 60.0, since).await;
+    assert_trial_waits(&db, 60.0, since).await;
     db.time_passes(60).await;
     assert_eq!(run(&other).await.dispatched, 19, "one is still leased");
     assert_eq!(state(&db).await, (false, 0, 0));
@@ -175,7 +176,7 @@ async fn resume_closes_the_breaker() {
 }
 
 #[tokio::test]
-async fn a_pause_keeps_the_probe_away() {
+async fn a_paused_destination_gets_no_trial_request() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(30).await;
@@ -185,7 +186,7 @@ async fn a_pause_keeps_the_probe_away() {
         db.store().pause(paused, "test", "maintenance").await.unwrap();
         run(&relay).await;
         assert_eq!(endpoint.calls(), 0, "{paused} is paused");
-        assert!(seconds_to_probe(&db).await < 0.0, "it is due as before");
+        assert!(seconds_to_trial(&db).await < 0.0, "the trial is still due");
         let resume = format!(
             "UPDATE outbox.destination SET paused_at = NULL, paused_by = NULL WHERE name = '{paused}'"
         );
@@ -194,9 +195,9 @@ async fn a_pause_keeps_the_probe_away() {
     assert_eq!(run(&relay).await.dispatched, 30);
 }
 
-/// Two failed requests are known from before; then one is accepted and the next fails.
+/// Two requests fail in the first run. In the second, one is accepted and two more fail.
 #[tokio::test]
-async fn an_accepted_request_ends_the_row_of_failed_ones_of_all_relays() {
+async fn an_accepted_request_resets_the_shared_count_of_consecutive_failures() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     endpoint.answer_next([down(), down(), Answer::Accept, down(), down()]);
@@ -223,9 +224,9 @@ async fn a_failing_entry_among_good_ones_opens_no_breaker() {
     assert_eq!(state(&db).await, (false, 0, 0));
 }
 
-/// All that is left for the destination are messages whose last claims were lost. They are a probe like any other.
+/// Only messages that lost their last claims are left.
 #[tokio::test]
-async fn a_destination_with_nothing_but_suspects_is_probed() {
+async fn a_suspected_poison_message_can_be_used_for_a_trial() {
     for group in ["NULL", "'g' || i"] {
         let db = Database::fresh().await;
         let endpoint = Endpoint::start();
@@ -239,10 +240,9 @@ async fn a_destination_with_nothing_but_suspects_is_probed() {
     }
 }
 
-/// Another relay holds all messages, those of before the breaker opened: there is nothing to probe with, and the right to
-/// probe is not used up.
+/// Another relay claimed all messages before the breaker opened.
 #[tokio::test]
-async fn a_probe_without_a_message_is_none() {
+async fn a_trial_stays_due_if_there_is_no_message_to_send() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(3).await;

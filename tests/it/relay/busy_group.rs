@@ -1,4 +1,5 @@
-//! A busy group: where it fills its requests, and what a failure within such a request does to its order.
+//! When several messages of a group share a request, and how a failure in that request affects
+//! their order.
 
 use std::time::Duration;
 
@@ -85,7 +86,7 @@ async fn a_failed_message_is_overtaken_only_by_the_rest_of_its_request() {
     let counts = &report.counts;
     let counts = (counts.dispatched, counts.retried, counts.released);
     assert_eq!(counts, (8, 2, 15), "the rest of the group waits");
-    assert_eq!(report.overtaken, 1, "nothing has passed the last of the request");
+    assert_eq!(report.overtaken, 1, "the request's last message was not overtaken");
 
     db.everything_is_due().await;
     assert_eq!(run(&db, &endpoint, &batched_fifo(&endpoint)).await.overtaken, 0);

@@ -1,7 +1,7 @@
-//! Everything at once: relays that are killed and restarted, beside a destination that fails in every way it knows.
+//! Chaos test: relays are killed and restarted while the destination fails in random ways.
 //!
-//! Each run has a seed of its own, which it prints; `CHAOS_SEED` repeats one. Kills follow the count of messages, not the
-//! clock, and only the leases of killed relays run out: those of the living hold.
+//! Each run prints its seed, and `CHAOS_SEED` repeats it. Kills are triggered by the number of sent
+//! messages, not by time. The test expires only the leases of killed relays.
 
 use std::collections::{HashMap, HashSet};
 use std::io::Write;
@@ -15,14 +15,14 @@ use outbox_tests::{Database, Process, patiently};
 use crate::function::set_up;
 
 const GROUPS: usize = 100;
-const OF_EACH: usize = 50;
+const PER_GROUP: usize = 50;
 const RELAYS: usize = 3;
 const KILLS: usize = 10;
 
 /// Messages that are dispatched between one kill and the next.
-const TO_A_KILL: usize = GROUPS * OF_EACH / (KILLS + 1);
+const SENT_PER_KILL: usize = GROUPS * PER_GROUP / (KILLS + 1);
 
-/// `outbox relay`, which goes on until it is killed.
+/// Starts `outbox relay`, which runs until it is killed.
 fn start(db: &Database, endpoint: &Endpoint) -> Process {
     let mut command = set_up("outbox", &db.url(), endpoint);
     command.arg("relay").envs([
@@ -31,7 +31,7 @@ fn start(db: &Database, endpoint: &Endpoint) -> Process {
         ("OUTBOX_BACKOFF_BASE_MS", "5"),
         ("OUTBOX_BACKOFF_MAX_MS", "50"),
         ("OUTBOX_POLL_MS", "50"),
-        // Lost claims count as attempts; the cap is another test's subject.
+        // Lost claims count as attempts, and no message should run out of them here.
         ("OUTBOX_MAX_ATTEMPTS", "100"),
     ]);
     Process::start(command)
@@ -53,7 +53,7 @@ fn answers(seed: u64) -> impl Fn(&Request) -> Answer + Send + Sync {
             16..18 => Answer::error(403, "RequestThrottled", "too fast"),
             18..20 => Answer::error(400, "QueueDoesNotExist", "for now"),
             20 => Answer::raw(502, "<html>bad gateway</html>"),
-            // It is accepted, and the relay waits for its time-out.
+            // Accept without responding, so that the request times out.
             21 if *n_unanswered < 1 && request.number < 200 => {
                 *n_unanswered += 1;
                 Answer::Accept.behind(&Gate::closed())
@@ -64,7 +64,7 @@ fn answers(seed: u64) -> impl Fn(&Request) -> Answer + Send + Sync {
     }
 }
 
-/// Lets the leases of dead relays run out, and the pause of a destination that was left alone.
+/// Expires the leases of killed relays, and makes an open breaker's trial due.
 async fn expire(db: &Database, killed: &[i32]) {
     let claimers = killed.iter().map(|id| format!("'%/{id}'")).collect::<Vec<_>>().join(", ");
     db.run(&format!(
@@ -82,7 +82,8 @@ async fn enqueued(db: &Database) -> Vec<(String, String, String)> {
     rows.iter().map(|row| (row.get(0), row.get(1), row.get(2))).collect()
 }
 
-/// The first delivery of each message in order, by group. Copies say the same.
+/// The first delivery of each message, in order and by group. Asserts that duplicates are
+/// identical.
 fn first_deliveries(accepted: &[Received]) -> HashMap<&str, Vec<(&str, &str)>> {
     let mut bodies = HashMap::new();
     let mut first: HashMap<&str, Vec<(&str, &str)>> = HashMap::new();
@@ -91,7 +92,7 @@ fn first_deliveries(accepted: &[Received]) -> HashMap<&str, Vec<(&str, &str)>> {
         let content = (group, entry.body.as_str(), entry.deduplication_id.as_deref());
         match bodies.insert(id, content) {
             None => first.entry(group).or_default().push((id, &entry.body)),
-            Some(before) => assert_eq!(before, content, "a copy differs"),
+            Some(before) => assert_eq!(before, content, "a duplicate differs"),
         }
     }
     first
@@ -106,13 +107,13 @@ async fn killed_relays_and_a_failing_destination_lose_nothing_and_keep_every_gro
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     endpoint.answer_always(answers(seed));
-    let n_messages = i64::try_from(GROUPS * OF_EACH).unwrap();
+    let n_messages = i64::try_from(GROUPS * PER_GROUP).unwrap();
     db.insert(n_messages, "'orders'", &format!("'g' || i % {GROUPS}")).await;
 
     let mut relays: Vec<Process> = (0..RELAYS).map(|_| start(&db, &endpoint)).collect();
     let mut killed = Vec::new();
     for n_kills in 1..=KILLS {
-        let dispatched = i64::try_from(n_kills * TO_A_KILL).unwrap();
+        let dispatched = i64::try_from(n_kills * SENT_PER_KILL).unwrap();
         let reached = async || (db.count("dispatched").await >= dispatched).then_some(());
         patiently("the next kill", reached).await;
         let victim = &mut relays[rng.usize(..RELAYS)];
@@ -121,7 +122,7 @@ async fn killed_relays_and_a_failing_destination_lose_nothing_and_keep_every_gro
         *victim = start(&db, &endpoint);
         expire(&db, &killed).await;
     }
-    // The server may still carry out what a dead relay had asked for.
+    // The server may still complete a killed relay's claim.
     let all = async || {
         expire(&db, &killed).await;
         (db.count("dispatched").await == n_messages).then_some(())
@@ -132,11 +133,11 @@ async fn killed_relays_and_a_failing_destination_lose_nothing_and_keep_every_gro
     let accepted = endpoint.accepted();
     let deliveries = first_deliveries(&accepted);
     let enqueued = enqueued(&db).await;
-    assert_eq!(enqueued.len(), GROUPS * OF_EACH);
+    assert_eq!(enqueued.len(), GROUPS * PER_GROUP);
     for group in enqueued.iter().map(|(_, group, _)| group.as_str()).collect::<HashSet<_>>() {
         let of_group = enqueued.iter().filter(|(_, of, _)| of == group);
         let in_order: Vec<_> = of_group.map(|(id, _, body)| (id.as_str(), body.as_str())).collect();
         assert_eq!(deliveries[group], in_order, "seed {seed}, group {group}");
     }
-    assert!(accepted.len() > GROUPS * OF_EACH, "no copy: no claim was lost and no answer");
+    assert!(accepted.len() > GROUPS * PER_GROUP, "the faults caused no duplicate");
 }

@@ -1,4 +1,4 @@
-//! Claim: who may lease what, and never more than asked.
+//! Which messages a claim leases, and its limits on count and bytes.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -20,7 +20,8 @@ pub(crate) fn quota(destination: &str, n_messages: u32) -> Quota {
     Quota { destination: destination.to_owned(), n_messages, after: Quota::FIRST }
 }
 
-/// Claims as a relay does: what has no group, and the groups that are free; of each at most the destination's quota.
+/// Claims ungrouped messages and free groups, as a relay does. The destination's quota applies to
+/// each separately.
 pub(crate) async fn try_claim_of(store: &Store, quotas: &[Quota]) -> Result<Claim, Error> {
     let from = quotas
         .iter()
@@ -46,7 +47,7 @@ pub(crate) async fn claim_ungrouped(store: &Store, quotas: &[Quota]) -> Result<C
     store.claim(&wanted, 0..=i32::MAX, TERMS).await
 }
 
-/// A claim of `n` messages without a group and one each of `n` groups.
+/// Claims `n` ungrouped messages, and one message from each of `n` groups.
 pub(crate) async fn claim_of_both(store: &Store, n: u32) -> Vec<Message> {
     let from = GroupsFrom { destination: "orders".to_owned(), group: String::new() };
     let visited = store.groups(&[from], 10_000).await.unwrap();
@@ -103,8 +104,8 @@ async fn an_expired_lease_is_claimable_again() {
     assert_ne!(first.token, second.token, "every claim has a fresh token");
 }
 
-/// Case P01: planner settings that once made a LIMIT in a subquery mean nothing. The store guards its claims from most
-/// plans; the bare statement is run here, in sessions that leave the planner little choice.
+/// Some plans rerun a subquery, which defeats its LIMIT. The store's planner settings prevent most
+/// plans, so this runs the bare statement and forces different ones.
 #[tokio::test]
 async fn a_claim_never_leases_more_than_asked_under_any_plan() {
     let db = Database::fresh().await;
@@ -147,12 +148,16 @@ async fn a_claim_never_leases_more_than_asked_under_any_plan() {
     }
     assert!(plans.len() >= 3, "the settings led to {} plans only", plans.len());
     let attempts: i64 = db.value("SELECT sum(attempts) FROM outbox.message").await;
-    assert_eq!(attempts, i64::try_from(n_leased).unwrap(), "none but returned");
+    assert_eq!(
+        attempts,
+        i64::try_from(n_leased).unwrap(),
+        "only the returned messages were leased"
+    );
 }
 
-/// Case P02: RETURNING has no order.
+/// RETURNING guarantees no order.
 #[tokio::test]
-async fn claimed_messages_come_in_order_of_their_ids_wherever_they_lie() {
+async fn claimed_messages_are_sorted_by_id_whatever_their_order_on_disk() {
     let db = Database::fresh().await;
     let pending = db.pending(8).await;
     for id in [pending[2], pending[0], pending[4]] {
@@ -164,7 +169,6 @@ async fn claimed_messages_come_in_order_of_their_ids_wherever_they_lie() {
     assert_eq!(ids(&claim(&db.store(), &[quota("orders", 8)]).await), pending);
 }
 
-/// Case P03.
 #[tokio::test]
 async fn a_lower_id_that_commits_later_is_still_claimed() {
     let db = Database::fresh().await;
@@ -182,7 +186,7 @@ async fn a_lower_id_that_commits_later_is_still_claimed() {
 }
 
 #[tokio::test]
-async fn each_destination_gives_at_most_its_quota() {
+async fn a_claim_respects_each_destinations_quota() {
     let db = Database::fresh().await;
     let store = db.store();
     db.insert(100, "'busy'", "NULL").await;
@@ -195,7 +199,7 @@ async fn each_destination_gives_at_most_its_quota() {
 }
 
 #[tokio::test]
-async fn a_paused_destination_gives_nothing() {
+async fn nothing_is_claimed_for_a_paused_destination() {
     let db = Database::fresh().await;
     let store = db.store();
     let pending = db.pending(1).await;
@@ -212,9 +216,9 @@ async fn a_paused_destination_gives_nothing() {
     assert_eq!(ids(&claim(&store, &both).await), pending);
 }
 
-/// Cases R19 and R06: what waits is passed over, and a NULL never strands a row.
+/// A NULL in `available_at` means that the message is due.
 #[tokio::test]
-async fn a_message_is_claimed_from_its_time_on() {
+async fn a_message_is_claimed_only_once_it_is_due() {
     let db = Database::fresh().await;
     let store = db.store();
     let ids_of = db.pending(3).await;
@@ -240,7 +244,7 @@ async fn fresh_and_retrying_messages_take_turns() {
     assert_eq!(claimed, [retrying[0], retrying[1], fresh[0], fresh[1]]);
 }
 
-/// Case P36: schema-qualified, whatever the search path, and a schema whose name needs quotes.
+/// The schema's name also needs quoting.
 #[tokio::test]
 async fn the_configured_schema_is_used_whatever_the_search_path() {
     let db = Database::empty().await;
@@ -265,9 +269,8 @@ async fn the_configured_schema_is_used_whatever_the_search_path() {
     assert_eq!(ids(&claim(&store, &[quota("orders", 9)]).await), [id, of_jsonb]);
 }
 
-/// A claim that goes on where another ended leaves alone what has been committed behind its back; one that begins again finds it.
 #[tokio::test]
-async fn a_claim_goes_on_after_an_id_and_one_from_the_first_finds_what_was_committed_late() {
+async fn a_claim_after_an_id_skips_a_late_commit_and_a_claim_from_the_start_finds_it() {
     let db = Database::fresh().await;
     let store = db.store();
     let mut other = db.connect().await;
@@ -288,9 +291,9 @@ async fn a_claim_goes_on_after_an_id_and_one_from_the_first_finds_what_was_commi
     assert_eq!(ids(&claim(&store, &[quota("orders", 9)]).await), [late_id, pending[3]]);
 }
 
-/// Memory is bounded by bytes, whatever the count; the first message comes all the same, or it would never go out.
+/// The limit bounds memory. A message above it must still be claimed, or it would never be sent.
 #[tokio::test]
-async fn a_claim_takes_no_more_bytes_than_it_may_and_one_message_in_any_case() {
+async fn a_claim_respects_its_byte_limit_but_takes_at_least_one_message() {
     let db = Database::fresh().await;
     let store = db.store();
     let pending = db.pending(10).await;
@@ -306,9 +309,8 @@ async fn a_claim_takes_no_more_bytes_than_it_may_and_one_message_in_any_case() {
     assert_eq!(within(&[quota("orders", 9)], 1_000_000).await, (pending[6..].to_vec(), false));
 }
 
-/// Of each group a beginning without a gap.
 #[tokio::test]
-async fn a_claim_of_groups_takes_no_more_bytes_than_it_may_and_leaves_no_gap() {
+async fn a_claim_of_groups_respects_its_byte_limit_and_leaves_no_gap() {
     let db = Database::fresh().await;
     let store = db.store();
     let pending = db.insert(12, "'orders'", "'g' || i % 3").await;
@@ -323,15 +325,17 @@ async fn a_claim_of_groups_takes_no_more_bytes_than_it_may_and_leaves_no_gap() {
         let claim = store.claim(&wanted, 0..=i32::MAX, Terms { max_bytes, ..TERMS }).await.unwrap();
         (ids(&claim.messages), claim.is_cut)
     };
-    // The second of two groups, and the first of all; which groups those are, their order in the request decides.
+    // It takes the first message of all three groups, and the second of two. The order in the
+    // request decides which two.
     let (claimed, is_cut) = within(5_500).await;
     assert_eq!((claimed.len(), &claimed[..3], is_cut), (5, &pending[..3], true));
     assert!(claimed[3..].iter().all(|id| pending[3..6].contains(id)), "{claimed:?}");
 }
 
-/// Whatever was put back is claimed beside the fresh ones, and says nothing of where these go on.
+/// A retry is claimed together with fresh messages, but only those decide where the next claim
+/// starts.
 #[tokio::test]
-async fn a_message_that_was_put_back_moves_no_end() {
+async fn a_retried_message_does_not_advance_the_claims_cursor() {
     let db = Database::fresh().await;
     let store = db.store();
     let pending = db.pending(5).await;
@@ -341,12 +345,11 @@ async fn a_message_that_was_put_back_moves_no_end() {
     assert_eq!(claim.ends["orders"], pending[1]);
 
     let due = store.due().await.unwrap();
-    assert_eq!(due[0].first_fresh_id, Some(pending[0]), "a leased one is one that is there");
+    assert_eq!(due[0].first_fresh_id, Some(pending[0]), "a leased message still counts");
     let retrying = Quota { after: i64::MAX, ..quota("orders", 3) };
     assert!(claim_of(&store, &[retrying]).await.messages.is_empty());
 }
 
-/// Case P26.
 #[tokio::test]
 async fn ids_beyond_32_bits_are_claimed() {
     let db = Database::fresh().await;
@@ -369,7 +372,8 @@ async fn due_lists_each_destination_with_the_age_of_its_oldest_due_message() {
     let due = store.due().await.unwrap();
     let names: Vec<_> = due.iter().map(|d| d.destination.as_str()).collect();
     assert_eq!(names, ["a", "b"]);
-    // A time of its own that lies before its creation, and even one before all time, makes it no older.
+    // An `available_at` before the message's creation doesn't make it older, even if it is
+    // -infinity.
     db.insert(1, "'long ago'", "NULL").await;
     db.run("UPDATE outbox.message SET available_at = '-infinity' WHERE destination = 'long ago'")
         .await;

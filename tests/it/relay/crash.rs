@@ -1,7 +1,7 @@
-//! Relays that die, stall or compete: nothing is lost, and what goes out twice goes out with the same ids.
+//! Relays that crash, stall or compete: nothing is lost, and duplicates have the same ids.
 //!
-//! The endpoint's gate stands between acceptance and answer, so a relay is stopped exactly there and nothing sleeps.
-//! Ages are written: a lease has run out when its row says so.
+//! The tests don't sleep. A gate blocks the endpoint's response after it has accepted a request,
+//! and leases are expired by updating their rows.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -31,14 +31,14 @@ fn other_relay(db: &Database, endpoint: &Endpoint) -> Relay<AwsPublisher> {
     relay(db, &endpoint.sdk_config(), to, late_retries())
 }
 
-/// Everything that a row says.
+/// All messages with all their columns, as text.
 async fn rows(db: &Database) -> Vec<String> {
     db.value("SELECT array_agg(m::text ORDER BY id) FROM outbox.message AS m").await
 }
 
-/// A relay has died after ten messages were accepted and before they were marked: they wait for its lease, then go out
-/// once more, the same in everything, and are dispatched.
-async fn they_go_out_again_after_the_lease(db: &Database, endpoint: &Endpoint) {
+/// For ten messages that were accepted but not marked: asserts that they wait until the lease
+/// expires, and are then resent unchanged.
+async fn assert_resent_after_the_lease(db: &Database, endpoint: &Endpoint) {
     assert_eq!(db.count("claimed").await, 10);
     let other = other_relay(db, endpoint);
     let report = other.run(None, &CancellationToken::new()).await.unwrap();
@@ -57,7 +57,6 @@ async fn they_go_out_again_after_the_lease(db: &Database, endpoint: &Endpoint) {
     assert_eq!(first, second);
 }
 
-/// Hands-on test C; case L02.
 #[tokio::test]
 async fn a_process_killed_between_accept_and_mark_sends_the_batch_again_after_its_lease() {
     let db = Database::fresh().await;
@@ -67,10 +66,9 @@ async fn a_process_killed_between_accept_and_mark_sends_the_batch_again_after_it
     let process = Process::start(outbox_relay(&db, &endpoint, &[]));
     endpoint.calls_reached(1).await;
     process.kill().await;
-    they_go_out_again_after_the_lease(&db, &endpoint).await;
+    assert_resent_after_the_lease(&db, &endpoint).await;
 }
 
-/// Hands-on test C; case L02.
 #[tokio::test]
 async fn a_function_killed_between_accept_and_mark_sends_the_batch_again_after_its_lease() {
     let db = Database::fresh().await;
@@ -80,15 +78,16 @@ async fn a_function_killed_between_accept_and_mark_sends_the_batch_again_after_i
     let function = Function::start(set_up("relay", &db.url(), &endpoint)).await;
     let event = json!({});
     tokio::select! {
-        answer = function.invoke(&event, MINUTE) => panic!("answered though held: {answer:?}"),
+        answer = function.invoke(&event, MINUTE) => panic!("responded while its request was blocked: {answer:?}"),
         () = endpoint.calls_reached(1) => function.process.kill().await,
     }
-    they_go_out_again_after_the_lease(&db, &endpoint).await;
+    assert_resent_after_the_lease(&db, &endpoint).await;
 }
 
-/// Case R01: the function stalls with the answer under way; its messages are claimed and fail elsewhere meanwhile.
+/// The function stalls before it reads the response. Meanwhile another relay claims its messages
+/// and fails to send them.
 #[tokio::test]
-async fn a_function_that_stalled_past_its_lease_changes_nothing_of_what_another_claimed() {
+async fn a_function_that_stalled_past_its_lease_cannot_mark_messages_that_another_claimed() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let gate = Gate::closed();
@@ -117,9 +116,8 @@ async fn a_function_that_stalled_past_its_lease_changes_nothing_of_what_another_
     assert_eq!(rows(&db).await, left);
 }
 
-/// Case R01, with a process, and with another that succeeds.
 #[tokio::test]
-async fn a_process_that_stalled_past_its_lease_changes_nothing_of_what_another_dispatched() {
+async fn a_process_that_stalled_past_its_lease_cannot_mark_messages_that_another_dispatched() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let gate = Gate::closed();
@@ -146,7 +144,7 @@ async fn a_process_that_stalled_past_its_lease_changes_nothing_of_what_another_d
 }
 
 #[tokio::test]
-async fn at_sigterm_a_process_marks_what_is_in_flight_and_hands_back_the_rest() {
+async fn at_sigterm_a_process_marks_messages_in_flight_and_releases_the_rest() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let gate = Gate::closed();
@@ -158,8 +156,8 @@ async fn at_sigterm_a_process_marks_what_is_in_flight_and_hands_back_the_rest() 
     let process = Process::start(command);
     endpoint.calls_reached(2).await;
     process.terminate();
-    let heard = || async { process.output().contains("stopping").then_some(()) };
-    eventually("the signal to be heard", heard).await;
+    let logged = || async { process.output().contains("stopping").then_some(()) };
+    eventually("the signal in the log", logged).await;
     gate.open();
 
     let Ended { code, output, .. } = process.ended().await;
@@ -170,7 +168,7 @@ async fn at_sigterm_a_process_marks_what_is_in_flight_and_hands_back_the_rest() 
     assert_eq!(db.value::<i64>(untouched).await, 80);
 }
 
-/// Case P05: the gate opens when each of them holds a claim, so that each has work.
+/// The gate opens once every process holds a claim, so that all four take part.
 #[tokio::test]
 async fn four_processes_at_once_send_every_one_of_5000_messages_exactly_once() {
     let db = Database::fresh().await;
@@ -205,7 +203,7 @@ async fn four_processes_at_once_send_every_one_of_5000_messages_exactly_once() {
     assert_eq!(db.value::<i64>(deadlocks).await, 0);
 }
 
-/// A function that has ten messages to send, and the gate that their answer is behind.
+/// Returns a function with ten messages to send, and the gate that blocks the response.
 async fn about_to_be_accepted(db: &Database, endpoint: &Endpoint) -> (Function, Gate) {
     let gate = Gate::closed();
     db.pending(10).await;
@@ -217,16 +215,15 @@ async fn about_to_be_accepted(db: &Database, endpoint: &Endpoint) -> (Function, 
 const END_SESSIONS: &str = "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity
     WHERE datname = current_database() AND application_name = 'outbox-relay'";
 
-/// How many messages look as if an attempt had failed.
-async fn blamed(db: &Database) -> i64 {
-    let blamed = "SELECT count(*) FROM outbox.message
+/// Counts the messages with a recorded failure.
+async fn n_failed(db: &Database) -> i64 {
+    let n_failed = "SELECT count(*) FROM outbox.message
                   WHERE first_failed_at IS NOT NULL OR last_error_code IS NOT NULL";
-    db.value(blamed).await
+    db.value(n_failed).await
 }
 
-/// Case P12.
 #[tokio::test]
-async fn messages_whose_sessions_end_between_accept_and_mark_are_marked_on_new_ones() {
+async fn a_relay_that_loses_its_sessions_after_sending_marks_on_new_ones() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let (function, gate) = about_to_be_accepted(&db, &endpoint).await;
@@ -240,12 +237,12 @@ async fn messages_whose_sessions_end_between_accept_and_mark_are_marked_on_new_o
     assert_eq!(report.unwrap()["dispatched"], 10);
     assert_eq!((db.count("dispatched").await, endpoint.calls()), (10, 1));
     let attempts = "SELECT max(attempts) FROM outbox.message";
-    assert_eq!((db.value::<i32>(attempts).await, blamed(&db).await), (1, 0));
+    assert_eq!((db.value::<i32>(attempts).await, n_failed(&db).await), (1, 0));
 }
 
-/// Case R03, as after a fail-over that is not complete: the server is read-only.
+/// The server is read-only, as during a failover.
 #[tokio::test]
-async fn a_mark_that_the_database_refuses_for_a_while_is_made_in_the_same_run() {
+async fn a_mark_that_fails_transiently_is_retried_in_the_same_run() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let (function, gate) = about_to_be_accepted(&db, &endpoint).await;
@@ -261,12 +258,12 @@ async fn a_mark_that_the_database_refuses_for_a_while_is_made_in_the_same_run() 
     let (report, ()) = tokio::join!(function.invoke(&event, MINUTE), meanwhile);
     assert_eq!(report.unwrap()["dispatched"], 10);
     assert_eq!((db.count("dispatched").await, endpoint.calls()), (10, 1));
-    assert_eq!(blamed(&db).await, 0);
+    assert_eq!(n_failed(&db).await, 0);
 }
 
-/// Case R03, as after a grant was taken away: no use in trying again.
+/// Simulates a revoked privilege, where a retry wouldn't help.
 #[tokio::test]
-async fn messages_that_can_not_be_marked_fail_the_run_and_go_out_again_after_the_lease() {
+async fn messages_that_cannot_be_marked_fail_the_run_and_are_resent_after_the_lease() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let (function, gate) = about_to_be_accepted(&db, &endpoint).await;
@@ -280,7 +277,7 @@ async fn messages_that_can_not_be_marked_fail_the_run_and_go_out_again_after_the
     let error = answer.unwrap_err();
     assert_eq!(error["errorType"], "42501");
     assert!(error["errorMessage"].as_str().unwrap().contains("10 messages"), "{error}");
-    assert_eq!(blamed(&db).await, 0);
+    assert_eq!(n_failed(&db).await, 0);
     db.refuse_nothing().await;
-    they_go_out_again_after_the_lease(&db, &endpoint).await;
+    assert_resent_after_the_lease(&db, &endpoint).await;
 }

@@ -1,4 +1,4 @@
-//! A dead message and the rest of its group: it goes on without it, or waits for a person.
+//! `on_dead`: a group either continues without its dead message, or is held until an operator acts.
 
 use outbox::{DeadReason, Destination, Mark, NewMessage, OnDead, RunPolicy};
 use outbox_engine::Relay;
@@ -45,8 +45,8 @@ impl Scene {
         self.endpoint.bodies()
     }
 
-    /// The head is dead and the others wait, in this run and the next, and everybody can see it.
-    async fn is_held(&self) {
+    /// Asserts that the group waits behind its dead head for two runs, and is reported as held.
+    async fn assert_held(&self) {
         for _ in 0..2 {
             assert_eq!(self.run().await, ["h1"]);
         }
@@ -57,62 +57,58 @@ impl Scene {
         assert_eq!(self.db.value::<String>(held).await, "g");
     }
 
-    /// Nothing is held any more.
-    async fn is_free(&self) {
+    /// Asserts that no group is held.
+    async fn assert_not_held(&self) {
         let backlog = self.store.backlog().await.unwrap();
         assert!(backlog.iter().all(|backlog| backlog.held_groups == 0), "{backlog:?}");
     }
 }
 
-/// Case R27, the default.
 #[tokio::test]
-async fn a_group_goes_on_without_its_dead_message_unless_it_is_to_hold() {
+async fn by_default_a_group_continues_without_its_dead_message() {
     assert_eq!(OnDead::default(), OnDead::Continue);
     let scene = Scene::of(OnDead::Continue).await;
     let mut accepted = scene.run().await;
     accepted.sort_unstable();
     assert_eq!(accepted, ["g2", "g3", "h1"]);
     assert_eq!(scene.db.status(scene.group[0]).await, "dead");
-    scene.is_free().await;
+    scene.assert_not_held().await;
 }
 
-/// Case R27: the head is redriven, and goes out first.
 #[tokio::test]
-async fn a_held_group_goes_on_with_its_head_when_that_is_redriven() {
+async fn a_held_group_continues_in_order_when_its_head_is_redriven() {
     let scene = Scene::of(OnDead::Hold).await;
-    scene.is_held().await;
+    scene.assert_held().await;
     scene.endpoint.answer_always(|_| Answer::Accept);
     scene.store.redrive(&redrive(with_ids(&scene.group[..1]))).await.unwrap();
-    scene.is_free().await;
+    scene.assert_not_held().await;
     assert_eq!(scene.run().await, ["h1", "g1", "g2", "g3"]);
 }
 
-/// A redriven head that dies again holds its group again.
 #[tokio::test]
 async fn a_redriven_head_that_is_refused_again_holds_its_group_again() {
     let scene = Scene::of(OnDead::Hold).await;
-    scene.is_held().await;
+    scene.assert_held().await;
     scene.store.redrive(&redrive(with_ids(&scene.group[..1]))).await.unwrap();
-    scene.is_held().await;
+    scene.assert_held().await;
 }
 
-/// Case R27: the head is discarded, and the others go on.
 #[tokio::test]
-async fn a_held_group_goes_on_when_its_dead_message_is_discarded() {
+async fn a_held_group_continues_when_its_dead_message_is_discarded() {
     let scene = Scene::of(OnDead::Hold).await;
-    scene.is_held().await;
+    scene.assert_held().await;
     let selection = with_ids(&scene.group[..1]);
     let discard = Discard { selection, actor: "ops".into(), reason: "void".into() };
     assert_eq!(scene.store.discard(&discard).await.unwrap().n_messages, 1);
-    scene.is_free().await;
+    scene.assert_not_held().await;
     assert_eq!(scene.run().await, ["h1", "g2", "g3"]);
 }
 
-/// Case R27: the group goes on without its dead message, which is kept.
+/// The dead message stays in the table.
 #[tokio::test]
-async fn a_held_group_goes_on_without_its_dead_message_when_it_is_resumed() {
+async fn a_held_group_continues_without_its_dead_message_when_it_is_resumed() {
     let scene = Scene::of(OnDead::Hold).await;
-    scene.is_held().await;
+    scene.assert_held().await;
     let as_admin = scene.db.store_as(&scene.db.url_as("outbox_admin").await);
     let resume = async |destination: &str, group: &str| {
         as_admin.resume_group(destination, group, "ops", "order 42 is void").await.unwrap()
@@ -120,7 +116,7 @@ async fn a_held_group_goes_on_without_its_dead_message_when_it_is_resumed() {
     assert!(!resume("orders", "h").await && !resume("events", "g").await);
     assert!(resume("orders", "g").await);
     assert!(!resume("orders", "g").await, "nothing holds it any more");
-    scene.is_free().await;
+    scene.assert_not_held().await;
     assert_eq!(scene.run().await, ["h1", "g2", "g3"]);
     assert_eq!(scene.db.status(scene.group[0]).await, "dead");
     let audit = "SELECT string_agg(format('%s %s %s %s', actor, action, selection, n_messages), ', ') FROM outbox.audit";
@@ -128,9 +124,10 @@ async fn a_held_group_goes_on_without_its_dead_message_when_it_is_resumed() {
     assert_eq!(scene.db.value::<String>(audit).await, expected);
 }
 
-/// The answer to the mark was lost, and a person lets the group go on before the relay marks again.
+/// The mark's response was lost, and an operator resumes the group before the relay retries the
+/// mark.
 #[tokio::test]
-async fn a_mark_that_is_repeated_does_not_hold_a_group_again_that_was_resumed() {
+async fn a_repeated_mark_does_not_hold_a_resumed_group_again() {
     let db = Database::fresh().await;
     let store = db.store();
     let ids = db
@@ -146,14 +143,14 @@ async fn a_mark_that_is_repeated_does_not_hold_a_group_again_that_was_resumed() 
     assert_eq!(store.mark(claim.token, &marks).await.unwrap().dead, 1);
     assert_eq!(db.value::<i64>(held).await, 1);
     assert!(store.resume_group("orders", "g", "ops", "order 42 is void").await.unwrap());
-    assert_eq!(store.mark(claim.token, &marks).await.unwrap().dead, 1, "it is still this claim's");
+    assert_eq!(store.mark(claim.token, &marks).await.unwrap().dead, 1, "the token is still valid");
     assert_eq!(db.value::<i64>(held).await, 0);
 }
 
-/// A message that can never be sent is found before it is sent; its group is held as well.
+/// The relay itself rejects the empty payload, before any request.
 #[tokio::test]
-async fn a_message_with_a_defect_holds_its_group_too() {
+async fn an_invalid_message_holds_its_group_too() {
     let scene = Scene::of(OnDead::Hold).await;
     scene.db.run("UPDATE outbox.message SET payload = '' WHERE payload = 'g1'").await;
-    scene.is_held().await;
+    scene.assert_held().await;
 }

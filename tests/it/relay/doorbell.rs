@@ -1,4 +1,5 @@
-//! The doorbell on a real server: who rings, when a relay may sleep, and where it stays off.
+//! The doorbell (`LISTEN`/`NOTIFY`) on a real server: when producers ring, when a relay may sleep,
+//! and where it is disabled.
 
 mod relays;
 
@@ -25,8 +26,8 @@ async fn open(url: &str) -> Option<Listener> {
     store_with(url, Schema::default(), &[]).open_doorbell().await.unwrap()
 }
 
-/// A listener with the rights of a relay, which hears everybody.
-async fn asleep(db: &Database) -> Listener {
+/// An armed listener with the relay's privileges.
+async fn armed_listener(db: &Database) -> Listener {
     let listener = open(&db.url_as("outbox_relay").await).await.unwrap();
     assert!(listener.arm().await.unwrap());
     listener
@@ -36,8 +37,9 @@ fn ring(destination: &str, has_group: bool) -> Ring {
     Ring::Message { destination: destination.into(), has_group }
 }
 
-/// All rings so far. Notifications arrive in the order of their commits, so one of the test's own marks their end.
-async fn heard(db: &Database, listener: &mut Listener) -> Vec<Ring> {
+/// All rings so far. Notifications arrive in commit order, so the test sends its own as an end
+/// marker.
+async fn rings_so_far(db: &Database, listener: &mut Listener) -> Vec<Ring> {
     db.run(
         "SELECT pg_notify('outbox_doorbell_' || 'outbox.message'::regclass::oid, 'grouped end')",
     )
@@ -62,34 +64,37 @@ async fn producers_ring_only_while_a_relay_sleeps() {
     let db = Database::fresh().await;
     let mut listener = open(&db.url()).await.unwrap();
     db.run(ENQUEUE).await;
-    assert_eq!(heard(&db, &mut listener).await, []);
+    assert_eq!(rings_so_far(&db, &mut listener).await, []);
     assert!(listener.arm().await.unwrap() && listener.arm().await.unwrap());
     db.run(ENQUEUE).await;
-    assert_eq!(heard(&db, &mut listener).await, [ring("orders", false)]);
+    assert_eq!(rings_so_far(&db, &mut listener).await, [ring("orders", false)]);
     listener.disarm().await.unwrap();
     db.run(ENQUEUE).await;
-    assert_eq!(heard(&db, &mut listener).await, [Ring::Disarmed]);
+    assert_eq!(rings_so_far(&db, &mut listener).await, [Ring::Disarmed]);
 }
 
 #[tokio::test]
 async fn a_big_insert_rings_once_for_each_destination_and_kind_and_never_names_a_group() {
     let db = Database::fresh().await;
-    let mut listener = asleep(&db).await;
+    let mut listener = armed_listener(&db).await;
     db.insert(1_000, "'orders'", "CASE WHEN i > 1 THEN 'customer-' || i END").await;
-    assert_eq!(heard(&db, &mut listener).await, [ring("orders", false), ring("orders", true)]);
+    assert_eq!(
+        rings_so_far(&db, &mut listener).await,
+        [ring("orders", false), ring("orders", true)]
+    );
 }
 
 #[tokio::test]
 async fn a_replicated_row_and_a_redrive_ring_too() {
     let db = Database::fresh().await;
-    let mut listener = asleep(&db).await;
+    let mut listener = armed_listener(&db).await;
     db.run(&format!(
         "SET session_replication_role = replica; {ENQUEUE}; RESET session_replication_role"
     ))
     .await;
     db.run("UPDATE outbox.message SET dispatched_at = now()").await;
     db.run("UPDATE outbox.message SET dispatched_at = NULL").await;
-    assert_eq!(heard(&db, &mut listener).await, [ring("orders", false), Ring::Anything]);
+    assert_eq!(rings_so_far(&db, &mut listener).await, [ring("orders", false), Ring::Anything]);
 }
 
 #[tokio::test]
@@ -106,31 +111,31 @@ async fn a_relay_cannot_sleep_while_a_producer_that_will_not_ring_is_open() {
 #[tokio::test]
 async fn one_producer_rings_at_a_time_and_the_relay_knows_of_the_silent_ones() {
     let db = Database::fresh().await;
-    let mut listener = asleep(&db).await;
+    let mut listener = armed_listener(&db).await;
     let (first, second) = (open_producer(&db).await, open_producer(&db).await);
     db.run(ENQUEUE).await;
     first.batch_execute("COMMIT").await.unwrap();
     assert!(!listener.arm().await.unwrap(), "a silent producer is open");
     second.batch_execute("COMMIT").await.unwrap();
     assert!(listener.arm().await.unwrap());
-    assert_eq!(heard(&db, &mut listener).await, [ring("orders", false)]);
+    assert_eq!(rings_so_far(&db, &mut listener).await, [ring("orders", false)]);
 }
 
 #[tokio::test]
-async fn a_savepoint_that_is_rolled_back_takes_its_ring_and_its_locks_with_it() {
+async fn rolling_back_to_a_savepoint_undoes_the_ring_and_its_locks() {
     let db = Database::fresh().await;
-    let mut listener = asleep(&db).await;
+    let mut listener = armed_listener(&db).await;
     let producer = db.connect().await;
     producer.batch_execute(&format!("BEGIN; SAVEPOINT s; {ENQUEUE}; ROLLBACK TO s")).await.unwrap();
     assert!(listener.arm().await.unwrap());
     producer.batch_execute("SELECT outbox.enqueue('mails', 't', '1'); COMMIT").await.unwrap();
-    assert_eq!(heard(&db, &mut listener).await, [ring("mails", false)]);
+    assert_eq!(rings_so_far(&db, &mut listener).await, [ring("mails", false)]);
 }
 
 #[tokio::test]
 async fn a_destination_rings_again_after_a_rollback_and_in_the_next_transaction() {
     let db = Database::fresh().await;
-    let mut listener = asleep(&db).await;
+    let mut listener = armed_listener(&db).await;
     let longer_name = ENQUEUE.replace("orders", "orders2");
     let producer = db.connect().await;
     for _ in 0..2 {
@@ -142,21 +147,21 @@ async fn a_destination_rings_again_after_a_rollback_and_in_the_next_transaction(
         assert_eq!(rings.get::<_, &str>(0).matches("orders").count(), 2, "none is repeated");
         producer.batch_execute("COMMIT").await.unwrap();
         assert_eq!(
-            heard(&db, &mut listener).await,
+            rings_so_far(&db, &mut listener).await,
             [ring("orders2", false), ring("orders", false)]
         );
     }
     db.insert(1_000, "'tenant-' || i % 500", "NULL").await;
-    assert_eq!(heard(&db, &mut listener).await.len(), 500);
+    assert_eq!(rings_so_far(&db, &mut listener).await.len(), 500);
 }
 
 #[tokio::test]
-async fn a_relay_may_doze_until_a_message_is_nearly_due_or_is_brought_forward() {
+async fn a_relay_may_sleep_until_a_message_is_nearly_due_or_is_brought_forward() {
     let db = Database::fresh().await;
     let store = db.store();
     assert_eq!(store.outlook().await.unwrap(), Outlook::Idle);
     db.run("SELECT outbox.enqueue(name, 't', '1', available_at => now() + '1 day') FROM unnest('{a, b, c}'::text[]) AS name").await;
-    let mut listener = asleep(&db).await;
+    let mut listener = armed_listener(&db).await;
     for (change, n_rings, outlook) in [
         ("SELECT outbox.reschedule(2, now() + '2 days')", 0, Outlook::Later),
         ("SELECT outbox.reschedule(2, now() + '2.5 seconds')", 1, Outlook::MayHaveWork),
@@ -166,7 +171,11 @@ async fn a_relay_may_doze_until_a_message_is_nearly_due_or_is_brought_forward() 
     ] {
         assert!(listener.arm().await.unwrap());
         db.run(change).await;
-        assert_eq!(heard(&db, &mut listener).await, vec![Ring::Anything; n_rings], "{change}");
+        assert_eq!(
+            rings_so_far(&db, &mut listener).await,
+            vec![Ring::Anything; n_rings],
+            "{change}"
+        );
         assert_eq!(store.outlook().await.unwrap(), outlook, "{change}");
     }
 }
@@ -174,14 +183,14 @@ async fn a_relay_may_doze_until_a_message_is_nearly_due_or_is_brought_forward() 
 #[tokio::test]
 async fn all_relays_of_an_outbox_hear_a_ring_and_one_takes_over_from_another() {
     let db = Database::fresh().await;
-    let (first, mut second) = (asleep(&db).await, asleep(&db).await);
+    let (first, mut second) = (armed_listener(&db).await, armed_listener(&db).await);
     db.run(ENQUEUE).await;
-    assert_eq!(heard(&db, &mut second).await, [ring("orders", false)]);
+    assert_eq!(rings_so_far(&db, &mut second).await, [ring("orders", false)]);
     first.close().await;
     assert_eq!(second.rings().await.unwrap(), [Ring::Disarmed]);
     assert!(second.arm().await.unwrap());
     db.run(ENQUEUE).await;
-    assert_eq!(heard(&db, &mut second).await, [ring("orders", false)]);
+    assert_eq!(rings_so_far(&db, &mut second).await, [ring("orders", false)]);
 }
 
 #[tokio::test]
@@ -190,18 +199,18 @@ async fn each_outbox_of_a_database_has_its_own_doorbell() {
     let schema = Schema::new("Other-One").unwrap();
     outbox_store::migrate(&mut db.connect().await, &schema).await.unwrap();
     let mut other = store_with(&db.url(), schema, &[]).open_doorbell().await.unwrap().unwrap();
-    let mut listener = asleep(&db).await;
+    let mut listener = armed_listener(&db).await;
     let _producer = open_producer(&db).await;
     assert!(other.arm().await.unwrap());
     db.run(r#"SELECT "Other-One".enqueue('mails', 't', '1')"#).await;
     assert_eq!(other.rings().await.unwrap(), [ring("mails", false)]);
-    assert_eq!(heard(&db, &mut listener).await, []);
+    assert_eq!(rings_so_far(&db, &mut listener).await, []);
 }
 
 #[tokio::test]
 async fn the_applications_own_locks_and_notifications_are_left_alone() {
     let db = Database::fresh().await;
-    let _listener = asleep(&db).await;
+    let _listener = armed_listener(&db).await;
     let (application, mut connection) = db.config().connect(NoTls).await.unwrap();
     let (sender, mut payloads) = mpsc::unbounded_channel();
     tokio::spawn(async move {
@@ -221,7 +230,7 @@ async fn the_applications_own_locks_and_notifications_are_left_alone() {
 #[tokio::test]
 async fn a_listener_learns_that_its_session_has_ended() {
     let db = Database::fresh().await;
-    let mut listener = asleep(&db).await;
+    let mut listener = armed_listener(&db).await;
     db.run(&format!("SELECT pg_terminate_backend(pid) {SLEEPERS}")).await;
     assert!(listener.rings().await.is_err());
 }

@@ -1,4 +1,5 @@
-//! Replay: a file of messages as varied as real ones goes in, and comes out of queues and topics, by the real programs.
+//! End to end with the real CLI: varied messages are enqueued from a file, and arrive at queues and
+//! topics.
 
 use std::collections::{BTreeMap, HashMap};
 use std::process::Output;
@@ -23,23 +24,23 @@ async fn outbox(db: &Database, destinations: &Value, args: &[&str]) -> Output {
     command.output().await.unwrap()
 }
 
-/// The same, for an answer in JSON.
-async fn answer(db: &Database, destinations: &Value, args: &[&str]) -> Value {
+/// Like `outbox`, but expects success and returns the JSON output.
+async fn outbox_json(db: &Database, destinations: &Value, args: &[&str]) -> Value {
     let args = [&["--output", "json"], args].concat();
     let Output { status, stdout, stderr } = outbox(db, destinations, &args).await;
     assert!(status.success(), "{}", String::from_utf8_lossy(&stderr));
     serde_json::from_slice(&stdout).unwrap()
 }
 
-/// Enqueues the messages by a file, and relays them until none is left.
-async fn replay(db: &Database, destinations: &Value, messages: &[NewMessage]) {
+/// Enqueues the messages from a file, and relays them until none is left.
+async fn enqueue_and_relay(db: &Database, destinations: &Value, messages: &[NewMessage]) {
     let file = File::of(messages.iter().map(|message| serde_json::to_string(message).unwrap()));
     let enqueue = ["enqueue", "--file", file.path()];
-    let enqueued = answer(db, destinations, &enqueue).await;
+    let enqueued = outbox_json(db, destinations, &enqueue).await;
     assert_eq!(enqueued["enqueued"], messages.len());
-    // A file whose lines have ids can be enqueued again.
-    answer(db, destinations, &enqueue).await;
-    let report = answer(db, destinations, &["relay", "--until-drained"]).await;
+    // Enqueueing is idempotent, because the lines have message ids.
+    outbox_json(db, destinations, &enqueue).await;
+    let report = outbox_json(db, destinations, &["relay", "--until-drained"]).await;
     assert_eq!(
         (&report["claimed"], &report["dispatched"]),
         (&json!(messages.len()), &report["claimed"])
@@ -57,7 +58,7 @@ fn assert_arrived(messages: &[NewMessage], received: &[Received]) {
     }
 }
 
-/// Within each group they have arrived in the order of the file; each without a group is a group of its own.
+/// Each group has arrived in the file's order. An ungrouped message is its own group.
 fn assert_in_order(messages: &[NewMessage], received: &[Received]) {
     let mut expected: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for message in messages {
@@ -75,12 +76,12 @@ fn assert_in_order(messages: &[NewMessage], received: &[Received]) {
 }
 
 #[tokio::test]
-async fn a_file_of_messages_arrives_at_queues_each_once_byte_for_byte_and_by_group_in_order() {
+async fn messages_from_a_file_reach_queues_once_unchanged_and_in_group_order() {
     let (db, fifo, standard) = tokio::join!(Database::fresh(), Queue::fifo(), Queue::standard());
     let destinations = json!({ "orders": fifo.url(), "archive": standard.url() });
     // The same events go to both, under the same ids.
     let (orders, archive) = (events("orders", 200), events("archive", 200));
-    replay(&db, &destinations, &[orders.clone(), archive.clone()].concat()).await;
+    enqueue_and_relay(&db, &destinations, &[orders.clone(), archive.clone()].concat()).await;
     assert_eq!(db.count("dispatched").await, 400);
 
     let (from_fifo, from_standard) = tokio::join!(fifo.received(200), standard.received(200));
@@ -89,9 +90,10 @@ async fn a_file_of_messages_arrives_at_queues_each_once_byte_for_byte_and_by_gro
     assert_arrived(&archive, &from_standard);
 }
 
-/// A trace header is no attribute and is told by the queue itself; what is no trace is an attribute and nothing else.
+/// SQS returns the trace header separately from the attributes. An invalid `traceparent` is sent
+/// only as an attribute.
 #[tokio::test]
-async fn a_queue_hands_on_the_producers_trace_and_the_message_that_has_none() {
+async fn only_a_valid_traceparent_becomes_the_sqs_trace_header() {
     let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
     let traceparent = |text: &str| NewMessage {
         message_id: Some(Uuid::new_v4()),
@@ -100,7 +102,7 @@ async fn a_queue_hands_on_the_producers_trace_and_the_message_that_has_none() {
     };
     let traced = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
     let messages = [traceparent(traced), traceparent("no trace")];
-    replay(&db, &json!({ "orders": queue.url() }), &messages).await;
+    enqueue_and_relay(&db, &json!({ "orders": queue.url() }), &messages).await;
 
     for received in queue.received(2).await {
         assert_eq!(received.attributes["traceparent"].1, received.body, "it is sent as it is");
@@ -111,7 +113,7 @@ async fn a_queue_hands_on_the_producers_trace_and_the_message_that_has_none() {
 }
 
 #[tokio::test]
-async fn a_bad_line_is_named_by_its_number_and_nothing_of_its_transaction_is_kept() {
+async fn a_bad_line_is_reported_by_number_and_its_transaction_is_rolled_back() {
     let db = Database::fresh().await;
     let destinations = json!({ "orders": "arn:aws:sqs:us-east-1:000000000000:orders" });
     let good = serde_json::to_string(&NewMessage::new("orders", "t", "{}")).unwrap();
@@ -130,10 +132,10 @@ async fn a_bad_line_is_named_by_its_number_and_nothing_of_its_transaction_is_kep
         let file = File::of(lines);
         let Output { status, stderr, .. } =
             outbox(&db, &destinations, &["enqueue", "--file", file.path()]).await;
-        let said = String::from_utf8(stderr).unwrap();
-        assert_eq!(status.code(), Some(1), "{said}");
-        assert!(said.contains("line 1203") && said.contains(named), "{said}");
-        assert!(said.contains("--from-line 1001"), "{said}");
+        let stderr = String::from_utf8(stderr).unwrap();
+        assert_eq!(status.code(), Some(1), "{stderr}");
+        assert!(stderr.contains("line 1203") && stderr.contains(named), "{stderr}");
+        assert!(stderr.contains("--from-line 1001"), "{stderr}");
         assert_eq!(db.count("pending").await, 1_000);
     }
 }
@@ -169,7 +171,7 @@ async fn a_topic_delivers_the_messages_as_they_are_with_their_attributes() {
     topic.deliver_to(&queue).await;
     let (message, attributes) = with_attributes();
     let messages = [events("events", 30), vec![message.clone()]].concat();
-    replay(&db, &json!({ "events": topic.arn() }), &messages).await;
+    enqueue_and_relay(&db, &json!({ "events": topic.arn() }), &messages).await;
 
     let received = queue.received(31).await;
     assert_arrived(&messages, &received);
@@ -178,12 +180,12 @@ async fn a_topic_delivers_the_messages_as_they_are_with_their_attributes() {
 }
 
 #[tokio::test]
-async fn a_fifo_topic_delivers_by_group_in_order_with_the_ids_of_the_messages() {
+async fn a_fifo_topic_delivers_in_group_order_with_the_message_ids() {
     let (db, topic, queue) = tokio::join!(Database::fresh(), Topic::fifo(), Queue::fifo());
     topic.deliver_to(&queue).await;
     let (message, attributes) = with_attributes();
     let messages = [events("events", 30), vec![message.clone()]].concat();
-    replay(&db, &json!({ "events": topic.arn() }), &messages).await;
+    enqueue_and_relay(&db, &json!({ "events": topic.arn() }), &messages).await;
 
     let received = queue.received(31).await;
     assert_arrived(&messages, &received);

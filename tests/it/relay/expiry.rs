@@ -1,4 +1,4 @@
-//! A destination's `max_age`: which messages expire, and what goes on without them.
+//! A destination's `max_age`: which messages expire, and how that affects groups and breakers.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use tokio_util::sync::CancellationToken;
 const HOUR: u32 = 3_600;
 const EXPIRED: &str = "not sent within the destination's max_age of 36000 s";
 
-/// A relay with the rights of `outbox_relay`. Messages to `orders` live for ten hours, and those to `other` for ever.
+/// A relay with the privileges of `outbox_relay`. Messages to `orders` expire after ten hours, and
+/// those to `other` never do.
 struct Scene {
     db: Database,
     endpoint: Endpoint,
@@ -39,7 +40,7 @@ impl Scene {
         self.relay.run_for(Duration::ZERO, None, &CancellationToken::new()).await.unwrap()
     }
 
-    /// Each message's reason of death, or else its status.
+    /// Each message's `dead_reason`, or else its status.
     async fn states(&self) -> Vec<String> {
         self.db
             .value(
@@ -61,7 +62,7 @@ impl Scene {
 }
 
 #[tokio::test]
-async fn an_expired_message_is_dead_and_its_group_goes_on_although_it_is_set_to_hold() {
+async fn an_expired_message_is_dead_but_never_holds_its_group() {
     let scene = Scene::new().await;
     scene.db.insert(2, "'orders'", "CASE i WHEN 1 THEN 'g' END").await;
     scene.db.insert(1, "'other'", "NULL").await;
@@ -79,7 +80,7 @@ async fn an_expired_message_is_dead_and_its_group_goes_on_although_it_is_set_to_
 }
 
 #[tokio::test]
-async fn a_scheduled_message_ages_from_its_time_and_those_behind_it_from_their_own() {
+async fn each_message_of_a_group_ages_from_its_own_due_time() {
     let scene = Scene::new().await;
     scene.db.insert(3, "'orders'", "CASE WHEN i < 3 THEN 'g' END").await;
     scene
@@ -112,7 +113,7 @@ async fn messages_expire_behind_a_pause_an_open_breaker_and_a_held_group() {
 }
 
 #[tokio::test]
-async fn a_retry_keeps_the_age_and_its_group_goes_on_when_it_expires() {
+async fn a_retry_keeps_the_age_and_its_group_continues_when_it_expires() {
     let scene = Scene::new().await;
     scene.db.insert(1, "'orders'", "'g'").await;
     scene.db.time_passes(8 * HOUR).await;
@@ -148,9 +149,10 @@ async fn a_redrive_restarts_the_age_even_if_it_leaves_the_old_time_in_the_row() 
 }
 
 #[tokio::test]
-async fn an_expired_message_neither_closes_a_breaker_nor_uses_up_its_probe() {
+async fn an_expired_message_neither_closes_a_breaker_nor_uses_up_its_trial() {
     let scene = Scene::new().await;
-    // The sweep goes by the first failure, so the probe's claim finds this one.
+    // The scan for expired messages goes by the first failure and misses this one, so the trial
+    // claims it.
     scene.db.pending(1).await;
     scene
         .db
@@ -161,15 +163,15 @@ async fn an_expired_message_neither_closes_a_breaker_nor_uses_up_its_probe() {
         .await;
     let report = scene.run().await;
     assert_eq!((report.counts.claimed, report.expired, scene.endpoint.calls()), (1, 1, 0));
-    let may_probe = "SELECT probe_at <= now() AND failed_probes = 0 FROM outbox.destination WHERE name = 'orders'";
-    assert!(scene.db.value::<bool>(may_probe).await);
+    let is_trial_due = "SELECT probe_at <= now() AND failed_probes = 0 FROM outbox.destination WHERE name = 'orders'";
+    assert!(scene.db.value::<bool>(is_trial_due).await);
 
     scene.db.pending(1).await;
     assert_eq!(scene.run().await.counts.dispatched, 1);
 }
 
 #[tokio::test]
-async fn a_message_expires_only_after_another_relay_has_lost_it_and_then_says_so() {
+async fn a_leased_message_expires_only_after_its_lease_and_is_reported_as_possibly_sent() {
     let scene = Scene::new().await;
     scene.db.pending(1).await;
     scene.db.time_passes(11 * HOUR).await;

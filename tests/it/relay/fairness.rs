@@ -35,7 +35,7 @@ async fn an_older_backlog_starves_neither_other_destinations_nor_its_own_groups(
     let policy = RunPolicy { batch_size: 30, concurrency: 1, ..RunPolicy::default() };
     drain(&db, &endpoint, 10, policy).await;
     let last = endpoint.bodies().iter().rposition(|body| body != "backlog").unwrap();
-    assert!(last < 150, "the last of the 95 others had place {last}");
+    assert!(last < 150, "the last of the 95 others was at position {last}");
 }
 
 #[tokio::test]
@@ -82,7 +82,7 @@ async fn a_quiet_group_is_sent_while_busy_groups_wait_for_their_answers() {
 }
 
 #[tokio::test]
-async fn suspects_of_many_destinations_share_one_claim() {
+async fn suspected_poison_messages_of_many_destinations_share_one_claim() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     db.insert(40, "'d' || i % 40", "NULL").await;
     db.run("UPDATE outbox.message SET lost_claims = 2, attempts = 2").await;
@@ -91,9 +91,10 @@ async fn suspects_of_many_destinations_share_one_claim() {
     assert_eq!((db.count("dispatched").await, db.value::<i64>(claims).await), (40, 1));
 }
 
-/// The first poll is due after six seconds, and suspects are checked every five.
+/// The first poll is due after six seconds, and the check for suspected poison messages runs every
+/// five.
 #[tokio::test]
-async fn checks_for_suspects_do_not_put_off_a_slow_poll() {
+async fn checks_for_poison_messages_do_not_postpone_a_slow_poll() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     db.insert(1, "'d0'", "NULL").await;
     crate::relay::claim::claim(&db.store(), &[crate::relay::claim::quota("d0", 1)]).await;

@@ -1,7 +1,7 @@
-//! The kill matrix: the relay is killed between any two of its steps, once before the server has heard of a step and once
-//! before the relay has heard of the answer.
+//! Kills the relay twice at each step of a run: before the request reaches the server, and before
+//! the response reaches the relay.
 //!
-//! The steps are those that a run of the real function takes through two proxies; nothing in the function helps.
+//! Proxies record and intercept the steps of the real function, which has no test hooks.
 
 use std::collections::BTreeMap;
 
@@ -20,37 +20,39 @@ use crate::function::{MINUTE, set_up};
 const STEPS: &str = "connect check_version due groups claim claim_groups isolate probe record_place put_body publish \
                      mark_dispatched mark_retry mark_dead release requests_failed recovered record_run";
 
-/// Messages of a run: each makes one request and one transaction of marks, so that the steps are the same each time.
+/// The messages of a run. Each load needs one request and one mark transaction, so its steps are
+/// reproducible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Load {
-    /// Three, the last of which the endpoint refuses for good.
+    /// Three messages. The endpoint rejects the last one permanently.
     WithoutGroup,
-    /// One of one group, and two of another, the first of which fails once.
+    /// A group of one message, and a group of two whose first fails once.
     InGroups,
-    /// One whose last claims were lost, so that it is announced and sent alone.
+    /// A suspected poison message. The relay records its attempt and sends it alone.
     Suspect,
-    /// One, at a destination that does not work for now.
-    ToNobody,
-    /// One, which is to show whether its destination works again.
-    Probe,
-    /// One whose body goes to S3.
+    /// One message for a destination that is temporarily down.
+    Outage,
+    /// One message for the trial request of an open breaker.
+    Trial,
+    /// One message whose body goes to S3.
     Large,
 }
 
-/// What is killed at each of its steps, and what only at those that no earlier one has.
-const WHOLE: [Load; 2] = [Load::WithoutGroup, Load::InGroups];
-const FOR_MORE_STEPS: [Load; 4] = [Load::Suspect, Load::ToNobody, Load::Probe, Load::Large];
+/// These loads are killed at every step. The others are killed only at steps that no earlier load
+/// has.
+const KILL_AT_ALL_STEPS: [Load; 2] = [Load::WithoutGroup, Load::InGroups];
+const KILL_AT_NEW_STEPS: [Load; 4] = [Load::Suspect, Load::Outage, Load::Trial, Load::Large];
 
 impl Load {
     fn n_messages(self) -> i64 {
-        if WHOLE.contains(&self) { 3 } else { 1 }
+        if KILL_AT_ALL_STEPS.contains(&self) { 3 } else { 1 }
     }
 
-    /// What is in the database beside the messages.
+    /// SQL to run after the messages are inserted.
     fn preparation(self) -> &'static str {
         match self {
             Self::Suspect => "UPDATE outbox.message SET lost_claims = 5, attempts = 5",
-            Self::Probe => {
+            Self::Trial => {
                 "INSERT INTO outbox.destination (name, failed_requests, breaker_opened_at, probe_at)
                  VALUES ('orders', 3, now() - interval '1 minute', now())"
             }
@@ -61,7 +63,7 @@ impl Load {
 
 /// Where a run is killed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Moment {
+struct KillPoint {
     load: Load,
     step: String,
     side: Side,
@@ -69,7 +71,7 @@ struct Moment {
 
 /// What the table and the endpoint hold.
 #[derive(Debug, PartialEq, Eq)]
-struct Standing {
+struct State {
     statuses: BTreeMap<String, i64>,
     accepted: usize,
 }
@@ -120,28 +122,29 @@ impl Scene {
             ("OUTBOX_DESTINATIONS", json!({ "orders": destination }).to_string()),
             ("AWS_ENDPOINT_URL", format!("http://127.0.0.1:{}", self.to_endpoint.port)),
             ("AWS_ENDPOINT_URL_S3", format!("http://127.0.0.1:{}", self.to_s3.port)),
-            // One request after the other, so that each run takes the same steps; and no retry within it.
+            // One request at a time and no retries, so that each run takes the same steps.
             ("OUTBOX_CONCURRENCY", "1".to_owned()),
             ("OUTBOX_BACKOFF_BASE_MS", "3600000".to_owned()),
             ("OUTBOX_BACKOFF_MAX_MS", "3600000".to_owned()),
         ]);
         if self.load == Load::Suspect {
-            // Only a last attempt is announced. The relay that takes over allows more, and so sends the message.
+            // Only a last attempt is recorded in advance. The relay that takes over allows more
+            // attempts, so it sends the message.
             command.env("OUTBOX_MAX_ATTEMPTS", "6");
         }
         Function::start(command).await
     }
 
-    async fn standing(&self) -> Standing {
-        Standing { statuses: self.db.statuses().await, accepted: self.endpoint.accepted().len() }
+    async fn state(&self) -> State {
+        State { statuses: self.db.statuses().await, accepted: self.endpoint.accepted().len() }
     }
 
-    /// Waits until the server has done what it was sent.
-    async fn server_is_through(&self) {
+    /// Waits until the server has finished all statements.
+    async fn wait_for_idle_server(&self) {
         let busy = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()
                     AND backend_type = 'client backend' AND pid <> pg_backend_pid() AND state <> 'idle'";
-        let through = async || (self.db.value::<i64>(busy).await == 0).then_some(());
-        eventually("the server to be through", through).await;
+        let is_idle = async || (self.db.value::<i64>(busy).await == 0).then_some(());
+        eventually("the server to be idle", is_idle).await;
     }
 }
 
@@ -149,7 +152,7 @@ impl Scene {
 const TRIES: usize = 3;
 
 fn answer(load: Load, request: &Request) -> Answer {
-    if load == Load::ToNobody && request.number <= TRIES {
+    if load == Load::Outage && request.number <= TRIES {
         return Answer::error(500, "InternalFailure", "for now");
     }
     let code = |body: &str| match (load, body) {
@@ -164,7 +167,7 @@ fn answer(load: Load, request: &Request) -> Answer {
     Answer::Fail(failing.collect())
 }
 
-/// The steps that a run takes when nobody kills it, the first of each name.
+/// The distinct steps of an uninterrupted run, in order.
 async fn steps_of(load: Load) -> Vec<String> {
     let scene = Scene::set(load).await;
     scene.to_database.record();
@@ -175,7 +178,7 @@ async fn steps_of(load: Load) -> Vec<String> {
     let steps = scene.to_database.steps();
     let mut requests = scene.to_s3.steps();
     requests.append(&mut scene.to_endpoint.steps());
-    let n_requests = if load == Load::ToNobody { TRIES } else { 1 };
+    let n_requests = if load == Load::Outage { TRIES } else { 1 };
     let n_published = requests.iter().filter(|step| *step == "publish").count();
     assert_eq!(n_published, n_requests, "{load:?}: {requests:?}");
     let first_mark = steps.iter().position(|step| step.starts_with("mark_")).unwrap();
@@ -189,45 +192,47 @@ async fn steps_of(load: Load) -> Vec<String> {
     names
 }
 
-async fn moments() -> Vec<Moment> {
-    let mut moments: Vec<Moment> = Vec::new();
-    for load in WHOLE.into_iter().chain(FOR_MORE_STEPS) {
-        let is_known =
-            |step: &String| !WHOLE.contains(&load) && moments.iter().any(|it| it.step == *step);
+async fn kill_points() -> Vec<KillPoint> {
+    let mut kill_points: Vec<KillPoint> = Vec::new();
+    for load in KILL_AT_ALL_STEPS.into_iter().chain(KILL_AT_NEW_STEPS) {
+        let is_known = |step: &String| {
+            !KILL_AT_ALL_STEPS.contains(&load) && kill_points.iter().any(|it| it.step == *step)
+        };
         let steps = steps_of(load).await.into_iter().filter(|step| !is_known(step));
         let both = |step: String| {
-            [Side::Request, Side::Answer].map(|side| Moment { load, step: step.clone(), side })
+            [Side::Request, Side::Answer].map(|side| KillPoint { load, step: step.clone(), side })
         };
-        let more: Vec<Moment> = steps.flat_map(both).collect();
+        let more: Vec<KillPoint> = steps.flat_map(both).collect();
         assert!(!more.is_empty(), "{load:?} has no step of its own");
-        moments.extend(more);
+        kill_points.extend(more);
     }
-    moments
+    kill_points
 }
 
-const PROBES_ARE_DUE: &str =
+const MAKE_TRIALS_DUE: &str =
     "UPDATE outbox.destination SET probe_at = now() WHERE breaker_opened_at IS NOT NULL";
 
-/// Kills a run there. Returns what there was then, and in the end, after the lease and another run.
-async fn kill_at(moment: Moment) -> (Standing, Standing) {
-    let scene = Scene::set(moment.load).await;
-    let proxy = match &*moment.step {
+/// Kills a run at this point. Returns the state right after the kill, and after another relay has
+/// sent the rest.
+async fn kill_at(point: KillPoint) -> (State, State) {
+    let scene = Scene::set(point.load).await;
+    let proxy = match &*point.step {
         "publish" => &scene.to_endpoint,
         "put_body" => &scene.to_s3,
         _ => &scene.to_database,
     };
-    let trap = proxy.trap(&moment.step, 1, moment.side);
+    let trap = proxy.trap(&point.step, 1, point.side);
     let function = scene.function().await;
     let event = json!({});
     tokio::select! {
-        answer = function.invoke(&event, MINUTE) => panic!("never came to {moment:?}: {answer:?}"),
+        answer = function.invoke(&event, MINUTE) => panic!("never came to {point:?}: {answer:?}"),
         () = trap.sprung() => {}
     }
-    scene.server_is_through().await;
+    scene.wait_for_idle_server().await;
     function.process.kill().await;
     trap.cut();
     scene.db.sessions_end().await;
-    let then = scene.standing().await;
+    let then = scene.state().await;
 
     let to = destinations([queue_at("orders", &scene.endpoint.queue_url("orders.fifo"))]);
     let policy = RunPolicy { concurrency: 1, ..RunPolicy::default() };
@@ -235,42 +240,44 @@ async fn kill_at(moment: Moment) -> (Standing, Standing) {
     let finish = async || {
         scene.db.expire_leases().await;
         scene.db.everything_is_due().await;
-        scene.db.run(PROBES_ARE_DUE).await;
+        scene.db.run(MAKE_TRIALS_DUE).await;
         other.run(None, &CancellationToken::new()).await.unwrap();
-        (scene.db.statuses().await == in_the_end(scene.load)).then_some(())
+        (scene.db.statuses().await == final_statuses(scene.load)).then_some(())
     };
     eventually("the rest to be sent", finish).await;
     let bodies = scene.endpoint.bodies();
     let place = |n: i64| bodies.iter().position(|body| *body == format!("{{\"n\": {n}}}"));
     match scene.load {
-        Load::WithoutGroup => assert_eq!(place(3), None, "{moment:?}: what is refused is accepted"),
-        Load::InGroups => assert!(place(2) < place(3), "{moment:?}: went out as {bodies:?}"),
+        Load::WithoutGroup => {
+            assert_eq!(place(3), None, "{point:?}: the rejected message was accepted")
+        }
+        Load::InGroups => assert!(place(2) < place(3), "{point:?}: went out as {bodies:?}"),
         _ => {}
     }
-    (then, scene.standing().await)
+    (then, scene.state().await)
 }
 
-fn in_the_end(load: Load) -> BTreeMap<String, i64> {
+fn final_statuses(load: Load) -> BTreeMap<String, i64> {
     let n_dead = i64::from(load == Load::WithoutGroup);
     let statuses = [("dead", n_dead), ("dispatched", load.n_messages() - n_dead)].into_iter();
     statuses.filter(|(_, n)| *n > 0).map(|(status, n)| (status.to_owned(), n)).collect()
 }
 
-/// Case L02.
-// A database that is dropped keeps its thread for a moment: others' proxies must not wait for it, nor the other kills, which are tasks.
+// Dropping a database briefly blocks its thread. Several threads keep the other kills and their
+// proxies running.
 #[tokio::test(flavor = "multi_thread", worker_threads = 8)]
 async fn a_relay_killed_at_any_step_loses_nothing_and_sends_twice_only_what_it_had_not_marked() {
-    let moments = moments().await;
+    let kill_points = kill_points().await;
     for step in STEPS.split(' ') {
-        assert!(moments.iter().any(|moment| moment.step == step), "no run reached {step}");
+        assert!(kill_points.iter().any(|point| point.step == step), "no run reached {step}");
     }
-    let kills = stream::iter(&moments).map(|moment| tokio::spawn(kill_at(moment.clone())));
+    let kills = stream::iter(&kill_points).map(|point| tokio::spawn(kill_at(point.clone())));
     let killed = kills.buffered(2).map(Result::unwrap).collect::<Vec<_>>().await;
-    for (moment, (then, end)) in moments.iter().zip(&killed) {
-        // Only what was accepted and not marked goes out again.
+    for (point, (then, end)) in kill_points.iter().zip(&killed) {
+        // Only messages that were accepted but not marked are resent.
         let dispatched = then.statuses.get("dispatched").copied().unwrap_or(0);
         let unmarked = then.accepted - usize::try_from(dispatched).unwrap();
         let copies = end.accepted - usize::try_from(end.statuses["dispatched"]).unwrap();
-        assert_eq!(copies, unmarked, "{moment:?}: {then:?}, {end:?}");
+        assert_eq!(copies, unmarked, "{point:?}: {then:?}, {end:?}");
     }
 }

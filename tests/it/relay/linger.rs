@@ -1,4 +1,4 @@
-//! A drained run that lingers: what comes meanwhile is sent, what does not costs little, and it ends in time.
+//! A lingering run sends new messages, and polls cheaply while there are none.
 
 use std::time::Duration;
 
@@ -20,9 +20,9 @@ fn lingering(db: &Database, endpoint: &Endpoint, linger: Duration) -> Relay<AwsP
     relay(db, &endpoint.sdk_config(), to, policy)
 }
 
-/// Each message is enqueued when the one before is through: none waits for the end of the run.
+/// Each message is enqueued after the previous one is sent, so none can wait for the run's end.
 #[tokio::test]
-async fn what_is_committed_while_a_run_lingers_is_sent_by_it() {
+async fn a_lingering_run_sends_newly_committed_messages() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = lingering(&db, &endpoint, HOUR);
@@ -39,10 +39,11 @@ async fn what_is_committed_while_a_run_lingers_is_sent_by_it() {
     assert_eq!(report.unwrap().dispatched, 4);
 }
 
-/// A run, and how many transactions the server counts meanwhile.
-async fn counted(db: &Database, relay: Relay<AwsPublisher>) -> (RunReport, i64) {
+/// Runs the relay. Returns its report and the number of transactions that the server counted.
+async fn run_counting_transactions(db: &Database, relay: Relay<AwsPublisher>) -> (RunReport, i64) {
     let count = "SELECT xact_commit FROM pg_stat_database WHERE datname = current_database()";
-    // A session tells its count when it reports, or ends. The test's own asks a few times, too.
+    // A session publishes its statistics with a delay, or when it ends. The count includes this
+    // test's own queries.
     let before: i64 = db.value(count).await;
     let report = relay.run(None, &CancellationToken::new()).await.unwrap();
     drop(relay);
@@ -50,43 +51,44 @@ async fn counted(db: &Database, relay: Relay<AwsPublisher>) -> (RunReport, i64) 
     (report, db.value::<i64>(count).await - before)
 }
 
-/// A few looks, a few claims and a mark for each: nothing goes from destination to destination.
+/// Scans, claims and marks each cover many destinations. No query runs once per destination.
 #[tokio::test]
 async fn two_hundred_destinations_cost_no_more_transactions_than_a_few() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.insert(1_000, "'d' || i % 200", "NULL").await;
     let to = destinations((0..200).map(|i| queue_at(&format!("d{i}"), &endpoint.queue_url("q"))));
-    // Polls while the last requests are on their way would measure how slow this machine is.
+    // Poll rarely, or the count would depend on the machine's speed.
     let policy = RunPolicy { poll: Duration::from_secs(80), ..RunPolicy::default() };
     let (report, n_transactions) =
-        counted(&db, relay(&db, &endpoint.sdk_config(), to, policy)).await;
+        run_counting_transactions(&db, relay(&db, &endpoint.sdk_config(), to, policy)).await;
     assert_eq!((report.dispatched, report.drained), (1_000, true));
-    // Some for the run itself, its claims and this test's own questions; a mark for each of two claims at work four times a
-    // second, and a look each second.
+    // Allow 25 for the run's setup, its claims and this test's queries. Each second adds one scan,
+    // and four marks for each of two active claims.
     let most = 25 + i64::try_from(9 * report.duration_ms / 1_000).unwrap();
     assert!(n_transactions <= most, "{n_transactions} transactions, at most {most}");
 }
 
-/// Idle polls, counted by the server: each is a transaction. Twenty messages wait in vain meanwhile.
+/// Each poll is a transaction that the server counts. The twenty messages are not due.
 #[tokio::test]
-async fn a_run_that_lingers_in_vain_polls_at_its_pace_and_makes_no_request() {
+async fn an_idle_lingering_run_polls_at_its_interval_and_sends_nothing() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.insert(20, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i END").await;
     db.run("UPDATE outbox.message SET available_at = now() + interval '1 hour'").await;
-    let (report, n_transactions) = counted(&db, lingering(&db, &endpoint, LINGER)).await;
+    let (report, n_transactions) =
+        run_counting_transactions(&db, lingering(&db, &endpoint, LINGER)).await;
     assert_eq!((report.claimed, report.drained, endpoint.calls()), (0, true, 0));
     let took = Duration::from_millis(report.duration_ms);
-    assert!(took + Duration::from_millis(200) >= LINGER, "it left after {took:?}");
-    // A poll each 200 ms, after some that are quicker; with groups it may ask twice and a third time.
+    assert!(took + Duration::from_millis(200) >= LINGER, "the run ended after {took:?}");
+    // One poll per 200 ms, after a few quicker ones. With groups, a poll may take three queries.
     let most = 3 * i64::try_from(LINGER.as_millis() / 200 + 4).unwrap();
     assert!((10..=most).contains(&n_transactions), "{n_transactions} transactions, at most {most}");
 }
 
-/// As a fail-over does, in the middle of it.
+/// A failover has this effect.
 #[tokio::test]
-async fn a_database_that_ends_all_sessions_does_not_end_a_run_that_lingers() {
+async fn a_lingering_run_survives_losing_all_its_sessions() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = lingering(&db, &endpoint, HOUR);
@@ -108,9 +110,9 @@ async fn a_database_that_ends_all_sessions_does_not_end_a_run_that_lingers() {
     assert_eq!((report.unwrap().dispatched, endpoint.calls()), (4, 4));
 }
 
-/// A person or a job holds a row whose mark is due: the run polls on beside it.
+/// Another session locks a row that the relay needs to mark. The run must keep polling.
 #[tokio::test]
-async fn a_row_that_somebody_holds_keeps_no_later_message_waiting() {
+async fn a_locked_row_does_not_delay_later_messages() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let gate = Gate::closed();

@@ -1,4 +1,4 @@
-//! Mark: only for the claim that holds the row.
+//! Marks record each message's outcome. Only the claim that holds a row can mark it.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ async fn each_message_is_marked_by_its_own_outcome() {
     let store = db.store();
     let ids = db.pending(4).await;
     let claim = claim(&store).await;
-    // Given in another order than the ids, as answers arrive.
+    // Not in id order, because responses arrive in any order.
     let marks = marks([
         (ids[3], Mark::Released),
         (ids[1], retry(Duration::from_mins(1), false)),
@@ -60,7 +60,7 @@ async fn each_message_is_marked_by_its_own_outcome() {
     );
 }
 
-/// Case R01: A stalls past its lease, B has the rows, A's success arrives late.
+/// Claim A stalls past its lease, B claims the rows, and then A's marks arrive.
 #[tokio::test]
 async fn a_claim_that_lost_its_lease_can_change_no_row() {
     let db = Database::fresh().await;
@@ -82,7 +82,7 @@ async fn a_claim_that_lost_its_lease_can_change_no_row() {
         store.mark(b.token, &marks([(ids[0], retry(Duration::ZERO, false))])).await.unwrap();
     assert_eq!(tally.retried, 1);
     let tally = store.mark(a.token, &marks([(ids[0], dispatched())])).await.unwrap();
-    assert_eq!(tally.fenced, 1, "also after B has let go of it");
+    assert_eq!(tally.fenced, 1, "even after B's lease has ended");
 }
 
 #[tokio::test]
@@ -96,7 +96,8 @@ async fn a_mark_is_valid_after_the_lease_as_long_as_nobody_else_claimed() {
     assert_eq!(tally.dispatched, 1);
 }
 
-/// The answer to a mark was lost and it is made again: nothing is counted as fenced, and no attempt is given back twice.
+/// A mark is retried if its response was lost. It must not count as fenced, or refund an attempt
+/// twice.
 #[tokio::test]
 async fn a_repeated_mark_counts_the_same_and_changes_nothing() {
     let db = Database::fresh().await;
@@ -115,9 +116,8 @@ async fn a_repeated_mark_counts_the_same_and_changes_nothing() {
     assert_eq!(db.value::<String>(everything).await, before);
 }
 
-/// Case P28: no wait is too long to be written, though it may be written shorter.
 #[tokio::test]
-async fn the_longest_wait_is_written_and_lies_years_ahead() {
+async fn a_huge_retry_delay_is_capped_instead_of_overflowing() {
     let db = Database::fresh().await;
     let store = db.store();
     let ids = db.pending(2).await;
@@ -133,7 +133,7 @@ async fn the_longest_wait_is_written_and_lies_years_ahead() {
 }
 
 #[tokio::test]
-async fn a_released_message_is_claimable_at_once_with_its_attempt_given_back() {
+async fn a_released_message_is_claimable_at_once_and_its_attempt_does_not_count() {
     let db = Database::fresh().await;
     let store = db.store();
     let ids = db.pending(1).await;
@@ -143,9 +143,8 @@ async fn a_released_message_is_claimable_at_once_with_its_attempt_given_back() {
     assert_eq!(second.messages[0].attempts, 1);
 }
 
-/// Case P14: marks that overlap lock rows in one order, whatever order they were given in. A third session holds the row
-/// in the middle: the first mark has locked those before it, and waits. If the second one began at its own end, each
-/// would then hold what the other needs.
+/// A third session locks the middle row, so the first mark waits with the earlier rows locked. If
+/// the second mark started from the other end, the two would deadlock.
 #[tokio::test]
 async fn marks_lock_rows_in_order_of_their_ids() {
     let db = Database::fresh().await;
@@ -154,7 +153,7 @@ async fn marks_lock_rows_in_order_of_their_ids() {
     let claim = claim(&store).await;
     let forward = marks(ids.iter().map(|&id| (id, dispatched())));
     let backward = marks(ids.iter().rev().map(|&id| (id, dispatched())));
-    // Connected beforehand: nobody waits for a lock for longer than two seconds.
+    // Open both connections first, because the lock timeout is only two seconds.
     let (one, other) = tokio::join!(store.due(), store.due());
     one.and(other).unwrap();
     let mut third = db.connect().await;
@@ -174,7 +173,7 @@ async fn marks_lock_rows_in_order_of_their_ids() {
 
 /// Otherwise the next claim could make the message dead for an attempt that was never made.
 #[tokio::test]
-async fn a_released_message_does_not_count_as_sent_alone_even_if_the_note_comes_late() {
+async fn a_released_message_does_not_count_as_sent_alone_even_if_isolate_arrives_late() {
     let db = Database::fresh().await;
     let store = db.store();
     let id = db.pending(1).await[0];

@@ -1,5 +1,5 @@
-//! The model of `tests/model` beside a real database: whatever history it goes through, the store's claims and marks do the same. So
-//! what the model shows to hold is said of these statements.
+//! Runs random histories of `tests/model` against a real database. The store must match the model
+//! after each step, so that the model checker's results apply to the real SQL.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -42,13 +42,13 @@ const OUTBOXES: [Outbox; 8] = [
     Outbox { faults: AGING, ..Outbox::of(&[A, ALONE, A]) },
 ];
 
-/// A model and a database that are to be in the same state.
+/// A model and a database that must stay in the same state.
 struct Pair<'a> {
     outbox: Outbox,
     world: World,
     db: &'a Database,
     store: &'a Store,
-    /// Of each relay its last claim's.
+    /// The token of each relay's last claim.
     tokens: HashMap<usize, ClaimToken>,
 }
 
@@ -60,7 +60,7 @@ fn group_name(message: Message) -> Option<String> {
     message.group.map(|group| format!("g{group}"))
 }
 
-/// Each message without a group has a destination of its own, so that a claim can ask for any of them and no other.
+/// Each ungrouped message has its own destination, so that a claim can select exactly that message.
 fn destination(place: usize, message: Message) -> String {
     message.group.map_or_else(|| format!("alone {place}"), |_| "orders".to_owned())
 }
@@ -71,7 +71,7 @@ impl Pair<'_> {
         match step {
             Step::Commit(place) => self.insert(place).await,
             Step::Claim(relay, mask) => self.claim(relay, mask).await,
-            Step::Mark(relay) | Step::MarkUntold(relay) => self.mark(relay).await,
+            Step::Mark(relay) | Step::MarkUnconfirmed(relay) => self.mark(relay).await,
             Step::Stall(_) | Step::Expire(_) => self.expire(&next).await,
             Step::Due(place) => self.set(place, "available_at = now() - interval '1 second'").await,
             Step::Redrive(place) => {
@@ -79,20 +79,22 @@ impl Pair<'_> {
                 self.store.redrive(&redrive(selection)).await.unwrap();
             }
             Step::Age(place) => self.age(place).await,
-            // A token that no claim has reaches the same rows as a sweep.
-            Step::Sweep(place) => self.check_ages(ClaimToken::new(Uuid::nil()), &[place]).await,
+            // An unused token reaches the same rows as the scan for expired messages.
+            Step::ExpiryScan(place) => {
+                self.check_ages(ClaimToken::new(Uuid::nil()), &[place]).await
+            }
             Step::CheckAges(relay) => {
                 self.check_ages(self.tokens[&relay], &self.world.too_old_at_claim(relay)).await;
             }
-            // Of these the database learns nothing.
+            // These steps don't touch the database.
             Step::RollBack(_)
             | Step::Send(..)
             | Step::Accept(..)
-            | Step::RefuseForGood(..)
+            | Step::RefusePermanently(..)
             | Step::RefuseEntry(..)
             | Step::RefuseRequest(..)
             | Step::TimeOut(..)
-            | Step::TakeLate(_)
+            | Step::AcceptLate(_)
             | Step::End(_)
             | Step::Crash(_) => {}
         }
@@ -114,7 +116,7 @@ impl Pair<'_> {
         self.db.run(&format!("UPDATE outbox.message SET {what} WHERE id = {id}")).await;
     }
 
-    /// Moves back the times that its age counts from, and keeps the time of a retry.
+    /// Makes the message two days older, without changing when its retry is due.
     async fn age(&self, place: usize) {
         let times = "created_at = created_at - interval '2 days',
                      first_due_at = first_due_at - interval '2 days',
@@ -141,7 +143,8 @@ impl Pair<'_> {
         }
     }
 
-    /// Asks for as many of each group as the model takes, and for as many as there may be where it takes all that it can.
+    /// Claims as many messages of each group as the model does. If the model takes all that it can,
+    /// this requests a full batch.
     async fn claim(&mut self, relay: usize, mask: u8) {
         let messages = self.outbox.messages;
         let steps = self.outbox.steps(&self.world);
@@ -193,7 +196,7 @@ impl Pair<'_> {
         (claim.token, ids(&claim.messages))
     }
 
-    /// With waits that are longer than the test.
+    /// Writes the model's marks, with retry delays that outlast the test.
     async fn mark(&self, relay: usize) {
         let mut marks = Marks::default();
         for (place, mut mark) in self.outbox.marks(&self.world, relay) {
@@ -223,7 +226,7 @@ impl Pair<'_> {
     }
 }
 
-/// The row, as the model tells it.
+/// Reads a row as a state of the model.
 async fn seen(db: &Database, id: i64) -> Seen {
     let sql = "SELECT attempts, coalesce(locked_until > now(), false) AS is_leased,
                       coalesce(available_at > now(), false) AS waits, dispatched_at IS NOT NULL AS is_dispatched,
@@ -260,5 +263,5 @@ async fn the_store_does_what_the_model_does_in_any_history() {
         }
         n_steps += history.len();
     }
-    assert!(n_steps > 20 * usize::try_from(N_HISTORIES).unwrap(), "{n_steps} steps are few");
+    assert!(n_steps > 20 * usize::try_from(N_HISTORIES).unwrap(), "only {n_steps} steps");
 }

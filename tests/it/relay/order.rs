@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use crate::relay::claim::{TERMS, claim, claim_of, ids, quota};
 
 mod interleavings;
-mod many;
+mod many_groups;
 mod reference;
 
 const RETRY: Mark = Mark::Retry {
@@ -49,10 +49,10 @@ async fn a_group_waits_behind_its_retrying_head_and_no_other_does() {
 
     db.everything_is_due().await;
     let retried = ids(&claim(&store, &[quota("orders", 9)]).await);
-    assert_eq!(retried, group, "the head's time has come, and so has that of all behind it");
+    assert_eq!(retried, group, "the whole group is claimable once its head is due");
 }
 
-/// A long blocked group stands at the head of the queue; what is behind it is found all the same.
+/// The blocked group has the lowest ids. Later messages must still be found.
 #[tokio::test]
 async fn a_long_blocked_group_does_not_fill_the_quota() {
     let db = Database::fresh().await;
@@ -63,10 +63,10 @@ async fn a_long_blocked_group_does_not_fill_the_quota() {
     assert_eq!(ids(&claim(&store, &[quota("orders", 10)]).await), behind);
 }
 
-/// Two sessions, one interleaving: B's claim starts while A's is not committed, so B's snapshot still shows the group as
-/// free. B passes over the rows that A has locked, and must not take those behind them.
+/// B's claim starts before A's commits, so B's snapshot shows the group as free. B skips the rows
+/// that A has locked, and must not take those behind them.
 #[tokio::test]
-async fn a_claim_beside_an_uncommitted_one_takes_nothing_of_its_groups() {
+async fn a_claim_skips_the_groups_of_an_uncommitted_claim() {
     let db = Database::fresh().await;
     let store = db.store();
     let group = db.insert(4, "'orders'", "'g'").await;
@@ -82,13 +82,13 @@ async fn a_claim_beside_an_uncommitted_one_takes_nothing_of_its_groups() {
     assert_eq!(ids(&claim(&store, &[quota("orders", 9)]).await), group);
 }
 
-/// Two sessions, another interleaving: A claims and commits after B's statement has begun, and before it locks. B's snapshot shows
-/// the group as free, and no row is locked any more.
+/// A claims and commits after B's statement has begun, but before B locks. B's snapshot shows the
+/// group as free, and no row is locked any more.
 #[tokio::test]
 async fn a_claim_that_saw_a_group_free_takes_nothing_that_another_has_claimed_since() {
     let db = Database::fresh().await;
     let group = db.insert(3, "'orders'", "'g'").await;
-    // As the relay's role, B waits where it reads the first row.
+    // The policy applies only to B's role, and blocks B when it reads its first row.
     db.run(
         "ALTER TABLE outbox.message ENABLE ROW LEVEL SECURITY;
          CREATE POLICY waits ON outbox.message USING (pg_advisory_xact_lock_shared(1)::text = '');
@@ -123,7 +123,7 @@ async fn a_message_scheduled_within_a_group_holds_back_what_is_behind_it() {
     assert_eq!(ids(&claim(&store, &[quota("orders", 9)]).await), group[..1]);
 }
 
-/// Case R25: the first of a group fails twice; the others of the group wait, other groups do not.
+/// The group's first message fails twice.
 #[tokio::test]
 async fn a_failed_message_holds_back_its_own_group_only() {
     let db = Database::fresh().await;
@@ -165,8 +165,8 @@ async fn a_failed_message_holds_back_its_own_group_only() {
     assert_eq!(of_group, [r#"{"n": 1}"#, r#"{"n": 2}"#, r#"{"n": 3}"#]);
 }
 
-/// The head of a group is due later than the messages behind it, though all are due by now. They must not fill the quota
-/// and then be left for want of their head, claim after claim.
+/// All messages are due, but the head became due last. If the others filled the quota, every claim
+/// would drop them for lack of their head.
 #[tokio::test]
 async fn messages_that_were_due_before_their_head_do_not_stall_their_destination() {
     let db = Database::fresh().await;
@@ -178,7 +178,7 @@ async fn messages_that_were_due_before_their_head_do_not_stall_their_destination
     assert_eq!(ids(&claim(&store, &[quota("orders", 1)]).await), group[..1]);
 }
 
-/// Whatever the states and times within groups: if a group's head is free and due, a claim takes something.
+/// Checked with random states and due times.
 #[tokio::test]
 async fn a_claim_is_never_empty_while_a_groups_head_is_free_and_due() {
     let db = Database::fresh().await;

@@ -1,4 +1,4 @@
-//! Destinations that fail: what they cost, and whom they hold back.
+//! A failing destination loses no message, gets few requests and delays no other destination.
 
 use std::time::Duration;
 
@@ -9,7 +9,6 @@ use tokio_util::sync::CancellationToken;
 
 mod hour;
 
-/// Case R04.
 #[tokio::test]
 async fn while_every_request_fails_nothing_is_dispatched() {
     let db = Database::fresh().await;
@@ -26,9 +25,8 @@ async fn while_every_request_fails_nothing_is_dispatched() {
     assert_eq!(db.count("pending").await, 30);
 }
 
-/// Case B06.
 #[tokio::test]
-async fn a_request_that_fails_as_a_whole_takes_no_other_along() {
+async fn a_failed_request_does_not_affect_other_requests() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(25).await;
@@ -39,13 +37,14 @@ async fn a_request_that_fails_as_a_whole_takes_no_other_along() {
     let relay = relay(&db, &endpoint.sdk_config(), to, policy);
     let report = relay.run(None, &CancellationToken::new()).await.unwrap();
     assert_eq!((report.dispatched, report.retried, report.dead), (15, 10, 0));
-    let kept = "SELECT count(*) FROM outbox.message WHERE dispatched_at IS NULL AND attempts = 0";
-    assert_eq!(db.value::<i64>(kept).await, 10, "the destination's fault, not the messages'");
+    let without_attempts =
+        "SELECT count(*) FROM outbox.message WHERE dispatched_at IS NULL AND attempts = 0";
+    assert_eq!(db.value::<i64>(without_attempts).await, 10, "a failed request uses up no attempt");
 }
 
-/// Case R30: ten thousand older messages for a destination that is down.
+/// The destination that is down has 10,000 older messages.
 #[tokio::test]
-async fn a_healthy_destination_is_served_in_the_first_run_beside_one_that_is_down() {
+async fn a_healthy_destination_is_served_in_the_first_run_while_another_is_down() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.insert(10_000, "'dead'", "NULL").await;
@@ -64,9 +63,10 @@ async fn a_healthy_destination_is_served_in_the_first_run_beside_one_that_is_dow
     assert!(endpoint.calls() < 50, "{} calls", endpoint.calls());
 }
 
-/// Three black holes get a message now and then, and hold as many requests as they may. A run that lingers goes on beside them.
+/// Three destinations hang with as many requests as they may have in flight. The run must still
+/// serve a fourth.
 #[tokio::test]
-async fn several_destinations_that_never_answer_keep_nobody_waiting() {
+async fn several_hanging_destinations_do_not_delay_a_healthy_one() {
     const HUNG: [&str; 3] = ["a", "b", "c"];
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
@@ -95,7 +95,6 @@ async fn several_destinations_that_never_answer_keep_nobody_waiting() {
     assert_eq!(n_calls, 10, "all nine requests were still waiting for their first answer");
 }
 
-/// Case R21: the age of nothing is 0, each time.
 #[tokio::test]
 async fn a_drained_outbox_reports_an_age_of_0_on_every_run() {
     let db = Database::fresh().await;
@@ -109,9 +108,9 @@ async fn a_drained_outbox_reports_an_age_of_0_on_every_run() {
     }
 }
 
-/// Cases P31 and L18: an escaped NUL is six characters like any other, and a broken trace context is sent as it is.
+/// An escaped NUL is six ordinary characters, and an invalid trace context is passed on.
 #[tokio::test]
-async fn odd_but_legal_messages_go_out_as_they_are() {
+async fn unusual_but_valid_messages_are_sent_unchanged() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let message = |payload: &str, traceparent: &str| NewMessage {

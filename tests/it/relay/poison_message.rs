@@ -1,5 +1,5 @@
-//! A message that ends every relay that sends it, as by the memory its answer takes: real processes, which are killed
-//! whenever it is on the wire.
+//! A poison message crashes every relay that sends it, for example by exhausting its memory. The
+//! tests kill a real process whenever it sends that message.
 
 use std::collections::HashSet;
 
@@ -8,28 +8,28 @@ use outbox_tests::{Database, Process, eventually};
 
 use crate::function::set_up;
 
-const DEADLY: &str = r#"{"n": 4}"#;
+const POISON: &str = r#"{"n": 4}"#;
 
-/// The default settings, but that a cap of ten would take ten relays.
+/// Starts a relay with five attempts instead of ten, because each attempt takes a new process.
 fn start(db: &Database, endpoint: &Endpoint) -> Process {
     let mut command = set_up("outbox", &db.url(), endpoint);
     command.arg("relay").env("OUTBOX_MAX_ATTEMPTS", "5");
     Process::start(command)
 }
 
-fn is_deadly(request: &Request) -> bool {
-    request.entries.iter().any(|entry| entry.body == DEADLY)
+fn has_poison(request: &Request) -> bool {
+    request.entries.iter().any(|entry| entry.body == POISON)
 }
 
-/// Ten messages of that group, of which the fourth is deadly. Relays are killed until it is dead; the others are then
-/// through, or on their way. Returns what was accepted, without copies.
+/// Enqueues ten messages, the fourth of them poison. Kills relays until it is dead and the others
+/// are sent. Returns the accepted messages without duplicates.
 async fn until_it_is_dead(message_group: &str) -> Vec<Received> {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let ids = db.insert(10, "'orders'", message_group).await;
     endpoint
-        .answer_always(|request| if is_deadly(request) { Answer::Hang } else { Answer::Accept });
-    let on_the_wire = || endpoint.requests().iter().filter(|request| is_deadly(request)).count();
+        .answer_always(|request| if has_poison(request) { Answer::Hang } else { Answer::Accept });
+    let on_the_wire = || endpoint.requests().iter().filter(|request| has_poison(request)).count();
     let mut n_killed = 0;
     loop {
         let relay = start(&db, &endpoint);
@@ -38,9 +38,9 @@ async fn until_it_is_dead(message_group: &str) -> Vec<Received> {
             () if db.status(ids[3]).await == "dead" => Some(true),
             () => None,
         };
-        if eventually("the deadly message to be sent, or dead", is_dead).await {
-            let through = async || (db.count("dispatched").await == 9).then_some(());
-            eventually("the other nine", through).await;
+        if eventually("the poison message to be sent, or dead", is_dead).await {
+            let are_sent = async || (db.count("dispatched").await == 9).then_some(());
+            eventually("the other nine", are_sent).await;
             break;
         }
         relay.kill().await;
@@ -55,7 +55,7 @@ async fn until_it_is_dead(message_group: &str) -> Vec<Received> {
     accepted.filter(|entry| seen.insert(entry.message_id().to_owned())).collect()
 }
 
-fn in_order_but_the_deadly() -> Vec<String> {
+fn bodies_without_poison() -> Vec<String> {
     (1..=10).filter(|n| *n != 4).map(|n| format!("{{\"n\": {n}}}")).collect()
 }
 
@@ -64,27 +64,27 @@ fn bodies(accepted: Vec<Received>) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_message_that_kills_its_processes_is_dead_at_the_cap_and_its_neighbours_go_out() {
+async fn a_poison_message_is_dead_after_max_attempts_and_the_others_are_sent() {
     let mut sent = bodies(until_it_is_dead("NULL").await);
     sent.sort_unstable();
-    let mut all = in_order_but_the_deadly();
+    let mut all = bodies_without_poison();
     all.sort_unstable();
     assert_eq!(sent, all);
 }
 
 #[tokio::test]
-async fn a_message_that_kills_its_processes_in_the_middle_of_a_group_is_dead_at_the_cap() {
-    assert_eq!(bodies(until_it_is_dead("'g'").await), in_order_but_the_deadly());
+async fn a_poison_message_in_the_middle_of_a_group_is_dead_after_max_attempts() {
+    assert_eq!(bodies(until_it_is_dead("'g'").await), bodies_without_poison());
 }
 
 /// The fourth message is the first of its group.
 #[tokio::test]
-async fn a_message_that_kills_its_processes_at_the_head_of_a_group_is_dead_at_the_cap() {
+async fn a_poison_message_at_the_head_of_a_group_is_dead_after_max_attempts() {
     let sent = until_it_is_dead("CASE WHEN i < 4 THEN 'g' ELSE 'h' END").await;
     for group in ["g", "h"] {
         let of_group = sent.iter().filter(|entry| entry.group_id.as_deref() == Some(group));
         let of_group: Vec<_> = of_group.map(|entry| entry.body.clone()).collect();
         let range = if group == "g" { 0..3 } else { 3..9 };
-        assert_eq!(of_group, in_order_but_the_deadly()[range]);
+        assert_eq!(of_group, bodies_without_poison()[range]);
     }
 }

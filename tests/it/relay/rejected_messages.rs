@@ -1,14 +1,14 @@
-//! Messages that fail on their own each time, and as many as a claim takes.
+//! Messages that the target rejects at every attempt, while it accepts others.
 
 use outbox::RunPolicy;
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{Database, destinations, queue_at, relay};
 use tokio_util::sync::CancellationToken;
 
-/// Case R06: the poison is older than all good messages, and there are as many as a claim takes. It is dead in the end, for
-/// good traffic tells it from a destination that is down.
+/// The rejected messages are the oldest, and fill a whole claim. They become dead because the
+/// accepted ones prove that the destination is up.
 #[tokio::test]
-async fn as_much_poison_as_a_claim_takes_holds_nothing_back_and_is_dead_in_the_end() {
+async fn a_full_batch_of_rejected_messages_blocks_nothing_and_ends_up_dead() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     endpoint.answer_always(|request| {

@@ -1,4 +1,4 @@
-//! A run of the relay, against an endpoint that is told how to answer.
+//! Runs of the relay against an endpoint with scripted responses.
 
 use std::time::Duration;
 
@@ -31,7 +31,6 @@ async fn a_run_publishes_everything_that_is_due_and_reports_it() {
     assert_eq!(db.value::<i64>(noted).await, 1_234);
 }
 
-/// Case R31.
 #[tokio::test]
 async fn with_nothing_to_do_no_request_is_made() {
     let db = Database::fresh().await;
@@ -44,7 +43,6 @@ async fn with_nothing_to_do_no_request_is_made() {
     assert_eq!(endpoint.calls(), 0);
 }
 
-/// Case B02.
 #[tokio::test]
 async fn of_seven_successes_and_three_failures_only_the_three_are_retried() {
     let db = Database::fresh().await;
@@ -64,7 +62,6 @@ async fn of_seven_successes_and_three_failures_only_the_three_are_retried() {
     assert_eq!(endpoint.accepted().len(), 10);
 }
 
-/// Case B01.
 #[tokio::test]
 async fn a_success_that_lists_nothing_marks_nothing_dispatched() {
     let db = Database::fresh().await;
@@ -76,7 +73,8 @@ async fn a_success_that_lists_nothing_marks_nothing_dispatched() {
     assert_eq!(db.count("pending").await, 5);
 }
 
-/// The endpoint takes the message and does not list it, so that it goes out again: the copy is told by its ids.
+/// The endpoint accepts the message but omits it from the response, so it is resent. Consumers
+/// recognise the duplicate by its ids.
 #[tokio::test]
 async fn each_attempt_carries_the_ids_of_the_first() {
     let db = Database::fresh().await;
@@ -95,7 +93,6 @@ async fn each_attempt_carries_the_ids_of_the_first() {
     assert_eq!(copies[0], copies[1], "the ids of the first attempt and of the second");
 }
 
-/// Case R24.
 #[tokio::test]
 async fn messages_for_an_unknown_destination_wait_untouched_for_a_relay_that_has_it() {
     let db = Database::fresh().await;
@@ -120,9 +117,9 @@ async fn messages_for_an_unknown_destination_wait_untouched_for_a_relay_that_has
     assert_eq!(endpoint.bodies()[7..], [2, 4, 7].map(|n| format!("{{\"n\": {n}}}")));
 }
 
-/// Cases A08, A10 and A11: what can't be sent is dead alone, with the place and the number.
+/// The error names an invalid character and its position.
 #[tokio::test]
-async fn a_message_that_can_never_be_sent_is_dead_alone() {
+async fn an_invalid_message_is_dead_and_the_rest_of_its_batch_is_sent() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let bodies = ["fine", "", "bad \u{1} character", "also fine"];
@@ -135,7 +132,6 @@ async fn a_message_that_can_never_be_sent_is_dead_alone() {
     assert!(why.contains("empty") && why.contains("U+0001 at byte 4"), "{why}");
 }
 
-/// Case P03, through the whole engine.
 #[tokio::test]
 async fn a_message_that_commits_late_with_a_lower_id_is_still_published() {
     let db = Database::fresh().await;
@@ -151,7 +147,7 @@ async fn a_message_that_commits_late_with_a_lower_id_is_still_published() {
     assert_eq!(endpoint.bodies().last().unwrap(), "late");
 }
 
-/// Case P07: while the endpoint thinks, no transaction is open and no row is locked.
+/// No row is locked either.
 #[tokio::test]
 async fn no_transaction_is_open_while_a_request_is_in_flight() {
     let db = Database::fresh().await;
@@ -160,9 +156,9 @@ async fn no_transaction_is_open_while_a_request_is_in_flight() {
     db.pending(1).await;
     endpoint.answer_next([Answer::Accept.behind(&gate)]);
     let (relay, stop) = (relay_to(&db, &endpoint), CancellationToken::new());
-    let look = async {
+    let check = async {
         endpoint.calls_reached(1).await;
-        // The run looks for more while it waits. Those transactions are over at once.
+        // The run keeps scanning while it waits, but those transactions are short.
         let open = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()
                     AND backend_type = 'client backend'
                     AND pid <> pg_backend_pid() AND xact_start IS NOT NULL";
@@ -173,11 +169,11 @@ async fn no_transaction_is_open_while_a_request_is_in_flight() {
         assert_eq!(endpoint.calls(), 1, "the first request is still in flight");
         gate.open();
     };
-    let (report, ()) = tokio::join!(relay.run(None, &stop), look);
+    let (report, ()) = tokio::join!(relay.run(None, &stop), check);
     assert_eq!(report.unwrap().dispatched, 1);
 }
 
-/// Cases R03 and P12: the connections die just before the mark; it is made on new ones, and nothing goes out twice.
+/// The connections die just before the mark. It uses a new one, and nothing is sent twice.
 #[tokio::test]
 async fn a_mark_survives_the_loss_of_its_connection() {
     let db = Database::fresh().await;
@@ -200,9 +196,9 @@ async fn a_mark_survives_the_loss_of_its_connection() {
     assert_eq!(endpoint.calls(), 1);
 }
 
-/// Somebody holds a row while its claim is marked: the others are marked all the same, and it when it is free.
+/// Another session locks one row of the claim. That row is marked once the lock is released.
 #[tokio::test]
-async fn a_locked_row_keeps_its_own_mark_waiting_and_no_other() {
+async fn a_locked_row_delays_only_its_own_mark() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let gate = Gate::closed();
@@ -248,9 +244,8 @@ async fn a_stopped_run_marks_what_is_in_flight_and_releases_the_rest() {
     assert_eq!(db.value::<i64>(untouched).await, 80);
 }
 
-/// Case R07 in small: a destination that is down costs a bounded number of calls and kills nothing.
 #[tokio::test]
-async fn a_destination_that_is_down_costs_few_calls_and_kills_nothing() {
+async fn an_outage_causes_few_requests_and_no_dead_messages() {
     let db = Database::fresh().await;
     let up = Endpoint::start();
     db.insert(2_000, "'dead'", "NULL").await;
@@ -276,9 +271,9 @@ async fn a_destination_that_is_down_costs_few_calls_and_kills_nothing() {
     assert_eq!(db.value::<i32>(attempts).await, 0, "the message is not at fault");
 }
 
-/// A message that ends its relay each time is claimed again and again, is sent alone, and is dead past the cap.
+/// The first row looks like a poison message that crashed its relay at every attempt.
 #[tokio::test]
-async fn a_message_that_never_reaches_an_outcome_is_dead_at_the_cap() {
+async fn a_message_that_never_reaches_an_outcome_is_dead_after_max_attempts() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(2).await;
@@ -292,10 +287,10 @@ async fn a_message_that_never_reaches_an_outcome_is_dead_at_the_cap() {
     assert_eq!(db.value::<String>(dead).await, "attempts_exhausted|no_outcome");
 }
 
-/// Twenty messages are claimed together twelve times, and their relay is lost each time. None is dead of it: each is sent
-/// alone, and goes out.
+/// Twenty messages are claimed together twelve times, and the lease expires each time. Any one of
+/// them could be the cause.
 #[tokio::test]
-async fn messages_whose_claims_were_lost_are_sent_alone_and_never_die_of_their_neighbours() {
+async fn messages_that_lost_their_claims_together_are_sent_alone_and_none_is_dead() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.insert(20, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' END").await;
@@ -310,31 +305,33 @@ async fn messages_whose_claims_were_lost_are_sent_alone_and_never_die_of_their_n
     assert_eq!((report.dispatched, report.dead), (23, 0));
     let sizes: Vec<usize> =
         endpoint.requests().iter().map(|request| request.entries.len()).collect();
-    assert_eq!(sizes[0], 3, "what has no history goes first");
+    assert_eq!(sizes[0], 3, "fresh messages are sent first");
     assert!(sizes[1..].iter().all(|&size| size == 1), "{sizes:?}");
 }
 
-/// The one that does end its relay is found: alone in its last claim, and dead at the cap. The others go out.
+/// The poison message is dead after its last attempt. The others are sent.
 #[tokio::test]
-async fn a_message_that_ends_its_relays_is_told_from_its_neighbours() {
+async fn a_poison_message_is_isolated_from_the_rest_of_its_batch() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let ids = db.pending(5).await;
-    let deadly = |request: &outbox_tests::endpoint::Request| {
+    let has_poison = |request: &outbox_tests::endpoint::Request| {
         request.entries.iter().any(|entry| entry.body == r#"{"n": 2}"#)
     };
-    endpoint
-        .answer_always(move |request| if deadly(request) { Answer::Hang } else { Answer::Accept });
+    endpoint.answer_always(
+        move |request| if has_poison(request) { Answer::Hang } else { Answer::Accept },
+    );
     let policy = RunPolicy { max_attempts: 5, ..RunPolicy::default() };
     for _ in 0..12 {
         let to = destinations([queue_at("orders", &endpoint.queue_url("orders"))]);
         let relay = relay(&db, &endpoint.sdk_config(), to, policy.clone());
         let stop = CancellationToken::new();
-        let calls = endpoint.requests().iter().filter(|request| deadly(request)).count();
-        // The relay is gone, future and all, as soon as the deadly message is on the wire.
+        let calls = endpoint.requests().iter().filter(|request| has_poison(request)).count();
+        // Simulate a crash: drop the run as soon as it sends the poison message.
         let killed = async {
             loop {
-                if endpoint.requests().iter().filter(|request| deadly(request)).count() > calls {
+                if endpoint.requests().iter().filter(|request| has_poison(request)).count() > calls
+                {
                     return;
                 }
                 tokio::task::yield_now().await;
@@ -345,7 +342,7 @@ async fn a_message_that_ends_its_relays_is_told_from_its_neighbours() {
             () = killed => {}
         }
         drop(relay);
-        // A claim that was on its way is still carried out.
+        // The server still completes a claim that was in flight.
         db.sessions_end().await;
         db.expire_leases().await;
     }

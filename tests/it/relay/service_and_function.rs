@@ -22,9 +22,9 @@ macro_rules! check {
 }
 
 mod catalogue;
+mod compatibility;
 mod database;
 mod host;
-mod released;
 mod renewal;
 mod scene;
 mod sending;

@@ -19,7 +19,7 @@ use crate::relay::claim::{ids, quota, try_claim_of};
 struct Rig {
     db: Database,
     endpoint: Endpoint,
-    /// It has only the relay's rights.
+    /// Has only the relay's privileges.
     store: Store,
     is_ordered: bool,
 }
@@ -154,7 +154,7 @@ async fn two_relays_send_every_kind_of_message_once() {
 }
 
 #[tokio::test]
-async fn sending_and_its_explanations_follow_the_option_when_it_changes() {
+async fn sending_and_the_reported_wait_reasons_follow_a_change_of_the_option() {
     let mut rig = Rig::new().await;
     let operator = rig.db.store();
     rig.db.insert(2, "'jobs'", "'tenant'").await;

@@ -1,4 +1,5 @@
-//! What a run claimed and did not send: it is handed back at once, with its attempt, and goes out in its turn.
+//! A run releases the messages that it claimed but didn't send. They keep their order, and the
+//! attempt doesn't count.
 
 use std::time::Duration;
 
@@ -10,23 +11,23 @@ use outbox_tests::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// A run to the queue `orders` of the endpoint.
+/// Runs a relay that sends to the endpoint's queue `orders`.
 async fn run(db: &Database, endpoint: &Endpoint, policy: RunPolicy) -> Result<RunReport, Error> {
     let to = destinations([queue_at("orders", &endpoint.queue_url("orders"))]);
     relay(db, &endpoint.sdk_config(), to, policy).run(None, &CancellationToken::new()).await
 }
 
-/// How many messages are as if nobody had ever claimed them.
+/// Counts the messages with no attempt, lease or retry time.
 async fn untouched(db: &Database) -> i64 {
     let untouched = "SELECT count(*) FROM outbox.message
                      WHERE attempts = 0 AND locked_until IS NULL AND available_at IS NULL";
     db.value(untouched).await
 }
 
-/// The second of a group can never be sent. Those behind it are not sent beside its mark: they are claimed again when
-/// it is dead, and go out in order.
+/// The group's second message is empty. The later ones are released, and claimed again once it is
+/// marked dead.
 #[tokio::test]
-async fn the_followers_of_a_defect_go_out_in_order_after_it_is_dead() {
+async fn messages_behind_an_invalid_one_are_sent_in_order_after_it_is_dead() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let bodies = ["first", "", "third", "fourth"];
@@ -42,10 +43,10 @@ async fn the_followers_of_a_defect_go_out_in_order_after_it_is_dead() {
     assert_eq!(db.value::<Vec<i32>>(attempts).await, [1; 4]);
 }
 
-/// Batches are claimed while others are sent. When a mark fails for good the run ends, and what it has not sent does not
-/// wait for its lease.
+/// The next batch is claimed while one is being sent. If a mark fails permanently, the run ends,
+/// and unsent messages must not stay leased.
 #[tokio::test]
-async fn a_claim_made_ahead_is_handed_back_when_the_mark_before_it_fails() {
+async fn a_prefetched_claim_is_released_when_the_previous_mark_fails() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(400).await;
@@ -62,15 +63,14 @@ async fn a_claim_made_ahead_is_handed_back_when_the_mark_before_it_fails() {
     assert_eq!(i64::try_from(n_left).unwrap(), 400 - n_sent);
 }
 
-/// The lease ends while a request is in flight: nobody knows what became of its messages, so they are neither dispatched
-/// nor blamed; those not yet sent are handed back. The last part of a lease is for the mark, and a busy machine may need
-/// more of it than a short one has.
+/// The outcome of the request is unknown, so its messages are retried. Unsent ones are released.
+/// The end of a lease is reserved for the mark, so a busy machine may need a longer lease.
 #[tokio::test]
-async fn a_request_that_outlasts_the_lease_is_given_up_and_its_messages_are_not_blamed() {
-    with_enough_time(Duration::from_secs(1), a_request_is_cut_by).await;
+async fn a_request_that_outlasts_the_lease_times_out_and_uses_up_no_attempt() {
+    with_enough_time(Duration::from_secs(1), time_out_a_request).await;
 }
 
-async fn a_request_is_cut_by(lease: Duration) -> Limit {
+async fn time_out_a_request(lease: Duration) -> Limit {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(20).await;
@@ -98,10 +98,9 @@ async fn a_request_is_cut_by(lease: Duration) -> Limit {
     Limit::LongEnough
 }
 
-/// Three refused requests in a row, and the destination rests: what was claimed for it is handed back, and a run that
-/// ends before it is through says so.
+/// Three failed requests in a row open the breaker.
 #[tokio::test]
-async fn a_run_that_leaves_a_resting_destination_has_not_drained() {
+async fn a_run_that_opens_a_breaker_releases_the_rest_and_is_not_drained() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(50).await;
@@ -119,6 +118,6 @@ async fn a_run_that_leaves_a_resting_destination_has_not_drained() {
 
     db.run("UPDATE outbox.destination SET probe_at = now()").await;
     let report = run(&db, &endpoint, policy).await.unwrap();
-    assert_eq!((report.dispatched, report.drained), (50, true), "a probe closes it");
-    assert_eq!(endpoint.requests()[3].entries.len(), 1, "it is a single message");
+    assert_eq!((report.dispatched, report.drained), (50, true), "a trial closes it");
+    assert_eq!(endpoint.requests()[3].entries.len(), 1, "the trial has a single message");
 }

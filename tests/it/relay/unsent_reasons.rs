@@ -1,4 +1,4 @@
-//! What a relay finds left, and why: each reason, and how much of it.
+//! `Store::not_sent` counts unsent messages by the reason why they wait.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,7 +6,8 @@ use std::time::Duration;
 use outbox_store::{NotSent, NotSentReason as Reason};
 use outbox_tests::Database;
 
-/// How many messages have which reason, for a relay that has `orders`, `events` and `down` in its settings.
+/// Counts by destination and reason, for a relay that has `orders`, `events` and `down` in its
+/// settings.
 async fn left(db: &Database, started_ago: Duration) -> BTreeMap<(String, Reason), i64> {
     let destinations = ["orders", "events", "down"].map(str::to_owned);
     let left = db.store().not_sent(&destinations, started_ago).await.unwrap();
@@ -16,7 +17,7 @@ async fn left(db: &Database, started_ago: Duration) -> BTreeMap<(String, Reason)
 }
 
 #[tokio::test]
-async fn every_message_that_is_not_sent_has_a_reason_and_a_group_has_that_of_its_first() {
+async fn every_unsent_message_has_a_reason_and_a_groups_head_decides_for_the_rest() {
     let db = Database::fresh().await;
     db.run(
         "INSERT INTO outbox.message (destination, message_type, payload, message_group)
@@ -42,19 +43,19 @@ async fn every_message_that_is_not_sent_has_a_reason_and_a_group_has_that_of_its
         ];
         orders.chain(others).collect::<BTreeMap<_, _>>()
     };
-    let by_a_person =
-        [(Reason::Scheduled, 2), (Reason::BehindScheduled, 1), (Reason::BehindDead, 1)];
-    let by_itself = [(Reason::Due, 1), (Reason::Claimed, 2), (Reason::Retrying, 2)];
-    let all = [&by_a_person[..], &by_itself].concat();
+    let blocked = [(Reason::Scheduled, 2), (Reason::BehindScheduled, 1), (Reason::BehindDead, 1)];
+    let progressing = [(Reason::Due, 1), (Reason::Claimed, 2), (Reason::Retrying, 2)];
+    let all = [&blocked[..], &progressing].concat();
     assert_eq!(left(&db, Duration::ZERO).await, expected(&all));
 
-    // For a relay that was there before them, those that go on by themselves are no reason to stay.
-    let newer = [&by_a_person[..], &[(Reason::Newer, 5)]].concat();
+    // A relay doesn't wait for due, claimed or retrying messages that were enqueued after it
+    // started.
+    let newer = [&blocked[..], &[(Reason::Newer, 5)]].concat();
     assert_eq!(left(&db, Duration::from_hours(1)).await, expected(&newer));
 }
 
 #[tokio::test]
-async fn a_message_that_waits_is_found_behind_any_number_of_scheduled_ones() {
+async fn a_due_message_is_found_behind_any_number_of_scheduled_ones() {
     let db = Database::fresh().await;
     db.insert(12_000, "'orders'", "'g' || i").await;
     db.run("UPDATE outbox.message SET available_at = now() + interval '1 week' WHERE id < 12000")

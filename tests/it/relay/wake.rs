@@ -1,4 +1,4 @@
-//! When the relay wants to be woken, and how producers wake it.
+//! When the relay schedules its next wake, and how producers wake it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ async fn each_burst_of_commits_sends_one_wake_even_after_a_refusal() {
 }
 
 #[tokio::test]
-async fn a_queue_that_never_answers_holds_no_producer() {
+async fn a_wake_queue_that_never_responds_blocks_no_producer() {
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let waker = waker(&format!("http://{}", silent.local_addr().unwrap()));
     waker.wake();
@@ -155,7 +155,7 @@ async fn the_next_wake_comes_when_a_message_can_be_claimed() {
 }
 
 #[tokio::test]
-async fn a_due_message_that_no_run_can_send_wakes_the_relay_ever_less_often() {
+async fn wakes_back_off_for_a_due_message_that_no_run_can_send() {
     let db = Database::fresh().await;
     db.pending(1).await;
     for (n_futile, seconds) in [(0, 1), (3, 1), (6, 8), (u8::MAX, 1_024)] {

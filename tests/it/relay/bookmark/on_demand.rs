@@ -22,7 +22,7 @@ async fn has_bookmark_after_a_run(db: &Database) -> bool {
 }
 
 #[tokio::test]
-async fn the_bookmark_comes_under_an_old_snapshot_and_goes_once_the_indexes_are_clean() {
+async fn the_bookmark_is_created_under_an_old_snapshot_and_dropped_once_the_indexes_are_clean() {
     for group in ["NULL", "'g' || i % 100", "'g' || i"] {
         let db = Database::fresh().await;
         db.run(
@@ -47,7 +47,7 @@ async fn the_bookmark_comes_under_an_old_snapshot_and_goes_once_the_indexes_are_
 }
 
 #[tokio::test]
-async fn the_moves_of_an_earlier_relay_start_no_bookmark_while_scans_are_quick() {
+async fn moving_the_bookmark_as_older_relays_do_creates_none_while_scans_are_quick() {
     let db = Database::fresh().await;
     db.insert(5_000, "'d' || i % 500", "'g' || i").await;
     db.store().move_bookmark(true).await.unwrap();
@@ -85,7 +85,7 @@ async fn a_visit_refuses_an_older_or_missing_outbox_and_serves_a_newer_one() {
 }
 
 #[tokio::test]
-async fn waiting_messages_neither_keep_a_needed_bookmark_away_nor_get_it_dropped() {
+async fn a_needed_bookmark_is_created_and_stays_despite_many_waiting_messages() {
     let db = Database::fresh().await;
     let store = db.store();
     let pin = db.connect().await;

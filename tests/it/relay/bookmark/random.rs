@@ -79,7 +79,7 @@ async fn no_order_of_writes_commits_and_moves_hides_a_message() {
 }
 
 #[tokio::test]
-async fn writers_that_race_with_two_movers_are_never_hidden() {
+async fn concurrent_writes_and_bookmark_moves_hide_no_message() {
     let db = slow_database().await;
     let n_writing = Cell::new(4);
     let writers = (1..=4).map(async |seed| {

@@ -24,8 +24,8 @@ fn service(url: &str, endpoint: &Endpoint) -> Command {
     command
 }
 
-/// A way to the database that records its steps, and its URL.
-async fn watched(db: &Database) -> (Proxy, String) {
+/// Returns a proxy that records the database queries, and its URL.
+async fn recording_proxy(db: &Database) -> (Proxy, String) {
     let mut url = Url::parse(&db.url()).unwrap();
     let proxy = Proxy::to(format!("{}:{}", url.host_str().unwrap(), url.port().unwrap())).await;
     url.set_port(Some(proxy.port)).unwrap();
@@ -42,7 +42,7 @@ async fn all_are_sent(db: &Database) {
 #[tokio::test]
 async fn a_plain_insert_wakes_the_service_which_claims_without_a_scan() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
-    let (proxy, url) = watched(&db).await;
+    let (proxy, url) = recording_proxy(&db).await;
     let _relay = Process::start(service(&url, &endpoint));
     sleepers_reach(&db, 1).await;
     for (group, expected) in [
@@ -64,9 +64,9 @@ async fn a_plain_insert_wakes_the_service_which_claims_without_a_scan() {
 }
 
 #[tokio::test]
-async fn a_message_that_rang_behind_one_of_its_group_follows_it() {
+async fn a_message_that_rings_while_its_group_is_in_flight_is_sent_afterwards() {
     let (db, endpoint, gate) = (Database::fresh().await, Endpoint::start(), Gate::closed());
-    let (proxy, url) = watched(&db).await;
+    let (proxy, url) = recording_proxy(&db).await;
     let _relay = Process::start(service(&url, &endpoint));
     sleepers_reach(&db, 1).await;
     db.pending(1).await;
@@ -119,10 +119,10 @@ async fn a_function_has_the_doorbell_while_it_lingers_unless_it_is_turned_off() 
     .await;
 }
 
-/// Whether a function does that in a run. It must give the doorbell back by the end.
+/// Whether a function uses the doorbell during a run. Asserts that it releases it afterwards.
 async fn uses_the_doorbell(linger: Duration, is_on: bool) -> bool {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
-    let (proxy, url) = watched(&db).await;
+    let (proxy, url) = recording_proxy(&db).await;
     let mut command = seldom_polling("relay", &url, &endpoint);
     command.env("OUTBOX_LINGER_SECONDS", linger.as_secs().to_string());
     command.env("OUTBOX_DOORBELL", is_on.to_string());

@@ -1,4 +1,4 @@
-//! Events as varied as real ones, the same at each run, and files of them.
+//! Generates varied, reproducible events, and writes them to files.
 
 use std::path::PathBuf;
 
@@ -6,8 +6,8 @@ use fastrand::Rng;
 use outbox::NewMessage;
 use uuid::Uuid;
 
-/// Members of an object that something on the way might change: by parsing and printing, decoding, escaping, or
-/// counting characters for bytes.
+/// JSON members that would be damaged by reformatting, decoding, escaping, or confusing characters
+/// with bytes.
 const MEMBERS: [&str; 14] = [
     r#""city":"Zürich, 東京, Αθήνα""#,
     r#""emoji" : "🦀 👩‍👩‍👧 🇺🇳""#,
@@ -25,7 +25,7 @@ const MEMBERS: [&str; 14] = [
     r#""tree":{"b":[],"a":{ },"list":[ true,false , null]}"#,
 ];
 
-/// How an object is written: what stands before, between and after its members.
+/// JSON layouts: the text before, between and after the members.
 const FORMS: [[&str; 3]; 4] = [
     ["{", ",", "}"],
     ["{\n    ", ",\n    ", "\n}"],
@@ -33,7 +33,7 @@ const FORMS: [[&str; 3]; 4] = [
     ["[{", "}, {", "}]"],
 ];
 
-/// That many events, of 1 to 28 KB, the same for each destination; half of them in one of twenty groups.
+/// Events of 1 to 28 KB, the same for each destination. Half of them are in one of twenty groups.
 pub(super) fn events(destination: &str, n_events: usize) -> Vec<NewMessage> {
     let mut rng = Rng::with_seed(7);
     let event = |_| NewMessage {

@@ -1,4 +1,4 @@
-//! Who does what in the middle of a group: claims of one relay beside another's, locks, an operator's redrive.
+//! Order within a group when claims interleave with other claims, row locks and redrives.
 
 use std::time::{Duration, Instant};
 
@@ -36,9 +36,8 @@ async fn redrive(store: &Store, id: i64) {
     assert_eq!(store.redrive(&redrive).await.unwrap().n_messages, 1);
 }
 
-/// Case R27, held.
 #[tokio::test]
-async fn a_dead_message_that_holds_its_group_holds_no_other_until_it_is_redriven() {
+async fn a_dead_message_holds_only_its_own_group_until_it_is_redriven() {
     let db = Database::fresh().await;
     let store = db.store();
     let group = db.insert(3, "'orders'", "'g'").await;
@@ -53,9 +52,9 @@ async fn a_dead_message_that_holds_its_group_holds_no_other_until_it_is_redriven
     assert_eq!(ids(&claim(&store, &[quota("orders", 9)]).await), group);
 }
 
-/// Case R27, continued: the redriven message goes out beside its followers in flight, and what is behind those waits for it.
+/// The group has continued without its dead message, so later messages are already in flight.
 #[tokio::test]
-async fn a_message_redriven_while_its_followers_are_in_flight_goes_before_all_that_are_not() {
+async fn a_redriven_message_is_sent_before_the_unclaimed_rest_of_its_group() {
     let db = Database::fresh().await;
     let store = db.store();
     let group = db.insert(5, "'orders'", "'g'").await;
@@ -74,9 +73,9 @@ async fn a_message_redriven_while_its_followers_are_in_flight_goes_before_all_th
     assert_eq!(ids(&claim(&store, &[quota("orders", 9)]).await), group[3..]);
 }
 
-/// Leases that run out one by one, as those of several claims do.
+/// Leases of different claims can expire at different times.
 #[tokio::test]
-async fn a_lease_that_ran_out_behind_one_that_holds_frees_nothing() {
+async fn an_expired_lease_behind_a_live_one_frees_nothing() {
     let db = Database::fresh().await;
     let store = db.store();
     let group = db.insert(4, "'orders'", "'g'").await;
@@ -91,9 +90,9 @@ async fn a_lease_that_ran_out_behind_one_that_holds_frees_nothing() {
     assert_eq!(ids(&claim(&store, &[quota("orders", 9)]).await), group[..2]);
 }
 
-/// The session may be that of another relay's claim, of a mark or of a person.
+/// The lock could belong to another relay's claim, a mark or an operator.
 #[tokio::test]
-async fn a_row_that_a_session_has_locked_within_a_group_ends_what_is_claimed_of_it() {
+async fn a_claim_of_a_group_stops_at_a_locked_row() {
     let db = Database::fresh().await;
     let store = db.store();
     let group = db.insert(4, "'orders'", "'g'").await;
@@ -106,10 +105,10 @@ async fn a_row_that_a_session_has_locked_within_a_group_ends_what_is_claimed_of_
     assert!(claim(&store, &[quota("orders", 9)]).await.is_empty());
 }
 
-/// The deadline comes while the fourth message is on its way, accepted and not answered: those behind it are handed back, and
-/// must not overtake it.
+/// At the deadline, the fourth message is accepted but has no response. The later ones are
+/// released, and must not overtake it.
 #[tokio::test]
-async fn what_a_run_hands_back_at_its_deadline_stays_behind_what_it_had_sent() {
+async fn messages_released_at_the_deadline_do_not_overtake_one_in_flight() {
     with_enough_time(Duration::from_secs(2), async |margin| {
         let db = Database::fresh().await;
         let endpoint = Endpoint::start();
@@ -145,7 +144,7 @@ async fn what_a_run_hands_back_at_its_deadline_stays_behind_what_it_had_sent() {
         db.everything_is_due().await;
         assert_eq!(other.run(None, &stop).await.unwrap().dispatched, 9);
         let mut bodies = endpoint.bodies();
-        assert_eq!(bodies.remove(4), r#"{"n": 4}"#, "the only copy");
+        assert_eq!(bodies.remove(4), r#"{"n": 4}"#, "the only duplicate");
         assert_eq!(bodies, (1..=12).map(|n| format!("{{\"n\": {n}}}")).collect::<Vec<_>>());
         Limit::LongEnough
     })

@@ -1,4 +1,4 @@
-//! Claims beside a second description of them, which is written in Rust and looks at every row.
+//! Compares claims on random tables with a simple reference implementation in Rust.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -79,7 +79,7 @@ impl Row {
     }
 }
 
-/// The first unfinished ones, as far as they can be claimed.
+/// The group's first unfinished messages, up to the first that can't be claimed.
 fn of_group(rows: &[Row], quota: &GroupQuota, lost_claims: &RangeInclusive<i32>) -> Vec<i64> {
     rows.iter()
         .filter(|row| row.destination == quota.destination)
@@ -91,7 +91,7 @@ fn of_group(rows: &[Row], quota: &GroupQuota, lost_claims: &RangeInclusive<i32>)
         .collect()
 }
 
-/// Fresh ones by id and others by their time, in turns.
+/// Alternates between fresh messages, by id, and retries, by due time.
 fn ungrouped(rows: &[Row], quota: &Quota, lost_claims: &RangeInclusive<i32>) -> Vec<i64> {
     let claimable = rows.iter().filter(|row| {
         row.destination == quota.destination && row.group.is_none() && row.is_claimable(lost_claims)
@@ -106,7 +106,7 @@ fn ungrouped(rows: &[Row], quota: &Quota, lost_claims: &RangeInclusive<i32>) -> 
 }
 
 #[tokio::test]
-async fn a_claim_takes_what_a_look_at_every_row_would_take() {
+async fn a_claim_matches_the_reference_implementation() {
     let db = Database::fresh().await;
     let store = db.store();
     for seed in 0..N_SEEDS {

@@ -1,4 +1,5 @@
-//! An outage of an hour, a run each minute: what it costs, and that it kills nothing and holds back nobody else.
+//! An outage of an hour, with a run each minute. It causes few requests, makes no message dead and
+//! delays no other destination.
 //!
 //! The hour is simulated: after each run everything in the database is a minute older.
 
@@ -14,10 +15,11 @@ use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{Database, destinations, eventually, queue_at};
 use tokio_util::sync::CancellationToken;
 
-/// Most attempts of one call, by the SDK.
+/// The SDK's maximum number of attempts per call.
 const ATTEMPTS_OF_A_CALL: usize = 3;
 
-/// Publishes to `orders` through a healthy endpoint and to `dead` through one that fails, and counts the calls to that.
+/// Sends `orders` to a healthy endpoint and `dead` to a failing one. Counts the calls to the
+/// failing one.
 struct Publisher {
     healthy: AwsPublisher,
     failing: AwsPublisher,
@@ -38,18 +40,18 @@ impl Publish for Publisher {
     }
 }
 
-/// The SDK's pauses between attempts, which last a second or two, pass at once; its time-outs stay.
+/// Skips the SDK's backoff of a second or two between attempts, but keeps its timeouts.
 #[derive(Debug)]
-struct WithoutPauses;
+struct WithoutBackoff;
 
-impl AsyncSleep for WithoutPauses {
+impl AsyncSleep for WithoutBackoff {
     fn sleep(&self, duration: Duration) -> Sleep {
-        let is_pause = duration < Duration::from_secs(3);
-        Sleep::new(tokio::time::sleep(if is_pause { Duration::ZERO } else { duration }))
+        let is_backoff = duration < Duration::from_secs(3);
+        Sleep::new(tokio::time::sleep(if is_backoff { Duration::ZERO } else { duration }))
     }
 }
 
-/// Two destinations, one of which is about to fail, and the relay between.
+/// A relay with two destinations, one of which will fail.
 struct Stage {
     db: Database,
     healthy: Endpoint,
@@ -68,7 +70,7 @@ impl Stage {
         ]);
         let [through_healthy, through_failing] = [&healthy, &failing].map(|endpoint| {
             let config = endpoint.sdk_config().into_builder();
-            let config = config.sleep_impl(SharedAsyncSleep::new(WithoutPauses)).build();
+            let config = config.sleep_impl(SharedAsyncSleep::new(WithoutBackoff)).build();
             AwsPublisher::new(&config)
         });
         let calls = Arc::default();
@@ -82,7 +84,8 @@ impl Stage {
         Self { db, healthy, failing, relay, calls }
     }
 
-    /// A run, and how many calls it made to the one that fails. Nothing is dead after it, and no attempt spent.
+    /// Runs the relay, and counts its calls to the failing endpoint. Asserts that no unsent message
+    /// is dead or has used an attempt.
     async fn run(&self, deadline: Option<Instant>) -> (RunReport, usize) {
         let before = self.calls.load(Ordering::SeqCst);
         let report = self.relay.run(deadline, &CancellationToken::new()).await.unwrap();
@@ -92,14 +95,14 @@ impl Stage {
         (report, self.calls.load(Ordering::SeqCst) - before)
     }
 
-    /// Messages that are not dispatched.
+    /// Counts the destination's unsent messages.
     async fn left(&self, destination: &str) -> i64 {
         let left =
             "SELECT count(*) FROM outbox.message WHERE dispatched_at IS NULL AND destination";
         self.db.value(&format!("{left} = '{destination}'")).await
     }
 
-    /// Minutes of the outage, with new messages for the healthy destination in each.
+    /// Simulates minutes of the outage, with new messages for the healthy destination in each.
     async fn minutes_pass(&self, n_minutes: u32) {
         for minute in 1..=n_minutes {
             self.db.insert(3, "'orders'", "NULL").await;
@@ -112,7 +115,7 @@ impl Stage {
         assert_eq!(self.left("dead").await, 200);
     }
 
-    /// All is well again: a few minutes later nothing is left.
+    /// Asserts that everything is sent within three minutes after the outage.
     async fn recovers(&self) {
         for _ in 0..3 {
             self.run(None).await;
@@ -133,9 +136,8 @@ impl Stage {
     }
 }
 
-/// Case R07.
 #[tokio::test]
-async fn an_hour_of_an_unreachable_destination_kills_nothing_and_holds_back_nobody() {
+async fn an_hour_of_connection_errors_only_delays_that_destination() {
     let stage = Stage::new(RunPolicy::default()).await;
     stage.failing.down().await;
     stage.minutes_pass(60).await;
@@ -143,32 +145,30 @@ async fn an_hour_of_an_unreachable_destination_kills_nothing_and_holds_back_nobo
     stage.recovers().await;
 }
 
-/// Case R07, with a grant that was taken away.
 #[tokio::test]
-async fn an_hour_without_permission_kills_nothing_and_holds_back_nobody() {
+async fn an_hour_without_permission_only_delays_that_destination() {
     let stage = Stage::new(RunPolicy::default()).await;
     stage.an_hour_of(Answer::error(403, "AccessDenied", "not authorised")).await;
 }
 
-/// Case R07, throttled.
 #[tokio::test]
-async fn an_hour_of_throttling_kills_nothing_and_holds_back_nobody() {
+async fn an_hour_of_throttling_only_delays_that_destination() {
     let stage = Stage::new(RunPolicy::default()).await;
     stage.an_hour_of(Answer::error(403, "RequestThrottled", "too fast")).await;
 }
 
-/// Case R07, behind a load balancer that has nobody to send to.
+/// A load balancer without a backend responds like this.
 #[tokio::test]
-async fn an_hour_of_html_pages_kills_nothing_and_holds_back_nobody() {
+async fn an_hour_of_html_error_pages_only_delays_that_destination() {
     let stage = Stage::new(RunPolicy::default()).await;
     stage.an_hour_of(Answer::raw(500, "<html>sorry</html>")).await;
 }
 
-/// Case R07, with a destination that takes requests and never answers. What is committed while they hang is delivered by the
-/// same run.
+/// Messages for the healthy destination are committed while the requests hang. The same run must
+/// send them.
 #[tokio::test]
-async fn a_destination_that_never_answers_kills_nothing_and_keeps_nobody_waiting() {
-    // Requests are given up after 5.5 s, and their mark then has 1.5 s.
+async fn hanging_requests_only_delay_their_own_destination() {
+    // Requests time out after 5.5 s, which leaves 1.5 s for their mark.
     let (time, margin) = (Duration::from_millis(7_500), Duration::from_secs(4));
     let stage = Stage::new(RunPolicy { deadline_margin: margin, ..RunPolicy::default() }).await;
     stage.failing.answer_always(|_| Answer::Hang);
@@ -182,12 +182,12 @@ async fn a_destination_that_never_answers_kills_nothing_and_keeps_nobody_waiting
             stage.failing.calls_reached(n_before + 1).await;
             stage.db.insert(3, "'orders'", "NULL").await;
             let delivered = async || (stage.left("orders").await == 0).then_some(Instant::now());
-            eventually("what was committed meanwhile", delivered).await
+            eventually("the healthy destination's messages", delivered).await
         };
         let ((calls, ended_at), delivered_at) = tokio::join!(run, meanwhile);
         assert!(
             delivered_at + Duration::from_secs(1) < ended_at,
-            "only when the requests had ended"
+            "the messages waited for the hanging requests"
         );
         assert!(calls <= 3, "{calls} calls in minute {minute}");
         stage.db.time_passes(60).await;

@@ -1,4 +1,4 @@
-//! A database that is away, read-only or set up wrongly.
+//! A database that is unreachable, read-only or misconfigured.
 
 use outbox_tests::proxy::Way;
 
@@ -12,8 +12,8 @@ async fn set_read_only(scene: &Scene, is_read_only: bool) {
     scene.db.run(&sql).await;
 }
 
-check!(runs_fail_while_the_database_is_away_and_then_catch_up);
-async fn runs_fail_while_the_database_is_away_and_then_catch_up(scene: &Scene) {
+check!(runs_fail_while_the_database_is_unreachable_and_then_catch_up);
+async fn runs_fail_while_the_database_is_unreachable_and_then_catch_up(scene: &Scene) {
     let host = scene.start(scene.command()).await;
     host.tick().await;
     if let Host::Service(service) = &host {

@@ -61,8 +61,8 @@ async fn fails_to_renew(host: &Host) {
     host.run_until("a warning", async || host.process().output().contains("could not renew")).await;
 }
 
-check!(a_full_database_costs_no_connection: service_with_one, function_with_one);
-async fn a_full_database_costs_no_connection(scene: &Scene) {
+check!(a_relay_keeps_its_connections_while_the_database_is_full: service_with_one, function_with_one);
+async fn a_relay_keeps_its_connections_while_the_database_is_full(scene: &Scene) {
     let Running { host, clock, .. } = running(scene).await;
     let old = two_sessions(scene, &host).await;
     limit_database(&scene.db, 0).await;
@@ -78,8 +78,8 @@ async fn a_full_database_costs_no_connection(scene: &Scene) {
     host.stop_without_failures().await;
 }
 
-check!(at_the_logins_limit_one_of_two_makes_room: service_with_one, function_with_one);
-async fn at_the_logins_limit_one_of_two_makes_room(scene: &Scene) {
+check!(at_the_logins_connection_limit_one_connection_closes_to_make_room: service_with_one, function_with_one);
+async fn at_the_logins_connection_limit_one_connection_closes_to_make_room(scene: &Scene) {
     let Running { host, clock, login } = running(scene).await;
     let old = two_sessions(scene, &host).await;
     scene.db.run(&format!("ALTER ROLE {login} CONNECTION LIMIT 2")).await;
@@ -116,8 +116,8 @@ async fn messages_flow_during_a_slow_sign_in(scene: &Scene) {
     assert!(!host.stop().await.contains("could not renew"));
 }
 
-check!(the_first_run_after_a_freeze_follows_the_name: function_with_one);
-async fn the_first_run_after_a_freeze_follows_the_name(scene: &Scene) {
+check!(the_first_run_after_a_freeze_follows_a_switchover: function_with_one);
+async fn the_first_run_after_a_freeze_follows_a_switchover(scene: &Scene) {
     let green = scene.twin().await;
     let Running { host, clock, .. } = running(scene).await;
     scene.proxy.swap_database(scene.db.name(), green.name());
@@ -127,10 +127,10 @@ async fn the_first_run_after_a_freeze_follows_the_name(scene: &Scene) {
     assert_eq!(green.count("dispatched").await, 1);
 }
 
-check!(connections_that_go_silent_in_a_short_freeze_cost_no_run: function_with_one);
-async fn connections_that_go_silent_in_a_short_freeze_cost_no_run(scene: &Scene) {
+check!(connections_that_go_silent_in_a_short_freeze_fail_no_run: function_with_one);
+async fn connections_that_go_silent_in_a_short_freeze_fail_no_run(scene: &Scene) {
     let Running { host, clock, .. } = running(scene).await;
-    sends(scene, &host, 100).await; // Only a busy connection sends its probe with the scan.
+    sends(scene, &host, 100).await; // Only a busy connection sends its ping with the scan.
     scene.proxy.silence();
     clock.skip(2);
     sends(scene, &host, 1).await;

@@ -66,7 +66,8 @@ impl Scene {
         database_with(self.schemas).await
     }
 
-    /// The proxy stands still while the database is dropped. A sign-in that is stuck in it would delay every test's `DROP DATABASE`.
+    /// Closes all connections. The proxy is blocked while the database is dropped, and a login
+    /// stuck in it would delay every test's `DROP DATABASE`.
     pub(super) async fn close(self) {
         self.proxy.way(Way::Closed);
         self.proxy.cut();

@@ -15,7 +15,7 @@ async fn settle(scene: &Scene, host: &Host) {
     scene.drain(host).await;
 }
 
-async fn follows_the_name(scene: &Scene, host: &Host, green: &Database) {
+async fn assert_serves_new_database(scene: &Scene, host: &Host, green: &Database) {
     for schema in scene.schemas {
         green.run(&format!("SELECT {schema}.enqueue('orders', 't', '1')")).await;
     }
@@ -26,8 +26,8 @@ async fn follows_the_name(scene: &Scene, host: &Host, green: &Database) {
     assert_eq!(scene.endpoint.accepted().len(), 2 * scene.schemas.len());
 }
 
-check!(an_idle_relay_reports_a_read_only_database_and_follows_the_name);
-async fn an_idle_relay_reports_a_read_only_database_and_follows_the_name(scene: &Scene) {
+check!(an_idle_relay_reports_a_read_only_database_and_follows_the_switchover);
+async fn an_idle_relay_reports_a_read_only_database_and_follows_the_switchover(scene: &Scene) {
     let green = scene.twin().await;
     let host = scene.start(scene.command()).await;
     settle(scene, &host).await;
@@ -48,15 +48,17 @@ async fn an_idle_relay_reports_a_read_only_database_and_follows_the_name(scene: 
     }
 
     scene.proxy.swap_database(blue, green.name());
-    follows_the_name(scene, &host, &green).await;
+    assert_serves_new_database(scene, &host, &green).await;
     if let Host::Service(service) = &host {
         service.becomes_ready().await;
     }
     host.stop().await;
 }
 
-check!(an_idle_relay_follows_the_name_although_the_old_database_stays_writable);
-async fn an_idle_relay_follows_the_name_although_the_old_database_stays_writable(scene: &Scene) {
+check!(an_idle_relay_follows_the_switchover_although_the_old_database_stays_writable);
+async fn an_idle_relay_follows_the_switchover_although_the_old_database_stays_writable(
+    scene: &Scene,
+) {
     let (green, clock) = (scene.twin().await, ClockShift::build().await);
     let mut command = scene.command();
     clock.shift(&mut command, 0);
@@ -65,6 +67,6 @@ async fn an_idle_relay_follows_the_name_although_the_old_database_stays_writable
 
     scene.proxy.swap_database(scene.db.name(), green.name());
     clock.skip(30);
-    follows_the_name(scene, &host, &green).await;
+    assert_serves_new_database(scene, &host, &green).await;
     host.stop_without_failures().await;
 }

@@ -8,7 +8,7 @@ use outbox_tests::endpoint::{Endpoint, Received};
 use outbox_tests::{Database, destinations, queue_at, relay};
 use tokio_util::sync::CancellationToken;
 
-/// Names in order, with all that a name may have. On a standard queue the group is not sent, so that none is refused.
+/// Unusual group names, sorted. A standard queue doesn't receive the group, so it rejects none.
 fn names() -> Vec<String> {
     let mut names = vec![
         String::new(),
@@ -50,7 +50,8 @@ async fn a_group_of_any_name_is_found_and_its_messages_keep_their_order() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     insert_three_of_each(&db).await;
-    // A FIFO queue would refuse most of the names. A standard one keeps groups in order if it holds them.
+    // A FIFO queue would reject most of the names. With `OnDead::Hold`, groups are sent in order to
+    // a standard queue too.
     let orders = queue_at("orders", &endpoint.queue_url("orders"));
     let to = destinations([Destination { on_dead: OnDead::Hold, ..orders }]);
     let relay = relay(&db, &endpoint.sdk_config(), to, RunPolicy::default());
@@ -72,9 +73,9 @@ async fn a_group_of_any_name_is_found_and_its_messages_keep_their_order() {
     }
 }
 
-/// A way through the groups that goes on as the engine does, behind the last one found.
+/// Each page starts after the last group found, as in the engine's search.
 #[tokio::test]
-async fn a_way_through_the_groups_in_steps_of_any_size_visits_each_once() {
+async fn paging_through_groups_finds_each_once_at_any_page_size() {
     let db = Database::fresh().await;
     let store = db.store();
     insert_three_of_each(&db).await;
@@ -99,7 +100,7 @@ async fn a_way_through_the_groups_in_steps_of_any_size_visits_each_once() {
     }
 }
 
-/// More groups than are looked at together, all of which wait for a retry.
+/// The waiting groups fill more than one page of the search.
 #[tokio::test]
 async fn a_free_group_behind_5000_that_wait_is_served_in_the_same_run() {
     let db = Database::fresh().await;
@@ -117,9 +118,9 @@ async fn a_free_group_behind_5000_that_wait_is_served_in_the_same_run() {
     }
 }
 
-/// Each claim takes one message of each of the groups; between two claims all of them are leased, which is not the end.
+/// Each claim takes one message per group. The run must not end just because all groups are leased.
 #[tokio::test]
-async fn a_run_goes_on_until_all_its_groups_are_drained() {
+async fn a_run_continues_until_all_its_groups_are_drained() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.insert(8_000, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i % 500 END").await;
@@ -138,7 +139,7 @@ async fn three_relays_on_one_hot_group_send_it_in_order_and_nothing_twice() {
     let policy = RunPolicy { batch_size: 20, ..RunPolicy::default() };
     let [a, b, c] = [(); 3].map(|()| relay(&db, &endpoint.sdk_config(), to(), policy.clone()));
     let stop = CancellationToken::new();
-    // One may leave while another holds the group; somebody goes on until nothing is left.
+    // A run may end while another relay holds the group, so repeat until all is sent.
     while db.count("dispatched").await < 300 {
         let (a, b, c) = tokio::join!(a.run(None, &stop), b.run(None, &stop), c.run(None, &stop));
         let dispatched = [a, b, c].map(|report| report.unwrap().dispatched);

@@ -47,8 +47,8 @@ async fn each_kind_of_wake_serves_its_outbox(scene: &Scene) {
     assert_eq!(scene.endpoint.bodies(), vec![woken; bodies.len()]);
 }
 
-check!(a_probe_and_an_early_wake_open_no_connection: function_with_one, function_with_many);
-async fn a_probe_and_an_early_wake_open_no_connection(scene: &Scene) {
+check!(a_test_wake_and_an_early_wake_open_no_connection: function_with_one, function_with_many);
+async fn a_test_wake_and_an_early_wake_open_no_connection(scene: &Scene) {
     let wakes = Queue::standard().await;
     scene.proxy.record();
     let host = scene.start(scene.command_with_wakes(&wakes)).await;
@@ -60,8 +60,8 @@ async fn a_probe_and_an_early_wake_open_no_connection(scene: &Scene) {
     assert_eq!(wakes.n_delayed().await, 1, "the early wake is sent again");
 }
 
-check!(a_slice_is_served_unless_it_is_too_old: function_with_many);
-async fn a_slice_is_served_unless_it_is_too_old(scene: &Scene) {
+check!(a_wake_for_part_of_a_sweep_is_served_unless_it_has_expired: function_with_many);
+async fn a_wake_for_part_of_a_sweep_is_served_unless_it_has_expired(scene: &Scene) {
     let wakes = Queue::standard().await;
     let host = scene.start(scene.command_with_wakes(&wakes)).await;
     scene.enqueue(1).await;
