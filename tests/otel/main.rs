@@ -1,4 +1,5 @@
-//! The relay function with the feature `otel`: the spans of a run, as a collector beside it receives them.
+//! The spans that the relay function exports to a collector when it is built with the feature
+//! `otel`.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
@@ -7,7 +8,7 @@ use std::time::Duration;
 
 use outbox::NewMessage;
 use outbox::telemetry::{SPANS, attribute};
-use outbox_tests::collector::{Collector, Manner, Span, text};
+use outbox_tests::collector::{Behaviour, Collector, Span, text};
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{Database, Function, eventually, program};
 use serde_json::{Value, json};
@@ -16,7 +17,7 @@ const MINUTE: Duration = Duration::from_mins(1);
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 
-/// Numbers of the protocol.
+/// OTLP's values for span kinds and status codes.
 const INTERNAL: i32 = 1;
 const CLIENT: i32 = 3;
 const ERROR: i32 = 2;
@@ -50,7 +51,7 @@ fn get(span: &Span, name: &str) -> String {
     text(&span.attributes, name)
 }
 
-/// The spans that each linked span id came with, and whether it was sampled.
+/// The span's links: trace id, span id and the sampled flag.
 fn links(span: &Span) -> BTreeSet<(String, String, bool)> {
     let hex =
         |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
@@ -58,28 +59,27 @@ fn links(span: &Span) -> BTreeSet<(String, String, bool)> {
     links.map(|link| (hex(&link.trace_id), hex(&link.span_id), link.flags & 1 == 1)).collect()
 }
 
-/// Every span has a name, a kind and attributes of the table.
+/// Asserts that each span's name, kind and attributes are listed in `SPANS`.
 fn check_names(spans: &[Span]) {
     for span in spans {
         let known = SPANS.iter().find(|known| match known.name.split_once(" {") {
             Some((first, _)) => span.name.starts_with(&format!("{first} ")),
             None => span.name == known.name,
         });
-        let known = known.unwrap_or_else(|| panic!("{} is in no table", span.name));
+        let known = known.unwrap_or_else(|| panic!("{} is not in SPANS", span.name));
         let kind = if known.kind == "CLIENT" { CLIENT } else { INTERNAL };
         assert_eq!(span.kind, kind, "{}", span.name);
         for attribute in &span.attributes {
             let is_known = known.attributes.contains(&attribute.key.as_str());
-            assert!(is_known, "{} of {} is in no table", attribute.key, span.name);
+            assert!(is_known, "{} of {} is not in SPANS", attribute.key, span.name);
         }
     }
 }
 
 #[tokio::test]
-async fn a_run_exports_its_spans_before_it_answers_each_request_linked_to_where_its_messages_come_from()
- {
+async fn a_run_exports_its_spans_before_it_responds_and_links_each_send_to_the_producers_traces() {
     let db = Database::fresh().await;
-    let (endpoint, collector) = (Endpoint::start(), Collector::start(Manner::Takes));
+    let (endpoint, collector) = (Endpoint::start(), Collector::start(Behaviour::Accepts));
     let relay = relay(&db, &endpoint, &collector).await;
     let sampled = format!("00-{TRACE}-00f067aa0ba902b7-01");
     let unsampled = format!("00-{TRACE}-00f067aa0ba902b8-00");
@@ -126,7 +126,7 @@ async fn a_run_exports_its_spans_before_it_answers_each_request_linked_to_where_
     let of_unsampled = (TRACE.to_owned(), "00f067aa0ba902b8".to_owned(), false);
     assert_eq!(links(to_queue), [of_sampled.clone(), of_unsampled].into());
 
-    // A request of one has no count, and the broker's id of its message.
+    // The span of a single message has the broker's message id instead of a count.
     let [to_topic] = named(&spans, "send events")[..] else { panic!("{spans:#?}") };
     let found = [attribute::SYSTEM, attribute::OPERATION_NAME, attribute::TOPIC_ARN];
     let arn = endpoint.topic_arn("events");
@@ -150,9 +150,9 @@ async fn a_run_exports_its_spans_before_it_answers_each_request_linked_to_where_
 }
 
 #[tokio::test]
-async fn a_request_that_failed_has_its_code_and_an_error_status() {
+async fn the_span_of_a_failed_request_has_the_error_code_and_an_error_status() {
     let db = Database::fresh().await;
-    let (endpoint, collector) = (Endpoint::start(), Collector::start(Manner::Takes));
+    let (endpoint, collector) = (Endpoint::start(), Collector::start(Behaviour::Accepts));
     let relay = relay(&db, &endpoint, &collector).await;
     endpoint.answer_next([Answer::fail(["0"], "InternalError")]);
     db.insert_raw([traced("orders", "")]).await;
@@ -166,13 +166,12 @@ async fn a_request_that_failed_has_its_code_and_an_error_status() {
     assert!(failed.links.is_empty(), "{failed:?}");
 }
 
-/// Whatever the collector does, or if there is none: spans are lost then, and nothing else.
 #[tokio::test]
-async fn a_collector_that_fails_or_hangs_costs_its_spans_and_no_run() {
+async fn a_collector_that_fails_or_hangs_loses_spans_but_fails_no_run() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    for manner in [Manner::Refuses, Manner::Keeps] {
-        let collector = Collector::start(manner);
+    for behaviour in [Behaviour::Refuses, Behaviour::Hangs] {
+        let collector = Collector::start(behaviour);
         let relay = relay(&db, &endpoint, &collector).await;
         // `invoke` panics if the answer is late. By itself, the exporter would wait ten seconds.
         for time in [MINUTE, Duration::from_secs(9)] {
@@ -180,15 +179,18 @@ async fn a_collector_that_fails_or_hangs_costs_its_spans_and_no_run() {
             let report = relay.invoke(&json!({}), time).await.unwrap();
             assert_eq!(report["dispatched"], 1, "{report}");
         }
-        eventually("a try of each run", async || (collector.calls() >= 2).then_some(())).await;
-        let said = || async {
+        eventually("an export attempt of each run", async || {
+            (collector.calls() >= 2).then_some(())
+        })
+        .await;
+        let logged = || async {
             let line: Option<Value> =
                 ["spans were not exported", "spans were not exported in time"]
                     .iter()
                     .find_map(|message| relay.process.logged(message));
             line
         };
-        let line = eventually("a word about the lost spans", said).await;
+        let line = eventually("a warning about the lost spans", logged).await;
         assert_eq!(line["level"], "WARN", "{line}");
     }
 }
