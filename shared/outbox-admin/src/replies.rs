@@ -1,7 +1,7 @@
-//! The released replies that have grown since.
+//! The released replies, frozen so that those of `outbox-ops` can grow.
 
-use outbox_ops::PastAction as Deed;
-use outbox_store::{DeadCount, Message};
+use outbox_ops::{Explanation, Moment, PastAction as Deed};
+use outbox_store::{DeadCount, Listed, ListedMessage, Message};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
@@ -111,7 +111,105 @@ pub struct LastError {
 }
 
 impl From<Message> for ShownMessage {
-    fn from(message: Message) -> Self {
-        convert(&outbox_ops::ShownMessage::from(message))
+    fn from(of: Message) -> Self {
+        let Explanation { waits_for, next, last_error, .. } = Explanation::of(&of, None);
+        Self {
+            id: of.id,
+            message_id: of.message_id,
+            destination: of.destination,
+            message_type: of.message_type,
+            message_group: of.message_group,
+            status: of.status,
+            waits_for,
+            next,
+            attempts: of.attempts,
+            lost_claims: of.lost_claims,
+            created_at: time(of.created_ms),
+            age_seconds: of.now_ms.saturating_sub(of.created_ms) / 1_000,
+            available_at: of.available_ms.map(time),
+            claimed_by: of.claimed_by,
+            locked_until: of.locked_until_ms.map(time),
+            first_failed_at: of.first_failed_ms.map(time),
+            last_error: convert(&last_error),
+            dispatched_at: of.dispatched_ms.map(time),
+            broker_message_id: of.broker_message_id,
+            dead_at: of.dead_ms.map(time),
+            dead_reason: of.dead_reason,
+            holds_group: of.holds_group,
+            correlation_id: of.correlation_id,
+            traceparent: of.traceparent,
+            tracestate: of.tracestate,
+            content_type: of.content_type,
+            header_names: of.header_names,
+            headers: of.headers.map(|json| RawValue::from_string(json).unwrap_or_default()),
+            payload_bytes: of.payload_bytes,
+            payload: of.payload,
+        }
     }
+}
+
+/// A page of messages.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Page {
+    /// The messages, in order.
+    pub messages: Vec<Item>,
+    /// The id after which the next page begins, if there may be one.
+    pub next: Option<i64>,
+    /// Whether the search ran out of time before the page was full. Continue at `next`.
+    pub ended_early: bool,
+}
+
+/// A listed message, without payload and headers. Times are in UTC, by the database's clock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the columns of outbox.message_status, where each has its comment")]
+pub struct Item {
+    pub id: i64,
+    pub message_id: Uuid,
+    pub destination: String,
+    pub message_type: String,
+    pub message_group: Option<String>,
+    pub status: String,
+    pub attempts: i32,
+    pub created_at: String,
+    /// How long ago that was, in seconds.
+    pub age_seconds: i64,
+    pub available_at: Option<String>,
+    pub dispatched_at: Option<String>,
+    pub dead_at: Option<String>,
+    pub dead_reason: Option<String>,
+    pub last_error_code: Option<String>,
+    pub correlation_id: Option<String>,
+}
+
+impl From<Listed> for Page {
+    fn from(listed: Listed) -> Self {
+        let messages = listed.messages.into_iter().map(Item::from).collect();
+        Self { messages, next: listed.next, ended_early: listed.ended_early }
+    }
+}
+
+impl From<ListedMessage> for Item {
+    fn from(of: ListedMessage) -> Self {
+        Self {
+            id: of.id,
+            message_id: of.message_id,
+            destination: of.destination,
+            message_type: of.message_type,
+            message_group: of.message_group,
+            status: of.status,
+            attempts: of.attempts,
+            created_at: time(of.created_ms),
+            age_seconds: of.now_ms.saturating_sub(of.created_ms) / 1_000,
+            available_at: of.available_ms.map(time),
+            dispatched_at: of.dispatched_ms.map(time),
+            dead_at: of.dead_ms.map(time),
+            dead_reason: of.dead_reason,
+            last_error_code: of.last_error_code,
+            correlation_id: of.correlation_id,
+        }
+    }
+}
+
+fn time(ms: i64) -> String {
+    Moment::At(ms).to_string()
 }

@@ -82,7 +82,7 @@ pub use messages::action::Action;
 pub use messages::dead::{DeadLetters, Meaning};
 pub use messages::list::{Item, List, Page};
 pub use messages::operation::{Discarded, Operation, Preview, Redriven};
-pub use messages::show::{LastError, PastAction, Show, Shown, ShownMessage};
+pub use messages::show::{Explanation, LastError, PastAction, Show, Shown, ShownMessage};
 pub use messages::tail::TAIL_LIMIT;
 pub use migrate::{Migrate, MigrateReport, Migrated};
 pub use moment::{Moment, read_time};

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use outbox_store::When;
+use outbox_store::statement::Row;
 use serde::{Deserialize, Serialize};
 use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
@@ -124,6 +125,16 @@ pub(crate) fn time(ms: i64) -> String {
     // The last day of the year 9999 is the last that has this form.
     let latest = std::time::Duration::from_secs(END_OF_9999.unsigned_abs() - 1);
     humantime::format_rfc3339_millis(UNIX_EPOCH + since_1970.min(latest)).to_string()
+}
+
+/// The same for a column that may be NULL.
+pub(crate) fn optional_time(ms: Option<i64>) -> Option<String> {
+    ms.map(time)
+}
+
+/// How long ago a message was enqueued.
+pub(crate) fn age_seconds(row: &Row) -> i64 {
+    row.get::<_, i64>("now_ms").saturating_sub(row.get("created_ms")) / 1_000
 }
 
 #[cfg(test)]

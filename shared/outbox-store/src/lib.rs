@@ -87,7 +87,9 @@ pub use operator::doctor::plans::Plan;
 pub use operator::messages::batches::{Done, Interrupted, Progress, Reach};
 pub use operator::messages::dead::{DeadCount, Selection};
 pub use operator::messages::discard::Discard;
-pub use operator::messages::list::{Filter, Listed, ListedMessage, Listing, State, When};
+pub use operator::messages::list::{
+    Filter, Listed, ListedMessage, ListedRows, Listing, State, When,
+};
 pub use operator::messages::pending::PendingCount;
 pub use operator::messages::redrive::{Redrive, Rerouted};
 pub use operator::messages::show::{

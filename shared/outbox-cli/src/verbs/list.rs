@@ -9,6 +9,25 @@ use crate::exit::Exit;
 use crate::output::{Output, hanging, messages, text_table, width, wrapped};
 use crate::wake::warn;
 
+/// A heading, and the cell for a message.
+type Column = (&'static str, fn(&Item) -> String);
+
+const FIRST_COLUMNS: &[Column] =
+    &[("id", |it| it.id.to_string()), ("status", |it| it.status.clone())];
+
+/// A narrow terminal shows [`names`] instead.
+const NAME_COLUMNS: &[Column] = &[
+    ("destination", |it| it.destination.clone()),
+    ("type", |it| it.message_type.clone()),
+    ("group", |it| or_dash(it.message_group.as_deref())),
+];
+
+const LAST_COLUMNS: &[Column] = &[
+    ("attempts", |it| it.attempts.to_string()),
+    ("age", age),
+    ("last error", |it| or_dash(it.last_error_code.as_deref().or(it.dead_reason.as_deref()))),
+];
+
 pub(crate) async fn run(list: List, via: Option<&str>, output: Output) -> Result<Exit, Failure> {
     list.check().map_err(|error| Failure::usage(error.to_string()))?;
     warn(list.until.and_then(Moment::day_left_out).as_deref());
@@ -37,15 +56,14 @@ fn text(page: &Page, width: usize, colour: Colour) -> String {
 /// Returns a line for each message, and whether the terminal is too narrow for the names. They then go below the line,
 /// uncut, so that they can be copied.
 fn table(messages: &[Item], width: usize) -> (String, bool) {
-    let header = ["id", "status", "attempts", "age", "last error", "destination", "type", "group"];
-    let in_order = |order: &[usize]| {
-        let header: Vec<&str> = order.iter().map(|&column| header[column]).collect();
-        let rows = messages.iter().map(row);
-        text_table(&header, rows.map(|row| order.iter().map(|&n| row[n].clone()).collect()))
+    let with = |columns: &[Column]| {
+        let header: Vec<_> = columns.iter().map(|(heading, _)| *heading).collect();
+        let row = |item| columns.iter().map(|(_, cell)| cell(item)).collect();
+        text_table(&header, messages.iter().map(row))
     };
-    let whole = in_order(&[0, 1, 5, 6, 7, 2, 3, 4]);
+    let whole = with(&[FIRST_COLUMNS, NAME_COLUMNS, LAST_COLUMNS].concat());
     let is_narrow = whole.lines().any(|line| line.chars().count() > width);
-    (if is_narrow { in_order(&[0, 1, 2, 3, 4]) } else { whole }, is_narrow)
+    (if is_narrow { with(&[FIRST_COLUMNS, LAST_COLUMNS].concat()) } else { whole }, is_narrow)
 }
 
 /// `order.placed.v1 to orders, group customer-7`
@@ -56,21 +74,13 @@ fn names(item: &Item, width: usize) -> String {
     hanging("    ", &text, width)
 }
 
-fn row(item: &Item) -> Vec<String> {
-    #[expect(clippy::cast_precision_loss, reason = "an age in seconds")]
-    let age = age_in_words(item.age_seconds.max(1) as f64);
-    let group = item.message_group.clone().unwrap_or_else(|| "-".to_owned());
-    let error = item.last_error_code.as_deref().or(item.dead_reason.as_deref()).unwrap_or("-");
-    vec![
-        item.id.to_string(),
-        item.status.clone(),
-        item.attempts.to_string(),
-        age,
-        error.to_owned(),
-        item.destination.clone(),
-        item.message_type.clone(),
-        group,
-    ]
+#[expect(clippy::cast_precision_loss, reason = "an age in seconds")]
+fn age(item: &Item) -> String {
+    age_in_words(item.age_seconds.max(1) as f64)
+}
+
+fn or_dash(text: Option<&str>) -> String {
+    text.unwrap_or("-").to_owned()
 }
 
 /// Says that the list may be incomplete, and how to go on.

@@ -1,12 +1,14 @@
 //! List: the messages that match, a page at a time.
 
-use outbox_store::{Filter, Listed, ListedMessage, Listing, State, Store};
+use macro_rules_attribute::derive;
+use outbox_store::statement::{FromRow, FromRows};
+use outbox_store::{Filter, ListedRows, Listing, State, Store};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
 use crate::json::is_default;
-use crate::moment::{Moment, time};
+use crate::moment::{Moment, age_seconds, optional_time, time};
 
 /// A page of this many messages fits a screen.
 const DEFAULT_LIMIT: i64 = 50;
@@ -77,7 +79,7 @@ pub struct Page {
 }
 
 /// A listed message, without payload and headers. Times are in UTC, by the database's clock.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 #[expect(missing_docs, reason = "the columns of outbox.message_status, where each has its comment")]
 pub struct Item {
@@ -88,11 +90,16 @@ pub struct Item {
     pub message_group: Option<String>,
     pub status: String,
     pub attempts: i32,
+    #[derive_args(column = "created_ms", map = time)]
     pub created_at: String,
     /// How long ago that was, in seconds.
+    #[derive_args(with = age_seconds)]
     pub age_seconds: i64,
+    #[derive_args(column = "available_ms", map = optional_time)]
     pub available_at: Option<String>,
+    #[derive_args(column = "dispatched_ms", map = optional_time)]
     pub dispatched_at: Option<String>,
+    #[derive_args(column = "dead_ms", map = optional_time)]
     pub dead_at: Option<String>,
     pub dead_reason: Option<String>,
     pub last_error_code: Option<String>,
@@ -134,7 +141,7 @@ impl List {
         self.check()?;
         store.check_version().await?;
         let listed = match self.message_id {
-            Some(message_id) => store.list_copies(message_id).await,
+            Some(message_id) => Listing::copies(store, message_id).await,
             None => self.listing(store).list().await,
         };
         let listed = listed.map_err(|error| match error {
@@ -149,7 +156,7 @@ impl List {
         self.check()?;
         store.check_version().await?;
         let listed = match self.message_id {
-            Some(message_id) => store.list_copies(message_id).await?,
+            Some(message_id) => Listing::copies(store, message_id).await?,
             None => self.listing(store).search().await?,
         };
         Ok(listed.into())
@@ -173,32 +180,9 @@ impl List {
     }
 }
 
-impl From<Listed> for Page {
-    fn from(listed: Listed) -> Self {
-        let messages = listed.messages.into_iter().map(Item::from).collect();
-        Self { messages, next: listed.next, ended_early: listed.ended_early }
-    }
-}
-
-impl From<ListedMessage> for Item {
-    fn from(of: ListedMessage) -> Self {
-        Self {
-            id: of.id,
-            message_id: of.message_id,
-            destination: of.destination,
-            message_type: of.message_type,
-            message_group: of.message_group,
-            status: of.status,
-            attempts: of.attempts,
-            created_at: time(of.created_ms),
-            age_seconds: of.now_ms.saturating_sub(of.created_ms) / 1_000,
-            available_at: of.available_ms.map(time),
-            dispatched_at: of.dispatched_ms.map(time),
-            dead_at: of.dead_ms.map(time),
-            dead_reason: of.dead_reason,
-            last_error_code: of.last_error_code,
-            correlation_id: of.correlation_id,
-        }
+impl From<ListedRows> for Page {
+    fn from(ListedRows { rows, next, ended_early }: ListedRows) -> Self {
+        Self { messages: Vec::from_rows(rows), next, ended_early }
     }
 }
 

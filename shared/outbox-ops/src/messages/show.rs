@@ -2,16 +2,17 @@
 
 mod waits;
 
+use macro_rules_attribute::derive;
 use outbox_store::statement::{FromRow, Row};
 use outbox_store::{AuditEntry, Message, Store, WantedContent};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, value::RawValue};
+use serde_json::value::RawValue;
 use uuid::Uuid;
 
 use crate::failure::VerbError;
 use crate::json::is_default;
 use crate::meaning::{can_be_redriven, meaning};
-use crate::moment::time;
+use crate::moment::{age_seconds, optional_time, time};
 use crate::status::{self, Status};
 
 /// The limit in `audit_of.sql`.
@@ -54,7 +55,7 @@ pub struct Shown {
 }
 
 /// A message. Times are in UTC, by the database's clock.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 #[expect(missing_docs, reason = "the columns of outbox.message, where each has its comment")]
 pub struct ShownMessage {
@@ -66,27 +67,39 @@ pub struct ShownMessage {
     /// `pending`, `claimed`, `dispatched` or `dead`.
     pub status: String,
     /// What it waits for, a sentence each; nothing if it is finished.
+    #[derive_args(with = explained_later)]
     pub waits_for: Vec<String>,
     /// Commands that may help.
+    #[derive_args(with = explained_later)]
     pub next: Vec<String>,
     /// For a dead message: whether a redrive may help.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[derive_args(with = explained_later)]
     pub can_redrive: Option<bool>,
     /// The earlier message of its group that it waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[derive_args(with = explained_later)]
     pub ahead_id: Option<i64>,
     pub attempts: i32,
     pub lost_claims: i32,
+    #[derive_args(column = "created_ms", map = time)]
     pub created_at: String,
     /// How long ago that was, in seconds.
+    #[derive_args(with = age_seconds)]
     pub age_seconds: i64,
+    #[derive_args(column = "available_ms", map = optional_time)]
     pub available_at: Option<String>,
     pub claimed_by: Option<String>,
+    #[derive_args(column = "locked_until_ms", map = optional_time)]
     pub locked_until: Option<String>,
+    #[derive_args(column = "first_failed_ms", map = optional_time)]
     pub first_failed_at: Option<String>,
+    #[derive_args(with = explained_later)]
     pub last_error: Option<LastError>,
+    #[derive_args(column = "dispatched_ms", map = optional_time)]
     pub dispatched_at: Option<String>,
     pub broker_message_id: Option<String>,
+    #[derive_args(column = "dead_ms", map = optional_time)]
     pub dead_at: Option<String>,
     pub dead_reason: Option<String>,
     pub holds_group: bool,
@@ -95,6 +108,7 @@ pub struct ShownMessage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sent_as: Option<Uuid>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[derive_args(column = "erased_ms", map = optional_time)]
     pub erased_at: Option<String>,
     pub correlation_id: Option<String>,
     pub traceparent: Option<String>,
@@ -103,6 +117,7 @@ pub struct ShownMessage {
     pub header_names: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(optional, type = "Record<string, unknown>"))]
+    #[derive_args(map = raw_headers)]
     pub headers: Option<Box<RawValue>>,
     pub payload_bytes: i32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -163,14 +178,14 @@ impl Show {
         // A login that may read messages but not runs still gets the rest.
         let is_waiting = messages.iter().any(|it| it.status == "pending");
         let status = if is_waiting { status::causes(store).await.ok() } else { None };
-        let shown = |(message, row): (Message, Row)| ShownMessage {
-            replay_id: row.get("replay_id"),
-            sent_as: row.get("sent_as"),
-            erased_at: row.get::<_, Option<i64>>("erased_ms").map(time),
-            ..ShownMessage::new(message, status.as_ref())
+        let shown = |(message, row)| {
+            let Explanation { waits_for, next, can_redrive, ahead_id, last_error } =
+                Explanation::of(message, status.as_ref());
+            let columns = ShownMessage::from_row(row);
+            ShownMessage { waits_for, next, can_redrive, ahead_id, last_error, ..columns }
         };
         Ok(Shown {
-            messages: messages.into_iter().zip(rows).map(shown).collect(),
+            messages: messages.iter().zip(&rows).map(shown).collect(),
             audit_is_cut: audit.len() >= MAX_AUDIT_ENTRIES,
             audit: audit.into_iter().map(PastAction::from).collect(),
             advice,
@@ -197,66 +212,41 @@ fn not_there(audit: &[AuditEntry]) -> String {
     }
 }
 
-impl ShownMessage {
-    fn new(of: Message, status: Option<&Status>) -> Self {
-        let (waits_for, next) = waits::judge(&of, status);
-        let code = of.last_error_code.as_deref().unwrap_or_default();
-        let can_redrive = (of.status == "dead").then(|| can_be_redriven(code));
-        let ahead_id = of.head.as_ref().filter(|_| of.status == "pending").map(|head| head.id);
-        let has_failed = of.last_error_code.is_some() || of.last_error.is_some();
+/// The fields of a [`ShownMessage`] that are no columns.
+#[derive(Debug)]
+#[expect(missing_docs, reason = "ShownMessage describes them")]
+pub struct Explanation {
+    pub waits_for: Vec<String>,
+    pub next: Vec<String>,
+    pub can_redrive: Option<bool>,
+    pub ahead_id: Option<i64>,
+    pub last_error: Option<LastError>,
+}
+
+impl Explanation {
+    /// `status` supplies the causes that are not in the message's own row.
+    pub fn of(message: &Message, status: Option<&Status>) -> Self {
+        let (waits_for, next) = waits::judge(message, status);
+        let code = message.last_error_code.as_deref().unwrap_or_default();
+        let can_redrive = (message.status == "dead").then(|| can_be_redriven(code));
+        let ahead_id = message.head.filter(|_| message.status == "pending").map(|head| head.id);
+        let has_failed = message.last_error_code.is_some() || message.last_error.is_some();
         let last_error = has_failed.then(|| {
-            let (meaning, advice) = meaning(of.last_error_code.as_deref().unwrap_or_default());
+            let (meaning, advice) = meaning(code);
             LastError {
-                code: of.last_error_code,
-                text: of.last_error,
+                code: message.last_error_code.clone(),
+                text: message.last_error.clone(),
                 meaning: meaning.to_owned(),
                 advice,
             }
         });
-        Self {
-            id: of.id,
-            message_id: of.message_id,
-            destination: of.destination,
-            message_type: of.message_type,
-            message_group: of.message_group,
-            status: of.status,
-            waits_for,
-            next,
-            can_redrive,
-            ahead_id,
-            attempts: of.attempts,
-            lost_claims: of.lost_claims,
-            created_at: time(of.created_ms),
-            age_seconds: of.now_ms.saturating_sub(of.created_ms) / 1_000,
-            available_at: of.available_ms.map(time),
-            claimed_by: of.claimed_by,
-            locked_until: of.locked_until_ms.map(time),
-            first_failed_at: of.first_failed_ms.map(time),
-            last_error,
-            dispatched_at: of.dispatched_ms.map(time),
-            broker_message_id: of.broker_message_id,
-            dead_at: of.dead_ms.map(time),
-            dead_reason: of.dead_reason,
-            holds_group: of.holds_group,
-            replay_id: None,
-            sent_as: None,
-            erased_at: None,
-            correlation_id: of.correlation_id,
-            traceparent: of.traceparent,
-            tracestate: of.tracestate,
-            content_type: of.content_type,
-            header_names: of.header_names,
-            headers: of.headers.map(raw),
-            payload_bytes: of.payload_bytes,
-            payload: of.payload,
-        }
+        Self { waits_for, next, can_redrive, ahead_id, last_error }
     }
 }
 
-impl From<Message> for ShownMessage {
-    fn from(message: Message) -> Self {
-        Self::new(message, None)
-    }
+/// A placeholder, which the [`Explanation`] replaces.
+fn explained_later<T: Default>(_: &Row) -> T {
+    T::default()
 }
 
 impl From<AuditEntry> for PastAction {
@@ -267,10 +257,8 @@ impl From<AuditEntry> for PastAction {
 }
 
 /// The headers as the database wrote them, digit for digit.
-fn raw(headers: String) -> Box<RawValue> {
-    RawValue::from_string(headers)
-        .or_else(|_| serde_json::value::to_raw_value(&Value::Null))
-        .expect("null is JSON")
+fn raw_headers(headers: Option<String>) -> Option<Box<RawValue>> {
+    headers.map(|json| RawValue::from_string(json).unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use crate::error::Error;
 use crate::operator::status::overview::COUNTED_ROWS;
 use crate::statement::marks::with_included;
-use crate::statement::{FromRow, Param, milliseconds, param, sql};
+use crate::statement::{FromRow, FromRows, Param, milliseconds, param, sql};
 use crate::store::Store;
 
 const LIST_ANY: &str = include_str!("list.sql");
@@ -133,6 +133,26 @@ pub struct Listed {
     pub ended_early: bool,
 }
 
+/// A page before its rows are read. They may have more columns than the released [`ListedMessage`].
+#[doc(hidden)]
+#[derive(Default)]
+pub struct ListedRows {
+    pub rows: Vec<Row>,
+    pub next: Option<i64>,
+    pub ended_early: bool,
+}
+
+impl ListedRows {
+    fn last_id(&self) -> Option<i64> {
+        self.rows.last().map(|row| row.get("id"))
+    }
+
+    fn into_released(self) -> Listed {
+        let Self { rows, next, ended_early } = self;
+        Listed { messages: Vec::from_rows(rows), next, ended_early }
+    }
+}
+
 impl State {
     /// The state's name, as users type it.
     pub fn as_str(self) -> &'static str {
@@ -156,26 +176,25 @@ impl Store {
     /// [`Error::is_cancelled`] is true if there are too many dead or unfinished messages to read in
     /// time.
     pub async fn list(&self, filter: &Filter) -> Result<Listed, Error> {
-        Listing::new(self, filter.clone()).list().await
+        Listing::new(self, filter.clone()).list().await.map(ListedRows::into_released)
     }
 
     /// Like [`Store::list`], but ends early after about 300 ms, and no statement reads more than [`COUNTED_ROWS`] messages.
     pub async fn search(&self, filter: &Filter) -> Result<Listed, Error> {
-        Listing::new(self, filter.clone()).search().await
+        Listing::new(self, filter.clone()).search().await.map(ListedRows::into_released)
     }
 
     /// The messages with that message id: one for each destination that it was enqueued to.
     pub async fn list_copies(&self, message_id: Uuid) -> Result<Listed, Error> {
-        let messages = self.query((&LIST_COPIES, &[param(&message_id)])).await?;
-        Ok(Listed { messages, ..Listed::default() })
+        Listing::copies(self, message_id).await.map(ListedRows::into_released)
     }
 
     /// The newest unfinished messages and the newest dead ones, up to `limit` of each.
     pub async fn newest_kept(&self, limit: i64) -> Result<Vec<ListedMessage>, Error> {
         let listing = Listing::new(self, Filter { limit, ..Filter::default() });
-        let mut kept = listing.by_index(&LIST_UNFINISHED, Some("unfinished")).await?.messages;
-        kept.extend(listing.by_index(&LIST_DEAD, None).await?.messages);
-        Ok(kept)
+        let mut rows = listing.by_index(&LIST_UNFINISHED, Some("unfinished")).await?.rows;
+        rows.extend(listing.by_index(&LIST_DEAD, None).await?.rows);
+        Ok(Vec::from_rows(rows))
     }
 }
 
@@ -218,7 +237,12 @@ impl<'a> Listing<'a> {
         ]
     }
 
-    pub async fn list(&self) -> Result<Listed, Error> {
+    pub async fn copies(store: &Store, message_id: Uuid) -> Result<ListedRows, Error> {
+        let rows = store.query((&LIST_COPIES, &[param(&message_id)])).await?;
+        Ok(ListedRows { rows, ..ListedRows::default() })
+    }
+
+    pub async fn list(&self) -> Result<ListedRows, Error> {
         match self.filter.state {
             None | Some(State::Dispatched) => self.walk(LIST).await,
             Some(State::Dead) => self.by_index(&LIST_DEAD, None).await,
@@ -226,7 +250,7 @@ impl<'a> Listing<'a> {
         }
     }
 
-    pub async fn search(&self) -> Result<Listed, Error> {
+    pub async fn search(&self) -> Result<ListedRows, Error> {
         let has_index = !matches!(self.filter.state, None | Some(State::Dispatched));
         if has_index && !self.is_too_many().await? {
             return self.list().await;
@@ -254,42 +278,44 @@ impl<'a> Listing<'a> {
         })
     }
 
-    async fn by_index(&self, file: &str, state: Option<&'a str>) -> Result<Listed, Error> {
+    async fn by_index(&self, file: &str, state: Option<&'a str>) -> Result<ListedRows, Error> {
         let rest = self.begin(state).await?;
-        let messages: Vec<ListedMessage> = self.store.guarded((file, &self.params(&rest))).await?;
-        let next = messages.last().filter(|_| self.n_missing(&messages) <= 0).map(|last| last.id);
-        Ok(Listed { messages, next, ended_early: false })
+        let rows = self.store.guarded((file, &self.params(&rest))).await?;
+        let listed = ListedRows { rows, ..ListedRows::default() };
+        let next = listed.last_id().filter(|_| self.n_missing(&listed.rows) <= 0);
+        Ok(ListedRows { next, ..listed })
     }
 
-    async fn walk(&self, walk: Walk) -> Result<Listed, Error> {
+    async fn walk(&self, walk: Walk) -> Result<ListedRows, Error> {
         let started = Instant::now();
         let mut rest = self.begin(self.filter.state.map(State::as_str)).await?;
-        let mut listed = Listed::default();
+        let mut listed = ListedRows::default();
         let mut window = FIRST_WINDOW;
         loop {
             let params = [self.params(&rest), vec![param(&window)]].concat();
             let rows: Vec<Row> = self.store.guarded((LIST_ANY, &params)).await?;
             let n_looked_at: i64 = rows[0].get("n_looked_at");
-            let is_match = |row: &&Row| row.get::<_, Option<i64>>("id").is_some();
-            listed.messages.extend(rows.iter().filter(is_match).map(ListedMessage::from_row));
-            rest.n_wanted = self.n_missing(&listed.messages);
+            let last_looked_at = rows[0].get("last_id");
+            let is_match = |row: &Row| row.get::<_, Option<i64>>("id").is_some();
+            listed.rows.extend(rows.into_iter().filter(is_match));
+            rest.n_wanted = self.n_missing(&listed.rows);
             if rest.n_wanted <= 0 {
-                listed.next = listed.messages.last().map(|last| last.id);
+                listed.next = listed.last_id();
                 return Ok(listed);
             }
-            match rows[0].get("last_id") {
+            match last_looked_at {
                 Some(last_id) if n_looked_at == window => rest.after = last_id,
                 _ => return Ok(listed),
             }
             if started.elapsed() >= walk.duration {
-                return Ok(Listed { next: Some(rest.after), ended_early: true, ..listed });
+                return Ok(ListedRows { next: Some(rest.after), ended_early: true, ..listed });
             }
             window = (window * 4).min(walk.largest_window);
         }
     }
 
     /// How many more messages the page has room for.
-    fn n_missing(&self, found: &[ListedMessage]) -> i64 {
+    fn n_missing(&self, found: &[Row]) -> i64 {
         self.filter.limit.saturating_sub_unsigned(found.len() as u64)
     }
 }

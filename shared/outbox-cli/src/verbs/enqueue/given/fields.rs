@@ -16,7 +16,7 @@ use crate::verbs::enqueue::psql::{Clues, StatedSize};
 const MAX_KEY_BYTES: usize = 256;
 
 /// Fields of rows and replies that no producer sets. They are ignored.
-const OF_THE_ROW: &[&str] = &[
+const IGNORED_FIELDS: &[&str] = &[
     "advice",
     "age_seconds",
     "ahead_id",
@@ -126,7 +126,7 @@ impl<'de, 'a, A: MapAccess<'de>> ProducerFields<'a, A> {
                     }
                 }
                 "sent_as" => self.sent_as = self.value(&name)?,
-                _ if OF_THE_ROW.contains(&name.as_str()) => {
+                _ if IGNORED_FIELDS.contains(&name.as_str()) => {
                     self.bounded(&name, Limit::Field, A::next_value::<IgnoredAny>)?;
                     self.is_of_row = true;
                 }
