@@ -87,6 +87,10 @@ impl Facts {
         self.pauses.iter().find(|pause| pause.destination == name)
     }
 
+    fn has_listed_breaker(&self, name: &str) -> bool {
+        self.breakers.iter().any(|open| open.destination == name)
+    }
+
     fn wait(&self, of: &DestinationStatus, reason: NotSentReason) -> Option<&Wait> {
         let name = &of.backlog.destination;
         self.waits.iter().find(|wait| wait.reason == reason && wait.destination == *name)

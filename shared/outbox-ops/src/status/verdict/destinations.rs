@@ -21,7 +21,7 @@ pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
             problems.push(unknown_destination(of));
         }
         // It opened between two queries, or the list of breakers was cut.
-        if of.backlog.breaker_open && !has_listed_breaker(name, facts) {
+        if of.backlog.breaker_open && !facts.has_listed_breaker(name) {
             problems.push(breaker_open(name, None, "", facts));
         }
         if !may_be_overdue(of, limit) {
@@ -48,15 +48,11 @@ pub(super) fn may_be_overdue(of: &DestinationStatus, limit: f64) -> bool {
 pub(super) fn is_stopped(of: &DestinationStatus, facts: &Facts) -> bool {
     let Backlog { destination: name, paused, breaker_open, .. } = &of.backlog;
     let is_paused = *paused || has_pause(name, facts);
-    is_paused || *breaker_open || has_listed_breaker(name, facts) || facts.unknown.contains(name)
+    is_paused || *breaker_open || facts.has_listed_breaker(name) || facts.unknown.contains(name)
 }
 
 fn has_pause(name: &str, facts: &Facts) -> bool {
     facts.pause_of(name).or_else(|| facts.pause_of(ALL_DESTINATIONS)).is_some()
-}
-
-pub(super) fn has_listed_breaker(name: &str, facts: &Facts) -> bool {
-    facts.breakers.iter().any(|open| open.destination == name)
 }
 
 /// The problem of a destination that no relay knows. It ends with the next deploy, unless the name is mistyped.

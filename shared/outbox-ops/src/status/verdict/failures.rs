@@ -4,7 +4,6 @@
 use outbox_store::DestinationStatus;
 
 use super::Facts;
-use super::destinations::has_listed_breaker;
 use super::waiting::{Waiting, first_of};
 use crate::advice::show;
 use crate::meaning::{is_lasting, is_like, meaning};
@@ -101,9 +100,7 @@ pub(super) fn note(facts: &Facts) -> Option<Problem> {
 fn unexplained(facts: &Facts) -> impl Iterator<Item = (&DestinationStatus, &str, i64)> {
     let tried = facts.destinations.iter().filter(|of| {
         let name = &of.backlog.destination;
-        !(of.backlog.breaker_open
-            || has_listed_breaker(name, facts)
-            || facts.unknown.contains(name))
+        !(of.backlog.breaker_open || facts.has_listed_breaker(name) || facts.unknown.contains(name))
     });
     tried.flat_map(|of| {
         let failures = facts.failures.get(&of.backlog.destination).into_iter().flatten();
