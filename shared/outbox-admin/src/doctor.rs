@@ -55,7 +55,7 @@ impl Doctor {
             .await
     }
 
-    /// Sends a probe to the wake queue, which takes three seconds at most.
+    /// Sends a test wake to the wake queue, which takes three seconds at most.
     #[cfg(feature = "wake")]
     pub async fn examine_wake_queue(queue: &outbox_wake::WakeQueue) -> Finding {
         outbox_ops::Doctor::examine_wake_queue(queue).await

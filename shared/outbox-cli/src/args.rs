@@ -23,7 +23,7 @@ use outbox_ops::{
 pub(crate) use bench::BenchArgs;
 pub use groups::VERB_GROUPS;
 pub(crate) use groups::with_grouped_help;
-pub(crate) use messages::{Becomes, CompletionsArgs, ManArgs, ShowArgs, TailArgs, Which};
+pub(crate) use messages::{CompletionsArgs, ManArgs, ShowArgs, TailArgs, TailStatus, Which};
 pub(crate) use migrate::{DeployCheck, Layout, MigrateArgs};
 pub(crate) use replay::{EraseArgs, ReplayArgs};
 pub(crate) use ui::UiArgs;
@@ -440,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_verb_takes_the_output_before_and_behind_it() {
+    fn the_output_flag_works_before_and_after_the_command() {
         for args in
             [["outbox", "--output", "json", "status"], ["outbox", "status", "--output", "json"]]
         {
@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redrive_or_a_discard_demands_a_reason_unless_it_only_looks() {
+    fn redrive_and_discard_require_a_reason_except_in_a_dry_run() {
         for verb in ["redrive", "discard"] {
             let error = Args::try_parse_from(["outbox", verb, "7"]).unwrap_err();
             assert_eq!(error.exit_code(), 2);
@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn an_age_that_is_none_is_refused_with_an_example() {
+    fn an_invalid_age_is_refused_with_an_example() {
         let args = ["outbox", "redrive", "--dead-before", "2", "--dry-run"];
         let error = Args::try_parse_from(args).unwrap_err();
         assert_eq!(error.exit_code(), 2);

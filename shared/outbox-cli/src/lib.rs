@@ -65,14 +65,14 @@ pub async fn run(version: &'static str) -> ExitCode {
     let matches = definition().version(version).get_matches();
     let Args { output, via, source, verb } =
         Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let exit = carry_out(verb, via, source, Output(output)).await.unwrap_or_else(|failure| {
+    let exit = execute(verb, via, source, Output(output)).await.unwrap_or_else(|failure| {
         exit::report(&failure);
         failure.kind().into()
     });
     exit.into()
 }
 
-async fn carry_out(
+async fn execute(
     verb: Verb,
     via: Option<String>,
     source: Option<String>,

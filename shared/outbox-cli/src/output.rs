@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_terminal_would_obey_is_shown_and_not_obeyed() {
+    fn terminal_control_characters_are_escaped() {
         assert_eq!(plain("a\u{1b}[31m\nb"), "a\\u{1b}[31m\\nb");
         assert_eq!(plain("\u{202e}"), "\\u{202e}");
         assert_eq!(plain("Zürich 🦀"), "Zürich 🦀");

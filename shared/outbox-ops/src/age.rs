@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_age_is_read_as_people_write_it_and_written_so_that_it_is_read_again() {
+    fn usual_spellings_of_an_age_parse_and_round_trip() {
         for (text, seconds) in [
             ("1s", 1),
             ("30m", 1_800),
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_age_is_refused_by_name_with_the_allowed_range_and_an_example() {
+    fn an_invalid_age_is_refused_with_the_allowed_range_and_an_example() {
         for text in ["", "2", "-2h", "soon", "0s", "999ms", "3651days", "99999999999999999years"] {
             let problem = text.parse::<Age>().unwrap_err();
             assert!(problem.contains(&format!("{text:?}")), "{problem}");

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use crate::failure::VerbError;
 
 /// How long the command waits for older transactions. An application's have usually ended by then.
-const PATIENCE: Duration = Duration::from_secs(3);
+const MAX_WAIT: Duration = Duration::from_secs(3);
 
 /// Most transactions end within a few of these, and each poll reads only the list of sessions.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -88,9 +88,9 @@ pub(crate) async fn with_commit_order(store: &Store) -> Result<Vec<String>, Erro
     store.query(sql!("commit_order/with_commit_order.sql")).await
 }
 
-/// Waits for the transactions that are open now, and returns the process ids of those that outlast [`PATIENCE`]. It takes no lock.
+/// Waits for the transactions that are open now, and returns the process ids of those that outlast [`MAX_WAIT`]. It takes no lock.
 async fn wait_for_open_transactions(store: &Store) -> Result<Vec<i32>, Error> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + MAX_WAIT;
     let open_transactions = sql!("commit_order/open_transactions.sql");
     let mut remaining: Vec<(String, i32)> = store.query(open_transactions).await?;
     while !remaining.is_empty() && Instant::now() < deadline {

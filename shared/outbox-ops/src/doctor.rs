@@ -87,9 +87,9 @@ impl Doctor {
     pub async fn examine_as(store: &Store, role: Option<Login>) -> Result<Examined, VerbError> {
         let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let schema = &schema_in_sql(store.schema());
-        let asked = now();
+        let queried_at = now();
         let examination = store.examine().await?;
-        let mut findings = server::judge(&examination, asked..=now());
+        let mut findings = server::judge(&examination, queried_at..=now());
         let role = role.unwrap_or_else(|| login::role_of(&examination.member_of));
 
         let version = store.check_version().await;

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_age_and_a_time_are_read_and_written_so_that_they_are_read_again() {
+    fn ages_and_timestamps_parse_and_round_trip() {
         for text in ["30m", "1day 12h", "2026-11-30T18:00:00.000Z"] {
             let moment: Moment = text.parse().unwrap();
             assert_eq!(moment.to_string(), text);
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_neither_is_refused_by_name_with_an_example_of_each() {
+    fn invalid_text_is_refused_with_an_example_of_an_age_and_a_timestamp() {
         for text in [
             "",
             "2",
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_that_no_calendar_has_is_shown_as_the_last_that_it_has() {
+    fn a_time_out_of_range_is_clamped() {
         assert_eq!(time(i64::MAX), "9999-12-31T23:59:59.000Z");
         assert_eq!(time(-1), "1970-01-01T00:00:00.000Z");
     }

@@ -68,7 +68,7 @@ impl ReceiverCheck {
     }
 
     /// Whether the finding comes from this check.
-    pub fn made(finding: &Finding) -> bool {
+    pub fn is_source_of(finding: &Finding) -> bool {
         finding.subject.starts_with(SUBJECT)
     }
 

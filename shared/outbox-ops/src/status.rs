@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_can_be_given() {
+    fn the_overdue_limit_is_configurable() {
         let mut of = destination("a");
         of.backlog.oldest_due_seconds = 200.0;
         let facts = Facts { destinations: vec![of], ..healthy() };

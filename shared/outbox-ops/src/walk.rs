@@ -16,7 +16,7 @@ const IDS_AT_ONCE: i64 = 20_000;
 
 /// What a walk looks for. Every part that is given must match.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Sought<'a> {
+pub(crate) struct WalkFilter<'a> {
     pub(crate) destination: Option<&'a str>,
     pub(crate) message_type: Option<&'a str>,
     pub(crate) message_group: Option<&'a str>,
@@ -47,7 +47,7 @@ pub(crate) struct Walked {
     pub(crate) is_last: bool,
 }
 
-impl Sought<'_> {
+impl WalkFilter<'_> {
     /// Searches the ids after `after_id` and up to `last_id`, until it has found `most` messages or the step's time is up.
     pub(crate) async fn walk(
         self,

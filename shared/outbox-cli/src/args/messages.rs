@@ -45,7 +45,7 @@ pub(crate) struct TailArgs {
     pub(crate) destination: Option<String>,
     /// Only changes to this status; pending means enqueued, failed or redriven
     #[arg(long, value_enum)]
-    pub(crate) status: Option<Becomes>,
+    pub(crate) status: Option<TailStatus>,
     /// Poll interval, at least 1s
     #[arg(long, value_name = "AGE", default_value = "1s")]
     pub(crate) interval: Age,
@@ -53,7 +53,7 @@ pub(crate) struct TailArgs {
 
 /// What a message becomes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Becomes {
+pub(crate) enum TailStatus {
     Pending,
     Dispatched,
     Dead,

@@ -5,7 +5,7 @@
 //!   rounds.rs        make the schema, fill, and take the time of both parts, in turns
 //!     statements.rs    the database alone: claim and mark by the real statements
 //!     null.rs          the relay with a publisher that accepts everything at once
-//!   report.rs        medians, ratios, and what they do not tell
+//!   report.rs        medians, ratios, and their caveats
 //! ```
 //!
 //! The schema is always dropped at the end, on a new connection if necessary.
@@ -37,7 +37,7 @@ use crate::signals::stop_at_signal;
 use load::{BenchLoad, size};
 use progress::BenchProgress;
 use report::BenchReport;
-use rounds::{Bed, BenchError};
+use rounds::{BenchError, BenchSetup};
 
 /// The time limit for dropping the schema, which first waits for any abandoned statement.
 const REMOVE_WITHIN: Duration = Duration::from_mins(1);
@@ -57,7 +57,7 @@ pub(crate) async fn run(args: &args::BenchArgs, output: Output) -> Result<Exit, 
     let server = bench.server().await.map_err(failed)?;
     check(&server)?;
     let left_over = bench.left_over().await.map_err(failed)?;
-    tell(&left_over);
+    report_left_over(&left_over);
     if !args.yes && !ask(&format!("The bench {}. Continue?", load.cost()))? {
         return Err(Failure::problem("nothing was measured"));
     }
@@ -68,8 +68,14 @@ pub(crate) async fn run(args: &args::BenchArgs, output: Output) -> Result<Exit, 
     let store = Store::new(pool, bench.schema().clone());
     let policy = load.policy(&context.settings.relay.policy);
     let progress = BenchProgress::new(4 * u64::from(load.rounds) * u64::from(load.messages));
-    let bed =
-        Bed { bench: &mut bench, store, load, policy, stop: &stop, progress: progress.clone() };
+    let bed = BenchSetup {
+        bench: &mut bench,
+        store,
+        load,
+        policy,
+        stop: &stop,
+        progress: progress.clone(),
+    };
     let measured = bed.measure().await;
     progress.end();
     let removed = remove(&context, &mut bench).await;
@@ -112,7 +118,7 @@ fn check(server: &BenchServer) -> Result<(), Failure> {
 }
 
 /// Names the schemas that killed benches have left, so that the operator can drop them.
-fn tell(left_over: &[LeftOver]) {
+fn report_left_over(left_over: &[LeftOver]) {
     for LeftOver { name, bytes, drop_statement } in left_over {
         let bytes = size(*bytes);
         // A closed standard error is no failure.

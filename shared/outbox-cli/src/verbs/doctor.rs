@@ -50,7 +50,7 @@ pub(crate) async fn run(args: Doctor, via: Option<&str>, output: Output) -> Resu
 
 /// The summary of all sources leaves notes out, but an incomplete check must not look like a passed one.
 fn doubts_receivers(diagnosis: &Diagnosis) -> bool {
-    let is_doubt = |it: &Finding| it.severity == Severity::Note && ReceiverCheck::made(it);
+    let is_doubt = |it: &Finding| it.severity == Severity::Note && ReceiverCheck::is_source_of(it);
     diagnosis.healthy && diagnosis.findings.iter().any(is_doubt)
 }
 
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn people_see_a_line_for_each_finding_and_the_counts() {
+    fn the_text_has_a_line_for_each_finding_and_the_counts() {
         let findings = [
             Finding::ok("outbox", "is there"),
             Finding::note("destination a", "is encrypted"),

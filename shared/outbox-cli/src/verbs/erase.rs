@@ -24,19 +24,19 @@ pub(crate) async fn run(
         return Err(Failure::usage("not a terminal: pass --yes to confirm the erasure"));
     }
     let backend = Backend::open(via).await?;
-    let carry_out = async |erase: &Erase| {
+    let execute = async |erase: &Erase| {
         let progress = progress_line();
         let show = |line| progress.set_message(line);
         Box::pin(backend.erase(erase, &actor(&terms.who), &show)).await
     };
     if must_ask {
         let dry_run = Erase { dry_run: true, ..erase.clone() };
-        let preview = text(&carry_out(&dry_run).await?, &dry_run);
+        let preview = text(&execute(&dry_run).await?, &dry_run);
         if !ask(&format!("{preview}\nErase permanently?"))? {
             return Err(Failure::problem("nothing was erased"));
         }
     }
-    let erased = carry_out(&erase).await?;
+    let erased = execute(&erase).await?;
     output.show(&erased, || text(&erased, &erase))?;
     Ok(if erased.is_complete() { Exit::Ok } else { Exit::Problem })
 }

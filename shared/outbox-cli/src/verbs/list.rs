@@ -112,7 +112,7 @@ mod tests {
 
     use super::*;
 
-    /// Names as long as people choose them.
+    /// A message with realistically long names.
     fn item() -> Item {
         Item {
             id: 4_127_003,

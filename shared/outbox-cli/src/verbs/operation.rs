@@ -28,7 +28,7 @@ pub(crate) async fn redrive(
     }
     // An operator who types ids has looked at each message.
     let is_agreed = terms.yes || operation.ids.is_some();
-    carry_out(Action::Redrive, &operation, is_agreed, &terms.who, via, output).await
+    execute(Action::Redrive, &operation, is_agreed, &terms.who, via, output).await
 }
 
 pub(crate) async fn discard(
@@ -38,7 +38,7 @@ pub(crate) async fn discard(
 ) -> Result<Exit, Failure> {
     let args::DiscardArgs { request, terms } = args;
     let operation = operation(request, &terms);
-    carry_out(Action::Discard, &operation, terms.yes, &terms.who, via, output).await
+    execute(Action::Discard, &operation, terms.yes, &terms.who, via, output).await
 }
 
 /// Completes the selection with the options that both verbs have.
@@ -62,7 +62,7 @@ fn check(action: Action, operation: &Operation, is_agreed: bool) -> Result<(), F
     Ok(())
 }
 
-async fn carry_out(
+async fn execute(
     action: Action,
     operation: &Operation,
     is_agreed: bool,

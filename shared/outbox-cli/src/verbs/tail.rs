@@ -9,7 +9,7 @@ use outbox_advice::Command;
 use outbox_ops::{Failure, Request, TAIL_LIMIT};
 use outbox_store::Seen;
 
-use crate::args::{Becomes, Form, TailArgs};
+use crate::args::{Form, TailArgs, TailStatus};
 use crate::backend::Backend;
 use crate::colour::Colour;
 use crate::exit::{self, Exit};
@@ -96,7 +96,7 @@ async fn begin(backend: &Backend) -> Result<Following, Failure> {
 
 /// Returns the new and changed messages, and whether there may be more new ones.
 async fn poll(backend: &Backend, following: &Following) -> Result<(Vec<Seen>, bool), Failure> {
-    let (after, followed) = following.question();
+    let (after, followed) = following.next_poll();
     let seen: Vec<Seen> = backend.send(Request::TailPoll { after, followed }).await?;
     let n_new = seen.iter().filter(|seen| seen.id > after).count() as u64;
     Ok((seen, n_new >= TAIL_LIMIT.unsigned_abs()))
@@ -104,9 +104,9 @@ async fn poll(backend: &Backend, following: &Following) -> Result<(Vec<Seen>, bo
 
 fn is_wanted(args: &TailArgs, event: &TailEvent) -> bool {
     let becomes = match event.what {
-        "dispatched" => Becomes::Dispatched,
-        "dead" => Becomes::Dead,
-        _ => Becomes::Pending,
+        "dispatched" => TailStatus::Dispatched,
+        "dead" => TailStatus::Dead,
+        _ => TailStatus::Pending,
     };
     args.status.is_none_or(|wanted| wanted == becomes)
         && args.destination.as_ref().is_none_or(|wanted| *wanted == event.destination)

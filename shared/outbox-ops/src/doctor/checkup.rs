@@ -83,8 +83,10 @@ fn finding(fact: &Fact, schema: &str, role: Login) -> Option<Finding> {
             let (text, statement) = cached_ids(value, schema);
             Some(Finding::problem("ids", format!("{text}. Run `{statement}`")))
         }
-        Aspect::ShutOut => Some(Finding::note("policies", shut_out(name, value, schema))),
-        Aspect::LoginShutOut => Some(Finding::problem("policies", shut_out(name, value, schema))),
+        Aspect::ShutOut => Some(Finding::note("policies", missing_policy(name, value, schema))),
+        Aspect::LoginShutOut => {
+            Some(Finding::problem("policies", missing_policy(name, value, schema)))
+        }
         Aspect::TooMany if role != Login::Relay => None,
         Aspect::TooMany => Some(Finding::note(
             "rights",
@@ -115,7 +117,7 @@ fn unjudged(Fact { aspect, name, .. }: &Fact) -> Finding {
     )
 }
 
-fn shut_out(role: &str, table: &str, schema: &str) -> String {
+fn missing_policy(role: &str, table: &str, schema: &str) -> String {
     format!(
         "row security on {table} lacks a policy for {role}, so its inserts fail. Run `CREATE \
          POLICY applications ON {schema}.{table} TO {role} USING (true)`"
@@ -214,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn each_fact_is_judged_with_what_mends_it() {
+    fn each_finding_has_its_severity_and_its_fix() {
         for (aspect, name, value, severity, said) in [
             ("setting", "synchronous_commit", "off", Problem, "synchronous_commit = 'on'"),
             ("setting", "synchronous_commit", "local", Ok, "setting"),
@@ -223,7 +225,7 @@ mod tests {
             ("misspelt", "x", "y", Problem, "no rule"),
             ("age", "shop", "old", Problem, "no rule"),
             ("cache", "message_id_seq", "100", Problem, "CACHE 1`"),
-            ("shut_out", "outbox_consumer", "inbox", Note, "TO outbox_consumer"),
+            ("missing_policy", "outbox_consumer", "inbox", Note, "TO outbox_consumer"),
             ("tls", "TLSv1.3", "AES", Ok, "TLSv1.3"),
             ("login", "boss", "superuser", Note, "boss"),
             ("age", "shop", "499999999", Ok, "setting"),

@@ -58,25 +58,26 @@ impl Doctor {
         schema: &str,
     ) -> Vec<Finding> {
         let judged = destinations.iter().map(|destination| async {
-            let told = publisher.examine(&destination.target);
-            let knocked = publisher.knock(&destination.target);
+            let inspected = publisher.examine(&destination.target);
+            let send_check = publisher.knock(&destination.target);
             let of_bucket = Box::pin(examine_bucket(publisher, destination, account.is_some()));
-            let (told, knocked, of_bucket) = future::join3(told, knocked, of_bucket).await;
+            let (inspected, send_check, of_bucket) =
+                future::join3(inspected, send_check, of_bucket).await;
             let ungranted =
-                account.and_then(|account| target::ungranted(destination, &told, account));
+                account.and_then(|account| target::ungranted(destination, &inspected, account));
             let mut findings = match ungranted {
                 Some(problem) => vec![problem],
-                None => target::judge(destination, &told, &knocked),
+                None => target::judge(destination, &inspected, &send_check),
             };
-            if let (Err(_), Some(source)) = (&told, destinations.source()) {
+            if let (Err(_), Some(source)) = (&inspected, destinations.source()) {
                 findings.extend(target::custom_bus_of_source(destination, source));
             }
             findings.extend(of_bucket);
             findings.extend(allowed_bytes.and_then(|allowed| {
                 let allowed = allowed.get(&destination.name).copied();
-                let told = told.as_ref().ok();
-                let real =
-                    told.and_then(|it| target::real_max_bytes(&destination.target, &it.properties));
+                let inspected = inspected.as_ref().ok();
+                let real = inspected
+                    .and_then(|it| target::real_max_bytes(&destination.target, &it.properties));
                 large::judge_producers(destination, real, allowed, &schema_in_sql(schema))
             }));
             findings

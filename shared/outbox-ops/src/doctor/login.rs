@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_login_is_for_what_its_roles_are_for() {
+    fn a_logins_purpose_is_inferred_from_its_roles() {
         for (member_of, role) in [
             (&["outbox_relay"][..], Login::Relay),
             (&["outbox_admin"], Login::Admin),
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lacking_is_named_with_the_grant_to_the_login_or_to_the_role_that_lost_it() {
+    fn a_missing_privilege_comes_with_the_grant_for_the_login_or_its_role() {
         let lacking = |is_member| {
             let right = |right: &str| Lacking { right: right.to_owned(), is_member };
             [right("SELECT ON outbox.message"), right("EXECUTE ON FUNCTION outbox.record_run")]

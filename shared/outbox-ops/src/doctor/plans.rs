@@ -8,7 +8,7 @@ use super::finding::Finding;
 /// One problem for each such statement, or else one finding that all are fine.
 pub(super) fn judge(plans: &[Plan], schema: &str) -> Vec<Finding> {
     let strays = plans.iter().filter(|plan| !plan.unused_indexes.is_empty());
-    let mut findings: Vec<_> = strays.map(|plan| stray(plan, schema)).collect();
+    let mut findings: Vec<_> = strays.map(|plan| unused_index(plan, schema)).collect();
     if findings.is_empty() && !plans.is_empty() {
         let names: Vec<_> = plans.iter().map(|plan| plan.statement).collect();
         let said = format!("these queries use their indexes: {}", names.join(", "));
@@ -17,7 +17,7 @@ pub(super) fn judge(plans: &[Plan], schema: &str) -> Vec<Finding> {
     findings
 }
 
-fn stray(Plan { statement, unused_indexes }: &Plan, schema: &str) -> Finding {
+fn unused_index(Plan { statement, unused_indexes }: &Plan, schema: &str) -> Finding {
     let indexes = unused_indexes.join(", ");
     Finding::problem(
         "plans",
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_statement_that_goes_past_an_index_is_a_problem_that_names_both() {
+    fn a_statement_that_ignores_its_index_is_a_problem_that_names_both() {
         let plan = |statement, unused: &[&'static str]| Plan {
             statement,
             unused_indexes: unused.to_vec(),

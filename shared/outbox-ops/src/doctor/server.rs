@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_stop_a_relay_is_a_problem_that_says_what_to_do() {
+    fn a_server_that_would_stop_a_relay_is_a_problem_with_advice() {
         for (sick, named) in [
             (Examination { encoding: "LATIN1".into(), ..healthy() }, "encoding UTF8"),
             (Examination { takes_writes: false, ..healthy() }, "the primary"),
@@ -149,9 +149,8 @@ mod tests {
         }
     }
 
-    /// Case P09: it is told, and it is no problem.
     #[test]
-    fn a_clock_that_is_off_is_a_note_with_its_direction() {
+    fn clock_skew_is_a_note_with_its_direction() {
         let minutes = Duration::from_mins(10);
         for (here, severity, said) in [
             (NOON..=NOON + minutes, Ok, "agrees"),

@@ -7,12 +7,12 @@ use outbox_wake::WakeQueue;
 use super::{Doctor, Finding};
 
 /// The relay function drops this wake without a run (`OwnWake::Probe`).
-const PROBE: &str = r#"{"probe":{}}"#;
+const TEST_WAKE: &str = r#"{"probe":{}}"#;
 
 impl Doctor {
-    /// Sends a probe to the wake queue, which takes three seconds at most.
+    /// Sends a test wake to the wake queue, which takes three seconds at most.
     pub async fn examine_wake_queue(queue: &WakeQueue) -> Finding {
-        match queue.send(PROBE, Duration::ZERO).await {
+        match queue.send(TEST_WAKE, Duration::ZERO).await {
             Ok(()) => Finding::ok("wake queue", "it accepted a test wake"),
             Err(error) => Finding::problem(
                 "wake queue",

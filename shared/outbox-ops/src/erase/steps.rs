@@ -14,7 +14,7 @@ use super::{
 };
 use crate::failure::VerbError;
 use crate::repairs::hidden_rows;
-use crate::walk::{Found, Sought, rest_ms};
+use crate::walk::{Found, WalkFilter, rest_ms};
 
 const MOST_IN_A_STEP: usize = 500;
 
@@ -142,10 +142,10 @@ impl Erase {
         erasure: Erasure<'_>,
         erased: &mut Erased,
     ) -> Result<(Emptied, Option<SearchPosition>), VerbError> {
-        let anywhere = Sought {
+        let anywhere = WalkFilter {
             message_group: self.message_group.as_deref(),
             correlation_id: self.correlation_id.as_deref(),
-            ..Sought::default()
+            ..WalkFilter::default()
         };
         let walked = anywhere.walk(store, (after_id, i64::MAX), MOST_IN_A_STEP).await?;
         let is_here =

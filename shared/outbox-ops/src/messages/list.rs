@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_is_bounded_and_its_parts_make_sense() {
+    fn an_invalid_limit_or_filter_is_refused() {
         let uuid = Some(Uuid::nil());
         for good in [
             List::default(),

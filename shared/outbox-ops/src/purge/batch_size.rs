@@ -71,13 +71,13 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_is_to_be_smaller_than_a_hundred_stays_as_it_is() {
+    fn a_configured_batch_size_below_a_hundred_never_changes() {
         assert_eq!(PurgeBatchSize::up_to(4).get(), 4);
         assert_eq!(sizes(4, &[9, 5_000, 9]), [4, 4, 4]);
     }
 
     #[test]
-    fn a_failure_halves_it_too() {
+    fn a_failure_halves_the_next_batch() {
         let mut size = PurgeBatchSize { size: 1_600, most: 2_000 };
         size.halve();
         assert_eq!(size.get(), 800);

@@ -8,7 +8,7 @@ use super::usage;
 use crate::failure::VerbError;
 use crate::limits::MAX_DESTINATION_CHARS;
 use crate::moment::Moment;
-use crate::walk::Sought;
+use crate::walk::WalkFilter;
 
 /// Which message ids a replay's copies get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,9 +135,9 @@ impl ReplayPlan {
     }
 
     /// A message that was still pending at the start is left out, because its first copy is only just going out.
-    pub(super) fn sought(&self) -> Sought<'_> {
+    pub(super) fn sought(&self) -> WalkFilter<'_> {
         let (since_ms, until_ms) = self.selection.times_ms();
-        Sought {
+        WalkFilter {
             destination: self.selection.destination.as_deref(),
             message_type: self.selection.message_type.as_deref(),
             message_group: self.selection.message_group.as_deref(),

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_would_fill_the_memory_is_refused_with_one_that_does_not() {
+    fn an_oversized_batch_is_refused_with_a_size_that_fits_in_memory() {
         let failure = BenchLoad::new(&args(262_144, Some(500)), &RunPolicy::default()).unwrap_err();
         assert!(failure.message.contains("125 MiB; allowed: up to 64 MiB"), "{failure:?}");
         assert!(failure.message.contains("--batch-size 256"), "{failure:?}");
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payload_has_the_bytes_asked_for_and_no_two_are_alike() {
+    fn payloads_have_the_requested_size_and_differ() {
         assert_eq!(payload(1).len(), 1);
         assert_eq!(payload(300).len(), 300);
         assert_ne!(payload(300), payload(300));

@@ -6,12 +6,12 @@ use outbox::{ClaimCheck, Destination, Entry, Failure, Outcome, StoredBody};
 use outbox_publish::Publish;
 use uuid::Uuid;
 
-pub(crate) struct Null {
+pub(crate) struct NullPublisher {
     /// Advances with each accepted message.
     pub(crate) progress: ProgressBar,
 }
 
-impl Publish for Null {
+impl Publish for NullPublisher {
     async fn publish(&self, _: &Destination, request: &[Entry]) -> Vec<Outcome> {
         self.progress.inc(request.len() as u64);
         request

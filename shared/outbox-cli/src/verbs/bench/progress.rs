@@ -20,7 +20,7 @@ impl BenchProgress {
     }
 
     /// Shows the current step.
-    pub(crate) fn tell(&self, what: &str) {
+    pub(crate) fn show_step(&self, what: &str) {
         if self.0.is_hidden() {
             // A closed standard error is no failure.
             _ = writeln!(io::stderr(), "{what}");

@@ -19,17 +19,17 @@ const FAR_MS: f64 = 1.0;
 #[derive(Debug, Serialize)]
 pub(crate) struct BenchReport {
     server: ServerFigures,
-    load: LoadOf,
+    load: LoadFigures,
     /// The statements of a claim and a mark, one after another.
     database: StatementFigures,
     /// The whole relay, from its first scan to its last, with several claims at once.
-    relay: Whole,
+    relay: RelayFigures,
     /// The median of each round's own ratio, because other load affects both parts of a round
     /// alike.
     relay_over_database: f64,
-    rounds: Vec<RoundOf>,
+    rounds: Vec<RoundFigures>,
     notes: Vec<String>,
-    left_over: Vec<LeftOverOf>,
+    left_over: Vec<LeftOverSchema>,
 }
 
 #[derive(Debug, Serialize)]
@@ -42,7 +42,7 @@ struct ServerFigures {
 }
 
 #[derive(Debug, Serialize)]
-struct LoadOf {
+struct LoadFigures {
     messages: u32,
     payload_bytes: u32,
     groups: u32,
@@ -61,15 +61,15 @@ struct StatementFigures {
 }
 
 #[derive(Debug, Serialize)]
-struct Whole {
+struct RelayFigures {
     messages_per_second: f64,
     wal_bytes_per_message: Option<f64>,
 }
 
 #[derive(Debug, Serialize)]
-struct RoundOf {
+struct RoundFigures {
     database: Part<StatementFigures>,
-    relay: Part<Whole>,
+    relay: Part<RelayFigures>,
     /// Other clients' writing transactions during the database's part. Absent if the server doesn't
     /// report them.
     other_transactions: Option<u64>,
@@ -83,7 +83,7 @@ struct Part<T> {
 }
 
 #[derive(Debug, Serialize)]
-struct LeftOverOf {
+struct LeftOverSchema {
     schema: String,
     bytes: u64,
     drop_statement: String,
@@ -100,8 +100,8 @@ impl BenchReport {
         let notes = notes(&server, round_trip_p50_ms, measured);
         let BenchServer { version, synchronous_commit, fsync, full_page_writes, .. } = server;
         let &BenchLoad { messages, payload_bytes, groups, batch_size, rounds } = load;
-        let rounds_of: Vec<RoundOf> = measured.rounds.iter().map(RoundOf::new).collect();
-        let ratio = |round: &RoundOf| {
+        let rounds_of: Vec<RoundFigures> = measured.rounds.iter().map(RoundFigures::new).collect();
+        let ratio = |round: &RoundFigures| {
             round.relay.figures.messages_per_second / round.database.figures.messages_per_second
         };
         Self {
@@ -112,7 +112,7 @@ impl BenchReport {
                 full_page_writes,
                 round_trip_p50_ms,
             },
-            load: LoadOf { messages, payload_bytes, groups, batch_size, rounds },
+            load: LoadFigures { messages, payload_bytes, groups, batch_size, rounds },
             database: StatementFigures {
                 messages_per_second: of_database(&rounds_of, |it| it.messages_per_second),
                 claim_p50_ms: of_database(&rounds_of, |it| it.claim_p50_ms),
@@ -123,7 +123,7 @@ impl BenchReport {
                     rounds_of.iter().map(|it| it.database.figures.wal_bytes_per_message),
                 ),
             },
-            relay: Whole {
+            relay: RelayFigures {
                 messages_per_second: median(
                     rounds_of.iter().map(|it| it.relay.figures.messages_per_second),
                 ),
@@ -134,7 +134,7 @@ impl BenchReport {
             relay_over_database: rounded(median(rounds_of.iter().map(ratio))),
             rounds: rounds_of,
             notes,
-            left_over: left_over.into_iter().map(LeftOverOf::from).collect(),
+            left_over: left_over.into_iter().map(LeftOverSchema::from).collect(),
         }
     }
 
@@ -187,24 +187,24 @@ impl BenchReport {
     fn ratio_text(&self) -> String {
         let ratio = self.relay_over_database;
         let why = if ratio > 1.0 { " (the relay overlaps its claims and marks)" } else { "" };
-        let told = format!("relay/database: {ratio:.2}{why}");
+        let line = format!("relay/database: {ratio:.2}{why}");
         if self.rounds.len() < 2 {
-            return told;
+            return line;
         }
-        let spread = |rate: fn(&RoundOf) -> f64| {
+        let spread = |rate: fn(&RoundFigures) -> f64| {
             let lowest = self.rounds.iter().map(rate).fold(f64::INFINITY, f64::min);
             let highest = self.rounds.iter().map(rate).fold(0.0, f64::max);
             format!("{lowest:.0} to {highest:.0}")
         };
         format!(
-            "{told}\nslowest to fastest round: database {}, relay {} messages/s",
+            "{line}\nslowest to fastest round: database {}, relay {} messages/s",
             spread(|it| it.database.figures.messages_per_second),
             spread(|it| it.relay.figures.messages_per_second),
         )
     }
 }
 
-impl RoundOf {
+impl RoundFigures {
     fn new(round: &BenchRound) -> Self {
         let figures = StatementFigures {
             messages_per_second: rate(&round.database),
@@ -214,7 +214,7 @@ impl RoundOf {
             mark_p99_ms: percentile_ms(&round.marks, 99),
             wal_bytes_per_message: wal(&round.database),
         };
-        let whole = Whole {
+        let whole = RelayFigures {
             messages_per_second: rate(&round.relay),
             wal_bytes_per_message: wal(&round.relay),
         };
@@ -226,7 +226,7 @@ impl RoundOf {
     }
 }
 
-impl From<LeftOver> for LeftOverOf {
+impl From<LeftOver> for LeftOverSchema {
     fn from(LeftOver { name, bytes, drop_statement }: LeftOver) -> Self {
         Self { schema: name, bytes, drop_statement }
     }
@@ -277,13 +277,13 @@ fn notes(server: &BenchServer, round_trip_ms: f64, measured: &Measurements) -> V
     notes
 }
 
-fn of_database(rounds: &[RoundOf], figure: fn(&StatementFigures) -> f64) -> f64 {
+fn of_database(rounds: &[RoundFigures], figure: fn(&StatementFigures) -> f64) -> f64 {
     median(rounds.iter().map(|round| figure(&round.database.figures)))
 }
 
 #[expect(
     clippy::cast_precision_loss,
-    reason = "a count of messages or bytes, told to three places"
+    reason = "a count of messages or bytes, shown to three places"
 )]
 fn rate(drained: &Throughput) -> f64 {
     rounded(drained.dispatched as f64 / drained.time.as_secs_f64())
@@ -291,7 +291,7 @@ fn rate(drained: &Throughput) -> f64 {
 
 #[expect(
     clippy::cast_precision_loss,
-    reason = "a count of messages or bytes, told to three places"
+    reason = "a count of messages or bytes, shown to three places"
 )]
 fn wal(drained: &Throughput) -> Option<f64> {
     drained.wal_bytes.map(|bytes| rounded(bytes as f64 / drained.dispatched as f64))

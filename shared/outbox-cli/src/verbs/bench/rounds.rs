@@ -8,7 +8,7 @@ use outbox_store::{Bench, Error, Store, Written};
 use tokio_util::sync::CancellationToken;
 
 use super::load::{BenchLoad, payload};
-use super::null::Null;
+use super::null::NullPublisher;
 use super::progress::BenchProgress;
 use super::statements::{DESTINATION, StatementTimes, claim_and_mark};
 
@@ -16,7 +16,7 @@ use super::statements::{DESTINATION, StatementTimes, claim_and_mark};
 const ROUND_TRIPS: usize = 50;
 
 /// Everything that the rounds run on.
-pub(crate) struct Bed<'a> {
+pub(crate) struct BenchSetup<'a> {
     pub(crate) bench: &'a mut Bench,
     pub(crate) store: Store,
     pub(crate) load: BenchLoad,
@@ -73,7 +73,7 @@ impl From<Error> for BenchError {
     }
 }
 
-impl Bed<'_> {
+impl BenchSetup<'_> {
     /// Creates the schema and measures in it. Afterwards nothing uses the schema, and the caller
     /// drops it.
     pub(crate) async fn measure(self) -> Result<Measurements, BenchError> {
@@ -104,13 +104,13 @@ impl Bed<'_> {
         Ok(measured)
     }
 
-    fn relay(&self) -> Relay<Null> {
+    fn relay(&self) -> Relay<NullPublisher> {
         let queue = if self.load.groups == 0 { "bench" } else { "bench.fifo" };
         let target = Target::parse(&format!("arn:aws:sqs:us-east-1:000000000000:{queue}"));
         let target = target.expect("it is the ARN of a queue");
         let destinations: Destinations =
             [Destination::new(DESTINATION.to_owned(), target)].into_iter().collect();
-        let publisher = Null { progress: self.progress.bar() };
+        let publisher = NullPublisher { progress: self.progress.bar() };
         let claimed_by = "outbox bench".to_owned();
         Relay::new(self.store.clone(), publisher, destinations, self.policy.clone(), claimed_by)
     }
@@ -121,14 +121,14 @@ impl Bed<'_> {
             let started = Instant::now();
             self.bench.round_trip().await?;
             times.push(started.elapsed());
-            self.go_on()?;
+            self.check_not_stopped()?;
         }
         Ok(times)
     }
 
     /// Sends one batch through both parts, so that neither pays for new connections or cold caches.
-    async fn warm_up(&self, relay: &Relay<Null>, payload: &str) -> Result<(), BenchError> {
-        self.progress.tell("warming up");
+    async fn warm_up(&self, relay: &Relay<NullPublisher>, payload: &str) -> Result<(), BenchError> {
+        self.progress.show_step("warming up");
         let few = BenchLoad { messages: self.load.batch_size.min(self.load.messages), ..self.load };
         let hidden = BenchProgress::hidden();
         for _ in 0..2 {
@@ -138,7 +138,7 @@ impl Bed<'_> {
             self.fill(few.messages, payload, &hidden).await?;
             relay.run(None, self.stop).await.map_err(BenchError::Relay)?;
             self.bench.empty().await?;
-            self.go_on()?;
+            self.check_not_stopped()?;
         }
         Ok(())
     }
@@ -149,8 +149,8 @@ impl Bed<'_> {
         payload: &str,
         of: &str,
     ) -> Result<(Throughput, StatementTimes, Option<u64>), BenchError> {
-        self.fill_anew(payload, of).await?;
-        self.progress.tell(&format!("{of}: database alone"));
+        self.refill(payload, of).await?;
+        self.progress.show_step(&format!("{of}: database alone"));
         let before = self.bench.written().await?;
         let started = Instant::now();
         let done =
@@ -172,12 +172,12 @@ impl Bed<'_> {
     /// The whole relay.
     async fn through_relay(
         &self,
-        relay: &Relay<Null>,
+        relay: &Relay<NullPublisher>,
         payload: &str,
         of: &str,
     ) -> Result<Throughput, BenchError> {
-        self.fill_anew(payload, of).await?;
-        self.progress.tell(&format!("{of}: relay"));
+        self.refill(payload, of).await?;
+        self.progress.show_step(&format!("{of}: relay"));
         let before = self.bench.written().await?;
         let started = Instant::now();
         let report = relay.run(None, self.stop).await.map_err(BenchError::Relay)?;
@@ -188,8 +188,8 @@ impl Bed<'_> {
     }
 
     /// An empty table, and the round's messages in it.
-    async fn fill_anew(&self, payload: &str, of: &str) -> Result<(), BenchError> {
-        self.progress.tell(&format!("{of}: filling"));
+    async fn refill(&self, payload: &str, of: &str) -> Result<(), BenchError> {
+        self.progress.show_step(&format!("{of}: filling"));
         self.bench.empty().await?;
         self.fill(self.load.messages, payload, &self.progress).await
     }
@@ -208,17 +208,17 @@ impl Bed<'_> {
             self.bench.fill(first..=last, self.load.groups, payload).await?;
             progress.add((last - first + 1).unsigned_abs());
             first = last + 1;
-            self.go_on()?;
+            self.check_not_stopped()?;
         }
         Ok(())
     }
 
-    fn go_on(&self) -> Result<(), BenchError> {
+    fn check_not_stopped(&self) -> Result<(), BenchError> {
         if self.stop.is_cancelled() { Err(BenchError::Stopped) } else { Ok(()) }
     }
 
     fn check(&self, dispatched: u64, what: &'static str) -> Result<(), BenchError> {
-        self.go_on()?;
+        self.check_not_stopped()?;
         if dispatched != u64::from(self.load.messages) {
             return Err(BenchError::Incomplete { dispatched, what });
         }

@@ -86,7 +86,7 @@ impl BenchGroups {
     /// The next batch, shared among the groups that are known; nothing if none is free any more.
     async fn wanted(&mut self, store: &Store, batch_size: u32) -> Result<Wanted, Error> {
         if self.free.is_empty() {
-            self.look(store).await?;
+            self.find_groups(store).await?;
         }
         let n_groups = u32::try_from(self.free.len()).unwrap_or(u32::MAX).min(batch_size);
         let n_messages = batch_size / n_groups.max(1);
@@ -99,7 +99,7 @@ impl BenchGroups {
     }
 
     /// Continues the search after the last group visited, and wraps around at the end.
-    async fn look(&mut self, store: &Store) -> Result<(), Error> {
+    async fn find_groups(&mut self, store: &Store) -> Result<(), Error> {
         let is_from_first = self.from.is_empty();
         self.visit(store).await?;
         if self.free.is_empty() && !is_from_first {

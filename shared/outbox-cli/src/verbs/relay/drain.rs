@@ -69,7 +69,7 @@ pub(crate) async fn drain(
 
     let mut sum = FullReport::default();
     let mut got_further_at = started;
-    let mut told = BTreeSet::new();
+    let mut reported = BTreeSet::new();
     let mut claimed = BTreeSet::new();
     let (left, is_complete) = 'runs: loop {
         let FinishedRun { report, error, .. } =
@@ -96,8 +96,8 @@ pub(crate) async fn drain(
                     got_further_at = Instant::now() + lease.unwrap_or_default();
                 }
             }
-            let patience = PATIENCE.saturating_sub(got_further_at.elapsed());
-            let Some(pause) = next_chance(&left, patience).filter(|_| !stop.is_cancelled()) else {
+            let max_wait = PATIENCE.saturating_sub(got_further_at.elapsed());
+            let Some(pause) = next_chance(&left, max_wait).filter(|_| !stop.is_cancelled()) else {
                 if is_checked {
                     break 'runs (left, true);
                 }
@@ -107,13 +107,13 @@ pub(crate) async fn drain(
                 is_checked = check.n_missed == 0;
                 if is_checked {
                     continue;
-                } else if patience.is_zero() || stop.is_cancelled() {
+                } else if max_wait.is_zero() || stop.is_cancelled() {
                     break 'runs (left, false);
                 }
                 wait(PAUSE, stop).await;
                 continue 'runs;
             };
-            progress.suspend(|| tell_of_waits(&left, &mut told));
+            progress.suspend(|| report_waits(&left, &mut reported));
             wait(pause.clamp(PAUSE, LOOK_EVERY), stop).await;
             if pause <= PAUSE {
                 break;
@@ -140,14 +140,14 @@ async fn wait(pause: Duration, stop: &CancellationToken) {
     _ = tokio::time::timeout(pause, stop.cancelled()).await;
 }
 
-/// How long until something that is left may be sent. `None` if a person must act, or if it takes longer than the patience that is
+/// How long until something that is left may be sent. `None` if a person must act, or if it takes longer than the max_wait that is
 /// left.
-fn next_chance(left: &[NotSent], patience: Duration) -> Option<Duration> {
+fn next_chance(left: &[NotSent], max_wait: Duration) -> Option<Duration> {
     let chance = |of: &NotSent| {
         let next = Duration::try_from_secs_f64(of.next_seconds?).ok()?;
         let is_worth_it = match of.reason {
             Reason::Claimed => true,
-            Reason::Due | Reason::Retrying | Reason::BreakerOpen => next < patience,
+            Reason::Due | Reason::Retrying | Reason::BreakerOpen => next < max_wait,
             _ => false,
         };
         is_worth_it.then_some(next)
@@ -161,12 +161,12 @@ fn is_meant_to_wait(reason: Reason) -> bool {
 }
 
 /// Reports each wait on standard error, once for each destination and reason.
-fn tell_of_waits(left: &[NotSent], told: &mut BTreeSet<(String, Reason, Option<String>)>) {
+fn report_waits(left: &[NotSent], reported: &mut BTreeSet<(String, Reason, Option<String>)>) {
     let is_waited_for = |of: &&NotSent| {
         matches!(of.reason, Reason::Claimed | Reason::Retrying | Reason::BreakerOpen)
     };
     for of in left.iter().filter(is_waited_for) {
-        if told.insert((of.destination.clone(), of.reason, of.error_code.clone())) {
+        if reported.insert((of.destination.clone(), of.reason, of.error_code.clone())) {
             // A closed standard error is no failure.
             _ = writeln!(io::stderr(), "waiting: {}", plain(&left::sentence(of)));
         }
@@ -251,8 +251,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_waits_for_leases_however_long_and_for_what_else_goes_on_by_itself_if_that_is_soon() {
-        let patience = Duration::from_secs(30);
+    fn a_drain_waits_for_any_lease_but_only_for_retries_that_are_due_soon() {
+        let max_wait = Duration::from_secs(30);
         for (reason, next_seconds, chance) in [
             (Reason::Claimed, Some(3_000.0), Some(3_000)),
             (Reason::Retrying, Some(29.0), Some(29)),
@@ -267,7 +267,7 @@ mod tests {
         ] {
             let left = [left::tests::left(reason, next_seconds)];
             let expected = chance.map(Duration::from_secs);
-            assert_eq!(next_chance(&left, patience), expected, "{reason:?}");
+            assert_eq!(next_chance(&left, max_wait), expected, "{reason:?}");
         }
         let out_of_patience = [left::tests::left(Reason::Due, Some(0.0))];
         assert_eq!(next_chance(&out_of_patience, Duration::ZERO), None);

@@ -31,7 +31,7 @@ pub(super) fn text(status: &Status, colour: Colour) -> String {
     if !status.dead_letters.is_empty() {
         parts.push(most_dead(&status.dead_letters) + &uncounted_dead(status));
     }
-    parts.push(surroundings(status, colour));
+    parts.push(footer(status, colour));
     parts.join("\n\n")
 }
 
@@ -131,7 +131,7 @@ fn row(
 }
 
 /// A line for each pause and each run, and for the database and its table.
-fn surroundings(status: &Status, colour: Colour) -> String {
+fn footer(status: &Status, colour: Colour) -> String {
     let line = |name: &str, text: &str| {
         wrapped(text, WIDTH - 10)
             .iter()
@@ -231,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_count_that_stops_short_is_marked_but_for_nothing_dead() {
+    fn a_capped_count_is_marked_except_for_zero_dead_messages() {
         let cells = |dead, is_bounded| row("o".into(), [7, 0, 0, 1], (dead, None), is_bounded, 5.0);
         assert_eq!(cells(0, true), ["o", "7+", "0+", "0+", "1+", "0", "5 s"]);
         assert_eq!(cells(9, true)[5], "9+");
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_dead_the_most_are_shown() {
+    fn only_the_largest_counts_of_dead_messages_are_shown() {
         let count = |n: i64| DeadCount {
             destination: format!("d{n}"),
             code: None,

@@ -64,7 +64,7 @@ impl Following {
     }
 
     /// The arguments of the next poll: the position, and the messages to check.
-    pub(super) fn question(&self) -> (i64, Vec<Followed>) {
+    pub(super) fn next_poll(&self) -> (i64, Vec<Followed>) {
         let known = self.known.iter().map(|(&id, state)| Followed { id, state: state.clone() });
         let missing = self.missing.iter().map(|&id| Followed { id, state: String::new() });
         (self.after, known.chain(missing).collect())
@@ -92,7 +92,7 @@ impl Following {
             self.missing.remove(&seen.id);
             self.keep(&seen);
             for event in happened(&seen) {
-                events.push(told(event, &seen));
+                events.push(tail_event(event, &seen));
             }
         }
         events
@@ -137,7 +137,7 @@ fn happened(seen: &Seen) -> Vec<&'static str> {
     }
 }
 
-fn told(event: &'static str, seen: &Seen) -> TailEvent {
+fn tail_event(event: &'static str, seen: &Seen) -> TailEvent {
     let is_failure = matches!(event, "failed" | "dead");
     let since_1970 = Duration::from_millis(seen.now_ms.max(0).unsigned_abs());
     TailEvent {
@@ -180,35 +180,35 @@ mod tests {
         events.iter().map(|event| (event.id, event.what)).collect()
     }
 
-    fn asked(following: &Following) -> (i64, Vec<(i64, String)>) {
-        let (after, followed) = following.question();
+    fn polled(following: &Following) -> (i64, Vec<(i64, String)>) {
+        let (after, followed) = following.next_poll();
         (after, followed.into_iter().map(|of| (of.id, of.state)).collect())
     }
 
     #[test]
-    fn a_lower_id_that_is_committed_later_is_told_and_then_no_more_missing() {
+    fn a_lower_id_that_commits_late_is_reported_and_closes_its_gap() {
         let mut following = Following::new(&[5], []);
         let events = following.take(vec![seen(7, "", "pending"), seen(9, "", "dispatched")]);
         assert_eq!(names(&events), [(7, "enqueued"), (9, "enqueued"), (9, "dispatched")]);
         let expected = vec![(7, "pending".to_owned()), (6, String::new()), (8, String::new())];
-        assert_eq!(asked(&following), (9, expected));
+        assert_eq!(polled(&following), (9, expected));
 
         assert_eq!(names(&following.take(vec![seen(6, "", "pending")])), [(6, "enqueued")]);
-        assert_eq!(asked(&following).1.last(), Some(&(8, String::new())));
+        assert_eq!(polled(&following).1.last(), Some(&(8, String::new())));
     }
 
     #[test]
     fn ids_that_are_missing_at_the_start_may_still_come() {
         let following = Following::new(&[9, 7, 10], []);
-        assert_eq!(asked(&following), (10, vec![(8, String::new())]));
-        assert_eq!(asked(&Following::new(&[], [])), (0, vec![]));
+        assert_eq!(polled(&following), (10, vec![(8, String::new())]));
+        assert_eq!(polled(&Following::new(&[], [])), (0, vec![]));
     }
 
     #[test]
-    fn a_message_is_followed_until_it_is_dispatched_and_a_redrive_is_told() {
+    fn a_message_is_followed_through_a_redrive_until_it_is_dispatched() {
         let mut following = Following::new(&[7], [7]);
         following.learn(vec![seen(7, "", "dead")]);
-        assert_eq!(asked(&following), (7, vec![(7, "dead".to_owned())]));
+        assert_eq!(polled(&following), (7, vec![(7, "dead".to_owned())]));
         assert_eq!(names(&following.take(vec![seen(7, "dead", "pending")])), [(7, "redriven")]);
         let failed = following.take(vec![seen(7, "pending", "failed 1.5")]);
         assert_eq!(names(&failed), [(7, "failed")]);
@@ -218,23 +218,23 @@ mod tests {
             (names(&dispatched), dispatched[0].code.clone()),
             (vec![(7, "dispatched")], None)
         );
-        assert_eq!(asked(&following).1, []);
+        assert_eq!(polled(&following).1, []);
     }
 
     #[test]
-    fn what_is_asked_for_by_name_is_bounded_however_far_the_ids_jump() {
+    fn the_number_of_polled_ids_is_bounded_however_far_the_ids_jump() {
         let mut following = Following::new(&[1], []);
         following.take(vec![seen(1_000_000_000_000, "", "pending")]);
         following.take((1..=1_500).map(|n| seen(1_000_000_000_000 + n, "", "pending")).collect());
-        let (after, followed) = following.question();
+        let (after, followed) = following.next_poll();
         assert_eq!(after, 1_000_000_001_500);
         assert!(followed.len() <= 2 * MOST, "{}", followed.len());
     }
 
     #[test]
-    fn what_is_discarded_before_the_first_look_is_followed_no_more() {
+    fn a_message_discarded_before_the_first_poll_is_not_followed() {
         let mut following = Following::new(&[7], [6, 7]);
         following.learn(vec![seen(7, "", "pending")]);
-        assert_eq!(asked(&following).1, [(7, "pending".to_owned())]);
+        assert_eq!(polled(&following).1, [(7, "pending".to_owned())]);
     }
 }

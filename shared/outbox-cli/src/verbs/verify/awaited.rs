@@ -8,13 +8,13 @@ use outbox_publish::stack::StackQueues;
 
 /// The probes of this command. One of them at a time reads the queue for all, because a receive hides the others' messages.
 #[derive(Default)]
-pub(super) struct Awaited {
+pub(super) struct AwaitedProbes {
     /// By payload: when the queue accepted it.
     probes: RefCell<HashMap<String, Option<i64>>>,
     is_receiving: Cell<bool>,
 }
 
-impl Awaited {
+impl AwaitedProbes {
     /// When the queue accepted the probe with that payload. `None` if it doesn't arrive in time.
     pub(super) async fn arrival(
         &self,

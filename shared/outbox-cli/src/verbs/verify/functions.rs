@@ -117,7 +117,7 @@ impl CheckedFunctions {
         let is_harmless = |it: &Finding| {
             it.severity != Severity::Problem
                 || it.subject == "wake queue"
-                || ReceiverCheck::made(it)
+                || ReceiverCheck::is_source_of(it)
         };
         let has_outbox = matches!(&admin, Some(Ok(it)) if it.findings.iter().all(is_harmless));
         let lacks_sqs =

@@ -26,7 +26,7 @@ enum Trigger {
 }
 
 impl Trigger {
-    fn patience(self) -> Duration {
+    fn timeout(self) -> Duration {
         Duration::from_secs(match self {
             Self::Wake => 20,
             Self::Timer => 80,
@@ -53,7 +53,7 @@ pub(super) async fn send(stack: &Stack, admin: &Backend, is_woken: bool) -> (Fin
         _ => Trigger::Program,
     };
     let began = Instant::now();
-    let latency_ms = match travel(stack, admin, trigger).await {
+    let latency_ms = match measure_latency(stack, admin, trigger).await {
         Ok(latency_ms) => latency_ms,
         Err(cause) => return (Finding::problem(SUBJECT, cause), None),
     };
@@ -80,7 +80,7 @@ pub(super) async fn send(stack: &Stack, admin: &Backend, is_woken: bool) -> (Fin
 
 /// The timer may have sent the probe, so its arrival doesn't show that wakes work. A run is recorded only at its end.
 async fn was_woken_since(stack: &Stack, admin: &Backend, began: Instant) -> bool {
-    let deadline = Instant::now() + Trigger::Wake.patience();
+    let deadline = Instant::now() + Trigger::Wake.timeout();
     while Instant::now() < deadline {
         let woken_seconds =
             recorded_runs(stack, admin).await.ok().and_then(|runs| runs.woken_seconds);
@@ -92,7 +92,7 @@ async fn was_woken_since(stack: &Stack, admin: &Backend, began: Instant) -> bool
     false
 }
 
-async fn travel(stack: &Stack, admin: &Backend, trigger: Trigger) -> Result<i64, String> {
+async fn measure_latency(stack: &Stack, admin: &Backend, trigger: Trigger) -> Result<i64, String> {
     let url =
         stack.probe_queue.clone()?.ok_or_else(|| missing(&format!("{}-probe", stack.name)))?;
     let probe = Box::pin(admin.send::<Probe>(Request::Probe {})).await;
@@ -101,7 +101,7 @@ async fn travel(stack: &Stack, admin: &Backend, trigger: Trigger) -> Result<i64,
         // The two clocks may differ by some milliseconds.
         Ok(Some(sent_ms)) => return Ok((sent_ms - probe.created_ms).max(0)),
         Ok(None) => {
-            let seconds = trigger.patience().as_secs();
+            let seconds = trigger.timeout().as_secs();
             format!("it did not arrive within {seconds} s. {}", why_not(stack, admin, &probe).await)
         }
         Err(cause) => cause,
@@ -128,7 +128,7 @@ async fn arrival(
         let ran = invoke(stack, &relay, event, admin.source()).await;
         ran.map_err(|cause| format!("cannot run the relay: {cause}"))?;
     }
-    stack.awaited.arrival(&stack.queues, url, &probe.payload, trigger.patience()).await
+    stack.awaited.arrival(&stack.queues, url, &probe.payload, trigger.timeout()).await
 }
 
 /// What `outbox show` says about the probe.

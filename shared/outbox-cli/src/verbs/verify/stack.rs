@@ -7,7 +7,7 @@ use outbox_ops::{Failure, Finding, messages_in_words};
 use outbox_publish::stack::{StackQueues, aws_failure};
 use outbox_runtime::SdkConfig;
 
-use super::awaited::Awaited;
+use super::awaited::AwaitedProbes;
 use super::schedule::{self, StackSchedule};
 use crate::backend::Backend;
 use outbox_runtime::aws_access::sign_in;
@@ -25,7 +25,7 @@ pub(super) struct Stack {
     pub(super) admin: Backend,
     pub(super) lambda: aws_sdk_lambda::Client,
     pub(super) queues: StackQueues,
-    pub(super) awaited: Awaited,
+    pub(super) awaited: AwaitedProbes,
     pub(super) probe_queue: Described<String>,
     pub(super) relay_schedule: Described<StackSchedule>,
     pub(super) purge_schedule: Described<StackSchedule>,
@@ -63,7 +63,7 @@ impl Stack {
             lambda: aws_sdk_lambda::Client::new(&aws),
             aws,
             queues,
-            awaited: Awaited::default(),
+            awaited: AwaitedProbes::default(),
             probe_queue,
             relay_schedule,
             purge_schedule,

@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_producers_may_enqueue_is_compared_with_the_settings_and_the_real_limit() {
+    fn the_enqueue_size_limit_is_compared_with_the_settings_and_the_target() {
         for (set, real, allowed, severity, said) in [
             (1_048_576, Some(1_048_576), None, None, ""),
             (1_048_576, None, Some(1_048_576), None, ""),
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bucket_that_is_not_there_is_a_problem_and_one_that_may_not_be_looked_at_a_note() {
+    fn a_missing_bucket_is_a_problem_and_a_denied_inspection_is_a_note() {
         let checked = destination(Some("s3://my-bucket/outbox"));
         let judge = |looked| judge_bucket(&checked, checked.claim_check.as_ref().unwrap(), &looked);
         assert_eq!(judge(Ok(())).severity, Fine);
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn bodies_that_are_deleted_before_a_redriven_message_is_or_never_are_a_note() {
+    fn bodies_that_expire_too_early_or_never_are_a_note() {
         let checked = destination(Some("s3://my-bucket/outbox"));
         let judge =
             |days| judge_deletion(&checked, checked.claim_check.as_ref().unwrap(), &Ok(days));

@@ -10,20 +10,20 @@ use outbox_publish::{Inspection, Properties};
 
 use crate::{Finding, Severity};
 use properties::{compare, is_there};
-use refusal::{is_denied, not_told, permissions, refused, unanswered};
+use refusal::{inspection_denied, is_denied, permissions, refused, unanswered};
 
-/// Compares a destination's settings with its target's attributes (`told`) and the test request's
-/// result (`knocked`).
+/// Compares a destination's settings with its target's attributes (`inspected`) and the test request's
+/// result (`send_check`).
 pub(super) fn judge(
     destination: &Destination,
-    told: &Result<Inspection, Failure>,
-    knocked: &Result<(), Failure>,
+    inspected: &Result<Inspection, Failure>,
+    send_check: &Result<(), Failure>,
 ) -> Vec<Finding> {
     let target = &destination.target;
     if target.bus().is_some_and(Bus::is_classic) {
-        return bus::judge(destination, told);
+        return bus::judge(destination, inspected);
     }
-    let (mut found, fine) = match told {
+    let (mut found, fine) = match inspected {
         Ok(Inspection { custom_bus: Some(bus), .. }) => {
             (custom_bus::judge(bus), "the event bus exists".to_owned())
         }
@@ -32,17 +32,17 @@ pub(super) fn judge(
         }
         Err(failure) if is_denied(failure) => {
             let fine = format!("its {} was reached", kind(target));
-            (vec![(Severity::Note, not_told(target, failure))], fine)
+            (vec![(Severity::Note, inspection_denied(target, failure))], fine)
         }
         Err(failure) => {
             let problem = unanswered(target, failure);
             return vec![Finding::problem(subject(destination), problem)];
         }
     };
-    found.extend(knocked.as_ref().err().map(|failure| refused(target, failure)));
+    found.extend(send_check.as_ref().err().map(|failure| refused(target, failure)));
 
     let has_problem = found.iter().any(|(severity, _)| *severity == Severity::Problem);
-    let fine = match knocked {
+    let fine = match send_check {
         Ok(()) => format!("{fine}; an empty test request was not refused"),
         Err(_) => fine,
     };
@@ -81,7 +81,7 @@ pub(super) fn no_route_to_probe_queue(failure: &Failure, needs_sqs: bool) -> Opt
 /// shows a missing grant, even where AWS refuses an empty request before it checks the permission.
 pub(super) fn ungranted(
     destination: &Destination,
-    told: &Result<Inspection, Failure>,
+    inspected: &Result<Inspection, Failure>,
     account: &str,
 ) -> Option<Finding> {
     let target = &destination.target;
@@ -92,16 +92,16 @@ pub(super) fn ungranted(
     };
     let (address, (look, send)) = (address(target), permissions(target));
     let is_own = address.split([':', '/']).any(|part| part == account);
-    (is_own && told.as_ref().is_err_and(is_denied)).then(|| {
+    (is_own && inspected.as_ref().is_err_and(is_denied)).then(|| {
         let advice = format!("the relay's role has no access to {address}: add it to {parameter}, which allows {send} and {look}");
         Finding::problem(subject(destination), advice)
     })
 }
 
 /// The target's own size limit. A topic that reports none has AWS's default.
-pub(super) fn real_max_bytes(target: &Target, told: &Properties) -> Option<usize> {
+pub(super) fn real_max_bytes(target: &Target, inspected: &Properties) -> Option<usize> {
     let is_topic = matches!(target, Target::Topic { .. });
-    told.max_bytes.or_else(|| is_topic.then(|| target.default_max_bytes()))
+    inspected.max_bytes.or_else(|| is_topic.then(|| target.default_max_bytes()))
 }
 
 fn subject(destination: &Destination) -> String {

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redrive_or_a_discard_selects_something_and_says_why() {
+    fn redrive_and_discard_need_a_valid_selection_and_a_reason() {
         for good in [
             Operation { ids: Some(vec![7]), ..operation() },
             Operation { all: true, ..operation() },

@@ -69,11 +69,11 @@ fn pending(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<Stri
     if let Some(BreakerOf { opened_ms, probe_ms, code }) = &message.breaker {
         let code = code.as_deref().unwrap_or("no code");
         let since = time(*opened_ms);
-        let probe = probe_ms.map(|ms| format!("; the next try is at {}", time(ms)));
+        let next_trial = probe_ms.map(|ms| format!("; the next try is at {}", time(ms)));
         waits.push(format!(
             "its destination to recover: requests fail ({code}), and the breaker opened at \
              {since}{}{}",
-            probe.unwrap_or_default(),
+            next_trial.unwrap_or_default(),
             explanation(code, message)
         ));
         let retry = resume(&message.destination);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pending_message_tells_each_thing_that_it_waits_for() {
+    fn every_reason_why_a_pending_message_waits_is_listed() {
         let pause = |name: &str| {
             let reason = Some("repair".into());
             Some(PauseOf { name: name.into(), paused_ms: 1_000, paused_by: "ada".into(), reason })
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_message_waits_for_a_person_and_one_that_holds_its_group_can_be_gone_around() {
+    fn a_dead_message_gets_the_commands_for_its_code_and_for_a_held_group() {
         let (waits, next) = judge(&message("dead"));
         assert_eq!((waits.len(), next.len()), (1, 2));
         assert_eq!(next[0], "outbox redrive 7 --reason \"...\"");
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_shell_would_read_otherwise_is_quoted() {
+    fn shell_metacharacters_are_quoted() {
         for (text, quoted) in [
             ("customer-7", "customer-7"),
             ("a b", "'a b'"),

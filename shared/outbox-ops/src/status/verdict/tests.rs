@@ -10,7 +10,7 @@ use super::*;
 mod causes;
 mod first_failure;
 
-/// A destination without anything.
+/// A destination without messages.
 pub(in crate::status) fn destination(name: &str) -> DestinationStatus {
     DestinationStatus {
         backlog: Backlog {
@@ -106,8 +106,8 @@ fn late(name: &str) -> DestinationStatus {
     late
 }
 
-/// The facts of a healthy outbox, but for this.
-fn but(change: impl FnOnce(&mut Facts)) -> Facts {
+/// The facts of a healthy outbox, with this change.
+fn healthy_except(change: impl FnOnce(&mut Facts)) -> Facts {
     let mut facts = healthy();
     change(&mut facts);
     facts
@@ -123,7 +123,7 @@ fn codes(of: &[Problem]) -> Vec<&str> {
     of.iter().map(|problem| problem.code.as_str()).collect()
 }
 
-/// The problems of each state, by their codes; each says what to do, and one of them so.
+/// Checks each case's problem codes, that all have advice, and that one has the expected advice.
 fn check(states: Vec<(Facts, &[&str], &str)>) {
     for (facts, expected, next) in states {
         let (problems, _) = verdict(&facts, OLDEST_DUE_LIMIT_SECONDS);
@@ -135,11 +135,11 @@ fn check(states: Vec<(Facts, &[&str], &str)>) {
 }
 
 #[test]
-fn what_waits_for_too_long_is_told_with_what_keeps_it() {
+fn overdue_messages_are_reported_with_their_cause() {
     check(vec![
         (healthy(), &[], ""),
         (
-            but(|f| {
+            healthy_except(|f| {
                 let mut later = destination("orders");
                 later.backlog.scheduled = 5;
                 later.oldest_waiting_seconds = 86_400.0;
@@ -148,9 +148,13 @@ fn what_waits_for_too_long_is_told_with_what_keeps_it() {
             &[],
             "",
         ),
-        (but(|f| f.destinations.push(late("orders"))), &["due_too_long"], "--until-drained"),
         (
-            but(|f| {
+            healthy_except(|f| f.destinations.push(late("orders"))),
+            &["due_too_long"],
+            "--until-drained",
+        ),
+        (
+            healthy_except(|f| {
                 f.destinations.push(late("orders"));
                 let last_run = f.last_runs.relay.as_mut().expect("a relay has run");
                 last_run.report = json!({ "drained": false, "dispatched": 60_000 });
@@ -158,9 +162,9 @@ fn what_waits_for_too_long_is_told_with_what_keeps_it() {
             &["due_too_long"],
             "MemorySize",
         ),
-        (but(|f| f.pauses.push(paused("orders"))), &[], ""),
+        (healthy_except(|f| f.pauses.push(paused("orders"))), &[], ""),
         (
-            but(|f| {
+            healthy_except(|f| {
                 f.pauses.push(paused("orders"));
                 f.destinations.push(late("orders"));
             }),
@@ -168,7 +172,7 @@ fn what_waits_for_too_long_is_told_with_what_keeps_it() {
             "outbox resume orders --reason \"...\"",
         ),
         (
-            but(|f| {
+            healthy_except(|f| {
                 f.pauses.push(paused("*"));
                 f.destinations.extend([late("events"), late("orders")]);
             }),
@@ -176,7 +180,7 @@ fn what_waits_for_too_long_is_told_with_what_keeps_it() {
             "outbox resume --reason \"...\"",
         ),
         (
-            but(|f| {
+            healthy_except(|f| {
                 f.pauses.extend([paused("*"), paused("orders")]);
                 f.destinations.extend([late("events"), late("orders")]);
             }),
@@ -187,15 +191,15 @@ fn what_waits_for_too_long_is_told_with_what_keeps_it() {
 }
 
 #[test]
-fn what_waits_for_a_person_is_told_with_the_command_that_ends_it() {
+fn a_problem_that_needs_an_operator_comes_with_its_command() {
     check(vec![
         (
-            but(|f| f.breakers.push(open("orders"))),
+            healthy_except(|f| f.breakers.push(open("orders"))),
             &["breaker_open"],
             "outbox resume orders --reason \"...\"",
         ),
         (
-            but(|f| {
+            healthy_except(|f| {
                 let mut held = destination("orders");
                 held.backlog.held_groups = 1;
                 held.backlog.held = 2;
@@ -206,7 +210,7 @@ fn what_waits_for_a_person_is_told_with_the_command_that_ends_it() {
             "outbox resume orders --group 'customer 7' --reason \"...\"",
         ),
         (
-            but(|f| {
+            healthy_except(|f| {
                 let mut with_dead = destination("orders");
                 with_dead.backlog.dead = 3;
                 f.destinations.push(with_dead);
@@ -218,23 +222,23 @@ fn what_waits_for_a_person_is_told_with_the_command_that_ends_it() {
 }
 
 #[test]
-fn a_function_that_does_not_run_or_fails_is_told() {
+fn a_stopped_or_failing_function_is_reported() {
     check(vec![
         (
-            but(|f| f.last_runs.relay = Some(ran(601.0))),
+            healthy_except(|f| f.last_runs.relay = Some(ran(601.0))),
             &["relay_not_running"],
             "outbox relay --until-drained",
         ),
-        (but(|f| f.last_runs.relay = Some(ran(600.0))), &[], ""),
+        (healthy_except(|f| f.last_runs.relay = Some(ran(600.0))), &[], ""),
         (
-            but(|f| {
+            healthy_except(|f| {
                 f.last_runs.relay = Some(LastRun { duration_seconds: 840.0, ..ran(900.0) });
             }),
             &[],
             "",
         ),
         (
-            but(|f| {
+            healthy_except(|f| {
                 let failed = LastRun { error_code: Some("42501".to_owned()), ..ran(5.0) };
                 f.last_runs.relay = Some(failed);
             }),
@@ -242,7 +246,7 @@ fn a_function_that_does_not_run_or_fails_is_told() {
             "outbox doctor",
         ),
         (
-            but(|f| {
+            healthy_except(|f| {
                 f.last_runs.relay = None;
                 f.destinations.push(late("orders"));
                 f.destinations[0].oldest_waiting_seconds = 601.0;
@@ -251,7 +255,7 @@ fn a_function_that_does_not_run_or_fails_is_told() {
             "outbox relay --until-drained",
         ),
         (
-            but(|f| {
+            healthy_except(|f| {
                 let failed = LastRun { error_code: Some("AccessDenied".to_owned()), ..ran(5.0) };
                 f.last_runs.purge = Some(failed);
             }),
@@ -262,7 +266,7 @@ fn a_function_that_does_not_run_or_fails_is_told() {
 }
 
 #[test]
-fn a_database_that_holds_up_the_outbox_is_told() {
+fn a_database_that_holds_up_the_outbox_is_reported() {
     let transaction = |age_seconds| OpenTransaction {
         age_seconds,
         pid: 4711,
@@ -270,15 +274,19 @@ fn a_database_that_holds_up_the_outbox_is_told() {
         application_name: Some("psql".to_owned()),
     };
     check(vec![
-        (but(|f| f.database.takes_writes = false), &["read_only"], "OUTBOX_DATABASE_URL"),
-        (but(|f| f.database.oldest_transaction = Some(transaction(3_600.0))), &[], ""),
         (
-            but(|f| f.database.oldest_transaction = Some(transaction(7_200.0))),
+            healthy_except(|f| f.database.takes_writes = false),
+            &["read_only"],
+            "OUTBOX_DATABASE_URL",
+        ),
+        (healthy_except(|f| f.database.oldest_transaction = Some(transaction(3_600.0))), &[], ""),
+        (
+            healthy_except(|f| f.database.oldest_transaction = Some(transaction(7_200.0))),
             &["old_transaction"],
             "SELECT pg_terminate_backend(4711)",
         ),
         (
-            but(|f| {
+            healthy_except(|f| {
                 let name = "order's".to_owned();
                 let age_seconds = 7_200.0;
                 f.database.prepared_transaction = Some(PreparedTransaction { name, age_seconds });
@@ -287,7 +295,7 @@ fn a_database_that_holds_up_the_outbox_is_told() {
             "ROLLBACK PREPARED 'order''s'",
         ),
         (
-            but(|f| {
+            healthy_except(|f| {
                 let name = "replica".to_owned();
                 let age_transactions = 2_000_000;
                 f.database.replication_slot =
@@ -300,22 +308,22 @@ fn a_database_that_holds_up_the_outbox_is_told() {
 }
 
 #[test]
-fn what_is_worth_knowing_is_a_note_and_no_problem() {
+fn harmless_findings_are_only_notes() {
     for (facts, expected) in [
-        (but(|f| f.last_runs.relay = None), &["relay_not_running"][..]),
+        (healthy_except(|f| f.last_runs.relay = None), &["relay_not_running"][..]),
         (
-            but(|f| {
+            healthy_except(|f| {
                 f.last_runs.purge = None;
                 f.database.storage.live_rows = 1;
             }),
             &["purge_not_running"],
         ),
-        (but(|f| f.last_runs.purge = Some(ran(200_000.0))), &["purge_not_running"]),
-        (but(|f| f.database.hidden_sessions = 2), &["hidden_sessions"]),
-        (but(|f| f.database.storage.dead_rows = 100_001), &["dead_row_versions"]),
-        (but(|f| f.database.schema_version += 1), &["newer_schema"]),
+        (healthy_except(|f| f.last_runs.purge = Some(ran(200_000.0))), &["purge_not_running"]),
+        (healthy_except(|f| f.database.hidden_sessions = 2), &["hidden_sessions"]),
+        (healthy_except(|f| f.database.storage.dead_rows = 100_001), &["dead_row_versions"]),
+        (healthy_except(|f| f.database.schema_version += 1), &["newer_schema"]),
         (
-            but(|f| {
+            healthy_except(|f| {
                 f.destinations
                     .push(DestinationStatus { is_bounded: true, ..destination("orders") });
             }),
@@ -328,9 +336,9 @@ fn what_is_worth_knowing_is_a_note_and_no_problem() {
     }
 }
 
-/// Ids tell no age: of what was not looked at, some may have waited for longer than the limit.
+/// Ids don't show age, so a message beyond the scan's limit may be overdue.
 #[test]
-fn a_backlog_too_long_to_know_its_oldest_is_not_healthy() {
+fn a_backlog_too_large_to_scan_is_not_healthy() {
     let mut facts = healthy();
     facts.destinations.push(DestinationStatus { age_is_bounded: true, ..destination("orders") });
     assert_eq!(codes(&verdict(&facts, OLDEST_DUE_LIMIT_SECONDS).0), ["too_many_due"]);
@@ -339,8 +347,8 @@ fn a_backlog_too_long_to_know_its_oldest_is_not_healthy() {
 }
 
 #[test]
-fn an_age_that_is_no_number_is_not_healthy() {
-    let facts = but(|f| {
+fn an_age_of_nan_is_not_healthy() {
+    let facts = healthy_except(|f| {
         f.destinations.push(destination("orders"));
         f.destinations[0].backlog.oldest_due_seconds = f64::NAN;
     });
@@ -367,7 +375,7 @@ prop_compose! {
 }
 
 prop_compose! {
-    /// States of destinations, of which the lists of pauses and breakers need not agree with what was seen of each.
+    /// Random facts. The lists of pauses and breakers may contradict the destinations.
     fn any_facts()(
         destinations in prop::collection::vec(any_destination(), 0..5),
         pauses in prop::collection::vec("[a-d*]", 0..4),
@@ -398,12 +406,12 @@ proptest! {
         let (problems, _) = verdict(&facts, limit);
         for of in facts.destinations.iter().filter(|of| of.backlog.oldest_due_seconds > limit) {
             let name = &of.backlog.destination;
-            let is_told = problems.iter().any(|problem| {
+            let is_reported = problems.iter().any(|problem| {
                 let listed = problem.text.split_once(" at: ").is_some_and(|(_, names)| names.contains(name));
                 let is_about_it = problem.destination.as_ref() == Some(name);
                 listed || (is_about_it && problem.code != "dead")
             });
-            prop_assert!(is_told, "{name}: {problems:?}");
+            prop_assert!(is_reported, "{name}: {problems:?}");
         }
     }
 }
@@ -412,7 +420,7 @@ proptest! {
 fn unknown_destinations_share_their_advice_and_ten_may_not_be_all() {
     for (n, expected) in [(9, &[][..]), (10, &["more_unknown_destinations"])] {
         let names: Vec<_> = (0..n).map(|i| format!("d{i}")).collect();
-        let facts = but(|facts| {
+        let facts = healthy_except(|facts| {
             facts.destinations = names.iter().map(|name| late(name)).collect();
             let report = json!({ "unknown_destinations": names });
             facts.unknown.clone_from(&names);
@@ -427,7 +435,7 @@ fn unknown_destinations_share_their_advice_and_ten_may_not_be_all() {
 #[test]
 fn suggested_sql_names_the_outboxs_own_schema() {
     for (name, sql) in [("acme_2", "acme_2"), ("Acme", r#""Acme""#), ("2-b", r#""2-b""#)] {
-        let mut facts = but(|f| f.database.storage.dead_rows = 100_001);
+        let mut facts = healthy_except(|f| f.database.storage.dead_rows = 100_001);
         facts.schema = crate::words::schema_in_sql(name);
         let (_, notes) = verdict(&facts, OLDEST_DUE_LIMIT_SECONDS);
         let advice = notes[0].next.as_deref().unwrap_or_default();

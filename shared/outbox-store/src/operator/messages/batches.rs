@@ -19,7 +19,7 @@ use thiserror::Error as ThisError;
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::operator::messages::dead::{Deaths, Selection, SortKey};
+use crate::operator::messages::dead::{DeadAtRange, Selection, SortKey};
 use crate::store::Store;
 use crate::time_limits::TimeLimits;
 
@@ -168,7 +168,7 @@ impl<'a> Batches<'a> {
 
     /// The requested selection and the operation's id, for the audit. Every batch but the last also
     /// has `next_id`, the id of a message of the next batch. `stopped_operations.sql` reads that.
-    pub(crate) fn as_asked(&self) -> Value {
+    pub(crate) fn for_audit(&self) -> Value {
         let mut asked = serde_json::to_value(self.selection).expect("a selection is plain data");
         asked["operation"] = self.progress.operation.to_string().into();
         for (name, is_set) in [("pending", self.reach.pending), ("tried", self.reach.tried)] {
@@ -270,7 +270,7 @@ impl<'a> Batches<'a> {
         }
     }
 
-    fn deaths(&self) -> Deaths {
+    fn deaths(&self) -> DeadAtRange {
         self.selection.deaths(self.progress.began_us)
     }
 }

@@ -57,18 +57,18 @@ pub struct DeadCount {
 
 /// The selected range of `dead_at`, in microseconds since 1970 by the database's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Deaths {
+pub(crate) struct DeadAtRange {
     pub(crate) latest_us: i64,
     pub(crate) earliest_us: Option<i64>,
 }
 
 impl Selection {
     /// Turns the selection's ages into times.
-    pub(crate) fn deaths(&self, now_us: i64) -> Deaths {
+    pub(crate) fn deaths(&self, now_us: i64) -> DeadAtRange {
         let ago = |age: Duration| {
             now_us.saturating_sub(i64::try_from(age.as_micros()).unwrap_or(i64::MAX)).max(0)
         };
-        Deaths {
+        DeadAtRange {
             latest_us: self.dead_before.map_or(now_us, ago),
             earliest_us: self.dead_after.map(ago),
         }
@@ -96,10 +96,10 @@ impl Store {
     pub(crate) async fn count_dead(
         &self,
         selection: &Selection,
-        deaths: Deaths,
+        deaths: DeadAtRange,
     ) -> Result<Vec<DeadCount>, Error> {
         let Selection { ids, destination, code, message_group, .. } = selection;
-        let Deaths { latest_us, earliest_us } = deaths;
+        let DeadAtRange { latest_us, earliest_us } = deaths;
         let summary =
             sql!("dead_summary.sql", ids, destination, code, message_group, latest_us, earliest_us);
         let mut counts: Vec<DeadCount> = self.guarded(summary).await?;
@@ -111,7 +111,7 @@ impl Store {
     pub(crate) async fn next_dead(
         &self,
         selection: &Selection,
-        deaths: Deaths,
+        deaths: DeadAtRange,
         (destination, id): (&str, i64),
         n_most: usize,
     ) -> Result<Vec<SortKey>, Error> {
@@ -135,11 +135,11 @@ impl Store {
     pub(crate) async fn dead_among(
         &self,
         selection: &Selection,
-        deaths: Deaths,
+        deaths: DeadAtRange,
         ids: &[i64],
     ) -> Result<Vec<SortKey>, Error> {
         let Selection { destination, code, message_group, .. } = selection;
-        let Deaths { latest_us, earliest_us } = deaths;
+        let DeadAtRange { latest_us, earliest_us } = deaths;
         let among =
             sql!("dead_among.sql", ids, destination, code, message_group, latest_us, earliest_us);
         let mut found = sort_keys(self.guarded(among).await?);
@@ -182,17 +182,17 @@ mod tests {
         let hours = |n| Some(Duration::from_hours(n));
         let now_us = 10_000_000_000;
         let all = Selection::default();
-        assert_eq!(all.deaths(now_us), Deaths { latest_us: now_us, earliest_us: None });
+        assert_eq!(all.deaths(now_us), DeadAtRange { latest_us: now_us, earliest_us: None });
         let window =
             Selection { dead_before: hours(1), dead_after: hours(2), ..Selection::default() };
-        let expected = Deaths { latest_us: 6_400_000_000, earliest_us: Some(2_800_000_000) };
+        let expected = DeadAtRange { latest_us: 6_400_000_000, earliest_us: Some(2_800_000_000) };
         assert_eq!(window.deaths(now_us), expected);
         let absurd = Selection { dead_after: Some(Duration::MAX), ..Selection::default() };
         assert_eq!(absurd.deaths(now_us).earliest_us, Some(0));
     }
 
     #[test]
-    fn a_selection_is_written_down_as_it_was_asked() {
+    fn a_selection_serializes_only_the_filters_that_are_set() {
         let asked = Selection {
             ids: Some(vec![7]),
             dead_before: Some(Duration::from_hours(2)),

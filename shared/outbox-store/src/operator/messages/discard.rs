@@ -50,12 +50,12 @@ impl Store {
         batches: &Batches<'_>,
         batch: &IdBatch,
     ) -> Result<i64, Error> {
-        let as_asked = batches.as_asked();
+        let for_audit = batches.for_audit();
         let Discard { actor, reason, .. } = discard;
         let statement = if batches.reach.pending {
-            sql!("discard_pending.sql", batch.ids, batches.reach.tried, actor, as_asked, reason)
+            sql!("discard_pending.sql", batch.ids, batches.reach.tried, actor, for_audit, reason)
         } else {
-            sql!("discard.sql", batch.ids, batches.progress.began_us, actor, as_asked, reason)
+            sql!("discard.sql", batch.ids, batches.progress.began_us, actor, for_audit, reason)
         };
         batches.limits.in_time(self.guarded(statement)).await
     }

@@ -78,22 +78,30 @@ impl Store {
         let to = reach.to.as_deref();
         let rate = redrive.rate.map(|rate| i32::try_from(rate.get()).unwrap_or(i32::MAX));
         let n_before = batches.progress.n_before(batch);
-        let mut as_asked = batches.as_asked();
-        if as_asked.get("next_id").is_some() {
+        let mut for_audit = batches.for_audit();
+        if for_audit.get("next_id").is_some() {
             // The command that finishes the redrive needs these too.
             if let Some(rate) = rate {
-                as_asked["rate"] = rate.into();
+                for_audit["rate"] = rate.into();
             }
             if redrive.new_dedup_id {
-                as_asked["new_dedup_id"] = true.into();
+                for_audit["new_dedup_id"] = true.into();
             }
         }
         let destination = to.unwrap_or(&batch.destination);
         let dead_until = (!reach.pending).then_some(batches.progress.began_us);
         let Redrive { new_dedup_id, actor, reason, .. } = redrive;
         let (ids, began_us) = (&batch.ids, batches.progress.began_us);
-        let reroute =
-            sql!("reroute.sql", ids, destination, dead_until, reach.tried, actor, as_asked, reason);
+        let reroute = sql!(
+            "reroute.sql",
+            ids,
+            destination,
+            dead_until,
+            reach.tried,
+            actor,
+            for_audit,
+            reason
+        );
         let revive = sql!(
             "redrive.sql",
             ids,
@@ -102,7 +110,7 @@ impl Store {
             n_before,
             new_dedup_id,
             actor,
-            as_asked,
+            for_audit,
             reason,
             to
         );

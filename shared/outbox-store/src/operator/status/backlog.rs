@@ -27,7 +27,7 @@ pub struct Backlog {
     pub oldest_due_seconds: f64,
     /// Whether the destination is paused, or all are.
     pub paused: bool,
-    /// Whether its breaker is open, so that relays only probe it now and then.
+    /// Whether its breaker is open, so that relays only send it a trial request now and then.
     pub breaker_open: bool,
     /// Message groups that wait behind a dead message, because the destination is set to `on_dead: hold`.
     pub held_groups: i64,

@@ -71,9 +71,9 @@ pub struct OpenBreaker {
     pub seconds: f64,
     /// Error code of the latest request that failed.
     pub error_code: Option<String>,
-    /// Probes that failed since it opened.
+    /// Trial requests that failed since it opened.
     pub failed_probes: i32,
-    /// The time until a relay may probe it, or 0 if one may now.
+    /// The time until a relay may send a trial request, or 0 if one may now.
     pub probe_in_seconds: f64,
 }
 

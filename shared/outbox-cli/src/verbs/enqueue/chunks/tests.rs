@@ -18,7 +18,7 @@ fn chunks(text: &str) -> Vec<Result<Chunk, BadLine>> {
     from_line(text, 1).collect()
 }
 
-/// What is wrong, after how many messages of ended transactions.
+/// The error, and the number of messages in the transactions that ended before it.
 fn bad_line(text: &str) -> (u64, String) {
     let BadLine { line, problem } = chunks(text).pop().unwrap().unwrap_err();
     (line, problem)
@@ -80,7 +80,7 @@ fn a_transaction_ends_with_a_line_also_within_an_array() {
 }
 
 #[test]
-fn what_is_wrong_between_objects_is_named() {
+fn a_syntax_error_between_objects_is_reported() {
     for (text, named) in [
         (format!("{GOOD},\n{GOOD}"), "unexpected comma"),
         (format!("[{GOOD},]"), "trailing comma"),
@@ -120,7 +120,7 @@ fn an_empty_file_is_an_empty_transaction() {
 }
 
 #[test]
-fn lines_before_the_first_wanted_are_not_even_looked_at() {
+fn lines_before_from_line_are_not_parsed() {
     let text = format!("nonsense\n{GOOD}\n{GOOD}");
     assert_eq!(transactions(from_line(&text, 3).collect()), [[3]]);
 }
@@ -143,7 +143,7 @@ fn a_bad_line_is_named_with_its_column_and_nothing_follows_it() {
 }
 
 #[test]
-fn a_value_of_the_wrong_kind_is_named_by_its_kind_and_not_shown() {
+fn a_type_error_names_the_type_but_not_the_value() {
     for (field, named) in [
         (r#""headers":"s3cret, expected \" too""#, "invalid type: string, expected a map"),
         (r#""available_at":4111111111111111"#, "invalid type: integer, expected a string"),
@@ -158,7 +158,7 @@ fn a_value_of_the_wrong_kind_is_named_by_its_kind_and_not_shown() {
 }
 
 #[test]
-fn a_bad_line_takes_the_whole_of_its_transaction_along_and_leaves_those_before() {
+fn a_bad_line_aborts_only_its_own_transaction() {
     let text = format!("{}x\n{GOOD}\n", format!("{GOOD}\n").repeat(1_250));
     let mut chunks = chunks(&text);
     assert_eq!(chunks.pop().unwrap().unwrap_err().line, 1_251);

@@ -50,7 +50,7 @@ fn a_payload_given_as_json_is_its_text_digit_for_digit() {
 }
 
 #[test]
-fn a_field_of_another_type_is_read_if_its_meaning_is_clear_and_else_named() {
+fn a_field_of_another_type_is_converted_if_unambiguous_and_otherwise_refused() {
     let with = |fields: &str| {
         read(&format!(r#"{{{fields},"destination":"d","message_type":"t","payload":"p"}}"#))
     };
@@ -71,7 +71,7 @@ fn a_field_of_another_type_is_read_if_its_meaning_is_clear_and_else_named() {
 }
 
 #[test]
-fn what_an_archive_and_show_have_of_a_message_is_enqueued_without_its_history() {
+fn an_exported_message_is_enqueued_without_its_history() {
     let row = r#"{"id":7,"message_id":"6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d","destination":"d","message_group":null,
         "message_type":"t","status":"dead","attempts":3,"header_names":["a"],"headers":{"a":"b"},"payload":"p",
         "created_at":"2026-11-30T18:00:00.123456Z","waits_for":[],"next":["outbox redrive 7"]}"#;
@@ -87,7 +87,7 @@ fn what_an_archive_and_show_have_of_a_message_is_enqueued_without_its_history() 
 }
 
 #[test]
-fn a_message_that_was_printed_without_its_content_is_not_enqueued_without_it() {
+fn an_export_that_lacks_the_payload_or_headers_is_refused() {
     for (fields, lacks) in [
         (r#""status":"dead""#, "without its payload"),
         (r#""status":"dead","payload":"p","header_names":["a"]"#, "without its headers"),

@@ -73,8 +73,8 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_is_left_is_told_with_its_number_its_destination_and_its_cause() {
-        let told = |reason| sentence(&left(reason, Some(90.0)));
+    fn unsent_messages_are_reported_with_count_destination_and_cause() {
+        let text = |reason| sentence(&left(reason, Some(90.0)));
         for (reason, cause) in [
             (Reason::BreakerOpen, "AccessDenied"),
             (Reason::BehindDead, "message 7"),
@@ -82,9 +82,9 @@ pub(super) mod tests {
             (Reason::Claimed, "1 min 30 s"),
             (Reason::Retrying, "AccessDenied"),
         ] {
-            let told = told(reason);
-            assert!(told.starts_with("2 messages for customer orders: "), "{told}");
-            assert!(told.contains(cause), "{told}");
+            let text = text(reason);
+            assert!(text.starts_with("2 messages for customer orders: "), "{text}");
+            assert!(text.contains(cause), "{text}");
         }
         let mut many = left(Reason::Due, Some(0.0));
         many.is_bounded = true;

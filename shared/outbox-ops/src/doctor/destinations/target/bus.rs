@@ -7,9 +7,12 @@ use super::refusal::{is_denied, unanswered};
 use super::{address, subject};
 use crate::Finding;
 
-pub(super) fn judge(destination: &Destination, told: &Result<Inspection, Failure>) -> Vec<Finding> {
+pub(super) fn judge(
+    destination: &Destination,
+    inspected: &Result<Inspection, Failure>,
+) -> Vec<Finding> {
     let note = |advice: &str| Finding::note(subject(destination), advice.to_owned());
-    let rules = match told {
+    let rules = match inspected {
         Ok(inspection) => inspection.rules,
         Err(failure) if is_denied(failure) => {
             return vec![note(&format!(

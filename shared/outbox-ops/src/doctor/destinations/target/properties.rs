@@ -12,13 +12,13 @@ use crate::{Severity, age_in_words};
 const SHORT_RETENTION: Duration = Duration::from_hours(24);
 
 /// Describes a queue or topic that exists.
-pub(super) fn is_there(target: &Target, told: &Properties) -> String {
-    let is = if told.is_fifo { "FIFO" } else { "standard" };
+pub(super) fn is_there(target: &Target, properties: &Properties) -> String {
+    let is = if properties.is_fifo { "FIFO" } else { "standard" };
     let mut like = vec![is.to_owned()];
-    if told.has_sqs_key {
+    if properties.has_sqs_key {
         like.push("encrypted with SQS's own key".to_owned());
     }
-    if let Some(keeping) = &told.keeping {
+    if let Some(keeping) = &properties.keeping {
         let keeps = |what: &str, time: Option<Duration>| {
             Some(format!("{what} {}", age_in_words(time?.as_secs_f64())))
         };
@@ -37,22 +37,22 @@ pub(super) fn compare(
     inspection: &Inspection,
 ) -> Vec<(Severity, String)> {
     let note = |advice| (Severity::Note, advice);
-    let told = &inspection.properties;
-    let mut found = Vec::from_iter(size(destination, told));
-    found.extend(sending(told).into_iter().map(note));
-    if let Some(keeping) = &told.keeping {
-        let is_encrypted = told.kms_key.is_some() || told.has_sqs_key;
+    let properties = &inspection.properties;
+    let mut found = Vec::from_iter(size(destination, properties));
+    found.extend(sending(properties).into_iter().map(note));
+    if let Some(keeping) = &properties.keeping {
+        let is_encrypted = properties.kms_key.is_some() || properties.has_sqs_key;
         found.extend(queue(keeping, is_encrypted).into_iter().map(note));
     }
-    found.extend(subscriptions(destination, told).into_iter().map(note));
+    found.extend(subscriptions(destination, properties).into_iter().map(note));
     found.extend(queues_behind(destination, inspection).into_iter().map(note));
-    found.extend(name(&destination.target, told.is_fifo));
+    found.extend(name(&destination.target, properties.is_fifo));
     found
 }
 
 /// Compares `max_bytes` with the target's real limit.
-fn size(destination: &Destination, told: &Properties) -> Option<(Severity, String)> {
-    let real = real_max_bytes(&destination.target, told)?;
+fn size(destination: &Destination, properties: &Properties) -> Option<(Severity, String)> {
+    let real = real_max_bytes(&destination.target, properties)?;
     let kind = kind(&destination.target);
     let set = destination.max_bytes;
     let name = &destination.name;
@@ -74,13 +74,13 @@ fn size(destination: &Destination, told: &Properties) -> Option<(Severity, Strin
 }
 
 /// Notes on deduplication and encryption, which affect sending.
-fn sending(told: &Properties) -> Vec<String> {
-    let deduplication = told.content_based_deduplication.then(|| {
+fn sending(properties: &Properties) -> Vec<String> {
+    let deduplication = properties.content_based_deduplication.then(|| {
         "content-based deduplication is on but has no effect: the relay sends the message id as \
          the deduplication id"
             .to_owned()
     });
-    let key = told.kms_key.as_ref().map(|key| {
+    let key = properties.kms_key.as_ref().map(|key| {
         format!(
             "it is encrypted with the KMS key {key}: the relay's role needs kms:GenerateDataKey and \
              kms:Decrypt for that key"
@@ -120,24 +120,24 @@ fn queue(keeping: &Keeping, is_encrypted: bool) -> Vec<String> {
 }
 
 /// Notes on the topic's subscriptions.
-fn subscriptions(destination: &Destination, told: &Properties) -> Vec<String> {
+fn subscriptions(destination: &Destination, properties: &Properties) -> Vec<String> {
     let mut notes = Vec::new();
-    if told.subscriptions == Some(0) {
+    if properties.subscriptions == Some(0) {
         notes.push(
             "the topic has no confirmed subscription, so a message sent to it reaches nobody"
                 .to_owned(),
         );
     }
-    if told.body_filters > 0 {
-        notes.extend(body_filters(destination, told.body_filters));
+    if properties.body_filters > 0 {
+        notes.extend(body_filters(destination, properties.body_filters));
     }
-    match told.raw_queues {
+    match properties.raw_queues {
         Some(0) => {}
         Some(n_queues) => notes.push(format!(
             "raw delivery is on for {n_queues} of the topic's queues. SNS would drop a message \
              with more than {MAX_ATTRIBUTES} attributes there, so the relay never sends that many"
         )),
-        None if told.subscriptions.is_some() => notes.push(
+        None if properties.subscriptions.is_some() => notes.push(
             "could not list the topic's subscriptions. To check them, allow \
              sns:ListSubscriptionsByTopic"
                 .to_owned(),

@@ -24,7 +24,7 @@ pub(super) fn permissions(target: &Target) -> (&'static str, &'static str) {
 }
 
 /// The note for a denied inspection. A relay doesn't need that permission.
-pub(super) fn not_told(target: &Target, failure: &Failure) -> String {
+pub(super) fn inspection_denied(target: &Target, failure: &Failure) -> String {
     let kind = kind(target);
     let address = address(target);
     let code = &failure.code;

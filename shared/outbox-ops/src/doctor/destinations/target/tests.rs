@@ -9,18 +9,18 @@ use Severity::{Note, Ok as Fine, Problem};
 const QUEUE: &str = "https://sqs.eu-west-1.amazonaws.com/1/orders";
 const TOPIC: &str = "arn:aws:sns:eu-west-1:1:orders";
 
-/// Of a topic whose queues all have raw delivery.
+/// The findings, assuming that all queues of a topic have raw delivery.
 fn judge(
     destination: &Destination,
-    told: &Result<Properties, Failure>,
-    knocked: &Result<(), Failure>,
+    inspected: &Result<Properties, Failure>,
+    send_check: &Result<(), Failure>,
 ) -> Vec<Finding> {
-    super::judge(destination, &told.clone().map(Inspection::from), knocked)
+    super::judge(destination, &inspected.clone().map(Inspection::from), send_check)
 }
 
-fn judged(target: &str, told: &Result<Properties, Failure>) -> Vec<(Severity, String)> {
+fn judged(target: &str, inspected: &Result<Properties, Failure>) -> Vec<(Severity, String)> {
     let destination = Destination::new("orders", Target::parse(target).unwrap());
-    let findings = judge(&destination, told, &Ok(())).into_iter();
+    let findings = judge(&destination, inspected, &Ok(())).into_iter();
     assert!(findings.clone().all(|finding| finding.subject == "destination orders"));
     findings.map(|finding| (finding.severity, finding.advice)).collect()
 }
@@ -41,7 +41,7 @@ fn keeping() -> Keeping {
     }
 }
 
-/// A queue that keeps messages so.
+/// A queue with these retention settings.
 fn keeps(keeping: Keeping) -> Properties {
     Properties { keeping: Some(keeping), ..queue() }
 }
@@ -57,17 +57,16 @@ fn topic() -> Properties {
 }
 
 #[test]
-fn a_queue_and_a_topic_as_the_settings_say_are_fine() {
-    for (target, told) in [(QUEUE, queue()), (TOPIC, topic())] {
-        let judged = judged(target, &Ok(told));
+fn a_queue_and_a_topic_that_match_the_settings_pass() {
+    for (target, inspected) in [(QUEUE, queue()), (TOPIC, topic())] {
+        let judged = judged(target, &Ok(inspected));
         assert_eq!(judged.len(), 1, "{judged:?}");
         assert_eq!(judged[0].0, Fine);
     }
 }
 
-/// Case A06.
 #[test]
-fn a_limit_over_the_real_one_is_a_problem_with_the_value_to_set_and_one_under_it_a_note() {
+fn max_bytes_above_the_targets_limit_is_a_problem_and_below_it_is_a_note() {
     for (target, real, severity, named) in [
         (QUEUE, Some(2_048), Problem, "\"max_bytes\": 2048 for orders"),
         (QUEUE, Some(262_144), Problem, "\"max_bytes\": 262144 for orders"),
@@ -85,12 +84,12 @@ fn a_limit_over_the_real_one_is_a_problem_with_the_value_to_set_and_one_under_it
     let mut destination = Destination::new("orders", Target::parse(TOPIC).unwrap());
     destination.max_bytes = 300_000;
     let findings = judge(&destination, &Ok(topic()), &Ok(()));
-    assert_eq!(findings[0].severity, Problem, "a topic that does not tell takes 256 KiB");
+    assert_eq!(findings[0].severity, Problem, "a topic that reports no limit takes 256 KiB");
 }
 
 #[test]
-fn what_is_good_to_know_is_a_note_beside_that_all_is_well() {
-    for (target, told, named) in [
+fn a_notable_attribute_adds_a_note_to_a_passing_target() {
+    for (target, inspected, named) in [
         (QUEUE, Properties { content_based_deduplication: true, ..queue() }, "message id"),
         (QUEUE, Properties { kms_key: Some("alias/k".into()), ..queue() }, "key alias/k"),
         (QUEUE, Properties { has_sqs_key: false, ..queue() }, "SqsManagedSseEnabled"),
@@ -109,7 +108,7 @@ fn what_is_good_to_know_is_a_note_beside_that_all_is_well() {
         (TOPIC, Properties { raw_queues: Some(2), ..topic() }, "more than 10 attributes"),
         (TOPIC, Properties { raw_queues: None, ..topic() }, "ListSubscriptionsByTopic"),
     ] {
-        let judged = judged(target, &Ok(told));
+        let judged = judged(target, &Ok(inspected));
         assert_eq!(judged.iter().map(|found| found.0).collect::<Vec<_>>(), [Fine, Note]);
         assert!(judged[1].1.contains(named), "{judged:?}");
     }
@@ -129,8 +128,8 @@ fn a_filter_by_the_body_is_a_note_where_the_body_is_not_the_payload() {
         [(plain(), &[][..]), (event, &[data]), (checked, &[pointer]), (both, &[data, pointer])]
     {
         for (body_filters, said) in [(0, &[][..]), (2, said)] {
-            let told = Ok(Properties { body_filters, ..topic() });
-            let found = judge(&destination, &told, &Ok(()));
+            let inspected = Ok(Properties { body_filters, ..topic() });
+            let found = judge(&destination, &inspected, &Ok(()));
             assert_eq!(found.len(), 1 + said.len(), "{found:?}");
             for (finding, said) in found[1..].iter().zip(said) {
                 assert_eq!(finding.severity, Note);
@@ -162,15 +161,15 @@ fn queues_without_raw_delivery_and_queues_that_share_a_body_in_s3_are_notes() {
         inspection.queues = Some(n_queues);
         let found = super::judge(destination, &Ok(inspection), &Ok(()));
         assert!(found.iter().all(|finding| finding.severity != Problem), "{found:?}");
-        let told = |said: &str| found.iter().any(|finding| finding.advice.contains(said));
+        let is_reported = |said: &str| found.iter().any(|finding| finding.advice.contains(said));
         for one in [wrapped, lost, shared] {
-            assert_eq!(told(one), said.contains(&one), "{one}: {found:?}");
+            assert_eq!(is_reported(one), said.contains(&one), "{one}: {found:?}");
         }
     }
 }
 
 #[test]
-fn with_a_claim_check_a_limit_under_the_real_one_kills_nothing() {
+fn with_a_claim_check_max_bytes_may_be_below_the_targets_limit() {
     let mut destination = Destination::new("orders", Target::parse(QUEUE).unwrap());
     destination.max_bytes = 262_144;
     let notes = |destination: &Destination| judge(destination, &Ok(queue()), &Ok(())).len() - 1;
@@ -180,16 +179,15 @@ fn with_a_claim_check_a_limit_under_the_real_one_kills_nothing() {
 }
 
 #[test]
-fn a_kind_that_its_name_does_not_tell_is_a_problem() {
+fn a_fifo_attribute_that_contradicts_the_name_is_a_problem() {
     let fifo = Properties { is_fifo: true, ..queue() };
     assert_eq!(judged(QUEUE, &Ok(fifo.clone()))[0].0, Problem);
     assert_eq!(judged("https://sqs.eu-west-1.amazonaws.com/1/o.fifo", &Ok(queue()))[0].0, Problem);
     assert_eq!(judged("https://sqs.eu-west-1.amazonaws.com/1/o.fifo", &Ok(fifo))[0].0, Fine);
 }
 
-/// Cases B09 and B17, before the first message meets them.
 #[test]
-fn a_target_that_does_not_tell_is_a_problem_that_says_what_to_do() {
+fn a_failed_inspection_is_a_problem_with_advice() {
     for (target, class, code, named) in [
         (QUEUE, FailureClass::DestinationFault, "NonExistentQueue", "create it"),
         (QUEUE, FailureClass::DestinationFault, "QueueDoesNotExist", "create it"),
@@ -207,15 +205,15 @@ fn a_target_that_does_not_tell_is_a_problem_that_says_what_to_do() {
     }
 }
 
-/// Case B11: what a relay need not do is a note, what it has to do a problem.
+/// A relay needs the permission to send, but not the one to inspect.
 #[test]
-fn a_refused_look_is_a_note_and_a_refused_request_to_send_a_problem() {
+fn a_denied_inspection_is_a_note_and_a_denied_send_is_a_problem() {
     for (target, properties, code, look, send) in [
         (QUEUE, queue(), "AccessDenied", "allow sqs:GetQueueAttributes", "allow sqs:SendMessage"),
         (TOPIC, topic(), "AuthorizationError", "allow sns:GetTopicAttributes", "allow sns:Publish"),
     ] {
         let destination = Destination::new("orders", Target::parse(target).unwrap());
-        for (told, knocked, expected) in [
+        for (inspected, send_check, expected) in [
             (Ok(properties.clone()), Ok(()), &[(Fine, "was not refused")][..]),
             (Ok(properties.clone()), Err(code), &[(Problem, send)]),
             (Ok(properties), Err("connect_failed"), &[(Fine, "exists"), (Note, "connect_failed")]),
@@ -224,7 +222,8 @@ fn a_refused_look_is_a_note_and_a_refused_request_to_send_a_problem() {
             (Err(code), Err("NotFound"), &[(Note, look), (Problem, "does not exist")]),
             (Err("connect_failed"), Err("connect_failed"), &[(Problem, "connect_failed")]),
         ] {
-            let found = judge(&destination, &told.map_err(refusal), &knocked.map_err(refusal));
+            let found =
+                judge(&destination, &inspected.map_err(refusal), &send_check.map_err(refusal));
             assert_eq!(found.len(), expected.len(), "{found:?}");
             for (finding, (severity, said)) in found.iter().zip(expected) {
                 assert_eq!(finding.severity, *severity, "{finding:?}");
@@ -235,7 +234,7 @@ fn a_refused_look_is_a_note_and_a_refused_request_to_send_a_problem() {
 }
 
 #[test]
-fn what_a_queue_is_like_is_told_beside_that_it_is_there() {
+fn the_finding_for_an_existing_queue_lists_its_attributes() {
     let said = judged(QUEUE, &Ok(queue())).swap_remove(0).1;
     let like = "(standard, encrypted with SQS's own key, retention 4 d 0 h, \
                 visibility time-out 30 s, dead letters to arn:aws:sqs:eu-west-1:1:dead)";

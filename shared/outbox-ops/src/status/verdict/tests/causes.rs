@@ -52,7 +52,7 @@ fn a_cause_that_stops_everything_takes_the_ages_as_its_symptoms() {
         (|f| f.pauses.push(paused("*")), "paused"),
     ];
     for (stop, code) in stops {
-        let mut facts = but(stop);
+        let mut facts = healthy_except(stop);
         facts.destinations = vec![late("events"), late("orders")];
         facts.waits = vec![wait("events", Due), wait("orders", Retrying)];
         let problems = ranked(&facts);
@@ -73,7 +73,7 @@ fn a_cause_in_one_group_does_not_explain_the_other_messages() {
         (&[Retrying], &["retrying"]),
         (&[Retrying, Claimed, Due], &["due_too_long", "retrying"]),
     ] {
-        let facts = but(|f| {
+        let facts = healthy_except(|f| {
             f.destinations.push(late("orders"));
             f.waits = reasons.iter().map(|reason| wait("orders", *reason)).collect();
         });
@@ -83,7 +83,7 @@ fn a_cause_in_one_group_does_not_explain_the_other_messages() {
 
 #[test]
 fn throttling_explains_the_whole_backlog() {
-    let facts = but(|f| {
+    let facts = healthy_except(|f| {
         f.destinations.push(late("orders"));
         let error_code = Some("RequestThrottled".to_owned());
         f.waits = vec![Wait { error_code, ..wait("orders", Retrying) }, wait("orders", Due)];
@@ -95,7 +95,7 @@ fn throttling_explains_the_whole_backlog() {
 
 #[test]
 fn many_destinations_with_one_cause_bury_no_other_cause() {
-    let facts = but(|f| {
+    let facts = healthy_except(|f| {
         f.unknown = (0..30).map(|n| format!("d{n}")).collect();
         f.destinations = f.unknown.iter().map(|name| late(name)).collect();
         f.destinations[7].backlog.due = 9;
@@ -136,7 +136,7 @@ fn expired_messages_rank_below_other_dead_ones_and_are_discarded() {
 
 #[test]
 fn a_breaker_is_critical_once_messages_wait_and_its_advice_ends_no_pause() {
-    let mut facts = but(|f| f.breakers.push(open("orders")));
+    let mut facts = healthy_except(|f| f.breakers.push(open("orders")));
     assert_eq!(ranked(&facts)[0].severity, Some(Warning));
     facts.destinations.push(late("orders"));
     assert_eq!(codes(&ranked(&facts)), ["breaker_open"]);
@@ -151,7 +151,8 @@ fn a_failed_run_suggests_doctor_only_if_doctor_can_find_the_cause() {
     for (code, suggests_doctor) in
         [("42501", true), ("timeout", false), ("40P01", false), ("x", false)]
     {
-        let facts = but(|f| f.last_runs.relay.as_mut().unwrap().error_code = Some(code.into()));
+        let facts =
+            healthy_except(|f| f.last_runs.relay.as_mut().unwrap().error_code = Some(code.into()));
         let next = ranked(&facts).remove(0).next.unwrap();
         assert_eq!(next.contains("doctor"), suggests_doctor, "{code}: {next}");
     }
@@ -159,7 +160,8 @@ fn a_failed_run_suggests_doctor_only_if_doctor_can_find_the_cause() {
 
 #[test]
 fn a_cut_list_of_pauses_says_so() {
-    let facts = but(|f| f.pauses = (0..MOST_STATES).map(|n| paused(&format!("d{n}"))).collect());
+    let facts =
+        healthy_except(|f| f.pauses = (0..MOST_STATES).map(|n| paused(&format!("d{n}"))).collect());
     assert_eq!(codes(&notes(&facts, &[])), ["more_pauses_or_breakers"]);
 }
 

@@ -2,7 +2,7 @@ use super::*;
 
 /// One message for `orders` has just failed with each of these codes.
 fn failed_with(codes: &[&str]) -> Facts {
-    but(|facts| {
+    healthy_except(|facts| {
         let mut of = destination("orders");
         (of.backlog.retrying, of.backlog.oldest_due_seconds) = (1, 1.0);
         facts.destinations.push(of);
