@@ -1,4 +1,4 @@
-"""An order and its message share their fate despite timeouts, lost connections and lock waits. PROPERTY_SEEDS=200 runs more requests."""
+"""An order and its message commit together despite timeouts, lost connections and lock waits. PROPERTY_SEEDS=200 runs more requests."""
 
 import asyncio
 import time

@@ -53,6 +53,7 @@ class Block(Scope):
         # The first call reads it, because a query right after BEGIN would rule out SET TRANSACTION.
         self.transaction_id: str | None = None
         self.wakers: set[Waker] = set()
+        self.if_undone: list[Callable[[bool], None]] = []  # The argument is true if the COMMIT may have succeeded after all.
         self._driver = driver
         self._stack = driver.stack
         self._own_block = AsyncExitStack()  # It takes a sync or an async block.
@@ -109,7 +110,7 @@ class Block(Scope):
         finally:
             if self._is_open():  # It was interrupted.
                 while self._is_open():
-                    self._stack.pop(is_kept=False)
+                    self._pop(is_kept=False, is_in_doubt=error is None and self.commits)
                 await self._disconnect()
         if error is None:
             raise NotCommitted(_OUT_OF_ORDER)
@@ -145,7 +146,8 @@ class Block(Scope):
         try:
             is_swallowed = bool(await self._own_block.__aexit__(*exit_arguments))
         except Exception as failure:
-            self._stack.pop(is_kept=False)
+            is_disconnected = bool(getattr(self._driver.connection, "closed", False))
+            self._pop(is_kept=False, is_in_doubt=error is None and self.commits and is_disconnected)
             if self.parent:
                 self.parent.failure = "a nested block could not be ended, so this block was rolled back"
             elif self.commits and self._driver.has_begun():
@@ -155,13 +157,24 @@ class Block(Scope):
                 raise
             log.warning("could not roll back: %s", type(failure).__name__)
             return False
-        self._stack.pop(is_kept=error is None and not self.is_dry_run)
+        self._pop(is_kept=error is None and not self.is_dry_run)
         for waker in self.wakers if self.state == "kept" else ():
             if self.commits:
                 waker.wake()
             else:
                 wake_after(innermost_block(self._stack), waker)
         return is_swallowed
+
+    def _pop(self, *, is_kept: bool, is_in_doubt: bool = False) -> None:
+        """Ends the innermost block. A released savepoint can still be undone with the block around it."""
+        ended = innermost_block(self._stack)
+        assert ended
+        self._stack.pop(is_kept=is_kept)
+        if not is_kept:
+            for report in ended.if_undone:
+                report(is_in_doubt)
+        elif outer := innermost_block(self._stack):
+            outer.if_undone += ended.if_undone
 
     async def _disconnect(self) -> None:
         """The last way to roll back. Otherwise the connection's next user could commit this block's work."""

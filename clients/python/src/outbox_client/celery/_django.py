@@ -15,9 +15,12 @@ from django.utils.connection import ConnectionProxy
 from .._adapters import sync_adapter_for
 from .._adapters.base import has_failed
 from .._adapters.django import is_from_test
+from .._adapters.driver import Driver
+from .._outbox import Outbox
 from .._scopes import Outcome
 from ..django._settings import configured_outbox
 from ._django_outcomes import at_end
+from ._driver import join_driver
 from ._task import FAILED, ROLLED_BACK, CannotJoin, Join, Origin, Task
 
 # Django hides a thread's connections from the async code that the thread calls. That code does inherit this variable.
@@ -47,19 +50,25 @@ class DjangoDatabase:
         return None
 
     def given(self, connection: Any) -> Join:
-        if not sync_adapter_for(connection).has_begun():
+        adapter = sync_adapter_for(connection)
+        if isinstance(adapter, Driver):
+            return partial(join_driver, _outbox_of(self._alias), connection)
+        if not adapter.has_begun():
             raise CannotJoin(f"the database {connection.alias!r} has no atomic block open")
         if connection.needs_rollback or has_failed(connection.connection):
             raise CannotJoin(FAILED)
         return partial(_write, connection)
 
 
-def _write(connection: BaseDatabaseWrapper, task: Task) -> None:
+def _outbox_of(alias: str) -> Outbox:
     try:
-        outbox = configured_outbox(connection.alias)
+        return configured_outbox(alias)
     except (LookupError, ValueError) as error:  # The setting may refuse a tenant that has no outbox.
         raise CannotJoin(f"OUTBOX_SCHEMA or OUTBOX_SOURCE raised {type(error).__name__}") from None
-    task.write(outbox, connection)
+
+
+def _write(connection: BaseDatabaseWrapper, task: Task) -> None:
+    task.write(_outbox_of(connection.alias), connection)
     if not task.is_published:
         at_end(connections[connection.alias] if isinstance(connection, ConnectionProxy) else connection, partial(_report, task.origin))
 

@@ -16,6 +16,7 @@ from .._adapters.sqlalchemy_events import follow_changes
 from .._adapters.sqlalchemy_transactions import Owner, Transaction, bind_of, connection_of, latest, level_of, used_by_caller
 from .._outbox import Outbox
 from .._scopes import Outcome, current_caller
+from ._driver import join_driver
 from ._task import FAILED, NO_COMMIT, ROLLED_BACK, CannotJoin, Join, Origin, Outlook, Task, ask_postgres
 
 
@@ -54,7 +55,7 @@ class SqlAlchemyDatabase:
         owner = connection() if hasattr(connection, "registry") else connection  # A scoped session returns its session.
         owner = getattr(owner, "sync_session", None) or getattr(owner, "sync_connection", owner)
         if not isinstance(owner, Owner):
-            return lambda task: task.write(self._outbox, owner)
+            return partial(join_driver, self._outbox, owner)
         return partial(self._join, owner, None)
 
     def _candidates(self, owners: list[Owner]) -> list[Owner]:

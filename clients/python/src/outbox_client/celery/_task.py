@@ -76,12 +76,22 @@ class Origin:
         )
         if self._is_strict:
             raise NotInTransaction(text) from None
-        if self.line not in self._warned_lines:
-            self._warned_lines.add(self.line)
+        self._warn_once(self.line, text)
+
+    def warn_of_unseen_rollback(self) -> None:
+        text = (
+            f"{self.line}: if this transaction rolls back, the task {self._task_name!r} is dropped without a warning. "
+            "To have that logged, open the transaction with outbox.transaction(connection)"
+        )
+        self._warn_once(f"{self.line} rollback", text)
+
+    def _warn_once(self, key: str, text: str) -> None:
+        if key not in self._warned_lines:
+            self._warned_lines.add(key)
             log.warning("%s", text)
 
     def report_lost(self, reason: str) -> None:
-        """Logs every time, because this is the task's only trace. It is no error: the task has shared its data's fate."""
+        """Logs every time, because this is the task's only trace. It is no error: the task's data was rolled back too."""
         log.warning("%s: the task %r was not sent: %s", self.line, self._task_name, reason)
 
     def report_in_doubt(self) -> None:
