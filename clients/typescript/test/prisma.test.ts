@@ -1,20 +1,23 @@
 // Prisma's timeout, extensions and error codes.
 
 import assert from "node:assert/strict";
+import { AsyncResource } from "node:async_hooks";
 import { randomUUID } from "node:crypto";
 import { after, beforeEach, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { PrismaPg } from "@prisma/adapter-pg";
 import { NotInTransactionError, type Outbox } from "outbox-relay-client";
 import { createOutbox } from "outbox-relay-client/prisma";
-import { Prisma, PrismaClient } from "./generated/client.js";
+import { Prisma, type PrismaClient } from "./generated/client.js";
+import { getPrismaClientClass } from "./generated/internal/class.js";
 import { messageOf } from "./support/cases.js";
 import { createDatabase } from "./support/database.js";
 import { prismaClients } from "./support/prisma-clients.js";
 
 const database = await createDatabase();
-const connect = (timeout: number) =>
-  new PrismaClient({ adapter: new PrismaPg({ connectionString: database.ownerUrl }), transactionOptions: { maxWait: 600_000, timeout } });
+/** By default each client has a class of its own, which the package has not seen yet. */
+const connect = (timeout: number, Client = getPrismaClientClass()) =>
+  new Client({ adapter: new PrismaPg({ connectionString: database.ownerUrl }), transactionOptions: { maxWait: 600_000, timeout } });
 const prisma = connect(3_600_000);
 beforeEach(() => database.owner.query("DELETE FROM outbox.message; DELETE FROM line; DELETE FROM cart; INSERT INTO cart VALUES ('a')"));
 after(() => prisma.$disconnect().then(database.drop));
@@ -114,6 +117,43 @@ for (const when of ["before", "after"]) {
   });
 }
 
+test("the timeout waits for a nested write if a wrapper creates a client for each transaction", async (t) => {
+  const Client = getPrismaClientClass();
+  const $transaction = (work: Work) => {
+    const client = connect(100, Client);
+    t.after(() => client.$disconnect());
+    return client.$transaction((tx) => work(tx));
+  };
+  await assertExpires(createOutbox({ $transaction } as PrismaClient), (tx) => tx.cart.update(ADD_LINE));
+});
+
+test("the timeout waits for a nested write if a wrapper's queue loses the async context", async () => {
+  const $transaction = AsyncResource.bind((work: Work) => prisma.$transaction(work, { timeout: 100 }));
+  await assertExpires(createOutbox({ $transaction } as PrismaClient), (tx) => tx.cart.update(ADD_LINE));
+});
+
+const errorHandlers: Record<string, (retry: () => Promise<unknown>) => unknown> = {
+  replaces: () => Promise.reject(new Error("database error")),
+  swallows: () => undefined,
+  retries: (retry) => retry(),
+};
+for (const [kind, onError] of Object.entries(errorHandlers)) {
+  test(`the first transactions run their work once behind a wrapper that hides its client and ${kind} errors`, async (t) => {
+    const client = connect(600_000);
+    t.after(() => client.$disconnect());
+    const audited = (work: Work) =>
+      client.$transaction((tx) => tx.$executeRaw`INSERT INTO line VALUES (${randomUUID()}, 'a')`.then(() => work(tx)));
+    const $transaction = t.mock.fn((work: Work) => audited(work).catch(() => onError(() => audited(work))));
+    const outbox = createOutbox({ $transaction } as unknown as PrismaClient);
+    const work = t.mock.fn<Work>((tx) => outbox.enqueue(tx, messageOf()).then(() => "done"));
+    assert.deepEqual(await Promise.all([outbox.transaction(work), outbox.transaction(work)]), ["done", "done"]);
+    $transaction.mock.resetCalls();
+    await outbox.transaction(work);
+    assert.deepEqual([work.mock.callCount(), $transaction.mock.callCount()], [3, 1]);
+    await assertStored(3);
+  });
+}
+
 test("a wrapper that catches the timeout commits nothing", async () => {
   await assertExpires(createOutbox(wrappedIn((tx, work) => work(tx).catch(() => {}), 100)), (tx) => tx.cart.update(ADD_LINE));
 });
@@ -164,6 +204,45 @@ test("a batch of tx's writes rolls back with the transaction, and a batch of the
   await assert.rejects(failing, /declined/);
   await assertStored(0);
   assert.equal(await prisma.cart.count(), 2);
+});
+
+const failures: Record<string, (tx: Prisma.TransactionClient) => Prisma.PrismaPromise<unknown>> = {
+  P2002: (tx) => tx.cart.create({ data: { id: "a", version: 0 } }),
+  P2010: (tx) => tx.$executeRaw`SELECT 1 / 0`,
+  P2025: (tx) => tx.cart.findUniqueOrThrow({ where: { id: "missing" } }),
+};
+for (const [code, fail] of Object.entries(failures)) {
+  const batch = (tx: Prisma.TransactionClient) => [tx.cart.update(ADD_LINE), fail(tx), tx.$executeRaw`INSERT INTO line VALUES ('b', 'a')`];
+
+  test(`a caught ${code} undoes the whole batch and nothing else, as in Prisma alone`, async (t) => {
+    if (!(await prisma.$transaction(async (tx) => "$transaction" in tx))) return t.skip("tx.$transaction needs Prisma 7.5");
+    const outbox = createOutbox(prisma);
+    const work: Work = async (tx) => {
+      await outbox.enqueue(tx, messageOf());
+      await assert.rejects(tx.$transaction(batch(tx)), hasCode(code));
+      await tx.$transaction(() => assert.rejects(tx.$transaction(batch(tx)), hasCode(code)));
+      await tx.$executeRaw`INSERT INTO line VALUES (${randomUUID()}, 'a')`;
+    };
+    await prisma.$transaction(work);
+    await assertStored(1);
+    await outbox.transaction(work);
+    await assertStored(2);
+  });
+
+  test(`a caught ${code} in the outer client's batch of tx's writes commits no part of it`, async () => {
+    const failing = createOutbox(prisma).transaction((tx) => prisma.$transaction(batch(tx)).catch(() => {}));
+    await assert.rejects(failing, hasCode(code));
+    await assertStored(0);
+  });
+}
+
+test("a batch's findUnique sees the writes before it, and not those after it", async () => {
+  const versions = await createOutbox(prisma).transaction(async (tx) => {
+    const read = () => tx.cart.findUniqueOrThrow({ where: { id: "a" } });
+    const carts = await ("$transaction" in tx ? tx : prisma).$transaction([read(), tx.cart.update(ADD_LINE), read()]);
+    return carts.map((cart) => cart.version);
+  });
+  assert.deepEqual(versions, [0, 1, 1]);
 });
 
 test("a lazy client stays unopened until its first transaction, and a union of clients keeps its types", async () => {

@@ -51,19 +51,51 @@ const isBeginning = new AsyncLocalStorage<boolean>();
 const working = new Map<string | undefined, object>();
 /** The package's transactions and their savepoints. An entry outlives its transaction, because a late branch can still use `tx`. */
 const writesIn = new WeakMap<Interactive, Writes>();
-const wrapped = new WeakSet<Client>();
+/** The package's callbacks, for a wrapper whose queue loses the async context. */
+const callbacks = new WeakSet<object>();
+/** The prototypes of the wrapped classes, numbered from 1 in the order of their wrapping. */
+const wrapped = new WeakMap<Client, number>();
+let wrappedCount = 0;
+/** The latest request of each batch, by the batch's lock. */
+const lastInBatch = new WeakMap<object, Promise<unknown>>();
 
-/** Runs the work in the transaction that `begin` opens. A mock, which lacks the private methods, runs as it is. */
-export function guarded<Tx extends object, T>(prisma: object, work: Work<Tx, T>, begin: (work: Work<Tx, T>) => Promise<T>): Promise<T> {
+/**
+ * Runs the work in the transaction that `begin` opens. A mock, which lacks the private methods, runs as it is.
+ *
+ * If a wrapper hides its client, only the first `tx` leads to the class. By then Prisma's own timer is running, and nothing can stop it.
+ * So that transaction is rolled back before the work starts, and another one takes its place.
+ */
+export async function guarded<Tx extends object, T>(prisma: object, work: Work<Tx, T>, begin: (work: Work<Tx, T>) => Promise<T>) {
   wrapMethods(prisma as Client);
-  return isBeginning.run(true, begin, (tx) => {
-    wrapMethods(tx as Client); // A wrapper may hide its client.
+  const wrappedBefore = wrappedCount;
+  let mayRestart = true;
+  let mustRestart = false;
+  const callback = (tx: Tx) => {
+    wrapMethods(tx as Client);
     requireInternals(tx as Client);
+    mustRestart = mayRestart && wrapNumber(tx as Client) > wrappedBefore && hasPrismasTimer(tx as Client);
+    if (mustRestart) return Promise.reject(new OutboxError("the outbox restarts its first transaction on a wrapped client: ignore this"));
+    mayRestart = false;
     follow(tx as Client, new Writes());
     const id = transactionOf(tx as Client)?.id;
     if (id !== undefined) working.set(id, tx);
     return isBeginning.run(false, work, tx).finally(() => working.delete(id));
-  });
+  };
+  callbacks.add(callback);
+  // The wrapper may replace or swallow the error, so the flag decides.
+  try {
+    const result = await isBeginning.run(true, begin, callback);
+    if (!mustRestart) return result;
+  } catch (error) {
+    if (!mustRestart) throw error;
+  }
+  mayRestart = false;
+  return isBeginning.run(true, begin, callback);
+}
+
+/** Prisma keeps `tx.$transaction([...])` in the transaction only for an extended client. A plain one commits it separately. */
+export function separatesBatches(tx: unknown): boolean {
+  return (tx as Client)._extensions?.isEmpty?.() === true;
 }
 
 export function extendsRawQueries(tx: object): boolean {
@@ -72,7 +104,7 @@ export function extendsRawQueries(tx: object): boolean {
 
 function requireInternals(tx: Client): void {
   if (tx[Symbol.toStringTag] !== "PrismaClient") return;
-  if (tx._originalClient && wrapped.has(tx._originalClient) && tx._createPrismaPromise && tx._engineConfig) return;
+  if (wrapNumber(tx) > 0 && tx._createPrismaPromise && tx._engineConfig) return;
   throw new OutboxError(
     "this version of Prisma lacks the internals that keep data and message together: update outbox-relay-client, or use Prisma 7.0 to 7.10",
   );
@@ -85,18 +117,36 @@ function follow(tx: Client, writes: Writes): Client {
   return tx;
 }
 
-function wrapMethods({ _originalClient: client }: Client): void {
-  if (!client || wrapped.has(client)) return;
-  const { _transactionWithCallback: begin, _executeRequest: execute } = client;
-  if (!begin || !execute) return;
-  wrapped.add(client);
-  client._transactionWithCallback = function (given) {
+function hasPrismasTimer(tx: Client): boolean {
+  const transaction = transactionOf(tx);
+  return transaction !== undefined && !writesIn.has(transaction) && Boolean(tx._engineConfig?.adapter);
+}
+
+/** The prototype of Prisma's own class, above any subclass. It also serves a wrapper that creates a client for each transaction. */
+function prototypeOf({ _originalClient: client }: Client): Client | undefined {
+  let found: Client | undefined;
+  for (let next = client; next?._transactionWithCallback && next._executeRequest; next = Object.getPrototypeOf(next)) found = next;
+  return found === client ? undefined : found;
+}
+
+/** Returns 0 if the client's class is not wrapped. */
+function wrapNumber(client: Client): number {
+  return wrapped.get(prototypeOf(client) ?? client) ?? 0;
+}
+
+function wrapMethods(client: Client): void {
+  const prototype = prototypeOf(client);
+  if (!prototype || wrapped.has(prototype)) return;
+  const { _transactionWithCallback: begin, _executeRequest: execute } = prototype as Required<Client>;
+  wrapped.set(prototype, ++wrappedCount);
+  prototype._transactionWithCallback = function (given) {
     const outer = transactionOf(this);
     const writes = outer && writesIn.get(outer);
     if (writes) return begin.call(this, { ...given, callback: (savepoint) => given.callback(follow(savepoint, writes)) });
-    return isBeginning.getStore() ? beginWithOwnTimer(this, begin.bind(this), given) : begin.call(this, given);
+    const isOurs = isBeginning.getStore() || callbacks.has(given.callback);
+    return isOurs ? beginWithOwnTimer(this, begin.bind(this), given) : begin.call(this, given);
   };
-  client._executeRequest = function (request) {
+  prototype._executeRequest = function (request) {
     return executeInScope(this, execute.bind(this), request);
   };
 }
@@ -154,10 +204,15 @@ function executeInScope(client: Client, execute: Method<Request>, request: Reque
   const writes = own && writesIn.get(own);
   if (!scope && !writes) return execute(request);
 
-  // Prisma keeps `tx.$transaction([...])` in the transaction only for an extended client. For a plain one, it would commit separately.
-  if (transaction?.kind === "batch" && client._extensions?.isEmpty?.()) {
+  const live = scope && innermost(scope).live;
+  if (transaction?.kind === "batch" && separatesBatches(client)) {
     transaction.lock.then(); // The rest of the batch must not wait for this request.
-    return executeInScope(client, execute, { ...request, transaction: own });
+    // As in Prisma's own batch, the requests run in order, and an error stops and undoes all of them.
+    const previous = lastInBatch.get(transaction.lock) ?? Promise.resolve();
+    const running = previous.then(() => executeInScope(client, execute, { ...request, transaction: own }));
+    lastInBatch.set(transaction.lock, running);
+    live?.noteStatement(running.catch((error) => live.fail(error)));
+    return running;
   }
   if (/^(find|count|aggregate|groupBy)/.test(action)) return execute(request);
   if (transaction !== own) {
@@ -165,7 +220,6 @@ function executeInScope(client: Client, execute: Method<Request>, request: Reque
   }
   if (!model) return execute(request); // The handle notes raw SQL, so that the package's own statements don't count.
 
-  const live = scope && innermost(scope).live;
   if (writes?.areRefused || (scope && !live)) return Promise.reject(new NotInTransactionError());
   const running = execute(request);
   live?.noteStatement(running);

@@ -19,7 +19,8 @@ import pg from "pg";
 import postgres from "postgres";
 import postgres3 from "postgres-3";
 import { DataSource, type EntityManager } from "typeorm";
-import { Prisma, PrismaClient } from "../generated/client.js";
+import { Prisma, type PrismaClient } from "../generated/client.js";
+import { getPrismaClientClass } from "../generated/internal/class.js";
 
 type Work<Tx> = (tx: Tx) => Promise<unknown>;
 
@@ -109,7 +110,8 @@ function onKysely({ CamelCasePlugin, Kysely, PostgresDialect, sql: kyselySql }: 
 export function onPrisma(url: string, max = 10, dress = (plain: PrismaClient) => plain): Library {
   // The defaults, two seconds to begin and five to finish, are too short for a loaded machine.
   const transactionOptions = { maxWait: 600_000, timeout: 3_600_000 };
-  const prisma = dress(new PrismaClient({ adapter: new PrismaPg({ connectionString: url, max }), transactionOptions }));
+  const Client = getPrismaClientClass(); // A new class, because the package wraps methods of those that it has seen.
+  const prisma = dress(new Client({ adapter: new PrismaPg({ connectionString: url, max }), transactionOptions }));
   return library<Prisma.TransactionClient, Parameters<typeof prisma.$transaction>[1]>({
     createOutbox: (options, tx?: Prisma.TransactionClient) => forPrisma((tx ?? prisma) as typeof prisma, options),
     serializable: { isolationLevel: "Serializable" },
