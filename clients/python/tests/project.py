@@ -2,6 +2,7 @@
 
 import os
 import shlex
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -11,6 +12,18 @@ from .servers import CHECKOUT
 
 def output_of(*command: str, **environment: str) -> str:
     return subprocess.run(command, env=os.environ | environment, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def git_url(folder: Path) -> str:
+    """Commits a copy of the working tree's files, so that changes are tested before their commit."""
+    for name in ("sql", "clients/python"):
+        shutil.copytree(CHECKOUT / name, folder / name, symlinks=True)
+    for name in ("LICENSE", ".gitignore"):
+        shutil.copy(CHECKOUT / name, folder)
+    git = ["git", "-C", str(folder), "-c", "user.name=Test", "-c", "user.email=test@example.com"]
+    for command in (["init"], ["add", "."], ["commit", "--message=Copy"]):
+        output_of(*git, *command, GIT_CONFIG_GLOBAL=os.devnull)
+    return f"git+{folder.as_uri()}#subdirectory=clients/python"
 
 
 class Project:

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from . import servers
-from .project import Project
+from .project import Project, git_url
 from .queues import Queue
 
 EXAMPLES = servers.CHECKOUT / "examples"
@@ -29,8 +29,9 @@ def blocks(text: str) -> list[tuple[str, str]]:
 def follow_guide(project: Project, name: str, *, first_step: str) -> None:
     """The project's first step needs the packages that the guide's first block installs."""
     shutil.copytree(EXAMPLES / "guides" / name, project.folder, dirs_exist_ok=True)
-    install, *steps = blocks(page(f"libraries/{name}.md"))
-    follow(project, [install, ("sh", first_step), *steps])
+    (_, install), *steps = blocks(page(f"libraries/{name}.md"))
+    install = install.replace("git+URL#subdirectory=clients/python", git_url(project.folder / ".repository"))
+    follow(project, [("sh", install), ("sh", first_step), *steps])
 
 
 def follow(project: Project, steps: list[tuple[str, str]]) -> None:
@@ -45,8 +46,7 @@ def follow(project: Project, steps: list[tuple[str, str]]) -> None:
 
 
 @pytest.fixture
-def project(tmp_path: Path, wheel: Path, empty_url: str, queue: Queue) -> Iterator[Project]:
-    shutil.copy(wheel, tmp_path)
+def project(tmp_path: Path, empty_url: str, queue: Queue) -> Iterator[Project]:
     # A copy, because Python writes bytecode beside it, and cargo compiles the tests again after any change in shared/.
     plugin = shutil.copytree(servers.CHECKOUT / "shared/outbox-admin/python", tmp_path / ".plugin")
     project, server = Project(tmp_path), urlsplit(empty_url)

@@ -12,7 +12,7 @@ from outbox_relay import Relay
 
 from outbox_client import read_message
 
-from .project import Project, output_of
+from .project import Project, git_url, output_of
 from .queues import Queue
 from .servers import CHECKOUT
 
@@ -25,18 +25,6 @@ with outbox.transaction(connection):
     connection.cursor().execute(outbox_client.install_sql())
     outbox.enqueue(connection, "orders", "order.placed.v1", {"id": 42})
 """
-
-
-def git_url(folder: Path) -> str:
-    """Commits a copy of the working tree's files, so that changes are tested before their commit."""
-    for name in ("sql", "clients/python"):
-        shutil.copytree(CHECKOUT / name, folder / name, symlinks=True)
-    for name in ("LICENSE", ".gitignore"):
-        shutil.copy(CHECKOUT / name, folder)
-    git = ["git", "-C", str(folder), "-c", "user.name=Test", "-c", "user.email=test@example.com"]
-    for command in (["init"], ["add", "."], ["commit", "--message=Copy"]):
-        output_of(*git, *command, GIT_CONFIG_GLOBAL=os.devnull)
-    return f"git+{folder.as_uri()}#subdirectory=clients/python"
 
 
 @pytest.mark.parametrize("source", ["wheel", "git"])
