@@ -15,7 +15,12 @@ find_pgbouncer() {
     fi
     report PgBouncer "$program, for the tests"
     pgbouncer=(PGBOUNCER="$program")
-    if ! tracks_statements "$program" && ! build_pgbouncer; then
+    ! tracks_statements "$program" || return 0
+    if [[ -x ${TRACKING_PGBOUNCER:-} ]]; then
+        pgbouncer+=(TRACKING_PGBOUNCER="$TRACKING_PGBOUNCER")
+    elif build_pgbouncer; then
+        pgbouncer+=(TRACKING_PGBOUNCER="$built_pgbouncer")
+    else
         report PgBouncer "older than 1.21; the tests of prepared statements will fail until TRACKING_PGBOUNCER names a newer one"
     fi
 }
@@ -44,14 +49,14 @@ tracks_statements() {
     "$1" --version | awk -F '[ .]' 'NR == 1 { is_new = $2 > 1 || $3 >= 21 } END { exit !is_new }'
 }
 
-# tests/src/local.rs looks here too. It is outside the checkout, because root's tests run it as nobody.
-built_pgbouncer=/usr/local/libexec/outbox/pgbouncer
+# tests/src/local.rs looks here too. setpriv can start it for the user nobody, even if only root may enter the checkout.
+built_pgbouncer=$state/pgbouncer/pgbouncer
 
 # Debian 12 has PgBouncer 1.18. As root there, this builds that of Debian 13.
 build_pgbouncer() {
     [[ ! -x $built_pgbouncer ]] || return 0
     ((EUID == 0)) && grep -qs '^ID=debian$' /etc/os-release || return 1
-    say "PgBouncer: building a newer one from Debian's source, as $built_pgbouncer (once)."
+    say "PgBouncer: building a newer one from Debian's source, into .local/pgbouncer (once)."
     patiently pgbouncer-build "Building PgBouncer" make_pgbouncer && return
     say "PgBouncer: the build failed (see .local/log/pgbouncer-build.log)."
     return 1

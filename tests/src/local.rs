@@ -1,4 +1,4 @@
-//! Where the local stack is: from the environment, or else from the file that `make up` writes.
+//! The local stack's settings, from the environment or else from the file that `make up` writes.
 
 use std::path::{Path, PathBuf};
 
@@ -7,13 +7,13 @@ pub fn postgres_bin() -> PathBuf {
     var("POSTGRES_BIN").into()
 }
 
-/// The program of `PgBouncer`, for a test that goes through one.
+/// The path of the `PgBouncer` executable.
 ///
 /// # Panics
-/// If there is none.
+/// If it is not installed.
 pub fn pgbouncer() -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    // Debian keeps it off the PATH of those who aren't root.
+    // Debian has it only on root's PATH.
     let folders =
         std::env::split_paths(&path).chain(["/usr/sbin".into(), "/usr/local/sbin".into()]);
     let mut programs = folders.map(|folder| folder.join("pgbouncer"));
@@ -22,9 +22,9 @@ pub fn pgbouncer() -> PathBuf {
     )
 }
 
-/// The program of a `PgBouncer` that can track prepared statements. `make up` builds one if the machine's own is older than 1.21.
+/// The path of a `PgBouncer` that can track prepared statements. `make up` builds one if the machine's own is older than 1.21.
 pub fn tracking_pgbouncer() -> PathBuf {
-    let built = PathBuf::from("/usr/local/libexec/outbox/pgbouncer");
+    let built = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.local/pgbouncer/pgbouncer");
     let given = find("TRACKING_PGBOUNCER").map(PathBuf::from);
     given.or_else(|| built.exists().then_some(built)).unwrap_or_else(pgbouncer)
 }
@@ -46,7 +46,7 @@ fn find(name: &str) -> Option<String> {
     word.map(unquoted)
 }
 
-/// The value of a word of the shell: `infra/local/env.sh` quotes what is not plain.
+/// Removes the shell quoting that `infra/local/env.sh` adds.
 fn unquoted(word: &str) -> String {
     match word.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')) {
         Some(quoted) => quoted.replace(r"'\''", "'"),
@@ -59,7 +59,7 @@ mod tests {
     use super::unquoted;
 
     #[test]
-    fn a_value_is_what_the_shell_takes_it_for() {
+    fn a_value_is_unquoted_as_the_shell_would() {
         for (word, value) in [
             ("postgres://u:p@127.0.0.1/outbox?a=b", "postgres://u:p@127.0.0.1/outbox?a=b"),
             ("'postgres://db/shop?sslmode=require&x=1'", "postgres://db/shop?sslmode=require&x=1"),
