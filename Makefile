@@ -2,293 +2,250 @@
 SHELL := /usr/bin/env bash -euo pipefail
 .DEFAULT_GOAL := help
 
-# Python keeps its bytecode, outside the sources. Otherwise checkov, SAM and cfn-lint compile themselves at every start.
+# Python caches its bytecode outside the sources. Otherwise checkov, SAM and cfn-lint compile themselves at every start.
 unexport PYTHONDONTWRITEBYTECODE
 export PYTHONPYCACHEPREFIX := $(CURDIR)/.local/pycache
+export PATH := $(PATH):$(CURDIR)/.local/cargo-nextest/bin
 
-# With this wrapper, make check doesn't type-check the dependencies that these targets have built. It needs GNU's tools.
-ifeq ($(shell uname -o 2>/dev/null),GNU/Linux)
-demo quick test check lint: export RUSTC_WRAPPER ?= $(CURDIR)/.ci/reuse-build
-endif
+TARGET_DIR := $${CARGO_TARGET_DIR:-target}
 
-.PHONY: help
-help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+# Gives the rest of a line the addresses of the servers that make up has started.
+WITH_SERVERS := set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-$${no_proxy:-}}; no_proxy=$$NO_PROXY;
 
-.PHONY: demo
-demo: ## See all of it work, on this machine (installs, builds and starts what it needs; UI=1 ends in the console)
-	@# The servers install while the programs compile. --examples gives dependencies the features of make test, which reuses them.
-	@cargo build --workspace --bin demo --bin outbox --bin relay --bin purge --examples & build=$$!; \
-		trap 'kill $$build 2>/dev/null || true' EXIT; infra/local/up --demo; infra/local/cargo-lambda; wait $$build
-	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
-		exec "$${CARGO_TARGET_DIR:-target}/debug/demo" $(if $(UI),--ui)
-
-.PHONY: setup
-setup: ## Install the tools that the demo needs
-	@infra/local/cargo-lambda
-
-.PHONY: up
-up: ## Start Postgres and LocalStack on this machine (PG_VERSION=14..18, STACK=docker)
-	@infra/local/up
-
-.PHONY: down
-down: ## Stop them (CLEAN=1 removes their data, CLEAN=all also what was installed)
-	@infra/local/down
-
-# The relay with its spans, and the tests of them. The rest is built without.
-OTEL := --workspace --features relay/otel,outbox-tests/otel
-
-.PHONY: check
-check: lint ## Formatting, lints, documentation and layering; warnings are errors
-	@cargo nextest run --workspace --no-tests fail layering generated_files
-
-# CI runs this part alone, because make test has those tests too.
-.PHONY: lint
-lint:
-	@cargo fmt --all --check
-	@cargo clippy --workspace --all-targets -- --deny warnings
-	@cargo clippy $(OTEL) --bin relay --test otel -- --deny warnings
-	@RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --document-private-items
-
-.PHONY: docs
-docs: ## Write the reference pages, .env.example, and the parameters of the template, the CDK and Terraform
-	@cargo build --workspace --bin docs --test generated # With a test, so that dependencies get the features of make test.
-	@"$${CARGO_TARGET_DIR:-target}/debug/docs"
-
-.PHONY: site
-site: ## Build the manual as a site with navigation and search, in target/site/html
-	@tools/site/site
-
-.PHONY: check-site
-check-site: ## That site's links, anchors and navigation, and the page names that programs print (UPDATE=1 writes the forwarding pages)
-	@tools/site/site check
-
-.PHONY: schema
-schema: ## Write sql/schema.sql, the newest migration's copies, the store's catalog and rights, and the lists of queries
-	@infra/local/up
-	@set -a; source .local/env; POSTGRES_BIN=$$(infra/local/postgres-bin); tools/schema/write
-
-.PHONY: check-infra
-check-infra: ## infra/template.yaml by cfn-lint, SAM, checkov and rules of our own; offline, no account
-	@infra/check/check-infra
-
-.PHONY: check-cdk
-check-cdk: ## The construct of infra/cdk: it makes what the template makes; offline once installed (UPDATE=1 after a change)
-	@infra/cdk/check
-
-.PHONY: check-terraform
-check-terraform: ## The module of infra/terraform: lints, tests, and that it makes what the template makes (after check-cdk)
-	@infra/terraform/check
-
-.PHONY: check-scripts
-check-scripts: ## Lints and types of every shell, Python, JavaScript and TypeScript file that is newer than version 0.1.0
-	@infra/check/scripts
-
-.PHONY: check-semver
-check-semver: ## That the crates still offer everything that the last release offered
-	@infra/check/semver
-
-.PHONY: check-released
-check-released: ## That the tests, examples and programs of the last release compile against today's crates
-	@infra/check/released
-
-.PHONY: check-all-released
-check-all-released: ## The same for every release (not part of CI)
-	@infra/check/released --all
-
-.PHONY: check-consumers
-check-consumers: ## The consumers in Python and TypeScript on a real Postgres, and the example's template
-	@infra/local/up
-	@set -a; source .local/env; examples/consumer/check
-
-.PHONY: check-clients
-check-clients: ## The packages for Python and TypeScript: lints, every adapter on a real Postgres, their guides and their installs
-	@infra/local/up
-	@cargo build --workspace --all-targets # As for the tests. `outbox` relays.
-	@set -a; source .local/env; clients/python/check; clients/typescript/check
-
-.PHONY: check-python-lowest
-check-python-lowest: ## The Python package with the lowest supported versions of Python and of each library (not part of CI)
-	@infra/local/up
-	@cargo build --workspace --all-targets # As for the tests. `outbox` relays.
-	@set -a; source .local/env; clients/python/check-lowest
-
-.PHONY: check-typescript-lowest
-check-typescript-lowest: ## The TypeScript package's transactions with the lowest supported version of each library
-	@infra/local/up
-	@set -a; source .local/env; clients/typescript/check-lowest
-
-.PHONY: check-rust-guide
-check-rust-guide: ## Follow the Rust guide outside the checkout, with the last commit's crates from a git URL (not part of CI)
-	@infra/local/up
-	@cargo build --workspace --all-targets # As for the tests. `outbox` prints the SQL.
-	@set -a; source .local/env; examples/guides/check-rust
-
-.PHONY: check-migrations
-check-migrations: ## Install and upgrade the outbox with psql, Alembic, Django and Drizzle, from the printed SQL
-	@infra/local/up
-	@cargo build --workspace --all-targets # As for the tests. `outbox` prints the SQL.
-	@set -a; source .local/env; examples/migrations/check
-
-.PHONY: check-service
-check-service: ## examples/service: a real Prometheus scrapes the relay, promtool tests the rules, and schemas check the manifests
-	@infra/local/up
-	@cargo build --workspace --all-targets # As for the tests. `outbox` relays.
-	@set -a; source .local/env; examples/service/check
-
-.PHONY: check-local
-check-local: ## compose.yaml and its commands without Docker, the release workflow, and that users' scripts suit macOS
-	@infra/local/up
-	@cargo build --workspace --all-targets # As for the tests. `outbox` relays.
-	@set -a; source .local/env; infra/compose/check
-
-.PHONY: check-macos
-check-macos: ## That the Rust code of the program outbox compiles for macOS (needs micromamba; not part of CI)
-	@infra/check/macos
-
-.PHONY: check-console
-check-console: setup ## The pages of outbox ui: lints, and tests in Chromium (UPDATE=1 formats them and takes the manual's pictures)
-	@infra/local/up
-	@cargo build --workspace --all-targets
-	@set -a; source .local/env; tests/browser/check
+# Gives it Postgres's programs, so that it can start more servers.
+WITH_POSTGRES := set -a; POSTGRES_BIN=$$(infra/local/postgres-bin);
 
 # Many tests mostly wait, so two more run at once than there are cores.
-NEXTEST := set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
-	POSTGRES_BIN=$$(infra/local/postgres-bin); NEXTEST_TEST_THREADS=$${NEXTEST_TEST_THREADS:-$$(($$(nproc) + 2))}; \
-	cargo nextest run
+RUN_TESTS := $(WITH_SERVERS) $(WITH_POSTGRES) \
+	NEXTEST_TEST_THREADS=$${NEXTEST_TEST_THREADS:-$$(($$(nproc 2>/dev/null || sysctl -n hw.ncpu) + 2))}; cargo nextest run --workspace
 
-.PHONY: quick
-quick: ## The unit tests and the fast integration tests, in about a minute once built
-	@infra/local/up
-	@cargo build --workspace --all-targets
-	@$(NEXTEST) --workspace --profile quick
+OTEL := --features relay/otel,outbox-tests/otel
 
-.PHONY: test
-test: ## All tests, against a real Postgres and LocalStack, and their timings (PG_VERSION=14..18)
-	@infra/local/up
-	@cargo build --workspace --all-targets
-	@$(NEXTEST) --workspace --no-fail-fast
-	@cargo build $(OTEL) --bin relay --test otel
-	@$(NEXTEST) $(OTEL) --test otel --profile otel --no-fail-fast
-	@cargo build --workspace --bin relay --test it # Without spans again, as the other tests run it; compiles nothing.
+.PHONY: help
+help:
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  make %-24s %s\n", $$1, $$2 }' Makefile
+
+##@ Start here
+.PHONY: demo quick test check down
+
+# The servers install while the programs compile. --examples gives dependencies the features of make test, which reuses them.
+demo: ## Show the relay at work on this machine (UI=1 ends in the console)
+	@cargo build --workspace --bin demo --bin outbox --bin relay --bin purge --examples & build=$$!; \
+		trap 'kill $$build 2>/dev/null || true' EXIT; infra/local/up --demo; infra/local/cargo-lambda; wait $$build
+	@$(WITH_SERVERS) exec "$(TARGET_DIR)/debug/demo" $(if $(UI),--ui)
+
+quick: cargo-nextest up build ## Run the fast tests, in about a minute once built
+	@$(RUN_TESTS) --profile quick
+
+test: cargo-nextest up build ## Run all tests, or with ONLY=NAME those whose name contains NAME
+	@$(RUN_TESTS) --no-fail-fast $(ONLY)
+ifndef ONLY
 	@cargo test --workspace --doc
-	@python3 tests/timings.py target/nextest/{default,otel}/junit.xml
+	@python3 tests/timings.py target/nextest/default/junit.xml
+endif
 
-.PHONY: examples
-examples: ## Run the producers of examples/producers, one for each language and library, and see what they left in the database
+check: cargo-nextest lint ## Check the Rust code: formatting, lints, layering and generated files
+	@cargo nextest run --workspace --no-tests fail layering generated_files
+
+down: ## Stop the local servers (CLEAN=1 removes their data, CLEAN=all also the tools)
+	@infra/local/down
+
+##@ Set up (other targets do this for you)
+.PHONY: up build setup cargo-nextest
+
+up: ## Start Postgres and LocalStack (PG_VERSION=14..18, STACK=docker)
 	@infra/local/up
-	@cargo build --workspace --all-targets # As for the tests. `outbox` migrates.
-	@set -a; source .local/env; examples/producers/check; \
-		PATH=$$(realpath "$${CARGO_TARGET_DIR:-target}/debug"):$$PATH examples/testing/check
 
-.PHONY: check-deny
-check-deny: ## Licences, sources and versions of what the programs depend on, by deny.toml; no advisory database
-	@cargo fetch --locked --quiet # Also what no build on this platform needs, as the whole graph is read from it.
-	@infra/check/cargo-deny --offline check --hide-inclusion-graph bans licenses sources
+# The targets share this build. A narrower one would give the dependencies other features, and compile them again.
+build: ## Compile all programs and tests
+	@cargo build --workspace --all-targets
 
-.PHONY: audit
-audit: ## The same, and known vulnerabilities (asks the advisory database)
-	@infra/check/cargo-deny check
+setup: ## Install cargo-lambda for the demo, if it is missing
+	@infra/local/cargo-lambda
 
-.PHONY: fuzz
-fuzz: ## The fuzz targets by libFuzzer, SECONDS=60 for each (ONLY=sqs: those with that in their names; contributing/testing.md)
+cargo-nextest: ## Install cargo-nextest for the tests, if it is missing
+	@infra/local/cargo-nextest
+
+##@ Generate
+.PHONY: docs schema site
+
+# --test gives dependencies the features of make build.
+docs: ## Write the reference pages, .env.example and the deploy parameters
+	@cargo build --workspace --bin docs --test generated
+	@"$(TARGET_DIR)/debug/docs"
+
+schema: up ## Write sql/schema.sql and the other files that derive from the SQL
+	@$(WITH_SERVERS) $(WITH_POSTGRES) tools/schema/write
+
+site: ## Build the manual as a website, in target/site/html
+	@tools/site/site
+
+##@ Test further (contributing/testing.md has the options)
+.PHONY: test-otel fault defects fuzz mutants check-console
+
+# The last line puts the ordinary relay back into target/debug.
+test-otel: cargo-nextest up build ## Build the relay with OpenTelemetry, and test its spans
+	@cargo build --workspace $(OTEL) --bin relay --test otel
+	@$(RUN_TESTS) $(OTEL) --test otel --profile otel --no-fail-fast
+	@cargo build --workspace --bin relay --test it
+
+IS_RELEASE := $(filter release,$(PROFILE))
+
+fault: $(if $(IS_RELEASE),,build) ## Inject faults into the real programs, and check the guarantees (SECONDS=120)
+	@env -u STACK infra/local/up
+	@$(if $(IS_RELEASE),cargo build --release --package outbox-fault --package relay --package outbox-admin --bins)
+	@$(WITH_SERVERS) $(WITH_POSTGRES) exec "$(TARGET_DIR)/$(if $(IS_RELEASE),release,debug)/fault" \
+		$(if $(SEED),--seed $(SEED)) $(if $(MESSAGES),--messages $(MESSAGES),--seconds $(or $(SECONDS),120)) \
+		$(if $(filter localstack,$(STACK)),--stack localstack --to target/fault-localstack) $(if $(PAGE),--page none) \
+		$(if $(AGAIN),--again) $(if $(SOURCES),--sources) $(if $(TRIALS),--trials)
+
+defects: cargo-nextest up ## Plant known bugs, and check that each is caught (ONLY=NAME)
+	@$(WITH_SERVERS) $(WITH_POSTGRES) exec tests/defects/run $(ONLY)
+
+fuzz: cargo-nextest ## Run each fuzz target with libFuzzer (SECONDS=60, ONLY=NAME)
 	@infra/check/fuzz "$(or $(SECONDS),60)" "$(ONLY)"
 
-.PHONY: mutants
-mutants: ## Mutation tests of the decisions and the engine: over an hour (contributing/testing.md)
+mutants: ## Run mutation tests, for over an hour
 	@infra/check/mutants
 
-# The build of make test, so that nothing compiles twice; a long campaign is worth a release build of its own.
-FAULT_BUILD := $(if $(filter release,$(PROFILE)),--release --package outbox-fault --package relay --package outbox-admin --bins,--workspace --all-targets)
+check-console: setup up build ## Lint the console, and test it in Chromium (UPDATE=1 formats it and takes pictures)
+	@$(WITH_SERVERS) tests/browser/check
 
-.PHONY: fault
-fault: ## Faults of every kind on the real programs, and a checker (SECONDS=120 or MESSAGES=, SEED=, PROFILE=release, STACK=localstack, SOURCES=1, TRIALS=1, AGAIN=1: only judge)
-	@env -u STACK infra/local/up
-	@cargo build $(FAULT_BUILD)
-	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
-		POSTGRES_BIN=$$(infra/local/postgres-bin); \
-		exec "$${CARGO_TARGET_DIR:-target}/$(if $(filter release,$(PROFILE)),release,debug)/fault" \
-		$(if $(SEED),--seed $(SEED)) $(if $(MESSAGES),--messages $(MESSAGES),--seconds $(or $(SECONDS),120)) \
-		$(if $(filter localstack,$(STACK)),--stack localstack --to target/fault-localstack) $(if $(PAGE),--page none) $(if $(AGAIN),--again) \
-		$(if $(SOURCES),--sources) $(if $(TRIALS),--trials)
+##@ Check the code and the manual
+.PHONY: lint check-scripts check-site check-deny audit check-semver check-released check-all-released check-macos
 
-.PHONY: defects
-defects: ## Plant known defects, one at a time, and see each caught by the campaign, the model or a test (ONLY=purge: with that in its name)
-	@infra/local/up
-	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
-		POSTGRES_BIN=$$(infra/local/postgres-bin); exec tests/defects/run $(ONLY)
+lint: ## Run rustfmt, clippy and rustdoc, with warnings as errors
+	@cargo fmt --all --check
+	@cargo clippy --workspace --all-targets -- --deny warnings
+	@cargo clippy --workspace $(OTEL) --bin relay --test otel -- --deny warnings
+	@RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --document-private-items
 
-BENCH_BUILD := --release --package outbox-benches --package outbox-admin --package relay --package purge --package admin --bins
-BENCH := POSTGRES_BIN=$$(infra/local/postgres-bin) "$${CARGO_TARGET_DIR:-target}/release/bench" --page docs/concepts/performance.md $(if $(QUICK),--quick)
+check-scripts: ## Lint the shell, Python, JavaScript and TypeScript files added after 0.1.0
+	@infra/check/scripts
+
+check-site: ## Check the manual's links and navigation
+	@tools/site/site check
+
+# cargo-deny also reads the dependencies of other platforms, which no build has fetched.
+check-deny: ## Check the dependencies' licences, sources and versions
+	@cargo fetch --locked --quiet
+	@infra/check/cargo-deny --offline check --hide-inclusion-graph bans licenses sources
+
+audit: ## Also check them for known vulnerabilities (needs the network)
+	@infra/check/cargo-deny check
+
+check-semver: ## Check that the crates still have the last release's API
+	@infra/check/semver
+
+check-released: ## Compile the last release's tests and examples against today's crates
+	@infra/check/released
+
+check-all-released: ## Do that for every release
+	@infra/check/released --all
+
+check-macos: ## Check that the program outbox compiles for macOS (needs micromamba)
+	@infra/check/macos
+
+##@ Check the packages and examples
+.PHONY: check-clients check-python-lowest check-typescript-lowest examples check-consumers check-migrations check-service check-rust-guide
+
+check-clients: up build ## Lint and test the packages for Python and TypeScript, and their guides
+	@$(WITH_SERVERS) clients/python/check; clients/typescript/check
+
+check-python-lowest: up build ## Test the Python package with the lowest supported versions
+	@$(WITH_SERVERS) clients/python/check-lowest
+
+check-typescript-lowest: up ## Test the TypeScript package with the lowest supported versions
+	@$(WITH_SERVERS) clients/typescript/check-lowest
+
+examples: up build ## Run the example producers and tests of each language
+	@$(WITH_SERVERS) examples/producers/check; PATH=$$(realpath "$(TARGET_DIR)/debug"):$$PATH examples/testing/check
+
+check-consumers: up ## Test the example consumers in Python and TypeScript, and their template
+	@$(WITH_SERVERS) examples/consumer/check
+
+check-migrations: up build ## Install and upgrade the schema with psql, Alembic, Django and Drizzle
+	@$(WITH_SERVERS) examples/migrations/check
+
+check-service: up build ## Test the service's metrics and alerts in Prometheus, and check its manifests
+	@$(WITH_SERVERS) examples/service/check
+
+check-rust-guide: up build ## Follow the Rust guide outside the checkout, with the last commit's crates
+	@$(WITH_SERVERS) examples/guides/check-rust
+
+##@ Check the deployments (without an AWS account)
+.PHONY: check-infra check-cdk check-terraform check-local e2e e2e-upgrade
+
+check-infra: ## Lint the template, and test the deploy command
+	@infra/check/check-infra
+
+check-cdk: ## Compare the CDK construct with the template (UPDATE=1 after a template change)
+	@infra/cdk/check
+
+check-terraform: ## Compare the Terraform module with the template (after check-cdk)
+	@infra/terraform/check
+
+check-local: up build ## Check compose.yaml, the workflows, and that users' scripts suit macOS
+	@$(WITH_SERVERS) infra/compose/check
+
+e2e: up build ## Deploy the zips of make package to emulators (PROFILE=dev: the debug build)
+	@$(WITH_SERVERS) infra/e2e/run
+
+e2e-upgrade: build ## Compile the last release, and upgrade its stack on an emulator (PROFILE=dev)
+	@infra/e2e/run upgrade
+
+##@ Measure (contributing/benchmarks.md has the options)
+.PHONY: bench bench-hour bench-clients bench-peers bench-baseline
+
+BENCH_BUILD := cargo build --release --package outbox-benches --package outbox-admin --package relay --package purge --package admin --bins
+BENCH := $(WITH_POSTGRES) "$(TARGET_DIR)/release/bench" --page docs/concepts/performance.md $(if $(QUICK),--quick)
 
 # The part `lambda` measures the relay with the profile of its zip.
-BUILD_SHIPPED := $(if $(findstring lambda,$(or $(ONLY),lambda)),cargo build --profile lambda --package relay,true)
+LAMBDA_BUILD := $(if $(findstring lambda,$(or $(ONLY),lambda)),cargo build --profile lambda --package relay,true)
+
+# If one part fails, the others have still changed the page, so the overview and the prices are updated anyway.
+bench: $(if $(QUICK)$(ONLY),,bench-peers) $(if $(BASELINE),bench-baseline) ## Measure the relay and its peers (QUICK=1, ONLY=lambda,live)
+	@$(BENCH_BUILD)
+	@$(LAMBDA_BUILD)
+	@$(BENCH) $(if $(ONLY),--only $(ONLY)) $(if $(BASELINE),--baseline target/baseline/$(BASELINE)) || status=$$?; \
+		benches/overview.py && infra/cost/cost.py && exit $${status:-0}
+
+bench-hour: ## Measure live traffic while a snapshot stays open for an hour (PEERS=1)
+	@$(BENCH_BUILD)
+	@$(BENCH) --only hour $(if $(PEERS),--hour-with-peers)
+
+bench-clients: up ## Compare the packages for Python and TypeScript with plain SQL
+	@$(WITH_SERVERS) clients/python/bench; clients/typescript/bench
+
+bench-peers: ## Install the peers (needs apt-get, and Node 22 or micromamba)
+	@benches/peers/install
+
+# A commit without a .cargo/config.toml would inherit ours.
+bench-baseline: target/baseline/$(BASELINE)/Cargo.toml
+	@cd $(<D); export CARGO_TARGET_DIR=target; [[ -e .cargo/config.toml ]] || export AWS_LC_SYS_NO_JITTER_ENTROPY=0; \
+		$(BENCH_BUILD); $(LAMBDA_BUILD)
 
 target/baseline/%/Cargo.toml:
 	@mkdir -p $(@D)
 	@git archive $* | tar --extract --directory $(@D)
 
-# A commit without a .cargo/config.toml would inherit ours.
-.PHONY: bench-baseline
-bench-baseline: target/baseline/$(BASELINE)/Cargo.toml
-	@cd $(<D); export CARGO_TARGET_DIR=target; [[ -e .cargo/config.toml ]] || export AWS_LC_SYS_NO_JITTER_ENTROPY=0; \
-		cargo build $(BENCH_BUILD); $(BUILD_SHIPPED)
+##@ Deploy and release
+.PHONY: deploy package check-zips release check-release
 
-.PHONY: bench
-bench: $(if $(QUICK)$(ONLY),,bench-peers) $(if $(BASELINE),bench-baseline) ## Measure the relay and its peers, on a Postgres of its own (QUICK=1: less data; ONLY=lambda,live; BASELINE=COMMIT)
-	@cargo build $(BENCH_BUILD)
-	@$(BUILD_SHIPPED)
-	@$(BENCH) $(if $(ONLY),--only $(ONLY)) $(if $(BASELINE),--baseline target/baseline/$(BASELINE)) || status=$$?; \
-		benches/overview.py && infra/cost/cost.py && exit $${status:-0} # If a part fails, the others have still changed the page.
+deploy: ## Build the functions and deploy them (ARGS= goes to infra/deploy)
+	@infra/deploy $(ARGS)
 
-.PHONY: bench-hour
-bench-hour: ## Live traffic with a snapshot held open for an hour: 75 minutes (PEERS=1: as long again for each peer)
-	@cargo build $(BENCH_BUILD)
-	@$(BENCH) --only hour $(if $(PEERS),--hour-with-peers)
-
-.PHONY: bench-clients
-bench-clients: ## Compare the packages for Python and TypeScript with SQL written by hand
-	@infra/local/up
-	@set -a; source .local/env; clients/python/bench; clients/typescript/bench
-
-.PHONY: bench-peers
-bench-peers: ## Install the systems that make bench compares the relay with (needs apt-get, and Node 22 or micromamba)
-	@benches/peers/install
-
-.PHONY: package
-package: ## Zips of the functions with checksums and SBOMs, in target/package (ARCH=arm64 or x86_64)
+package: ## Build the functions' zips, in target/package (ARCH=arm64 or x86_64)
 	@infra/package/package
 
-.PHONY: check-zips
-check-zips: ## Build the arm64 zips, and have each do its job under qemu, over TLS (ZIPS=FOLDER: those built already; not part of CI)
-	@infra/local/up
-	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
-		POSTGRES_BIN=$$(infra/local/postgres-bin); infra/package/check-zips $(ZIPS)
+check-zips: up ## Build the arm64 zips, and run them under qemu (ZIPS=FOLDER skips the build)
+	@$(WITH_SERVERS) $(WITH_POSTGRES) infra/package/check-zips $(ZIPS)
 
-.PHONY: release
-release: ## Every file of a release, in target/release-files (needs buildah and npm)
+release: ## Build every file of a release, in target/release-files (needs buildah and npm)
 	@infra/release/release
 
-# What it compiles shares one folder and is not optimised, which saves half an hour.
-.PHONY: check-release
-check-release: ## Install each of those files in an empty folder, and use it there (ONLY="wheel image")
-	@infra/local/up
-	@set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-}; no_proxy=$$NO_PROXY; \
-		built=$$(realpath "$${CARGO_TARGET_DIR:-target}"); CARGO_TARGET_DIR=$$built/installs; \
+# Its builds share one folder and are not optimised, which saves half an hour.
+check-release: up ## Install each of those files in an empty folder, and use it (ONLY="wheel image")
+	@$(WITH_SERVERS) built=$$(realpath "$(TARGET_DIR)"); CARGO_TARGET_DIR=$$built/installs; \
 		CARGO_PROFILE_RELEASE_OPT_LEVEL=0; CARGO_PROFILE_RELEASE_DEBUG=false; \
 		infra/release/try "$$built/release-files" "file://$(CURDIR)" $(ONLY)
-
-.PHONY: e2e
-e2e: ## Deploy the template to emulators, with the zips of make package, and see it work (PROFILE=dev: the debug build)
-	@infra/local/up
-	@cargo build --workspace --all-targets # As for the tests. `outbox` migrates; PROFILE=dev deploys the functions.
-	@set -a; source .local/env; infra/e2e/run
-
-.PHONY: e2e-upgrade
-e2e-upgrade: ## Upgrade a running stack of the last release on the emulator, after a failed migration (compiles that release; PROFILE=dev)
-	@cargo build --workspace --all-targets # As for the tests. The release's functions reuse its dependencies.
-	@infra/e2e/run upgrade
-
-.PHONY: deploy
-deploy: ## Build the functions and deploy them (ARGS= goes to infra/deploy; see docs/guides/deploy.md)
-	@infra/deploy $(ARGS)

@@ -12,7 +12,7 @@ HERE = Path(__file__).resolve().parent
 CHECKOUT = HERE.parents[1]
 SCRIPTS = [
     *HERE.glob("*.sh"),
-    *(HERE / name for name in ["up", "down", "cargo-lambda", "postgres-bin"]),
+    *(HERE / name for name in ["up", "down", "cargo-lambda", "cargo-nextest", "postgres-bin"]),
     *(CHECKOUT / "infra" / name for name in ["package/package", "release/try"]),
     *(CHECKOUT / "clients" / name for name in ["python/build", "typescript/build", "typescript/install-into"]),
 ]
