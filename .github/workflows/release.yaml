@@ -1,4 +1,4 @@
-# Builds a release from a tag such as v0.6.0, tries it, and publishes it on the repository's release page.
+# Builds a release from a tag such as v0.6.0, tries it, waits for CI, and publishes it on the repository's release page.
 # A run that you start by hand does all but the publishing.
 name: Release
 
@@ -19,6 +19,9 @@ env:
   AWS_EC2_METADATA_DISABLED: "true"
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yaml
+
   macos:
     strategy:
       matrix:
@@ -113,7 +116,7 @@ jobs:
   # Only this job may write, and it runs none of the code that was built.
   publish:
     if: github.event_name == 'push'
-    needs: linux
+    needs: [ci, linux]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
