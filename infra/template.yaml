@@ -1,10 +1,10 @@
-# The relay, the purge and the admin function in an account of yours: `make deploy`.
+# Deploys the relay, purge and admin functions to your AWS account. See docs/guides/deploy.md.
 #
-# Two runs of the relay at once are harmless: a claim is a lease with a fence. That is why no concurrency is reserved
-# unless you ask for it. What keeps it true is the mapping `Run` below, in which no lease ends before its function does.
+# Relay runs may overlap, because each claim has a lease and a fencing token. So no concurrency is reserved by default. The mapping
+# `Run` below makes each lease outlast its function.
 #
-# Tags of the stack reach everything in it that can have tags: sam deploy --tags team=shop. The schedules cannot; their
-# group has them. A parameter added later has a default with which a stack that is there stays as it is.
+# The stack's tags (sam deploy --tags team=shop) go to every resource that supports tags. Schedules don't, but their group does. A
+# new parameter's default must leave existing stacks unchanged.
 AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
 Description: Transactional outbox relay - publishes rows of a Postgres table to SQS, SNS and EventBridge.
@@ -598,9 +598,9 @@ Rules:
         AssertDescription: DatabasePauses needs WakeUp and a slow Schedule, such as rate(1 hour).
 
 Mappings:
-  # How long a run may last, by Linger. A lease that ended before its run would let messages go out twice.
-  # A lingering run stays until the next minute's has started, two seconds for a late timer and a cold start included.
-  # Where only one relay may run at a time, that would keep the next one out: it leaves earlier (LingerAloneSeconds).
+  # A run's time limits, with Linger off and on. The lease must outlast the run, or messages could be sent twice.
+  # A lingering run overlaps the next one by two seconds, which covers a late timer and a cold start. With a reserved concurrency of
+  # 1, the overlap would throttle the next run, so it ends earlier (LingerAloneSeconds).
   Run:
     "off":
       TimeoutSeconds: 60
@@ -618,7 +618,7 @@ Mappings:
 Conditions:
   UsesIam: !Equals [!Ref DatabaseAuth, iam]
   UsesSecret: !Equals [!Ref DatabaseAuth, secret]
-  # CloudFormation has no loop, and Join takes only a fixed separator. So each id in DatabaseResourceId is picked by its place.
+  # CloudFormation has no loop, and Join takes only a fixed separator. So each id in DatabaseResourceId is selected by its index.
   HasSecondId: !Not [!Equals [!Select [1, !Split [",", !Join ["", [!Ref DatabaseResourceId, ",,,"]]]], ""]]
   HasThirdId: !Not [!Equals [!Select [2, !Split [",", !Join ["", [!Ref DatabaseResourceId, ",,,"]]]], ""]]
   HasFourthId: !Not [!Equals [!Select [3, !Split [",", !Join ["", [!Ref DatabaseResourceId, ",,,"]]]], ""]]
@@ -703,9 +703,9 @@ Globals:
     Tracing: !Ref TracingMode
     LoggingConfig:
       LogFormat: JSON
-      # At WARN Lambda would drop the metric lines, which have no level. OUTBOX_LOG_LEVEL is the one to turn.
+      # At WARN, Lambda would drop the metric lines, which have no level. To log less, set LogLevel.
       ApplicationLogLevel: INFO
-    # The next run does what a failed one did not: to repeat a late one only makes them overlap.
+    # No retries: the next scheduled run does the work of a failed one.
     EventInvokeConfig:
       MaximumRetryAttempts: 0
       MaximumEventAgeInSeconds: 60
@@ -732,7 +732,7 @@ Globals:
         OUTBOX_LOG_LEVEL: !Ref LogLevel
         OUTBOX_METRICS: !If [HasLeanMetrics, lean, !Ref AWS::NoValue]
         OUTBOX_METRICS_NAMESPACE: !Ref MetricsNamespace
-        # A setting of AWS's SDK: the names of the usual endpoints have no IPv6 address.
+        # A setting of the AWS SDK. The default endpoints have no IPv6 address.
         AWS_USE_DUALSTACK_ENDPOINT: !If [UsesIpv6, "true", "false"]
 
 Resources:
@@ -740,7 +740,7 @@ Resources:
 
   RelayFunction:
     Type: AWS::Serverless::Function
-    # checkov:skip=CKV_AWS_116: Runs that fail have a destination, the failure queue.
+    # checkov:skip=CKV_AWS_116: Failed runs go to the failure queue.
     # checkov:skip=CKV_AWS_173: Nothing in the environment is a secret.
     Metadata:
       BuildMethod: rust-cargolambda
@@ -884,7 +884,7 @@ Resources:
                   Action: secretsmanager:GetSecretValue
                   Resource: !Sub "arn:${AWS::Partition}:secretsmanager:${AWS::Region}:${AWS::AccountId}:secret:${SourceSecretPrefix}/relay/*"
                 - !Ref AWS::NoValue
-              # Batches need no permission of their own.
+              # SendMessage and Publish also allow their batch calls.
               - !If
                 - HasQueues
                 - Sid: SendToQueues
@@ -917,7 +917,7 @@ Resources:
                   Action: [sns:GetSubscriptionAttributes, sns:ListSubscriptionsByTopic]
                   Resource: !Ref TopicArns
                 - !Ref AWS::NoValue
-              # AWS forces the asterisk: these actions have no resource type.
+              # These actions don't support resource-level permissions.
               - !If
                 - ChecksBuses
                 - Sid: FindBusReceivers
@@ -954,8 +954,8 @@ Resources:
                   Action: [kms:GenerateDataKey, kms:Decrypt]
                   Resource: !Ref DestinationKmsKeyArns
                   Condition:
-                    # A destination may be in another region: in its key's, which the ARN names. Services have this ending
-                    # in every partition, says AWS's guide to KMS; the partition's own is there in case it is wrong.
+                    # The region is a wildcard, because a destination may be in another one. KMS documents the suffix amazonaws.com
+                    # for every partition. The partition's own suffix is a precaution.
                     StringLike:
                       kms:ViaService:
                         - sqs.*.amazonaws.com
@@ -970,7 +970,7 @@ Resources:
                 - Sid: StoreLargeBodies
                   Effect: Allow
                   Action: s3:PutObject
-                  # Without its scheme the location is bucket and prefix.
+                  # Removing s3:// leaves the bucket and prefix.
                   Resource: !Sub
                     - "arn:${AWS::Partition}:s3:::${Place}/*"
                     - Place: !Join ["", !Split ["s3://", !Ref ClaimCheckLocation]]
@@ -990,13 +990,13 @@ Resources:
                 - Sid: InvokeHelpers
                   Effect: Allow
                   Action: lambda:InvokeFunction
-                  # Its own name, and not !GetAtt: the function needs the role first.
+                  # Built from the name, because !GetAtt would be a circular dependency.
                   Resource: !Sub
                     - "arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:${Prefix}-relay"
                     - Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName]
                 - !Ref AWS::NoValue
 
-  # `outbox verify` has the relay send its probes here, so it touches no destination of yours.
+  # `outbox verify` makes the relay send its probes here, so your destinations get none.
   ProbeQueue:
     Type: AWS::SQS::Queue
     # checkov:skip=CKV_AWS_27: It is encrypted with the key of SQS (SqsManagedSseEnabled).
@@ -1035,11 +1035,11 @@ Resources:
       QueueName: !Sub ["${Prefix}-wake", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
       # The shortest that Lambda accepts, because a failed run is retried after this time. A duplicate wake is harmless.
       VisibilityTimeout: !FindInMap [Run, !Ref Linger, TimeoutSeconds]
-      # Longer than an hourly timer's gap, so that WakeWaitingAlarm stays on between two probes.
+      # Over an hour, so that WakeWaitingAlarm stays on between the runs of an hourly timer.
       MessageRetentionPeriod: 14400
       RedrivePolicy:
         deadLetterTargetArn: !GetAtt FailureQueue.Arn
-        # A quarter of an hour outlasts a database restart. RelayFailuresAlarm rings earlier.
+        # Retries for at least 15 minutes, which outlasts a database restart. RelayFailuresAlarm fires earlier.
         maxReceiveCount: 15
       SqsManagedSseEnabled: true
 
@@ -1060,7 +1060,7 @@ Resources:
               Bool:
                 aws:SecureTransport: "false"
 
-  # An entry in the function's Events could not have a condition.
+  # A separate resource, because an entry in the function's Events can't have a condition.
   WakeEventSource:
     Type: AWS::Lambda::EventSourceMapping
     Condition: WakesUp
@@ -1077,7 +1077,7 @@ Resources:
 
   PurgeFunction:
     Type: AWS::Serverless::Function
-    # checkov:skip=CKV_AWS_116: Runs that fail have a destination, the failure queue.
+    # checkov:skip=CKV_AWS_116: Failed runs go to the failure queue.
     # checkov:skip=CKV_AWS_173: Nothing in the environment is a secret.
     # checkov:skip=CKV_AWS_115: Only the timer starts it, and reserved concurrency would take from the account's other functions.
     Metadata:
@@ -1206,7 +1206,7 @@ Resources:
                 - Sid: WriteArchive
                   Effect: Allow
                   Action: s3:PutObject
-                  # Without its scheme the location is bucket and prefix.
+                  # Removing s3:// leaves the bucket and prefix.
                   Resource: !Sub
                     - "arn:${AWS::Partition}:s3:::${Place}/*"
                     - Place: !Join ["", !Split ["s3://", !Ref ArchiveLocation]]
@@ -1224,12 +1224,12 @@ Resources:
 
   # --- Admin ----------------------------------------------------------------------------------------
 
-  # Whoever may invoke it may do all that an operator does. In the stack, only the migration invokes it.
+  # Anyone who may invoke this function can run every operator command. In the stack, only the migration invokes it.
   AdminFunction:
     Type: AWS::Serverless::Function
-    # checkov:skip=CKV_AWS_116: Runs that fail have a destination, the failure queue.
+    # checkov:skip=CKV_AWS_116: Failed runs go to the failure queue.
     # checkov:skip=CKV_AWS_173: Nothing in the environment is a secret.
-    # checkov:skip=CKV_AWS_115: Only an operator invokes it; reserved concurrency is the account's to spare.
+    # checkov:skip=CKV_AWS_115: Only an operator invokes it, and reserved concurrency would take from the account's other functions.
     Metadata:
       BuildMethod: rust-cargolambda
     Properties:
@@ -1258,7 +1258,7 @@ Resources:
           OUTBOX_MIGRATION_RELAY_SECRET_ARN: !If [CreatesPasswordLogins, !Ref RelaySecretArn, !Ref AWS::NoValue]
           OUTBOX_MIGRATION_CONSUMERS: !If [GrantsConsumers, !Join [",", !Ref ConsumerDatabaseUsers], !Ref AWS::NoValue]
           OUTBOX_MIGRATION_SESSION_POOLER: !If [MigratesThroughPooler, "true", !Ref AWS::NoValue]
-          # Older code would run changes through the alias. It refuses to start with this setting, which it doesn't know.
+          # Older code would allow changes through the read-only alias. This setting is unknown to it, so it refuses to start.
           OUTBOX_READ_ONLY_ACCESS: !If [HasReaders, "true", !Ref AWS::NoValue]
 
   # IAM grants an alias separately from its function. Invoked by this name, the function refuses every change.
@@ -1459,12 +1459,12 @@ Resources:
   # never change. infra/check/test_migration.py tests the code.
   MigrationFunction:
     Type: AWS::Lambda::Function
-    # checkov:skip=CKV_AWS_115: Only a deploy invokes it; reserved concurrency is the account's to spare.
-    # checkov:skip=CKV_AWS_116: Runs that fail have a destination, the failure queue.
+    # checkov:skip=CKV_AWS_115: Only a deploy invokes it, and reserved concurrency would take from the account's other functions.
+    # checkov:skip=CKV_AWS_116: Failed runs go to the failure queue.
     # checkov:skip=CKV_AWS_117: It calls only AWS, and never the database.
     Condition: MigratesInDeploy
     Properties:
-      Description: Has the admin function migrate the outbox during a deploy.
+      Description: Invokes the admin function to migrate the outbox during a deploy.
       Role: !GetAtt MigrationRole.Arn
       Runtime: python3.13
       Handler: index.handler
@@ -1592,7 +1592,7 @@ Resources:
                 Action: sqs:SendMessage
                 Resource: !GetAtt FailureQueue.Arn
 
-  # --- What they share ------------------------------------------------------------------------------
+  # --- Shared resources -----------------------------------------------------------------------------
 
   SecurityGroup:
     Type: AWS::EC2::SecurityGroup
@@ -1601,13 +1601,13 @@ Resources:
       GroupDescription: Functions of the outbox relay, which nothing calls and which call the database and AWS.
       VpcId: !Ref VpcId
       SecurityGroupEgress:
-        # The addresses of SQS and SNS change, and the database's is known by name only: the port is what can be said.
+        # AWS's addresses change and the database is known only by name, so the rules limit only the port.
         - { Description: AWS, IpProtocol: tcp, FromPort: 443, ToPort: 443, CidrIp: 0.0.0.0/0 }
         - { Description: AWS, IpProtocol: tcp, FromPort: 443, ToPort: 443, CidrIpv6: "::/0" }
         - { Description: Database, IpProtocol: tcp, FromPort: !Ref DatabasePort, ToPort: !Ref DatabasePort, CidrIp: 0.0.0.0/0 }
         - { Description: Database, IpProtocol: tcp, FromPort: !Ref DatabasePort, ToPort: !Ref DatabasePort, CidrIpv6: "::/0" }
 
-  # What every function needs, whatever it does.
+  # The permissions that all three functions need.
   FunctionPolicy:
     Type: AWS::IAM::ManagedPolicy
     Properties:
@@ -1616,7 +1616,7 @@ Resources:
       PolicyDocument:
         Version: "2012-10-17"
         Statement:
-          # AWS forces the asterisk: Lambda attaches with the function's role, and asks for these on whatever there is.
+          # Lambda uses the function's role to attach to the subnets, and requires these actions on all resources.
           - !If
             - HasSubnets
             - Sid: AttachToSubnets
@@ -1630,7 +1630,7 @@ Resources:
                 - ec2:UnassignPrivateIpAddresses
               Resource: "*"
             - !Ref AWS::NoValue
-          # So the functions' own code may not.
+          # Denies the same actions to the functions' own code.
           - !If
             - HasSubnets
             - Sid: LeaveSubnetsToLambda
@@ -1650,7 +1650,7 @@ Resources:
                     - !Sub ["arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:${Prefix}-purge", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
                     - !Sub ["arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:${Prefix}-admin", { Prefix: !If [HasNamePrefix, !Ref NamePrefix, !Ref AWS::StackName] }]
             - !Ref AWS::NoValue
-          # AWS forces the asterisk: X-Ray has no resource that could be named here.
+          # X-Ray doesn't support resource-level permissions for these actions.
           - !If
             - IsTraced
             - Sid: SendTraces
@@ -1674,7 +1674,7 @@ Resources:
                   kms:ViaService: [secretsmanager.*.amazonaws.com, !Sub "secretsmanager.*.${AWS::URLSuffix}"]
             - !Ref AWS::NoValue
 
-  # For the role's sake: only a schedule of this group can start runs with it.
+  # Only schedules in this group can assume SchedulerRole.
   ScheduleGroup:
     Type: AWS::Scheduler::ScheduleGroup
     Properties:
@@ -1709,10 +1709,10 @@ Resources:
                 Action: sqs:SendMessage
                 Resource: !GetAtt FailureQueue.Arn
 
-  # Runs that failed or never started. None has to be repeated, so a day is enough to look at them.
+  # Records runs that failed or never started. The records only help with troubleshooting, so a day is enough.
   FailureQueue:
     Type: AWS::SQS::Queue
-    # checkov:skip=CKV_AWS_27: It is, with the key of SQS (SqsManagedSseEnabled).
+    # checkov:skip=CKV_AWS_27: It is encrypted with the key of SQS (SqsManagedSseEnabled).
     DeletionPolicy: Delete
     UpdateReplacePolicy: Delete
     Properties:
@@ -1720,7 +1720,7 @@ Resources:
       MessageRetentionPeriod: 86400
       SqsManagedSseEnabled: true
 
-  # Who may send is for the roles to say. Nobody may without TLS.
+  # Denies requests without TLS. The roles grant the permission to send.
   FailureQueuePolicy:
     Type: AWS::SQS::QueuePolicy
     Properties:
@@ -1739,10 +1739,10 @@ Resources:
 
   # --- Alarms ---------------------------------------------------------------------------------------
   #
-  # One for each symptom; docs/operations.md has a paragraph for each, under the last part of its name.
+  # One alarm per symptom. docs/operations.md says what to do about each, and CONTRIBUTING.md how to add one.
 
-  # Without data it is in the state INSUFFICIENT_DATA: before the first run, and where metrics go to another namespace. It
-  # notifies when it returns to that state, which backs up the next alarm without metric math.
+  # The state is INSUFFICIENT_DATA before the first run, or if the metrics go to another namespace. The alarm also notifies when its
+  # metric stops. That is a backup for RelayNotRunningAlarm, which depends on metric math.
   BacklogAgeAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -1761,12 +1761,12 @@ Resources:
       AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
       OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
 
-  # CloudWatch looks back for several periods before it takes data for missing, and takes a stack without a first run for one
-  # that has stopped. So a period without runs counts as 0 here, but only behind one with runs. Where no such period is in
-  # sight there is no data, and the alarm stays as it is: INSUFFICIENT_DATA before the first run, ALARM after a long stop.
-  # AWS advises against RUNNING_SUM in alarms because those extra periods change the sum. Here they are needed, and only
-  # whether the sum is 0 matters. CloudWatch documents them for every alarm with the default, sliding window, but a wall clock
-  # window has none. On a slower schedule, a single period without a run can be normal.
+  # Treating missing data as breaching would fire several periods late, and also before a new stack's first run. So the expression
+  # counts a period without runs as 0, but only after a period with runs. If CloudWatch sees no run at all, the alarm keeps its
+  # state: INSUFFICIENT_DATA before the first run, and ALARM after a long stop.
+  # AWS advises against RUNNING_SUM in alarms, because CloudWatch fetches extra periods that change the sum. This alarm needs those
+  # periods, and only tests whether the sum is 0. Keep the default sliding window, because a wall clock window has no extra periods.
+  # On a slower schedule, one period without a run can be normal, so the alarm waits for three.
   RelayNotRunningAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -1808,7 +1808,7 @@ Resources:
       AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
       OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
 
-  # What such a group holds back counts as due, so that the age becomes an alarm too. This one tells the reason.
+  # The messages of a held group count as due, so BacklogAgeAlarm fires too. This alarm names the cause.
   HeldGroupsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -1818,7 +1818,7 @@ Resources:
       MetricName: outbox.held.groups
       Dimensions: [{ Name: service, Value: !Ref RelayFunction }]
       Statistic: Maximum
-      # A period must span the timer's gap, or the alarm would clear and ring again with every run.
+      # A period must span the timer's interval, or the alarm would clear between runs.
       Period: !If [AlarmsHourly, 3600, !If [ReliesOnWakes, !Ref AlarmPeriodSeconds, 300]]
       EvaluationPeriods: 1
       Threshold: !Ref HeldGroupsLimit
@@ -1827,7 +1827,7 @@ Resources:
       AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
       OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
 
-  # It opens and closes by itself. For a quarter of an hour without a break it is no hiccup.
+  # A circuit breaker closes by itself after a short outage, so the alarm waits until it has been open for 15 minutes.
   BreakerOpenAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -1845,7 +1845,7 @@ Resources:
       AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
       OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
 
-  # The alarms on the age and on breakers leave pauses out, so this one reports a pause that was forgotten.
+  # BacklogAgeAlarm and BreakerOpenAlarm ignore paused destinations, so this alarm reports a forgotten pause.
   LongPauseAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -1883,7 +1883,7 @@ Resources:
       AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
       OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
 
-  # A wrong row can stay for days, so it must not keep the alarm above on.
+  # An invalid source can stay listed for days. It has its own alarm, so that it hides no outage in SourcesUnvisitedAlarm.
   SourcesInvalidAlarm:
     Type: AWS::CloudWatch::Alarm
     Condition: HasSources
@@ -1902,8 +1902,8 @@ Resources:
       AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
       OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
 
-  # Lambda's own count of errors: a run that ran out of time or memory writes no metric. A fail-over of the database costs
-  # no run, and after a single failure the next run goes on: three within five minutes last.
+  # Uses Lambda's metric, because a run that exhausts its time or memory writes none of ours. The next run makes up for a single
+  # failure, so the alarm needs failures in three of five minutes.
   RelayFailuresAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -1922,8 +1922,8 @@ Resources:
       AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
       OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
 
-  # A run stops sending three seconds before its timeout, and what it could not send is claimed by the next one. A run
-  # that was cut off counts as an error instead.
+  # A run stops sending three seconds before its timeout, and the next run claims the rest. A run that times out counts in
+  # RelayFailuresAlarm instead.
   # This alarm needs a run almost every minute. With wakes and a slow timer, slow runs show in BacklogAgeAlarm.
   RelayDurationAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -1979,7 +1979,7 @@ Resources:
       AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
       OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
 
-  # As for the relay, by hours.
+  # Works like RelayNotRunningAlarm, with periods of an hour.
   PurgeNotRunningAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -2004,9 +2004,9 @@ Resources:
       AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
       OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
 
-  # By what arrived, not by what is there: nobody empties the queue, and each message stays for a day. Half an hour, because
-  # CloudWatch hears of a queue that was silent for hours only after a quarter of one.
-  # SQS doesn't count a wake that it moves here as sent. So with WakeUp, the alarm is on while the queue holds a message.
+  # Counts new messages instead of the queue's length, because each message stays for a day. The window is 30 minutes, because an
+  # idle queue's metrics can reach CloudWatch 15 minutes late.
+  # When SQS moves a failed wake here, it doesn't count that as a new message. So with WakeUp, the alarm reads the queue's length.
   FailureQueueAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -2028,7 +2028,7 @@ Resources:
       AlarmActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
       OKActions: [!If [HasAlarmTopic, !Ref AlarmTopicArn, !Ref AWS::NoValue]]
 
-  # Each timer run sends a probe to the wake queue, so this alarm and the next also work while no producer is active.
+  # Each timer run sends a test message to the wake queue, so this alarm and the next also work while no producer is active.
   WakeFailuresAlarm:
     Type: AWS::CloudWatch::Alarm
     Condition: WakesUp

@@ -3,7 +3,7 @@
 locals {
   alarm_actions = compact([var.alarm_topic_arn])
 
-  # As in the template, an hourly timer replaces the present and the former default.
+  # As in the template, an hourly timer overrides the default period: 180, or 300 in version 0.1.0.
   given_period_seconds = coalesce(var.alarm_period_seconds, 180)
   alarms_hourly        = var.wake_up && var.schedule == "rate(1 hour)" && contains([180, 300], local.given_period_seconds)
   alarm_period_seconds = local.alarms_hourly ? 3600 : local.given_period_seconds
@@ -11,7 +11,7 @@ locals {
   # Counts a period without runs as 0, but only after the first run, so a new deployment doesn't alarm.
   runs_since_the_first = "IF(RUNNING_SUM(FILL(runs, 0)), FILL(runs, 0))"
 
-  # SQS doesn't count a wake that it moves to the failure queue as sent.
+  # When SQS moves a failed wake to the failure queue, NumberOfMessagesSent doesn't count it.
   failure_queue_metric = var.wake_up ? "ApproximateNumberOfMessagesVisible" : "NumberOfMessagesSent"
 
   alarm_arns = flatten([
@@ -136,7 +136,7 @@ resource "aws_cloudwatch_metric_alarm" "breaker_open" {
   tags                = var.tags
 }
 
-# backlog_age and breaker_open leave pauses out, so this one reports a pause that was forgotten.
+# backlog_age and breaker_open ignore paused destinations, so this alarm reports a forgotten pause.
 resource "aws_cloudwatch_metric_alarm" "long_pause" {
   alarm_name          = "${var.name_prefix}-long-pause"
   alarm_description   = "A pause holds messages that are over an hour old. Run outbox status (docs/operations.md#long-pause)."
@@ -174,7 +174,7 @@ resource "aws_cloudwatch_metric_alarm" "sources_unvisited" {
   tags                = var.tags
 }
 
-# A wrong row can stay for days, so it must not keep sources_unvisited on.
+# An invalid source can stay listed for days. It has its own alarm, so that it hides no outage in sources_unvisited.
 resource "aws_cloudwatch_metric_alarm" "sources_invalid" {
   count = local.has_sources ? 1 : 0
 

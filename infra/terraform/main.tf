@@ -12,7 +12,7 @@ locals {
   partition  = data.aws_partition.current.partition
   region     = data.aws_region.current.region
 
-  # KMS documents the first ending for every partition. The second is a precaution.
+  # KMS documents the first suffix for every partition. The second is a precaution.
   service_domains = distinct(["amazonaws.com", data.aws_partition.current.dns_suffix])
   only_through_secrets_manager = {
     StringLike = { "kms:ViaService" = formatlist("secretsmanager.*.%s", local.service_domains) }

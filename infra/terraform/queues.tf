@@ -1,4 +1,4 @@
-# Records runs that failed or never started. None needs repeating, so a day is enough.
+# Records runs that failed or never started. The records only help with troubleshooting, so a day is enough.
 resource "aws_sqs_queue" "failures" {
   name                      = "${var.name_prefix}-failures"
   message_retention_seconds = 86400
@@ -6,7 +6,7 @@ resource "aws_sqs_queue" "failures" {
   tags                      = var.tags
 }
 
-# `outbox verify` has the relay send its probes here, so it touches no destination of yours.
+# `outbox verify` makes the relay send its probes here, so your destinations get none.
 resource "aws_sqs_queue" "probe" {
   name                      = "${var.name_prefix}-probe"
   message_retention_seconds = 300

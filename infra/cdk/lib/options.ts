@@ -1,4 +1,4 @@
-// Follows destination-rules.json, so that synthesis refuses what the relay would. infra/destinations.yaml explains the rules' keys.
+// Applies destination-rules.json, so synthesis refuses the same options as the relay. infra/destinations.yaml explains the rules' keys.
 
 import * as table from './destination-rules.json';
 import type { DestinationSettings } from './props';

@@ -9,11 +9,11 @@ export type Target = string | IQueue | ITopic | IEventBus;
 export interface DestinationSettings {
   /** Where its messages go. */
   readonly target: Target;
-  /** Most bytes of a message that it takes. */
+  /** The largest message that the target accepts, in bytes. */
   readonly maxBytes?: number;
   /** Whether a standard queue gets the message group, for fair queues. */
   readonly fair?: boolean;
-  /** In what each payload is sent: in nothing, or in an event of CloudEvents 1.0. */
+  /** Whether each payload is sent as it is, or wrapped in a CloudEvents 1.0 event. */
   readonly envelope?: 'raw' | 'cloudevents';
   /** The attribute `source` of its events, a URI-reference; by default `/outbox/` and the destination's name. For a bus, the default is the name alone. */
   readonly source?: string;
@@ -29,7 +29,7 @@ export interface DestinationSettings {
   readonly binaryHeaders?: readonly string[];
   /** Where the bodies of large messages go, as s3://BUCKET or s3://BUCKET/PREFIX without a slash at the end. */
   readonly claimCheck?: string;
-  /** Most bytes of a message that is sent whole; by default maxBytes. */
+  /** A message over this many bytes has its body stored in S3. The default is `maxBytes`. */
   readonly claimCheckAbove?: number;
   /** Whether a dead message holds back its group. */
   readonly onDead?: 'continue' | 'hold';

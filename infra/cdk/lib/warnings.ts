@@ -1,4 +1,4 @@
-// Setups that deploy and then probably fail. They aren't refused, because the cure may be outside the app.
+// Setups that deploy and then probably fail. They aren't refused, because the fix may be outside the app.
 
 import { Annotations, Aspects, Resource, Stack } from 'aws-cdk-lib';
 import { CfnVPCEndpoint, type IVpc } from 'aws-cdk-lib/aws-ec2';
