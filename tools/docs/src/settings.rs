@@ -7,7 +7,7 @@ use crate::markdown::{self, code, table};
 const INTRO: &str = "# Configuration: settings and environment variables
 
 The functions and the CLI read these environment variables once, at start. `outbox settings` prints them with examples.
-Only the [service](../deploying/service.md#change-destinations) reads the destinations file again.
+Only the [service](../deploying/service.md#reload-destinations) reads the destinations file again.
 
 - An invalid value or a misspelt `OUTBOX_` name stops the program with an error that names it.
 - An empty value counts as unset. Surrounding quotes and whitespace are removed; a password loses only its line ending.

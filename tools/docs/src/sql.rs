@@ -16,7 +16,7 @@ pub(crate) const CATALOG: &str = "shared/outbox-store/src/schema/catalog/expecte
 const INTRO: &str = "# SQL API reference
 
 This page lists the tables, views and functions that you may use.
-[grants.sql](../../sql/schema/grants.sql) says what each [role](../deploying/database.md#roles) may use, and [Schema](schema.md) what you may change.";
+[grants.sql](../../sql/schema/grants.sql) says what each [role](../deploying/database.md#roles-and-privileges) may use, and [Schema](schema.md) what you may change.";
 
 const INTERNALS_INTRO: &str = "# Internal SQL objects
 
