@@ -12,21 +12,20 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 import yaml
-from forwarding import MOVED
-from manual import CONFIG, DOCS, HERE, PICTURES, ROOT, WORK, forwarding_pages, page_named, pages, staged_path
+from manual import CONFIG, DOCS, HERE, PICTURES, ROOT, WORK, pages, redirects, staged_path
 from render import code_block, render
 
 STAGE = WORK / "pages"
 NOT_SEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
-# These mention every feature, and would crowd the search.
-LEFT_OUT_OF_SEARCH = {"ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "contributing"}
+# Other pages are for contributors, or mention every feature, and would crowd the search.
+SEARCHED = ["docs", "SECURITY.md", "clients/transactions.md", "examples", "infra/cdk", "infra/terraform", "sql/migrate-in"]
 
 
 class Stage:
     """Writes the generator's input, and follows the links as it goes."""
 
     def __init__(self) -> None:
-        self.reached = pages() + [DOCS / name for name in MOVED]  # A redirect would lose their moved sections.
+        self.reached = pages()
         self.known = repository_paths()
         self.problems: list[str] = []
 
@@ -47,7 +46,7 @@ class Stage:
             return NOT_SEARCHED + render(title + listing, relink)
         text = file.read_text("utf-8-sig")
         if file.suffix == ".md":
-            is_searched = file.relative_to(ROOT).parts[0] not in LEFT_OUT_OF_SEARCH and file not in forwarding_pages()
+            is_searched = any(file.is_relative_to(ROOT / path) for path in SEARCHED)
             return ("" if is_searched else NOT_SEARCHED) + render(text, relink)
         return NOT_SEARCHED + title + code_block(text, file.suffix.removeprefix("."))
 
@@ -59,7 +58,7 @@ class Stage:
         if target not in self.known:
             self.problems.append(f"{file.relative_to(ROOT)}: {link} is not in the repository")
             return link
-        if target in forwarding_pages():
+        if target.parent == DOCS and target.name in redirects():
             self.problems.append(f"{file.relative_to(ROOT)}: {link} only forwards. Link to the page itself")
             return link
         if target not in self.reached:
@@ -76,8 +75,7 @@ def repository_paths() -> set[Path]:
 
 def write_config() -> None:
     config = yaml.safe_load(CONFIG.read_text("utf-8"))
-    redirects = {page.name: str(staged_path(page_named(page.name))) for page in forwarding_pages() if page.name not in MOVED}
-    config["plugins"].append({"redirects": {"redirect_maps": redirects}})
+    config["plugins"].append({"redirects": {"redirect_maps": redirects()}})
     (WORK / CONFIG.name).write_text(yaml.safe_dump(config), "utf-8")
 
 

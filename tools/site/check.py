@@ -1,5 +1,6 @@
-"""Checks the built site: its links and anchors, its navigation, the names that programs print, and the picture of states."""
+"""Checks the built site: its links and anchors, its navigation, the addresses that programs print, and the picture of states."""
 
+import json
 import re
 import sys
 from collections.abc import Iterator
@@ -9,8 +10,8 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 import yaml
-from forwarding import printed_names, wanted_pages
-from manual import CONFIG, DOCS, HTML, ROOT, forwarding_pages, page_named, pages, staged_path
+from manual import CONFIG, DOCS, HTML, ROOT, pages, redirects, staged_path
+from printed import printed_by_releases, printed_today
 
 
 class Page(HTMLParser):
@@ -87,24 +88,20 @@ def navigation_problems() -> Iterator[str]:
             yield f"docs/{path} is missing from {front.relative_to(ROOT)}"
 
 
-def printed_name_problems() -> Iterator[str]:
-    names = printed_names()
-    wanted = wanted_pages(names)
-    for page in sorted({*wanted, *forwarding_pages()}):
-        if page not in wanted:
-            yield f"no program prints docs/{page.name}. Remove it"
-        elif not page.exists() or page.read_text("utf-8") != wanted[page]:
-            yield f"docs/{page.name} is stale: run make check-site UPDATE=1"
-    for name, anchors in sorted(names.items()):
-        built = Path(name.replace("README", "index")).with_suffix(".html")
-        for fragment in ["", *(f"#{anchor}" for anchor in sorted(anchors))]:
-            if not leads_somewhere(HTML, HTML, f"{built}{fragment}"):
-                yield f"today's code or a release prints docs/{name}{fragment}, which leads nowhere"
+def printed_address_problems() -> Iterator[str]:
+    today = printed_today()
+    moved_sections = json.loads((HTML / "redirect.json").read_text("utf-8"))
+    for address in sorted(today | printed_by_releases()):
+        if address in today and address.partition("#")[0] in redirects():
+            yield f"today's code prints docs/{address}, which has moved. Print the page's real path"
+        built = address.replace("README", "index").replace(".md", ".html")
+        if not leads_somewhere(HTML, HTML, moved_sections.get(built, built)):
+            yield f"today's code or a release prints docs/{address}, which leads nowhere. If it has moved, list it in UPGRADING.md"
 
 
 def state_problems() -> Iterator[str]:
     """The page of commands is generated, so it has the values that --status takes."""
-    commands = page_named("commands.md").read_text("utf-8")
+    commands = (DOCS / "reference/commands.md").read_text("utf-8")
     states = set(re.findall(r"`([a-z_]+)`", "".join(re.findall(r"^\|`--status .*", commands, re.MULTILINE))))
     for name, pattern in (("concepts/states.md", r"^\| `(\w+)` \|"), ("pictures/states.svg", r'class="state"[^>]*>(\w+)<')):
         shown = set(re.findall(pattern, (DOCS / name).read_text("utf-8"), re.MULTILINE))
@@ -113,7 +110,7 @@ def state_problems() -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    problems = [*link_problems(HTML), *navigation_problems(), *printed_name_problems(), *state_problems()]
+    problems = [*link_problems(HTML), *navigation_problems(), *printed_address_problems(), *state_problems()]
     if problems:
         sys.exit("\n".join(problems))
-    print(f"Checked the {len(pages())} pages of the manual, and {len(forwarding_pages())} forwarding pages.")
+    print(f"Checked the {len(pages())} pages of the manual, and {len(redirects())} redirects.")

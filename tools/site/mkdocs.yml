@@ -1,6 +1,6 @@
-# Zensical's settings. build.py writes the folder "pages", and adds a redirect for each forwarding page.
+# Zensical's settings. build.py writes the folder "pages", and adds the redirects that UPGRADING.md lists.
 site_name: Outbox relay
-site_description: Sends messages from a Postgres table to Amazon SQS, SNS and EventBridge.
+site_description: A transactional outbox for Postgres and Amazon SQS, SNS and EventBridge.
 docs_dir: pages
 site_dir: html
 use_directory_urls: false
@@ -28,20 +28,21 @@ theme:
 
 nav:
   - Home: README.md
-  - Start:
-      - Is it for me?: start/fit.md
-      - Tutorial: start/tutorial.md
-      - Install: start/install.md
-      - Develop and test locally: start/develop.md
+  - Getting started:
+      - Overview: start/fit.md
+      - Installation: start/install.md
+      - Quickstart: start/tutorial.md
+      - Local development: start/develop.md
   - Guides:
       - Enqueue messages: guides/producers.md
-      - Keep messages in order: guides/order.md
+      - Message ordering: guides/order.md
       - Consume messages: guides/consumers.md
       - Configure destinations: guides/destinations.md
-      - Deploy: guides/deploy.md
-      - Send right after the commit: guides/wake-ups.md
-      - Checklist for production: guides/production.md
-      - When something is wrong: operations.md
+      - Retries and dead letters: guides/retries.md
+      - Deployment: guides/deploy.md
+      - Monitoring: operating/telemetry.md
+      - Production checklist: guides/production.md
+      - Troubleshooting: operations.md
   - Your library:
       - Python: libraries/python.md
       - Django: libraries/django.md
@@ -54,15 +55,16 @@ nav:
   - When you need it:
       - Sending:
           - Large messages: sending/large-messages.md
-          - Event buses: sending/event-buses.md
+          - EventBridge: sending/event-buses.md
           - Messages that expire: sending/expiry.md
           - Check receivers: sending/receivers.md
           - Enqueue a file: sending/enqueue-file.md
           - Recipes: sending/recipes.md
       - Deploying:
           - Connect to the database: deploying/database.md
-          - Use your migration tool: deploying/migration-tools.md
-          - Tune the stack: deploying/stack.md
+          - Schema migrations: deploying/migration-tools.md
+          - Tuning the stack: deploying/stack.md
+          - Wake the relay: guides/wake-ups.md
           - Verify a stack: deploying/verify.md
           - Deploy by hand: deploying/deploy-by-hand.md
           - CDK: repository/infra/cdk/README.md
@@ -71,23 +73,22 @@ nav:
           - Upgrade: deploying/upgrade.md
           - Uninstall: deploying/uninstall.md
       - Operating:
-          - The console: operating/console.md
-          - Logs and traces: operating/telemetry.md
+          - Admin console: operating/console.md
           - Replay messages: operating/replay.md
-          - Archive messages: operating/archive.md
-          - Erase messages: operating/erasure.md
-          - Failovers, restores and copies: operating/restore.md
-      - Many outboxes:
-          - Sources: many-outboxes/sources.md
+          - Purge and archive: operating/archive.md
+          - Erase personal data: operating/erasure.md
+          - Failover and restore: operating/restore.md
+      - Multi-tenant:
+          - Many outboxes: many-outboxes/sources.md
           - Producers and consumers: many-outboxes/applications.md
           - Manage tenants: many-outboxes/tenants.md
           - How sources share a relay: many-outboxes/scheduling.md
           - Rules for sources: many-outboxes/source-rules.md
-      - Moving in:
-          - From a publish call: sending/direct-publish.md
-          - From another outbox: repository/sql/migrate-in/README.md
+      - Migrating from:
+          - A publish call: sending/direct-publish.md
+          - Another outbox: repository/sql/migrate-in/README.md
   - Concepts:
-      - A message's states: concepts/states.md
+      - Message lifecycle: concepts/states.md
       - Guarantees: concepts/guarantees.md
       - Long transactions: concepts/long-transactions.md
       - Performance: concepts/performance.md
@@ -96,7 +97,7 @@ nav:
   - Reference:
       - Names and options:
           - Glossary: reference/glossary.md
-          - Commands: reference/commands.md
+          - CLI: reference/commands.md
           - Settings: reference/settings.md
           - Template parameters: reference/parameters.md
           - SQL: reference/sql.md
@@ -106,7 +107,7 @@ nav:
           - Limits and format: reference/limits.md
           - Received messages: reference/received-messages.md
           - Transactions in the packages: repository/clients/transactions.md
-          - Producers' locks: reference/locks.md
+          - Locking: reference/locks.md
       - Operations:
           - Status and alarms: reference/status.md
           - The schema: reference/schema.md
