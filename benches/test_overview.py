@@ -3,7 +3,7 @@
 import re
 import unittest
 
-from overview import PAGE, Measure, Section, comparison, current_files, opening
+from overview import PAGE, Measure, Section, current_files, opening, verdict
 
 TABLE = """## Load
 |system|groups|slow|fast|
@@ -19,7 +19,7 @@ outbox-core was not measured.
 
 
 def compared(column: str, table: str = TABLE, more_is_better: bool = False) -> str:
-    return comparison("ms", [Measure("Row", Section(table), column, "none")], more_is_better)
+    return verdict(Measure("Row", Section(table), column, "none", more_is_better=more_is_better))
 
 
 class Overview(unittest.TestCase):
@@ -28,14 +28,12 @@ class Overview(unittest.TestCase):
             self.assertEqual(file.read_text(), text, f"{file.name} is stale: run benches/overview.py")
 
     def test_only_a_better_figure_wins(self) -> None:
-        self.assertIn("|Row|900|1,200|fell behind|not measured|**80**|", compared("fast"))
-        self.assertIn("|Row|900|**1,200**|fell behind|not measured|80|", compared("fast", more_is_better=True))
-        self.assertIn("Bold figures beat the relay", compared("fast"))
-        self.assertNotIn("**", compared("slow"))
-        self.assertIn("No peer's figure", compared("slow"))
+        self.assertEqual(compared("fast"), "|[Row](#load)|PgQ (outbox-core not measured)|")
+        self.assertIn("|pg-boss (", compared("fast", more_is_better=True))
+        self.assertIn("|none (", compared("slow"))
 
-    def test_a_peer_with_unsent_messages_gets_no_figure(self) -> None:
-        self.assertIn("|not measured|fell behind|", compared("fast", TABLE.replace("80 (40)", "80 / 90 with 3 unsent")))
+    def test_a_peer_with_unsent_messages_does_not_win(self) -> None:
+        self.assertIn("|none (", compared("fast", TABLE.replace("80 (40)", "80 / 90 with 3 unsent")))
 
     def test_a_peer_that_is_missing_without_a_note_is_an_error(self) -> None:
         with self.assertRaisesRegex(ValueError, "no row for outbox-core"):
@@ -43,15 +41,15 @@ class Overview(unittest.TestCase):
 
     def test_two_runs_of_one_commit_do_not_pass_for_one(self) -> None:
         page = re.sub(r"<!-- Run .+", "<!-- Run 1: commit abc, on a laptop -->", PAGE.read_text())
-        self.assertEqual(opening(page).count("commit abc"), 1)
+        self.assertEqual(opening(page).count("a laptop"), 1)
         self.assertNotIn("different runs", opening(page))
         self.assertIn("different runs", opening(page.replace("Run 1:", "Run 2:", 1)))
 
-    def test_every_commit_and_machine_is_named(self) -> None:
+    def test_every_machine_is_named(self) -> None:
         page = re.sub(r"<!-- Run .+", "<!-- Run 1: commit abc, on a laptop -->", PAGE.read_text())
         page = page.replace("Run 1: commit abc, on a laptop", "Run 2: commit def, on a laptop", 1)
         page = page.replace("Run 1: commit abc, on a laptop", "Run 3: commit abc, on a server", 1)
-        self.assertIn("on a laptop at commit abc or def and on a server at commit abc.", opening(page))
+        self.assertIn("on a laptop and a server.", opening(page))
 
 
 if __name__ == "__main__":

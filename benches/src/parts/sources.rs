@@ -28,10 +28,9 @@ pub(super) const SERVER: &[&str] = &[
 ];
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
-    let mut results = Results::new("Many outboxes", &["", "measured", "limit"]);
+    let mut results = Results::new("Many outboxes", &["", "measured"]);
     "The relay function serves [sources](../many-outboxes/sources.md) that it lists with a query. Each source has a queue of its own. \
-     Logins use no password and no TLS.\n\n\
-     The column \"limit\" is the most that the design allows."
+     Logins use no password and no TLS."
         .clone_into(&mut results.about);
 
     // These servers are gone before the schemas are made, which halves the disk that the part needs.
@@ -49,7 +48,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
 }
 
 /// Adds a row to the table, and its figure to the summary.
-fn add_row(results: &mut Results, key: &str, value: f64, [label, measured, limit]: [&str; 3]) {
+fn add_row(results: &mut Results, key: &str, value: f64, [label, measured]: [&str; 2]) {
     results.figure(&format!("sources_{key}"), value);
-    results.row(&[label, measured, limit].map(str::to_owned));
+    results.row(&[label, measured].map(str::to_owned));
 }

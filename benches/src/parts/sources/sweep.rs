@@ -48,13 +48,13 @@ pub(super) async fn measure(
     let kind = tenants.kind;
     let servers = if tenants.servers.len() > 1 { " on two servers" } else { "" };
     let title = format!("**Idle sweep of {} {kind}{servers}**", count(tenants.n as f64));
-    let against = format!("Time against that of {size} {kind}");
+    let against = format!("Slowdown compared with a sweep of {size} {kind}");
     for (key, value, row) in [
-        ("seconds", seconds, [title.as_str(), &format!("{seconds:.1} s"), "30 s"]),
-        ("growth", growth, [against.as_str(), &format!("{growth:.1} times"), "4 times"]),
-        ("connections", connections, ["Most connections to a server", &count(connections), "8"]),
-        ("left_open", left_open, ["Connections left open", &count(left_open), "0"]),
-        ("peak_mib", mib, ["Peak memory", &format!("{mib:.0} MiB"), "128 MB"]),
+        ("seconds", seconds, [title.as_str(), &format!("{seconds:.1} s")]),
+        ("growth", growth, [against.as_str(), &format!("{growth:.1} times")]),
+        ("connections", connections, ["Most connections to a server", &count(connections)]),
+        ("left_open", left_open, ["Connections left open", &count(left_open)]),
+        ("peak_mib", mib, ["Peak memory", &format!("{mib:.0} MiB")]),
     ] {
         add_row(results, &format!("{kind}_sweep_{key}"), value, row);
     }

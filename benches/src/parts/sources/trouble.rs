@@ -20,8 +20,6 @@ const HEALTHY_PER_SILENT: u64 = 10;
 /// The source with the backlog, as in `backlog.sql`.
 const BUSY: &str = "busy";
 
-const P99_LIMIT: &str = "2,000 ms";
-
 pub(super) async fn measure(
     bench: &Bench,
     tenants: &Tenants<'_>,
@@ -58,7 +56,7 @@ async fn report_slow(tenants: &Tenants<'_>, results: &mut Results) -> anyhow::Re
     let percent = cluster::number(&tenants.client, &sql).await?;
     anyhow::ensure!(percent > 0.0, "the slow source has sent nothing");
     let label = "Messages of the slow source sent meanwhile";
-    add_row(results, "trouble_slow_sent_percent", percent, [label, &format!("{percent:.0}%"), ""]);
+    add_row(results, "trouble_slow_sent_percent", percent, [label, &format!("{percent:.0}%")]);
     Ok(())
 }
 
@@ -88,11 +86,10 @@ async fn check_none_is_lost(
 fn report_calm(delivered: &Delivered, results: &mut Results) {
     let latency = delivered.latency_until(delivered.ended);
     let title = format!("**{PER_SECOND} wakes a second**, 99th percentile");
-    for (key, ms, label, limit) in [
-        ("calm_p99_ms", latency.p99_ms, title.as_str(), P99_LIMIT),
-        ("calm_p50_ms", latency.p50_ms, "Median", ""),
-    ] {
-        add_row(results, key, ms, [label, &format!("{} ms", count(ms)), limit]);
+    for (key, ms, label) in
+        [("calm_p99_ms", latency.p99_ms, title.as_str()), ("calm_p50_ms", latency.p50_ms, "Median")]
+    {
+        add_row(results, key, ms, [label, &format!("{} ms", count(ms))]);
     }
 }
 
@@ -115,14 +112,14 @@ fn report_trouble(
         "**The same beside a silent server, a slow source and a backlog of {}**, 99th percentile",
         count(backlog.len() as f64)
     );
-    for (key, value, label, unit, limit) in [
-        ("p99_ms", latency.p99_ms, title.as_str(), "ms", P99_LIMIT),
-        ("p50_ms", latency.p50_ms, "Median", "ms", ""),
-        ("backlog_per_second", rate, "The backlog drains meanwhile at", "a second", ""),
-        ("peak_mib", delivered.peak_mib, "Peak memory of an instance", "MiB", "128 MB"),
+    for (key, value, label, unit) in [
+        ("p99_ms", latency.p99_ms, title.as_str(), "ms"),
+        ("p50_ms", latency.p50_ms, "Median", "ms"),
+        ("backlog_per_second", rate, "The backlog drains meanwhile at", "a second"),
+        ("peak_mib", delivered.peak_mib, "Peak memory of an instance", "MiB"),
     ] {
         let measured = format!("{} {unit}", count(value));
-        add_row(results, &format!("trouble_{key}"), value, [label, &measured, limit]);
+        add_row(results, &format!("trouble_{key}"), value, [label, &measured]);
     }
     results.note(format!(
         "For the rows with {PER_SECOND} wakes a second, producers commit to random schemas for {seconds:.0} s, and send a wake each \

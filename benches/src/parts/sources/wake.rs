@@ -60,17 +60,13 @@ pub(super) async fn measure(
     let title =
         format!("**From commit to queue among {} schemas**, median", count(tenants.n as f64));
     let alone = "The same for a single outbox with a new connection";
-    add_row(results, "wake_p50_ms", many, [&title, &format!("{many:.1} ms"), ""]);
-    add_row(results, "wake_single_p50_ms", single, [alone, &format!("{single:.1} ms"), ""]);
+    add_row(results, "wake_p50_ms", many, [&title, &format!("{many:.1} ms")]);
+    add_row(results, "wake_single_p50_ms", single, [alone, &format!("{single:.1} ms")]);
     add_row(
         results,
         "wake_ratio",
         ratio,
-        [
-            "The source's time divided by the single outbox's",
-            &format!("{ratio:.2} times"),
-            "2 times",
-        ],
+        ["The source's time divided by the single outbox's", &format!("{ratio:.2} times")],
     );
     results.note("The time that SQS and Lambda take to deliver a wake is not included.");
     Ok(())
