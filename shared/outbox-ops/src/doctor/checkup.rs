@@ -225,7 +225,7 @@ mod tests {
             ("misspelt", "x", "y", Problem, "no rule"),
             ("age", "shop", "old", Problem, "no rule"),
             ("cache", "message_id_seq", "100", Problem, "CACHE 1`"),
-            ("missing_policy", "outbox_consumer", "inbox", Note, "TO outbox_consumer"),
+            ("shut_out", "outbox_consumer", "inbox", Note, "TO outbox_consumer"),
             ("tls", "TLSv1.3", "AES", Ok, "TLSv1.3"),
             ("login", "boss", "superuser", Note, "boss"),
             ("age", "shop", "499999999", Ok, "setting"),

@@ -140,7 +140,7 @@ async fn wait(pause: Duration, stop: &CancellationToken) {
     _ = tokio::time::timeout(pause, stop.cancelled()).await;
 }
 
-/// How long until something that is left may be sent. `None` if a person must act, or if it takes longer than the max_wait that is
+/// How long until something that is left may be sent. `None` if a person must act, or if it takes longer than the `max_wait` that is
 /// left.
 fn next_chance(left: &[NotSent], max_wait: Duration) -> Option<Duration> {
     let chance = |of: &NotSent| {
