@@ -24,7 +24,7 @@ pub(crate) enum DeadCure {
     /// Its destination was unknown. Only older relays mark such messages dead.
     Reroute,
     /// The message itself is wrong.
-    Replace,
+    Correct,
     /// It is too late to send it, or it was erased.
     Discard,
 }
@@ -34,8 +34,8 @@ impl DeadCure {
         match code.unwrap_or_default() {
             EXPIRED | "erased" => Self::Discard,
             "no_route" => Self::Reroute,
-            "payload_not_json" => Self::Replace,
-            code if !can_be_redriven(code) => Self::Replace,
+            "payload_not_json" => Self::Correct,
+            code if !can_be_redriven(code) => Self::Correct,
             code => match class_of(code) {
                 Some("Defect" | "Permanent" | "Lost claims") => Self::FixFirst,
                 _ => Self::Redrive,
@@ -130,8 +130,8 @@ mod tests {
             ("InvalidParameterValue", DeadCure::FixFirst),
             ("no_outcome", DeadCure::FixFirst),
             ("no_route", DeadCure::Reroute),
-            ("payload_not_json", DeadCure::Replace),
-            ("invalid_character", DeadCure::Replace),
+            ("payload_not_json", DeadCure::Correct),
+            ("invalid_character", DeadCure::Correct),
             ("expired", DeadCure::Discard),
         ] {
             assert_eq!(DeadCure::of(Some(code)), cure, "{code}");

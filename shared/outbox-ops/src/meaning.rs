@@ -37,6 +37,20 @@ impl Row {
     }
 }
 
+/// Advice that ends with the one safe way to correct a dead message. Never advise a corrected copy:
+/// with the same message id it isn't inserted, and discarding the original then loses the message.
+macro_rules! correct {
+    ($before:literal, $what:literal) => {
+        concat!(
+            $before,
+            " correct ",
+            $what,
+            " in place (docs/operations.md#correct-a-dead-message)"
+        )
+    };
+}
+pub(crate) use correct;
+
 /// The values of a message's `last_error_code`.
 pub const CLASSES: &[Class] = &[
     Class {
@@ -46,53 +60,62 @@ pub const CLASSES: &[Class] = &[
             Row {
                 codes: "too_large",
                 meaning: "payload and attributes exceed the destination's max_bytes",
-                advice: "in OUTBOX_DESTINATIONS, raise max_bytes if the target takes more (see outbox doctor), or send large \
-                         bodies through S3 with a claim_check (not for a bus), then redrive. Otherwise enqueue a smaller message and discard this one",
+                advice: correct!(
+                    "in OUTBOX_DESTINATIONS, raise max_bytes if the target takes more (see outbox \
+                     doctor), or send large bodies through S3 with a claim_check (not for a bus), \
+                     then redrive. Otherwise",
+                    "the payload"
+                ),
             },
             Row {
                 codes: "invalid_message_group",
                 meaning: "a FIFO or fair target needs a group of 1 to 128 ASCII letters, digits or punctuation marks",
-                advice: "enqueue it with a valid group and discard this one, or change the target and redrive",
+                advice: correct!("change the target and redrive, or", "the group"),
             },
             Row {
                 codes: "too_many_attributes",
                 meaning: "the message has more than ten attributes, including the relay's own two. That leaves eight \
                           for its headers, the destination's type_attribute and, with sources, outbox_source",
-                advice: "enqueue it with fewer headers and discard this one. If it fits in those eight by now, redrive it",
+                advice: correct!(
+                    "if it fits in those eight by now, redrive it. Otherwise",
+                    "the headers"
+                ),
             },
             Row {
                 codes: "empty_payload",
                 meaning: "the payload is empty",
-                advice: "fix the producer, enqueue a valid message and discard this one. If a partial restore lost the \
-                         payload, set it again with an UPDATE and redrive",
+                advice: correct!(
+                    "look for a faulty producer or a partial restore, and",
+                    "the payload"
+                ),
             },
             Row {
                 codes: BEYOND_REPAIR,
                 meaning: "the message breaks a rule of SQS and SNS (docs/reference/limits.md), usually because a plain INSERT \
-                          bypassed outbox.enqueue",
-                advice: "fix the producer, enqueue a valid message and discard this one",
+                          bypassed the checks",
+                advice: correct!("fix the producer, and", "the message"),
             },
             Row {
                 codes: "payload_not_json",
                 meaning: "the content type says JSON but the payload is not, so it cannot go into a CloudEvents \
                           envelope. Or the target is an event bus, and the payload is not a JSON object",
-                advice: "enqueue it with valid JSON (an object for a bus) or the correct content_type, and discard this one",
+                advice: correct!("fix the producer, and", "the payload or content_type"),
             },
             Row {
                 codes: "reserved_key",
                 meaning: "the payload already has the key _outbox, which the destination's option detail adds",
-                advice: "enqueue it without that key and discard this one, or change the option and redrive",
+                advice: correct!("change the option and redrive, or", "the payload"),
             },
             Row {
                 codes: "type_attribute_clash",
                 meaning: "a header has the name of the destination's type_attribute, but its value is not the message type",
-                advice: "enqueue it without that header and discard this one, or remove the option and redrive",
+                advice: correct!("remove the option and redrive, or", "the header"),
             },
             Row {
                 codes: "invalid_subject",
                 meaning: "the text that subject_from names is missing, longer than 100 characters, or has a line break \
                           or control character",
-                advice: "enqueue it with a valid subject and discard this one, or change the option and redrive",
+                advice: correct!("change the option and redrive, or", "that text"),
             },
         ],
     },
@@ -113,8 +136,11 @@ pub const CLASSES: &[Class] = &[
                         ParameterValueInvalid Validation ValidationError InvalidArgument InvalidInput MalformedDetail \
                         RedactionFailure",
                 meaning: "AWS rejected the message as invalid",
-                advice: "read the error text. Fix the target and redrive, or enqueue a valid message and discard this \
-                         one. If it is too large, send it through S3 with a claim_check (not for a bus)",
+                advice: correct!(
+                    "read the error text. If the message is too large, send it through S3 with a \
+                     claim_check (not for a bus). Fix the target and redrive, or",
+                    "the message"
+                ),
             },
         ],
     },
@@ -400,7 +426,7 @@ pub const RUN_FAILURES: &[Row] = &[
 const BEYOND_REPAIR: &str =
     "invalid_character invalid_headers invalid_attribute_name invalid_attribute_value";
 
-/// Whether a message that died with this code may be accepted after a redrive.
+/// Whether a message that died with this code may be accepted after a redrive, without a correction.
 pub(crate) fn can_be_redriven(code: &str) -> bool {
     code != "erased" && !BEYOND_REPAIR.split(' ').any(|listed| listed == code)
 }

@@ -10,6 +10,7 @@ mod parity;
 mod read_only;
 mod receivers;
 mod replay;
+mod runbook;
 mod sources;
 
 const MARK_ALL_DEAD: &str = "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused'";

@@ -18,13 +18,16 @@ pub(super) fn judge(message: &Message, status: Option<&Status>) -> (Vec<String>,
         "dispatched" => (Vec::new(), Vec::new()),
         "dead" => {
             let code = message.last_error_code.as_deref();
-            let verbs =
-                if code.is_none_or(can_be_redriven) { "redrive or discard" } else { "discard" };
+            let verbs = match DeadCure::of(code) {
+                DeadCure::Correct => "correct or discard",
+                _ if code.is_none_or(can_be_redriven) => "redrive or discard",
+                _ => "discard",
+            };
             let mut waits = vec![format!("an operator to {verbs} it")];
             let redrive = Command::new("redrive").arg(id).reason();
             let mut next = match DeadCure::of(code) {
                 DeadCure::Redrive => vec![redrive.to_string()],
-                DeadCure::FixFirst => {
+                DeadCure::FixFirst | DeadCure::Correct => {
                     vec![format!("{redrive}   # after the fix, or it dies again")]
                 }
                 DeadCure::Reroute => vec![
@@ -35,7 +38,7 @@ pub(super) fn judge(message: &Message, status: Option<&Status>) -> (Vec<String>,
                         .reason()
                         .to_string(),
                 ],
-                DeadCure::Replace | DeadCure::Discard => Vec::new(),
+                DeadCure::Discard => Vec::new(),
             };
             next.push(Command::new("discard").arg(id).flag("yes").reason().to_string());
             if let (true, Some(group)) = (message.holds_group, &message.message_group) {
@@ -248,7 +251,8 @@ mod tests {
         let (_, next) = judge(&of("no_route"));
         assert!(next[0].contains("OUTBOX_DESTINATIONS") && next[1].contains(" --to "), "{next:?}");
         let (_, next) = judge(&of("invalid_character"));
-        assert_eq!(next, ["outbox discard 7 --yes --reason \"...\""], "it would die again");
+        assert!(next[0].starts_with("outbox redrive 7") && next[0].contains("after the fix"));
+        assert_eq!(judge(&of("erased")).1, ["outbox discard 7 --yes --reason \"...\""]);
         let (_, next) = judge(&Message { holds_group: true, ..message("dead") });
         assert_eq!(next[2], "outbox resume orders --group 'customer 7' --reason \"...\"");
     }

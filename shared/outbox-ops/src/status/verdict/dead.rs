@@ -8,7 +8,7 @@ use outbox_store::{DeadCount, DestinationStatus, NotSentReason};
 use super::Facts;
 use super::waiting::{at_least, first_of, oldest};
 use crate::advice::{DeadCure, EXPIRED, resume_group, show};
-use crate::meaning::{is_too_large, meaning};
+use crate::meaning::{correct, is_too_large, meaning};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
@@ -73,9 +73,10 @@ fn advice(of: &DestinationStatus, code: Option<&str>, id: Option<i64>) -> String
             those("redrive", code).option("to", "OTHER").reason()
         ),
         (DeadCure::Discard, Some(code), _) => those("discard", code).reason().to_string(),
-        (DeadCure::Replace, Some(code), _) => format!(
-            "a redrive would fail again. Fix the producer, enqueue valid messages, then: {}",
-            those("discard", code).reason()
+        (DeadCure::Correct, Some(code), _) => format!(
+            "{}, then: {}",
+            correct!("a redrive alone would fail again. Fix the producer,", "the messages"),
+            those("redrive", code).reason()
         ),
         (_, Some(code), Some(id)) if is_too_large(code) => {
             let (cause, cure) = meaning(code);

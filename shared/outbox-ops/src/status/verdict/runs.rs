@@ -21,7 +21,7 @@ pub const RELAY_LIMIT_SECONDS: f64 = 600.0;
 pub const PURGE_LIMIT_SECONDS: f64 = 2.0 * 86_400.0;
 
 pub(super) fn send_now() -> String {
-    format!("send the backlog now: {}", drain())
+    format!("send the backlog now, with the relay's settings: {}", drain())
 }
 
 /// The problem of a relay that does not run, or whose last run failed. `has_overdue` is whether a message needs one.
@@ -79,7 +79,10 @@ pub(super) fn purge_failed(facts: &Facts) -> Option<Problem> {
     let code = last.error_code.as_ref()?;
     let age = age_in_words(last.ended_seconds_ago);
     let text = format!("the purge's last run, {age} ago, failed with {code}");
-    let next = format!("check the purge's log, or run it now: {}", Command::new("purge"));
+    let next = format!(
+        "check the purge's log, or run it with a direct connection: {}",
+        Command::new("purge")
+    );
     Some(Problem::new(Warning, Code::PurgeFailed, "Purge's last run failed", text).advise(next))
 }
 

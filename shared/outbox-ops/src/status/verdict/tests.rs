@@ -260,7 +260,7 @@ fn a_stopped_or_failing_function_is_reported() {
                 f.last_runs.purge = Some(failed);
             }),
             &["purge_failed"],
-            "log, or run it now: outbox purge",
+            "log, or run it with a direct connection: outbox purge",
         ),
     ]);
 }
