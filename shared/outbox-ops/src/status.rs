@@ -130,11 +130,16 @@ async fn gather(
     let stuck = verdict::need_explaining(&counted.destinations, options.limit_seconds());
     let has_failed =
         !states.breakers.is_empty() || counted.failures.values().any(|of| !of.is_empty());
-    let targets =
-        if has_failed { store.known_destinations().await?.destinations } else { Vec::new() };
+    let targets = if has_failed || !counted.unrecorded.is_empty() {
+        store.known_destinations().await?.destinations
+    } else {
+        Vec::new()
+    };
+    let last_run = last_runs.relay.as_ref();
     Ok(Facts {
         waits: Wait::of(store, &stuck).await?,
-        unknown: verdict::unknown(&counted, last_runs.relay.as_ref(), options.limit_seconds()),
+        unknown: verdict::unknown::find(&counted, last_run, &targets, options.limit_seconds()),
+        unrecorded: counted.unrecorded,
         destinations: counted.destinations,
         first_dead: counted.first_dead,
         failures: counted.failures,

@@ -118,3 +118,37 @@ async fn a_claim_check_is_suggested_whether_sqs_or_the_relay_rejects_a_large_mes
         }
     }
 }
+
+#[tokio::test]
+async fn a_misspelt_destination_shows_before_the_run_ends_and_another_relays_does_not() {
+    let db = Database::fresh().await;
+    let unknown = async || {
+        let (status, _) = answer(&db, &["status"]).await;
+        ["notes", "problems"].map(|kind| {
+            let found = status[kind].as_array().unwrap().iter();
+            let unknown = found.filter(|it| it["code"] == "unknown_destination");
+            unknown.map(|it| it["destination"].as_str().unwrap()).collect::<String>()
+        })
+    };
+    db.insert(2, "CASE i WHEN 1 THEN 'billing' ELSE 'ordres' END", "NULL").await;
+    db.time_passes(10).await;
+    assert_eq!(unknown().await, ["", ""], "no relay has recorded anything");
+
+    for name in ["orders", "billing"] {
+        let settings = json!({name: "arn:aws:sqs:us-east-1:000000000000:q"}).to_string();
+        db.store().record_targets(&Destinations::from_json(&settings).unwrap()).await.unwrap();
+    }
+    assert_eq!(unknown().await, ["", "ordres"], "two relays are in their first run");
+
+    db.run(
+        "UPDATE outbox.destination SET target_seen_at = now() - interval '30 min';
+         SELECT outbox.record_run('relay', 'test', 0, NULL, '{}');
+         UPDATE outbox.run SET (started_at, ended_at) =
+             (SELECT at, at FROM (SELECT min(created_at) - interval '1 s' FROM outbox.message) AS first (at))",
+    )
+    .await;
+    assert_eq!(unknown().await, ["ordres", ""], "the timer's next run may have new settings");
+
+    db.run("UPDATE outbox.run SET started_at = ended_at - interval '1 min'").await;
+    assert_eq!(unknown().await, ["", "ordres"], "a service is in a later run");
+}

@@ -11,6 +11,7 @@ mod producers;
 mod rank;
 mod runs;
 mod unfinished;
+pub(super) mod unknown;
 mod waiting;
 
 use std::cmp::Ordering;
@@ -18,11 +19,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use outbox_advice::Command;
 use outbox_store::{
-    ActivePause, DatabaseStatus, DestinationStatus, HiddenRows, KnownDestination, LastRun,
-    LastRuns, NotSentReason, OpenBreaker, Repairs,
+    ActivePause, DatabaseStatus, DestinationStatus, HiddenRows, KnownDestination, LastRuns,
+    NotSentReason, OpenBreaker, Repairs,
 };
 
-use super::counted::{Counted, FirstDead};
+use super::counted::FirstDead;
 use super::problem::Problem;
 use super::producers::BlockedProducers;
 use super::unfinished::Unfinished;
@@ -50,11 +51,13 @@ pub(super) struct Facts {
     pub(super) destinations: Vec<DestinationStatus>,
     /// Those that no relay has in its settings.
     pub(super) unknown: Vec<String>,
+    /// Those that no relay has recorded among its destinations.
+    pub(super) unrecorded: Vec<String>,
     /// A dead message for each destination and code.
     pub(super) first_dead: BTreeMap<String, Vec<FirstDead>>,
     /// By destination and code, the first waiting message that has failed with it.
     pub(super) failures: BTreeMap<String, BTreeMap<String, i64>>,
-    /// The destinations in the relays' settings. It is empty unless something has failed.
+    /// The destinations in the relays' settings. It is empty unless something has failed or is unrecorded.
     pub(super) targets: Vec<KnownDestination>,
     /// What messages wait for, at the destinations that [`need_explaining`].
     pub(super) waits: Vec<Wait>,
@@ -104,29 +107,6 @@ pub(super) fn need_explaining(destinations: &[DestinationStatus], limit: f64) ->
     stuck.map(|of| of.destination.as_str()).collect()
 }
 
-/// The destinations that no relay has in its settings.
-///
-/// Runs report them, but a run can't name a destination whose messages are newer, or more than ten. The destinations that relays
-/// have recorded fill those gaps. That takes an overdue message that no relay has tried, because an older relay records nothing.
-pub(super) fn unknown(counted: &Counted, last_run: Option<&LastRun>, limit: f64) -> Vec<String> {
-    let backlogs = counted.destinations.iter().map(|of| &of.backlog);
-    let unknown = backlogs.filter(|of| {
-        let age = of.oldest_due_seconds;
-        let is_in_a_gap =
-            last_run.is_some_and(|run| run.ended_seconds_ago > age || names_ten_unknown(run));
-        let is_tried = of.claimed + of.retrying > 0 || of.breaker_open;
-        let is_unrecorded = counted.unrecorded.contains(&of.destination);
-        counted.unknown.contains(&of.destination)
-            || (is_unrecorded && is_in_a_gap && !is_tried && exceeds(age, limit))
-    });
-    unknown.map(|of| of.destination.clone()).collect()
-}
-
-/// A run records only the first ten unknown destinations.
-fn names_ten_unknown(run: &LastRun) -> bool {
-    run.report["unknown_destinations"].as_array().is_some_and(|names| names.len() >= 10)
-}
-
 /// Returns the problems, the worst first.
 pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
     let mut problems = database::problems(facts);
@@ -148,6 +128,7 @@ pub(super) fn notes(facts: &Facts, problems: &[Problem]) -> Vec<Problem> {
     notes.extend(database::notes(facts));
     notes.extend(what_is_cut(facts));
     notes.retain(|note| problems.iter().all(|problem| problem.code != note.code));
+    notes.extend(unknown::notes(facts));
     notes.extend(facts.unfinished.findings().filter(|it| it.severity.is_none()));
     notes
 }
@@ -161,7 +142,7 @@ fn what_is_cut(facts: &Facts) -> Vec<Problem> {
     let [bounded, more_unknown, more_states] = CUT_NOTES;
     let schema = &facts.schema;
     let mut notes = Vec::new();
-    if facts.last_runs.relay.as_ref().is_some_and(names_ten_unknown) {
+    if facts.last_runs.relay.as_ref().is_some_and(unknown::names_ten) {
         let text = "there may be more unknown destinations, because a run records only ten";
         let doctor = Command::new("doctor").option("as", "relay");
         let next = format!("list them all, with the relay's settings: {doctor}");

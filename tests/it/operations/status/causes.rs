@@ -206,7 +206,7 @@ async fn with_an_hourly_timer_an_unknown_destination_is_named_before_a_run_has_s
     age_messages(&db, "10 minutes").await;
     assert_eq!(status(&db).await.1, ["waiting_for_run"], "an older relay records no destinations");
 
-    db.run("INSERT INTO outbox.destination (name, target, target_seen_at) VALUES ('orders', 'queue', now())").await;
+    db.run("INSERT INTO outbox.destination (name, target, target_seen_at) VALUES ('orders', 'queue', now() - interval '30 min')").await;
     let (found, problems) = status(&db).await;
     assert_eq!(problems, ["unknown_destination", "waiting_for_run"]);
     assert_eq!(found["problems"][0]["destination"], "odrers");

@@ -50,6 +50,7 @@ pub(in crate::status) fn healthy() -> Facts {
     Facts {
         destinations: Vec::new(),
         unknown: Vec::new(),
+        unrecorded: Vec::new(),
         first_dead: BTreeMap::new(),
         failures: BTreeMap::new(),
         targets: Vec::new(),

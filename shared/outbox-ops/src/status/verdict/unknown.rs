@@ -1,0 +1,78 @@
+//! Finds the destinations that no relay has in its settings, such as misspelt ones.
+//!
+//! A run reports them, but only when it ends, and at most ten. The destinations that relays have
+//! recorded fill those gaps. A missing record alone is only a note: the relay that has the
+//! destination may not have run yet, or be of an older release that records nothing.
+
+use outbox_store::{Backlog, KnownDestination, LastRun};
+
+use super::{Facts, exceeds};
+use crate::status::code::Code;
+use crate::status::counted::Counted;
+use crate::status::problem::Problem;
+
+/// A running relay usually claims a due message, and records its destinations, within this time.
+const GRACE_SECONDS: f64 = 5.0;
+
+/// The length of a service's run.
+const RUN_SECONDS: f64 = 60.0;
+
+/// Further notes would bury the rest of the status.
+const MOST_NOTES: usize = 10;
+
+/// The destinations that are a problem.
+pub(in crate::status) fn find(
+    counted: &Counted,
+    last_run: Option<&LastRun>,
+    targets: &[KnownDestination],
+    limit: f64,
+) -> Vec<String> {
+    let is_running = is_relay_running(last_run, targets);
+    let backlogs = counted.destinations.iter().map(|of| &of.backlog);
+    let unknown = backlogs.filter(|of| {
+        let age = of.oldest_due_seconds;
+        let is_unreported =
+            last_run.is_some_and(|run| run.ended_seconds_ago > age || names_ten(run));
+        let is_skipped = is_running && !of.paused && exceeds(age, GRACE_SECONDS);
+        let has_waited = (is_unreported && exceeds(age, limit))
+            || ((is_unreported || last_run.is_none()) && is_skipped);
+        counted.unknown.contains(&of.destination)
+            || (has_waited && is_suspect(of, &counted.unrecorded))
+    });
+    unknown.map(|of| of.destination.clone()).collect()
+}
+
+/// A note for each destination that may still turn out to be known.
+pub(super) fn notes(facts: &Facts) -> impl Iterator<Item = Problem> {
+    let backlogs = facts.destinations.iter().map(|of| &of.backlog);
+    let suspects = backlogs
+        .filter(|of| is_suspect(of, &facts.unrecorded) && !facts.unknown.contains(&of.destination));
+    suspects.take(MOST_NOTES).map(|Backlog { destination, .. }| {
+        let text =
+            format!("messages wait for {destination}, which no relay has recorded in its settings");
+        Problem::note(Code::UnknownDestination, text)
+            .about(destination)
+            .advise("check its spelling, and that it is in OUTBOX_DESTINATIONS")
+    })
+}
+
+/// A run records only the first ten unknown destinations.
+pub(super) fn names_ten(run: &LastRun) -> bool {
+    run.report["unknown_destinations"].as_array().is_some_and(|names| names.len() >= 10)
+}
+
+/// Whether messages wait for a destination that no relay has recorded or tried.
+fn is_suspect(of: &Backlog, unrecorded: &[String]) -> bool {
+    let is_tried = of.claimed + of.retrying > 0 || of.breaker_open;
+    of.due + of.scheduled > 0 && !is_tried && unrecorded.contains(&of.destination)
+}
+
+/// Long runs follow one another without a gap. A relay in its first run has only recorded its targets.
+fn is_relay_running(last_run: Option<&LastRun>, targets: &[KnownDestination]) -> bool {
+    let has_just_started = |target: &KnownDestination| {
+        let ago = target.seen_seconds_ago;
+        ago < RUN_SECONDS && last_run.is_none_or(|run| run.ended_seconds_ago > ago + GRACE_SECONDS)
+    };
+    last_run.is_some_and(|run| run.ended_seconds_ago < run.duration_seconds + GRACE_SECONDS)
+        || targets.iter().any(has_just_started)
+}
