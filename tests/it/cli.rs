@@ -31,6 +31,7 @@ mod sources;
 mod tail;
 mod terminal;
 mod ui;
+mod usage;
 mod verify;
 mod via;
 pub(crate) mod wake;

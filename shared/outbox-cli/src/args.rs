@@ -7,6 +7,7 @@
 
 mod bench;
 mod groups;
+pub(crate) mod hints;
 mod messages;
 mod migrate;
 mod replay;
@@ -58,7 +59,13 @@ doctor also OUTBOX_DESTINATIONS. `outbox settings` lists them all. Add --help to
 
 Exit codes: 0 ok, 1 a problem was found, 2 wrong usage or settings, 3 the database or the admin function cannot be reached.";
 
-/// Form of an answer.
+const INSTALLING_COMPLETIONS: &str = "\
+To install it, add a line to your shell's startup file:
+  ~/.bashrc                   eval \"$(outbox completions bash)\"
+  ~/.zshrc, after compinit    source <(outbox completions zsh)
+  ~/.config/fish/config.fish  outbox completions fish | source";
+
+/// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Form {
     /// Text and tables
@@ -142,6 +149,7 @@ pub(crate) enum Verb {
     /// A message must match every filter. --correlation-id, --type and --code have no index, so the
     /// search stops after 10 s and prints how to continue. For payloads and headers, use `outbox
     /// show`.
+    #[command(alias = "ls")]
     List(List),
     /// Show a message's history, why it waits and what to do
     ///
@@ -165,6 +173,7 @@ pub(crate) enum Verb {
     /// --pending --to. A message is not moved if the new destination already has its message id.
     ///
     /// Exits 1 if nothing matched, an id did not match, or messages were skipped.
+    #[command(alias = "retry")]
     Redrive(RedriveArgs),
     /// Delete dead messages permanently
     ///
@@ -231,6 +240,7 @@ pub(crate) enum Verb {
         for_deploy: bool,
     },
     /// Print a shell completion script
+    #[command(after_help = INSTALLING_COMPLETIONS)]
     Completions(CompletionsArgs),
     /// Print the man page, or write one per command
     Man(ManArgs),
@@ -303,6 +313,9 @@ pub(crate) struct PurgeArgs {
 pub(crate) struct PauseArgs {
     #[command(flatten)]
     pub(crate) request: Pause,
+    /// The same as DESTINATION, spelt as in other commands
+    #[arg(long = "destination", hide = true, value_name = "NAME", conflicts_with = "destination")]
+    pub(crate) destination_flag: Option<String>,
     /// Pause it in every source
     ///
     /// Doesn't ask for confirmation. Exits 0 if every source is paused afterwards, so you can repeat
@@ -325,6 +338,9 @@ pub(crate) struct Who {
 pub(crate) struct ResumeArgs {
     #[command(flatten)]
     pub(crate) request: Resume,
+    /// The same as DESTINATION, spelt as in other commands
+    #[arg(long = "destination", hide = true, value_name = "NAME", conflicts_with = "destination")]
+    pub(crate) destination_flag: Option<String>,
     /// Resume it in every source
     ///
     /// This also ends a pause that was made for one source alone. So it first lists who made each

@@ -44,7 +44,7 @@ use clap::{CommandFactory, FromArgMatches};
 use futures_util::FutureExt;
 use outbox_ops::Failure;
 
-use crate::args::{Args, Verb};
+use crate::args::{Args, Verb, hints};
 use crate::exit::Exit;
 use crate::output::Output;
 use crate::verbs::{
@@ -62,10 +62,18 @@ pub fn definition() -> clap::Command {
 /// Runs the program with the process's arguments. `version` is what `--version` prints.
 #[tokio::main(flavor = "current_thread")]
 pub async fn run(version: &'static str) -> ExitCode {
-    let matches = definition().version(version).get_matches();
+    let program = definition().version(version);
+    let matches = program.clone().try_get_matches().unwrap_or_else(|error| {
+        let verb = std::env::args_os().skip(1).find_map(|word| program.find_subcommand(word));
+        hints::improve(error, verb).exit()
+    });
     let Args { output, via, source, verb } =
         Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let exit = execute(verb, via, source, Output(output)).await.unwrap_or_else(|failure| {
+    let exit = execute(verb, via, source, Output(output)).await.unwrap_or_else(|mut failure| {
+        let verb = matches.subcommand_name().and_then(|name| program.find_subcommand(name));
+        if let Some(verb) = verb.filter(|_| failure.code == "usage") {
+            failure.message = hints::with_flags(failure.message, verb);
+        }
         exit::report(&failure);
         failure.kind().into()
     });

@@ -49,7 +49,7 @@ impl CommitOrder {
     /// Checks that a reason is given, and one destination.
     pub fn check(&self) -> Result<(), VerbError> {
         let problem = if self.reason.trim().is_empty() {
-            "switching commit order needs a reason for the audit log, for example \"ledger needs it\""
+            "switching commit order needs a reason for the audit log, for example `reason` \"ledger needs it\""
         } else if self.destination.trim().is_empty() || self.destination == ALL_DESTINATIONS {
             "commit order is set for one destination at a time; name one, for example \"orders\""
         } else {

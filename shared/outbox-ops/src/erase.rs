@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
+use crate::filters::Filters;
 
 /// Whose messages to erase, and why.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -195,13 +196,17 @@ impl Erase {
     /// # Errors
     /// [`VerbError::Usage`] says what is wrong, and never quotes the group or correlation id.
     pub fn check(&self) -> Result<(), VerbError> {
+        let filters = Filters {
+            destination: self.destination.as_deref(),
+            message_group: self.message_group.as_deref(),
+            correlation_id: self.correlation_id.as_deref(),
+            ..Filters::default()
+        };
+        filters.check()?;
         let problem = match (&self.message_group, &self.correlation_id) {
             (None, None) | (Some(_), Some(_)) => "name either one group or one correlation id",
-            (Some(key), _) | (_, Some(key)) if key.is_empty() => {
-                "the group or correlation id is empty"
-            }
             _ if !self.dry_run && self.reason.trim().is_empty() => {
-                "an erasure needs a reason for the audit log, for example \"request 2031\""
+                "an erasure needs a reason for the audit log, for example `reason` \"request 2031\""
             }
             _ => return Ok(()),
         };

@@ -205,7 +205,7 @@ mod tests {
             (r#"{"command": "redrive", "id": 7, "reason": "r"}"#, "`id`"),
             (r#"{"command": "redrive", "ids": "7", "reason": "r"}"#, "\"7\""),
             (r#"{"command": "redrive", "ids": null, "code": "c", "reason": "r"}"#, "null"),
-            (r#"{"command": "redrive", "dead_before": "2", "reason": "r"}"#, "the age \"2\""),
+            (r#"{"command": "redrive", "dead_before": "2", "reason": "r"}"#, "the time \"2\""),
             (r#"{"command": "list", "status": "lost"}"#, "`lost`"),
             (r#"{"command": "list", "since": "2"}"#, "the time \"2\""),
             (r#"{"command": "show", "id": "7"}"#, "\"7\""),

@@ -44,6 +44,7 @@ mod event;
 #[cfg(feature = "explain")]
 mod explain;
 mod failure;
+mod filters;
 mod json;
 mod limits;
 pub mod meaning;
@@ -77,6 +78,7 @@ pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity};
 pub use erase::{Erase, Erased, ErasedInS3, ErasureEnd, ErasureRow, Handover, body_name};
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::{VerbError, how_to_grant};
+pub use filters::Filters;
 pub use json::is_default;
 pub use messages::action::Action;
 pub use messages::dead::{DeadLetters, Meaning};

@@ -12,6 +12,8 @@ use time::format_description::well_known::Iso8601;
 
 use crate::age::{Age, check_one_reading};
 
+const DAY_MS: i64 = 86_400_000;
+
 /// `2h`, or `2026-11-30T18:00:00Z`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -34,7 +36,6 @@ impl Moment {
     /// A note for a range that ends at this moment, if it is a midnight. People often expect a date to include its day.
     #[doc(hidden)]
     pub fn day_left_out(self) -> Option<String> {
-        const DAY_MS: i64 = 86_400_000;
         let Self::At(ms) = self else { return None };
         let [day, next] = [ms, ms.saturating_add(DAY_MS)].map(|ms| time(ms)[..10].to_owned());
         (ms % DAY_MS == 0).then(|| {
@@ -42,6 +43,19 @@ impl Moment {
                 "The range ends when {day} begins, in UTC. To include that day, end it at {next}."
             )
         })
+    }
+
+    /// Whether it is an age or a date. Neither is meant as a message's exact time.
+    pub(crate) fn is_approximate(self) -> bool {
+        self.timestamp_ms().is_none_or(|ms| ms % DAY_MS == 0)
+    }
+
+    pub(crate) fn age(self) -> Option<Age> {
+        if let Self::Ago(age) = self { Some(age) } else { None }
+    }
+
+    pub(crate) fn timestamp_ms(self) -> Option<i64> {
+        if let Self::At(ms) = self { Some(ms) } else { None }
     }
 
     pub(crate) fn when(self) -> When {
@@ -63,7 +77,7 @@ impl FromStr for Moment {
         let since_1970 = read_time(text).and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         since_1970.and_then(|since| i64::try_from(since.as_millis()).ok()).map(Self::At).ok_or_else(|| {
             format!(
-                "the time {text:?} is not allowed; allowed: an age from 1s to 3650days or a time in UTC, for example 2h \
+                "the time {text:?} is not allowed; allowed: a time in UTC or an age from 1s to 3650days, for example 30m, 2h \
                  or 2026-11-30T18:00:00Z"
             )
         })

@@ -104,7 +104,7 @@ impl Resume {
                 "the message group {group:?} needs its destination too, for example \"orders\""
             ),
             (Some(group), _) if group.is_empty() => {
-                "the message group is empty; omit it or give a value, for example \"customer-7\""
+                "the message group is empty; give `message_group` a value such as \"customer-7\""
                     .to_owned()
             }
             _ => return Ok(()),
@@ -153,7 +153,9 @@ fn unknown(name: &str) -> String {
 
 fn check(verb: &str, destination: Option<&str>, reason: &str) -> Result<(), VerbError> {
     let problem = if reason.trim().is_empty() {
-        format!("a {verb} needs a reason for the audit log, for example \"queue repaired\"")
+        format!(
+            "a {verb} needs a reason for the audit log, for example `reason` \"queue repaired\""
+        )
     } else if destination.is_some_and(|name| name.trim().is_empty()) {
         "the destination is empty; omit it for all destinations, or name one, for example \
          \"orders\""

@@ -79,7 +79,8 @@ impl ReceiverCheck {
         }
         if destinations.iter().next().is_none() {
             let note = || Finding::note(SUBJECT, format!("not checked, because {NO_DESTINATIONS}"));
-            return has_recorded_topic_or_bus(store).await.then(note).into_iter().collect();
+            let has_any = !recorded_topics_and_buses(store).await.is_empty();
+            return has_any.then(note).into_iter().collect();
         }
         let deadline = Instant::now() + TIME_FOR_ALL;
         let outbox = CheckedOutbox { store: Mutex::new(store), destinations, deadline };
@@ -199,10 +200,11 @@ fn has_receivers(target: &Target) -> bool {
     !matches!(target, Target::Queue { .. })
 }
 
-async fn has_recorded_topic_or_bus(store: &Store) -> bool {
-    let Ok(known) = store.known_destinations().await else { return false };
-    let mut targets = known.destinations.iter().filter_map(|it| Target::parse(&it.target).ok());
-    targets.any(|target| has_receivers(&target))
+/// The destinations whose target is a topic or a bus, as the relays have recorded them.
+async fn recorded_topics_and_buses(store: &Store) -> Vec<String> {
+    let known = store.known_destinations().await.into_iter().flat_map(|it| it.destinations);
+    let found = known.filter(|it| Target::parse(&it.target).is_ok_and(|it| has_receivers(&it)));
+    found.map(|it| it.name).collect()
 }
 
 /// Divides the ids into batches of at most [`BATCH_BYTES`]. A larger message is a batch of its own.

@@ -112,7 +112,9 @@ impl Replay {
         }
         if self.ids.is_none() {
             let [same, new] = [ReplayIds::Same, ReplayIds::New].map(ReplayIds::consequences);
-            return usage(format!("choose the message ids, \"same\" or \"new\". {same} {new}"));
+            return usage(format!(
+                "choose the message ids: set `ids` to \"same\" or \"new\". {same} {new}"
+            ));
         }
         check_reason(&self.reason)
     }
@@ -174,14 +176,16 @@ fn check_rate(rate: Option<u32>) -> Result<(), VerbError> {
     match rate {
         None | Some(1..=MAX_RATE) => Ok(()),
         Some(rate) => usage(format!(
-            "the rate {rate} is not allowed; allowed: 1 to {MAX_RATE} messages a second"
+            "the rate {rate} is not allowed; `rate` takes 1 to {MAX_RATE} messages a second"
         )),
     }
 }
 
 fn check_reason(reason: &str) -> Result<(), VerbError> {
     if reason.trim().is_empty() {
-        return usage("give a reason for the audit log, for example \"consumer had a bug\"");
+        return usage(
+            "give a reason for the audit log, for example `reason` \"consumer had a bug\"",
+        );
     }
     Ok(())
 }

@@ -85,7 +85,7 @@ pub use operator::doctor::doorbell::DoorbellState;
 pub use operator::doctor::examine::Examination;
 pub use operator::doctor::plans::Plan;
 pub use operator::messages::batches::{Done, Interrupted, Progress, Reach};
-pub use operator::messages::dead::{DeadCount, Selection};
+pub use operator::messages::dead::{DeadCount, DeadTimes, Selection};
 pub use operator::messages::discard::Discard;
 pub use operator::messages::list::{
     Filter, Listed, ListedMessage, ListedRows, Listing, State, When,

@@ -296,7 +296,7 @@ async fn a_redrive_with_missing_or_invalid_arguments_is_a_usage_error() {
         (&["--destination", "orders", "--reason", "repaired"], "--yes"),
         (&["--all", "--yes", "--rate", "0", "--reason", "repaired"], "the rate 0 is not allowed"),
         (&["--all", "--yes", "--rate", "-5", "--reason", "repaired"], "1 to 10000 messages"),
-        (&["--dead-before", "2h", "--dead-after", "1h", "--dry-run"], "dead_after"),
+        (&["--dead-before", "2h", "--dead-after", "1h", "--dry-run"], "--dead-after"),
     ] {
         let ended = outbox(&db.url(), &[&["redrive"], args].concat()).await;
         assert_eq!(ended.code, Some(2), "{}", ended.output);

@@ -44,7 +44,7 @@ pub(crate) struct TailArgs {
     #[arg(long, value_name = "NAME")]
     pub(crate) destination: Option<String>,
     /// Only changes to this status; pending means enqueued, failed or redriven
-    #[arg(long, value_enum)]
+    #[arg(long, alias = "state", value_enum)]
     pub(crate) status: Option<TailStatus>,
     /// Poll interval, at least 1s
     #[arg(long, value_name = "AGE", default_value = "1s")]
@@ -55,6 +55,7 @@ pub(crate) struct TailArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum TailStatus {
     Pending,
+    #[value(alias = "sent")]
     Dispatched,
     Dead,
 }

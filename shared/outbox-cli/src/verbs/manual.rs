@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use clap::CommandFactory;
+use clap::{Command, CommandFactory};
 use clap_mangen::Man;
 use outbox_ops::Failure;
 
@@ -12,8 +12,16 @@ use crate::output::print;
 
 pub(crate) fn completions(args: &args::CompletionsArgs) -> Result<Exit, Failure> {
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut Args::command(), "outbox", &mut script);
+    let mut program = Args::command().mut_subcommands(|verb| without_hidden_flags(&verb));
+    clap_complete::generate(args.shell, &mut program, "outbox", &mut script);
     print_text(script)
+}
+
+/// The generator would offer them, and clap can't remove an argument.
+fn without_hidden_flags(verb: &Command) -> Command {
+    let name: &'static str = verb.get_name().to_owned().leak();
+    let visible = verb.get_arguments().filter(|arg| !arg.is_hide_set());
+    Command::new(name).about(verb.get_about().cloned().unwrap_or_default()).args(visible)
 }
 
 pub(crate) fn pages(args: &args::ManArgs) -> Result<Exit, Failure> {

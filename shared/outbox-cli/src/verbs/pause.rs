@@ -18,7 +18,8 @@ pub(crate) async fn pause(
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let args::PauseArgs { request: pause, all_sources, who } = args;
+    let args::PauseArgs { request: mut pause, destination_flag, all_sources, who } = args;
+    pause.destination = pause.destination.or(destination_flag);
     pause.check().map_err(|error| Failure::usage(error.to_string()))?;
     let send = async |backend: &Backend| {
         let request = Request::Pause(pause.clone());
@@ -58,10 +59,11 @@ fn totals(all: &Summary<Paused>, what: &str) -> String {
 }
 
 pub(crate) async fn resume(
-    args: args::ResumeArgs,
+    mut args: args::ResumeArgs,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
+    args.request.destination = args.request.destination.or(args.destination_flag.take());
     let args::ResumeArgs { request: resume, who, .. } = &args;
     let mut what = what(resume.destination.as_deref());
     if let Some(group) = &resume.message_group {

@@ -83,7 +83,8 @@ fn text(shown: &Shown, wires: &[WireMessage], width: usize, colour: Colour) -> S
     let mut parts = Vec::new();
     for message in &shown.messages {
         parts.push(of_message(message, width, colour));
-        parts.extend(wires.iter().find(|it| it.id == message.id).map(|it| wire::text(it, width)));
+        let wire = wires.iter().find(|it| it.id == message.id && !it.is_note_optional);
+        parts.extend(wire.map(|it| wire::text(it, width)));
     }
     if shown.messages.is_empty() {
         parts.push(hanging("", &format!("no such message: {}", advice(shown)), width));

@@ -6,8 +6,8 @@ use outbox_store::{DeadCount, Store};
 use serde::{Deserialize, Serialize};
 
 use crate::failure::VerbError;
+use crate::filters::Filters;
 use crate::meaning::{can_be_redriven, meaning};
-use crate::messages::list::List;
 
 /// The reply to `dead`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -37,7 +37,7 @@ pub(crate) async fn count(
     store: &Store,
     destination: Option<&str>,
 ) -> Result<DeadLetters, VerbError> {
-    List { destination: destination.map(str::to_owned), ..List::default() }.check()?;
+    Filters::destination(destination).check()?;
     store.check_version().await?;
     let (groups, is_partial) = store.dead_groups(destination).await?;
     let mut meanings = BTreeMap::new();

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
+use crate::filters::{Filters, TimeRange};
 use crate::json::is_default;
 use crate::moment::{Moment, age_seconds, optional_time, time};
 
@@ -21,8 +22,8 @@ const MAX_LIMIT: i64 = 1_000;
 #[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
 pub struct List {
-    /// Only this status; pending includes due, retrying and scheduled
-    #[cfg_attr(feature = "args", arg(long, value_parser = crate::args::state()))]
+    /// Only this status; pending includes due, retrying and scheduled, and sent means dispatched
+    #[cfg_attr(feature = "args", arg(long, alias = "state", value_parser = crate::args::state()))]
     pub status: Option<State>,
     /// Only this destination
     #[cfg_attr(feature = "args", arg(long, value_name = "NAME"))]
@@ -109,25 +110,25 @@ pub struct Item {
 impl List {
     /// Checks the filters and the limit.
     pub fn check(&self) -> Result<(), VerbError> {
-        let named = [
-            ("destination", &self.destination, "orders"),
-            ("type", &self.message_type, "order.placed.v1"),
-            ("message group", &self.message_group, "customer-7"),
-            ("correlation id", &self.correlation_id, "order-42"),
-            ("code", &self.code, "no_route"),
-        ];
-        let is_blank = |text: &Option<String>| text.as_ref().is_some_and(|t| t.trim().is_empty());
-        let has_more = named.iter().any(|(_, given, _)| given.is_some())
+        let filters = Filters {
+            destination: self.destination.as_deref(),
+            message_type: self.message_type.as_deref(),
+            message_group: self.message_group.as_deref(),
+            correlation_id: self.correlation_id.as_deref(),
+            code: self.code.as_deref(),
+        };
+        filters.check()?;
+        TimeRange::enqueued(self.since, self.until).check(None)?;
+        let has_more = !filters.is_empty()
             || self.status.is_some()
             || self.since.is_some()
             || self.until.is_some()
             || self.after.is_some();
-        let problem = if let Some((part, _, example)) = named.iter().find(|(_, of, _)| is_blank(of))
+        let problem = if let Some(limit) =
+            self.limit.filter(|limit| !(1..=MAX_LIMIT).contains(limit))
         {
-            format!("the {part} is empty; omit it or give a value, for example \"{example}\"")
-        } else if let Some(limit) = self.limit.filter(|limit| !(1..=MAX_LIMIT).contains(limit)) {
             format!(
-                "the limit {limit} is not allowed; allowed: 1 to {MAX_LIMIT} messages, for example {DEFAULT_LIMIT}"
+                "the limit {limit} is not allowed; `limit` takes 1 to {MAX_LIMIT} messages, for example {DEFAULT_LIMIT}"
             )
         } else if self.message_id.is_some() && has_more {
             "a message id can't be combined with other filters".to_owned()
@@ -140,6 +141,7 @@ impl List {
     pub(crate) async fn run(&self, store: &Store) -> Result<Page, VerbError> {
         self.check()?;
         store.check_version().await?;
+        TimeRange::enqueued(self.since, self.until).check_now(store).await?;
         let listed = match self.message_id {
             Some(message_id) => Listing::copies(store, message_id).await,
             None => self.listing(store).list().await,
@@ -155,6 +157,7 @@ impl List {
     pub(crate) async fn search(&self, store: &Store) -> Result<Page, VerbError> {
         self.check()?;
         store.check_version().await?;
+        TimeRange::enqueued(self.since, self.until).check_now(store).await?;
         let listed = match self.message_id {
             Some(message_id) => Listing::copies(store, message_id).await?,
             None => self.listing(store).search().await?,

@@ -5,8 +5,8 @@ mod check;
 use std::num::NonZeroU32;
 
 use outbox_store::{
-    DeadCount, Discard, Done, Interrupted, PendingCount, Progress, Reach, Redrive, Selection,
-    Store, TimeLimits,
+    DeadCount, DeadTimes, Discard, Done, Interrupted, PendingCount, Progress, Reach, Redrive,
+    Selection, Store, TimeLimits,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
@@ -15,6 +15,7 @@ use crate::age::Age;
 use crate::failure::VerbError;
 use crate::json::is_default;
 use crate::messages::action::Action;
+use crate::moment::Moment;
 
 /// The options of a redrive or a discard. A message must match every filter, and `all` is needed if there is none.
 #[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
@@ -25,7 +26,7 @@ use crate::messages::action::Action;
 pub struct Operation {
     /// Ids from `outbox list`
     #[serde(deserialize_with = "not_null")]
-    #[cfg_attr(feature = "args", arg(value_name = "ID"))]
+    #[cfg_attr(feature = "args", arg(value_name = "ID", value_parser = crate::args::row_id))]
     pub ids: Option<Vec<i64>>,
     /// Only this destination
     #[cfg_attr(feature = "args", arg(long, value_name = "NAME"))]
@@ -37,12 +38,12 @@ pub struct Operation {
     #[serde(alias = "group")]
     #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
     pub message_group: Option<String>,
-    /// Only messages dead for longer than this, such as 30m or "1day 12h"
-    #[cfg_attr(feature = "args", arg(long, value_name = "AGE"))]
-    pub dead_before: Option<Age>,
-    /// Only messages dead for at most this long
-    #[cfg_attr(feature = "args", arg(long, value_name = "AGE"))]
-    pub dead_after: Option<Age>,
+    /// Only messages that died before this age (2h) or time (2026-11-30T18:00:00Z)
+    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
+    pub dead_before: Option<Moment>,
+    /// Only messages that died since this age or time
+    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
+    pub dead_after: Option<Moment>,
     /// Select all messages; filters still apply
     #[cfg_attr(feature = "args", arg(long))]
     pub all: bool,
@@ -132,6 +133,7 @@ impl Operation {
     ) -> Result<Redriven, VerbError> {
         self.check(Action::Redrive)?;
         store.check_version().await?;
+        self.dead_range().check_now(store).await?;
         let redrive = Redrive {
             selection: self.selection(),
             rate: self.rate.and_then(|rate| u32::try_from(rate).ok()).and_then(NonZeroU32::new),
@@ -160,6 +162,7 @@ impl Operation {
     ) -> Result<Discarded, VerbError> {
         self.check(Action::Discard)?;
         store.check_version().await?;
+        self.dead_range().check_now(store).await?;
         let discard = Discard {
             selection: self.selection(),
             actor: actor.to_owned(),
@@ -189,13 +192,14 @@ impl Operation {
     /// Counts the selected messages.
     pub async fn count(&self, store: &Store) -> Result<Preview, VerbError> {
         store.check_version().await?;
+        self.dead_range().check_now(store).await?;
         let selection = self.selection();
         if self.pending {
             let pending = store.pending_summary(&selection, self.tried).await?;
             let matched = pending.iter().map(|count| count.messages).sum();
             return Ok(Preview { matched, dead_letters: Vec::new(), pending });
         }
-        let dead_letters = store.dead_summary(&selection).await?;
+        let dead_letters = store.dead_summary_within(&selection, self.dead_times()).await?;
         let matched = dead_letters.iter().map(|count| count.messages).sum();
         Ok(Preview { matched, dead_letters, pending: Vec::new() })
     }
@@ -210,7 +214,15 @@ impl Operation {
         reach.pending = self.pending;
         reach.tried = self.tried;
         reach.to.clone_from(&self.to);
+        reach.dead_times = self.dead_times();
         reach
+    }
+
+    fn dead_times(&self) -> DeadTimes {
+        DeadTimes {
+            before_ms: self.dead_before.and_then(Moment::timestamp_ms),
+            after_ms: self.dead_after.and_then(Moment::timestamp_ms),
+        }
     }
 
     fn selection(&self) -> Selection {
@@ -219,8 +231,8 @@ impl Operation {
             destination: self.destination.clone(),
             code: self.code.clone(),
             message_group: self.message_group.clone(),
-            dead_before: self.dead_before.map(Age::duration),
-            dead_after: self.dead_after.map(Age::duration),
+            dead_before: self.dead_before.and_then(Moment::age).map(Age::duration),
+            dead_after: self.dead_after.and_then(Moment::age).map(Age::duration),
         }
     }
 }

@@ -10,7 +10,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use super::{NO_DESTINATIONS, ReceiverCheck, as_claimed, unreadable, with_permission_advice};
+use super::{
+    NO_DESTINATIONS, ReceiverCheck, as_claimed, recorded_topics_and_buses, unreadable,
+    with_permission_advice,
+};
 use crate::failure::VerbError;
 use crate::messages::show::Show;
 
@@ -30,6 +33,9 @@ pub struct WireMessage {
     pub receivers: Vec<ReceiverAnswer>,
     /// Why there is no `form`, or why `receivers` may be incomplete.
     pub note: Option<String>,
+    /// Whether the note only asks for the relay's settings, although there are no receivers to check.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_note_optional: bool,
     /// What to do if SNS can't read the message's attributes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
@@ -117,7 +123,13 @@ impl ReceiverCheck {
         let rows = store.show(show.id, show.message_id, no_content).await?;
         if destinations.iter().next().is_none() {
             let why = self.settings_error.as_deref().unwrap_or(NO_DESTINATIONS);
-            return Ok(rows.iter().map(|row| WireMessage::unavailable(row.id, why)).collect());
+            let with_receivers = recorded_topics_and_buses(store).await;
+            let notes = rows.iter().map(|row| WireMessage {
+                is_note_optional: self.settings_error.is_none()
+                    && !with_receivers.contains(&row.destination),
+                ..WireMessage::unavailable(row.id, why)
+            });
+            return Ok(notes.collect());
         }
         let outbox = store.identity().await?.id;
         let deadline = Instant::now() + TIME_LIMIT;

@@ -1,11 +1,12 @@
 //! What a replay selects, and its plan: the same with fixed times, so that it means the same messages when it continues.
 
 use outbox_store::statement::{Row, sql};
-use outbox_store::{ALL_DESTINATIONS, BEFORE_FIRST_ID, Store};
+use outbox_store::{BEFORE_FIRST_ID, Store};
 use serde::{Deserialize, Serialize};
 
 use super::usage;
 use crate::failure::VerbError;
+use crate::filters::{Filters, TimeRange};
 use crate::limits::MAX_DESTINATION_CHARS;
 use crate::moment::Moment;
 use crate::walk::WalkFilter;
@@ -60,42 +61,37 @@ pub struct ReplaySelection {
 
 impl ReplaySelection {
     pub(super) fn check(&self) -> Result<(), VerbError> {
-        let texts =
-            [&self.destination, &self.message_type, &self.message_group, &self.correlation_id];
-        if texts.iter().all(|text| text.is_none()) && self.since.is_none() {
+        let filters = Filters {
+            destination: self.destination.as_deref(),
+            message_type: self.message_type.as_deref(),
+            message_group: self.message_group.as_deref(),
+            correlation_id: self.correlation_id.as_deref(),
+            ..Filters::default()
+        };
+        if filters.is_empty() && self.since.is_none() {
             return usage(
-                "select the messages by destination, type, group, correlation id or a start time",
+                "select the messages by `destination`, `message_type`, `message_group`, `correlation_id` or `since`",
             );
         }
-        if texts[1..].iter().any(|text| text.as_deref() == Some("")) {
-            return usage("the type, group or correlation id is empty");
-        }
+        filters.check()?;
+        TimeRange::enqueued(self.since, self.until).check(None)?;
         if self.other_outboxes && self.archive.is_none() {
             return usage("only a replay from an archive can take other outboxes' messages");
         }
         if self.to.as_deref() == Some(outbox_store::PROBE_DESTINATION) {
             return usage("that destination is only for the probes of outbox verify");
         }
-        for name in [&self.destination, &self.to].into_iter().flatten() {
-            if name.trim().is_empty()
-                || name == ALL_DESTINATIONS
-                || name.chars().count() > MAX_DESTINATION_CHARS
-            {
-                return usage(format!(
-                    "a destination is one name of 1 to {MAX_DESTINATION_CHARS} characters, such as orders"
-                ));
-            }
+        if Filters::destination(self.to.as_deref()).problem().is_some() {
+            return usage(format!(
+                "`to` takes one name of 1 to {MAX_DESTINATION_CHARS} characters, such as orders"
+            ));
         }
         Ok(())
     }
 
     /// The times in milliseconds since 1970, once they are fixed.
     pub fn times_ms(&self) -> (Option<i64>, Option<i64>) {
-        let fixed = |moment| match moment {
-            Some(Moment::At(ms)) => Some(ms),
-            _ => None,
-        };
-        (fixed(self.since), fixed(self.until))
+        (self.since.and_then(Moment::timestamp_ms), self.until.and_then(Moment::timestamp_ms))
     }
 }
 
@@ -117,12 +113,7 @@ impl ReplayPlan {
         let started_ms = store.now_ms().await?;
         let since_ms = selection.since.map(|since| since.in_ms(started_ms));
         let until_ms = selection.until.map_or(started_ms, |until| until.in_ms(started_ms));
-        if since_ms.is_some_and(|since_ms| since_ms > until_ms) {
-            return usage(
-                "the start time is after the end time, or in the future. Times are in UTC, and an age counts back from now: \
-                 for example since 3h until 1h",
-            );
-        }
+        TimeRange::enqueued(selection.since, selection.until).check(Some(started_ms))?;
         selection.since = since_ms.map(Moment::At);
         selection.until = Some(Moment::At(until_ms));
         if selection.archive.is_some() {

@@ -12,7 +12,7 @@ pub(super) const DATABASE_URL: Setting = Setting::text(
 )
 .about("Connection URL. Set either this or host, port, name and user.")
 .default_is("DATABASE_URL, if the four are unset too")
-.example("postgres://outbox_relay:PASSWORD@db.example.com:5432/shop")
+.example("postgres://shop_relay:PASSWORD@db.example.com:5432/shop")
 .secret();
 
 /// Other tools read this variable too, so it is not listed among ours.

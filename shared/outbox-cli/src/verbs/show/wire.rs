@@ -27,7 +27,11 @@ pub(super) async fn fetch(backend: &Backend, show: Show, shown: &Shown) -> Vec<W
 
 pub(super) fn text(wire: &WireMessage, width: usize) -> String {
     let Some(form) = &wire.form else {
-        return hanging("no wire form: ", wire.note.as_deref().unwrap_or_default(), width);
+        return hanging(
+            "can't show what AWS gets: ",
+            wire.note.as_deref().unwrap_or_default(),
+            width,
+        );
     };
     let mut lines = form_lines(form, width);
     if let Some(received_by) = &wire.received_by {

@@ -4,6 +4,7 @@ use outbox_advice::Command;
 
 use super::Operation;
 use crate::failure::VerbError;
+use crate::filters::{Filters, TimeRange};
 use crate::limits::{MAX_DESTINATION_CHARS, MAX_RATE};
 use crate::messages::action::Action;
 
@@ -13,6 +14,7 @@ const MAX_IDS: usize = 10_000;
 impl Operation {
     /// Checks the selection, the reason and each option.
     pub fn check(&self, action: Action) -> Result<(), VerbError> {
+        self.dead_range().check(None)?;
         let problem = self
             .wrong_selection(action)
             .or_else(|| self.wrong_terms(action))
@@ -23,23 +25,22 @@ impl Operation {
 
     fn wrong_selection(&self, action: Action) -> Option<String> {
         let verb = action.name();
-        let named = [
-            ("destination", &self.destination, "orders"),
-            ("code", &self.code, "no_route"),
-            ("message group", &self.message_group, "customer-7"),
-        ];
-        let is_blank = |text: &Option<String>| text.as_ref().is_some_and(|t| t.trim().is_empty());
-        let has_filter = named.iter().any(|(_, given, _)| given.is_some())
-            || self.dead_before.is_some()
-            || self.dead_after.is_some();
+        let filters = Filters {
+            destination: self.destination.as_deref(),
+            message_group: self.message_group.as_deref(),
+            code: self.code.as_deref(),
+            ..Filters::default()
+        };
+        let has_filter =
+            !filters.is_empty() || self.dead_before.is_some() || self.dead_after.is_some();
         if self.ids.as_ref().is_some_and(Vec::is_empty) && !self.all {
             let advice = "name at least one, for example [7], or leave ids out to select by filter";
             return Some(format!("ids is empty: {advice}"));
         }
         if self.ids().is_empty() && !has_filter && !self.all {
             return Some(format!(
-                "nothing is selected to {verb}: give ids, a filter (destination, code, group or \
-                 age) or `all`"
+                "nothing is selected to {verb}: give ids, a filter (`destination`, `code`, \
+                 `message_group`, `dead_before`, `dead_after`) or `all`"
             ));
         }
         if self.all && !self.ids().is_empty() {
@@ -58,25 +59,22 @@ impl Operation {
                 "{n_ids} ids are too many; a {verb} takes {MAX_IDS} at most: select by destination or code instead"
             ));
         }
-        if let Some((part, _, example)) = named.iter().find(|(_, given, _)| is_blank(given)) {
-            return Some(format!(
-                "the {part} is empty; omit it or give a value, for example \"{example}\""
-            ));
-        }
-        match (self.dead_before, self.dead_after) {
-            (Some(before), Some(after)) if after <= before => Some(format!(
-                "no message can be dead for more than {before} and less than {after}: make \
-                 `dead_after` longer than `dead_before`"
-            )),
-            _ => None,
-        }
+        // A plain INSERT can misname a destination as `*`, and such messages must stay movable.
+        let destination = filters
+            .destination
+            .filter(|&name| !self.pending || name != outbox_store::ALL_DESTINATIONS);
+        Filters { destination, ..filters }.problem()
+    }
+
+    pub(super) fn dead_range(&self) -> TimeRange {
+        TimeRange { start: ("dead_after", self.dead_after), end: ("dead_before", self.dead_before) }
     }
 
     fn wrong_terms(&self, action: Action) -> Option<String> {
         let verb = action.name();
         if !self.dry_run && self.reason.trim().is_empty() {
             return Some(format!(
-                "a {verb} needs a reason for the audit log, for example \"queue repaired\""
+                "a {verb} needs a reason for the audit log, for example `reason` \"queue repaired\""
             ));
         }
         let is_redrive = action == Action::Redrive;
@@ -84,7 +82,7 @@ impl Operation {
             Some(_) if !is_redrive => return Some("`rate` only applies to redrive".to_owned()),
             Some(rate) if !(1..=i64::from(MAX_RATE)).contains(&rate) => {
                 return Some(format!(
-                    "the rate {rate} is not allowed; allowed: 1 to {MAX_RATE} messages a second, for example 50"
+                    "the rate {rate} is not allowed; `rate` takes 1 to {MAX_RATE} messages a second, for example 50"
                 ));
             }
             _ => {}
@@ -106,7 +104,7 @@ impl Operation {
         let is_name = (1..=MAX_DESTINATION_CHARS).contains(&to.chars().count()) && to.trim() == to;
         (!is_name || to == outbox_store::ALL_DESTINATIONS).then(|| {
             format!(
-                "the new destination {to:?} is not allowed; allowed: a name of 1 to \
+                "the new destination {to:?} is not allowed; `to` takes a name of 1 to \
                  {MAX_DESTINATION_CHARS} characters, for example \"orders\""
             )
         })
@@ -116,7 +114,7 @@ impl Operation {
         let problem = if !self.pending {
             self.tried.then_some("`tried` only applies together with `pending`")?
         } else if self.ids().is_empty() && self.destination.is_none() {
-            "pending messages must be selected by id or destination"
+            "pending messages must be selected by id or `destination`"
         } else if self.dead_before.is_some() || self.dead_after.is_some() {
             "`dead_before` and `dead_after` can't be combined with `pending`"
         } else if self.rate.is_some() || self.new_dedup_id {
@@ -135,13 +133,13 @@ impl Operation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::age::Age;
+    use crate::moment::Moment;
 
     fn operation() -> Operation {
         Operation { reason: "queue repaired".into(), ..Operation::default() }
     }
 
-    fn age(text: &str) -> Age {
+    fn age(text: &str) -> Moment {
         text.parse().unwrap()
     }
 
@@ -183,7 +181,7 @@ mod tests {
                     dead_after: Some(age("1h")),
                     ..operation()
                 },
-                "than 3h",
+                "after the end time",
             ),
         ] {
             for action in [Action::Redrive, Action::Discard] {
@@ -214,7 +212,7 @@ mod tests {
             (pending(Some("*")), Action::Redrive, "\"*\""),
             (pending(Some("")), Action::Redrive, "\"\""),
             (pending(Some(&"x".repeat(129))), Action::Redrive, "1 to 128"),
-            (of_all, Action::Redrive, "by id or destination"),
+            (of_all, Action::Redrive, "by id or `destination`"),
             (Operation { rate: Some(5), ..moved() }, Action::Redrive, "rate"),
             (by_age, Action::Discard, "dead_after"),
             (Operation { all: true, tried: true, ..operation() }, Action::Discard, "tried"),

@@ -19,7 +19,7 @@ use thiserror::Error as ThisError;
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::operator::messages::dead::{DeadAtRange, Selection, SortKey};
+use crate::operator::messages::dead::{DeadAtRange, DeadTimes, Selection, SortKey};
 use crate::store::Store;
 use crate::time_limits::TimeLimits;
 
@@ -43,6 +43,9 @@ pub struct Reach {
     pub tried: bool,
     /// For a redrive: the destination to move them to.
     pub to: Option<String>,
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub dead_times: DeadTimes,
 }
 
 /// What an operation did.
@@ -176,6 +179,12 @@ impl<'a> Batches<'a> {
                 asked[name] = true.into();
             }
         }
+        let DeadTimes { before_ms, after_ms } = self.reach.dead_times;
+        for (name, ms) in [("dead_before_ms", before_ms), ("dead_after_ms", after_ms)] {
+            if let Some(ms) = ms {
+                asked[name] = ms.into();
+            }
+        }
         if let Some(to) = self.reach.to.as_deref() {
             asked["to"] = to.into();
         }
@@ -271,7 +280,7 @@ impl<'a> Batches<'a> {
     }
 
     fn deaths(&self) -> DeadAtRange {
-        self.selection.deaths(self.progress.began_us)
+        self.selection.deaths(self.progress.began_us).within(self.reach.dead_times)
     }
 }
 

@@ -62,6 +62,24 @@ pub(crate) struct DeadAtRange {
     pub(crate) earliest_us: Option<i64>,
 }
 
+/// Bounds of `dead_at` in milliseconds since 1970. The released [`Selection`] takes only ages.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DeadTimes {
+    pub before_ms: Option<i64>,
+    pub after_ms: Option<i64>,
+}
+
+impl DeadAtRange {
+    pub(crate) fn within(self, times: DeadTimes) -> Self {
+        let in_us = |ms: i64| ms.saturating_mul(1_000);
+        Self {
+            latest_us: self.latest_us.min(times.before_ms.map_or(i64::MAX, in_us)),
+            earliest_us: self.earliest_us.max(times.after_ms.map(in_us)),
+        }
+    }
+}
+
 impl Selection {
     /// Turns the selection's ages into times.
     pub(crate) fn deaths(&self, now_us: i64) -> DeadAtRange {
@@ -89,7 +107,16 @@ impl Store {
     /// Counts the selected dead messages by destination and code. It reads every one of them, so it
     /// is too slow for a relay's run.
     pub async fn dead_summary(&self, selection: &Selection) -> Result<Vec<DeadCount>, Error> {
-        let deaths = selection.deaths(self.now_us().await?);
+        self.dead_summary_within(selection, DeadTimes::default()).await
+    }
+
+    #[doc(hidden)]
+    pub async fn dead_summary_within(
+        &self,
+        selection: &Selection,
+        times: DeadTimes,
+    ) -> Result<Vec<DeadCount>, Error> {
+        let deaths = selection.deaths(self.now_us().await?).within(times);
         self.count_dead(selection, deaths).await
     }
 

@@ -58,6 +58,7 @@ pub enum State {
     /// Held by a relay.
     Claimed,
     /// Accepted by its target, and marked.
+    #[serde(alias = "sent")]
     Dispatched,
     /// Given up. It stays until an operator redrives or discards it.
     Dead,

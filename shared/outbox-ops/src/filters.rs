@@ -1,0 +1,125 @@
+//! The checks that all verbs' filters share. A filter that no message can match is refused, because
+//! an operator would take "nothing found" for an answer.
+//!
+//! A usage error names an option by its field, in backticks. The CLI shows the flag in its place.
+
+use outbox_store::{ALL_DESTINATIONS, Store};
+
+use crate::failure::VerbError;
+use crate::limits::MAX_DESTINATION_CHARS;
+use crate::moment::{Moment, time};
+
+/// The limits of `outbox.broken_rule`.
+const MAX_TYPE_CHARS: usize = 256;
+const MAX_GROUP_BYTES: usize = 1_024;
+
+/// A script's "now" may be this far ahead of the database's clock.
+const CLOCK_SKEW_MS: i64 = 60_000;
+
+/// The filters that compare text.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Filters<'a> {
+    pub(crate) destination: Option<&'a str>,
+    pub(crate) message_type: Option<&'a str>,
+    pub(crate) message_group: Option<&'a str>,
+    pub(crate) correlation_id: Option<&'a str>,
+    pub(crate) code: Option<&'a str>,
+}
+
+impl<'a> Filters<'a> {
+    /// Only a filter by destination.
+    pub fn destination(destination: Option<&'a str>) -> Self {
+        Self { destination, ..Self::default() }
+    }
+
+    /// Refuses a value that no message has. The error never quotes it, because it may be personal data.
+    pub fn check(self) -> Result<(), VerbError> {
+        self.problem().map_or(Ok(()), |problem| Err(VerbError::Usage(problem)))
+    }
+
+    pub(crate) fn is_empty(self) -> bool {
+        self.given().next().is_none()
+    }
+
+    pub(crate) fn problem(self) -> Option<String> {
+        if self.destination == Some(ALL_DESTINATIONS) {
+            return Some("`destination` takes one name, not a wildcard".to_owned());
+        }
+        self.given().find_map(|(field, text, example)| {
+            let is_too_long = match field {
+                "destination" => text.chars().count() > MAX_DESTINATION_CHARS,
+                "message_type" => text.chars().count() > MAX_TYPE_CHARS,
+                "message_group" => text.len() > MAX_GROUP_BYTES,
+                _ => false,
+            };
+            let fault = if text.trim().is_empty() {
+                "is empty"
+            } else if text.contains('\0') {
+                "contains U+0000"
+            } else {
+                is_too_long.then_some("is longer than any message's")?
+            };
+            let noun = field.replace('_', " ");
+            Some(format!("the {noun} {fault}; give `{field}` a value such as \"{example}\""))
+        })
+    }
+
+    /// Each filter's field, its value and an example.
+    fn given(self) -> impl Iterator<Item = (&'static str, &'a str, &'static str)> {
+        let all = [
+            ("destination", self.destination, "orders"),
+            ("message_type", self.message_type, "order.placed.v1"),
+            ("message_group", self.message_group, "customer-7"),
+            ("correlation_id", self.correlation_id, "order-42"),
+            ("code", self.code, "too_large"),
+        ];
+        all.into_iter().filter_map(|(field, text, example)| Some((field, text?, example)))
+    }
+}
+
+/// A filter by time. Each end has the name of its field.
+#[derive(Clone, Copy)]
+pub(crate) struct TimeRange {
+    pub(crate) start: (&'static str, Option<Moment>),
+    pub(crate) end: (&'static str, Option<Moment>),
+}
+
+impl TimeRange {
+    pub(crate) fn enqueued(since: Option<Moment>, until: Option<Moment>) -> Self {
+        Self { start: ("since", since), end: ("until", until) }
+    }
+
+    /// Refuses an empty range. Without the database's time, only two ages or two timestamps can be compared.
+    pub(crate) fn check(self, now_ms: Option<i64>) -> Result<(), VerbError> {
+        let Self { start: (from, Some(start)), end: (to, end) } = self else { return Ok(()) };
+        let is_reversed = |end: &Moment| match (start, *end) {
+            (Moment::Ago(start), Moment::Ago(end)) => start < end,
+            (Moment::At(start), Moment::At(end)) => start > end,
+            _ => now_ms.is_some_and(|now| start.in_ms(now) > end.in_ms(now)),
+        };
+        let problem = if let Some(end) = end.filter(is_reversed) {
+            format!(
+                "the start time (`{from}` {start}) is after the end time (`{to}` {end}): swap them. \
+                 An age counts back from now"
+            )
+        } else if end == Some(start) && start.is_approximate() {
+            format!("`{from}` and `{to}` are both {start}, so the range is empty: end it later")
+        } else if let Some(now) = now_ms.filter(|&now| start.in_ms(now) > now + CLOCK_SKEW_MS) {
+            format!(
+                "the start time (`{from}` {start}) is in the future: it is now {}. A time without \
+                 an offset is in UTC",
+                time(now)
+            )
+        } else {
+            return Ok(());
+        };
+        Err(VerbError::Usage(problem))
+    }
+
+    /// The whole check. It reads the database's clock only for a timestamp.
+    pub(crate) async fn check_now(self, store: &Store) -> Result<(), VerbError> {
+        let has_timestamp =
+            [self.start.1, self.end.1].iter().any(|it| matches!(it, Some(Moment::At(_))));
+        self.check(if has_timestamp { Some(store.now_ms().await?) } else { None })
+    }
+}

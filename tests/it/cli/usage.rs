@@ -1,0 +1,104 @@
+//! Impossible filters are refused, and a usual guess works or gets a hint.
+
+use outbox_tests::{Database, Ended};
+
+use super::outbox;
+
+async fn run(db: &Database, args: &str) -> Ended {
+    outbox(&db.url(), &args.split(' ').collect::<Vec<_>>()).await
+}
+
+async fn assert_ends(db: &Database, args: &str, code: i32, text: &str) {
+    let ended = run(db, args).await;
+    assert!(ended.code == Some(code) && ended.output.contains(text), "{args}: {}", ended.output);
+}
+
+#[tokio::test]
+async fn every_command_refuses_an_empty_time_range_and_names_the_flag() {
+    let db = Database::fresh().await;
+    for (verb, from, to) in [
+        ("list", "--since", "--until"),
+        ("replay --dry-run", "--since", "--until"),
+        ("redrive --dry-run", "--dead-after", "--dead-before"),
+        ("discard --yes --reason r", "--dead-after", "--dead-before"),
+    ] {
+        for (start, end) in [
+            ("1h", "3h"),
+            ("2020-02-01", "2020-01-01"),
+            ("2020-01-01", "2020-01-01"),
+            ("1h", "2020-01-01"),
+            ("2999-01-01", "2999-02-01"),
+        ] {
+            assert_ends(&db, &format!("{verb} {from} {start} {to} {end}"), 2, from).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn every_command_refuses_an_impossible_destination_and_names_the_flag() {
+    let db = Database::fresh().await;
+    for verb in
+        ["list", "tail", "replay --dry-run", "redrive --dry-run", "erase --group g --dry-run"]
+    {
+        for name in ["", "*", &"x".repeat(129)] {
+            assert_ends(&db, &format!("{verb} --destination={name}"), 2, "--destination").await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn timestamps_select_dead_messages_to_the_microsecond() {
+    let db = Database::fresh().await;
+    db.pending(4).await;
+    db.run(
+        "UPDATE outbox.message SET dead_reason = 'refused', dead_at = timestamptz '2020-01-01 12:00Z'
+             + (ARRAY[-1, 0, 60000000, 60000001])[id] * interval '1 microsecond'",
+    )
+    .await;
+    let discard = "discard --dead-after 2020-01-01T12:00Z --dead-before 2020-01-01T12:01Z";
+    assert_ends(&db, &format!("{discard} --dry-run"), 0, "2 messages").await;
+    assert_ends(&db, &format!("{discard} --yes --reason r"), 0, "2 messages").await;
+    assert_eq!(
+        db.value::<Vec<i64>>("SELECT array_agg(id ORDER BY id) FROM outbox.message").await,
+        [1, 4]
+    );
+    assert!(db.value::<bool>("SELECT selection ? 'dead_after_ms' FROM outbox.audit").await);
+}
+
+#[tokio::test]
+async fn a_usual_guess_works_or_gets_a_hint() {
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now()").await;
+    for (args, code, text) in [
+        ("ls --status sent", 0, "dispatched"),
+        ("retry --all --dry-run", 1, "no dead message"),
+        ("pause --destination orders --reason r", 0, "paused destination orders"),
+        ("resume --destination orders --reason r", 0, "resumed destination orders"),
+        ("pause a --destination b --reason r", 2, "cannot be used with"),
+        ("resend", 2, "'redrive' for dead"),
+        ("list --status failed", 2, "'dead' if the relay gave up"),
+        ("list orders", 2, "--destination"),
+        ("list --group=", 2, "give --group"),
+        ("redrive orders", 2, "use --destination"),
+        ("redrive --since 1h", 2, "use '--dead-after'"),
+        ("status --json", 2, "--output json"),
+    ] {
+        assert_ends(&db, args, code, text).await;
+    }
+    assert!(!run(&db, "completions bash").await.stdout.contains("for-deploy"));
+}
+
+#[tokio::test]
+async fn show_asks_for_the_destinations_only_if_a_filter_could_drop_the_message() {
+    let db = Database::fresh().await;
+    db.insert(2, "CASE i WHEN 1 THEN 'sqs' ELSE 'sns' END", "NULL").await;
+    db.run(
+        "INSERT INTO outbox.destination (name, target, target_seen_at)
+         SELECT destination, format('arn:aws:%s:us-east-1:000000000000:t', destination), now() FROM outbox.message",
+    )
+    .await;
+    for (args, asks) in [("show 1", false), ("show 2", true)] {
+        assert_eq!(run(&db, args).await.stdout.contains("OUTBOX_DESTINATIONS"), asks, "{args}");
+    }
+}
