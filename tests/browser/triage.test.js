@@ -9,7 +9,7 @@ const REASON = `INC-4711 <b>Stripe</b> webhook outage, ask Dana. ${"Do not resum
 
 /** Each cause's destination, and what its row must say. */
 const CAUSES = [
-  [WAREHOUSE, /NonExistentQueue/],
+  [WAREHOUSE, /may be lost.*NonExistentQueue/s],
   ["ordres", /no relay/i],
   ["search", /no relay/i],
   ["orders", /4 groups/],
@@ -44,7 +44,7 @@ async function mess(t) {
     ${enqueued(WAREHOUSE, 60)}
     INSERT INTO outbox.destination (name) VALUES ('${WAREHOUSE}') ON CONFLICT DO NOTHING;
     UPDATE outbox.destination
-    SET breaker_opened_at = now() - interval '6 minutes', probe_at = now() + interval '5 minutes', last_error_code = 'NonExistentQueue'
+    SET breaker_opened_at = now() - interval '6 minutes', probe_at = now() + interval '55 seconds', last_error_code = 'NonExistentQueue'
     WHERE name = '${WAREHOUSE}'`);
   return { shop, destinations, ui: shop.ui() };
 }
@@ -87,6 +87,8 @@ test("every cause is on a laptop's first screen, with an action that helps", asy
   await problemOf(page, "billing").getByRole("button").click();
   await ada.confirms("Resume", "Stripe is back");
   await problemOf(page, WAREHOUSE).getByRole("button").click();
+  assert.match(await page.getByRole("dialog").getByRole("note").innerText(), /are lost.*outbox replay/);
+  await ada.inspects("retry");
   await ada.confirms("Retry", "queue created");
   assert.equal(shop.sql("SELECT count(*) FROM outbox.message WHERE destination = 'invoices'"), "12");
   assert.equal(shop.sql("SELECT count(paused_at) + count(breaker_opened_at) FROM outbox.destination"), "0");

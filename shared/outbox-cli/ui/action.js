@@ -1,7 +1,7 @@
 // The changes to messages and destinations. Each shows a dry run if it has one, and takes a reason.
 
 import { send, session, useKnownDestinations, useLive } from "./api.js";
-import { Dialog, openDialog, rateField, reasonField, UNANSWERED } from "./dialog.js";
+import { Dialog, openDialog, rateField, reasonField, UNANSWERED, Warnings } from "./dialog.js";
 import { html, useLayoutEffect, useRef, useState } from "./libraries.js";
 import { DestinationField, loaded } from "./parts.js";
 import { deadIds } from "./result.js";
@@ -17,16 +17,23 @@ const VERBS = /** @type {const} */ ({
 });
 
 /** Buttons that open the dialog. @param {Button[]} verbs @param {string} what @param {Selected} selected */
-export function buttons(verbs, what, selected, { suffix = "", isLarge = false } = {}) {
+export function buttons(verbs, what, selected, { suffix = "", isLarge = false, destination = selected.destination } = {}) {
   if (session().read_only) return null;
   return verbs.map((verb) => {
-    const open = () => openDialog(html`<${Action} ...${{ verb, what, selected, isLarge }} />`);
+    const open = () => openDialog(html`<${Action} ...${{ verb, what, selected, isLarge, destination }} />`);
     return html`<button class=${verb === "Discard" ? "destructive" : ""} aria-label="${verb} ${what}" onClick=${open}>${verb} ${suffix}</button>`;
   });
 }
 
+/** The buttons that send dead messages again. @param {boolean} canRedrive Whether they may be accepted as they are.
+ * @param {string | null | undefined} code @returns {[verbs: Button[], suffix: string]} */
+export function redriveVerbs(canRedrive, code) {
+  if (canRedrive) return [["Redrive", "Re-route"], ""];
+  return [code === "erased" ? [] : ["Redrive"], "once corrected"];
+}
+
 /** @param {Intent} props */
-function Action({ verb, what, selected, isLarge }) {
+function Action({ verb, what, selected, isLarge, destination }) {
   const { command } = VERBS[verb];
   const [tried, setTried] = useState(false);
   const selection = tried ? { ...selected, tried } : selected;
@@ -71,6 +78,7 @@ function Action({ verb, what, selected, isLarge }) {
       ${selected.pending && html`<label class="check"><input type="checkbox" onChange=${() => setTried(!tried)} />${triedLabel}</label>`}
       ${!isCounted && html`<p>A dry run may take a while. <button type="button" onClick=${() => setCounted(true)}>Count them</button></p>`}
       ${hasDryRun && html`<${DryRun} selection=${selection} onCount=${setMatched} />`}
+      <${Warnings} destination=${destination} />
     <//>`;
 }
 

@@ -81,7 +81,7 @@ function Frame({ route, query, visit }) {
     <main>
       <h1 tabindex="-1">${title}</h1>
       <${route.view} key=${visit} query=${query} status=${status} />
-      <${Dialogs} />
+      <${Dialogs} problems=${status.data?.problems} />
       <${Results} />
     </main>`;
 }

@@ -1,8 +1,8 @@
 // Every change is confirmed in a dialog, which then reports the result.
 
 import { refresh, source, useEvent } from "./api.js";
-import { html, useLayoutEffect, useRef, useState } from "./libraries.js";
-import { field, submitted } from "./parts.js";
+import { createContext, html, useContext, useLayoutEffect, useRef, useState } from "./libraries.js";
+import { field, submitted, useFirst } from "./parts.js";
 import { report } from "./result.js";
 import { sentence } from "./words.js";
 
@@ -14,12 +14,27 @@ export const openDialog = (dialog) => dispatchEvent(new CustomEvent("dialog", { 
 
 const removeDialog = () => dispatchEvent(new CustomEvent("dialog", { detail: null }));
 
-/** Stands outside the pages, so that a refresh can't remove an open dialog. */
-export function Dialogs() {
+const Problems = createContext(/** @type {Problem[]} */ ([]));
+
+/** Stands outside the pages, so that a refresh can't remove an open dialog. @param {{problems?: Problem[]}} props */
+export function Dialogs({ problems = [] }) {
   const [dialog, setDialog] = useState(/** @type {View} */ (null));
   useEvent("dialog", (event) => setDialog(/** @type {CustomEvent<View>} */ (event).detail));
   useEvent("hashchange", () => setDialog(null));
-  return dialog;
+  return html`<${Problems.Provider} value=${problems}>${dialog}<//>`;
+}
+
+/** What `status` advises for this destination, or for all. The change may end a problem, and its advice would vanish unread.
+ * @param {{destination?: string}} props */
+export function Warnings({ destination }) {
+  /** @param {Problem} it */
+  const applies = (it) => (it.destination ? !destination || it.destination === destination : it.severity === "critical");
+  const [shown, more] = useFirst(useContext(Problems).filter(applies), 3);
+  const warnings = shown.map(
+    ({ title, text, next, destination: name }) =>
+      html`<p class="box warn" role="note"><b>${title ?? text}${name && !destination && ` (${name})`}:</b> ${next}</p>`,
+  );
+  return [warnings, more];
 }
 
 /** @param {object} [attributes] */

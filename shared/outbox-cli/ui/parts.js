@@ -14,7 +14,7 @@ export function loaded({ data, error, at }, view) {
  * @returns {[T[], View]} */
 export function useFirst(all, first) {
   const [n, setN] = useState(first);
-  const more = html`<p><button onClick=${() => setN(n + 100)}>Show more (${count(all.length - n)} left)</button></p>`;
+  const more = html`<p><button type="button" onClick=${() => setN(n + 100)}>Show more (${count(all.length - n)} left)</button></p>`;
   return [all.slice(0, n), all.length > n && more];
 }
 

@@ -16,7 +16,7 @@ type Column<T> = [heading: string, cell: (row: T) => View, kind?: "number" | "ac
 /** The label of a button that changes something. */
 type Button = "Redrive" | "Re-route" | "Discard" | "Pause" | "Resume" | "Retry";
 type Selected = { ids?: number[]; destination?: string; code?: string; group?: string; all?: boolean; pending?: boolean };
-type Intent = { verb: Button; what: string; selected: Selected; isLarge: boolean };
+type Intent = { verb: Button; what: string; selected: Selected; isLarge: boolean; destination?: string };
 
 /** A destination without messages has only a name. */
 type Destination = Partial<DestinationRow> & { destination: string };

@@ -1,6 +1,6 @@
 // Dead letters by destination and error. An action takes all that match, not only those on the page.
 
-import { buttons } from "../action.js";
+import { buttons, redriveVerbs } from "../action.js";
 import { useLive } from "../api.js";
 import { html } from "../libraries.js";
 import { badge, destinationLink, empty, field, filters, loaded, useFirst } from "../parts.js";
@@ -34,6 +34,7 @@ export function Dead({ query }) {
 
 /** One cause at one destination. @param {DeadCount} group @param {Meaning} meaning @param {boolean} isPartial */
 export function deadCard({ destination, code, messages, oldest_dead_seconds }, { meaning, advice, can_redrive }, isPartial) {
+  const [verbs, suffix] = redriveVerbs(can_redrive, code);
   // No filter selects "no code", so such a group has no actions of its own.
   return html`
     <article class="box" key=${JSON.stringify([destination, code])}>
@@ -43,7 +44,7 @@ export function deadCard({ destination, code, messages, oldest_dead_seconds }, {
       </div>
       <dl><dt>Meaning</dt><dd>${sentence(meaning)}</dd><dt>What to do</dt><dd>${sentence(advice)}</dd></dl>
       <p class="actions">
-        ${code && can_redrive && actions(["Redrive", "Re-route"], destination, code, isPartial)}
+        ${code && actions(verbs, destination, code, isPartial, suffix)}
         <a href=${link("search", { status: "dead", destination, code })}>List the messages</a>
         ${code && actions(["Discard"], destination, code, isPartial)}
       </p>

@@ -1,6 +1,6 @@
 // One message: what it waits for, its story, its copies, and its payload on request.
 
-import { buttons } from "../action.js";
+import { buttons, redriveVerbs } from "../action.js";
 import { useLive } from "../api.js";
 import { html } from "../libraries.js";
 import { badge, destinationLink, empty, facts, loaded } from "../parts.js";
@@ -26,7 +26,7 @@ export function MessagePage({ query }) {
 function summary(message) {
   const { id, message_type, destination, message_group, status, waits_for, holds_group, ahead_id } = message;
   // An older admin function doesn't say.
-  const canRedrive = message.can_redrive ?? true;
+  const [verbs, suffix] = redriveVerbs(message.can_redrive ?? true, message.last_error?.code);
   const error = message.last_error;
   const what = `message #${id}`;
   const isDead = status === "dead";
@@ -41,12 +41,12 @@ function summary(message) {
         "What to do": status !== "dispatched" && error && sentence(error.advice),
       })}
       <p class="actions">
-        ${isDead && buttons(canRedrive ? ["Redrive", "Re-route"] : [], what, selected)}
-        ${status === "pending" && buttons(["Re-route"], what, selected)}
+        ${isDead && buttons(verbs, what, selected, { destination, suffix })}
+        ${status === "pending" && buttons(["Re-route"], what, selected, { destination })}
         ${holds_group && buttons(["Resume"], `group ${message_group}`, { destination, group: message_group ?? "" }, { suffix: "group" })}
         ${isDead && html`<a href=${link("dead", { destination, code: error?.code })}>All with this error</a>`}
         ${ahead_id && html`<a href=${link("message", { id: ahead_id })}>The message ahead of it</a>`}
-        ${(isDead || status === "pending") && buttons(["Discard"], what, selected)}
+        ${(isDead || status === "pending") && buttons(["Discard"], what, selected, { destination })}
       </p>
     </section>`;
 }

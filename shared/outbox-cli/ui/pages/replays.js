@@ -106,6 +106,7 @@ function Start({ request }) {
       }
       ${reasonField()}
       ${rateField("Messages a second", rate)}
+      <${Warnings} destination=${request.to ?? request.destination} />
     <//>`;
 }
 

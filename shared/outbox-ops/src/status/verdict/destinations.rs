@@ -124,6 +124,7 @@ fn breaker_open(name: &str, code: Option<&str>, details: &str, facts: &Facts) ->
     Problem::new(severity, Code::BreakerOpen, title, text)
         .about(name)
         .showing(symptoms)
+        .showing(code.and_then(failures::possible_loss))
         .advise(format!("{fix}. {retry}"))
 }
 

@@ -38,11 +38,18 @@ pub(super) fn title(code: &str) -> Option<&'static str> {
     }
 }
 
+/// A symptom of a missing target. The problem ends once the target is back, but the loss remains.
+pub(super) fn possible_loss(code: &str) -> Option<String> {
+    let is_missing = is_like(code, "ResourceNotFound") || code == "S3.NoSuchBucket";
+    is_missing.then(|| "unread messages may be lost".to_owned())
+}
+
 /// Adds a problem for each lasting failure whose cause is not among the problems yet.
 pub(super) fn add_lasting(problems: &mut Vec<Problem>, facts: &Facts) {
     for (of, code, id) in unexplained(facts).filter(|(_, code, _)| is_lasting(code)) {
         let problem = failing(&of.backlog.destination, id, Some(code), "", facts)
-            .showing(Waiting::at(of).symptoms());
+            .showing(Waiting::at(of).symptoms())
+            .showing(possible_loss(code));
         let is_same =
             |it: &Problem| it.destination == problem.destination && it.cause() == problem.cause();
         if !problems.iter().any(is_same) {

@@ -140,7 +140,8 @@ fn retrying(wait: &Wait, waiting: &Waiting<'_>, facts: &Facts) -> Problem {
     let details = format!("{}; next try {}", group.unwrap_or_default(), when(wait.next_seconds));
     let problem =
         failures::failing(&wait.destination, wait.id, wait.error_code.as_deref(), &details, facts);
-    pointing_at(wait, problem.showing(waiting.symptoms()))
+    let loss = wait.error_code.as_deref().and_then(failures::possible_loss);
+    pointing_at(wait, problem.showing(waiting.symptoms()).showing(loss))
 }
 
 fn due_too_long(
