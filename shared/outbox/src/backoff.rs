@@ -62,9 +62,9 @@ mod tests {
     }
 
     proptest! {
-        /// By an arithmetic that can't overflow here.
+        /// The expected value uses floats, which can't overflow as integers would.
         #[test]
-        fn a_delay_is_the_jitters_share_of_the_doubled_base_or_of_the_cap_and_never_less_than_a_tenth(
+        fn a_delay_is_the_capped_exponential_step_times_a_jitter_of_at_least_a_tenth(
             attempt in prop_oneof![0_u32..45, Just(u32::MAX)],
             jitter in -1.0_f64..=2.0,
             base_ms in 1_u32..60_000,
@@ -80,7 +80,6 @@ mod tests {
             prop_assert_eq!(backoff.outage_delay(jitter), backoff.delay(5, jitter));
         }
 
-        /// Cases P28 and R09.
         #[test]
         fn a_delay_is_positive_and_never_over_the_cap(
             attempt in prop_oneof![0_u32..70, Just(1_100), Just(u32::MAX)],

@@ -102,7 +102,7 @@ mod tests {
     const OUTBOX: Uuid = Uuid::from_u128(1);
 
     #[test]
-    fn a_name_says_whose_body_it_is() {
+    fn a_bodys_name_identifies_its_message_and_outbox() {
         for id in [7, -7] {
             let message = Message { id, message_group: Some("ada".into()), ..message(7) };
             let read =
@@ -118,7 +118,7 @@ mod tests {
         }
     }
 
-    /// An erasure would miss the bodies that are stored already.
+    /// If they changed, an erasure would miss the bodies that are already stored.
     #[test]
     fn the_tags_never_change() {
         assert_eq!(format!("{:016x}", tag(outbox_tag(OUTBOX), b"ada")), "86408f3bedebddf9");

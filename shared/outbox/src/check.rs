@@ -192,7 +192,6 @@ mod tests {
     const QUEUE: &str = "arn:aws:sqs:eu-west-1:1:q";
     const FIFO: &str = "arn:aws:sqs:eu-west-1:1:q.fifo";
 
-    /// Case A10: empty text can't be sent; the JSON texts of nothing can.
     #[test]
     fn an_empty_payload_is_a_defect_and_json_null_is_not() {
         assert_eq!(defect_of(QUEUE, |m| m.payload = String::new()), Some("empty_payload"));
@@ -200,9 +199,8 @@ mod tests {
         assert_eq!(defect_of(QUEUE, |m| m.payload = "\"\"".into()), None);
     }
 
-    /// Case A11: code point and place are named.
     #[test]
-    fn a_character_outside_xml_is_a_defect_that_names_code_point_and_place() {
+    fn a_character_invalid_in_xml_is_a_defect_that_names_its_code_point_and_offset() {
         for payload in ["a\u{1}", "a\u{B}", "a\u{FFFE}", "a\u{FFFF}", "a\u{0}"] {
             assert_eq!(defect_of(QUEUE, |m| m.payload = payload.into()), Some("invalid_character"));
         }
@@ -213,7 +211,7 @@ mod tests {
         assert!(defect.to_string().contains("U+000B at byte 2"), "{defect}");
     }
 
-    /// Case A05: the attributes tip a message over the limit; bytes and limit are named.
+    /// The payload alone would fit.
     #[test]
     fn attributes_count_against_the_limit() {
         let mut destination = destination(QUEUE);
@@ -226,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_of_just_the_most_bytes_is_none_too_large() {
+    fn a_message_at_the_size_limit_is_accepted() {
         let mut destination = destination(QUEUE);
         let small = Entry::prepare(message(1), &destination).unwrap().bytes;
         destination.max_bytes = small;
@@ -239,7 +237,6 @@ mod tests {
         );
     }
 
-    /// Case A16.
     #[test]
     fn more_than_eight_headers_are_a_defect() {
         let headers = |n: usize| {
@@ -251,7 +248,6 @@ mod tests {
         assert_eq!(defect_of(QUEUE, |m| m.headers = headers(11)), Some("too_many_attributes"));
     }
 
-    /// Cases A19 and A20.
     #[test]
     fn illegal_header_names_and_values_are_defects() {
         let longest = "n".repeat(256);
@@ -284,9 +280,9 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_a_header_is_named_and_a_long_one_by_its_beginning() {
+    fn the_error_shows_an_invalid_header_name_and_truncates_a_long_one() {
         let long = format!("{} {}", "b".repeat(63), "e".repeat(190));
-        for (name, said) in
+        for (name, expected) in
             [("x:trace/id", "\"x:trace/id\"".to_owned()), (&long, format!("{:?}", &long[..64]))]
         {
             let attribute = Attribute {
@@ -295,20 +291,24 @@ mod tests {
                 value: "x".into(),
             };
             let error = attributes(&[attribute]).unwrap_err().to_string();
-            assert!(error.starts_with(&format!("header name {said} has a character")), "{error}");
+            assert!(
+                error.starts_with(&format!("header name {expected} has a character")),
+                "{error}"
+            );
         }
     }
 
     #[test]
-    fn a_header_with_a_wrong_value_and_a_name_of_any_length_makes_no_long_defect() {
+    fn the_error_for_an_invalid_header_value_stays_short_if_the_name_is_huge() {
         let headers = format!("{{\"{}\": null}}", "n".repeat(100_000));
         let text = super::headers(&headers).unwrap_err().to_string();
         assert!(text.starts_with("header \"nnn") && text.len() < 200, "{} bytes", text.len());
     }
 
-    /// Case A23: what is in range is a `Number` as it is written, and what is not is never sent as something else.
+    /// A number in range is sent as a `Number` with its digits unchanged. Any other never falls
+    /// back to a `String`.
     #[test]
-    fn a_number_that_sqs_does_not_carry_is_a_defect() {
+    fn a_number_outside_the_range_of_sqs_is_a_defect() {
         let header = |number: &str| headers(&format!("{{\"amount\": {number}}}"));
         let nines = "9".repeat(38);
         let tiny = format!("0.{}1", "0".repeat(127));
@@ -353,9 +353,9 @@ mod tests {
         }
     }
 
-    /// Case A29: what can't be a `MessageGroupId` is a defect, and only where it would be sent.
+    /// A plain standard queue is sent no `MessageGroupId`.
     #[test]
-    fn a_group_that_fifo_does_not_take_is_a_defect_there_only() {
+    fn an_invalid_group_id_is_a_defect_for_a_fifo_queue_but_not_a_standard_one() {
         let long = "g".repeat(129);
         for group in ["a b", "tab\t", "🦀", &long, ""] {
             assert_eq!(
@@ -369,15 +369,15 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_group_is_named_and_the_group_is_not_shown() {
+    fn the_error_for_an_invalid_group_gives_the_cause_without_showing_the_group() {
         let long = "g".repeat(129);
-        for (wrong, said) in [
+        for (wrong, expected) in [
             ("tenant a", "has the character U+0020 at byte 6"),
             ("zürich", "has the character U+00FC at byte 1"),
             (long.as_str(), "has 129 characters"),
         ] {
             let error = group(Some(wrong), &destination(FIFO)).unwrap_err().to_string();
-            assert!(error.contains(said) && !error.contains(wrong), "{error}");
+            assert!(error.contains(expected) && !error.contains(wrong), "{error}");
         }
     }
 }

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_ambiguous_duration_gets_both_readings() {
+    fn the_error_for_an_ambiguous_duration_gives_both_meanings() {
         for (text, readings) in [
             ("30M", ["30 minutes", "30 months"]),
             (" 30 M ", ["30 minutes", "30 months"]),
@@ -42,8 +42,8 @@ mod tests {
             ("1y6m", ["6 minutes", "6 months"]),
             ("1 30m", ["130m", "1 of another unit plus 30m"]),
         ] {
-            let said = ambiguous_duration(text).unwrap();
-            assert!(readings.iter().all(|reading| said.contains(reading)), "{text}: {said}");
+            let error = ambiguous_duration(text).unwrap();
+            assert!(readings.iter().all(|reading| error.contains(reading)), "{text}: {error}");
         }
     }
 

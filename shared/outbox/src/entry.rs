@@ -379,7 +379,7 @@ mod tests {
         assert_eq!((amount.data_type, amount.value.as_str()), (AttributeType::Number, "1.10"));
     }
 
-    /// Cases A25 and A26: the deduplication id is the message id, whatever the attempt.
+    /// The deduplication id is the message id, so it is the same on every attempt.
     #[test]
     fn a_fifo_entry_carries_group_and_deduplication_id() {
         let mut message = message(7);
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_names_its_source_whatever_its_headers_say() {
+    fn a_header_cannot_override_the_source_attribute() {
         let from_acme = |headers: String| {
             let context = EntryContext { source: Some("acme"), ..EntryContext::default() };
             Entry::prepare_in(context, Message { headers, ..message(7) }, &queue("q.fifo"))
@@ -410,7 +410,6 @@ mod tests {
         assert_eq!(from_acme(headers(8)).unwrap_err().defect.code(), "too_many_attributes");
     }
 
-    /// Case A24: the documented default for a message without a group is a group of its own.
     #[test]
     fn an_ungrouped_message_to_a_fifo_target_is_a_group_of_its_own() {
         let entry = Entry::prepare(message(7), &queue("q.fifo")).unwrap();
@@ -436,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_is_told_a_well_formed_trace_in_a_system_attribute_that_costs_no_bytes() {
+    fn a_queue_gets_a_valid_trace_as_a_system_attribute_that_counts_no_bytes() {
         let entry = Entry::prepare(traced(TRACEPARENT), &queue("q")).unwrap();
         let header = "Root=1-4bf92f35-77b34da6a3ce929d0e0e4736;Parent=00f067aa0ba902b7;Sampled=1";
         assert_eq!(entry.trace_header.as_deref(), Some(header));
@@ -454,9 +453,9 @@ mod tests {
         assert_eq!(entry.trace_header, None);
     }
 
-    /// A trace is never worth a message.
+    /// A bad trace context must never stop a message.
     #[test]
-    fn a_traceparent_that_is_not_well_formed_is_sent_as_it_is_and_nothing_else() {
+    fn a_malformed_traceparent_is_sent_unchanged_without_a_trace_header() {
         for traceparent in ["", "00-xyz", "00-00000000000000000000000000000000-00f067aa0ba902b7-01"]
         {
             let entry = Entry::prepare(traced(traceparent), &queue("q")).unwrap();
@@ -467,9 +466,8 @@ mod tests {
         }
     }
 
-    /// Case A16.
     #[test]
-    fn the_relays_own_attributes_give_way_to_headers_the_least_needed_first() {
+    fn the_relay_drops_its_least_needed_attributes_to_make_room_for_headers() {
         let own = |n_headers, content_type: &str, traceparent: Option<&str>| {
             let headers: Vec<_> = (0..n_headers).map(|n| format!(r#""h{n}": "x""#)).collect();
             let message = Message {
@@ -482,7 +480,7 @@ mod tests {
             let entry = Entry::prepare(message, &queue("q")).unwrap();
             let bytes: usize = entry.attributes.iter().map(Attribute::bytes).sum();
             assert_eq!(entry.bytes, entry.body().len() + bytes);
-            // The quota of ten attributes is for those of the message: a queue is told the trace all the same.
+            // The trace header is a system attribute, so the limit of ten doesn't apply to it.
             assert_eq!(entry.trace_header.is_some(), traceparent.is_some());
             let names = entry.attributes.iter().map(|it| it.name.as_str());
             names.take_while(|name| *name != "h0").collect::<Vec<_>>().join(" ")
@@ -543,9 +541,9 @@ mod tests {
         assert_eq!(sent(&message, &Destination { max_bytes: max_bytes - 1, ..queue("q") }), "");
     }
 
-    /// A header that has the name of an attribute which is not sent by the relay is the producer's.
+    /// That includes a header named like one of the relay's optional attributes.
     #[test]
-    fn a_header_never_gives_way() {
+    fn a_header_is_never_dropped() {
         let headers: Vec<_> = (0..7).map(|n| format!(r#""h{n}": "x""#)).collect();
         let headers = format!(r#"{{"traceparent": "mine", {}}}"#, headers.join(","));
         let entry = Entry::prepare(Message { headers, ..message(7) }, &queue("q")).unwrap();

@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_comment_a_comma_too_many_and_other_quotes_are_named() {
+    fn the_error_names_a_comment_a_trailing_comma_or_wrong_quotes() {
         for (text, cause) in [
             ("{\"a\": 1, // one\n\"b\": 2}", "JSON has no comments at line 1 column 10"),
             ("{\n# one\n\"a\": 1}", "JSON has no comments at line 2 column 1"),

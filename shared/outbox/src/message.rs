@@ -70,7 +70,7 @@ impl NewMessage {
         self
     }
 
-    /// Gives the message an identity of the caller's, which makes enqueueing it repeatable.
+    /// Sets the message id, which makes enqueueing idempotent.
     #[must_use]
     pub fn with_message_id(mut self, message_id: Uuid) -> Self {
         self.message_id = Some(message_id);
@@ -187,7 +187,7 @@ impl ClaimToken {
 pub(crate) mod tests {
     use super::*;
 
-    /// A plain message, the arrangement of most tests here.
+    /// The default message for this crate's tests.
     pub(crate) fn message(id: i64) -> Message {
         Message {
             id,
@@ -210,7 +210,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_message_keeps_what_it_is_given_and_a_token_the_number_it_is_made_of() {
+    fn a_new_message_and_a_claim_token_keep_the_values_they_are_built_from() {
         let id = Uuid::from_u128(42);
         let message = NewMessage::new("d", "t", "p").in_group("g").with_message_id(id);
         let group = Some("g".to_owned());

@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_messages_own_failures_count_and_kill_it_at_the_cap() {
+    fn a_messages_own_failures_use_up_attempts_until_it_is_dead() {
         for class in [FailureClass::Transient, FailureClass::Unknown] {
             let mark = failed(class, Scope::Entry, 9);
             assert!(matches!(mark, Mark::Retry { gives_attempt_back: false, .. }), "{mark:?}");
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_is_held_by_its_dead_message_exactly_where_the_destination_says_so() {
+    fn a_dead_message_holds_its_group_only_if_on_dead_is_hold() {
         let holds = |mark| match mark {
             Mark::Dead { holds_group, .. } => holds_group,
             other => panic!("{other:?}"),
@@ -284,9 +284,9 @@ mod tests {
         }
     }
 
-    /// The words are those that the table's rows, its views and operators' filters have.
+    /// These strings are stored in the table, and views and operators filter by them.
     #[test]
-    fn a_defect_is_told_from_a_message_that_ended_its_relays() {
+    fn a_defect_and_a_poison_message_have_different_dead_reasons() {
         let reason = |defect| match Mark::of_defect(&defect, OnDead::Continue) {
             Mark::Dead { reason, code, detail, .. } => {
                 assert_eq!((code.as_str(), detail), (defect.code(), defect.to_string()));
@@ -302,9 +302,8 @@ mod tests {
         assert_eq!(DeadReason::Refused.as_str(), "refused");
     }
 
-    /// Case R07 in small: no number of failed requests, outages or throttles kills a message.
     #[test]
-    fn failures_that_are_not_the_messages_own_never_kill_it() {
+    fn outages_throttling_and_failed_requests_never_make_a_message_dead() {
         use FailureClass::{DestinationFault, Throttled, Transient, Unknown};
         for (class, scope) in [
             (Throttled, Scope::Entry),
@@ -320,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_relay_at_fault_could_not_send_is_free_for_others_at_once() {
+    fn a_message_is_released_without_backoff_if_the_relay_is_at_fault() {
         for scope in [Scope::Entry, Scope::Request] {
             let class = FailureClass::DestinationFault;
             let code = "ExpiredToken".into();
@@ -333,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn several_entries_that_fail_together_blame_the_request_and_one_alone_is_its_own_fault() {
+    fn the_request_is_blamed_only_if_it_has_several_entries_and_all_fail_transiently() {
         let failed = |class| {
             let code = String::new();
             let detail = String::new();

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_refused_with_what_is_wrong_and_an_example() {
+    fn an_invalid_location_is_refused_with_the_cause_and_an_example() {
         for (given, problem) in [
             ("s3://", "invalid bucket name"),
             ("s3://My-Archive/outbox", "invalid bucket name"),

@@ -220,9 +220,9 @@ mod tests {
         }
     }
 
-    /// Case B18: the region comes from the URL or ARN, not from where the function runs.
+    /// A target may be in another region than the function.
     #[test]
-    fn the_region_is_read_off_the_target() {
+    fn the_region_is_parsed_from_the_url_or_arn() {
         let region_of = |target| Target::parse(target).unwrap().region().map(str::to_owned);
         for target in [
             "https://sqs.eu-west-1.amazonaws.com/1/q",
@@ -247,14 +247,14 @@ mod tests {
     }
 
     #[test]
-    fn the_ending_fifo_makes_a_target_fifo() {
+    fn the_suffix_fifo_makes_a_target_fifo() {
         assert!(Target::parse("https://sqs.eu-west-1.amazonaws.com/1/q.fifo").unwrap().is_fifo());
         assert!(Target::parse("arn:aws:sns:eu-west-1:1:t.fifo").unwrap().is_fifo());
         assert!(!Target::parse("arn:aws:sns:eu-west-1:1:fifo").unwrap().is_fifo());
     }
 
     #[test]
-    fn what_is_no_target_is_refused_with_value_allowed_forms_and_example() {
+    fn an_invalid_target_is_refused_with_an_example_and_without_secrets() {
         for given in [
             "https://sqs.eu-west-1.amazonaws.com/orders",
             "https://user:secret@host/1/q",

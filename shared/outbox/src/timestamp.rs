@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_written_in_utc_with_microseconds() {
+    fn a_timestamp_is_formatted_in_utc_with_microseconds() {
         let written = |micros| Timestamp::from_unix_micros(micros).rfc3339();
         assert_eq!(written(0).as_deref(), Some("1970-01-01T00:00:00.000000Z"));
         assert_eq!(written(1_798_135_200_123_456).as_deref(), Some("2026-12-24T18:00:00.123456Z"));
@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_that_rfc_3339_can_not_write_is_left_out() {
+    fn a_timestamp_before_1970_or_after_9999_is_not_formatted() {
         for micros in [-1, i64::MIN, i64::MAX, 253_402_300_800_000_000] {
             assert_eq!(Timestamp::from_unix_micros(micros).rfc3339(), None, "{micros}");
         }

@@ -58,7 +58,7 @@ mod tests {
     const SPAN: &str = "00f067aa0ba902b7";
 
     #[test]
-    fn a_well_formed_context_is_told_in_the_words_of_x_ray() {
+    fn a_valid_traceparent_is_converted_to_an_x_ray_header() {
         for (flags, sampled) in [("01", 1), ("00", 0), ("03", 1), ("fe", 0)] {
             let traceparent = format!("00-{TRACE}-{SPAN}-{flags}");
             let header = TraceContext::parse(&traceparent).map(|context| context.x_ray_header());
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_version_may_have_more_behind_it_and_version_00_may_not() {
+    fn only_versions_after_00_may_have_extra_fields() {
         let is_read = |text: String| TraceContext::parse(&text).is_some();
         assert!(is_read(format!("01-{TRACE}-{SPAN}-01")));
         assert!(is_read(format!("01-{TRACE}-{SPAN}-01-what-is-to-come")));
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_well_formed_is_no_context() {
+    fn a_malformed_traceparent_is_rejected() {
         let zeros = "0".repeat(32);
         for traceparent in [
             String::new(),

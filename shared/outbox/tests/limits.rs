@@ -1,7 +1,9 @@
-//! What passes is within the limits of SQS and SNS, and what is refused is not, by a second reading of their pages.
+//! A property test that compares `Entry::prepare` with an oracle: a second implementation of the
+//! documented limits of SQS and SNS.
 //!
-//! The oracle shares no code with `check.rs` and goes another way: it lists every fault of a message, where the code stops at the
-//! first. So a message is an entry exactly if the oracle finds none, and a defect is one of those that it finds.
+//! The oracle shares no code with `check.rs`. It lists every fault of a message, while `check.rs`
+//! stops at the first. A message must be accepted if the list is empty, and otherwise be rejected
+//! for a listed fault.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
@@ -20,7 +22,7 @@ const TARGETS: [&str; 4] = [
     "arn:aws:sns:eu-west-1:1:t.fifo",
 ];
 
-/// Texts on both sides of the rules for characters.
+/// Strings with valid and invalid characters.
 fn text() -> impl Strategy<Value = String> {
     let pieces = vec![
         "",
@@ -70,7 +72,7 @@ fn name() -> impl Strategy<Value = String> {
     ]
 }
 
-/// As it is written: digits, a point and an exponent around the ends of the range.
+/// Numbers as text, many of them near the limits of precision and range.
 fn number() -> impl Strategy<Value = String> {
     let digits = prop_oneof![Just(1_usize), 1_usize..8, 36_usize..41];
     let exponent = prop_oneof![-4_i32..4, 80_i32..130, -170_i32..-80];
@@ -86,7 +88,7 @@ fn number() -> impl Strategy<Value = String> {
     )
 }
 
-/// As it is written, so that a number keeps its digits.
+/// Raw JSON, so that a number keeps its digits.
 fn header_value() -> impl Strategy<Value = Box<RawValue>> {
     let written = prop_oneof![
         4 => text().prop_map(|text| serde_json::to_string(&text).unwrap()),
@@ -149,7 +151,7 @@ fn destination() -> impl Strategy<Value = Destination> {
     )
 }
 
-/// Whether XML 1.0 has all of the text's characters: by the ranges of its production `Char`.
+/// Whether all characters match the production `Char` of XML 1.0.
 fn is_xml(text: &str) -> bool {
     text.chars().all(|c| {
         let code = u32::from(c);
@@ -160,8 +162,9 @@ fn is_xml(text: &str) -> bool {
     })
 }
 
-/// Why a name is none, by the pages' words: every character of a list, no reserved prefix, and names between single periods.
-fn is_name(name: &str) -> bool {
+/// Whether it is a valid attribute name: only allowed characters, no reserved prefix, and no
+/// leading, trailing or repeated period.
+fn is_valid_name(name: &str) -> bool {
     const ALLOWED: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-.";
     let lower = name.to_lowercase();
     name.chars().all(|c| ALLOWED.contains(c))
@@ -171,8 +174,8 @@ fn is_name(name: &str) -> bool {
         && name.split('.').all(|part| !part.is_empty())
 }
 
-/// Whether SQS carries the number: written out in full, without an exponent.
-fn is_number(number: &str) -> bool {
+/// Whether the number is within the precision and range of SQS.
+fn is_valid_number(number: &str) -> bool {
     let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
     let mantissa = mantissa.trim_start_matches(['-', '+']);
     let point = mantissa.find('.').unwrap_or(mantissa.len());
@@ -188,14 +191,15 @@ fn is_number(number: &str) -> bool {
     let (Some((first, highest)), Some((_, lowest))) = (powers.first(), powers.last()) else {
         return true;
     };
-    let is_the_most = *highest == 126 && powers.len() == 1 && *first == '1';
-    highest - lowest < 38 && *highest >= -128 && (*highest < 126 || is_the_most)
+    let is_maximum = *highest == 126 && powers.len() == 1 && *first == '1';
+    highest - lowest < 38 && *highest >= -128 && (*highest < 126 || is_maximum)
 }
 
-/// Every code that a page of limits has for the message.
+/// The oracle: the defect code of every limit that the message breaks.
 fn faults(message: &Message, destination: &Destination) -> BTreeSet<&'static str> {
     let mut faults = BTreeSet::new();
-    let mut fault_if = |is_one: bool, code: &'static str| _ = is_one.then(|| faults.insert(code));
+    let mut fault_if =
+        |is_fault: bool, code: &'static str| _ = is_fault.then(|| faults.insert(code));
     fault_if(message.payload.is_empty(), "empty_payload");
     fault_if(!is_xml(&message.payload), "invalid_character");
 
@@ -224,12 +228,12 @@ fn faults(message: &Message, destination: &Destination) -> BTreeSet<&'static str
     match serde_json::from_str::<BTreeMap<String, Box<RawValue>>>(&message.headers) {
         Ok(headers) => {
             for (name, value) in headers {
-                fault_if(!is_name(&name) || own.contains(&name), "invalid_attribute_name");
+                fault_if(!is_valid_name(&name) || own.contains(&name), "invalid_attribute_name");
                 let value = match value.get() {
                     text if text.starts_with('"') => serde_json::from_str(text).unwrap(),
                     "null" | "true" | "[]" | "{}" => String::new(),
                     number => {
-                        fault_if(!is_number(number), "invalid_attribute_value");
+                        fault_if(!is_valid_number(number), "invalid_attribute_value");
                         number.to_owned()
                     }
                 };
@@ -240,7 +244,7 @@ fn faults(message: &Message, destination: &Destination) -> BTreeSet<&'static str
         Err(_) => fault_if(true, "invalid_headers"),
     }
     fault_if(attributes.iter().any(|(_, value)| !is_xml(value)), "invalid_character");
-    // What a message can do without, and what it can do without first.
+    // The optional attributes, in the order in which they are dropped.
     for (name, only) in [
         ("content_type", Some("application/json")),
         ("traceparent", None),
@@ -259,13 +263,15 @@ fn faults(message: &Message, destination: &Destination) -> BTreeSet<&'static str
     faults
 }
 
-/// What the wire carries of an entry, counted again from what is on it.
-fn is_within_the_limits(entry: &Entry, destination: &Destination) {
+/// Recounts the entry's bytes, and checks it against every limit.
+fn assert_within_limits(entry: &Entry, destination: &Destination) {
     let counted = entry.attributes.iter().map(|attribute| {
         assert!(
-            is_name(&attribute.name) && !attribute.value.is_empty() && is_xml(&attribute.value)
+            is_valid_name(&attribute.name)
+                && !attribute.value.is_empty()
+                && is_xml(&attribute.value)
         );
-        assert!(attribute.data_type == AttributeType::String || is_number(&attribute.value));
+        assert!(attribute.data_type == AttributeType::String || is_valid_number(&attribute.value));
         attribute.name.len() + attribute.data_type.as_str().len() + attribute.value.len()
     });
     assert_eq!(entry.bytes, entry.message.payload.len() + counted.sum::<usize>());
@@ -284,7 +290,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn a_message_is_an_entry_exactly_if_a_second_reading_of_the_limits_finds_no_fault(
+    fn a_message_is_accepted_exactly_if_the_oracle_finds_no_fault(
         message in message(),
         destination in destination(),
     ) {
@@ -292,14 +298,14 @@ proptest! {
         match Entry::prepare(message.clone(), &destination) {
             Ok(entry) => {
                 prop_assert!(faults.is_empty(), "{faults:?} of {message:?}");
-                prop_assert_eq!(&entry.message, &message, "it leaves as it was enqueued");
-                is_within_the_limits(&entry, &destination);
+                prop_assert_eq!(&entry.message, &message, "the message is sent unchanged");
+                assert_within_limits(&entry, &destination);
             }
             Err(rejected) => {
                 let (code, text) = (rejected.defect.code(), rejected.defect.to_string());
                 prop_assert!(text.len() < 1_000 && text.lines().count() == 1, "{text}");
                 prop_assert!(faults.contains(code), "{code} is not among {faults:?} of {message:?}");
-                prop_assert_eq!(rejected.message, message, "it is given back as it was");
+                prop_assert_eq!(rejected.message, message, "the message is returned unchanged");
             }
         }
     }

@@ -17,7 +17,7 @@ fn with_headers(n: usize) -> Message {
 }
 
 #[test]
-fn a_pointer_and_its_attribute_are_those_of_the_extended_clients() {
+fn a_pointer_and_its_attribute_have_the_format_of_the_aws_extended_clients() {
     let entry = Entry::prepare(message(7), &destination(0)).unwrap();
     assert_eq!(
         entry.body(),
@@ -34,7 +34,7 @@ fn a_pointer_and_its_attribute_are_those_of_the_extended_clients() {
 }
 
 #[test]
-fn what_is_above_the_limit_by_one_byte_goes_to_s3_and_what_is_at_it_does_not() {
+fn a_message_goes_to_s3_only_above_the_threshold() {
     let whole = Entry::prepare(message(7), &destination(usize::MAX)).unwrap();
     assert!(whole.to_store.is_none());
     assert_eq!(whole.body(), r#"{"id":42}"#);
@@ -44,9 +44,8 @@ fn what_is_above_the_limit_by_one_byte_goes_to_s3_and_what_is_at_it_does_not() {
     assert!(above.to_store.is_some());
 }
 
-/// What is sent is what counts against the destination's own limit; the pointer is small.
 #[test]
-fn a_body_of_megabytes_counts_as_its_pointer() {
+fn only_the_pointer_of_a_large_body_counts_against_the_size_limit() {
     let large = Message { payload: "x".repeat(3 << 20), ..message(7) };
     let entry = Entry::prepare(large, &destination(1_048_576)).unwrap();
     let attributes: usize =
@@ -58,7 +57,7 @@ fn a_body_of_megabytes_counts_as_its_pointer() {
 }
 
 #[test]
-fn an_event_goes_to_s3_as_it_would_have_been_sent() {
+fn a_cloud_event_is_stored_in_s3_with_its_envelope() {
     let source = Source::of_destination("orders");
     let whole = Destination {
         envelope: Envelope::CloudEvents { source },
@@ -74,9 +73,9 @@ fn an_event_goes_to_s3_as_it_would_have_been_sent() {
     assert_eq!(checked.attributes.last().unwrap().value, event.body().len().to_string());
 }
 
-/// Two attributes are always the relay's own, and one tells the size.
+/// Of the ten attributes, the relay always needs two, and a pointer needs one for the size.
 #[test]
-fn a_message_in_s3_has_room_for_one_attribute_less_and_goes_whole_where_it_may() {
+fn a_message_without_room_for_the_size_attribute_is_sent_inline_if_it_fits() {
     let large = |n| Message { payload: "x".repeat(2_000), ..with_headers(n) };
     let is_stored = |n, max_bytes| {
         let destination = Destination { max_bytes, ..destination(0) };
@@ -89,7 +88,7 @@ fn a_message_in_s3_has_room_for_one_attribute_less_and_goes_whole_where_it_may()
     assert_eq!(is_stored(8, whole - 1), Err("too_many_attributes"));
 }
 
-/// S3 is told it in a header of HTTP.
+/// The content type goes to S3 in an HTTP header.
 #[test]
 fn a_body_is_stored_under_its_content_type_if_that_is_short_printable_ascii() {
     let stored = |content_type: &str| {
@@ -107,7 +106,7 @@ fn a_body_is_stored_under_its_content_type_if_that_is_short_printable_ascii() {
 }
 
 #[test]
-fn a_header_that_makes_a_consumer_look_into_s3_is_a_defect_where_it_may() {
+fn a_header_named_like_a_pointers_attribute_is_a_defect_only_with_a_claim_check() {
     for name in RESERVED_ATTRIBUTES {
         let headers = format!("{{\"{name}\": 1}}");
         for above in [0, usize::MAX] {
@@ -121,7 +120,7 @@ fn a_header_that_makes_a_consumer_look_into_s3_is_a_defect_where_it_may() {
 }
 
 #[test]
-fn a_key_is_of_the_row_and_has_plain_characters_only() {
+fn a_key_is_derived_from_the_row_and_has_only_safe_characters() {
     let key = |change: fn(&mut Message)| {
         let mut message = message(7);
         change(&mut message);
@@ -129,7 +128,7 @@ fn a_key_is_of_the_row_and_has_plain_characters_only() {
     };
     assert_eq!(key(|_| ()), KEY);
     assert_eq!(key(|m| m.attempts = 9), KEY, "the same on every attempt");
-    assert_ne!(key(|m| m.payload.push(' ')), KEY, "a copy that is sent already tells its size");
+    assert_ne!(key(|m| m.payload.push(' ')), KEY, "a sent pointer states its body's size");
     assert_ne!(key(|m| m.id = 8), KEY, "a copy for another destination is another row");
     assert!(key(|m| m.id = -8).ends_with("7--8-9"));
     for (place, is_allowed) in [
@@ -168,9 +167,9 @@ fn a_message_is_ready_when_its_body_is_stored_and_its_group_waits_for_it() {
     let ids = |request: Option<Vec<Entry>>| {
         request.map(|entries| entries.iter().map(|entry| entry.message.id).collect::<Vec<_>>())
     };
-    // Neighbours go at once.
+    // A small message outside these groups doesn't wait.
     assert_eq!(ids(packer.next_request()), Some(vec![3]));
-    assert_eq!(packer.n_waiting(), 0, "what waits for S3 is nothing to send");
+    assert_eq!(packer.n_waiting(), 0, "messages that wait for S3 don't count");
     let mut storing: Vec<Entry> = std::iter::from_fn(|| packer.next_to_store()).collect();
     assert_eq!(ids(Some(storing.clone())), Some(vec![1, 4, 5]));
     assert!(packer.next_request().is_none());
@@ -182,7 +181,7 @@ fn a_message_is_ready_when_its_body_is_stored_and_its_group_waits_for_it() {
     packer.accepted("g");
     assert_eq!(ids(packer.next_request()), Some(vec![2]));
 
-    // One that could not be stored stops its group; one that was given up is handed back.
+    // A failed upload stops its group. An abandoned upload leaves its message unsent.
     packer.not_stored(storing[1].message.message_group.as_deref());
     packer.gave_up(storing.remove(0));
     assert!(packer.next_to_store().is_none(), "its body may be gone");

@@ -21,7 +21,7 @@ fn defect(change: impl FnOnce(&mut Message)) -> Defect {
 }
 
 #[test]
-fn an_event_has_what_the_row_has() {
+fn an_event_has_the_fields_of_its_message() {
     let full = event(|m| {
         m.created_at = Some(Timestamp::from_unix_micros(1_798_135_200_123_456));
         m.traceparent = Some("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01".into());
@@ -39,7 +39,7 @@ fn an_event_has_what_the_row_has() {
 }
 
 #[test]
-fn what_the_row_does_not_have_or_has_empty_is_left_out() {
+fn missing_and_empty_fields_are_left_out() {
     let bare = event(|m| {
         m.traceparent = Some(String::new());
         m.correlation_id = Some(String::new());
@@ -55,7 +55,7 @@ fn what_the_row_does_not_have_or_has_empty_is_left_out() {
 }
 
 #[test]
-fn json_goes_in_byte_for_byte() {
+fn a_json_payload_is_embedded_byte_for_byte() {
     let deep = format!("{}1{}", "[".repeat(5_000), "]".repeat(5_000));
     for payload in [
         " {\"b\": 1.10,\n \"a\": 12345678901234567890123, \"a\": \"\\u00e9\\/\" }\n",
@@ -70,7 +70,7 @@ fn json_goes_in_byte_for_byte() {
 }
 
 #[test]
-fn without_a_content_type_json_is_json_and_anything_else_a_text() {
+fn without_a_content_type_json_is_embedded_and_anything_else_becomes_a_string() {
     for (payload, data) in
         [(" [1.10] ", " [1.10] "), ("42", "42"), ("plain", "\"plain\""), ("{}{}", "\"{}{}\"")]
     {
@@ -80,7 +80,7 @@ fn without_a_content_type_json_is_json_and_anything_else_a_text() {
 }
 
 #[test]
-fn what_says_json_is_told_by_the_subtype() {
+fn a_json_content_type_is_recognised_by_its_subtype() {
     for (content_type, is_json) in [
         ("application/json", true),
         ("Application/JSON; charset=utf-8", true),
@@ -97,7 +97,7 @@ fn what_says_json_is_told_by_the_subtype() {
 }
 
 #[test]
-fn any_other_payload_is_a_text() {
+fn a_payload_of_another_content_type_becomes_a_string() {
     let event = event(|m| {
         m.content_type = "text/csv".into();
         m.payload = "id,\"name\"\r\n1\té\u{1F980}\\".into();
@@ -108,7 +108,7 @@ fn any_other_payload_is_a_text() {
 }
 
 #[test]
-fn json_that_is_none_is_a_defect_that_says_where_and_not_what() {
+fn invalid_json_is_a_defect_that_shows_the_position_but_not_the_payload() {
     for payload in ["s3cret", "{\"s3cret\": }", "{} {}", "{\"s3cret\"", "'s3cret'", "\u{FEFF}{}"] {
         let defect = defect(|m| m.payload = payload.to_owned());
         assert_eq!(defect.code(), "payload_not_json", "{payload}");
@@ -117,9 +117,10 @@ fn json_that_is_none_is_a_defect_that_says_where_and_not_what() {
     }
 }
 
-/// What is nowhere else in the message is looked at here: one of U+FFFE would fail the request, and its neighbours.
+/// Some of these fields are sent only in the envelope. One U+FFFE there would fail the whole
+/// request.
 #[test]
-fn a_character_that_is_not_carried_is_a_defect_in_each_attribute() {
+fn a_character_that_aws_rejects_is_a_defect_in_each_attribute() {
     let traced = |m: &mut Message| m.traceparent = Some("00-xyz".into());
     let changes: [fn(&mut Message); 4] = [
         |m| m.tracestate = Some("a\u{FFFE}".into()),
@@ -137,7 +138,7 @@ fn a_character_that_is_not_carried_is_a_defect_in_each_attribute() {
 }
 
 #[test]
-fn an_attribute_of_an_event_has_no_control_character_and_a_payload_may() {
+fn a_control_character_is_a_defect_in_an_attribute_but_not_in_the_payload() {
     for text in ["a\nb", "a\u{85}"] {
         let defect = defect(|m| m.correlation_id = Some(text.to_owned()));
         assert_eq!(defect.code(), "invalid_character", "{defect}");
@@ -147,7 +148,7 @@ fn an_attribute_of_an_event_has_no_control_character_and_a_payload_may() {
 }
 
 #[test]
-fn the_limit_counts_the_event_and_the_attribute_tells_its_type() {
+fn the_envelope_counts_against_the_size_limit_and_sets_the_content_type() {
     let mut destination = destination();
     let entry = Entry::prepare(message(7), &destination).unwrap();
     let content_type = entry.attributes.iter().find(|it| it.name == "content_type").unwrap();

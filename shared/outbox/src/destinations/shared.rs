@@ -94,7 +94,7 @@ mod tests {
         }
     }
 
-    /// Every text of a destination, with `HERE` where a placeholder could be.
+    /// Each string option of a destination, with `HERE` where a placeholder could be.
     const TEXTS: [&str; 9] = [
         r#""target": "https://sqs.eu-west-1.amazonaws.com/123456789012/orders-HERE""#,
         r#""target": "https://sqs.eu-west-1.amazonaws.com/HERE/orders""#,
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_placeholder_is_refused_in_every_text_at_the_start_and_at_a_reload() {
+    fn a_wrong_placeholder_is_refused_in_every_option_at_the_start_and_at_a_reload() {
         let wrong = "{tenant} {Source} {source source} {{source}} ${source} a${source} %{source} \
                      ${TENANT} $source $(source) <source> %TENANT_ID%";
         for text in TEXTS {

@@ -18,7 +18,7 @@ fn a_destination_is_a_target_or_an_object_with_limits() {
 }
 
 #[test]
-fn all_destinations_are_there_in_order_of_their_names_however_the_map_was_made() {
+fn parsed_and_collected_destinations_are_sorted_by_name() {
     let text = r#"{"b": "arn:aws:sqs:eu-west-1:1:b", "a": "arn:aws:sns:eu-west-1:1:a"}"#;
     let read = Destinations::from_json(text).unwrap();
     let collected: Destinations = read.iter().map(|destination| (**destination).clone()).collect();
@@ -39,7 +39,7 @@ fn a_name_may_have_128_characters_and_no_more() {
 }
 
 #[test]
-fn an_envelope_has_a_source_of_its_own_or_that_of_its_destination() {
+fn an_envelopes_source_defaults_to_one_made_from_the_destinations_name() {
     let destinations = Destinations::from_json(
         r#"{"orders": {"target": "arn:aws:sqs:eu-west-1:1:q", "envelope": "cloudevents"},
             "events": {"target": "arn:aws:sns:eu-west-1:1:t", "envelope": "cloudevents", "source": "/shop"},
@@ -59,7 +59,7 @@ fn an_envelope_has_a_source_of_its_own_or_that_of_its_destination() {
 }
 
 #[test]
-fn large_bodies_go_to_a_place_above_the_destinations_limit_or_one_of_its_own() {
+fn the_claim_check_threshold_defaults_to_max_bytes() {
     let destinations = Destinations::from_json(
         r#"{"orders": {"target": "arn:aws:sqs:eu-west-1:1:q", "max_bytes": 262144,
                        "claim_check": "s3://my-bucket/outbox"},
@@ -101,7 +101,7 @@ fn groups_are_batched_where_no_order_is_kept_or_the_option_allows_it() {
 }
 
 #[test]
-fn a_bad_map_is_refused_with_name_value_allowed_range_and_example() {
+fn invalid_destinations_are_refused_in_one_line_with_the_cause_and_an_example() {
     for (text, named) in [
         ("{", "line 1"),
         ("[]", "expected a map"),
@@ -170,8 +170,8 @@ fn a_bad_map_is_refused_with_name_value_allowed_range_and_example() {
 }
 
 #[test]
-fn no_value_of_a_bad_map_is_shown() {
-    for (text, said) in [
+fn errors_for_invalid_destinations_do_not_show_the_value() {
+    for (text, expected) in [
         (
             r#"{"a": {"target": "x", "max_bytes": "s3cret, expected u64"}}"#,
             "max_bytes has a wrong value; allowed: a whole number of bytes, without quotes",
@@ -194,7 +194,7 @@ fn no_value_of_a_bad_map_is_shown() {
         ),
     ] {
         let message = Destinations::from_json(text).unwrap_err().to_string();
-        assert!(message.contains(said), "{text}: {message}");
+        assert!(message.contains(expected), "{text}: {message}");
         assert!(!message.contains("cret") && !message.contains("531337"), "{text}: {message}");
     }
 }

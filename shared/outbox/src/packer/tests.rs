@@ -6,15 +6,15 @@ use super::*;
 use crate::message::tests::message;
 use crate::{ClaimCheck, Destination, Target};
 
-/// What has more bytes goes to S3.
-const WHOLE: usize = 1_000_000;
+/// A message with more bytes goes to S3.
+const S3_THRESHOLD: usize = 1_000_000;
 
 fn entry(id: i64, group: Option<&str>, body_bytes: usize) -> Entry {
     let target = Target::parse("arn:aws:sqs:eu-west-1:1:q").unwrap();
     let mut message = message(id);
     message.message_group = group.map(str::to_owned);
     message.payload = "x".repeat(body_bytes);
-    let claim_check = Some(ClaimCheck::parse("s3://my-bucket", WHOLE).unwrap());
+    let claim_check = Some(ClaimCheck::parse("s3://my-bucket", S3_THRESHOLD).unwrap());
     let destination = Destination { claim_check, ..Destination::new("orders", target) };
     Entry::prepare(message, &destination).unwrap()
 }
@@ -24,9 +24,9 @@ fn ids(request: &[Entry]) -> Vec<i64> {
 }
 
 #[test]
-fn what_may_stand_behind_a_body_is_not_waiting_before_s3_has_answered() {
+fn later_messages_of_groups_do_not_count_as_waiting_while_an_upload_is_pending() {
     let entries = || {
-        let large = entry(1, Some("g"), WHOLE);
+        let large = entry(1, Some("g"), S3_THRESHOLD);
         [large, entry(2, Some("g"), 10), entry(3, Some("h"), 10), entry(4, Some("h"), 10)]
     };
     let mut packer = Packer::new(1_048_576, entries());
@@ -45,15 +45,13 @@ fn what_may_stand_behind_a_body_is_not_waiting_before_s3_has_answered() {
     assert_eq!(unsent, [3, 4, 2]);
 }
 
-/// Case A01.
 #[test]
-fn twenty_three_entries_travel_as_ten_ten_and_three() {
+fn twenty_three_entries_are_packed_as_ten_ten_and_three() {
     let mut packer = Packer::new(1_048_576, (1..=23).map(|id| entry(id, None, 10)));
     let sizes: Vec<_> = std::iter::from_fn(|| packer.next_request()).map(|r| r.len()).collect();
     assert_eq!(sizes, [10, 10, 3]);
 }
 
-/// Cases A02 and A06.
 #[test]
 fn a_request_never_exceeds_the_byte_limit() {
     let mut packer = Packer::new(1_048_576, (1..=6).map(|id| entry(id, None, 200_000)));
@@ -62,7 +60,7 @@ fn a_request_never_exceeds_the_byte_limit() {
 }
 
 #[test]
-fn a_request_may_have_just_the_most_bytes() {
+fn a_request_may_be_exactly_at_the_byte_limit() {
     let two = || [entry(1, None, 100), entry(2, None, 100)];
     let bytes = two().iter().map(|entry| entry.bytes).sum();
     assert_eq!(ids(&Packer::new(bytes, two()).next_request().unwrap()), [1, 2]);
@@ -82,7 +80,7 @@ fn a_groups_next_message_waits_until_its_earlier_one_is_accepted() {
 }
 
 #[test]
-fn a_groups_run_ends_at_the_first_message_that_was_not_accepted() {
+fn a_group_stops_at_the_first_message_that_was_not_accepted() {
     let entries = [(1, Some("g")), (2, Some("g")), (3, Some("g"))];
     let mut packer = Packer::new(1_048_576, entries.map(|(id, g)| entry(id, g, 10)));
     packer.next_request().unwrap();
@@ -131,7 +129,8 @@ fn a_batched_group_does_not_skip_a_message_that_does_not_fit() {
 
 #[test]
 fn a_body_for_s3_starts_a_batched_groups_next_request() {
-    let entries = [(1, 10), (2, WHOLE), (3, 10)].map(|(id, bytes)| entry(id, Some("g"), bytes));
+    let entries =
+        [(1, 10), (2, S3_THRESHOLD), (3, 10)].map(|(id, bytes)| entry(id, Some("g"), bytes));
     let mut packer = batching(1_048_576, entries);
     assert_eq!(ids(&packer.next_request().unwrap()), [1]);
     packer.accepted("g");
@@ -141,16 +140,16 @@ fn a_body_for_s3_starts_a_batched_groups_next_request() {
     assert_eq!(ids(&packer.next_request().unwrap()), [2, 3]);
 }
 
-/// A request that is in flight, of a model that knows nothing of how the packer keeps its entries.
+/// The ids and groups of a request in flight. The test tracks them independently of the packer.
 type InFlight = Vec<(i64, Option<String>)>;
 
-/// How many more may follow: none of a group that was stopped, and each other one that was not handed out.
+/// Counts the unsent messages whose group is not stopped.
 fn n_left(all: &[(i64, Option<String>)], sent: &HashSet<i64>, stopped: &HashSet<String>) -> usize {
     let may_follow = |group: &Option<String>| group.as_ref().is_none_or(|g| !stopped.contains(g));
     all.iter().filter(|(id, group)| !sent.contains(id) && may_follow(group)).count()
 }
 
-/// The first message of that entry's group that was not handed out.
+/// The first unsent message of that entry's group.
 fn first_unsent(all: &InFlight, sent: &HashSet<i64>, entry: &Entry) -> Option<i64> {
     let name = entry.message.message_group.as_ref()?;
     let of_group = all.iter().filter(|(_, group)| group.as_ref() == Some(name));
@@ -158,9 +157,9 @@ fn first_unsent(all: &InFlight, sent: &HashSet<i64>, entry: &Entry) -> Option<i6
 }
 
 proptest! {
-    /// As the relay does it: several requests on their way at once, answered in any order.
+    /// As in the relay, several requests are in flight at once and complete in any order.
     #[test]
-    fn whatever_is_in_flight_no_group_is_twice_on_its_way_and_each_request_is_as_full_as_it_may_be(
+    fn no_group_is_in_two_requests_at_once_and_each_request_is_as_full_as_possible(
         shape in prop::collection::vec((0_u8..6, prop_oneof![1_usize..60, 1_000_usize..4_000]), 0..80),
         max_bytes in 4_200_usize..20_000,
         concurrency in 1_usize..5,
@@ -182,22 +181,22 @@ proptest! {
         let mut answers = answers.into_iter().cycle();
         loop {
             while in_flight.len() < concurrency && packer.is_ready() {
-                let request = packer.next_request().expect("it says that one is ready");
+                let request = packer.next_request().expect("the packer is ready");
                 let bytes: usize = request.iter().map(|e| e.bytes).sum();
                 prop_assert!(bytes <= max_bytes && request.len() <= MAX_ENTRIES);
                 let next_bytes = packer.ready.front().map(|next| next.bytes);
                 let has_room = |next: usize| request.len() < MAX_ENTRIES && bytes + next <= max_bytes;
-                prop_assert!(!next_bytes.is_some_and(has_room), "the next one had had room");
+                prop_assert!(!next_bytes.is_some_and(has_room), "the next entry would have fitted");
                 for entry in &request {
                     prop_assert_eq!(bytes_of[&entry.message.id], entry.bytes);
                     if entry.message.message_group.is_some() {
                         prop_assert_eq!(first_unsent(&all, &sent, entry), Some(entry.message.id));
                     }
-                    prop_assert!(sent.insert(entry.message.id), "twice");
+                    prop_assert!(sent.insert(entry.message.id), "sent twice");
                 }
                 if batches_groups {
                     let followers = request.iter().filter_map(|entry| first_unsent(&all, &sent, entry));
-                    prop_assert!(!followers.map(|id| bytes_of[&id]).any(has_room), "a follower had room");
+                    prop_assert!(!followers.map(|id| bytes_of[&id]).any(has_room), "a group's next message would have fitted");
                 }
                 in_flight.push(request.into_iter().map(|e| (e.message.id, e.message.message_group)).collect());
                 let mut groups = Vec::new();
@@ -208,7 +207,7 @@ proptest! {
                     }
                     groups.extend(of_request);
                 }
-                prop_assert_eq!(groups.iter().collect::<HashSet<_>>().len(), groups.len(), "twice on its way");
+                prop_assert_eq!(groups.iter().collect::<HashSet<_>>().len(), groups.len(), "a group is in flight twice");
                 prop_assert_eq!(packer.n_waiting(), n_left(&all, &sent, &stopped));
             }
             prop_assert!(in_flight.len() == concurrency || !packer.is_ready());
@@ -272,7 +271,7 @@ proptest! {
 fn a_message_that_is_held_back_stays_unsent_with_the_rest_of_its_group() {
     let groups = [None, None, Some("g"), Some("g"), Some("h"), Some("h"), Some("h")];
     let small = (1..).zip(groups).map(|(id, group)| entry(id, group, 10));
-    let mut packer = Packer::new(1_048_576, small.chain([entry(8, None, WHOLE)]));
+    let mut packer = Packer::new(1_048_576, small.chain([entry(8, None, S3_THRESHOLD)]));
     packer.batch_groups();
     packer.hold_back(|message| [1, 3, 6, 8].contains(&message.id));
     assert_eq!(ids(&packer.next_request().unwrap()), [2, 5]);

@@ -21,7 +21,7 @@ fn destinations(target: &str, options: Value) -> Destinations {
     Destinations::from_json(&settings(target, options)).unwrap()
 }
 
-/// What is sent, or the code with which the message dies.
+/// The message as it is sent, or the code of its defect.
 fn wire(to: &Destinations, message: Message) -> Result<Wire, &'static str> {
     to.wire(message, None).map_err(|defect| defect.code())
 }
@@ -51,7 +51,7 @@ fn pack(to: &Destinations, messages: Vec<Message>) -> (Packer, Vec<Mark>) {
 }
 
 #[test]
-fn an_option_that_the_target_cannot_follow_is_refused_with_the_reason() {
+fn an_option_that_does_not_fit_the_target_is_refused_with_the_reason() {
     for (target, options, reason) in [
         (QUEUE, json!({"detail": "payload"}), "takes no detail"),
         (TOPIC, json!({"detail": "wrapped"}), "takes no detail"),
@@ -112,7 +112,7 @@ fn a_detail_keeps_every_byte_of_the_payload() {
 }
 
 #[test]
-fn the_added_key_names_the_source_and_the_headers() {
+fn the_added_outbox_key_has_the_source_and_the_headers() {
     let shared =
         Destinations::shared_from_json(&settings(BUS, json!({"detail": "payload_with_id"})));
     let to = shared.unwrap().for_source("acme").unwrap();
@@ -134,7 +134,7 @@ fn only_an_object_can_be_the_whole_detail() {
 }
 
 #[test]
-fn the_added_key_never_replaces_one_of_the_payload() {
+fn a_payload_that_already_has_the_outbox_key_is_a_defect() {
     let to = destinations(BUS, json!({"detail": "payload_with_id"}));
     for payload in [r#"{"_outbox":null}"#, r#"{"a":1,"\u005foutbox":{}}"#] {
         let defect = to.wire(with_payload(payload), None).unwrap_err();
@@ -170,7 +170,7 @@ fn the_type_attribute_takes_the_place_of_one_header() {
 }
 
 #[test]
-fn a_subject_is_sent_whole_or_the_message_dies() {
+fn an_invalid_subject_is_a_defect_and_is_never_truncated() {
     let from_type = destinations(TOPIC, json!({"subject_from": "type"}));
     let from_header = destinations(TOPIC, json!({"subject_from": "header:title"}));
     let both = |text: &str| {
@@ -253,7 +253,7 @@ fn an_option_can_push_a_body_to_s3_and_goes_with_the_pointer() {
 }
 
 #[test]
-fn a_group_that_is_a_label_waits_neither_for_a_defect_nor_for_an_answer() {
+fn an_unordered_group_is_not_held_back_by_a_defect_or_a_request_in_flight() {
     let to = destinations(QUEUE, json!({"fair": true, "ordered_groups": false}));
     assert!(!to.orders_groups("orders"));
     let of_acme = |id| Message { message_group: Some("acme".into()), ..message(id) };
