@@ -168,7 +168,7 @@ impl DestinationState {
         let Some(due) = &self.due else { return };
         let share = request_trial(due, wanted).unwrap_or(share);
         let n_grouped = match (due.has_groups && self.groups.has_free(), due.has_ungrouped) {
-            // Chance decides which kind gets the odd message.
+            // The odd message goes to a random kind.
             (true, true) => share / 2 + fastrand::u32(..=share % 2),
             (true, false) => share,
             (false, _) => 0,

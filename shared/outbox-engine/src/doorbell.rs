@@ -1,4 +1,4 @@
-//! Keeps the doorbell's session beside a lingering run, and tells the run what it hears.
+//! Runs the doorbell's session beside a lingering run, and passes its rings to the run.
 //!
 //! `outbox-store/src/relay/doorbell.rs` explains the doorbell. The run never waits for this session, and no message depends on it.
 
@@ -21,7 +21,8 @@ const LIFETIME: Duration = Duration::from_secs(65);
 /// The server ends a session that is idle for five seconds.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 
-/// While a producer is in the way, the pause between tries doubles from the first to the longest.
+/// While a producer's open transaction prevents arming, retries back off exponentially between
+/// these pauses.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 

@@ -166,7 +166,8 @@ impl Pace {
         }
     }
 
-    /// The next poll of a run that hears of new messages. It finds what has become due in another way, and what did not ring.
+    /// The next poll of a run with an armed doorbell. It finds messages that became due later, or
+    /// that did not ring.
     fn poll_while_asleep(&self, sending: Sending) -> Instant {
         match self.table {
             Table::NotEmpty => self.scanned_at + self.longest_pause(sending),

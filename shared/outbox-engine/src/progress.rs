@@ -14,7 +14,7 @@ pub enum RunProgress<'a> {
     Marked(Tally),
     /// This many messages lost their place in a FIFO group.
     Overtaken(u64),
-    /// This many messages died of old age. No [`RunProgress::Marked`] counts them.
+    /// This many messages expired. No [`RunProgress::Marked`] counts them.
     Expired(u64),
 }
 

@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_backlog_in_few_groups_is_claimed_five_deep() {
+    fn only_a_backlog_in_few_groups_gets_five_messages_claimed_per_group() {
         for (has_backlog, are_few, n_groups) in
             [(true, true, 100), (false, true, 500), (true, false, 500)]
         {

@@ -108,7 +108,8 @@ impl BookmarkPace {
 }
 
 impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
-    /// Starts or moves the bookmark. It fails only if the database is away, which the scan would find too.
+    /// Starts or moves the bookmark. It fails only if the database is unreachable, which would fail
+    /// the scan too.
     pub(super) async fn move_bookmark(&mut self) -> Result<(), Error> {
         let started = Instant::now();
         let n_claimed = self.sender.report.counts.claimed;

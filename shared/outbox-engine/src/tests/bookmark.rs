@@ -1,3 +1,5 @@
+//! When a run starts, moves and checks the bookmark.
+
 use outbox_store::Bookmark;
 use tokio_util::sync::CancellationToken;
 
@@ -27,7 +29,7 @@ async fn a_run_whose_scan_is_slow_starts_the_bookmark_before_it_claims() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_run_moves_it_only_once_a_second() {
+async fn an_idle_run_moves_the_bookmark_only_once_a_second() {
     let mut rig = rig_with(Bookmark::InUse);
     rig.policy.linger = 3 * SECOND + SECOND / 2;
     assert!(rig.run().await.error.is_none());
@@ -58,7 +60,7 @@ async fn a_move_that_fails_stops_no_message_and_is_not_repeated_soon() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_move_that_finds_the_database_away_fails_like_a_scan() {
+async fn a_move_that_cannot_reach_the_database_fails_the_run() {
     let rig = rig_with(Bookmark::InUse);
     rig.enqueue("a", GOOD);
     rig.store.fail_always(StoreQuery::MoveBookmark, Fault::Unreachable);
@@ -67,7 +69,7 @@ async fn a_move_that_finds_the_database_away_fails_like_a_scan() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_sends_what_the_bookmark_hides_before_it_says_drained() {
+async fn a_run_sends_messages_hidden_by_the_bookmark_before_it_reports_drained() {
     let rig = rig_with(Bookmark::InUse);
     rig.store.tables().is_bookmark_wrong = true;
     rig.store.tables().check_takes = 3 * SECOND;
@@ -110,7 +112,7 @@ async fn a_table_that_is_too_large_for_one_check_is_checked_in_parts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_woken_run_may_skip_the_check_and_it_then_does_not_say_drained() {
+async fn only_a_woken_run_may_skip_the_check_and_it_then_does_not_report_drained() {
     let rig = rig_with(Bookmark::InUse);
     let engine = rig.engine(&CancellationToken::new());
     for (is_woken, n_checks, drained) in [(true, 1, true), (true, 1, false), (false, 2, true)] {

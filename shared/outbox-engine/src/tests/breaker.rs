@@ -1,3 +1,5 @@
+//! A run's circuit breaker, and its limit on parallel requests.
+
 use outbox::FailureClass::{DestinationFault, Permanent, Throttled, Transient};
 
 use super::*;
@@ -14,7 +16,7 @@ fn failed_times(n: usize) -> RunBreaker {
     breaker
 }
 
-/// Whether a recovery is written, and how many failures.
+/// Takes the unwritten changes: whether the destination recovered, and how many requests failed.
 fn changes(breaker: &mut RunBreaker) -> (bool, u32) {
     let mut recovered = Vec::new();
     let mut failed = Vec::new();
@@ -24,7 +26,7 @@ fn changes(breaker: &mut RunBreaker) -> (bool, u32) {
 }
 
 #[test]
-fn three_failures_open_it_and_an_accepted_trial_closes_it() {
+fn three_failures_open_the_breaker_and_an_accepted_trial_closes_it() {
     assert!(failed_times(2).allows(false));
     let mut breaker = failed_times(3);
     assert!(!breaker.allows(false) && breaker.allows(true));
@@ -46,7 +48,7 @@ fn an_accepted_entry_or_a_messages_own_failure_resets_the_count() {
 }
 
 #[test]
-fn an_earlier_success_does_not_close_what_another_relay_opened() {
+fn an_earlier_success_does_not_close_a_breaker_that_another_relay_opened() {
     let mut breaker = RunBreaker::default();
     answer(&mut breaker, accepted());
     let open = DueDestination { breaker: Breaker::Open, failed_requests: 3, ..due("a") };
@@ -56,7 +58,7 @@ fn an_earlier_success_does_not_close_what_another_relay_opened() {
 }
 
 #[test]
-fn only_a_scan_that_starts_after_the_write_closes_it() {
+fn a_scan_closes_the_breaker_only_if_it_started_after_the_failures_were_written() {
     let mut breaker = failed_times(3);
     let later = Instant::now() + SECOND;
     breaker.scanned(&due("a"), later);
@@ -82,7 +84,7 @@ fn failed_entries_are_to_blame_while_the_destination_is_known_to_work() {
     assert!(is_blamed(&breaker, 2, SECOND) && !is_blamed(&breaker, 1, 11 * SECOND));
 }
 
-/// A destination with a backlog, so a request starts whenever one may.
+/// A destination with a backlog: it starts a request whenever the breaker allows one.
 struct Busy {
     breaker: RunBreaker,
     setting: usize,

@@ -1,3 +1,5 @@
+//! Uploads of large bodies pause while their S3 bucket fails.
+
 use std::time::SystemTime;
 
 use outbox::Backoff;
@@ -10,7 +12,7 @@ fn denied() -> Failure {
     failure(FailureClass::DestinationFault)
 }
 
-/// A bucket after uploads that succeeded or not, and the time of the last.
+/// A bucket after uploads with these results (`true` is success), and the time of the last.
 fn after(uploads: &[bool]) -> (Bucket, SystemTime) {
     let mut bucket = Bucket::default();
     let now = SystemTime::now();
@@ -30,7 +32,7 @@ fn three_failures_in_a_row_pause_uploads_and_then_one_body_is_tried() {
     bucket.finish("a", &refused, Some(&Err(denied())), now);
     assert_eq!([bucket.start(now), bucket.start(now)], [Trial, RefusedDuringTrial(denied())]);
     bucket.finish("a", &Trial, None, now);
-    assert_eq!(bucket.start(now), Trial, "the first was given up");
+    assert_eq!(bucket.start(now), Trial, "the first trial was abandoned");
     bucket.finish("a", &Trial, Some(&Err(denied())), now);
     assert_eq!(bucket.start(now), RefusedDuringPause(denied()));
     let now = now + 10 * SECOND;

@@ -1,3 +1,5 @@
+//! How a claim is divided among destinations and groups.
+
 use outbox_store::{Claim, Visited};
 
 use super::*;
@@ -40,7 +42,7 @@ fn a_claim_is_divided_in_full_requests_and_the_destinations_take_turns() {
 }
 
 #[test]
-fn a_custom_bus_gets_its_share_in_hundreds_and_crowds_out_nobody() {
+fn a_custom_bus_gets_its_share_in_hundreds_and_starves_no_other_destination() {
     let mut states = scanned(&["a", "b", "c"].map(due));
     let bus = "arn:aws:events:eu-west-1:123456789012:event-busv2/a/0123456789abcdefghijklmno";
     let target = outbox::Target::parse(bus).unwrap();
@@ -61,7 +63,7 @@ fn a_share_is_split_between_messages_with_and_without_groups() {
 }
 
 #[test]
-fn a_claim_goes_on_where_the_last_ended_until_the_next_scan() {
+fn a_claim_continues_where_the_last_one_ended_until_the_next_scan() {
     let mut states = scanned(&[due("a")]);
     let wanted = states.divide(7, room());
     assert_eq!(wanted.ungrouped[0].after, 0);
@@ -72,7 +74,7 @@ fn a_claim_goes_on_where_the_last_ended_until_the_next_scan() {
 }
 
 #[test]
-fn a_destination_that_returned_less_than_its_share_is_used_up_unless_the_claim_was_cut() {
+fn a_destination_that_returned_less_than_its_share_is_skipped_unless_the_claim_was_cut() {
     let mut states = scanned(&["a", "b"].map(due));
     let wanted = states.divide(20, room());
     states.claimed(&wanted, &Claim { is_cut: true, ..claim_of(1) });
@@ -110,7 +112,7 @@ fn a_search_goes_page_by_page_and_pauses_if_it_found_nothing() {
 }
 
 #[test]
-fn the_next_run_finishes_the_search_and_then_makes_a_whole_one() {
+fn the_next_run_finishes_an_interrupted_search_and_then_searches_all_groups() {
     let due = [DueDestination { has_groups: true, ..due("a") }];
     let mut first = scanned(&due);
     let (from, _) = first.next_group_pages(room());
@@ -126,7 +128,7 @@ fn the_next_run_finishes_the_search_and_then_makes_a_whole_one() {
 }
 
 #[test]
-fn every_number_of_lost_claims_has_one_level() {
+fn every_number_of_lost_claims_has_exactly_one_suspect_level() {
     for lost in 0..100 {
         let levels = LEVELS.iter().filter(|(range, _)| range.contains(&lost)).count();
         assert_eq!(levels + usize::from(NOT_SUSPECT.contains(&lost)), 1, "{lost}");

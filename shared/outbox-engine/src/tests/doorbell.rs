@@ -17,8 +17,8 @@ fn lingering(seconds: u32) -> (Rig, MemoryDoorbell) {
     (rig, doorbell)
 }
 
-/// Runs the relay beside `meanwhile`, which starts once the relay has settled. Only queries from then on are counted.
-async fn beside<T>(rig: &Rig, meanwhile: impl Future<Output = T>) -> T {
+/// Runs the relay, and starts `meanwhile` a second later. Only queries from then on are counted.
+async fn run_while<T>(rig: &Rig, meanwhile: impl Future<Output = T>) -> T {
     let meanwhile = async {
         sleep(SECOND).await;
         rig.store.tables().queries.clear();
@@ -31,11 +31,10 @@ async fn beside<T>(rig: &Rig, meanwhile: impl Future<Output = T>) -> T {
 
 /// Enqueues at random moments, and returns how long each message waited, shortest first.
 async fn traffic(rig: &Rig, per_second: u32, seconds: u32) -> Vec<Duration> {
-    let mut chance = fastrand::Rng::with_seed(1);
+    let mut rng = fastrand::Rng::with_seed(1);
     let start = Instant::now();
-    let mut moments: Vec<_> = (0..per_second * seconds)
-        .map(|_| start + (seconds * SECOND).mul_f64(chance.f64()))
-        .collect();
+    let mut moments: Vec<_> =
+        (0..per_second * seconds).map(|_| start + (seconds * SECOND).mul_f64(rng.f64())).collect();
     moments.sort();
     let mut enqueued = Vec::new();
     for moment in moments {
@@ -49,10 +48,9 @@ async fn traffic(rig: &Rig, per_second: u32, seconds: u32) -> Vec<Duration> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn at_light_load_a_message_waits_for_one_claim_and_costs_little_more_than_that_and_its_mark()
-{
+async fn at_light_load_a_message_is_claimed_at_once_with_few_extra_queries() {
     let (rig, doorbell) = lingering(22);
-    let waits = beside(&rig, traffic(&rig, 10, 20)).await;
+    let waits = run_while(&rig, traffic(&rig, 10, 20)).await;
     assert!(waits[100] == MILLISECOND && waits[199] <= 3 * MILLISECOND, "{waits:?}");
     let [n_claims, n_scans] =
         [StoreQuery::Claim, StoreQuery::Scan].map(|it| rig.store.n_queries(it));
@@ -64,7 +62,7 @@ async fn at_light_load_a_message_waits_for_one_claim_and_costs_little_more_than_
 async fn under_load_the_doorbell_stays_off_and_rounds_keep_their_gap() {
     for (per_second, seconds) in [(100, 5), (800, 2)] {
         let (rig, doorbell) = lingering(seconds + 2);
-        let waits = beside(&rig, traffic(&rig, per_second, seconds)).await;
+        let waits = run_while(&rig, traffic(&rig, per_second, seconds)).await;
         assert!(waits[waits.len() / 2] <= 17 * MILLISECOND, "{:?}", waits[waits.len() / 2]);
         let [n_claims, n_scans] =
             [StoreQuery::Claim, StoreQuery::Scan].map(|it| rig.store.n_queries(it));
@@ -80,7 +78,7 @@ async fn under_load_the_doorbell_stays_off_and_rounds_keep_their_gap() {
 #[tokio::test(start_paused = true)]
 async fn an_empty_outbox_is_polled_a_quarter_as_often() {
     let (rig, _) = lingering(21);
-    beside(&rig, async {}).await;
+    run_while(&rig, async {}).await;
     assert!((24..=26).contains(&rig.store.n_queries(StoreQuery::Scan)));
 }
 
@@ -88,24 +86,24 @@ async fn an_empty_outbox_is_polled_a_quarter_as_often() {
 async fn a_lost_ring_delays_a_message_until_the_next_poll() {
     let (rig, doorbell) = lingering(22);
     doorbell.state().loses_rings = true;
-    let waits = beside(&rig, traffic(&rig, 2, 20)).await;
+    let waits = run_while(&rig, traffic(&rig, 2, 20)).await;
     assert!(waits[39] <= 4 * rig.policy.poll + 5 * MILLISECOND, "{waits:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn while_a_producer_is_open_the_run_polls_as_if_it_had_no_doorbell() {
+async fn while_a_producers_transaction_is_open_the_run_polls_as_if_it_had_no_doorbell() {
     let (rig, doorbell) = lingering(22);
     doorbell.state().has_open_producer = true;
-    let waits = beside(&rig, traffic(&rig, 10, 20)).await;
+    let waits = run_while(&rig, traffic(&rig, 10, 20)).await;
     assert!(waits[195] <= 45 * MILLISECOND, "{waits:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_that_a_silent_producer_committed_is_sent_once_the_run_can_sleep() {
+async fn a_message_committed_without_a_ring_is_sent_before_the_run_sleeps() {
     let (mut rig, doorbell) = lingering(100);
     rig.policy.poll = 60 * SECOND;
     doorbell.state().has_open_producer = true;
-    let (id, ended_at) = beside(&rig, async {
+    let (id, ended_at) = run_while(&rig, async {
         let id = rig.enqueue("a", GOOD);
         doorbell.state().has_open_producer = false;
         (id, Instant::now())
@@ -117,7 +115,7 @@ async fn a_message_that_a_silent_producer_committed_is_sent_once_the_run_can_sle
 #[tokio::test(start_paused = true)]
 async fn a_flood_of_rings_costs_no_more_queries_than_traffic() {
     let (rig, doorbell) = lingering(12);
-    beside(&rig, async {
+    run_while(&rig, async {
         for _ in 0..10_000 {
             doorbell.ring(Ring::Anything);
             sleep(MILLISECOND).await;
@@ -134,7 +132,7 @@ async fn a_flood_of_rings_costs_no_more_queries_than_traffic() {
 #[tokio::test(start_paused = true)]
 async fn the_session_is_replaced_when_it_is_old_and_after_a_loss_and_ends_with_the_run() {
     let (rig, doorbell) = lingering(75);
-    let waits = beside(&rig, async {
+    let waits = run_while(&rig, async {
         doorbell.state().session = None;
         traffic(&rig, 10, 4).await
     })
@@ -156,7 +154,7 @@ async fn a_run_that_does_not_linger_opens_no_session() {
 async fn a_message_for_tomorrow_causes_no_further_poll_but_still_needs_a_wake() {
     let (rig, _) = lingering(21);
     rig.store.tables().has_message_for_tomorrow = true;
-    beside(&rig, async {}).await;
+    run_while(&rig, async {}).await;
     assert!((24..=26).contains(&rig.store.n_queries(StoreQuery::Scan)));
     assert!(!rig.store.tables().runs[0].0.is_idle);
 }
@@ -164,7 +162,7 @@ async fn a_message_for_tomorrow_causes_no_further_poll_but_still_needs_a_wake() 
 #[tokio::test(start_paused = true)]
 async fn the_session_stays_while_no_successor_can_be_opened() {
     let (rig, doorbell) = lingering(100);
-    let waits = beside(&rig, async {
+    let waits = run_while(&rig, async {
         doorbell.state().refuses_sessions = true;
         traffic(&rig, 1, 90).await
     })
@@ -176,7 +174,7 @@ async fn the_session_stays_while_no_successor_can_be_opened() {
 async fn a_message_committed_while_another_relay_hands_the_doorbell_over_is_sent_at_once() {
     let (mut rig, doorbell) = lingering(30);
     rig.policy.poll = 60 * SECOND;
-    let (id, committed_at) = beside(&rig, async {
+    let (id, committed_at) = run_while(&rig, async {
         doorbell.ring(Ring::Disarmed);
         doorbell.state().is_armed = false;
         (rig.enqueue("a", GOOD), Instant::now())

@@ -1,3 +1,5 @@
+//! Messages that are older than their destination's `max_age`.
+
 use outbox::Destinations;
 
 use super::memory_store::{Fault, RowStatus, StoreQuery};
@@ -28,7 +30,7 @@ async fn a_message_that_expires_in_the_queue_is_not_sent_and_a_younger_one_is() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_retry_waits_no_longer_than_the_message_lives() {
+async fn a_retrys_backoff_ends_when_the_message_expires() {
     let mut rig = rig_with("30s");
     rig.policy.backoff.base = Duration::from_hours(1_000);
     rig.policy.backoff.max = rig.policy.backoff.base;

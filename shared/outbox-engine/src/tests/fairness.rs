@@ -13,7 +13,7 @@ use simulation::{Commit, DESTINATIONS, Host, Simulation};
 
 const HOSTS: [Host; 4] = [Host::Polling, Host::WithDoorbell, Host::TwoRelays, Host::Turns];
 
-/// The least that a function gives a claim.
+/// A claim's byte limit in the smallest function.
 const CLAIM_BYTES: u64 = 4 << 20;
 const LARGE_PAYLOAD: usize = 64 << 10;
 
@@ -57,7 +57,7 @@ fn random_traffic(rng: &mut Rng) -> Vec<Commit> {
     commits
 }
 
-/// `FAIRNESS_SEEDS=1000` tries more.
+/// Set `FAIRNESS_SEEDS=1000` to try more seeds.
 #[tokio::test(start_paused = true)]
 async fn in_random_traffic_no_sendable_message_waits_long_while_requests_are_unused() {
     let n_seeds = std::env::var("FAIRNESS_SEEDS").map_or(16, |it| it.parse().unwrap());

@@ -37,7 +37,7 @@ async fn dispatch_one_and_release_two(rig: &Rig) -> WrittenMarks {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_mark_is_tried_again_and_counted_once() {
+async fn a_failed_mark_is_retried_and_counted_once() {
     for fault in [Fault::Unreachable, Fault::AnswerLost, Fault::Hangs] {
         let rig = Rig::default();
         let id = rig.enqueue("a", GOOD);

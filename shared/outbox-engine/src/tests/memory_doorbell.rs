@@ -18,9 +18,9 @@ pub(super) struct BellState {
     /// Set while a session is open. Taking it cuts the session.
     pub(super) session: Option<UnboundedSender<Ring>>,
     pub(super) is_armed: bool,
-    /// While it is set, nobody rings and the relay can know it.
+    /// Simulates a producer's open transaction: nothing rings, and `arm` reports that.
     pub(super) has_open_producer: bool,
-    /// While it is set, nobody rings and the relay can't know it.
+    /// Drops all rings without the relay noticing.
     pub(super) loses_rings: bool,
     pub(super) refuses_sessions: bool,
     pub(super) n_sessions: usize,

@@ -70,7 +70,7 @@ pub(super) struct MemoryRow {
     pub(super) status: RowStatus,
     /// Whether somebody else holds the row's lock.
     pub(super) is_locked: bool,
-    /// When it was scheduled for, or its last retry was.
+    /// The time that the message, or its latest retry, was scheduled for.
     pub(super) due_at: Instant,
     enqueued_at: Instant,
     token: Option<ClaimToken>,
@@ -89,7 +89,7 @@ pub(super) struct Tables {
     /// The rows of `outbox.run`: the report and the error code.
     pub(super) runs: Vec<(FullReport, Option<String>)>,
     pub(super) queries: Vec<StoreQuery>,
-    /// How many more moves leave the bookmark behind.
+    /// How many more moves the bookmark needs to catch up.
     pub(super) n_moves_behind: u32,
     pub(super) bookmark: Bookmark,
     /// Whether the bookmark hides every message from scans.
@@ -98,7 +98,7 @@ pub(super) struct Tables {
     pub(super) check_takes: Duration,
     pub(super) is_woken: bool,
     pub(super) has_message_for_tomorrow: bool,
-    /// `None` as behind a pooler.
+    /// `None` simulates a pooler, where the doorbell is off.
     pub(super) doorbell: Option<MemoryDoorbell>,
     script: Option<Script>,
 }
@@ -191,7 +191,7 @@ impl MemoryRow {
         matches!(self.status, RowStatus::Pending | RowStatus::Claimed)
     }
 
-    /// An expired lease counts as one more.
+    /// An expired lease counts as one more lost claim.
     fn lost_claims(&self) -> i32 {
         self.message.lost_claims + i32::from(self.status == RowStatus::Claimed)
     }

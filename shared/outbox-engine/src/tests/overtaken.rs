@@ -1,3 +1,5 @@
+//! Counting the failed messages that a later message of their FIFO group has overtaken.
+
 use outbox::Entry;
 
 use super::*;
@@ -5,7 +7,7 @@ use crate::overtaken::log_and_count;
 
 const FIFO: &str = "arn:aws:sqs:eu-west-1:1:q.fifo";
 
-/// Counts in a request whose entries have these groups and outcomes.
+/// Counts the overtaken messages of a request whose entries have these groups and outcomes.
 fn count(target: &str, request: &[(Option<&str>, Outcome)]) -> u64 {
     let destination = Destination::new("a", Target::parse(target).unwrap());
     let prepare = |(id, (group, _)): (i64, &(Option<&str>, Outcome))| {
@@ -29,7 +31,7 @@ fn every_failed_or_unknown_message_before_an_accepted_one_of_its_fifo_group_is_o
     ];
     let request = request.map(|outcome| (Some("g"), outcome));
     assert_eq!(count(FIFO, &request), 3);
-    assert_eq!(count("arn:aws:sqs:eu-west-1:1:q", &request), 0, "no order is kept there");
+    assert_eq!(count("arn:aws:sqs:eu-west-1:1:q", &request), 0, "a standard queue");
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn after_claim(n_messages: usize) -> Pace {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_doorbell_polls_are_eager_for_five_seconds_after_a_find() {
+async fn without_a_doorbell_polls_are_faster_for_five_seconds_after_a_claim() {
     assert_eq!(lingering().next(POLLING, at(0)), Next::Scan(at(200)));
     let mut pace = after_claim(1);
     for (scanned_at, next_at) in [(100, 140), (4_990, 5_030), (5_030, 5_230)] {
@@ -54,7 +54,7 @@ async fn a_gap_follows_a_small_round_and_is_shorter_for_a_busy_run_with_a_doorbe
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_poll_waits_for_a_mark_and_is_not_eager_while_a_queue_is_full() {
+async fn a_poll_waits_for_a_mark_and_does_not_speed_up_while_a_queue_is_full() {
     for (sending, ms) in [(Sending::Marks(at(10)), 510), (Sending::BackedUp, 200)] {
         assert_eq!(
             after_claim(1).next(Situation { sending, ..POLLING }, at(10)),
@@ -64,13 +64,13 @@ async fn a_poll_waits_for_a_mark_and_is_not_eager_while_a_queue_is_full() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_ring_is_answered_at_once_but_never_puts_a_poll_off() {
+async fn a_ring_is_answered_at_once_but_never_delays_a_poll() {
     assert_eq!(after_claim(1).next(RUNG, at(1)), Next::Answer);
     assert_eq!(after_claim(1).next(RUNG, at(200)), Next::Scan(at(200)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn answers_put_no_poll_off_while_a_producer_is_silent() {
+async fn answering_rings_delays_no_poll_while_a_producer_may_commit_without_ringing() {
     for sending in [Sending::BackedUp, Sending::Requests] {
         let rung = Situation { doorbell: DoorbellMode::Listening, sending, ..RUNG };
         let mut pace = after_claim(1);
@@ -103,7 +103,7 @@ async fn a_sleeping_run_polls_less_often_only_while_no_message_can_become_due() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_is_busy_from_a_full_bucket_until_an_empty_one() {
+async fn a_run_is_busy_from_when_its_leaky_bucket_fills_until_it_is_empty() {
     assert!(!after_claim(16).is_busy(at(0)));
     let mut pace = after_claim(20);
     pace.claimed(1, MANY, at(400));

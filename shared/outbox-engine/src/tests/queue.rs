@@ -1,3 +1,5 @@
+//! A destination's queue of claimed messages.
+
 use std::sync::Arc;
 
 use outbox::{DeadReason, Mark, OnDead, RunPolicy};
@@ -53,7 +55,7 @@ fn a_destination_gets_three_requests_and_no_claim_until_it_has_accepted_somethin
 }
 
 #[test]
-fn a_queue_has_room_for_two_batches_that_wait() {
+fn a_queue_has_room_for_two_waiting_batches() {
     let mut state = state();
     push(&mut state, [message(1, None)]);
     assert!(state.wants_claim(room()));
@@ -100,7 +102,7 @@ fn a_message_with_a_defect_is_dead_and_the_rest_of_its_group_is_released() {
 }
 
 #[test]
-fn a_message_is_dead_over_the_cap_only_if_it_was_alone_when_its_relay_died() {
+fn a_message_over_max_attempts_is_dead_only_if_it_was_alone_when_its_relay_crashed() {
     let marks = |attempts, was_alone| {
         push(&mut state(), [Message { attempts, was_alone, ..message(1, None) }])
     };

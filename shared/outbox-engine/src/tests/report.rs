@@ -8,7 +8,7 @@ fn due(oldest_due_seconds: f64) -> DueDestination {
 }
 
 #[test]
-fn a_report_adds_up_tallies_and_tells_the_age_of_the_oldest() {
+fn a_report_adds_up_tallies_and_has_the_age_of_the_oldest_due_message() {
     let mut report = FullReport::default();
     let tally = Tally { dispatched: 1, retried: 2, dead: 3, fenced: 4, released: 5 };
     report.add(tally);

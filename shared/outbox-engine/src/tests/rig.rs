@@ -1,4 +1,4 @@
-//! An engine on a store in memory, with a broker whose answer depends on the message.
+//! An engine on an in-memory store, with a fake broker whose response depends on the payload.
 
 use std::sync::{Arc, Mutex};
 
@@ -17,14 +17,14 @@ use crate::engine::Engine;
 pub(super) const GOOD: &str = "good";
 /// The broker accepts it after two seconds.
 pub(super) const SLOW: &str = "slow";
-/// The broker refuses it for good.
+/// The broker rejects it permanently.
 pub(super) const INVALID: &str = "invalid";
 /// Its request times out after [`CALL_LIMIT`].
 pub(super) const HANGS: &str = "hangs";
-/// The relay dies when it sends it.
-pub(super) const DEADLY: &str = "deadly";
-/// The relay dies three seconds after it has sent it.
-pub(super) const SLOWLY_DEADLY: &str = "slowly deadly";
+/// The relay crashes when it sends it.
+pub(super) const POISON: &str = "deadly";
+/// The relay crashes three seconds after it has sent it.
+pub(super) const SLOW_POISON: &str = "slowly deadly";
 
 pub(super) const CALL_LIMIT: Duration = Duration::from_secs(25);
 
@@ -44,7 +44,7 @@ impl Rig {
         self.enqueue_after_crashes(destination, payload, 0)
     }
 
-    /// The same for a message that has lost that many claims.
+    /// Like `enqueue`, for a message that has already lost that many claims.
     pub(super) fn enqueue_after_crashes(
         &self,
         destination: &str,
@@ -93,7 +93,7 @@ impl Rig {
         })
     }
 
-    /// A run of a new relay. Returns `None` if a deadly message killed it.
+    /// Runs a new relay. Returns `None` if a poison message crashed it.
     pub(super) async fn run_until(&self, deadline: Option<Instant>) -> Option<FinishedRun> {
         let crash = CancellationToken::new();
         let engine = self.engine(&crash);
@@ -120,8 +120,8 @@ impl Broker {
                 sleep(CALL_LIMIT).await;
                 Outcome::Failed(Failure { scope: Scope::Request, ..failure(FailureClass::Unknown) })
             }
-            DEADLY => self.crash_after(Duration::ZERO).await,
-            SLOWLY_DEADLY => self.crash_after(3 * SECOND).await,
+            POISON => self.crash_after(Duration::ZERO).await,
+            SLOW_POISON => self.crash_after(3 * SECOND).await,
             _ => accepted(),
         }
     }

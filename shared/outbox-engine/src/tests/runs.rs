@@ -8,7 +8,7 @@ use super::*;
 use crate::{Error, FinishedRun};
 
 #[tokio::test(start_paused = true)]
-async fn a_run_sends_what_is_due_and_records_its_report() {
+async fn a_run_sends_the_due_messages_and_records_its_report() {
     let rig = Rig::default();
     rig.enqueue_many(1_200, GOOD);
     rig.enqueue("b", INVALID);
@@ -39,7 +39,7 @@ async fn a_lingering_run_sends_a_new_message_within_one_poll() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stopped_run_marks_what_is_in_flight_and_releases_the_rest() {
+async fn a_stopped_run_marks_the_messages_in_flight_and_releases_the_rest() {
     let mut rig = Rig::default();
     rig.policy.concurrency = 1;
     rig.enqueue_many(30, SLOW);
@@ -54,7 +54,7 @@ async fn a_stopped_run_marks_what_is_in_flight_and_releases_the_rest() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_that_hangs_is_given_up_and_marked_before_the_deadline() {
+async fn a_hanging_request_is_abandoned_and_marked_before_the_deadline() {
     let rig = Rig::default();
     rig.enqueue("a", HANGS);
     let deadline = Instant::now() + 10 * SECOND;
@@ -108,7 +108,7 @@ fn fail_after_first_mark(rig: &Rig, mut n_queries: u32) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_that_has_worked_outlasts_a_failover() {
+async fn a_run_survives_a_failover_after_its_first_claim() {
     let rig = Rig::default();
     rig.enqueue("a", GOOD);
     fail_after_first_mark(&rig, 5);
@@ -131,21 +131,21 @@ async fn a_run_that_loses_the_database_still_reports_and_records_its_dead_messag
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_large_message_is_released_unsent_if_its_place_cannot_be_recorded() {
+async fn a_large_message_is_released_unsent_if_its_s3_location_cannot_be_recorded() {
     let claim_check = outbox::ClaimCheck::parse("s3://my-bucket", 1_000).ok();
     let destinations = [outbox::Destination { claim_check, ..destination("a") }];
     let rig = &mut Rig::default();
     rig.destinations = Some(destinations.into_iter().collect());
     rig.store.fail_always(StoreQuery::RecordBodies, Fault::Rejected);
     rig.enqueue("a", GOOD);
-    assert!(rig.run().await.error.is_none(), "a small message needs no place");
+    assert!(rig.run().await.error.is_none(), "a small message needs no S3 location");
     let id = rig.enqueue("a", &"x".repeat(2_000));
     assert!(matches!(rig.run().await.error, Some(Error::Claim(_))));
     assert_eq!(rig.store.tables().rows[&id].status, RowStatus::Pending);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_outbox_is_checked_again_only_after_a_failed_run() {
+async fn the_schema_version_is_checked_again_only_after_a_failed_run() {
     let rig = Rig::default();
     let engine = rig.engine(&rig.stop.child_token());
     for (fails, is_checked) in [(false, true), (true, false), (false, true), (false, false)] {

@@ -1,14 +1,14 @@
-//! Messages whose relays died.
+//! Suspects: messages whose relays crashed, and which may therefore be poison messages.
 
 use tokio::time::sleep;
 
 use super::memory_store::{Fault, RowStatus, StoreQuery};
-use super::rig::{CALL_LIMIT, DEADLY, GOOD, HANGS, Rig, SLOW, SLOWLY_DEADLY};
+use super::rig::{CALL_LIMIT, GOOD, HANGS, POISON, Rig, SLOW, SLOW_POISON};
 use super::*;
 use crate::Error;
 
 #[tokio::test(start_paused = true)]
-async fn a_suspect_whose_note_fails_is_released_and_sent_by_the_next_run() {
+async fn a_suspect_is_released_for_the_next_run_if_its_isolation_cannot_be_recorded() {
     for fault in [Fault::Refused, Fault::AnswerLost, Fault::Hangs] {
         let rig = Rig::default();
         let id = rig.enqueue_after_crashes("a", GOOD, 12);
@@ -52,7 +52,7 @@ async fn a_suspect_that_hangs_does_not_hold_back_the_suspects_of_other_destinati
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_answer_to_a_suspect_still_counts() {
+async fn a_suspect_with_a_slow_response_is_dispatched_once() {
     let rig = Rig::default();
     let id = rig.enqueue_after_crashes("a", SLOW, 4);
     assert_eq!(rig.run().await.report.counts.dispatched, 1);
@@ -74,7 +74,7 @@ async fn suspects_are_released_while_other_requests_are_in_flight() {
 async fn a_message_that_crashed_its_last_attempt_is_dead_even_while_the_relay_is_busy() {
     let rig = Rig::default();
     rig.enqueue("a", HANGS);
-    let id = rig.enqueue_after_crashes("b", DEADLY, 10);
+    let id = rig.enqueue_after_crashes("b", POISON, 10);
     rig.store.tables().rows.get_mut(&id).unwrap().message.was_alone = true;
     let run = rig.run_until(Some(Instant::now() + 20 * SECOND)).await.unwrap();
     assert_eq!(run.report.counts.dead, 1);
@@ -106,14 +106,14 @@ async fn crashes_until_dead(rig: &Rig, id: i64) -> u32 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deadly_message_is_dead_at_the_cap_and_its_neighbours_go_out() {
-    for payload in [DEADLY, SLOWLY_DEADLY] {
+async fn a_poison_message_is_dead_after_max_attempts_and_all_others_are_sent() {
+    for payload in [POISON, SLOW_POISON] {
         let mut rig = Rig::default();
         rig.policy.linger = 30 * SECOND;
         rig.enqueue_many(30, GOOD);
-        let deadly = rig.enqueue("a", payload);
+        let poison = rig.enqueue("a", payload);
         rig.enqueue_many(30, GOOD);
-        assert_eq!(crashes_until_dead(&rig, deadly).await, rig.policy.max_attempts, "{payload}");
+        assert_eq!(crashes_until_dead(&rig, poison).await, rig.policy.max_attempts, "{payload}");
         assert!(rig.run().await.report.counts.drained, "{payload}");
         assert_eq!(rig.store.count(RowStatus::Dead), 1, "{payload}");
         assert_eq!(rig.store.count(RowStatus::Pending) + rig.store.count(RowStatus::Claimed), 0);
@@ -128,12 +128,12 @@ async fn a_suspect_that_hangs_is_not_blamed_when_another_message_kills_the_relay
         let innocent = rig.enqueue_after_crashes("a", HANGS, n_lost);
         let producer = async {
             sleep(2 * SECOND).await;
-            rig.enqueue("b", DEADLY)
+            rig.enqueue("b", POISON)
         };
-        let (run, deadly) = tokio::join!(rig.run_until(None), producer);
+        let (run, poison) = tokio::join!(rig.run_until(None), producer);
         assert!(run.is_none(), "{n_lost}");
         sleep(rig.policy.lease).await;
-        crashes_until_dead(&rig, deadly).await;
+        crashes_until_dead(&rig, poison).await;
         assert_ne!(rig.store.status(innocent), RowStatus::Dead, "{n_lost}");
     }
 }

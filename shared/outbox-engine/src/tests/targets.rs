@@ -1,3 +1,5 @@
+//! When a relay records its destinations' targets in the database.
+
 use std::time::UNIX_EPOCH;
 
 use outbox::Destinations;

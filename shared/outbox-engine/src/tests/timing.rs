@@ -1,3 +1,5 @@
+//! Deadlines, retries of failed queries, and the size of claims.
+
 use outbox::RunPolicy;
 
 use super::*;
@@ -30,7 +32,7 @@ fn slow_scans_are_spaced_out_up_to_four_seconds() {
 }
 
 #[test]
-fn a_run_that_never_worked_retries_only_a_lost_connection_and_only_once() {
+fn before_its_first_success_a_run_retries_only_a_lost_connection_and_only_once() {
     let now = Instant::now();
     let mut retries = Retries::default();
     assert!(retries.failed(timeout(), now).is_ok() && retries.failed(timeout(), now).is_err());
@@ -39,7 +41,7 @@ fn a_run_that_never_worked_retries_only_a_lost_connection_and_only_once() {
 }
 
 #[test]
-fn a_run_that_has_worked_retries_five_times_with_growing_pauses() {
+fn after_a_success_a_run_retries_five_times_with_backoff() {
     let now = Instant::now();
     let mut retries = Retries::default();
     retries.succeeded();
@@ -65,7 +67,7 @@ fn a_claim_is_no_larger_than_what_can_be_sent_in_time() {
 }
 
 #[test]
-fn a_claim_cut_by_its_bytes_is_followed_by_smaller_ones_that_grow_again() {
+fn after_a_claim_hits_the_byte_limit_claims_shrink_and_then_grow_again() {
     let mut size = BatchSize::new(30);
     for (n, is_cut, next) in
         [(8, true, 8), (8, false, 16), (9, true, 9), (9, false, 18), (18, false, 30)]

@@ -38,7 +38,7 @@ pub(super) struct Commit {
     pub(super) n_messages: usize,
     pub(super) payload_bytes: usize,
     pub(super) delay_ms: u64,
-    /// The place of a message whose first attempt fails.
+    /// The index of a message whose first attempt fails.
     pub(super) failing: Option<usize>,
 }
 
@@ -191,7 +191,8 @@ impl Simulation {
         longest
     }
 
-    /// When that destination could have had another request, with little of the memory in use.
+    /// The milliseconds in which that destination had room for another request, and used little
+    /// memory.
     fn spare_milliseconds(&self, to: &str, requests: &[Request]) -> Vec<usize> {
         #[derive(Clone, Default)]
         struct InFlight {
