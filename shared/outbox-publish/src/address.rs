@@ -56,7 +56,7 @@ impl ResolveEndpoint for VpcEndpoint {
 }
 
 #[cfg(test)]
-#[expect(clippy::unwrap_used, reason = "a test that cannot go on is to stop")]
+#[expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 mod tests {
     use std::sync::{Arc, Mutex};
 
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
     use crate::AwsPublisher;
 
-    /// Keeps the address of each request and the region that it is signed for, and lets none out.
+    /// Records each request's address and signing region, and sends nothing.
     #[derive(Clone, Debug, Default)]
     struct Recorder(Arc<Mutex<Vec<(String, String)>>>);
 

@@ -26,8 +26,8 @@ use crate::{
 /// seconds.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time for all attempts of one call. `publish` makes one call, and at worst a second round of
-/// one call for each entry. So it ends within 50 seconds, under half the default lease of 120.
+/// The time for all attempts of one call. `publish` makes one call, and at worst resends each entry
+/// in a call of its own. So it ends within 50 seconds, under half the default lease of 120.
 ///
 /// The first lookup of a bus adds one call. Resending entries of one group, or more than ten, can
 /// take longer. The engine stops waiting before the lease ends.

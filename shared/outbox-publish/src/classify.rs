@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answers_text_is_bounded_and_fit_for_a_row() {
+    fn an_error_text_is_truncated_and_has_no_nul_characters() {
         let failure = failure(Transient, Scope::Entry, "Odd\u{0}Code", &"a\u{0}b".repeat(1_000));
         assert_eq!(failure.code, "Odd Code");
         assert!(failure.detail.starts_with("a b") && failure.detail.len() == MAX_DETAIL_CHARS);
@@ -162,9 +162,9 @@ mod tests {
         }
     }
 
-    /// Guarantee 5: a fault of the settings kills no message.
+    /// Guarantee 5: wrong settings never make a message dead.
     #[test]
-    fn a_parameter_of_the_destination_is_the_destinations_fault() {
+    fn an_invalid_parameter_of_the_destination_is_the_destinations_fault() {
         for (code, text) in [
             ("InvalidParameter", "Invalid parameter: TopicArn"),
             ("InvalidParameter", "Invalid parameter: TopicArn Reason: An ARN must have 6 elements"),
@@ -176,13 +176,13 @@ mod tests {
         ] {
             assert_eq!(class_of(code, Some(text)), Some(DestinationFault), "{text}");
         }
-        // A payload that speaks of topics is a payload.
+        // A quoted payload that mentions `TopicArn` is still the message's fault.
         let text = r#"Value {"TopicArn": 1} for parameter MessageBody is invalid."#;
         assert_eq!(class_of("InvalidParameterValue", Some(text)), Some(Permanent));
     }
 
     #[test]
-    fn text_is_one_bounded_line_without_payload_or_signature() {
+    fn an_error_text_becomes_one_short_line_without_payload_or_signature() {
         let detail = |text: &str| failure(Permanent, Scope::Entry, "Code", text).detail;
         assert_eq!(
             detail(
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_is_bare_and_bounded() {
+    fn a_code_loses_its_namespace_and_suffix_and_is_truncated() {
         let code = |code: &str| failure(Transient, Scope::Entry, code, "").code;
         assert_eq!(code("com.amazonaws.sqs#QueueDoesNotExist"), "QueueDoesNotExist");
         assert_eq!(code("AWS.SimpleQueueService.NonExistentQueue"), "NonExistentQueue");

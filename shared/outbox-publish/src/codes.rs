@@ -121,7 +121,7 @@ mod tests {
     use super::*;
     use crate::classify::{bare, class_of, failure};
 
-    /// Cases B04, B07, B09 and B11: one class for each error, whatever the protocol or the age of its spelling.
+    /// Spellings differ by protocol and by API version.
     #[test]
     fn every_spelling_of_an_error_has_the_same_class() {
         for (class, spellings) in [
@@ -148,7 +148,7 @@ mod tests {
                 "AuthorizationError AuthorizationErrorException AccessFailure NotAuthorized",
             ),
             (DestinationFault, "OptInRequired InvalidSecurity RegionDisabledException"),
-            // Keys.
+            // KMS keys.
             (
                 DestinationFault,
                 "KMS.DisabledException KMSDisabled KMSDisabledException KmsDisabled",
@@ -162,19 +162,19 @@ mod tests {
                 Throttled,
                 "KMS.ThrottlingException KMSThrottling KMSThrottlingException KmsThrottled",
             ),
-            // Something else than SQS or SNS.
+            // The endpoint is not SQS or SNS.
             (
                 DestinationFault,
                 "InvalidAction UnknownOperationException MalformedHttpRequestException",
             ),
-            // Too much at once.
+            // Throttling.
             (
                 Throttled,
                 "RequestThrottled com.amazonaws.sqs#RequestThrottled RequestThrottledException",
             ),
             (Throttled, "Throttling ThrottlingException Throttled ThrottledException SlowDown"),
             (Throttled, "OverLimit AWS.SimpleQueueService.OverLimit TooManyRequestsException"),
-            // The message.
+            // An invalid message.
             (Permanent, "InvalidMessageContents com.amazonaws.sqs#InvalidMessageContents"),
             (Permanent, "BatchRequestTooLong AWS.SimpleQueueService.BatchRequestTooLong"),
             (
@@ -190,14 +190,14 @@ mod tests {
                 "InvalidParameter InvalidParameterException ValidationException ValidationError",
             ),
             (Permanent, "InvalidAttributeValue InvalidAttributeName MissingParameter"),
-            // The service, for a moment.
+            // A transient failure of the service.
             (
                 Transient,
                 "InternalError AWS.SimpleQueueService.InternalError InternalErrorException",
             ),
             (Transient, "InternalFailure InternalServerError InternalServerException"),
             (Transient, "ServiceUnavailable ServiceUnavailableException RequestTimeoutException"),
-            // Ours.
+            // A bug in the relay.
             (
                 Transient,
                 "AWS.SimpleQueueService.TooManyEntriesInBatchRequest TooManyEntriesInBatchRequest",
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_sdk_takes_for_throttling_or_a_passing_fault_is_that() {
+    fn the_sdks_throttling_and_transient_codes_have_the_same_class_here() {
         use aws_runtime::retries::classifiers::{THROTTLING_ERRORS, TRANSIENT_ERRORS};
         for (codes, class) in [(THROTTLING_ERRORS, Throttled), (TRANSIENT_ERRORS, Transient)] {
             for code in codes {
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn every_code_of_the_table_is_there_once_in_its_bare_spelling() {
+    fn the_table_lists_each_code_once_without_namespace_or_suffix() {
         let mut codes: Vec<_> = CODES.iter().flat_map(|(_, codes)| *codes).collect();
         assert!(codes.iter().all(|code| bare(code) == **code && !code.starts_with("KMS")));
         let count = codes.len();

@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_text_repeats_of_a_payload_or_a_header_is_left_out_however_it_is_escaped() {
+    fn a_quoted_payload_or_header_is_redacted_however_it_is_escaped() {
         let request = [entry("other", "{}"), entry(PAYLOAD, r#"{"token":"s3cr3t","pin":"12"}"#)];
         let detail = |text: &str| clean("InternalError", text, &request).1;
         assert_eq!(detail(&format!("cannot store {PAYLOAD} today")), "cannot store ... today");
@@ -255,14 +255,14 @@ mod tests {
         assert!(!escaped.contains("4111") && escaped.starts_with("bad body: "), "{escaped}");
         assert_eq!(detail("no token s3cr3t here"), "no token ... here");
         assert_eq!(detail("Größenwahn is no name"), "... is no name");
-        assert_eq!(detail("12 of 12 messages"), "12 of 12 messages", "too short to mean anything");
+        assert_eq!(detail("12 of 12 messages"), "12 of 12 messages", "too short to redact");
         let plain =
             "message 00000000-0000-0000-0000-000000000000 of order-4711 in application/json";
-        assert_eq!(detail(plain), plain, "what is no secret stays");
+        assert_eq!(detail(plain), plain, "ids and content types are not secret");
     }
 
     #[test]
-    fn a_short_value_of_a_payload_is_left_out_wherever_it_stands() {
+    fn a_short_json_value_is_redacted_at_any_depth() {
         let payload =
             r#"{"pin": "1234", "sum": 98765, "\"": 1.10, "of": [1e999, {"pw": "hunter2"}]}"#;
         let request = [entry(payload, "{}")];
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_that_repeats_a_payload_is_none_unless_it_is_a_known_one() {
+    fn an_error_code_that_quotes_a_payload_is_replaced_unless_it_is_a_known_code() {
         let payload = "4111111111111111 AccessDenied connection_lost http_503 KMSAccessDenied";
         let request = [entry(payload, "{}")];
         let code = |code: &str| clean(code, "", &request).0;
@@ -290,14 +290,14 @@ mod tests {
     }
 
     #[test]
-    fn what_s3_repeats_of_a_body_is_left_out() {
+    fn a_body_quoted_in_an_s3_error_is_redacted() {
         let of_s3 = |code: &str, detail: &str| {
             let class = FailureClass::DestinationFault;
             let scope = Scope::Request;
             let code = code.to_owned();
             let detail = detail.to_owned();
-            let told = without_body(Failure { class, scope, code, detail }, PAYLOAD.as_bytes());
-            (told.code, told.detail)
+            let redacted = without_body(Failure { class, scope, code, detail }, PAYLOAD.as_bytes());
+            (redacted.code, redacted.detail)
         };
         let (code, detail) = of_s3("AccessDenied", "not 4111-1111-1111-1111, by policy");
         assert_eq!((&*code, &*detail), ("AccessDenied", "not ..., by policy"));
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_shorter_than_a_stretch_and_an_empty_one_stay() {
+    fn a_very_short_or_empty_error_text_is_unchanged() {
         let request = [entry(PAYLOAD, "{}")];
         assert_eq!(clean("x", "card", &request), ("x".to_owned(), "card".to_owned()));
         assert_eq!(clean("x", "", &request).1, "");

@@ -46,7 +46,7 @@ pub(crate) fn refusal(answer: Result<(), RequestError>) -> Result<(), Failure> {
 }
 
 #[cfg(test)]
-#[expect(clippy::unwrap_used, reason = "a test that cannot go on is to stop")]
+#[expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 mod tests {
     use aws_sdk_sns::error::{ErrorMetadata, SdkError};
     use aws_sdk_sns::operation::publish_batch::PublishBatchError;
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_said_of_the_sender_or_the_target_is_a_refusal() {
+    fn an_error_counts_as_a_refusal_unless_it_is_about_the_empty_batch() {
         for (status, code, is_refusal) in [
             (400, "EmptyBatchRequest", false),
             (400, "InvalidParameter", false),
@@ -68,9 +68,9 @@ mod tests {
             (400, "KMSAccessDenied", true),
             (503, "ServiceUnavailable", true),
         ] {
-            let said = ErrorMetadata::builder().code(code).message("said").build();
+            let metadata = ErrorMetadata::builder().code(code).message("said").build();
             let response = HttpResponse::new(status.try_into().unwrap(), SdkBody::empty());
-            let error = SdkError::service_error(PublishBatchError::generic(said), response);
+            let error = SdkError::service_error(PublishBatchError::generic(metadata), response);
             let refused = refusal(Err(RequestError::from(error)));
             assert_eq!(refused.is_err(), is_refusal, "{code}: {refused:?}");
         }

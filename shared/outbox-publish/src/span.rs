@@ -55,7 +55,8 @@ pub(crate) fn record_request_id(request_id: Option<&str>) {
     Span::current().record(attribute::REQUEST_ID, request_id);
 }
 
-/// Notes what became of the request: with an error if it failed, or the first of its entries that did.
+/// Records the request's result. A failure has the request's error, or that of its first failed
+/// entry.
 pub(crate) fn record_answer(
     span: &Span,
     answer: &Result<Vec<Outcome>, RequestError>,

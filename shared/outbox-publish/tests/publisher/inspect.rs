@@ -1,4 +1,4 @@
-//! What the publisher reads off the answers of a queue or topic.
+//! Reading the properties of a queue or topic, and checking the permission to send to it.
 
 use std::time::Duration;
 
@@ -22,9 +22,9 @@ fn attributes(action: &str, attributes: &[(&str, &str)]) -> String {
     )
 }
 
-/// A topic with three subscriptions, of which the queue's is raw, and the function's filters by the body; without permission for the
-/// list or for one of it.
-fn topic(may_list: bool, may_ask: bool) -> Stub {
+/// A topic with three subscriptions: a queue with raw delivery, a function that filters by the
+/// body, and an unconfirmed one. The flags allow listing them and reading their attributes.
+fn topic(may_list: bool, may_read: bool) -> Stub {
     Stub::new(move |body| {
         let denied = || {
             let error =
@@ -44,8 +44,8 @@ fn topic(may_list: bool, may_ask: bool) -> Stub {
         .concat();
         match () {
             () if body.contains("Action=GetTopicAttributes") => {
-                let told = [("SubscriptionsConfirmed", "7"), ("FifoTopic", "false")];
-                StubReply::Http(200, attributes("GetTopicAttributes", &told))
+                let values = [("SubscriptionsConfirmed", "7"), ("FifoTopic", "false")];
+                StubReply::Http(200, attributes("GetTopicAttributes", &values))
             }
             () if body.contains("Action=ListSubscriptionsByTopic") && may_list => {
                 let action = "ListSubscriptionsByTopic";
@@ -54,16 +54,16 @@ fn topic(may_list: bool, may_ask: bool) -> Stub {
                 );
                 StubReply::Http(200, format!("<{action}Response>{list}</{action}Response>"))
             }
-            () if body.contains("Action=GetSubscriptionAttributes") && may_ask => {
+            () if body.contains("Action=GetSubscriptionAttributes") && may_read => {
                 assert!(!body.contains("PendingConfirmation"), "{body}");
                 let scope =
                     if body.contains("%3At%3A1") { "MessageAttributes" } else { "MessageBody" };
-                let told = [
+                let values = [
                     ("RawMessageDelivery", "true"),
                     ("FilterPolicy", "{}"),
                     ("FilterPolicyScope", scope),
                 ];
-                StubReply::Http(200, attributes("GetSubscriptionAttributes", &told))
+                StubReply::Http(200, attributes("GetSubscriptionAttributes", &values))
             }
             () => denied(),
         }
@@ -71,25 +71,25 @@ fn topic(may_list: bool, may_ask: bool) -> Stub {
 }
 
 #[tokio::test]
-async fn a_queue_tells_its_limit_its_kind_its_key_and_how_it_keeps_messages() {
+async fn inspecting_a_queue_returns_its_size_limit_kind_encryption_and_retention() {
     let plain = sqs(
         200,
         r#"{"Attributes": {"MaximumMessageSize": "2048", "SqsManagedSseEnabled": "true"}}"#,
     );
-    let told = inspect(&plain, QUEUE).await.unwrap();
+    let found = inspect(&plain, QUEUE).await.unwrap();
     let expected = Properties {
         max_bytes: Some(2_048),
         has_sqs_key: true,
         keeping: Some(Keeping::default()),
         ..Properties::default()
     };
-    assert_eq!(told, expected);
+    assert_eq!(found, expected);
 
     let all = r#"{"Attributes": {"MaximumMessageSize": "262144", "FifoQueue": "true", "KmsMasterKeyId": "alias/k",
                   "ContentBasedDeduplication": "true", "MessageRetentionPeriod": "345600",
                   "DelaySeconds": "7", "VisibilityTimeout": "30",
                   "RedrivePolicy": "{\"deadLetterTargetArn\":\"arn:aws:sqs:us-east-1:0:dead\",\"maxReceiveCount\":5}"}}"#;
-    let told = inspect(&sqs(200, all), QUEUE).await.unwrap();
+    let found = inspect(&sqs(200, all), QUEUE).await.unwrap();
     let expected = Properties {
         max_bytes: Some(262_144),
         is_fifo: true,
@@ -106,23 +106,22 @@ async fn a_queue_tells_its_limit_its_kind_its_key_and_how_it_keeps_messages() {
         raw_queues: None,
         body_filters: 0,
     };
-    assert_eq!(told, expected);
+    assert_eq!(found, expected);
 }
 
 #[tokio::test]
-async fn a_topic_tells_what_it_may_be_asked() {
-    for (may_list, may_ask, subscriptions, raw_queues, body_filters) in
+async fn inspecting_a_topic_returns_as_much_as_the_permissions_allow() {
+    for (may_list, may_read, subscriptions, raw_queues, body_filters) in
         [(true, true, 2, Some(1), 1), (true, false, 2, None, 0), (false, true, 7, None, 0)]
     {
-        let told = inspect(&topic(may_list, may_ask), TOPIC).await.unwrap();
-        assert_eq!((told.subscriptions, told.raw_queues), (Some(subscriptions), raw_queues));
-        assert_eq!(told.body_filters, body_filters);
+        let found = inspect(&topic(may_list, may_read), TOPIC).await.unwrap();
+        assert_eq!((found.subscriptions, found.raw_queues), (Some(subscriptions), raw_queues));
+        assert_eq!(found.body_filters, body_filters);
     }
 }
 
-/// Cases B09 and B11: in the words of either service.
 #[tokio::test]
-async fn a_target_that_does_not_tell_says_why() {
+async fn a_denied_or_missing_target_fails_the_inspection_with_the_services_code() {
     let xml =
         |code: &str| format!("<ErrorResponse><Error><Code>{code}</Code></Error></ErrorResponse>");
     for (target, status, body, code) in [
@@ -150,7 +149,6 @@ async fn check_send_permission(stub: &Stub, target: &str) -> Result<(), Failure>
     AwsPublisher::new(&stub.sdk_config()).check_send_permission(&destination(target).target).await
 }
 
-/// The request holds nothing, whatever it is answered.
 #[tokio::test]
 async fn the_permission_check_sends_nothing_and_fails_as_a_message_would() {
     let json = |code: &str| (400, format!(r#"{{"__type": "{code}"}}"#));

@@ -1,4 +1,5 @@
-//! What the publisher makes of answers, and of none. The clock is paused wherever the SDK would wait.
+//! How the publisher turns responses and timeouts into outcomes. The clock is paused wherever the
+//! SDK would wait.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -68,13 +69,13 @@ fn sns(successful: &str, failed: &str) -> Stub {
     sqs(200, &body)
 }
 
-/// One word for each outcome: the broker's id, or the failure's code.
-fn words(outcomes: &[Outcome]) -> Vec<&str> {
-    let words = outcomes.iter().map(|outcome| match outcome {
+/// The broker's message id or the error code of each outcome.
+fn summary(outcomes: &[Outcome]) -> Vec<&str> {
+    let summary = outcomes.iter().map(|outcome| match outcome {
         Outcome::Accepted { broker_message_id } => broker_message_id.as_str(),
         Outcome::Failed(failure) => failure.code.as_str(),
     });
-    words.collect()
+    summary.collect()
 }
 
 fn failure(outcome: &Outcome) -> &Failure {
@@ -92,41 +93,40 @@ fn common_failure(outcomes: &[Outcome]) -> (FailureClass, Scope) {
 }
 
 #[tokio::test]
-async fn sqs_outcomes_are_in_the_order_of_the_entries_not_of_the_answer() {
+async fn sqs_outcomes_are_in_the_order_of_the_entries_not_of_the_response() {
     let stub = sqs(
         200,
         r#"{"Failed": [{"Id": "1", "Code": "InternalError", "SenderFault": false}],
             "Successful": [{"Id": "2", "MessageId": "c"}, {"Id": "0", "MessageId": "a"}]}"#,
     );
-    assert_eq!(words(&publish(&stub, QUEUE, 3).await), ["a", "InternalError", "c"]);
+    assert_eq!(summary(&publish(&stub, QUEUE, 3).await), ["a", "InternalError", "c"]);
     assert_eq!(stub.calls(), 1);
 }
 
 #[tokio::test]
-async fn sns_outcomes_are_in_the_order_of_the_entries_not_of_the_answer() {
+async fn sns_outcomes_are_in_the_order_of_the_entries_not_of_the_response() {
     let stub = sns(
         "<member><Id>2</Id><MessageId>c</MessageId></member>\
          <member><Id>0</Id><MessageId>a</MessageId></member>",
         "<member><Id>1</Id><Code>InternalError</Code><SenderFault>false</SenderFault></member>",
     );
-    assert_eq!(words(&publish(&stub, TOPIC, 3).await), ["a", "InternalError", "c"]);
+    assert_eq!(summary(&publish(&stub, TOPIC, 3).await), ["a", "InternalError", "c"]);
     assert_eq!(stub.calls(), 1);
 }
 
-/// Cases B01 and A14.
 #[tokio::test]
-async fn an_entry_that_is_not_listed_or_under_another_id_is_not_accepted() {
+async fn an_entry_whose_id_is_missing_from_the_response_is_not_accepted() {
     for body in [
         "{}",
         r#"{"Successful": null, "Failed": null}"#,
         r#"{"Successful": [{"Id": "00", "MessageId": "x"}, {"Id": "7", "MessageId": "x"}, {}]}"#,
     ] {
         let outcomes = publish(&sqs(200, body), QUEUE, 2).await;
-        assert_eq!(words(&outcomes), ["not_listed"; 2]);
+        assert_eq!(summary(&outcomes), ["not_listed"; 2]);
         assert_eq!(common_failure(&outcomes), (FailureClass::Unknown, Scope::Entry));
     }
     let outcomes = publish(&sns("<member><MessageId>x</MessageId></member>", ""), TOPIC, 1).await;
-    assert_eq!(words(&outcomes), ["not_listed"]);
+    assert_eq!(summary(&outcomes), ["not_listed"]);
 }
 
 #[tokio::test]
@@ -137,14 +137,14 @@ async fn an_entry_that_is_listed_twice_is_not_accepted() {
                                    {"Id": "0", "MessageId": "y"}]}"#;
     for body in [both, twice] {
         let outcomes = publish(&sqs(200, body), QUEUE, 2).await;
-        assert_eq!(words(&outcomes), ["listed_twice", "b"]);
+        assert_eq!(summary(&outcomes), ["listed_twice", "b"]);
         assert_eq!(failure(&outcomes[0]).class, FailureClass::Unknown);
     }
 }
 
-/// Case B04: by its code, for throttling is reported as the sender's fault too.
+/// AWS sets `SenderFault` for throttling too.
 #[tokio::test]
-async fn an_entrys_failure_is_judged_by_its_code_whosever_fault_it_is_called() {
+async fn a_failed_entry_is_classified_by_its_code_and_not_by_sender_fault() {
     for (code, class) in [
         ("InvalidMessageContents", FailureClass::Permanent),
         ("InternalError", FailureClass::Transient),
@@ -162,9 +162,9 @@ async fn an_entrys_failure_is_judged_by_its_code_whosever_fault_it_is_called() {
     }
 }
 
-/// Case B07: bounded by the SDK's three attempts.
+/// The SDK makes the three attempts.
 #[tokio::test(start_paused = true)]
-async fn throttling_of_a_request_is_asked_three_times_and_blames_no_message() {
+async fn a_throttled_request_is_tried_three_times_and_blames_no_message() {
     let stub = sqs(403, r#"{"__type": "com.amazonaws.sqs#RequestThrottled"}"#);
     let outcomes = publish(&stub, QUEUE, 10).await;
     assert_eq!(common_failure(&outcomes), (FailureClass::Throttled, Scope::Request));
@@ -180,9 +180,9 @@ async fn only_the_call_that_the_sdk_retried_counts_as_retried() {
     assert_eq!(tokio::join!(was_retried(&throttling), was_retried(&missing)), (true, false));
 }
 
-/// Case B13: with a page of some proxy, and with nothing.
+/// The body is a proxy's HTML page, or empty.
 #[tokio::test(start_paused = true)]
-async fn a_status_without_a_code_is_judged_by_the_status() {
+async fn a_response_without_an_error_code_is_classified_by_its_http_status() {
     for (status, class) in [
         (301, FailureClass::DestinationFault),
         (403, FailureClass::DestinationFault),
@@ -207,7 +207,8 @@ async fn a_status_without_a_code_is_judged_by_the_status() {
     }
 }
 
-/// A proxy that dislikes one body, or whose limit is lower than the queue's, holds back none of its neighbours.
+/// A proxy may reject one body, or have a lower size limit than the queue. The other messages must
+/// still be sent.
 #[tokio::test]
 async fn a_bad_request_without_a_code_is_sent_again_one_by_one() {
     let refusal = |status| StubReply::Http(status, "<html>".to_owned());
@@ -218,7 +219,7 @@ async fn a_bad_request_without_a_code_is_sent_again_one_by_one() {
             move |body| if body.contains("body-1") { refusal(status) } else { accepted() },
         );
         let outcomes = publish(&stub, QUEUE, 3).await;
-        assert_eq!(words(&outcomes), ["b", &format!("http_{status}"), "b"]);
+        assert_eq!(summary(&outcomes), ["b", &format!("http_{status}"), "b"]);
         let own = failure(&outcomes[1]);
         assert_eq!((own.class, own.scope), (class, Scope::Entry));
     }
@@ -237,7 +238,7 @@ async fn a_server_error_of_a_whole_request_is_the_destinations_fault() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_answer_ends_in_half_a_minute_and_is_unknown() {
+async fn a_request_without_a_response_times_out_with_an_unknown_outcome() {
     let stub = Stub::new(|_| StubReply::Silence);
     let started = Instant::now();
     for target in [QUEUE, TOPIC] {
@@ -249,7 +250,7 @@ async fn no_answer_ends_in_half_a_minute_and_is_unknown() {
     assert_eq!(stub.calls(), 2 * 3);
 }
 
-/// Case A08: one that is too large by itself.
+/// Here each message is too large even when it is sent alone.
 #[tokio::test]
 async fn a_refused_request_is_sent_again_one_by_one_and_at_most_once() {
     for (status, body) in [(413, "<html>"), (400, r#"{"__type": "BatchRequestTooLong"}"#)] {
@@ -260,9 +261,10 @@ async fn a_refused_request_is_sent_again_one_by_one_and_at_most_once() {
     }
 }
 
-/// Entries that were sent at once would all reach the stub before the one that hangs has failed.
+/// If the entries were resent concurrently, all would reach the stub before the hanging one timed
+/// out.
 #[tokio::test(start_paused = true)]
-async fn a_refused_group_is_resent_in_turn_and_stops_where_the_destination_fails() {
+async fn a_refused_group_is_resent_in_order_and_stops_where_the_destination_fails() {
     let stub = Stub::new(|body| {
         assert!(
             body.contains("body-0") || !body.contains("body-4"),
@@ -285,12 +287,12 @@ async fn a_refused_group_is_resent_in_turn_and_stops_where_the_destination_fails
     let groups = ["g", "g", "g", "g", "g", "h"];
     let request: Vec<_> = groups.into_iter().enumerate().map(in_group).collect();
     let outcomes = AwsPublisher::new(&stub.sdk_config()).publish(&destination, &request).await;
-    assert_eq!(words(&outcomes), ["b", "InvalidMessageContents", "b", "timeout", "timeout", "b"]);
+    assert_eq!(summary(&outcomes), ["b", "InvalidMessageContents", "b", "timeout", "timeout", "b"]);
     assert!(failure(&outcomes[4]).gives_attempt_back());
 }
 
 #[tokio::test]
-async fn a_request_of_one_is_not_sent_again_when_refused() {
+async fn a_refused_request_with_one_entry_is_not_resent() {
     let stub = sqs(400, r#"{"__type": "InvalidMessageContents", "message": "a character"}"#);
     let outcomes = publish(&stub, QUEUE, 1).await;
     assert_eq!(common_failure(&outcomes), (FailureClass::Permanent, Scope::Entry));
@@ -298,10 +300,9 @@ async fn a_request_of_one_is_not_sent_again_when_refused() {
     assert_eq!(stub.calls(), 1);
 }
 
-/// An unknown kind of refusal may be a destination's fault, so it counts against a message only where the
-/// same destination takes its neighbours.
+/// Otherwise the error may be the destination's fault.
 #[tokio::test]
-async fn an_unknown_refusal_is_a_messages_own_only_beside_an_accepted_neighbour() {
+async fn an_unknown_error_is_blamed_on_a_message_only_if_others_are_accepted() {
     let refusal = || StubReply::Http(400, r#"{"__type": "SomethingNew"}"#.to_owned());
     let accepted =
         || StubReply::Http(200, r#"{"Successful":[{"Id":"0","MessageId":"b"}]}"#.to_owned());
@@ -309,7 +310,7 @@ async fn an_unknown_refusal_is_a_messages_own_only_beside_an_accepted_neighbour(
     let one_is_bad =
         Stub::new(move |body| if body.contains("body-1") { refusal() } else { accepted() });
     let outcomes = publish(&one_is_bad, QUEUE, 3).await;
-    assert_eq!(words(&outcomes), ["b", "SomethingNew", "b"]);
+    assert_eq!(summary(&outcomes), ["b", "SomethingNew", "b"]);
     let own = failure(&outcomes[1]);
     assert_eq!((own.class, own.scope), (FailureClass::Transient, Scope::Entry));
 
@@ -318,7 +319,7 @@ async fn an_unknown_refusal_is_a_messages_own_only_beside_an_accepted_neighbour(
 }
 
 #[tokio::test]
-async fn a_fault_of_ours_is_not_taken_out_on_the_messages() {
+async fn a_malformed_batch_is_not_blamed_on_its_messages() {
     for code in ["TooManyEntriesInBatchRequest", "EmptyBatchRequest", "BatchEntryIdsNotDistinct"] {
         let stub = sqs(400, &format!(r#"{{"__type": "AWS.SimpleQueueService.{code}"}}"#));
         let outcomes = publish(&stub, QUEUE, 10).await;
@@ -345,7 +346,7 @@ async fn without_a_region_or_a_provider_nothing_is_sent_and_the_relay_is_blamed(
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_invalid_address_is_blamed_on_its_source_and_the_request_is_not_quoted() {
+async fn an_invalid_address_is_blamed_on_the_relay_or_target_and_the_request_is_not_quoted() {
     let stub = sqs(200, "{}");
     let config = || stub.sdk_config().into_builder();
     let region = aws_config::Region::new("us-east-1 # prod");
@@ -366,7 +367,7 @@ async fn an_invalid_address_is_blamed_on_its_source_and_the_request_is_not_quote
     assert_eq!(stub.calls(), 0);
 }
 
-/// Case B11 before the request: what is wrong with the credentials is repaired outside, and kills no message.
+/// Missing credentials are the relay's fault, so no message becomes dead.
 #[tokio::test(start_paused = true)]
 async fn without_credentials_nothing_is_sent_and_the_code_says_why() {
     let stub = sqs(200, "{}");

@@ -1,4 +1,4 @@
-//! A publisher whose HTTP client is a function: the SDK as it is, without a network.
+//! A stub HTTP client, so that the tests run the real SDK without a network.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,15 +12,15 @@ use aws_smithy_runtime_api::client::http::{
 use aws_smithy_runtime_api::client::orchestrator::{HttpRequest, HttpResponse};
 use aws_smithy_types::body::SdkBody;
 
-/// What a request is answered with.
+/// The stub's response to a request.
 pub(crate) enum StubReply {
     /// A status and a body.
     Http(u16, String),
-    /// Nothing, ever.
+    /// The request hangs forever.
     Silence,
 }
 
-/// Counts the calls and has each answered by a function of the request's body.
+/// Counts the requests, and computes each response from the request's body.
 #[derive(Clone)]
 pub(crate) struct Stub {
     calls: Arc<AtomicUsize>,
@@ -36,7 +36,7 @@ impl Stub {
         self.calls.load(Ordering::Relaxed)
     }
 
-    /// A configuration of this client, with credentials and a region.
+    /// An SDK configuration with this client, credentials and a region.
     pub(crate) fn sdk_config(&self) -> SdkConfig {
         let credentials = Credentials::new("test", "test", None, None, "test");
         self.bare_config()
