@@ -101,10 +101,10 @@ impl<R: Read> Utf16<R> {
         Self { input: BufReader::new(input), unit, text: Cursor::default() }
     }
 
-    /// Decodes the next stretch; an empty one at the end.
+    /// Decodes the next chunk, which is empty at the end.
     fn decode(&mut self) -> io::Result<()> {
         let mut units = Vec::new();
-        // Two first halves in a row are an error, so one more unit is enough to end a pair.
+        // Two high surrogates in a row are an error, so one more unit is enough to end a pair.
         while units.len() < 4_096 || matches!(units[4_095..], [0xd800..0xdc00]) {
             if self.input.fill_buf()?.is_empty() {
                 break;
@@ -152,13 +152,13 @@ mod tests {
 
     fn gzip(bytes: &[u8]) -> Vec<u8> {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
-        encoder.write_all(bytes).expect("memory takes it");
-        encoder.finish().expect("memory takes it")
+        encoder.write_all(bytes).expect("writing to memory succeeds");
+        encoder.finish().expect("writing to memory succeeds")
     }
 
     #[test]
-    fn a_text_is_the_same_however_it_was_saved() {
-        // A pair of surrogates at each place of the stretches that are decoded together.
+    fn text_reads_the_same_in_every_encoding_with_or_without_gzip() {
+        // Puts surrogate pairs across the boundaries of the decoder's chunks.
         let text = format!("{{\"a\": \"{}Zürich 🦀\"}}\r\n", "🦀x".repeat(5_000));
         let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
         let (little, big): (Vec<u8>, Vec<u8>) = (utf16(u16::to_le_bytes), utf16(u16::to_be_bytes));
@@ -170,18 +170,18 @@ mod tests {
             little,
             big,
         ] {
-            assert_eq!(read_all(gzip(&saved)).expect("it is a text"), text);
-            assert_eq!(read_all(saved).expect("it is a text"), text);
+            assert_eq!(read_all(gzip(&saved)).expect("valid text"), text);
+            assert_eq!(read_all(saved).expect("valid text"), text);
         }
         let parts = [gzip(b"{\"a\":"), gzip(b"1}")].concat();
         assert_eq!(read_all(parts).expect("archives may be joined"), "{\"a\":1}");
         for short in ["", "{", "{}"] {
-            assert_eq!(read_all(short.into()).expect("it is a text"), short);
+            assert_eq!(read_all(short.into()).expect("valid text"), short);
         }
     }
 
     #[test]
-    fn what_is_no_text_is_refused_with_its_kind() {
+    fn a_file_that_is_not_text_is_refused_with_the_cause() {
         for (bytes, kind) in [
             (&b"PK\x03\x04..."[..], "spreadsheet"),
             (b"\x28\xb5\x2f\xfd..", "zstd"),

@@ -109,28 +109,28 @@ mod tests {
     use super::*;
 
     /// Checks that `deadline_ms` was `left` away at some moment after `before`.
-    fn assert_leaves(deadline_ms: u64, left: Duration, before: Instant) {
+    fn assert_time_left(deadline_ms: u64, left: Duration, before: Instant) {
         let found = deadline(deadline_ms);
         let rounding = Duration::from_millis(100);
         assert!(found + rounding >= before + left && found <= Instant::now() + left, "{found:?}");
     }
 
     #[test]
-    fn a_moment_leaves_the_time_until_it() {
+    fn a_unix_timestamp_is_converted_to_a_deadline() {
         let before = Instant::now();
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
         let now = u64::try_from(now).expect("it is a time of this century");
-        assert_leaves(now + 120_000, Duration::from_mins(2), before);
-        assert_leaves(now - 60_000, Duration::ZERO, before);
+        assert_time_left(now + 120_000, Duration::from_mins(2), before);
+        assert_time_left(now - 60_000, Duration::ZERO, before);
     }
 
     #[test]
-    fn the_time_span_of_the_emulator_is_taken_as_one() {
-        assert_leaves(600_000, Duration::from_mins(10), Instant::now());
+    fn the_emulators_small_value_is_read_as_a_duration() {
+        assert_time_left(600_000, Duration::from_mins(10), Instant::now());
     }
 
     #[test]
-    fn an_absurd_number_is_a_day() {
-        assert_leaves(u64::MAX, DAY, Instant::now());
+    fn a_huge_deadline_is_capped_at_a_day() {
+        assert_time_left(u64::MAX, DAY, Instant::now());
     }
 }

@@ -24,7 +24,7 @@ pub fn has_worked() {
 
 /// Whether a run that failed with this code only came before the set-up was done. If so, it logs that.
 pub fn excuses(code: &str) -> bool {
-    // A time in the future excuses nothing, because it could do so for ever.
+    // A time in the future is ignored, because it could hide failures forever.
     let age = stack_created_at().and_then(|created| created.elapsed().ok());
     let is_excused = age.is_some_and(|age| age < SET_UP_TIME)
         && SET_UP_CODES.contains(&code)

@@ -91,10 +91,10 @@ mod tests {
 
     /// The paused clock moves only while a request waits for its time limit or for a retry.
     #[tokio::test(start_paused = true)]
-    async fn configuration_is_at_hand_at_once_and_names_the_relay_to_aws() {
+    async fn the_configuration_loads_without_waiting_and_sets_the_app_name() {
         let started = Instant::now();
         let config = aws_config().await;
-        assert!(started.elapsed().is_zero(), "no network is to be asked");
+        assert!(started.elapsed().is_zero(), "loading must make no request");
         assert_eq!(config.app_name().map(ToString::to_string).as_deref(), Some("outbox-relay"));
     }
 }

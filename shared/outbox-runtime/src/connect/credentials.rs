@@ -110,7 +110,7 @@ impl CredentialsError {
         Self { problem: problem.into(), is_transient: false }
     }
 
-    /// An error that may pass by itself.
+    /// A transient error.
     pub fn transient(problem: impl Into<String>) -> Self {
         Self { problem: problem.into(), is_transient: true }
     }
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_settings_say_of_the_place_wins_and_the_user_is_the_passwords_own() {
+    fn the_address_in_the_settings_and_the_user_in_the_secret_take_precedence() {
         let address = DatabaseAddress {
             host: Some("of-secret".to_owned()),
             port: Some(6432),
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_neither_says_is_named_with_its_setting() {
+    fn a_missing_host_or_database_is_reported_with_its_setting() {
         let host = DatabaseAddress { host: Some("db".to_owned()), ..DatabaseAddress::default() };
         for (address, key, setting) in [
             (DatabaseAddress::default(), "\"host\"", "OUTBOX_DATABASE_HOST"),
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn no_debug_form_shows_a_password() {
+    fn debug_output_hides_the_password() {
         assert!(!format!("{:?}", Login::new("u", "s3cret")).contains("s3cret"));
     }
 }

@@ -65,7 +65,7 @@ mod tests {
     use crate::settings::{Program, Settings};
 
     #[test]
-    fn a_failure_is_told_in_our_words_where_it_is_about_the_connection_and_else_in_the_stores() {
+    fn a_connection_error_names_the_database_and_other_errors_keep_the_stores_text() {
         let url = ("OUTBOX_DATABASE_URL", "postgres://u:s3cret@db.example.com/shop");
         let database = Settings::from_vars(Program::Purge, [url]).expect("it is allowed").database;
         let closed = Error::Connection { source: PoolError::Closed };

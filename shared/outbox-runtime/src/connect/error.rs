@@ -41,7 +41,7 @@ pub enum Error {
         database: String,
         /// What happened, and what to check.
         problem: String,
-        /// Whether it may pass by itself.
+        /// Whether the error is transient.
         is_transient: bool,
     },
     /// The host is a transaction pooler, but this work needs a direct connection.

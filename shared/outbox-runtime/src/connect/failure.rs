@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_database_that_is_down_or_refuses_us_is_unreachable_and_a_bad_setting_is_wrong_usage() {
+    fn connection_errors_count_as_unreachable_and_bad_settings_as_usage_errors() {
         let text = String::new;
         let no_secret =
             Error::Credentials { database: text(), problem: text(), is_transient: false };

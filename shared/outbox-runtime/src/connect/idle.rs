@@ -71,7 +71,7 @@ mod tests {
     const HOUR: Duration = Duration::from_hours(1);
 
     #[test]
-    fn a_connection_in_use_is_trusted_and_an_idle_one_is_not() {
+    fn an_idle_connection_needs_a_ping_and_a_busy_one_does_not() {
         let (idle, now, clock) = (Idle::default(), Instant::now(), SystemTime::now());
         assert!(
             idle.is_stale(now, now + MOMENT, clock + MOMENT),
@@ -81,9 +81,9 @@ mod tests {
         assert!(idle.is_stale(now + MOMENT, now + HOUR, clock + HOUR));
     }
 
-    /// The clock of a frozen function may stand still; each of its connections is asked once after that.
+    /// The monotonic clock may stand still in a frozen function.
     #[test]
-    fn a_freeze_that_one_clock_missed_is_a_pause_all_the_same() {
+    fn each_connection_needs_one_ping_after_a_freeze_that_only_the_wall_clock_shows() {
         let (idle, now, clock) = (Idle::default(), Instant::now(), SystemTime::now());
         idle.is_stale(now, now, clock);
         let thawed = now + 2 * MOMENT;
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_set_back_makes_nothing_trusted() {
+    fn a_connection_needs_a_ping_after_the_clock_was_set_back() {
         let (idle, now, clock) = (Idle::default(), Instant::now(), SystemTime::now());
         idle.is_stale(now, now, clock);
         assert!(idle.is_stale(now, now + MOMENT, clock - HOUR));

@@ -58,7 +58,7 @@ mod tests {
     use crate::settings::{Program, Settings};
 
     #[test]
-    fn the_advice_fits_the_servers_words_and_the_way_we_signed_in() {
+    fn the_advice_depends_on_the_servers_message_and_the_authentication_method() {
         let url = ("OUTBOX_DATABASE_URL", "postgres://u@db/shop");
         let mut database = Settings::from_vars(Program::Purge, [url]).expect("valid").database;
         let secret = || Auth::Secret { arn: String::new() };

@@ -70,7 +70,7 @@ mod tests {
 
     /// Neon's certificates lead to ISRG Root X1.
     #[test]
-    fn public_authorities_are_trusted_only_on_request_and_amazons_stay() {
+    fn public_cas_are_trusted_only_on_request_and_in_addition_to_amazons() {
         let trusts = |security: &Security| {
             let roots = trusted(security).expect("no file is read").roots;
             ["ISRG Root X1", "Amazon Root CA 1", "Amazon RDS eu-west-1"].map(|name| {
@@ -82,13 +82,13 @@ mod tests {
     }
 
     #[test]
-    fn without_a_file_those_built_in_are_trusted() {
+    fn a_connector_can_be_built_without_a_ca_file() {
         assert!(connector(&Security::Verified { ca_file: None }).is_ok());
         assert!(connector(&Security::Plain).is_ok());
     }
 
     #[test]
-    fn a_file_of_authorities_is_read_as_windows_saves_it() {
+    fn a_ca_file_may_be_utf_16_or_der_as_windows_saves_it() {
         let pem = String::from_utf8_lossy(include_bytes!("../../roots/amazon.pem"));
         let first = CertificateDer::pem_slice_iter(pem.as_bytes()).next();
         let der = first.expect("there are five").expect("it is a certificate").to_vec();
@@ -96,14 +96,14 @@ mod tests {
         for (name, saved) in [("utf16", [b"\xff\xfe", &utf16[..]].concat()), ("der", der)] {
             let file = format!("outbox-ca-{}-{name}.pem", std::process::id());
             let path = std::env::temp_dir().join(file);
-            std::fs::write(&path, saved).expect("the temporary directory takes files");
+            std::fs::write(&path, saved).expect("the temporary directory is writable");
             assert!(read_roots(&path).is_ok(), "{name}");
             drop(std::fs::remove_file(path));
         }
     }
 
     #[test]
-    fn a_file_that_holds_no_authority_is_refused_by_its_name() {
+    fn a_ca_file_without_a_valid_certificate_is_refused_with_its_path() {
         let key = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n";
         let broken = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
         for (name, text) in [
@@ -116,7 +116,7 @@ mod tests {
             let file = format!("outbox-ca-{}-{name}.pem", std::process::id());
             let path = std::env::temp_dir().join(file);
             if let Some(text) = text {
-                std::fs::write(&path, text).expect("the temporary directory takes files");
+                std::fs::write(&path, text).expect("the temporary directory is writable");
             }
             let error = connector(&Security::Verified { ca_file: Some(path.clone()) });
             let error = error.err().expect(name).to_string();

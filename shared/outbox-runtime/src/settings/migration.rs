@@ -138,7 +138,7 @@ mod tests {
     const URL: (&str, &str) = ("OUTBOX_DATABASE_URL", "postgres://admin:pw@localhost:6432/shop");
 
     #[test]
-    fn the_migration_host_replaces_the_functions_and_gets_tls_if_it_is_remote() {
+    fn the_migration_host_replaces_the_database_host_and_gets_tls_if_it_is_remote() {
         let secret = (table::MIGRATION_SECRET_ARN.name, table::MIGRATION_SECRET_ARN.example);
         let vars = [URL, secret, ("OUTBOX_MIGRATION_HOST", "db.example.com")];
         let own = Settings::from_vars(Program::Admin, vars).expect("valid settings").database;

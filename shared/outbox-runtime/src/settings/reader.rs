@@ -178,7 +178,7 @@ impl Reader {
         self.text(setting).is_none_or(|value| may_be_shown(setting, value))
     }
 
-    /// Notes a problem that says by itself what is allowed.
+    /// Records a problem whose text already names the allowed values.
     pub(super) fn complain(&mut self, setting: &Setting, problem: &dyn fmt::Display) {
         self.problems.push(format!("{}: {problem}", setting.name));
     }

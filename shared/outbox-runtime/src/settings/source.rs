@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_changes_only_what_it_names() {
+    fn a_source_overrides_only_the_fields_that_it_sets() {
         for (entry, expected) in [
             (
                 json!({"name": 7, "schema": "t7", "host": null}),

@@ -1,4 +1,4 @@
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on is to stop")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -11,27 +11,27 @@ use super::*;
 mod auth;
 mod database;
 mod env_example;
-mod handed_over;
+mod input_formats;
 mod relay;
 
-/// As good as nothing but what must be given.
-const LEAST: [(&str, &str); 2] = [
+/// The settings that a relay can't start without.
+const REQUIRED: [(&str, &str); 2] = [
     ("OUTBOX_DATABASE_URL", "postgres://relay:s3cret@db.example.com/shop"),
     ("OUTBOX_DESTINATIONS", r#"{"orders": "arn:aws:sqs:eu-west-1:123456789012:orders"}"#),
 ];
 
-/// A relay's settings from the least that must be given and these.
+/// Reads a relay's settings from the required variables and these.
 fn read(vars: &[(&str, &str)]) -> Result<Settings, SettingsError> {
-    Settings::from_vars(Program::Relay, LEAST.iter().chain(vars).copied())
+    Settings::from_vars(Program::Relay, REQUIRED.iter().chain(vars).copied())
 }
 
-/// What such settings are refused with.
+/// The problems that `read` reports for these variables.
 fn refused(vars: &[(&str, &str)]) -> Vec<String> {
     read(vars).unwrap_err().problems().to_vec()
 }
 
 #[test]
-fn what_is_not_given_has_its_documented_default() {
+fn an_unset_setting_has_its_documented_default() {
     let settings = read(&[]).unwrap();
     assert_eq!(settings.schema, "outbox");
     assert_eq!(settings.relay.policy, outbox::RunPolicy::default());
@@ -82,7 +82,7 @@ fn a_number_outside_its_range_is_refused_with_name_value_range_and_example() {
 }
 
 #[test]
-fn a_word_that_is_not_among_the_allowed_is_refused_with_all_of_them() {
+fn an_unknown_choice_is_refused_with_the_allowed_values() {
     assert_refused(
         &[("OUTBOX_LOG_LEVEL", "outbox=trace")],
         &[
@@ -95,7 +95,7 @@ fn a_word_that_is_not_among_the_allowed_is_refused_with_all_of_them() {
 }
 
 #[test]
-fn all_problems_of_a_start_are_reported_together_one_line_each() {
+fn all_problems_are_reported_together_one_line_each() {
     let vars = [
         ("OUTBOX_BATCH_SIZE", "0"),
         ("OUTBOX_LOG_FORMAT", "xml"),
@@ -132,13 +132,13 @@ fn a_misspelt_setting_is_refused_with_the_nearest_name_and_without_its_value() {
 
 /// Templates cannot leave a variable out; they can leave it empty.
 #[test]
-fn a_setting_set_to_nothing_counts_as_not_set() {
+fn an_empty_setting_counts_as_unset() {
     let settings = read(&[("OUTBOX_BATCH_SIZE", ""), ("OUTBOX_DATABASE_HOST", "")]).unwrap();
     assert_eq!(settings.relay.policy.batch_size, 500);
 }
 
 #[test]
-fn of_two_values_the_later_one_counts() {
+fn the_later_of_two_values_wins() {
     let settings = read(&[("OUTBOX_SCHEMA", "one"), ("OUTBOX_SCHEMA", "two")]).unwrap();
     assert_eq!(settings.schema, "two");
 }
@@ -151,7 +151,7 @@ fn a_value_that_is_not_utf_8_is_refused_and_not_shown() {
 }
 
 #[test]
-fn an_archive_that_is_no_bucket_is_refused_with_name_value_allowed_form_and_example() {
+fn an_invalid_archive_is_refused_with_the_allowed_form_and_without_its_value() {
     let settings = read(&[("OUTBOX_ARCHIVE", "s3://my-archive/outbox/")]).unwrap();
     assert_eq!(settings.purge.archive.unwrap().to_string(), "s3://my-archive/outbox");
     assert_refused(
@@ -173,7 +173,7 @@ fn a_schema_name_longer_than_63_bytes_is_refused() {
 }
 
 #[test]
-fn metrics_go_to_a_namespace_that_cloudwatch_takes_or_nowhere() {
+fn the_metrics_namespace_must_be_off_or_valid_for_cloudwatch() {
     let namespace = |value| read(&[("OUTBOX_METRICS_NAMESPACE", value)]).unwrap().metrics_namespace;
     assert_eq!(namespace("").as_deref(), Some("Outbox"));
     assert_eq!(namespace("Shop/Outbox").as_deref(), Some("Shop/Outbox"));
@@ -190,7 +190,7 @@ fn the_wake_and_probe_queues_must_be_urls_of_standard_queues() {
         let (name, url) = (setting.name, setting.example);
         assert!(read(&[(name, url)]).is_ok());
         assert_refused(&[(name, &format!("{url}.fifo"))], &[name, "is FIFO"]);
-        for bad in ["wake", "arn:aws:sqs:eu-west-1:123456789012:wake", LEAST[0].1] {
+        for bad in ["wake", "arn:aws:sqs:eu-west-1:123456789012:wake", REQUIRED[0].1] {
             assert_refused(&[(name, bad)], &[name, "is not a queue URL"]);
         }
     }

@@ -112,7 +112,7 @@ mod tests {
 
     use super::*;
 
-    /// What is written when a few lines are logged at these settings.
+    /// Logs a few sample events with these settings, and returns the output.
     fn logged(level: LevelFilter, format: LogFormat) -> String {
         #[derive(Clone, Default)]
         struct Captured(Arc<Mutex<Vec<u8>>>);
@@ -125,8 +125,8 @@ mod tests {
                 Ok(())
             }
         }
-        let kept = Captured::default();
-        let writer = kept.clone();
+        let captured = Captured::default();
+        let writer = captured.clone();
         let subscriber = subscriber(&Logs { level, format }, move || writer.clone());
         tracing::subscriber::with_default(subscriber, || {
             tracing::debug!(target: "outbox_store::claim", "ours at debug");
@@ -136,7 +136,7 @@ mod tests {
             tracing::trace!(target: "hyper::proto", "a library at trace");
             tracing::warn!(target: "deadpool.postgres", "the pool at warn");
         });
-        let bytes = kept.0.lock().expect("no writer panics").clone();
+        let bytes = captured.0.lock().expect("no writer panics").clone();
         String::from_utf8(bytes).expect("logs are text")
     }
 
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_tells_a_constant_text_and_none_that_may_quote_a_payload() {
+    fn a_panics_text_is_logged_only_if_it_is_a_constant() {
         let text = |panics: fn()| {
             let panic = panic::catch_unwind(panics).expect_err("it panics");
             constant_text(&*panic)
@@ -160,18 +160,21 @@ mod tests {
         assert_eq!(text(quoting), None);
     }
 
-    /// Making one would cost an allocation for each request and each statement.
+    /// Spans would cost an allocation for each request and each statement.
     #[test]
-    fn a_program_that_exports_no_spans_makes_none() {
+    fn no_spans_are_created_unless_they_are_exported() {
         let logs = Logs { level: LevelFilter::TRACE, format: LogFormat::Json };
         tracing::subscriber::with_default(subscriber(&logs, io::sink), || {
             let span = tracing::info_span!(target: "outbox_engine::span", "outbox run");
             assert!(span.is_disabled());
-            assert!(tracing::enabled!(target: "outbox_engine", tracing::Level::INFO), "events are");
+            assert!(
+                tracing::enabled!(target: "outbox_engine", tracing::Level::INFO),
+                "events stay enabled"
+            );
         });
     }
 
-    /// Case L13.
+    /// Below that level, libraries log statements, headers and bodies.
     #[test]
     fn at_any_level_libraries_stay_at_warn() {
         let all = ["ours at debug", "ours at info", "a library at warn"];

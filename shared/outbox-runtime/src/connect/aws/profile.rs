@@ -101,8 +101,8 @@ region = eu-west-1
 ";
 
     #[tokio::test]
-    async fn a_profile_without_credentials_is_named_with_the_command_that_mends_it() {
-        for (profile, said) in [
+    async fn a_profile_without_credentials_is_named_with_the_command_that_fixes_it() {
+        for (profile, expected) in [
             ("sso", "run: aws sso login --profile sso"),
             ("console", "run: aws login --profile console"),
             ("process", "credential_process of the AWS profile \"process\""),
@@ -118,7 +118,7 @@ region = eu-west-1
             let env = Env::from_slice(&[("AWS_CONFIG_FILE", "/config"), ("AWS_PROFILE", profile)]);
             let profiles = load(&files, &env, &EnvConfigFiles::default(), None).await;
             let advice = advice_for(&profiles.expect("it is well formed"));
-            assert!(advice.contains(said), "{advice}");
+            assert!(advice.contains(expected), "{advice}");
             assert!(!advice.contains("s3cret"), "{advice}");
         }
     }

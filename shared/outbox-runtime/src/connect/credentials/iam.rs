@@ -141,7 +141,7 @@ mod tests {
         sign_token(address, user, "us-east-1", &identity, now).expect("it can be signed")
     }
 
-    /// The query's pairs in order of their names, which SDKs write in different ones.
+    /// The query's parameters, sorted, because SDKs order them differently.
     fn sorted(token: &str) -> Vec<&str> {
         let mut pairs: Vec<&str> = token.split(['?', '&']).collect();
         pairs.sort_unstable();
@@ -150,7 +150,7 @@ mod tests {
 
     /// Both expected tokens were made by botocore 1.42 (`generate_db_auth_token`), at that second.
     #[test]
-    fn a_token_is_what_aws_own_tool_signs() {
+    fn a_token_equals_the_one_that_botocore_signs() {
         let second = 1_796_066_582; // 2026-11-30T19:23:02Z
         let host = "prod-instance.us-east-1.rds.amazonaws.com";
         assert_eq!(
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_token_is_signed_for_the_region_in_the_hosts_name_or_else_for_ours() {
+    async fn a_token_is_signed_for_the_region_in_the_host_name_or_else_the_configured_one() {
         let keys =
             SharedCredentialsProvider::new(Credentials::new("akid", "skid", None, None, "test"));
         let aws = SdkConfig::builder().region(Region::new("eu-west-1")).credentials_provider(keys);
@@ -195,9 +195,8 @@ mod tests {
         }
     }
 
-    /// Case P23: what is signed twenty minutes later is good from then on.
     #[test]
-    fn a_token_is_of_the_moment_it_is_asked_for() {
+    fn a_token_is_valid_for_fifteen_minutes_from_when_it_is_signed() {
         let [early, late] =
             [0, 1_200].map(|later| token("db:5432", "u", None, 1_796_066_582 + later));
         assert!(early.contains("X-Amz-Date=20261130T192302Z"), "{early}");

@@ -19,7 +19,7 @@ use crate::settings::without_line_end;
 
 use super::{Asked, Credentials, CredentialsError, DatabaseAddress, Login};
 
-/// Leaves time for a second try within the shortest time that a connection is commonly given.
+/// Leaves time for a second attempt within a typical connect timeout.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The errors that a person must fix.
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_holds_a_login_and_may_say_where_the_database_is() {
+    fn a_secret_has_a_login_and_optionally_the_databases_address() {
         let short = r#"{"username": "relay", "password": "p\"w"}"#;
         assert_eq!(parse(short), Ok(Login::new("relay", "p\"w")));
         for port in ["6432", "\"6432\""] {
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_refusal_the_first_line_is_told() {
+    fn only_the_first_line_of_an_error_is_reported() {
         let refusal = "\n The signature does not match.\n\nx-amz-security-token:s3cret\n";
         assert_eq!(first_line(refusal), "The signature does not match.");
         assert_eq!(first_line(&"ü".repeat(600)), "ü".repeat(500));
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_that_is_no_login_is_told_from_one_and_not_shown() {
+    fn a_malformed_secret_is_refused_with_the_cause_and_not_shown() {
         for (text, problem) in [
             ("s3cret", "not a JSON object"),
             ("[\"s3cret\"]", "not a JSON object"),

@@ -53,11 +53,11 @@ mod tests {
     }
 
     #[test]
-    fn the_files_are_those_whose_hashes_and_counts_their_readme_tells() {
+    fn the_pem_files_match_the_hashes_and_counts_in_their_readme() {
         for (file, pem) in [("rds.pem", RDS), ("amazon.pem", AMAZON)] {
             let mut hash = String::new();
             for byte in Sha256::digest(pem) {
-                write!(hash, "{byte:02x}").expect("a string takes all text");
+                write!(hash, "{byte:02x}").expect("writing to a string succeeds");
             }
             assert!(row(file).contains(&hash), "{file}: {hash}");
             let count = certificates(pem).len();
@@ -66,9 +66,10 @@ mod tests {
         assert_eq!(built_in().len(), certificates(RDS).len() + certificates(AMAZON).len());
     }
 
-    /// By the real clock: it is to fail one day, while there is still time to refresh the files.
+    /// Uses the real clock on purpose, so that it fails while there is still time to refresh the
+    /// files.
     #[test]
-    fn none_of_them_expires_within_90_days() {
+    fn no_built_in_root_expires_within_90_days() {
         let soon = SystemTime::now() + Duration::from_hours(90 * 24);
         for certificate in [certificates(RDS), certificates(AMAZON)].concat() {
             let certificate = certificate.tbs_certificate;
@@ -78,11 +79,11 @@ mod tests {
         }
     }
 
-    /// Another source, which Mozilla vouches for.
+    /// Checks the file against an independent source.
     #[test]
-    fn amazons_own_are_those_that_the_web_trusts() {
+    fn amazons_roots_are_all_in_mozillas_root_store() {
         let mut roots = RootCertStore::empty();
-        add(&mut roots, AMAZON).expect("a test reads them");
+        add(&mut roots, AMAZON).expect("valid certificates");
         assert_eq!(roots.len(), 5);
         for root in roots.roots {
             assert!(webpki_roots::TLS_SERVER_ROOTS.contains(&root), "{root:?}");
@@ -90,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn each_region_has_its_three_authorities() {
+    fn each_sampled_region_has_its_three_rds_roots() {
         let names = certificates(RDS);
         let names: Vec<_> = names.iter().map(|it| it.tbs_certificate.subject.to_string()).collect();
         for region in ["us-east-1", "us-west-2", "eu-central-1", "ap-southeast-4", "sa-east-1"] {

@@ -1,4 +1,4 @@
-//! How the role signs in, and which other settings go with that.
+//! The database's authentication methods, and the settings that each one needs.
 
 use super::*;
 use crate::settings::Security;
@@ -39,7 +39,7 @@ fn iam_needs_host_name_and_user_and_no_password() {
 }
 
 #[test]
-fn a_token_of_iam_is_for_one_host_on_the_network() {
+fn iam_needs_exactly_one_tcp_host() {
     for url in ["postgres://u@one,two/shop", "postgres://u@%2Frun%2Fpostgresql/shop"] {
         let error = database(&[IAM, ("OUTBOX_DATABASE_URL", url)]).unwrap_err();
         assert!(error.contains("one TCP host"), "{error}");
@@ -49,7 +49,7 @@ fn a_token_of_iam_is_for_one_host_on_the_network() {
 }
 
 #[test]
-fn a_token_of_iam_goes_over_tls_only_but_to_a_loopback_address_if_that_is_said() {
+fn iam_needs_tls_unless_it_is_disabled_for_a_loopback_address() {
     let disable = ("OUTBOX_DATABASE_SSLMODE", "disable");
     let here = ("OUTBOX_DATABASE_HOST", "127.0.0.1");
     let error = database(&[IAM, HOST, NAME, USER, disable]).unwrap_err();
@@ -60,7 +60,7 @@ fn a_token_of_iam_goes_over_tls_only_but_to_a_loopback_address_if_that_is_said()
 }
 
 #[test]
-fn a_secret_may_hold_all_that_is_left_out() {
+fn a_secret_makes_the_other_database_settings_optional() {
     let read = database(&[SECRET, SECRET_ARN]).unwrap();
     assert!(read.to_string().ends_with(ARN), "{read}");
     assert_eq!(read.security, Security::Verified { ca_file: None }, "its host may be anywhere");
@@ -68,13 +68,13 @@ fn a_secret_may_hold_all_that_is_left_out() {
     assert_eq!(read.to_string(), format!("db.example.com:5432/shop from the secret {ARN}"));
     let url = ("OUTBOX_DATABASE_URL", "postgres://db.example.com/shop");
     assert_eq!(database(&[SECRET, SECRET_ARN, url]).unwrap().connection.get_user(), None);
-    // What other tools read is none of a secret's.
+    // With a secret, `DATABASE_URL` is ignored, because it may be meant for other tools.
     let other = ("DATABASE_URL", "postgres://u:p@other/shop");
     assert!(database(&[SECRET, SECRET_ARN, other]).unwrap().connection.get_hosts().is_empty());
 }
 
 #[test]
-fn a_secret_and_its_arn_go_together_and_no_password_beside_them() {
+fn secret_auth_and_its_arn_need_each_other_and_conflict_with_a_password() {
     let error = database(&[SECRET, HOST, NAME]).unwrap_err();
     assert!(error.starts_with("OUTBOX_DATABASE_SECRET_ARN: is not set"), "{error}");
     assert!(error.contains("for example OUTBOX_DATABASE_SECRET_ARN=arn:aws:"), "{error}");
@@ -98,7 +98,7 @@ fn a_secret_and_its_arn_go_together_and_no_password_beside_them() {
 }
 
 #[test]
-fn a_way_to_sign_in_that_there_is_not_is_refused_with_those_there_are() {
+fn an_unknown_authentication_method_is_refused_with_the_allowed_ones() {
     assert!(
         refused(&[("OUTBOX_DATABASE_AUTH", "ldap")])[0].contains("allowed: password, iam, secret")
     );

@@ -1,7 +1,9 @@
+//! The database's URL, its separate parts, and TLS.
+
 use super::*;
 use crate::settings::Security;
 
-/// The database of these variables alone.
+/// Reads the database settings from only these variables.
 fn database(vars: &[(&str, &str)]) -> Result<Database, SettingsError> {
     Settings::from_vars(Program::Purge, vars.iter().copied()).map(|settings| settings.database)
 }
@@ -33,14 +35,14 @@ fn a_url_names_host_port_database_and_role() {
 fn a_password_may_hold_any_character_once_it_is_escaped() {
     let database = of_url("postgres://u:p%40%3A%2F%3F%23%25%26x@host/shop").unwrap();
     assert_eq!(database.connection.get_password(), Some(&b"p@:/?#%&x"[..]));
-    // A question mark and a slash are understood as they are, too.
+    // A question mark and a slash also work unescaped.
     let database = of_url("postgres://u:p?a/b=c@host/shop?sslmode=disable").unwrap();
     assert_eq!(database.connection.get_password(), Some(&b"p?a/b=c"[..]));
     assert!(!is_verified(&database));
 }
 
 #[test]
-fn the_connection_is_verified_unless_it_stays_on_this_machine() {
+fn verified_tls_is_the_default_unless_the_host_is_local() {
     for (host, verified) in [
         ("db.example.com", true),
         ("10.0.0.1", true),
@@ -55,7 +57,7 @@ fn the_connection_is_verified_unless_it_stays_on_this_machine() {
         let database = of_url(&format!("postgres://u:p@{host}/shop")).unwrap();
         assert_eq!(is_verified(&database), verified, "{host}");
     }
-    // The name says here, the address says elsewhere.
+    // The host name is local, but `hostaddr` is remote.
     assert!(is_verified(&of_url("postgres://u@localhost/shop?hostaddr=10.0.0.1").unwrap()));
 }
 
@@ -75,7 +77,7 @@ fn sslmode_is_taken_from_the_url_and_the_setting_wins() {
 }
 
 #[test]
-fn an_sslmode_that_leaves_something_unverified_is_refused_by_name() {
+fn an_sslmode_without_full_verification_is_refused_by_name() {
     for mode in ["prefer", "allow", "verify-ca"] {
         let error =
             of_url(&format!("postgres://u:p@db/shop?sslmode={mode}")).unwrap_err().to_string();
@@ -88,10 +90,10 @@ fn an_sslmode_that_leaves_something_unverified_is_refused_by_name() {
 }
 
 #[test]
-fn a_ca_file_comes_from_the_url_or_the_setting_and_asks_for_verification() {
+fn a_ca_file_comes_from_the_url_or_the_setting_and_turns_verification_on() {
     let path_of = |vars: &[(&str, &str)]| match database(vars).unwrap().security {
         Security::Verified { ca_file } => ca_file.unwrap().display().to_string(),
-        Security::Plain | Security::Public => panic!("a CA file asks for verification"),
+        Security::Plain | Security::Public => panic!("a CA file turns verification on"),
     };
     let url = ("OUTBOX_DATABASE_URL", "postgres://u:p@localhost/shop?sslrootcert=/ca%20+1.pem");
     assert_eq!(path_of(&[url]), "/ca +1.pem");
@@ -102,7 +104,7 @@ fn a_ca_file_comes_from_the_url_or_the_setting_and_asks_for_verification() {
 }
 
 #[test]
-fn the_parts_stand_for_a_url_and_the_password_is_taken_as_it_is() {
+fn separate_settings_can_replace_the_url_and_their_password_needs_no_escaping() {
     let parts = [
         ("OUTBOX_DATABASE_HOST", "db.example.com"),
         ("OUTBOX_DATABASE_NAME", "shop"),
@@ -122,7 +124,7 @@ fn the_parts_stand_for_a_url_and_the_password_is_taken_as_it_is() {
 }
 
 #[test]
-fn one_source_of_the_database_is_taken_and_two_are_refused() {
+fn outbox_database_url_overrides_database_url_and_conflicts_with_separate_settings() {
     let url = ("OUTBOX_DATABASE_URL", "postgres://u:p@one/shop");
     let plain = ("DATABASE_URL", "postgres://u:p@two/shop");
     assert_eq!(database(&[url, plain]).unwrap().to_string(), "one:5432/shop as u");
@@ -136,23 +138,23 @@ fn one_source_of_the_database_is_taken_and_two_are_refused() {
 }
 
 #[test]
-fn a_password_may_come_beside_a_url_that_holds_none() {
+fn the_password_setting_completes_a_url_without_a_password() {
     let url = ("OUTBOX_DATABASE_URL", "postgres://u@db/shop");
     let read = database(&[url, ("OUTBOX_DATABASE_PASSWORD", "p@ss")]).unwrap();
     assert_eq!(read.connection.get_password(), Some(&b"p@ss"[..]));
 }
 
 #[test]
-fn the_server_sees_which_program_is_connected() {
+fn the_application_name_defaults_to_the_programs_name() {
     let name_in =
         |url: &str| of_url(url).unwrap().connection.get_application_name().map(str::to_owned);
     assert_eq!(name_in("postgres://u@db/shop"), Some("outbox-purge".to_owned()));
     assert_eq!(name_in("postgres://u@db/shop?application_name=mine"), Some("mine".to_owned()));
 }
 
-/// Case P10: a relay that never stops has nobody else to tell it that its connection leads nowhere.
+/// A long-running relay has no other way to notice a half-open connection.
 #[test]
-fn a_connection_whose_other_end_is_gone_is_noticed_within_a_minute() {
+fn tcp_keepalives_are_set_to_detect_a_dead_connection_within_a_minute() {
     let connection = of_url("postgres://u@db/shop").unwrap().connection;
     let interval = connection.get_keepalives_interval().unwrap();
     let retries = connection.get_keepalives_retries().unwrap();
@@ -165,9 +167,8 @@ fn a_connection_whose_other_end_is_gone_is_noticed_within_a_minute() {
     );
 }
 
-/// Case L13: in whatever way a URL is malformed, no piece of its password is repeated.
 #[test]
-fn no_problem_with_a_url_and_no_debug_form_shows_the_password() {
+fn url_errors_and_debug_output_never_show_the_password() {
     for url in [
         "mysql://u:s3cret@db/shop",
         "u:s3cret@db/shop",

@@ -6,7 +6,7 @@ fn file() -> String {
     std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.env.example")).unwrap()
 }
 
-/// Lines that set one of our variables, whether they count or are commented out.
+/// The lines that set an `OUTBOX_` variable, including those that are commented out.
 fn assignments(file: &str) -> impl Iterator<Item = (&str, &str)> {
     file.lines()
         .filter_map(|line| line.trim_start_matches('#').split_once('='))
@@ -14,7 +14,7 @@ fn assignments(file: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 #[test]
-fn what_env_example_sets_starts_a_relay_beside_what_make_up_writes() {
+fn env_example_and_the_url_from_make_up_are_enough_for_a_relay() {
     let file = file();
     let set =
         file.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once('='));
@@ -25,7 +25,7 @@ fn what_env_example_sets_starts_a_relay_beside_what_make_up_writes() {
 }
 
 #[test]
-fn every_line_of_env_example_is_a_value_that_is_allowed() {
+fn every_value_in_env_example_is_valid() {
     for (name, value) in assignments(&file()) {
         let given = [(name, value.trim_matches('\''))];
         let problems = match Settings::from_vars(Program::Admin, given) {
@@ -33,7 +33,7 @@ fn every_line_of_env_example_is_a_value_that_is_allowed() {
             Err(error) => error.problems().to_vec(),
         };
         let of_this = |problem: &&String| problem.starts_with(&format!("{name}: "));
-        // A file that is named need not exist where the tests run.
+        // The example's files need not exist on this machine.
         let is_absent_file = |problem: &&String| problem.contains("cannot be read");
         assert_eq!(problems.iter().filter(of_this).find(|p| !is_absent_file(p)), None);
     }

@@ -1,8 +1,9 @@
+//! The relay's timings, destinations and concurrency.
+
 use super::*;
 
-/// Case L21.
 #[test]
-fn a_lease_shorter_than_the_functions_timeout_is_refused_by_both_names() {
+fn a_lease_shorter_than_the_functions_timeout_is_refused_naming_both_settings() {
     let line =
         &refused(&[("OUTBOX_LEASE_SECONDS", "30"), ("OUTBOX_FUNCTION_TIMEOUT_SECONDS", "60")])[0];
     assert!(line.starts_with("OUTBOX_LEASE_SECONDS: \"30\" is shorter"), "{line}");
@@ -15,7 +16,7 @@ fn a_lease_shorter_than_the_functions_timeout_is_refused_by_both_names() {
 }
 
 #[test]
-fn a_margin_that_leaves_nothing_of_the_functions_timeout_is_refused_by_both_names() {
+fn a_margin_as_long_as_the_functions_timeout_is_refused_naming_both_settings() {
     let timeout = ("OUTBOX_FUNCTION_TIMEOUT_SECONDS", "10");
     assert_refused(
         &[timeout, ("OUTBOX_DEADLINE_MARGIN_MS", "10000")],
@@ -33,7 +34,7 @@ fn a_margin_that_leaves_nothing_of_the_functions_timeout_is_refused_by_both_name
 }
 
 #[test]
-fn the_longest_backoff_is_no_shorter_than_the_first() {
+fn a_maximum_backoff_below_the_base_is_refused() {
     let line =
         &refused(&[("OUTBOX_BACKOFF_BASE_MS", "2000"), ("OUTBOX_BACKOFF_MAX_MS", "1999")])[0];
     assert!(line.contains("OUTBOX_BACKOFF_BASE_MS=2000"), "{line}");
@@ -41,7 +42,7 @@ fn the_longest_backoff_is_no_shorter_than_the_first() {
 
 #[test]
 fn only_the_relay_needs_destinations() {
-    let database = LEAST[0];
+    let database = REQUIRED[0];
     for program in [Program::Purge, Program::Admin, Program::CommandLine] {
         assert!(Settings::from_vars(program, [database]).is_ok());
     }
@@ -52,7 +53,7 @@ fn only_the_relay_needs_destinations() {
 #[test]
 fn wrong_destinations_are_refused_in_every_program() {
     for (value, named) in [("{", "line 1"), ("ssm:/outbox/destinations", "not supported yet")] {
-        let vars = [LEAST[0], ("OUTBOX_DESTINATIONS", value)];
+        let vars = [REQUIRED[0], ("OUTBOX_DESTINATIONS", value)];
         let error = Settings::from_vars(Program::Purge, vars).unwrap_err();
         assert!(error.to_string().starts_with("OUTBOX_DESTINATIONS: "), "{error}");
         assert!(error.to_string().contains(named), "{error}");
@@ -63,15 +64,15 @@ fn wrong_destinations_are_refused_in_every_program() {
 fn destinations_come_from_a_file_or_from_the_setting_and_not_from_both() {
     let path = std::env::temp_dir().join(format!("destinations-{}.json", std::process::id()));
     let path_text = path.to_str().unwrap();
-    std::fs::write(&path, LEAST[1].1).unwrap();
+    std::fs::write(&path, REQUIRED[1].1).unwrap();
     let file = ("OUTBOX_DESTINATIONS_FILE", path_text);
 
-    let settings = Settings::from_vars(Program::Relay, [LEAST[0], file]).unwrap();
+    let settings = Settings::from_vars(Program::Relay, [REQUIRED[0], file]).unwrap();
     assert!(settings.relay.destinations.get("orders").is_some());
     assert!(refused(&[file])[0].contains("conflicts with OUTBOX_DESTINATIONS"));
 
     std::fs::remove_file(&path).unwrap();
-    let error = Settings::from_vars(Program::Relay, [LEAST[0], file]).unwrap_err().to_string();
+    let error = Settings::from_vars(Program::Relay, [REQUIRED[0], file]).unwrap_err().to_string();
     assert!(error.contains(path_text) && error.contains("cannot be read"), "{error}");
 }
 

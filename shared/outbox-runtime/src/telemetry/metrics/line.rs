@@ -33,7 +33,7 @@ impl Measured {
     }
 }
 
-/// The line, without its end. `None` if nothing is left to say.
+/// The line, without a newline. `None` if no valid metric is left.
 pub(super) fn render(
     namespace: &str,
     now: SystemTime,

@@ -1,4 +1,4 @@
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on is to stop")]
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -45,9 +45,9 @@ fn with_wake_ups_only_a_destination_with_a_backlog_gets_a_line() {
     assert!(lines.len() == 1 && lines[0].contains("late"), "{lines:?}");
 }
 
-/// The timeouts, the time of lingering and the alarm's thresholds are the template's.
+/// The timeouts, the linger time and the alarm's thresholds come from the template.
 #[test]
-fn lean_metrics_have_a_duration_near_the_timeout_and_never_a_destination() {
+fn lean_metrics_report_a_duration_only_near_the_timeout_and_no_destinations() {
     for (timeout, took, is_written) in
         [(60, 1.0, false), (60, 58.0, true), (90, 65.0, false), (90, 88.0, true), (0, 1.0, true)]
     {
@@ -84,9 +84,8 @@ fn a_line_names_its_metrics_their_units_and_its_dimensions() {
     assert_eq!(line(&dimensions, &values).to_string(), expected.to_string());
 }
 
-/// Case L16.
 #[test]
-fn what_is_no_finite_number_is_left_out_with_its_name() {
+fn a_nan_or_infinite_metric_is_left_out() {
     for bad in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY] {
         let line = line(&[], &[(&table::BACKLOG_AGE, Seconds(bad)), (&table::RUNS, Count(1))]);
         let metrics = &line["_aws"]["CloudWatchMetrics"][0]["Metrics"];
@@ -97,7 +96,6 @@ fn what_is_no_finite_number_is_left_out_with_its_name() {
     assert_eq!(nothing, None);
 }
 
-/// Case L16.
 #[test]
 fn a_dimension_without_a_value_is_left_out() {
     for empty in ["", " "] {
@@ -107,9 +105,9 @@ fn a_dimension_without_a_value_is_left_out() {
     }
 }
 
-/// Case L16: a destination's name is whatever somebody enqueued.
+/// Producers can enqueue any text as a destination's name.
 #[test]
-fn a_name_is_bounded_printable_ascii_and_two_names_stay_two() {
+fn a_destination_name_is_escaped_to_printable_ascii_and_truncated() {
     let long = "x".repeat(5_000);
     for (name, expected) in [
         ("orders v2", "orders v2".to_owned()),
@@ -124,15 +122,14 @@ fn a_name_is_bounded_printable_ascii_and_two_names_stay_two() {
     assert_eq!(ages(&[destination("", 1.0), destination("\t ", 1.0)]), []);
 }
 
-/// Case L16.
 #[test]
-fn a_destination_with_nothing_due_has_the_age_0_and_one_of_unknown_age_no_line() {
+fn an_idle_destination_has_age_0_and_an_unknown_age_gets_no_line() {
     let found = ages(&[destination("orders", 0.0), destination("events", None)]);
     assert_eq!(found, [("orders".to_owned(), 0.0)]);
 }
 
 #[test]
-fn of_many_destinations_the_fifty_with_the_oldest_messages_have_lines() {
+fn only_the_fifty_destinations_with_the_oldest_messages_get_lines() {
     let many: Vec<_> =
         (0_u32..60).map(|n| destination(&format!("d{n}"), f64::from(n * 7 % 60))).collect();
     assert_eq!(metrics().destination_lines(&many).1, 10, "left out");
@@ -147,7 +144,7 @@ fn with_metrics_off_there_are_no_lines() {
     assert!(off.destination_lines(&[destination("orders", 1.0)]).0.is_empty());
 }
 
-/// More of either, and `CloudWatch` takes none of the line.
+/// `CloudWatch` drops the whole line if it exceeds either limit.
 #[test]
 fn a_line_of_all_metrics_stays_within_the_limits() {
     assert!(ALL.len() <= 100);

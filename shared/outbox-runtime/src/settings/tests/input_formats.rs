@@ -1,8 +1,8 @@
-//! Settings as Docker, Kubernetes, editors and other libraries hand them over.
+//! Settings in the formats that Docker, Kubernetes, editors and other libraries produce.
 
 use super::*;
 
-/// What a tool makes of a value.
+/// The quotes and whitespace that tools add to a value.
 const WRAPPINGS: [fn(&str) -> String; 6] = [
     |value| format!("'{value}'"),
     |value| format!("\"{value}\""),
@@ -13,7 +13,7 @@ const WRAPPINGS: [fn(&str) -> String; 6] = [
 ];
 
 #[test]
-fn quotes_blanks_and_line_ends_around_any_value_change_nothing() {
+fn quotes_spaces_and_line_ends_around_any_value_are_ignored() {
     for setting in all().iter().filter(|it| it.name != "OUTBOX_DATABASE_PASSWORD") {
         let plain = read(&[(setting.name, setting.example)]);
         for wrap in WRAPPINGS {
@@ -29,14 +29,14 @@ fn quotes_blanks_and_line_ends_around_any_value_change_nothing() {
 }
 
 #[test]
-fn destinations_may_have_kept_their_backslashes_too() {
-    let kept = r#""{\"events\": \"arn:aws:sns:eu-west-1:123456789012:events\"}""#;
-    let settings = read(&[("OUTBOX_DESTINATIONS", kept)]).unwrap();
+fn destinations_may_be_quoted_json_with_escaped_quotes() {
+    let escaped = r#""{\"events\": \"arn:aws:sns:eu-west-1:123456789012:events\"}""#;
+    let settings = read(&[("OUTBOX_DESTINATIONS", escaped)]).unwrap();
     assert!(settings.relay.destinations.get("events").is_some());
 }
 
 #[test]
-fn words_may_be_in_capitals() {
+fn choices_are_case_insensitive() {
     let settings = read(&[
         ("OUTBOX_ENABLED", "False"),
         ("OUTBOX_LOG_LEVEL", "DEBUG"),
@@ -47,7 +47,7 @@ fn words_may_be_in_capitals() {
     assert_eq!(settings.logs.level, LevelFilter::DEBUG);
 }
 
-/// A blank or a quote may be its own; a line end is always a tool's.
+/// Spaces and quotes may be part of a password, but a line end always comes from a tool.
 #[test]
 fn a_password_loses_its_line_end_and_nothing_else() {
     let password = |given: &str| {
@@ -58,13 +58,13 @@ fn a_password_loses_its_line_end_and_nothing_else() {
         let connection = read(&vars).unwrap().database.connection;
         String::from_utf8(connection.get_password().unwrap().to_vec()).unwrap()
     };
-    for (given, kept) in [("pw\n", "pw"), ("pw\r\n", "pw"), ("pw ", "pw "), ("'pw'", "'pw'")] {
-        assert_eq!(password(given), kept);
+    for (given, expected) in [("pw\n", "pw"), ("pw\r\n", "pw"), ("pw ", "pw "), ("'pw'", "'pw'")] {
+        assert_eq!(password(given), expected);
     }
 }
 
 #[test]
-fn what_kubernetes_sets_for_a_service_of_that_name_is_no_setting() {
+fn kubernetes_service_variables_are_ignored() {
     let vars = [
         ("OUTBOX_SERVICE_HOST", "10.0.0.1"),
         ("OUTBOX_SERVICE_PORT_HTTP", "80"),
@@ -77,7 +77,7 @@ fn what_kubernetes_sets_for_a_service_of_that_name_is_no_setting() {
     assert_eq!(refused(&[("OUTBOX_PORTS", "80")]).len(), 1);
 }
 
-/// What such a URL names, or why it is refused.
+/// The URL's database and TLS mode, or its error.
 fn url(url: &str) -> Result<String, String> {
     let settings = Settings::from_vars(Program::Purge, [("DATABASE_URL", url)]);
     let named = settings.map(|settings| {
@@ -111,7 +111,7 @@ fn a_url_of_another_library_names_the_same_database() {
 }
 
 #[test]
-fn an_option_that_can_not_be_met_is_refused_by_name() {
+fn an_unsupported_or_conflicting_url_option_is_refused_by_name() {
     for (option, named) in [
         ("sslcert=client.pem", "the option sslcert"),
         ("sslidentity=client.p12", "the option sslidentity"),
@@ -131,18 +131,18 @@ fn an_option_that_can_not_be_met_is_refused_by_name() {
 }
 
 #[test]
-fn a_file_of_destinations_is_read_as_it_was_saved() {
+fn a_destinations_file_may_have_a_bom_or_be_utf_16_but_have_no_comments() {
     let path = std::env::temp_dir().join(format!("saved-{}.json", std::process::id()));
     let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
-    let text = LEAST[1].1.replace('{', "{\r\n  ");
+    let text = REQUIRED[1].1.replace('{', "{\r\n  ");
     for saved in [format!("\u{feff}{text}\r\n").into_bytes(), utf16(&format!("\u{feff}{text}"))] {
         std::fs::write(&path, saved).unwrap();
-        let vars = [LEAST[0], ("OUTBOX_DESTINATIONS_FILE", path.to_str().unwrap())];
+        let vars = [REQUIRED[0], ("OUTBOX_DESTINATIONS_FILE", path.to_str().unwrap())];
         let settings = Settings::from_vars(Program::Relay, vars).unwrap();
         assert!(settings.relay.destinations.get("orders").is_some());
     }
     std::fs::write(&path, text.replace('}', "} // the only one")).unwrap();
-    let vars = [LEAST[0], ("OUTBOX_DESTINATIONS_FILE", path.to_str().unwrap())];
+    let vars = [REQUIRED[0], ("OUTBOX_DESTINATIONS_FILE", path.to_str().unwrap())];
     let error = Settings::from_vars(Program::Relay, vars).unwrap_err().to_string();
     assert!(error.contains("JSON has no comments at line 2"), "{error}");
     std::fs::remove_file(&path).unwrap();
@@ -158,7 +158,7 @@ fn a_malformed_region_or_endpoint_is_refused_by_name_if_the_program_calls_aws() 
         ("AWS_DEFAULT_REGION", "us_east_1"),
     ];
     for var in wrapped.iter().map(|url| ("AWS_ENDPOINT_URL", url.as_str())).chain(others) {
-        let vars = [LEAST[0], LEAST[1], var];
+        let vars = [REQUIRED[0], REQUIRED[1], var];
         let error = Settings::from_vars(Program::Relay, vars).unwrap_err().to_string();
         assert!(error.starts_with(var.0) && !error.contains("s3cret"), "{error}");
         assert!(Settings::from_vars(Program::CommandLine, vars).is_ok());
