@@ -73,7 +73,7 @@ impl MigrationJob<'_> {
             ..self
         };
         let report = job.run(mode).await;
-        // The connection's task says goodbye now, before Lambda freezes the function.
+        // Lets the connection's task close the session before Lambda freezes the function.
         tokio::task::yield_now().await;
         report
     }
@@ -155,7 +155,7 @@ impl MigrationJob<'_> {
         client: &mut Client,
         mode: Mode,
     ) -> Result<(Migrated, bool), outbox_store::Error> {
-        // A repair would give back rights that the later release has revoked.
+        // A repair would restore privileges that the later release has revoked.
         let is_rollback = mode == Mode::Deploy && is_schema_newer(client, self.schema).await?;
         let mut command = Migrate::default();
         command.check = mode == Mode::Check || is_rollback;

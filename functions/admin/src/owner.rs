@@ -49,7 +49,7 @@ pub(crate) fn require(step: AccessStep) -> Result<Option<String>, Failure> {
     }
 }
 
-/// Adds the cure to an error about a missing right.
+/// Adds the fix to an error about a missing privilege.
 pub(crate) async fn explain(
     client: &Client,
     database: &Database,

@@ -47,7 +47,7 @@ impl Archive {
         put.map_err(|error| Error::new(bucket, &key, &error))
     }
 
-    /// Where it is.
+    /// The bucket and the prefix.
     pub fn location(&self) -> &S3Location {
         &self.location
     }

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_messages_make_the_same_object_and_others_of_the_same_range_another_name() {
+    fn equal_messages_give_the_same_object_and_different_ones_a_different_name() {
         let first = object(&[(5, "a"), (7, "b")]);
         let again = object(&[(5, "a"), (7, "b")]);
         assert_eq!((&first.name, &first.body), (&again.name, &again.body));
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_makes_no_object() {
+    fn an_empty_builder_makes_no_object() {
         assert!(ObjectBuilder::new("2026-11-30").finish().unwrap().is_none());
     }
 }

@@ -163,7 +163,7 @@ mod tests {
     use crate::ObjectBuilder;
 
     #[test]
-    fn a_key_gives_back_the_day_and_the_ids_that_named_it() {
+    fn the_day_and_the_ids_are_parsed_from_an_objects_key() {
         for (first_id, last_id, outbox) in
             [(4_711, 5_822, None), (-9, -7, None), (-1, 3, Some(Uuid::max()))]
         {
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn an_archive_further_down_belongs_to_another_outbox() {
+    fn an_archive_under_a_deeper_prefix_belongs_to_another_outbox() {
         let key = "dispatched/eu/dispatched/2026/11/30/1-2-abc.ndjson.gz";
         let object = StoredObject::named(key.to_owned()).unwrap();
         let prefixes = ["", "dispatched/", "dispatched/eu/", "dispatched/eu/dispatched/2026/"];

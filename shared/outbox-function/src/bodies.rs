@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wakes_are_sorted_by_source_and_a_name_that_no_source_can_have_is_dropped() {
+    fn wakes_are_grouped_by_source_and_an_invalid_source_name_is_dropped() {
         let bodies = [
             json!({"source": "acme", "n_failures": 3}),
             json!({"source": "acme"}),

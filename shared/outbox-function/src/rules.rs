@@ -59,7 +59,7 @@ pub(crate) fn n_futile(arrived: Option<DelayedWake>, has_sent: bool) -> u8 {
 
 /// Whether a send that failed with this code should fail the invocation, so that SQS delivers its wakes again.
 ///
-/// A timer's run has no wakes that could come back, and trying again doesn't mend a permanent error.
+/// A timer's run has no wakes to redeliver, and a retry doesn't fix a permanent error.
 pub(crate) fn redelivery_helps(code: &str, n_deliveries: Option<u32>) -> bool {
     n_deliveries.is_some_and(|n| n < MAX_DELIVERIES_FOR_A_SEND) && !is_permanent(code)
 }
@@ -147,7 +147,7 @@ mod tests {
             "InternalError",
         ] {
             assert!(redelivery_helps(code, Some(2)), "{code}");
-            assert!(!redelivery_helps(code, Some(3)), "{code}: it lasts");
+            assert!(!redelivery_helps(code, Some(3)), "{code}: third delivery");
             assert!(!redelivery_helps(code, None), "{code}");
         }
         for code in [

@@ -183,7 +183,7 @@ impl<'a> Visits<'a> {
         self.started_on_old.set(!store.renew_connections(wait).await);
     }
 
-    /// A freeze would break a sign-in off, so a slow one would never succeed. If it came too late
+    /// A freeze would interrupt a sign-in, so a slow one would never succeed. If it came too late
     /// for the run, a wake follows, because it may lead to another database.
     pub(crate) async fn finish_sign_in(&self) {
         let Instance { catalogue, wake_sender, stop, .. } = self.instance;

@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bucket_is_a_path_on_an_endpoint_of_ones_own_and_a_host_name_at_aws() {
+    fn only_an_endpoint_outside_aws_needs_path_style_addressing() {
         let config = || SdkConfig::builder().region(Region::from_static("eu-west-1"));
         assert!(!has_own_endpoint(&config().build()));
         for (url, is_own) in [

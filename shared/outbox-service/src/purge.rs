@@ -97,7 +97,7 @@ impl PurgeSchedule {
         let ended = purger.run(limits, is_due, count).await;
 
         let mut pause = if ended.failures.is_empty() { EVERY } else { RETRY_AFTER };
-        // No purge may be due, and the relay's own alert reports a database that is away.
+        // A purge may not even be due, and the relay's own alert reports an unreachable database.
         if let Some(failure) =
             ended.failures.get(UNNAMED).filter(|it| it.is_transient && ended.reports.is_empty())
         {
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn only_its_own_replica_continues_an_unfinished_purge_and_only_while_it_gets_further() {
+    fn an_unfinished_purge_continues_at_once_only_on_its_replica_and_if_it_made_progress() {
         assert_eq!(minutes_after(&last("me", 0, false, 5), false), 0);
         assert_eq!(minutes_after(&last("me", 0, false, 0), false), 60);
         assert_eq!(minutes_after(&last("other", 0, false, 5), false), 70);

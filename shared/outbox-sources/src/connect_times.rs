@@ -1,4 +1,4 @@
-//! Tells a busy server from a silent one, by how long its last connections took.
+//! Distinguishes a busy server from an unresponsive one, by how long its last connections took.
 //!
 //! A woken visit gives up a slow connection, and its database then counts as unreachable for a while. With a fixed time limit, that
 //! would also stop every source of a server that is only short of CPU.

@@ -217,7 +217,7 @@ impl Listing {
         if let Some(problem) = self.broken.get(name) {
             return Err(Failure::usage(format!("the source {name} is defined wrongly: {problem}")));
         }
-        // Anything else may be a secret that went astray.
+        // Anything else may be a misplaced secret.
         let shown = if SourceEntry::is_name(name) { name } else { "of that name" };
         let missing = || {
             Failure::usage(format!(
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unfinished_row_fails_alone_and_never_gets_the_main_outbox() {
+    fn an_incomplete_row_fails_alone_and_never_gets_the_main_outbox() {
         for rows in [
             "new,localhost,,",
             "new,localhost,shop,",

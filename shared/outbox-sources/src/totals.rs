@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_thousand_unvisited_sources_the_ten_newest_are_named() {
+    fn only_the_ten_newest_unvisited_sources_are_named() {
         let unvisited = (0..1_000).map(|n| (n.to_string().into(), Duration::from_secs(1_000 - n)));
         let health = Totals::default().health(&Listing::default(), &unvisited.collect());
         assert_eq!((health.n_unvisited, health.worst.len()), (1_000, 10));

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_margin_is_for_the_last_batch_and_a_quarter_of_it_for_the_answer() {
+    fn no_batch_starts_in_the_margin_and_its_last_quarter_is_left_for_the_reply() {
         let deadline = Instant::now() + Duration::from_mins(1);
         let limits = TimeLimits::before(deadline, Duration::from_secs(4));
         assert_eq!(limits.start_until, deadline.checked_sub(Duration::from_secs(4)));

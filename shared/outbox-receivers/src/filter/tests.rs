@@ -50,7 +50,7 @@ fn operators_follow_the_documentation() {
 }
 
 #[test]
-fn what_a_bus_is_known_to_match_stays_open_on_a_topic() {
+fn some_conditions_match_on_a_bus_but_have_an_unknown_result_on_a_topic() {
     for (condition, value) in [
         ("300", "300.0"),
         (r#"{"anything-but":{"prefix":""}}"#, "5"),
@@ -89,7 +89,7 @@ fn an_attribute_that_sns_cannot_read_fails_every_filter_on_attributes() {
 }
 
 #[test]
-fn null_and_empty_text_exist_only_on_a_bus() {
+fn null_and_an_empty_string_satisfy_exists_only_on_a_bus() {
     for value in ["null", r#""""#] {
         assert_eq!(satisfies(Place::Event, r#"{"exists":true}"#, value), Some(true));
         assert_eq!(satisfies(Place::Body, r#"{"exists":true}"#, value), Some(false));
@@ -107,7 +107,7 @@ fn a_miss_names_each_field_and_no_value() {
 }
 
 #[test]
-fn an_unknown_operator_matters_only_if_the_rest_leaves_the_answer_open() {
+fn an_unknown_operator_matters_only_if_the_other_conditions_do_not_decide() {
     let filter = r#"{"a":[{"sounds-like":"x"},"y"],"b":[1]}"#;
     for open in [r#"{"a":"x","b":1}"#, r#"{"a":5,"b":1}"#, r#"{"b":1}"#] {
         let verdict = judge(Place::Event, filter, open);
@@ -118,7 +118,7 @@ fn an_unknown_operator_matters_only_if_the_rest_leaves_the_answer_open() {
 }
 
 #[test]
-fn undocumented_and_unreadable_cases_are_left_open() {
+fn undocumented_and_unreadable_cases_have_an_unknown_result() {
     let many_choices: Value =
         (0..40).map(|n| (n.to_string(), json!({"$or": [{"a": [1]}, {"b": [1]}]}))).collect();
     let deep = format!(r#"{{"a":1,"b":{}{}}}"#, "[".repeat(200), "]".repeat(200));
@@ -145,7 +145,7 @@ fn fields_are_found_under_dotted_keys_and_in_arrays() {
 }
 
 #[test]
-fn only_an_empty_policy_passes_a_body_that_is_no_object() {
+fn only_an_empty_policy_matches_a_body_that_is_not_a_json_object() {
     for body in ["text", "[]"] {
         assert_eq!(judge(Place::Body, r#"{"a":[1]}"#, body), "the body is not a JSON object");
         assert_eq!(judge(Place::Body, "{}", body), "matches");
@@ -153,7 +153,7 @@ fn only_an_empty_policy_passes_a_body_that_is_no_object() {
 }
 
 #[test]
-fn the_test_call_gets_only_the_fields_that_the_pattern_names() {
+fn test_event_pattern_is_sent_only_the_fields_that_the_pattern_names() {
     let parts = parts(r#"{"detail":{"a":[{"b":1,"c":"secret"},"secret"],"d":{"secret":1},"e":2}}"#);
     let event = |pattern| ReceiverFilter::new(Place::Event, pattern).test_event(&parts);
     let sent: Value = event(r#"{"detail":{"a.b":[1],"d":[1]}}"#).unwrap().parse().unwrap();

@@ -1,4 +1,5 @@
-//! Ten thousand sources on a clock that jumps from event to event. The simulation keeps its own books of what is in use.
+//! Simulates ten thousand sources on a clock that jumps from event to event. It tracks the
+//! resources in use independently of the scheduler.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +31,7 @@ struct SimulatedSource {
     name: Name,
     kind: Kind,
     server: usize,
-    /// When the oldest wake came that no successful visit has followed.
+    /// The arrival of the oldest wake that still waits for a successful visit.
     woken_at: Option<Time>,
     visited_at: Time,
     /// The server of its running visit.
@@ -38,7 +39,7 @@ struct SimulatedSource {
     shares: Option<Shares>,
 }
 
-enum Happening {
+enum Event {
     Sweep,
     Commit,
     Wake(LaterWake),
@@ -50,14 +51,14 @@ struct World {
     scheduler: Scheduler,
     random: fastrand::Rng,
     sources: Vec<SimulatedSource>,
-    events: BTreeMap<(Time, u64), Happening>,
+    events: BTreeMap<(Time, u64), Event>,
     now: Time,
     n_visiting: [usize; N_SERVERS],
     connected: HashSet<usize>,
     n_requests: usize,
     n_bytes: usize,
     n_timeouts: usize,
-    /// Of healthy sources' wakes, until their turn.
+    /// How long each wake of a healthy source waited for its turn.
     waits: Vec<Duration>,
     asked_at: HashMap<usize, Time>,
 }
@@ -95,8 +96,7 @@ impl World {
             scheduler: Scheduler::new(limits),
             sources: (0..N_SOURCES).map(source).collect(),
             random,
-            events: [((Time::ZERO, 0), Happening::Sweep), ((Time::ZERO, 1), Happening::Commit)]
-                .into(),
+            events: [((Time::ZERO, 0), Event::Sweep), ((Time::ZERO, 1), Event::Commit)].into(),
             now: Time::ZERO,
             n_visiting: [0; N_SERVERS],
             connected: HashSet::new(),
@@ -108,11 +108,11 @@ impl World {
         }
     }
 
-    fn after(&mut self, wait: Duration, event: Happening) {
+    fn after(&mut self, wait: Duration, event: Event) {
         self.events.insert((self.now + wait, self.random.u64(..)), event);
     }
 
-    fn after_about(&mut self, ms: u64, event: Happening) {
+    fn after_about(&mut self, ms: u64, event: Event) {
         let wait = Duration::from_micros(self.random.u64(ms * 500..ms * 1_500));
         self.after(wait, event);
     }
@@ -123,35 +123,35 @@ impl World {
 
     fn run(&mut self) {
         while let Some(((now, _), event)) = self.events.pop_first() {
-            assert!(now < 2 * HEALED_AT, "the scheduler never comes to rest");
+            assert!(now < 2 * HEALED_AT, "the scheduler never becomes idle");
             self.now = now;
-            self.happen(event);
+            self.handle(event);
             while let Some(action) = self.scheduler.next_action(now) {
                 self.carry_out(action);
             }
         }
     }
 
-    fn happen(&mut self, event: Happening) {
+    fn handle(&mut self, event: Event) {
         let now = self.now;
         match event {
-            Happening::Sweep if now <= SWEEPS_UNTIL => {
+            Event::Sweep if now <= SWEEPS_UNTIL => {
                 self.move_some_and_list();
                 self.scheduler.sweep_all(now);
-                self.after(Duration::from_mins(1), Happening::Sweep);
+                self.after(Duration::from_mins(1), Event::Sweep);
             }
-            Happening::Commit if now <= WAKES_UNTIL => {
+            Event::Commit if now <= WAKES_UNTIL => {
                 let source = &mut self.sources[self.random.usize(..N_SOURCES)];
                 source.woken_at.get_or_insert(now);
                 self.scheduler.wake(&source.name, 0, now);
-                self.after_about(25, Happening::Commit);
+                self.after_about(25, Event::Commit);
             }
-            Happening::Sweep | Happening::Commit => {}
-            Happening::Wake(wake) => _ = self.scheduler.wake(&wake.source, wake.n_failures, now),
-            Happening::FoundWork(index) => {
+            Event::Sweep | Event::Commit => {}
+            Event::Wake(wake) => _ = self.scheduler.wake(&wake.source, wake.n_failures, now),
+            Event::FoundWork(index) => {
                 self.scheduler.ask_for_turn(&self.sources[index].name, now);
             }
-            Happening::Ended(index, outcome) => {
+            Event::Ended(index, outcome) => {
                 let source = &mut self.sources[index];
                 self.n_visiting[source.visiting.take().expect("it has a visit")] -= 1;
                 if let Some(shares) = source.shares.take() {
@@ -180,7 +180,7 @@ impl World {
         match action {
             HostAction::Visit(visit) => self.visit(number(&visit.source)),
             HostAction::Turn(name, shares) => self.take_turn(number(&name), shares),
-            HostAction::Wake(wake) => self.after(wake.after, Happening::Wake(wake)),
+            HostAction::Wake(wake) => self.after(wake.after, Event::Wake(wake)),
             HostAction::Failed { source, .. } => {
                 assert_eq!(self.sources[number(&source)].kind, Kind::Dead);
             }
@@ -203,21 +203,21 @@ impl World {
                 self.n_timeouts += 1;
                 let silent =
                     VisitOutcome::NotConnected(Failure::new("database_unreachable", String::new()));
-                return self.after(Duration::from_secs(5), Happening::Ended(index, silent));
+                return self.after(Duration::from_secs(5), Event::Ended(index, silent));
             }
             _ if source.kind == Kind::Dead => {}
             _ => assert!(gap < Duration::from_mins(2), "a {kind:?} source starved for {gap:?}"),
         }
         match source.woken_at.take() {
             None if kind == Kind::Healthy => {
-                return self.after_about(20, Happening::Ended(index, VisitOutcome::DONE));
+                return self.after_about(20, Event::Ended(index, VisitOutcome::DONE));
             }
             Some(at) if source.kind == Kind::Healthy && at > SETTLED_AT => {
                 _ = self.asked_at.insert(index, at);
             }
             _ => {}
         }
-        self.after_about(20, Happening::FoundWork(index));
+        self.after_about(20, Event::FoundWork(index));
     }
 
     fn take_turn(&mut self, index: usize, shares: Shares) {
@@ -235,7 +235,7 @@ impl World {
             Kind::Flooded => (1_000, VisitOutcome::More),
             Kind::Healthy | Kind::Dead => (40, VisitOutcome::DONE),
         };
-        self.after_about(ms, Happening::Ended(index, outcome));
+        self.after_about(ms, Event::Ended(index, outcome));
     }
 }
 

@@ -70,7 +70,7 @@ fn unreachable() -> VisitOutcome {
 }
 
 #[test]
-fn a_wake_passes_the_sweep_and_its_visit_counts_for_both() {
+fn a_wake_overtakes_the_sweep_and_its_visit_counts_for_both() {
     let mut rig = OneServer::new(1, &["a", "b", "c"]);
     assert_eq!([rig.sweep_all(), rig.wake("c", 0)], ["visit a", ""]);
     assert_eq!(
@@ -80,14 +80,14 @@ fn a_wake_passes_the_sweep_and_its_visit_counts_for_both() {
 }
 
 #[test]
-fn wakes_during_a_visit_cause_one_more() {
+fn wakes_during_a_visit_cause_one_more_visit() {
     let mut rig = OneServer::new(4, &["a"]);
     assert_eq!([0; 3].map(|_| rig.wake("a", 0)), ["visit a", "", ""]);
     assert_eq!([0; 2].map(|_| rig.end("a", VisitOutcome::DONE)), ["visit a", "disconnect"]);
 }
 
 #[test]
-fn a_failed_wake_is_retried_less_and_less_often_and_then_left_to_the_sweeps() {
+fn a_failed_wake_is_retried_with_backoff_and_then_left_to_the_sweeps() {
     let mut rig = OneServer::new(4, &["a"]);
     for (n_failures, retry) in
         [(0, "wake a in 1s, "), (1, "wake a in 2s, "), (3, "wake a in 4s, "), (4, "")]
@@ -102,7 +102,7 @@ fn a_failed_wake_is_retried_less_and_less_often_and_then_left_to_the_sweeps() {
 }
 
 #[test]
-fn a_wake_that_is_skipped_or_names_a_new_source_comes_back() {
+fn a_wake_that_is_skipped_or_names_a_new_source_is_retried() {
     let mut rig = OneServer::new(4, &["a"]);
     rig.wake("a", 0);
     assert_eq!(rig.end("a", VisitOutcome::Skipped), "wake a in 1s, disconnect");
@@ -134,7 +134,7 @@ fn a_skipped_source_is_visited_once_more_if_its_wake_cannot_be_sent() {
 }
 
 #[test]
-fn three_silent_databases_fail_their_server_for_ten_seconds() {
+fn a_server_counts_as_down_for_ten_seconds_after_three_of_its_databases_time_out() {
     let mut rig = OneServer::new(1, &["a", "b", "c", "d"]);
     rig.sweep_all();
     let ends = ["a", "b", "c"].map(|name| {

@@ -1,4 +1,4 @@
-//! What a host and the scheduler say to each other.
+//! The types that a host and the scheduler exchange.
 
 use std::sync::Arc;
 use std::time::Duration;

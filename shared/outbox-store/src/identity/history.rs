@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn another_names_folder_from_an_earlier_release_is_unsure() {
+    fn a_folder_that_an_earlier_release_used_under_another_name_is_marked_unsure() {
         let archives = vec!["s3://b/acme".to_owned(), "s3://b/sandbox".to_owned()];
         let mut identity = Identity { archives, ..Identity::default() };
         let disowned =

@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_colon_before_a_word_is_spelt_out() {
+    fn only_a_colon_before_a_word_is_escaped() {
         let quoted = literal("x := '{\"id\":42}'::json; -- a: b", "$t$");
         assert_eq!(quoted, "$t$\nx := '{\"id\"$t$ || chr(58) || $t$42}'::json; -- a: b$t$");
     }

@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn strings_and_quoted_names_have_no_comments() {
+    fn comment_markers_in_strings_and_quoted_names_are_left_alone() {
         for sql in
             ["'a''--'", r"E'''\'--'", "\"--\"", "$$'--$$", "$é$ $$ /* $é$", "'--", r"E'\", "$"]
         {

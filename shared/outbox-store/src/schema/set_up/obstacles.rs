@@ -1,4 +1,4 @@
-//! Predicts from the catalog what a deploy's migration would be refused. It only reads.
+//! Predicts from the catalog which steps of a deploy's migration would be denied. It only reads.
 
 use tokio_postgres::{Client, Row};
 
