@@ -14,7 +14,7 @@ pub const FAILURES_TO_OPEN: u32 = 3;
 pub struct RunPolicy {
     /// Most messages of one claim.
     pub batch_size: u32,
-    /// Most bytes of one claim's payloads and headers. A run holds two claims, and each byte of them up to three times.
+    /// Most bytes of one claim's payloads and headers. A run holds twice that, and each byte up to three times.
     pub claim_bytes: u64,
     /// Most requests in flight at once. A destination gets more than 16 only while it keeps up with them.
     pub concurrency: usize,

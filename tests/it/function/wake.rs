@@ -73,7 +73,7 @@ async fn a_scheduled_message_a_retry_and_an_expired_lease_go_out_without_the_tim
          UPDATE outbox.message SET locked_until = now() + interval '3 seconds' WHERE id = 3",
     )
     .await;
-    endpoint.answer_next([Answer::fail(["1"], "InternalError")]);
+    endpoint.answer_next([Answer::fail(["0"], "InternalError")]);
     relay.invoke(&wake("wake", now_ms()), MINUTE).await.unwrap();
     while db.count("dispatched").await < 3 {
         for body in next_bodies(&queue).await {
@@ -81,6 +81,7 @@ async fn a_scheduled_message_a_retry_and_an_expired_lease_go_out_without_the_tim
         }
     }
     assert_eq!(endpoint.accepted().len(), 3);
+    assert_eq!(db.value::<i32>("SELECT attempts::int FROM outbox.message WHERE id = 1").await, 2);
 }
 
 #[tokio::test]

@@ -134,7 +134,7 @@ fn concurrency(reader: &mut Reader) -> usize {
     }
 }
 
-/// A sixteenth of the function's memory. A run holds two claims, and each byte up to three times,
+/// A sixteenth of the function's memory. A run holds twice that, and each byte up to three times,
 /// which stays under half of it. Even the smallest function can still fill many requests.
 fn claim_bytes(memory_mib: Option<u64>) -> u64 {
     match memory_mib {

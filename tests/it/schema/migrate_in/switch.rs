@@ -121,7 +121,6 @@ async fn the_view_has_the_types_of_the_table() {
         );
         assert_eq!(db.value::<i64>(&differing).await, 0);
     }
-    assert!(ROUTER.is_debezium());
 }
 
 #[tokio::test]

@@ -13,7 +13,9 @@ fn failures(outcomes: &[Outcome]) -> Vec<&Failure> {
         Outcome::Failed(failure) => Some(failure),
         Outcome::Accepted { .. } => None,
     });
-    failures.collect()
+    let failures: Vec<_> = failures.collect();
+    assert!(!failures.is_empty(), "no entry failed");
+    failures
 }
 
 const QUEUE: fn(&Endpoint) -> String = |endpoint| endpoint.queue_url("q");
