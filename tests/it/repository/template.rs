@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Map, Value, json};
 
 mod access;
+mod alarm_places;
 mod alarms;
 pub(crate) mod cloudformation;
 mod dashboard;

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::{named, otherwise, resources, template};
 
-/// Each alarm's name in docs/operations.md, with its metric.
-const ALARMS: [(&str, &str); 16] = [
+/// The alarms that users already rely on, with their metrics. A new alarm needs no entry.
+const RELEASED: [(&str, &str); 16] = [
     ("backlog-age", "outbox.unpaused.age"),
     ("breaker-open", "outbox.unpaused.breakers"),
     ("dead-messages", "outbox.dead.messages"),
@@ -25,8 +25,13 @@ const ALARMS: [(&str, &str); 16] = [
     ("wake-waiting", "ApproximateAgeOfOldestMessage"),
 ];
 
+/// An alarm's name without the stack's prefix, such as `backlog-age`.
+pub(super) fn name_of(alarm: &Value) -> &str {
+    alarm["AlarmName"]["Fn::Sub"][0].as_str().unwrap().trim_start_matches("${Prefix}-")
+}
+
 /// The metric that an alarm reads, directly or through metric math.
-fn metric_of(alarm: &Value) -> &Value {
+pub(super) fn metric_of(alarm: &Value) -> &Value {
     alarm.get("Metrics").map_or(alarm, |metrics| &metrics[0]["MetricStat"]["Metric"])
 }
 
@@ -34,13 +39,17 @@ fn metric_of(alarm: &Value) -> &Value {
 fn every_expected_alarm_exists_and_reads_a_real_metric() {
     let template = template();
     let alarms = resources(&template, "AWS::CloudWatch::Alarm");
-    assert_eq!(alarms.len(), ALARMS.len());
-    for (name, metric) in ALARMS {
-        let found = alarms.iter().find(|(_, alarm)| alarm["AlarmName"] == named(name));
-        let (id, alarm) = found.unwrap_or_else(|| panic!("there is no {name}"));
+    for (name, metric) in RELEASED {
+        let found = alarms.values().find(|alarm| name_of(alarm) == name);
+        let alarm = found.unwrap_or_else(|| panic!("there is no {name}"));
+        assert_eq!(*otherwise(&metric_of(alarm)["MetricName"]), metric, "{name}");
+    }
+    for (id, alarm) in &alarms {
+        let name = name_of(alarm);
+        assert_eq!(alarm["AlarmName"], named(name));
         assert_eq!(id.to_lowercase(), format!("{}alarm", name.replace('-', "")));
         let alarm = metric_of(alarm);
-        assert_eq!(*otherwise(&alarm["MetricName"]), metric, "{name}");
+        let metric = otherwise(&alarm["MetricName"]).as_str().unwrap();
         let is_ours = alarm["Namespace"] == json!({ "Ref": "MetricsNamespace" });
         assert_eq!(is_ours, METRICS.iter().any(|known| known.name == metric), "{name}");
         let function = if name.starts_with("purge") { "PurgeFunction" } else { "RelayFunction" };
@@ -110,9 +119,8 @@ fn alarms_on_the_state_of_sources_watch_the_worst_invocation() {
 
 #[test]
 fn every_alarm_links_to_the_runbook_and_notifies_on_alarm_and_recovery() {
-    for (name, _) in ALARMS {
-        let alarms = resources(&template(), "AWS::CloudWatch::Alarm");
-        let alarm = alarms.values().find(|alarm| alarm["AlarmName"] == named(name)).unwrap();
+    for alarm in resources(&template(), "AWS::CloudWatch::Alarm").values() {
+        let name = name_of(alarm);
         let description = otherwise(&alarm["AlarmDescription"]).as_str().unwrap();
         assert!(description.ends_with(&format!(" (docs/operations.md#{name}).")), "{description}");
         let topic = json!([

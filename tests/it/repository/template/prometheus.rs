@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use outbox_runtime::METRICS;
 use serde_json::Value;
 
+use super::alarms::name_of;
 use super::{cloudformation, resources, template};
 use crate::repository::markdown::page;
 
 /// Alarms about parts that a service doesn't have.
-const ONLY_ON_LAMBDA: [&str; 5] =
-    ["failure-queue", "relay-duration", "relay-throttles", "wake-failures", "wake-waiting"];
+pub(super) const ONLY_ON_LAMBDA: &[&str] =
+    &["failure-queue", "relay-duration", "relay-throttles", "wake-failures", "wake-waiting"];
 
 fn rules() -> Vec<Value> {
     let file = cloudformation::read(&page("examples/service/alerts.yaml"));
@@ -58,8 +59,7 @@ fn every_alarm_has_a_rule_with_the_same_limit_and_period() {
     let mut by_alarm: BTreeMap<&str, &Value> =
         rules.iter().filter_map(|rule| Some((rule["labels"]["alarm"].as_str()?, rule))).collect();
     for (id, alarm) in resources(&template, "AWS::CloudWatch::Alarm") {
-        let name =
-            alarm["AlarmName"]["Fn::Sub"][0].as_str().unwrap().trim_start_matches("${Prefix}-");
+        let name = name_of(&alarm);
         if ONLY_ON_LAMBDA.contains(&name) {
             continue;
         }
