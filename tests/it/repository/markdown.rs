@@ -46,6 +46,21 @@ fn every_named_source_file_exists() {
     assert_all_exist(is_source, |name| FILES.keys().any(|path| Path::new(path).ends_with(name)));
 }
 
+#[test]
+fn every_file_named_in_a_crates_header_exists() {
+    let mut missing = Vec::new();
+    for (path, text) in FILES.iter().filter(|(path, _)| path.ends_with("/src/lib.rs")) {
+        let header = text.lines().filter(|line| line.starts_with("//!"));
+        let names = header.flat_map(|line| words(line, "/.-")).map(|it| it.trim_end_matches('.'));
+        for name in names.filter(|name| has_extension(name, &["rs", "sql", "js"])) {
+            if !FILES.keys().any(|file| Path::new(file).ends_with(name)) {
+                missing.push(format!("{path}: {name}"));
+            }
+        }
+    }
+    assert!(missing.is_empty(), "named but missing: {missing:#?}");
+}
+
 /// Names of AWS and Spring that only the pages use.
 const FOREIGN: &[&str] = &[
     "AWSXRayDaemonWriteAccess",
