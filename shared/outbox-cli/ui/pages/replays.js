@@ -1,7 +1,7 @@
 // Sends dispatched messages again, and lists the replays. The program `outbox ui` drives a replay, so the tab may close.
 
 import { refresh, send, session, useKnownDestinations, useLive, useOnce } from "../api.js";
-import { Dialog, dryRun, openDialog, rateField, reasonField } from "../dialog.js";
+import { Dialog, dryRun, openDialog, rateField, reasonField, Warnings } from "../dialog.js";
 import { html, useState } from "../libraries.js";
 import { badge, DestinationField, empty, field, loaded, pairs, submitted, table } from "../parts.js";
 import { age, count, counted, time } from "../words.js";
