@@ -32,10 +32,9 @@ pub(in crate::status) fn find(
     let unknown = backlogs.filter(|of| {
         let age = of.oldest_due_seconds;
         let is_unreported =
-            last_run.is_some_and(|run| run.ended_seconds_ago > age || names_ten(run));
+            last_run.is_none_or(|run| run.ended_seconds_ago > age || names_ten(run));
         let is_skipped = is_running && !of.paused && exceeds(age, GRACE_SECONDS);
-        let has_waited = (is_unreported && exceeds(age, limit))
-            || ((is_unreported || last_run.is_none()) && is_skipped);
+        let has_waited = is_unreported && (is_skipped || exceeds(age, limit));
         counted.unknown.contains(&of.destination)
             || (has_waited && is_suspect(of, &counted.unrecorded))
     });
