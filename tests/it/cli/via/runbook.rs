@@ -108,7 +108,8 @@ async fn a_corrected_message_arrives_with_its_id_and_ahead_of_its_waiting_group(
     assert_eq!(incident.db.count("dead").await, 2);
     for id in ["1", "2"] {
         incident.follow(&save.replace("ID", id)).await;
-        let saved = std::fs::read_to_string(incident.folder.join("original.json")).unwrap();
+        let saved =
+            std::fs::read_to_string(incident.folder.join(format!("original-{id}.json"))).unwrap();
         assert!(saved.contains(&"1".repeat(2_000)) && saved.contains("#correct-a-dead-message"));
         let (owner, update) = (incident.db.login_of("owner"), update.replace("ID", id));
         incident.db.run(&format!("BEGIN; SET LOCAL ROLE \"{owner}\"; {update} COMMIT")).await;
