@@ -8,7 +8,8 @@ from .project import Project
 from .servers import CHECKOUT
 from .test_guides import blocks, page
 
-STOP_JOBS_AT_EXIT = """trap 'jobs=$(jobs -p); [[ -z $jobs ]] || kill $jobs' EXIT"""
+# Bash can still list a job that has ended.
+STOP_JOBS_AT_EXIT = """trap 'kill $(jobs -p) 2>/dev/null || true' EXIT"""
 
 
 def free_port() -> int:
