@@ -90,10 +90,12 @@ fn every_named_test_setting_parameter_and_type_exists() {
 
 #[test]
 fn every_documented_make_target_exists() {
-    assert_all_exist(
-        |line| line.starts_with("make "),
-        |line| FILES["Makefile"].contains(&format!("\n{}:", words(line, "-").nth(1).unwrap())),
-    );
+    let exists = |line: &str| {
+        let position = if line.starts_with("make -C ") { 3 } else { 1 };
+        let target = words(line.split_whitespace().nth(position).unwrap(), "-").next().unwrap();
+        FILES["Makefile"].contains(&format!("\n{target}:"))
+    };
+    assert_all_exist(|line| line.starts_with("make "), exists);
 }
 
 /// Each runs without settings, so it stops after parsing its arguments and connects to nothing.
