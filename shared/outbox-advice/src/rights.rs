@@ -10,7 +10,9 @@ pub fn migrate_as_owner() -> String {
 /// Says how a login gets the rights of that role.
 pub fn how_to_get_role(role: &str) -> String {
     let or_less = match role {
-        "outbox_admin" => ". For a login that may only read, see docs/operating/console.md#a-database-login",
+        "outbox_admin" => {
+            ". For a login that may only read, see docs/operating/console.md#a-database-login"
+        }
         _ => "",
     };
     format!(

@@ -249,7 +249,7 @@ async fn kill_at(point: KillPoint) -> (State, State) {
     let place = |n: i64| bodies.iter().position(|body| *body == format!("{{\"n\": {n}}}"));
     match scene.load {
         Load::WithoutGroup => {
-            assert_eq!(place(3), None, "{point:?}: the rejected message was accepted")
+            assert_eq!(place(3), None, "{point:?}: the rejected message was accepted");
         }
         Load::InGroups => assert!(place(2) < place(3), "{point:?}: went out as {bodies:?}"),
         _ => {}

@@ -81,7 +81,7 @@ impl Pair<'_> {
             Step::Age(place) => self.age(place).await,
             // An unused token reaches the same rows as the scan for expired messages.
             Step::ExpiryScan(place) => {
-                self.check_ages(ClaimToken::new(Uuid::nil()), &[place]).await
+                self.check_ages(ClaimToken::new(Uuid::nil()), &[place]).await;
             }
             Step::CheckAges(relay) => {
                 self.check_ages(self.tokens[&relay], &self.world.too_old_at_claim(relay)).await;
