@@ -19,7 +19,8 @@ const SETTINGS: [&str; 4] = [
     "log_min_messages=fatal",
 ];
 
-/// No checkpoint during the first 3 GB of WAL, so that rounds are alike and WAL figures hold no full page images.
+/// No checkpoint during the first 3 GB of WAL, so that rounds are alike and WAL figures hold no
+/// full page images.
 pub(crate) const NO_CHECKPOINTS: &[&str] = &["checkpoint_timeout=1h", "max_wal_size=6GB"];
 
 /// For a server that is filled with millions of rows, whose WAL would take more disk than the rows.
@@ -86,7 +87,8 @@ impl Cluster {
         Ok(std::fs::read_to_string(self.directory.join("log"))?)
     }
 
-    /// Runs `set_up` without waiting for the disk. Afterwards all is on disk, and commits are durable again.
+    /// Runs `set_up` without waiting for the disk. Afterwards all is on disk, and commits are
+    /// durable again.
     pub(crate) async fn without_fsync(
         &self,
         set_up: impl Future<Output = anyhow::Result<()>>,

@@ -1,4 +1,5 @@
-//! A mock of SQS that notes when each message arrives. It accepts every message whose body is not [`REFUSED`].
+//! A mock of SQS that notes when each message arrives. It accepts every message whose body is not
+//! [`REFUSED`].
 //!
 //! It does as little as it can, to leave the CPUs to the program that is measured.
 
@@ -94,7 +95,8 @@ impl Endpoint {
         self.server.n_unnumbered.load(Ordering::Relaxed)
     }
 
-    /// Waits for `n_messages`, but not beyond the deadline. Returns what has arrived, and starts a new count.
+    /// Waits for `n_messages`, but not beyond the deadline. Returns what has arrived, and starts a
+    /// new count.
     pub(crate) async fn collect(&self, n_messages: u64, deadline: Instant) -> Arrivals {
         while self.server.arrivals().n_messages < n_messages && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;

@@ -1,12 +1,14 @@
-//! Measures the relay, and other systems that do its job, in one run on one machine. It writes the tables of
-//! docs/concepts/performance.md, from which benches/overview.py writes the comparison with peers.
+//! Measures the relay, and other systems that do its job, in one run on one machine. It writes the
+//! tables of docs/concepts/performance.md, from which benches/overview.py writes the comparison
+//! with peers.
 //!
 //! ```text
 //! make bench         every part but the hour      QUICK=1   the same with less data
 //! make bench-hour    an hour under one open snapshot
 //! ```
 //!
-//! The program that is measured is always a process of its own, so that its CPU time and memory can be read.
+//! The program that is measured is always a process of its own, so that its CPU time and memory can
+//! be read.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 #![allow(
@@ -60,7 +62,8 @@ enum Command {
     /// Installs the schema for the part `wake`.
     #[command(hide = true)]
     Migrate,
-    /// Repeats the part `console` on a database that has `pg_stat_statements` and was filled by `console.sql`.
+    /// Repeats the part `console` on a database that has `pg_stat_statements` and was filled by
+    /// `console.sql`.
     Console { url: String },
     /// Commits 1,000 messages a second for the part `wake`.
     #[command(hide = true)]

@@ -49,8 +49,8 @@ pub(crate) struct Options {
     /// Write the tables into this page, and the plots into `../pictures` from there.
     #[arg(long)]
     page: Option<PathBuf>,
-    /// A checkout of an earlier commit to compare with. Its `bench`, `outbox` and `relay` must be built. Comparisons go only into
-    /// summary.json.
+    /// A checkout of an earlier commit to compare with. Its `bench`, `outbox` and `relay` must be
+    /// built. Comparisons go only into summary.json.
     #[arg(long)]
     baseline: Option<PathBuf>,
     /// Also run the hour-long part for each peer, one after the other.

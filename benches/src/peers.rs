@@ -1,4 +1,5 @@
-//! Other systems that do the relay's job. `make bench-peers` installs them, and benches/peers/README.md describes their programs.
+//! Other systems that do the relay's job. `make bench-peers` installs them, and
+//! benches/peers/README.md describes their programs.
 
 pub(crate) mod pgq;
 pub(crate) mod poller;
@@ -78,7 +79,8 @@ impl Peer {
         }
     }
 
-    /// Lets the peer install its schema and `bench_enqueue` in an empty database. It sends nothing yet.
+    /// Lets the peer install its schema and `bench_enqueue` in an empty database. It sends nothing
+    /// yet.
     pub(crate) async fn prepare(
         self,
         database_url: &str,

@@ -1,5 +1,5 @@
-//! `PgBouncer` in transaction mode, in front of one database of the bench's server. It tracks prepared statements, which is the default
-//! since 1.24.
+//! `PgBouncer` in transaction mode, in front of one database of the bench's server. It tracks
+//! prepared statements, which is the default since 1.24.
 
 use std::path::PathBuf;
 use std::process::Stdio;

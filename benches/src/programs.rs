@@ -10,7 +10,8 @@ use tokio::process::{Child, Command};
 use crate::endpoint::Endpoint;
 use crate::load::DESTINATION;
 
-/// The programs of one build, set up for a database and a queue. All other settings are the defaults.
+/// The programs of one build, set up for a database and a queue. All other settings are the
+/// defaults.
 pub(crate) struct Programs {
     /// The checkout of an earlier commit, if the programs are not this build's.
     checkout: Option<PathBuf>,

@@ -42,7 +42,8 @@ fn load(folder: &Path) -> anyhow::Result<Measured> {
     Ok(measured)
 }
 
-/// Writes summary.json from all results in the folder. It names each commit at which one of them was measured.
+/// Writes summary.json from all results in the folder. It names each commit at which one of them
+/// was measured.
 fn summarize(folder: &Path) -> anyhow::Result<()> {
     let measured = load(folder)?;
     let commits: BTreeSet<&str> = measured.values().map(|results| &*results.commit).collect();
@@ -64,7 +65,8 @@ pub(crate) fn write_page(page: &Path, part: Part, results: &Results) -> anyhow::
     Ok(std::fs::write(page, replace_section(&std::fs::read_to_string(page)?, &command, &text)?)?)
 }
 
-/// Says which run measured a table. benches/overview.py reads the comments, and names each run once.
+/// Says which run measured a table. benches/overview.py reads the comments, and names each run
+/// once.
 fn origin(part: Part, results: &Results) -> String {
     let Results { run_id, commit, machine, quick, .. } = results;
     let short = if *quick { ", with `QUICK=1`" } else { "" };
@@ -118,7 +120,8 @@ fn markdown(results: &Results, plot: Option<&str>) -> String {
     blocks.join("\n\n") + "\n\n"
 }
 
-/// The last commit that changed more than documents. A `+` says that such a change was not committed yet.
+/// The last commit that changed more than documents. A `+` says that such a change was not
+/// committed yet.
 pub(crate) fn commit() -> String {
     let git = |args: &[&str]| {
         let output =

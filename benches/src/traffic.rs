@@ -1,7 +1,8 @@
-//! Live producers that commit at a fixed rate, and how long their messages take to reach the endpoint.
+//! Live producers that commit at a fixed rate, and how long their messages take to reach the
+//! endpoint.
 //!
-//! Latency counts from the moment at which a message was due to be enqueued. So a database that holds up the producers raises the
-//! latency, and doesn't just lower the load.
+//! Latency counts from the moment at which a message was due to be enqueued. So a database that
+//! holds up the producers raises the latency, and doesn't just lower the load.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
 //! Sets `OUTBOX_SQL`, the path from `src/schema` to the migrations.
 //!
-//! `sql` here holds links to the repository's files, so that `cargo package` includes them. A checkout without links, as
-//! git makes on Windows, uses the repository's folder.
+//! `sql` here holds links to the repository's files, so that `cargo package` includes them. A
+//! checkout without links, as git makes on Windows, uses the repository's folder.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! Programs build and match these types exhaustively. A field or variant that breaks this file breaks them too.
+//! Programs build and match these types exhaustively. A field or variant that breaks this file
+//! breaks them too.
 
 use outbox::FailureClass::{self, DestinationFault, Permanent, Throttled, Transient, Unknown};
 use outbox_admin::{Facts, Operation, Preview, Redriven};

@@ -1,4 +1,5 @@
-//! `Query`, the released form of the console's read-only commands. `tests/it/operations/console.rs` tests what they return.
+//! `Query`, the released form of the console's read-only commands. `tests/it/operations/console.rs`
+//! tests what they return.
 
 use outbox_admin::Query;
 use outbox_store::Store;

@@ -9,7 +9,8 @@ use tokio::process::Command;
 
 use crate::local;
 
-/// Runs the script with these arguments and that input, on the local stack, and returns what it prints.
+/// Runs the script with these arguments and that input, on the local stack, and returns what it
+/// prints.
 ///
 /// # Panics
 /// If the script fails. The message includes its standard error.

@@ -38,7 +38,8 @@ impl Database {
         Self::with("").await
     }
 
-    /// A database without an outbox, as `tests/lived_in.sql` sets it up. [`Self::url_of`] gives its logins.
+    /// A database without an outbox, as `tests/lived_in.sql` sets it up. [`Self::url_of`] gives its
+    /// logins.
     pub async fn lived_in() -> Self {
         let db = Self::empty().await;
         let logins = ["owner", "backup", "app", "relay", "operator"].map(|it| db.login_of(it));
@@ -195,7 +196,8 @@ impl Database {
         self.insert(n, "'orders'", "NULL").await
     }
 
-    /// Enqueues `n` messages at once; destination and group are SQL expressions over `i`, from 1 to `n`.
+    /// Enqueues `n` messages at once; destination and group are SQL expressions over `i`, from 1 to
+    /// `n`.
     pub async fn insert(&self, n: i64, destination: &str, message_group: &str) -> Vec<i64> {
         let sql = format!(
             "INSERT INTO outbox.message (destination, message_type, payload, message_group)
@@ -289,7 +291,8 @@ impl Database {
     /// Blocks updates of messages that meet `condition`, an SQL expression over `NEW`, until
     /// [`Self::let_updates_go`].
     ///
-    /// No `lock_timeout` ends that wait, so a statement of the relay gets no answer for fifteen seconds.
+    /// No `lock_timeout` ends that wait, so a statement of the relay gets no answer for fifteen
+    /// seconds.
     pub async fn hold_updates(&self, condition: &str) {
         self.run(&format!(
             "CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql SET lock_timeout = 0 AS
@@ -364,8 +367,8 @@ fn server() -> Config {
     local::var("DATABASE_URL").parse().unwrap()
 }
 
-/// The option that makes CREATE DATABASE copy files. Since Postgres 15 it copies through the WAL by default, which
-/// takes more CPU time.
+/// The option that makes CREATE DATABASE copy files. Since Postgres 15 it copies through the WAL by
+/// default, which takes more CPU time.
 async fn copy_files(admin: &Client) -> &'static str {
     let has_option = "SELECT current_setting('server_version_num')::integer >= 150000";
     let has_option: bool = admin.query_one(has_option, &[]).await.unwrap().get(0);

@@ -1,9 +1,10 @@
 //! A scripted SQS, SNS and event bus: a real HTTP endpoint that records requests and responds as
 //! the test specifies.
 //!
-//! It speaks `SendMessageBatch`, `PublishBatch` and both kinds of `PutEvents`, each in its own protocol. It refuses what AWS
-//! would refuse (`rules.rs`), and otherwise follows the test's script. A relay under test reaches it from
-//! the same process or from another one, by `AWS_ENDPOINT_URL`.
+//! It speaks `SendMessageBatch`, `PublishBatch` and both kinds of `PutEvents`, each in its own
+//! protocol. It refuses what AWS would refuse (`rules.rs`), and otherwise follows the test's
+//! script. A relay under test reaches it from the same process or from another one, by
+//! `AWS_ENDPOINT_URL`.
 //!
 //! ```text
 //! let endpoint = Endpoint::start();
@@ -131,7 +132,8 @@ impl Endpoint {
         format!("arn:aws:events:{REGION}:{ACCOUNT}:event-busv2/{name}/0123456789abcdefghijklmno")
     }
 
-    /// Answers an operation that reads a Custom Event Bus, such as `DescribeEventBus`. By default these are denied.
+    /// Answers an operation that reads a Custom Event Bus, such as `DescribeEventBus`. By default
+    /// these are denied.
     pub fn answer_lookup(&self, operation: &str, answer: Value) {
         self.state().lookups.insert(operation.to_owned(), answer);
     }

@@ -31,10 +31,11 @@ async fn within<T, F: Future<Output = Option<T>>>(
     }
 }
 
-/// For a test in which some work must be done before a real time limit passes. The test gets the limit, `shortest` at first.
+/// For a test in which some work must be done before a real time limit passes. The test gets the
+/// limit, `shortest` at first.
 ///
-/// If it sees that the limit came before that work was done, it returns [`Limit::TooShort`] and gets four times as much.
-/// A failed assertion is never tried again.
+/// If it sees that the limit came before that work was done, it returns [`Limit::TooShort`] and
+/// gets four times as much. A failed assertion is never tried again.
 ///
 /// # Panics
 /// If sixteen times `shortest` is still too short.

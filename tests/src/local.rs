@@ -22,7 +22,8 @@ pub fn pgbouncer() -> PathBuf {
     )
 }
 
-/// The path of a `PgBouncer` that can track prepared statements. `make up` builds one if the machine's own is older than 1.21.
+/// The path of a `PgBouncer` that can track prepared statements. `make up` builds one if the
+/// machine's own is older than 1.21.
 pub fn tracking_pgbouncer() -> PathBuf {
     let built = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.local/pgbouncer/pgbouncer");
     let given = find("TRACKING_PGBOUNCER").map(PathBuf::from);

@@ -18,8 +18,9 @@ use tokio::task::JoinHandle;
 /// How long a test waits for a process to end before it fails.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A command for one of the workspace's programs (`outbox`, `relay`, `purge`, `admin`), with none of the relay's or
-/// AWS's settings inherited; it is killed when dropped. `make test` has built it beside the tests.
+/// A command for one of the workspace's programs (`outbox`, `relay`, `purge`, `admin`), with none
+/// of the relay's or AWS's settings inherited; it is killed when dropped. `make test` has built it
+/// beside the tests.
 ///
 /// It never calls the real AWS. Unless the test gives it an endpoint, its connections are refused.
 pub fn program(name: &str) -> Command {

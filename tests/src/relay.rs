@@ -20,9 +20,11 @@ pub fn relay(
     Relay::new(database.store(), publisher, destinations, policy, "test".to_owned())
 }
 
-/// The default policy, but a failed message waits minutes for its retry. [`Database::everything_is_due`] ends the wait.
+/// The default policy, but a failed message waits minutes for its retry.
+/// [`Database::everything_is_due`] ends the wait.
 ///
-/// By default it may wait only 100 ms. A run on a busy machine would then retry it, and report other counts.
+/// By default it may wait only 100 ms. A run on a busy machine would then retry it, and report
+/// other counts.
 pub fn late_retries() -> RunPolicy {
     let hour = Duration::from_hours(1);
     RunPolicy { backoff: Backoff { base: hour, max: hour }, ..RunPolicy::default() }

@@ -30,7 +30,8 @@ pub async fn output(program: &str, args: &[&str]) -> String {
 
 /// Creates a temporary directory that the server's user owns. The caller must remove it.
 pub async fn fresh_directory(kind: &str) -> PathBuf {
-    let template = std::env::temp_dir().join(format!("outbox-{kind}.XXXXXX")); // mktemp fills in the rest.
+    // mktemp fills in the rest.
+    let template = std::env::temp_dir().join(format!("outbox-{kind}.XXXXXX"));
     PathBuf::from(output("mktemp", &["-d", template.to_str().unwrap()]).await.trim())
 }
 

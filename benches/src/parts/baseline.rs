@@ -1,4 +1,5 @@
-//! This relay against that of an earlier commit, each on its own schema. The figures go only into summary.json.
+//! This relay against that of an earlier commit, each on its own schema. The figures go only into
+//! summary.json.
 
 use std::path::Path;
 
@@ -44,7 +45,8 @@ async fn rates(
 async fn rate(bench: &Bench, checkout: Option<&Path>, size: u64) -> anyhow::Result<f64> {
     let n = (50_000_000 / size).min(15_000);
     let client = database(&bench.cluster, "baseline", checkout).await?;
-    // The worker first warms up with up to 5,000 messages, and may claim a few batches more than it needs.
+    // The worker first warms up with up to 5,000 messages, and may claim a few batches more than it
+    // needs.
     load::enqueue(&client, n + n.min(5_000) + n.min(3_000), size).await?;
     client.batch_execute("VACUUM").await?;
     let args = bench.worker_args("relay", &bench.cluster.url("baseline"), n);

@@ -1,4 +1,5 @@
-//! The highest rate of each system on a clean database: how fast it clears a backlog when the endpoint takes as long as SQS.
+//! The highest rate of each system on a clean database: how fast it clears a backlog when the
+//! endpoint takes as long as SQS.
 
 use std::time::{Duration, Instant};
 

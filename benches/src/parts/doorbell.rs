@@ -1,4 +1,5 @@
-//! What the doorbell costs producers where it costs most: on a slow disk, in bursts that find the relay asleep.
+//! What the doorbell costs producers where it costs most: on a slow disk, in bursts that find the
+//! relay asleep.
 
 use std::time::{Duration, Instant};
 

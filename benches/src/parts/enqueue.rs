@@ -1,4 +1,5 @@
-//! What `outbox.enqueue` adds to an application's transaction, against the INSERT of a textbook outbox.
+//! What `outbox.enqueue` adds to an application's transaction, against the INSERT of a textbook
+//! outbox.
 
 use anyhow::Context;
 use serde_json::{Value, json};
@@ -77,7 +78,8 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         results
             .figure(&format!("{figure}_over_textbook"), median(rounds.iter().map(over_textbook)));
         if baseline.is_some() {
-            // The textbook INSERT is the same in both databases, so dividing by it cancels changes in the machine's speed.
+            // The textbook INSERT is the same in both databases, so dividing by it cancels changes
+            // in the machine's speed.
             let ratio = median_ratio(&rounds, &baseline_rounds, over_textbook);
             results.figure(&format!("{figure}_over_baseline"), ratio);
             let before = median(baseline_rounds.iter().map(over_textbook));
@@ -129,7 +131,8 @@ fn order() -> Value {
     json!({ "id": fastrand::u32(..), "city": "Zürich", "items": (0..20).map(item).collect::<Value>() })
 }
 
-/// About 10 kB in the shape of a code host's webhook: nested objects with ids, many similar links, and some text that is not ASCII.
+/// About 10 kB in the shape of a code host's webhook: nested objects with ids, many similar links,
+/// and some text that is not ASCII.
 fn webhook() -> Value {
     let resource = |_| {
         let url = format!("https://api.example.com/projects/{}", load::incompressible(16));

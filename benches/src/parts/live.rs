@@ -187,7 +187,8 @@ fn most_waiting(run: &Run<'_>) -> u64 {
     run.deliveries.backlogs().into_iter().max().unwrap_or_default()
 }
 
-/// The relay's clean rate divided by the best peer's, with or without groups, whichever is lower. It is 1 if both keep up.
+/// The relay's clean rate divided by the best peer's, with or without groups, whichever is lower.
+/// It is 1 if both keep up.
 fn rate_over_fastest_peer(schedule: &Schedule, runs: &[Run<'_>]) -> f64 {
     let (relays, peers): (Vec<&Run<'_>>, Vec<&Run<'_>>) =
         runs.iter().partition(|run| run.system == System::Relay);

@@ -1,4 +1,5 @@
-//! A replay and an erasure in a large table. How soon do they begin, how much memory do they take, and do live messages wait for them?
+//! A replay and an erasure in a large table. How soon do they begin, how much memory do they take,
+//! and do live messages wait for them?
 
 use std::process::Stdio;
 use std::time::{Duration, Instant};

@@ -18,7 +18,8 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let n_pending = (n + 10_000) * n_rounds;
 
     let plain = bench.cluster.fresh("plain").await?;
-    // Several relays get their own table, so that what they leave in it can't slow the undisturbed relay.
+    // Several relays get their own table, so that what they leave in it can't slow the undisturbed
+    // relay.
     let several = bench.cluster.fresh("several").await?;
     load::fill(&several, (n + 7_000 * RELAYS) * n_rounds).await?;
     let history = bench.cluster.fresh("history").await?;

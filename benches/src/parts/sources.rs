@@ -1,5 +1,5 @@
-//! One relay function for many outboxes. How long does a sweep take, how soon is a woken source served, and do sources in trouble
-//! delay the others?
+//! One relay function for many outboxes. How long does a sweep take, how soon is a woken source
+//! served, and do sources in trouble delay the others?
 
 mod connections;
 pub(super) mod functions;
@@ -33,7 +33,8 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
      Logins use no password and no TLS."
         .clone_into(&mut results.about);
 
-    // These servers are gone before the schemas are made, which halves the disk that the part needs.
+    // These servers are gone before the schemas are made, which halves the disk that the part
+    // needs.
     {
         let (first, second) = tokio::try_join!(Cluster::start(SERVER), Cluster::start(SERVER))?;
         let databases =

@@ -55,7 +55,8 @@ impl<'a> System<'a> {
     }
 }
 
-/// A system that has its schema, and sends once it is started. With groups, it sends to a FIFO queue.
+/// A system that has its schema, and sends once it is started. With groups, it sends to a FIFO
+/// queue.
 pub(super) struct Setup {
     pub(super) about: About,
     pub(super) client: Client,
@@ -128,7 +129,8 @@ impl Setup {
         Ok(())
     }
 
-    /// Deletes the messages that the relay has sent, and returns whether that worked. A peer purges by itself.
+    /// Deletes the messages that the relay has sent, and returns whether that worked. A peer purges
+    /// by itself.
     pub(super) async fn purge(&self) -> anyhow::Result<bool> {
         let Sender::Relay(programs, _) = &self.sender else { return Ok(true) };
         let output = programs.outbox(&["purge"]).await?;

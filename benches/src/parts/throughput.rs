@@ -11,7 +11,8 @@ use crate::peers::{self, About, Peer, Workload};
 use crate::worker::{Figures, naive};
 use crate::{child, process};
 
-/// `PgQ` has no program of its own whose CPU time could be measured. The part `catch_up` has its rate.
+/// `PgQ` has no program of its own whose CPU time could be measured. The part `catch_up` has its
+/// rate.
 const PEERS: [Peer; 3] = [Peer::PgBoss, Peer::GraphileWorker, Peer::OutboxCore];
 
 const PEER_ENDS_WITHIN: Duration = Duration::from_mins(2);
@@ -42,7 +43,8 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         count(n as f64),
     );
     let peers = peers::installed(&PEERS, &mut results);
-    // Dropping a peer's database makes a checkpoint, which would add to the relay's WAL on a shared server.
+    // Dropping a peer's database makes a checkpoint, which would add to the relay's WAL on a shared
+    // server.
     let peers_cluster = Cluster::start(NO_CHECKPOINTS).await?;
     let [mut database, mut wire, mut relay, mut naive, mut baseline] =
         <[Vec<Figures>; 5]>::default();

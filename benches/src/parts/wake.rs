@@ -1,4 +1,5 @@
-//! How soon a woken relay delivers, with the real template on an emulator. `infra/e2e/wake_bench.py` measures it.
+//! How soon a woken relay delivers, with the real template on an emulator.
+//! `infra/e2e/wake_bench.py` measures it.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;

@@ -1,4 +1,5 @@
-//! The peer `PgQ`. It is only SQL, so this program is its consumer, and also does the ticks and rotations of its daemon `pgqd`.
+//! The peer `PgQ`. It is only SQL, so this program is its consumer, and also does the ticks and
+//! rotations of its daemon `pgqd`.
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
@@ -48,7 +49,8 @@ async fn tick(args: &Args) -> anyhow::Result<()> {
     }
 }
 
-/// Empties the oldest of the queue's tables, when its period is over. The two steps need separate transactions.
+/// Empties the oldest of the queue's tables, when its period is over. The two steps need separate
+/// transactions.
 async fn rotate(args: &Args) -> anyhow::Result<()> {
     let client = connect(&args.database).await?;
     loop {

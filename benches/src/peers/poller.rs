@@ -1,4 +1,5 @@
-//! The outbox of a textbook: at a fixed interval it claims a batch, sends it and marks it. It keeps no order.
+//! The outbox of a textbook: at a fixed interval it claims a batch, sends it and marks it. It keeps
+//! no order.
 
 use std::time::Duration;
 

@@ -1,7 +1,9 @@
-//! A consumer on Lambda: it adds each order to its customer's revenue, once, however often its message comes.
+//! A consumer on Lambda: it adds each order to its customer's revenue, once, however often its
+//! message comes.
 //!
-//! A sum is not idempotent by itself. The inbox makes it so: `Inbox::consume` remembers the message in the transaction
-//! that `add_order` writes in. `template.yaml` deploys it; the table is in `schema.sql`.
+//! A sum is not idempotent by itself. The inbox makes it so: `Inbox::consume` remembers the message
+//! in the transaction that `add_order` writes in. `template.yaml` deploys it; the table is in
+//! `schema.sql`.
 
 use lambda_runtime::{Error, LambdaEvent, service_fn};
 use outbox_consumer::{HandlerError, Inbox, Message, SqsEvent, Transaction};

@@ -1,4 +1,5 @@
-//! What the user sees: numbered steps, checked claims, a bar where the demo waits, and a closing table.
+//! What the user sees: numbered steps, checked claims, a bar where the demo waits, and a closing
+//! table.
 //!
 //! A terminal gets colours and progress bars. A file or a CI log gets plain lines.
 

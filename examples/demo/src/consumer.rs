@@ -1,7 +1,8 @@
 //! Billing, a consumer that must count every order once, however often its message comes.
 //!
-//! Adding to a sum is not idempotent by itself. The inbox makes it so: the message id and the effect are committed in
-//! one transaction, and the message is deleted from the queue only after that.
+//! Adding to a sum is not idempotent by itself. The inbox makes it so: the message id and the
+//! effect are committed in one transaction, and the message is deleted from the queue only after
+//! that.
 
 use anyhow::{Context, Result};
 use serde::Deserialize;

@@ -68,7 +68,8 @@ impl Emulator {
         Ok(self.process.try_wait()?.is_none())
     }
 
-    /// Starts a function with these settings, as Lambda does: the environment tells it where to poll.
+    /// Starts a function with these settings, as Lambda does: the environment tells it where to
+    /// poll.
     pub(crate) fn start_function(
         &self,
         name: &'static str,

@@ -1,4 +1,5 @@
-//! The order service, as an application developer writes it: the order and its messages in one transaction.
+//! The order service, as an application developer writes it: the order and its messages in one
+//! transaction.
 
 use outbox::NewMessage;
 use thiserror::Error;
@@ -90,8 +91,8 @@ impl Order {
         message
     }
 
-    /// Its text must arrive byte for byte: a relay that parses and prints it would lose the spaces, and turn 12.30
-    /// into 12.3.
+    /// Its text must arrive byte for byte: a relay that parses and prints it would lose the spaces,
+    /// and turn 12.30 into 12.3.
     fn placed_event(&self) -> String {
         let Self { id, customer, cents, .. } = self;
         let (euros, rest) = (cents / 100, cents % 100);

@@ -1,5 +1,5 @@
-//! Runs a real relay in your tests without compiling it. Copy this file to `tests/relay/mod.rs`, and
-//! put `outbox` on the PATH.
+//! Runs a real relay in your tests without compiling it. Copy this file to `tests/relay/mod.rs`,
+//! and put `outbox` on the PATH.
 
 use std::process::Command;
 

@@ -1,4 +1,5 @@
-//! `{"command": "migrate", "deploy": true}`: the migration that a deploy runs before it updates the relay.
+//! `{"command": "migrate", "deploy": true}`: the migration that a deploy runs before it updates the
+//! relay.
 //!
 //! Deploy tools don't read replies, so the invocation fails unless every outbox is ready.
 
@@ -21,7 +22,8 @@ pub(crate) async fn single(job: MigrationJob<'_>) -> Result<Reply, Failure> {
     Ok(reply(1, has_changed(&report).into()))
 }
 
-/// Stops at the first source that fails. The deploy is then rolled back, so migrating the others would gain nothing.
+/// Stops at the first source that fails. The deploy is then rolled back, so migrating the others
+/// would gain nothing.
 pub(crate) async fn all(job: MigrationJob<'_>, sources: &AdminSources) -> Result<Reply, Failure> {
     let listing = job.with_retries(Mode::Deploy, async || sources.all_to_migrate().await).await;
     let listing = listing.inspect_err(log::failed)?;

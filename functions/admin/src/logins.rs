@@ -1,4 +1,5 @@
-//! The logins that `migrate` sets up. It creates those of the functions, and only grants roles to those of applications.
+//! The logins that `migrate` sets up. It creates those of the functions, and only grants roles to
+//! those of applications.
 
 use outbox_runtime::HashedLogin;
 use outbox_runtime::settings::Migration;
@@ -91,7 +92,8 @@ impl<'a> WantedLogin<'a> {
             (Err(error), Some(password)) if error.to_string().contains(REFUSES_HASHES) => {
                 ensure(IfMissing::CreateWithPassword(password)).await
             }
-            // Logins belong to the server, so the migration of another source may have just set this one up.
+            // Logins belong to the server, so the migration of another source may have just set
+            // this one up.
             (Err(error), _) if matches!(error.code(), "23505" | "42710") => {
                 ensure(self.if_missing).await
             }
@@ -99,14 +101,16 @@ impl<'a> WantedLogin<'a> {
         }
     }
 
-    /// An application's login is left alone, because a database may be closed to it on purpose, as another tenant's is.
+    /// An application's login is left alone, because a database may be closed to it on purpose, as
+    /// another tenant's is.
     async fn let_connect(&self, client: &Client, dry_run: bool) -> Result<AccessStep, Error> {
         if matches!(self.role, Login::Producer | Login::Consumer) {
             return Ok(AccessStep::Nothing);
         }
         let ensure = || ensure_access(client, Access::LoginConnects(self.name), dry_run);
         match ensure().await {
-            // "tuple concurrently updated": another source of this database has just changed its rights.
+            // "tuple concurrently updated": another source of this database has just changed its
+            // rights.
             Err(error) if error.code() == "XX000" => ensure().await,
             step => step,
         }

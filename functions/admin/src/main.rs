@@ -1,8 +1,9 @@
 //! The admin function: runs an operator's commands inside the network.
 //!
-//! The event is a [`Request`], with the same verbs and names as on the command line: `{"command": "status"}`. Anyone who may
-//! invoke the function may run all of them. Through its alias `read-only`, it runs only those that read. With many
-//! outboxes, the event also has a `source`.
+//! The event is a [`Request`], with the same verbs and names as on the command line:
+//! `{"command": "status"}`. Anyone who may invoke the function may run all of them. Through its
+//! alias `read-only`, it runs only those that read. With many outboxes, the event also has a
+//! `source`.
 
 mod deploy;
 mod log;
@@ -235,7 +236,8 @@ impl AdminHandler {
         TimeLimits::before(deadline, self.settings.relay.policy.deadline_margin)
     }
 
-    /// Logs the error and explains it. It points to `migrate` if the login or the schema may be missing.
+    /// Logs the error and explains it. It points to `migrate` if the login or the schema may be
+    /// missing.
     fn failure(&self, error: &VerbError, database: &Database) -> Failure {
         let mut failure = error.explain(database, Some("outbox_admin"));
         if let VerbError::TooMuch(_) = error {
@@ -269,7 +271,8 @@ async fn wake_relay(
     }
 }
 
-/// Who asks, for the audit: the named operator, the invoker if Lambda knows it, and the request id for `CloudTrail`.
+/// Who asks, for the audit: the named operator, the invoker if Lambda knows it, and the request id
+/// for `CloudTrail`.
 fn actor(context: &Context, operator: Option<&str>) -> String {
     let request = &context.request_id;
     let operator = operator.map(|name| format!("{name} via ")).unwrap_or_default();

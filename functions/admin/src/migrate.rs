@@ -1,7 +1,8 @@
 //! `{"command": "migrate"}`: migrates the schema and sets up the logins.
 //!
-//! Only this command reads the migration secret, and it uses the function's own login only for a trial at the end. The host and
-//! all names come from the settings, so an invoker can't choose who gets access.
+//! Only this command reads the migration secret, and it uses the function's own login only for a
+//! trial at the end. The host and all names come from the settings, so an invoker can't choose who
+//! gets access.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -23,7 +24,8 @@ const OUT_OF_TIME: &str = "migrate reached the function's time limit. Finished m
     kept, and the running one continues in the database. Run migrate again";
 
 const RETRY_PAUSE: Duration = Duration::from_secs(3);
-/// A deploy retries a step for the remaining time divided by this: one of the function's fifteen minutes.
+/// A deploy retries a step for the remaining time divided by this: one of the function's fifteen
+/// minutes.
 const RETRY_SHARE: u32 = 15;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -31,7 +33,8 @@ pub(crate) enum Mode {
     /// Changes nothing.
     Check,
     Migrate,
-    /// Like `Migrate`, but leaves a newer schema alone, and always checks that this release can use the outbox.
+    /// Like `Migrate`, but leaves a newer schema alone, and always checks that this release can use
+    /// the outbox.
     Deploy,
 }
 
@@ -131,7 +134,8 @@ impl MigrationJob<'_> {
         Ok(MigrateReport { ready, schema, logins, problems })
     }
 
-    /// If another role owns the schema, a master migrates as that role. A source is left out, because it needs a second session.
+    /// If another role owns the schema, a master migrates as that role. A source is left out,
+    /// because it needs a second session.
     async fn migrate_with_rights(
         self,
         client: &mut Client,
@@ -164,7 +168,8 @@ impl MigrationJob<'_> {
         Ok((migrated, is_ready))
     }
 
-    /// Signs in as the functions do, and returns the problems. Only the relay's AWS role can try the relay's IAM login.
+    /// Signs in as the functions do, and returns the problems. Only the relay's AWS role can try
+    /// the relay's IAM login.
     async fn try_logins(self, migration: &Migration, mode: Mode) -> Result<Vec<String>, Failure> {
         let mut trials: Vec<_> =
             migration.secret_logins.iter().map(|(database, role)| (database, *role)).collect();
@@ -194,7 +199,8 @@ impl MigrationJob<'_> {
         Ok(problems)
     }
 
-    /// A deploy retries a step that can't connect, because a new IAM policy or firewall rule takes a while to apply.
+    /// A deploy retries a step that can't connect, because a new IAM policy or firewall rule takes
+    /// a while to apply.
     pub(crate) async fn with_retries<T>(
         self,
         mode: Mode,

@@ -1,4 +1,5 @@
-//! The session of the login that migrates. On a managed server, that login is no superuser and may not own the database.
+//! The session of the login that migrates. On a managed server, that login is no superuser and may
+//! not own the database.
 
 use outbox_ops::Failure;
 use outbox_runtime::{Database, Error, HashedLogin, connect_directly, describe};
@@ -15,7 +16,8 @@ const SESSION_POOLER: &str = "Or use the pooler's port for session mode, with \
     MigrationSessionPooler=true (OUTBOX_MIGRATION_SESSION_POOLER)";
 const RIGHTS: &str = "the login in MigrationSecretArn must own the schema and its objects";
 
-/// If the database is closed to the login, this grants `CONNECT` from another database. It returns that SQL too.
+/// If the database is closed to the login, this grants `CONNECT` from another database. It returns
+/// that SQL too.
 pub(crate) async fn connect(
     database: &Database,
     dry_run: bool,

@@ -1,4 +1,5 @@
-//! The admin function with many outboxes. A request works on the source that its event names, and leaves no connection open.
+//! The admin function with many outboxes. A request works on the source that its event names, and
+//! leaves no connection open.
 
 use std::sync::Arc;
 
@@ -12,7 +13,8 @@ const NAME_A_SOURCE: &str =
 
 pub(crate) struct AdminSources {
     pub(crate) catalogue: Catalogue,
-    /// Runs the query with the migration secret, because the function's own login may not exist before the first migration.
+    /// Runs the query with the migration secret, because the function's own login may not exist
+    /// before the first migration.
     as_owner: Option<Catalogue>,
 }
 
@@ -64,7 +66,8 @@ impl AdminSources {
     }
 }
 
-/// The refusal of an event without a source. `outbox --via` gets it before each command for all sources, so it is not logged.
+/// The refusal of an event without a source. `outbox --via` gets it before each command for all
+/// sources, so it is not logged.
 pub(crate) fn none_named(is_via: bool) -> Failure {
     let mut failure = Failure::source_needed();
     if !is_via {

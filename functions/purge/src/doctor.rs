@@ -7,7 +7,8 @@ use outbox_ops::{Diagnosis, Doctor, Finding, VerbError};
 use outbox_runtime::{Database, describe};
 use outbox_store::{Login, Store};
 
-/// It lies beside the archive's folder, and tools such as Athena skip names that begin with an underscore.
+/// It lies beside the archive's folder, and tools such as Athena skip names that begin with an
+/// underscore.
 const TEST_OBJECT: &str = "_outbox_verify";
 
 const TIME_FOR_S3: Duration = Duration::from_secs(15);

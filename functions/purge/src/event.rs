@@ -1,6 +1,7 @@
 //! Reads an invocation's event.
 //!
-//! Don't import from this crate here, because the fuzz target in `tests/fuzz` compiles this file too.
+//! Don't import from this crate here, because the fuzz target in `tests/fuzz` compiles this file
+//! too.
 
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;

@@ -1,6 +1,7 @@
 //! The purge function: a timer invokes it, and it deletes dispatched messages past their retention.
 //!
-//! Its start connects to nothing. The program has no publisher in it, so it cannot send a message even by mistake.
+//! Its start connects to nothing. The program has no publisher in it, so it cannot send a message
+//! even by mistake.
 
 mod doctor;
 mod event;

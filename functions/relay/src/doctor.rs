@@ -1,6 +1,8 @@
-//! `{"command": "doctor"}`: the checks of `outbox doctor`, with the relay's own login, role and network.
+//! `{"command": "doctor"}`: the checks of `outbox doctor`, with the relay's own login, role and
+//! network.
 //!
-//! The admin function can't make them, because it may not send. A failure is a finding, so it doesn't trip the relay's alarms.
+//! The admin function can't make them, because it may not send. A failure is a finding, so it
+//! doesn't trip the relay's alarms.
 
 use std::time::{Duration, Instant};
 

@@ -1,6 +1,8 @@
-//! The relay function: a timer or the wake queue invokes it. The crate `outbox-function` does the work.
+//! The relay function: a timer or the wake queue invokes it. The crate `outbox-function` does the
+//! work.
 //!
-//! The runtime catches a panic, which fails only its own invocation. The messages of that run then wait for their lease to end.
+//! The runtime catches a panic, which fails only its own invocation. The messages of that run then
+//! wait for their lease to end.
 
 mod doctor;
 

@@ -36,7 +36,8 @@ pub enum Command {
 
 /// A function's event: a command, or why it is none.
 ///
-/// Reading never fails, even for an empty text. Otherwise Lambda's runtime would answer, and not list the commands.
+/// Reading never fails, even for an empty text. Otherwise Lambda's runtime would answer, and not
+/// list the commands.
 #[derive(Debug)]
 pub struct Request {
     /// The command, or why there is none.
@@ -73,7 +74,8 @@ pub enum Reply {
 }
 
 impl Command {
-    /// Reads a command. [`FullCommand::from_json`](crate::FullCommand::from_json) accepts more options.
+    /// Reads a command. [`FullCommand::from_json`](crate::FullCommand::from_json) accepts more
+    /// options.
     ///
     /// # Errors
     /// [`Error::Usage`] says what is wrong and shows every command there is.
@@ -89,7 +91,8 @@ impl Command {
 }
 
 impl Reply {
-    /// Whether the command may have made messages ready to send. A discard can, by freeing their group.
+    /// Whether the command may have made messages ready to send. A discard can, by freeing their
+    /// group.
     pub fn needs_wake(&self) -> bool {
         matches!(
             self,

@@ -43,7 +43,8 @@ impl Doctor {
         outbox_ops::Doctor::unknown_destinations(backlog, known)
     }
 
-    /// Checks the destinations in the order of their names, without sending a message. `allowed_bytes` is from [`Examined`].
+    /// Checks the destinations in the order of their names, without sending a message.
+    /// `allowed_bytes` is from [`Examined`].
     #[cfg(feature = "destinations")]
     pub async fn examine_destinations(
         publisher: &outbox_publish::AwsPublisher,

@@ -7,7 +7,8 @@ use thiserror::Error;
 /// Why a command was not carried out.
 #[derive(Debug, Error)]
 pub enum Error {
-    /// The command is not one of those there are, or asks for something that makes no sense. Nothing was done.
+    /// The command is not one of those there are, or asks for something that makes no sense.
+    /// Nothing was done.
     #[error("{0}")]
     Usage(String),
     /// The database was not reached, or refused.

@@ -1,4 +1,5 @@
-//! The released commands and replies with the options that [`Command`] and [`Reply`] have no field for.
+//! The released commands and replies with the options that [`Command`] and [`Reply`] have no field
+//! for.
 
 use outbox_ops::{Migrate, is_default};
 use outbox_store::{Login, PendingCount, Progress, Reach, Store, TimeLimits};
@@ -48,7 +49,8 @@ pub struct FullReply {
     /// The reply.
     #[serde(flatten)]
     pub reply: Reply,
-    /// Messages that a redrive did not move because the other destination already has their message id.
+    /// Messages that a redrive did not move because the other destination already has their message
+    /// id.
     #[serde(skip_serializing_if = "is_default")]
     pub already_there: u64,
     /// The pending messages that a dry run matched, by destination.
@@ -103,7 +105,8 @@ impl FullCommand {
     /// Reads a command.
     pub fn from_json(mut value: Value) -> Result<Self, Error> {
         let names: &[&str] = match value["command"].as_str() {
-            // Once it is read, an empty list looks like no list, and the other filters would select everything.
+            // Once it is read, an empty list looks like no list, and the other filters would select
+            // everything.
             Some("redrive" | "discard") if value["ids"] == json!([]) && value["all"] != true => {
                 let advice =
                     "name at least one, for example [7], or leave ids out to select by filter";
@@ -197,12 +200,12 @@ impl FullCommand {
     }
 }
 
-/// Runs a command. `actor` is who asks, for the audit. A redrive or a discard stops at the limits, and each other statement has
-/// a time limit of its own.
+/// Runs a command. `actor` is who asks, for the audit. A redrive or a discard stops at the limits,
+/// and each other statement has a time limit of its own.
 ///
 /// # Errors
-/// [`Error::Usage`] if the command makes no sense, [`Error::Store`] if the database fails. [`Error::Interrupted`] says how much
-/// of a redrive or a discard was done.
+/// [`Error::Usage`] if the command makes no sense, [`Error::Store`] if the database fails.
+/// [`Error::Interrupted`] says how much of a redrive or a discard was done.
 pub async fn execute(
     store: &Store,
     command: &Command,

@@ -1,10 +1,13 @@
-//! The operator's verbs as a library: status, doctor, list, show, redrive, discard, pause and resume.
+//! The operator's verbs as a library: status, doctor, list, show, redrive, discard, pause and
+//! resume.
 //!
-//! A [`Command`] goes in and a [`Reply`] comes out. Both are the JSON that the admin function takes and returns. Start at
-//! [`execute`], or at [`FullCommand`] for all options. With the feature `purge`, `Purge` deletes old dispatched messages.
+//! A [`Command`] goes in and a [`Reply`] comes out. Both are the JSON that the admin function takes
+//! and returns. Start at [`execute`], or at [`FullCommand`] for all options. With the feature
+//! `purge`, `Purge` deletes old dispatched messages.
 //!
-//! This crate only keeps a released API. The work is done in the internal crate `outbox-ops`. Its types are re-exported while
-//! they are as released. The others are frozen copies, and don't get new fields or verbs.
+//! This crate only keeps a released API. The work is done in the internal crate `outbox-ops`. Its
+//! types are re-exported while they are as released. The others are frozen copies, and don't get
+//! new fields or verbs.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 

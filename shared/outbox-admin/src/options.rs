@@ -92,16 +92,16 @@ impl Pause {
     }
 }
 
-/// What to resume, and why: a destination that is paused or whose circuit breaker is open, or a message group that a dead
-/// message holds.
+/// What to resume, and why: a destination that is paused or whose circuit breaker is open, or a
+/// message group that a dead message holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Resume {
     /// The destination to resume. Without one, it ends the pause of all destinations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
-    /// This group of the destination, and not the destination itself. Its dead messages stay dead. In JSON also `group`, as
-    /// on the command line.
+    /// This group of the destination, and not the destination itself. Its dead messages stay dead.
+    /// In JSON also `group`, as on the command line.
     #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
     pub message_group: Option<String>,
     /// Why; it is kept in `outbox.audit`.
@@ -116,8 +116,8 @@ impl Resume {
     }
 }
 
-/// The options of a redrive or a discard. It selects dead messages, unless a [`Reach`] says otherwise. A message must match
-/// every filter, and `all` is needed if there is none.
+/// The options of a redrive or a discard. It selects dead messages, unless a [`Reach`] says
+/// otherwise. A message must match every filter, and `all` is needed if there is none.
 #[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -7,7 +7,8 @@ use serde_json::Value;
 use crate::convert::convert;
 use crate::error::Error;
 
-/// `activity`, `audit`, `search` or `dead`. Each does a limited amount of work, and none returns a payload or a header.
+/// `activity`, `audit`, `search` or `dead`. Each does a limited amount of work, and none returns a
+/// payload or a header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Query(Request);

@@ -80,7 +80,8 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Err
 }
 
 impl Problem {
-    /// `next` with placeholders for destination and group, so that similar problems can share one piece of advice.
+    /// `next` with placeholders for destination and group, so that similar problems can share one
+    /// piece of advice.
     pub fn next_of_any(&self) -> Option<String> {
         self.next.as_deref().map(advice_for_any)
     }

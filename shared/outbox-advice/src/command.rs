@@ -5,7 +5,8 @@ use std::fmt::{self, Display};
 use crate::scope;
 use crate::shell::for_a_shell;
 
-/// A call of the program `outbox`. Its text has the `--via` and `--source` of the [`scope`] in which it is formatted.
+/// A call of the program `outbox`. Its text has the `--via` and `--source` of the [`scope`] in
+/// which it is formatted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
 pub struct Command {
@@ -45,8 +46,8 @@ impl Command {
         self.with(format!("--reason \"{reason}\""))
     }
 
-    /// Puts this command in place of its plain form `outbox VERB`. This is only for the fixed texts of released crates, which
-    /// can't hold a `Command`.
+    /// Puts this command in place of its plain form `outbox VERB`. This is only for the fixed texts
+    /// of released crates, which can't hold a `Command`.
     pub fn fill_in(&self, text: &str) -> String {
         text.replace(&format!("outbox {}", self.verb), &self.to_string())
     }

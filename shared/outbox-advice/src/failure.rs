@@ -14,7 +14,8 @@ pub struct Failure {
     pub message: String,
     /// Whether the same command may succeed later.
     pub is_transient: bool,
-    /// Whether the admin function could not read the request. A program of the same release never causes that.
+    /// Whether the admin function could not read the request. A program of the same release never
+    /// causes that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unreadable: bool,
     /// The redrive or discard whose partial result the message reports.

@@ -1,6 +1,7 @@
 //! The source and the admin function that suggested commands name.
 //!
-//! Like a tracing span, a scope is set around the work. Code that works on one outbox then needs to know nothing about sources.
+//! Like a tracing span, a scope is set around the work. Code that works on one outbox then needs to
+//! know nothing about sources.
 
 use std::sync::OnceLock;
 

@@ -23,7 +23,8 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// An archive there, with the configuration's region, endpoint and credentials. Touches no network.
+    /// An archive there, with the configuration's region, endpoint and credentials. Touches no
+    /// network.
     #[must_use]
     pub fn new(config: &SdkConfig, location: S3Location) -> Self {
         Self { objects: Objects::new(config), location }
@@ -37,7 +38,8 @@ impl Archive {
     /// still exist.
     ///
     /// # Cancellation
-    /// A dropped future leaves the object written as a whole, or not at all: S3 shows no half object.
+    /// A dropped future leaves the object written as a whole, or not at all: S3 shows no half
+    /// object.
     pub async fn put(&self, object: Object, time: Duration) -> Result<(), Error> {
         let bucket = self.location.bucket();
         let key = self.location.key(&object.name);

@@ -48,7 +48,8 @@ impl Error {
         matches!(&*self.code, TIMEOUT | "request_failed" | "unreadable_answer")
     }
 
-    /// S3's own code, such as `AccessDenied`, or a word of ours: `timeout`, `request_failed`, `unreadable_answer`.
+    /// S3's own code, such as `AccessDenied`, or a word of ours: `timeout`, `request_failed`,
+    /// `unreadable_answer`.
     pub fn code(&self) -> &str {
         &self.code
     }

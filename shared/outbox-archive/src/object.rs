@@ -13,7 +13,8 @@ use uuid::Uuid;
 /// that is repeated after a crash overwrites its earlier object.
 #[derive(Debug)]
 pub struct Object {
-    /// Its name under the archive's prefix: `dispatched/2026/11/30/4711-5822-6f1c9f0e0b1f4c55.ndjson.gz`.
+    /// Its name under the archive's prefix:
+    /// `dispatched/2026/11/30/4711-5822-6f1c9f0e0b1f4c55.ndjson.gz`.
     pub name: String,
     /// The gzipped lines.
     pub body: Vec<u8>,
@@ -47,7 +48,8 @@ impl ObjectBuilder {
         }
     }
 
-    /// Puts the outbox's id into the name, after the hash. Replays and erasures of other outboxes then leave the object alone.
+    /// Puts the outbox's id into the name, after the hash. Replays and erasures of other outboxes
+    /// then leave the object alone.
     #[must_use]
     pub fn of_outbox(self, id: Uuid) -> Self {
         Self { outbox: Some(id), ..self }
@@ -78,7 +80,8 @@ impl ObjectBuilder {
             _ = write!(hex, "{byte:02x}");
             hex
         });
-        // Earlier releases take everything after the last dash for the hash, so the id has no dashes.
+        // Earlier releases take everything after the last dash for the hash, so the id has no
+        // dashes.
         let outbox = self.outbox.map(|id| format!(".{}", id.simple())).unwrap_or_default();
         let name = format!("dispatched/{}/{first}-{last}-{hash}{outbox}.ndjson.gz", self.day);
         Ok(Some(Object { name, body: self.gzip.finish()? }))

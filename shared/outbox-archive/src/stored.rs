@@ -1,4 +1,5 @@
-//! Reads the archive back, for an operator's replay and erasure. It is internal, and any release may change it.
+//! Reads the archive back, for an operator's replay and erasure. It is internal, and any release
+//! may change it.
 
 use std::io::{Read, Write};
 
@@ -38,7 +39,8 @@ pub struct Contents {
     e_tag: Option<String>,
 }
 
-/// Each method fails with a sentence that names the place and the cause, and quotes nothing from an object.
+/// Each method fails with a sentence that names the place and the cause, and quotes nothing from an
+/// object.
 #[doc(hidden)]
 impl Archive {
     /// Its objects. The location may also be one year, month or day of an archive.
@@ -72,7 +74,8 @@ impl Archive {
         object: &StoredObject,
         version: &Version,
     ) -> Result<Option<Contents>, String> {
-        // Naming a version takes another permission, which a bucket without versioning should not need.
+        // Naming a version takes another permission, which a bucket without versioning should not
+        // need.
         let id = version.id.clone().filter(|_| !version.is_current);
         Ok(self.download(object, id).await?.filter(|contents| contents.e_tag == version.e_tag))
     }
@@ -98,8 +101,8 @@ impl Archive {
         Ok(Some(Contents { text, e_tag: fetched.e_tag }))
     }
 
-    /// Replaces an object by some of its lines, or deletes it if there are none. Returns `false` and replaces nothing if it has
-    /// changed since it was read.
+    /// Replaces an object by some of its lines, or deletes it if there are none. Returns `false`
+    /// and replaces nothing if it has changed since it was read.
     pub async fn keep_only(
         &self,
         object: &StoredObject,
@@ -138,7 +141,8 @@ fn packed(lines: &[&str]) -> std::io::Result<Vec<u8>> {
 }
 
 impl StoredObject {
-    /// Reads a key that ends as `ObjectBuilder::finish` names it. Any other object is not the archive's.
+    /// Reads a key that ends as `ObjectBuilder::finish` names it. Any other object is not the
+    /// archive's.
     fn named(key: String) -> Option<Self> {
         let parts: Vec<_> = key.strip_suffix(".ndjson.gz")?.split('/').collect();
         let [.., FOLDER, year, month, day, name] = parts[..] else { return None };
@@ -150,7 +154,8 @@ impl StoredObject {
         Some(Self { day: format!("{year}-{month}-{day}"), first_id, last_id, outbox, key })
     }
 
-    /// Whether its archive starts at this prefix, or above it. One that starts further down is another outbox's.
+    /// Whether its archive starts at this prefix, or above it. One that starts further down is
+    /// another outbox's.
     fn belongs_to(&self, prefix: &str) -> bool {
         let root = self.key.rsplit_once(&format!("{FOLDER}/")).map_or("", |(root, _)| root);
         prefix.starts_with(root)

@@ -1,4 +1,5 @@
-//! Lists and deletes the versions of objects, for an erasure. It also serves places of large bodies. Any release may change it.
+//! Lists and deletes the versions of objects, for an erasure. It also serves places of large
+//! bodies. Any release may change it.
 
 use outbox_s3::{History, Version, VersionListing, WantedKeys};
 
@@ -13,7 +14,8 @@ impl Archive {
         self.listing(WantedKeys { prefix: &self.prefix(), delimiter: None, filter: &filter }).await
     }
 
-    /// All versions of the objects that are directly at this location, and whose keys pass the filter.
+    /// All versions of the objects that are directly at this location, and whose keys pass the
+    /// filter.
     pub async fn histories_of(
         &self,
         filter: impl Fn(&str) -> bool + Sync,
@@ -46,12 +48,14 @@ impl Archive {
         })
     }
 
-    /// Deletes an object with all its versions and delete markers. Returns a sentence for each that stays.
+    /// Deletes an object with all its versions and delete markers. Returns a sentence for each that
+    /// stays.
     pub async fn delete_whole(&self, key: &str, listed: &History) -> Vec<String> {
         if !listed.versions.iter().any(|version| version.is_current) {
             return self.delete_versions(key, listed).await;
         }
-        // A plain delete is enough without versioning, and needs no permission for versions. The listing shows whether it worked.
+        // A plain delete is enough without versioning, and needs no permission for versions. The
+        // listing shows whether it worked.
         _ = self.objects.delete_version(self.location.bucket(), key, None).await;
         match self.history(key).await {
             Ok(rest) => self.delete_versions(key, &rest).await,
@@ -59,7 +63,8 @@ impl Archive {
         }
     }
 
-    /// Deletes these versions, and then these delete markers. Returns a sentence for each that stays.
+    /// Deletes these versions, and then these delete markers. Returns a sentence for each that
+    /// stays.
     pub async fn delete_versions(&self, key: &str, doomed: &History) -> Vec<String> {
         let mut left = Vec::new();
         for version in &doomed.versions {

@@ -54,7 +54,8 @@ impl AllSources {
         }
     }
 
-    /// Runs `work` on a source of the latest list. Directly, that waits for one of its server's slots.
+    /// Runs `work` on a source of the latest list. Directly, that waits for one of its server's
+    /// slots.
     pub(crate) async fn with<T>(
         &self,
         name: &str,

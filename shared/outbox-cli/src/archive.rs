@@ -1,4 +1,5 @@
-//! The archive, as a replay and an erasure read it. They run here, because only this program has the operator's access to S3.
+//! The archive, as a replay and an erasure read it. They run here, because only this program has
+//! the operator's access to S3.
 
 mod merge;
 
@@ -41,7 +42,8 @@ pub(crate) fn location(address: &str) -> Result<S3Location, Failure> {
     S3Location::parse(address).map_err(|error| Failure::usage(error.to_string()))
 }
 
-/// Reads an address that an operator gave. For a source it returns that source's folder there, unless the address is that already.
+/// Reads an address that an operator gave. For a source it returns that source's folder there,
+/// unless the address is that already.
 pub(crate) fn own_location(address: &str, source: Option<&str>) -> Result<S3Location, Failure> {
     let location = location(address)?;
     Ok(match source {
@@ -50,7 +52,8 @@ pub(crate) fn own_location(address: &str, source: Option<&str>) -> Result<S3Loca
     })
 }
 
-/// Whether the address is the source's folder, or a year, month or day of the archive in it. A single outbox owns any address.
+/// Whether the address is the source's folder, or a year, month or day of the archive in it. A
+/// single outbox owns any address.
 pub(crate) fn is_own(address: &str, source: Option<&str>) -> bool {
     let Some(name) = source else { return true };
     let folders: Vec<&str> = address.trim_end_matches('/').split('/').skip(3).collect();
@@ -60,7 +63,8 @@ pub(crate) fn is_own(address: &str, source: Option<&str>) -> bool {
     folders.iter().rev().nth(n_below) == Some(&name)
 }
 
-/// As [`own_location`], but a place that the outbox has recorded stays as it is, such as its folder under an earlier name.
+/// As [`own_location`], but a place that the outbox has recorded stays as it is, such as its folder
+/// under an earlier name.
 pub(crate) fn typed_location(
     address: &str,
     source: Option<&str>,
@@ -118,7 +122,8 @@ pub(crate) fn whose_mark(
     address: &str,
     is_marked_by: impl Fn(Uuid) -> bool,
 ) -> Whose {
-    // A single outbox has probably replaced the other one. An outbox of unknown age may have lost an earlier id in a restore.
+    // A single outbox has probably replaced the other one. An outbox of unknown age may have lost
+    // an earlier id in a restore.
     let may_be_successor =
         source.is_none() || identity.created_ms.is_none() && is_own(address, source);
     if is_marked_by(identity.id) {
@@ -135,7 +140,8 @@ pub(crate) fn fits(wanted: Option<&str>, value: Option<&str>) -> bool {
     wanted.is_none() || wanted == value
 }
 
-/// Each line of an object, as text and as a message. The parser's error is left out, because it may quote a payload.
+/// Each line of an object, as text and as a message. The parser's error is left out, because it may
+/// quote a payload.
 pub(crate) fn lines<'a>(
     archive: &Archive,
     object: &StoredObject,

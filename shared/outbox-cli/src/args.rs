@@ -45,8 +45,8 @@ pub(crate) struct Args {
     /// The source to work on, if there are many outboxes
     ///
     /// OUTBOX_SOURCE sets a default. Without it, status, doctor, migrate, purge, verify, relay and
-    /// ui cover all sources. So do pause, resume, redrive and commit-order with --all-sources. Other
-    /// commands, and relay --until-drained, are refused.
+    /// ui cover all sources. So do pause, resume, redrive and commit-order with --all-sources.
+    /// Other commands, and relay --until-drained, are refused.
     #[arg(long, global = true, display_order = 102, value_name = "NAME")]
     pub(crate) source: Option<String>,
     #[command(subcommand)]
@@ -104,8 +104,8 @@ pub(crate) enum Verb {
     Relay(RelayArgs),
     /// Delete sent messages older than OUTBOX_RETENTION_HOURS
     ///
-    /// Archives them first at OUTBOX_ARCHIVE. For each of the two that is not set, it follows the deployed
-    /// purge. It deletes nothing if it would have to guess.
+    /// Archives them first at OUTBOX_ARCHIVE. For each of the two that is not set, it follows the
+    /// deployed purge. It deletes nothing if it would have to guess.
     Purge(PurgeArgs),
     /// Show the backlog, the last runs and any problems
     ///
@@ -194,8 +194,8 @@ pub(crate) enum Verb {
     /// Empties its sent and dead messages. With your AWS credentials, it also removes them
     /// from the archive and deletes their large bodies in S3. It is safe to repeat.
     ///
-    /// Counts and asks for confirmation unless you pass --yes. Exits 1, also in a dry run, if it names
-    /// anything that may still hold a copy.
+    /// Counts and asks for confirmation unless you pass --yes. Exits 1, also in a dry run, if it
+    /// names anything that may still hold a copy.
     Erase(Box<EraseArgs>),
     /// Stop sending to one destination, or to all
     ///
@@ -318,8 +318,8 @@ pub(crate) struct PauseArgs {
     pub(crate) destination_flag: Option<String>,
     /// Pause it in every source
     ///
-    /// Doesn't ask for confirmation. Exits 0 if every source is paused afterwards, so you can repeat
-    /// it until none fails. A source that is added later is not paused.
+    /// Doesn't ask for confirmation. Exits 0 if every source is paused afterwards, so you can
+    /// repeat it until none fails. A source that is added later is not paused.
     #[arg(long)]
     pub(crate) all_sources: bool,
     #[command(flatten)]

@@ -1,7 +1,9 @@
-//! Where a request runs: in the database, or in the admin function. The verbs and the console get the same reply from both.
+//! Where a request runs: in the database, or in the admin function. The verbs and the console get
+//! the same reply from both.
 //!
-//! The methods that every verb calls return a [`LocalBoxFuture`]. A release build copies an `async fn`,
-//! and all that it awaits, into each codegen unit that polls or drops it. A boxed one is compiled once.
+//! The methods that every verb calls return a [`LocalBoxFuture`]. A release build copies an
+//! `async fn`, and all that it awaits, into each codegen unit that polls or drops it. A boxed one
+//! is compiled once.
 
 mod erase;
 mod errors;
@@ -27,7 +29,8 @@ pub(crate) enum Backend {
 }
 
 impl Backend {
-    /// Reads the settings, or signs in to AWS. Only the catalogue is contacted yet, if a source is chosen.
+    /// Reads the settings, or signs in to AWS. Only the catalogue is contacted yet, if a source is
+    /// chosen.
     pub(crate) fn open(via: Option<&str>) -> LocalBoxFuture<'_, Result<Self, Failure>> {
         Box::pin(async move {
             match via {
@@ -58,7 +61,8 @@ impl Backend {
         }
     }
 
-    /// Why every change would be refused, if that is known. A database that doesn't answer gives no reason.
+    /// Why every change would be refused, if that is known. A database that doesn't answer gives no
+    /// reason.
     pub(crate) async fn why_read_only(&self) -> Option<&'static str> {
         match self {
             Self::Database { store, .. } => (!store.may_operate().await.ok()?).then_some(
@@ -89,8 +93,8 @@ impl Backend {
         reply.read().map_err(|_| self.unreadable_reply(effect))
     }
 
-    /// Runs a request to its end, and wakes the relay. A redrive or a discard moves the bar after each step. Also returns the
-    /// warning about the wake, if there is one.
+    /// Runs a request to its end, and wakes the relay. A redrive or a discard moves the bar after
+    /// each step. Also returns the warning about the wake, if there is one.
     pub(crate) fn run<'a>(
         &'a self,
         request: Request,
@@ -136,7 +140,8 @@ impl Backend {
         Ok((ended?, warning))
     }
 
-    /// Runs a replay or an erasure to its end, without showing progress. Returns `None` for any other request.
+    /// Runs a replay or an erasure to its end, without showing progress. Returns `None` for any
+    /// other request.
     async fn replay_or_erase(
         &self,
         request: &Request,
@@ -158,7 +163,8 @@ impl Backend {
         }))
     }
 
-    /// Sends one request as it is, and reads the reply as its type `T`. Also returns whether the caller has to wake the relay.
+    /// Sends one request as it is, and reads the reply as its type `T`. Also returns whether the
+    /// caller has to wake the relay.
     pub(crate) async fn step<T: DeserializeOwned>(
         &self,
         request: Request,

@@ -1,6 +1,7 @@
 //! `outbox ui`: serves the pages in this crate's folder `ui` to a browser on this machine.
 //!
-//! The pages post requests, in the admin function's JSON, to `/command`, and a [`Backend`](crate::backend::Backend) runs them. GET only serves files.
+//! The pages post requests, in the admin function's JSON, to `/command`, and a
+//! [`Backend`](crate::backend::Backend) runs them. GET only serves files.
 
 mod access;
 mod files;

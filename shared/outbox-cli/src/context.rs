@@ -56,8 +56,8 @@ impl Context {
         Self::quiet(Program::CommandLine)?.on_one_outbox(login).await
     }
 
-    /// Turns to the chosen source, or stays with the only outbox. It fails if there are sources and none is chosen, so that no
-    /// verb works on the catalogue's database by mistake.
+    /// Turns to the chosen source, or stays with the only outbox. It fails if there are sources and
+    /// none is chosen, so that no verb works on the catalogue's database by mistake.
     pub(crate) async fn on_one_outbox(self, login: SourceRole) -> Result<Self, Failure> {
         match (self.catalogue(login), chosen()) {
             (None, None) => Ok(self),
@@ -100,7 +100,8 @@ impl Context {
         Ok(store.for_source(self.listed.clone()).with_run_interval(run_interval()))
     }
 
-    /// The sources, if there are many outboxes and this is not one of them. Nothing is connected yet.
+    /// The sources, if there are many outboxes and this is not one of them. Nothing is connected
+    /// yet.
     pub(crate) fn catalogue(&self, role: SourceRole) -> Option<Catalogue> {
         let sources = Sources::from_env().filter(|_| self.source.is_none())?;
         Some(Catalogue::of_sources(
@@ -128,14 +129,16 @@ fn host_name() -> String {
     if name.trim().is_empty() { "localhost".to_owned() } else { name.trim().to_owned() }
 }
 
-/// The name on claimed rows and runs. It keeps the end of a long name, because that identifies a pod.
+/// The name on claimed rows and runs. It keeps the end of a long name, because that identifies a
+/// pod.
 pub(crate) fn process_name() -> String {
     let host = host_name();
     let from = host.ceil_char_boundary(host.len().saturating_sub(28));
     format!("{}/{}", &host[from..], process::id())
 }
 
-/// Who asks, for the audit: `ada@host`, `ada as root@host`, or `ada on host` if the user has no name.
+/// Who asks, for the audit: `ada@host`, `ada as root@host`, or `ada on host` if the user has no
+/// name.
 pub(crate) fn actor(who: &Who) -> String {
     let user = env::var("USER").or_else(|_| env::var("LOGNAME")).ok();
     let host = host_name();

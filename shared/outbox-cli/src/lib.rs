@@ -1,9 +1,10 @@
 //! The program `outbox`: the operator's verbs and the console.
 //!
-//! **This crate is internal, and any release may change it.** The package `outbox-admin` installs the program.
+//! **This crate is internal, and any release may change it.** The package `outbox-admin` installs
+//! the program.
 //!
-//! It reads the same settings as the functions. An answer goes to standard output, and everything else to standard error. It
-//! ends with one of four exit codes, and an error is one sentence.
+//! It reads the same settings as the functions. An answer goes to standard output, and everything
+//! else to standard error. It ends with one of four exit codes, and an error is one sentence.
 //!
 //! # Where the rules are
 //!

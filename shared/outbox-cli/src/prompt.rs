@@ -20,7 +20,8 @@ pub(crate) fn ask(question: &str) -> Result<bool, Failure> {
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }
 
-/// A spinner with a message, for work whose size is unknown. It shows on a terminal only, and disappears when it is dropped.
+/// A spinner with a message, for work whose size is unknown. It shows on a terminal only, and
+/// disappears when it is dropped.
 pub(crate) fn progress_line() -> ProgressBar {
     let style = ProgressStyle::with_template("{spinner} {wide_msg}").expect("it is well formed");
     let progress =

@@ -24,7 +24,8 @@ pub(crate) fn stop_at_signal() -> Result<CancellationToken, Failure> {
     Ok(stop)
 }
 
-/// Cancelled by SIGTERM, SIGINT or SIGHUP. More signals change nothing, so the caller must stop soon.
+/// Cancelled by SIGTERM, SIGINT or SIGHUP. More signals change nothing, so the caller must stop
+/// soon.
 pub(crate) fn stop_at_any_signal() -> Result<CancellationToken, Failure> {
     let hangup = is_ended_by_hangup().then(SignalKind::hangup);
     let stop = CancellationToken::new();
@@ -41,7 +42,8 @@ pub(crate) fn stop_at_any_signal() -> Result<CancellationToken, Failure> {
 
 /// `nohup` ignores SIGHUP, and a handler would undo that.
 ///
-/// Safe Rust can't ask whether a signal is ignored. A child inherits that, so this sees whether a shell survives the signal.
+/// Safe Rust can't ask whether a signal is ignored. A child inherits that, so this sees whether a
+/// shell survives the signal.
 fn is_ended_by_hangup() -> bool {
     let shell = Command::new("/bin/sh").args(["-c", "kill -HUP $$"]).env_clear().output();
     !shell.is_ok_and(|shell| shell.status.success())
@@ -52,8 +54,8 @@ fn cannot_listen(error: std::io::Error) -> Failure {
     Failure::problem(format!("cannot listen to signals: {error}"))
 }
 
-/// Ends the process at SIGTERM or SIGINT. Linux drops signals that a container's first process doesn't
-/// handle.
+/// Ends the process at SIGTERM or SIGINT. Linux drops signals that a container's first process
+/// doesn't handle.
 pub(crate) fn exit_at_signal() -> Result<(), Failure> {
     let stop = stop_at_signal()?;
     tokio::spawn(async move {

@@ -1,4 +1,5 @@
-//! The source that `--source` or `OUTBOX_SOURCE` chooses. Like the settings, it holds for the whole process.
+//! The source that `--source` or `OUTBOX_SOURCE` chooses. Like the settings, it holds for the whole
+//! process.
 
 use std::sync::OnceLock;
 
@@ -24,7 +25,8 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>, is_via: bool) -> Result<
         let refusal = Failure::usage("this command uses no database: leave out --source");
         return flag.map_or(Ok(()), |_| Err(refusal));
     }
-    // A producer has its own database and no list. It sets OUTBOX_SOURCE only to name itself in wakes.
+    // A producer has its own database and no list. It sets OUTBOX_SOURCE only to name itself in
+    // wakes.
     let has_one_database = !is_via
         && Sources::from_env().is_none()
         && !matches!(verb, Verb::Verify(_) | Verb::Relay(_));

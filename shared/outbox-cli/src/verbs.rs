@@ -1,4 +1,5 @@
-//! One module for each verb: it turns the arguments into a request, and the reply into text. `ui` has a folder of its own.
+//! One module for each verb: it turns the arguments into a request, and the reply into text. `ui`
+//! has a folder of its own.
 
 pub(crate) mod bench;
 pub(crate) mod commit_order;

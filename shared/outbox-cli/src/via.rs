@@ -1,4 +1,5 @@
-//! Decides whether a verb goes through the admin function. It refuses whenever the operator could mean two databases.
+//! Decides whether a verb goes through the admin function. It refuses whenever the operator could
+//! mean two databases.
 
 use outbox_ops::{Doctor, Failure};
 use outbox_runtime::settings;

@@ -1,4 +1,5 @@
-//! Wakes the relay after a verb has made messages ready to send. A failed wake is only a warning, because the change is committed.
+//! Wakes the relay after a verb has made messages ready to send. A failed wake is only a warning,
+//! because the change is committed.
 
 use std::io::{self, Write};
 use std::sync::OnceLock;
@@ -27,7 +28,8 @@ pub(crate) async fn wake_relay(source: Option<&str>) -> Option<String> {
     Some(format!("{error}; the messages wait for the relay's next run"))
 }
 
-/// Like [`wake_relay`], but also warns if there is no wake queue and the timer is slow. A producer's login can't look that up.
+/// Like [`wake_relay`], but also warns if there is no wake queue and the timer is slow. A
+/// producer's login can't look that up.
 pub(crate) async fn wake_or_check_timer(store: &Store, source: Option<&str>) -> Option<String> {
     if wake_queue().is_some() {
         return wake_relay(source).await;

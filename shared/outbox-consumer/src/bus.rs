@@ -10,8 +10,8 @@ use crate::event::{SqsRecord, SystemAttributes};
 use crate::raw_json::RawObject;
 use crate::transport::is_detail;
 
-/// What an event bus invokes a function with: one event, or an array of events from a Custom Event Bus. A rule may have cut
-/// an event down to its `detail`.
+/// What an event bus invokes a function with: one event, or an array of events from a Custom Event
+/// Bus. A rule may have cut an event down to its `detail`.
 #[derive(Clone, Debug)]
 pub struct BusEvents {
     /// Each event as it would arrive through a queue.

@@ -1,4 +1,5 @@
-//! Tells the relay's `CloudEvents` envelope from a producer's own event, and opens it. See `docs/reference/received-messages.md`.
+//! Tells the relay's `CloudEvents` envelope from a producer's own event, and opens it. See
+//! `docs/reference/received-messages.md`.
 
 use std::collections::BTreeMap;
 
@@ -68,7 +69,8 @@ impl<'a> CloudEvent<'a> {
             return false;
         }
         match self.text("source") {
-            // Every real event has a source, so this is a shortened envelope unless its producer declared it.
+            // Every real event has a source, so this is a shortened envelope unless its producer
+            // declared it.
             None => !attributes.contains_key("content_type"),
             Some(source) if source.starts_with(DEFAULT_SOURCE_PREFIX) => true,
             // A forwarder that drops the attributes may also reformat the JSON.

@@ -1,7 +1,8 @@
 //! The fields of Lambda's SQS event that a consumer needs. Other fields are ignored.
 //!
-//! The types of `aws_lambda_events` do not fit here. Their parse errors quote the event, and Lambda logs those errors.
-//! They also make `messageId` optional, and a failed record without one could not be reported.
+//! The types of `aws_lambda_events` do not fit here. Their parse errors quote the event, and Lambda
+//! logs those errors. They also make `messageId` optional, and a failed record without one could
+//! not be reported.
 
 use std::collections::BTreeMap;
 
@@ -78,7 +79,8 @@ pub struct SystemAttributes {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(from = "SentAttribute")]
 pub struct MessageAttribute {
-    /// The value as text. A `Binary` one has it only if its bytes are UTF-8, as those of the option `binary_headers` are.
+    /// The value as text. A `Binary` one has it only if its bytes are UTF-8, as those of the option
+    /// `binary_headers` are.
     pub string_value: Option<String>,
 }
 

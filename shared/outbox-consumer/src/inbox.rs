@@ -125,12 +125,13 @@ impl Inbox {
         self.run(Batch::of_queue(&self.consumer, event, deadline), handler).await
     }
 
-    /// Like [`Inbox::consume`], for a function that an event bus invokes. It stops at the first failure, because an event does
-    /// not name its group and a later one could overtake it.
+    /// Like [`Inbox::consume`], for a function that an event bus invokes. It stops at the first
+    /// failure, because an event does not name its group and a later one could overtake it.
     ///
     /// # Errors
-    /// [`BatchFailed`], unless every event was handled or was a duplicate. The function must fail with it, or the batch counts
-    /// as delivered. When the batch comes again, the inbox skips the events that were handled.
+    /// [`BatchFailed`], unless every event was handled or was a duplicate. The function must fail
+    /// with it, or the batch counts as delivered. When the batch comes again, the inbox skips the
+    /// events that were handled.
     pub async fn consume_events<H, E>(
         &self,
         events: BusEvents,

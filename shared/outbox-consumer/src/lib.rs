@@ -1,4 +1,5 @@
-//! An idempotent consumer of SQS on Lambda: each message's effect happens once, however often the message comes.
+//! An idempotent consumer of SQS on Lambda: each message's effect happens once, however often the
+//! message comes.
 //!
 //! [`Inbox::consume`] takes Lambda's batch. For each record it finds the `message_id` that every
 //! copy carries, and calls `outbox.receive` and your handler in one transaction. So the inbox
@@ -23,9 +24,11 @@
 //!
 //! The event source mapping needs `FunctionResponseTypes: [ReportBatchItemFailures]`. Without it,
 //! Lambda treats every response as a success and deletes the failed messages. `examples/consumer`
-//! is a whole function with its template, and `docs/guides/consumers.md` says what else a consumer needs.
+//! is a whole function with its template, and `docs/guides/consumers.md` says what else a consumer
+//! needs.
 //!
-//! If an event bus invokes the function without a queue between them, use [`Inbox::consume_events`].
+//! If an event bus invokes the function without a queue between them, use
+//! [`Inbox::consume_events`].
 //!
 //! The feature `sqlx` adds `sqlx::Inbox`, whose handlers get a transaction of sqlx.
 

@@ -1,4 +1,5 @@
-//! A message as the relay sent it, found in a record: raw, wrapped by SNS or an event bus, or a `CloudEvents` body.
+//! A message as the relay sent it, found in a record: raw, wrapped by SNS or an event bus, or a
+//! `CloudEvents` body.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -22,14 +23,15 @@ const SOURCE: &str = "outbox_source";
 pub struct Message {
     /// Its identity, the same in every copy.
     pub message_id: Uuid,
-    /// The payload, byte for byte as it was enqueued. If that was a `CloudEvents` object, or the destination makes one of it,
-    /// the whole object. With a `pointer`, [`Message::read`] leaves the pointer's own text here, and
-    /// [`Inbox::consume`](crate::Inbox::consume) puts the body in its place before it calls the handler. An event bus may
-    /// reformat the JSON.
+    /// The payload, byte for byte as it was enqueued. If that was a `CloudEvents` object, or the
+    /// destination makes one of it, the whole object. With a `pointer`, [`Message::read`] leaves
+    /// the pointer's own text here, and [`Inbox::consume`](crate::Inbox::consume) puts the body in
+    /// its place before it calls the handler. An event bus may reformat the JSON.
     pub body: String,
     /// Where the body is, if it was too large for its queue.
     pub pointer: Option<Pointer>,
-    /// Its attributes, by name: `message_type`, `content_type`, `correlation_id`, `traceparent`, `tracestate`, and the headers.
+    /// Its attributes, by name: `message_type`, `content_type`, `correlation_id`, `traceparent`,
+    /// `tracestate`, and the headers.
     pub attributes: BTreeMap<String, String>,
     /// Its message group, if SQS or the relay's `CloudEvents` envelope carries it.
     pub message_group: Option<String>,
@@ -48,9 +50,10 @@ impl Message {
         self.attribute(SOURCE)
     }
 
-    /// The id by which to drop duplicates. Two sources may use the same `message_id`, so this is the first 16 bytes of the SHA-256
-    /// of `SOURCE:MESSAGE_ID`. Without a source, it is the `message_id`. The same holds for the source `default`, so that an outbox
-    /// can become a source and keep its inbox rows.
+    /// The id by which to drop duplicates. Two sources may use the same `message_id`, so this is
+    /// the first 16 bytes of the SHA-256 of `SOURCE:MESSAGE_ID`. Without a source, it is the
+    /// `message_id`. The same holds for the source `default`, so that an outbox can become a source
+    /// and keep its inbox rows.
     pub fn inbox_id(&self) -> Uuid {
         match self.source() {
             None | Some("default") => self.message_id,
@@ -61,8 +64,9 @@ impl Message {
         }
     }
 
-    /// The payload as it was enqueued: taken out of the relay's `CloudEvents` envelope, and decoded if it was sent as base64.
-    /// A producer's own `CloudEvents` object stays whole. `None` if the message is marked as base64 but has none.
+    /// The payload as it was enqueued: taken out of the relay's `CloudEvents` envelope, and decoded
+    /// if it was sent as base64. A producer's own `CloudEvents` object stays whole. `None` if the
+    /// message is marked as base64 but has none.
     pub fn bytes(&self) -> Option<Cow<'_, [u8]>> {
         let mut is_base64 = self.attribute("content_transfer_encoding") == Some("base64");
         let mut payload = Cow::Borrowed(self.body.as_bytes());
@@ -74,8 +78,9 @@ impl Message {
         if is_base64 { BASE64_STANDARD.decode(payload).ok().map(Cow::Owned) } else { Some(payload) }
     }
 
-    /// Reads the message from a record. The attribute `message_id` counts first, then the wrapper of SNS or a bus, then a `CloudEvents` id.
-    /// Nothing is fetched: if there is a `pointer`, the `body` is its text and not the payload.
+    /// Reads the message from a record. The attribute `message_id` counts first, then the wrapper
+    /// of SNS or a bus, then a `CloudEvents` id. Nothing is fetched: if there is a `pointer`, the
+    /// `body` is its text and not the payload.
     ///
     /// # Errors
     /// [`Unreadable`] says what is missing, and shows nothing of the body.
@@ -111,7 +116,8 @@ impl Message {
         Ok(())
     }
 
-    /// Adds the group and the attributes that only the body has. `content_type` stays, because it describes the whole body.
+    /// Adds the group and the attributes that only the body has. `content_type` stays, because it
+    /// describes the whole body.
     fn complete_from_cloud_event(&mut self) {
         let Some(event) = CloudEvent::parse(&self.body) else { return };
         if self.attributes.contains_key(MESSAGE_ID) && !event.is_envelope(&self.attributes) {
@@ -128,8 +134,8 @@ impl Message {
 /// policy moves it to the dead-letter queue.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum Unreadable {
-    /// Neither the record, nor SNS's wrapper, nor a `CloudEvents` body has a message id. Either the relay did not send it, or its
-    /// destination has `"detail": "payload"`.
+    /// Neither the record, nor SNS's wrapper, nor a `CloudEvents` body has a message id. Either the
+    /// relay did not send it, or its destination has `"detail": "payload"`.
     #[error(
         "no message_id found in the message attributes, an SNS notification or a CloudEvents \
          body; check whether another sender uses this queue. On a bus, the destination's detail \

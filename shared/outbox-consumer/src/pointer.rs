@@ -1,4 +1,5 @@
-//! A body that was too large for its queue: the relay put it into S3 (`claim_check`), and sent a pointer in its place.
+//! A body that was too large for its queue: the relay put it into S3 (`claim_check`), and sent a
+//! pointer in its place.
 
 use std::fmt;
 use std::future::Future;

@@ -1,4 +1,5 @@
-//! Splits a JSON object without rewriting its values, so that a payload inside it keeps its spaces and digits.
+//! Splits a JSON object without rewriting its values, so that a payload inside it keeps its spaces
+//! and digits.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -47,7 +48,8 @@ impl<'a> RawObject<'a> {
     /// Where a member's JSON is, with the space around it.
     fn span(&self, name: &str) -> Option<Range<usize>> {
         let value = self.raw(name)?;
-        let start = value.as_ptr().addr() - self.json.as_ptr().addr(); // The value is a slice of `json`.
+        // The value is a slice of `json`.
+        let start = value.as_ptr().addr() - self.json.as_ptr().addr();
         let before = self.json[..start].trim_end_matches(SPACE);
         let after = self.json[start + value.len()..].trim_start_matches(SPACE);
         Some(before.len()..self.json.len() - after.len())

@@ -37,8 +37,10 @@ pub struct Counts {
     pub not_tried: usize,
 }
 
-/// Some events of a batch were not handled. Return this as the function's error, so that the batch is delivered again.
-// Never derive Serialize: a function could then return this as its result, which the bus counts as a success.
+/// Some events of a batch were not handled. Return this as the function's error, so that the batch
+/// is delivered again.
+// Never derive Serialize: a function could then return this as its result, which the bus counts as
+// a success.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[error(
     "the batch must be delivered again ({} failed, {} not tried)",

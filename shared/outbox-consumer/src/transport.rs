@@ -1,4 +1,5 @@
-//! Finds the body and the attributes that the relay sent, whichever AWS services have wrapped them since.
+//! Finds the body and the attributes that the relay sent, whichever AWS services have wrapped them
+//! since.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +49,8 @@ impl Unwrapped {
         Some(Self { body: notification.text("Message")?, attributes })
     }
 
-    /// An event that a bus delivered whole, or cut down to its `detail`. The event's own `id` differs between copies.
+    /// An event that a bus delivered whole, or cut down to its `detail`. The event's own `id`
+    /// differs between copies.
     fn of_bus_event(event: &RawObject<'_>) -> Option<Self> {
         if is_detail(event) {
             return Self::of_detail(event);

@@ -1,5 +1,5 @@
-//! How many messages the next claim asks for. It is fewer than the setting near the deadline, after large messages, and after
-//! a run that had more to send than it had time for.
+//! How many messages the next claim asks for. It is fewer than the setting near the deadline, after
+//! large messages, and after a run that had more to send than it had time for.
 
 use std::time::Duration;
 
@@ -10,9 +10,11 @@ const SMALLEST_CLAIM: u32 = 10;
 
 pub(crate) struct BatchSize {
     setting: u32,
-    /// Lowered when a claim hits its byte limit, because asking for more would lock rows for nothing.
+    /// Lowered when a claim hits its byte limit, because asking for more would lock rows for
+    /// nothing.
     fitting: u32,
-    /// Time per message of the fastest claim. A slower one may only have waited for a destination that hangs.
+    /// Time per message of the fastest claim. A slower one may only have waited for a destination
+    /// that hangs.
     per_message: Option<Duration>,
     /// How many more messages the run may claim before it knows `per_message`.
     allowance: u32,
@@ -23,7 +25,8 @@ impl BatchSize {
         Self { setting, fitting: setting, per_message: None, allowance: u32::MAX }
     }
 
-    /// The last run sent this many messages in all of its time. This one starts with a quarter more, so that the number can grow.
+    /// The last run sent this many messages in all of its time. This one starts with a quarter
+    /// more, so that the number can grow.
     pub(crate) fn follow_full_run(&mut self, n_dispatched: u64) {
         self.allowance = u32::try_from(n_dispatched + n_dispatched / 4).unwrap_or(u32::MAX);
     }

@@ -1,4 +1,5 @@
-//! The run's calls to the database, the broker and S3, each with its time limit. Marks are in `mark.rs`.
+//! The run's calls to the database, the broker and S3, each with its time limit. Marks are in
+//! `mark.rs`.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -75,8 +76,9 @@ impl<P: Publish, S: RelayStore> Calls<P, S> {
         }
     }
 
-    /// Records where the claim's large bodies will go, and returns the id for their keys. Nothing is remembered for the next claim,
-    /// because the outbox may be restored or replaced at any time.
+    /// Records where the claim's large bodies will go, and returns the id for their keys. Nothing
+    /// is remembered for the next claim, because the outbox may be restored or replaced at any
+    /// time.
     async fn record_places(&self, claim: &Claim) -> StoreResult<Option<Uuid>> {
         let mut recorded = BTreeSet::new();
         let mut outbox = None;
@@ -95,8 +97,8 @@ impl<P: Publish, S: RelayStore> Calls<P, S> {
 
     /// Sends one request and returns one outcome per entry.
     ///
-    /// If the answer is lost or late, the outcome is `Unknown`. [`outbox::decide`] then retries the message with the
-    /// same id, so a consumer may get it twice.
+    /// If the answer is lost or late, the outcome is `Unknown`. [`outbox::decide`] then retries the
+    /// message with the same id, so a consumer may get it twice.
     pub(crate) async fn send(
         &self,
         destination: &Destination,
@@ -116,7 +118,8 @@ impl<P: Publish, S: RelayStore> Calls<P, S> {
         outcomes
     }
 
-    /// Moves an entry's large body to S3. Returns `None` if time runs out; S3 may have the object all the same.
+    /// Moves an entry's large body to S3. Returns `None` if time runs out; S3 may have the object
+    /// all the same.
     pub(crate) async fn upload(
         &self,
         destination: &Destination,

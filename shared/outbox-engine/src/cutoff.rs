@@ -53,7 +53,8 @@ impl Times {
         }
     }
 
-    /// Starts nothing after `length`. Uploads, requests and marks that are under way then still have until the deadline.
+    /// Starts nothing after `length`. Uploads, requests and marks that are under way then still
+    /// have until the deadline.
     pub(crate) fn of_turn(self, now: Instant, length: Duration) -> Self {
         let start_until = Some(earlier(now + length, self.start_until));
         Self { start_until, turn_end: start_until, suspects_at: Some(now + length / 3), ..self }
@@ -64,8 +65,8 @@ impl Times {
         Self { start_until: Some(earlier(end, self.upload_until)), ..self }
     }
 
-    /// Nothing is sent in the margin before the lease's end or the deadline. Its first half is for answers, and the
-    /// next quarter for the mark.
+    /// Nothing is sent in the margin before the lease's end or the deadline. Its first half is for
+    /// answers, and the next quarter for the mark.
     pub(crate) fn cutoff(self, leased_until: Instant) -> Cutoff {
         let margin = self.lease_margin;
         Cutoff {
@@ -87,7 +88,8 @@ impl Times {
 pub(crate) struct Cutoff {
     /// No upload starts after this, and no request unless it follows an upload.
     pub(crate) send: Instant,
-    /// Uploads in flight are given up, and no request starts at all. Only in a turn is this later than `send`.
+    /// Uploads in flight are given up, and no request starts at all. Only in a turn is this later
+    /// than `send`.
     pub(crate) upload: Instant,
     /// Requests in flight are given up, with an unknown outcome.
     pub(crate) answer: Instant,

@@ -1,4 +1,5 @@
-//! All that a run knows of one destination: what is due, what is queued, and whether it answers. No I/O happens here.
+//! All that a run knows of one destination: what is due, what is queued, and whether it answers. No
+//! I/O happens here.
 
 mod batch;
 mod breaker;
@@ -28,9 +29,11 @@ const REQUEST_LIMIT_HOLDS: Duration = Duration::from_mins(1);
 
 pub(crate) struct DestinationState {
     pub(crate) settings: Arc<Destination>,
-    /// What the last scan found, if any of it may be claimed. It is only a hint: the claim's SQL checks again.
+    /// What the last scan found, if any of it may be claimed. It is only a hint: the claim's SQL
+    /// checks again.
     pub(crate) due: Option<DueDestination>,
-    /// Fresh messages without a group are claimed after this id. Each scan resets it, as a lower id can commit later.
+    /// Fresh messages without a group are claimed after this id. Each scan resets it, as a lower id
+    /// can commit later.
     pub(crate) cursor: i64,
     pub(crate) groups: Groups,
     /// Whether a claim of messages without a group also takes those with one.
@@ -51,7 +54,8 @@ pub(crate) struct DestinationState {
 pub(crate) struct Inherited {
     group_position: String,
     bucket: Bucket,
-    /// With the time when its run ended. That is the wall clock's, because the monotonic one may stand still in a frozen function.
+    /// With the time when its run ended. That is the wall clock's, because the monotonic one may
+    /// stand still in a frozen function.
     request_limit: Option<(RequestLimit, SystemTime)>,
 }
 
@@ -98,7 +102,8 @@ impl DestinationState {
         Inherited { group_position: self.groups.position, bucket: self.bucket, request_limit }
     }
 
-    /// Applies a scan. Nothing is claimed for a destination that is paused, or whose breaker is open.
+    /// Applies a scan. Nothing is claimed for a destination that is paused, or whose breaker is
+    /// open.
     pub(crate) fn scanned(&mut self, due: &DueDestination, started: Instant) {
         self.due = (!due.paused && due.breaker != Breaker::Open).then(|| due.clone());
         self.cursor = before_first(due);
@@ -106,7 +111,8 @@ impl DestinationState {
         self.breaker.scanned(due, started);
     }
 
-    /// Applies a ring, which stands for a scan that found one new message. The claim's SQL checks for a pause and an open breaker.
+    /// Applies a ring, which stands for a scan that found one new message. The claim's SQL checks
+    /// for a pause and an open breaker.
     pub(crate) fn rang(&mut self, has_group: bool) {
         let due = self.due.get_or_insert_with(|| nothing_due(&self.settings.name));
         if has_group {
@@ -118,7 +124,8 @@ impl DestinationState {
         }
     }
 
-    /// Follows a scan where groups are unordered. They still take turns, but their messages can also be claimed like ungrouped ones.
+    /// Follows a scan where groups are unordered. They still take turns, but their messages can
+    /// also be claimed like ungrouped ones.
     pub(crate) fn ignore_group_order(&mut self) {
         self.has_unordered_groups = true;
         if let Some(due) = &mut self.due {
@@ -163,7 +170,8 @@ impl DestinationState {
             && room.admits(&self.queue)
     }
 
-    /// Adds this destination's share to a claim. If it has messages both with and without groups, each kind gets half.
+    /// Adds this destination's share to a claim. If it has messages both with and without groups,
+    /// each kind gets half.
     pub(crate) fn ask(&self, share: u32, room: Room, wanted: &mut Wanted) {
         let Some(due) = &self.due else { return };
         let share = request_trial(due, wanted).unwrap_or(share);
@@ -191,7 +199,8 @@ impl DestinationState {
         self.claimable().is_some_and(|due| due.has_suspects) && !self.breaker.is_at_limit()
     }
 
-    /// Adds suspects to a claim: the groups whose first message is at that level, or else messages without a group.
+    /// Adds suspects to a claim: the groups whose first message is at that level, or else messages
+    /// without a group.
     pub(crate) fn ask_suspects(&mut self, groups: Option<&Level>, share: u32, wanted: &mut Wanted) {
         let Some(due) = &self.due else { return };
         let n_messages = request_trial(due, wanted).unwrap_or(share);
@@ -223,7 +232,8 @@ impl DestinationState {
         Some(request)
     }
 
-    /// Turns the outcomes of a request into marks. A group goes on only if all its messages were accepted.
+    /// Turns the outcomes of a request into marks. A group goes on only if all its messages were
+    /// accepted.
     pub(crate) fn answered(
         &mut self,
         token: ClaimToken,
@@ -267,7 +277,8 @@ impl DestinationState {
         Some(BodyUpload { token: batch.token, until: batch.cutoff.upload, entry, permit, carried })
     }
 
-    /// Ends an upload; `None` means that it was given up. A failure of S3 never costs the message an attempt.
+    /// Ends an upload; `None` means that it was given up. A failure of S3 never costs the message
+    /// an attempt.
     pub(crate) fn uploaded(
         &mut self,
         BodyUpload { token, entry, permit, carried, .. }: BodyUpload,
@@ -297,7 +308,8 @@ impl DestinationState {
         Some((entry.message.id, mark))
     }
 
-    /// Removes a batch that has no call running and will start none. `now` is `None` once the run is stopped.
+    /// Removes a batch that has no call running and will start none. `now` is `None` once the run
+    /// is stopped.
     pub(crate) fn take_finished(&mut self, now: Option<Instant>) -> Option<Batch> {
         let goes_on = |batch: &Batch| now.is_some_and(|now| batch.goes_on(&self.breaker, now));
         let place = self.queue.iter().position(|batch| batch.n_calls == 0 && !goes_on(batch))?;
@@ -335,7 +347,8 @@ fn request_trial(due: &DueDestination, wanted: &mut Wanted) -> Option<u32> {
     })
 }
 
-/// The id before the first fresh message. If there is none, the claim skips the index, which may be full of dead entries.
+/// The id before the first fresh message. If there is none, the claim skips the index, which may be
+/// full of dead entries.
 fn before_first(due: &DueDestination) -> i64 {
     due.first_fresh_id.map_or(i64::MAX, |id| id.saturating_sub(1))
 }

@@ -1,4 +1,5 @@
-//! The destinations of a run. One query serves many of them: this file builds its input and hands out its result.
+//! The destinations of a run. One query serves many of them: this file builds its input and hands
+//! out its result.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap, HashSet};
@@ -28,7 +29,8 @@ pub(crate) type DestinationMemory = HashMap<String, Inherited>;
 
 #[derive(Default)]
 pub(crate) struct RunDestinations {
-    /// Every destination that had something due in this run. An index stays valid for the whole run.
+    /// Every destination that had something due in this run. An index stays valid for the whole
+    /// run.
     pub(crate) all: Vec<DestinationState>,
     indexes: HashMap<String, usize>,
     /// The next claim starts at this destination.
@@ -66,7 +68,8 @@ impl RunDestinations {
         self.in_turn().any(|index| test(&self.all[index]))
     }
 
-    /// Applies a scan that started at that time. Messages for a destination outside the settings wait for another relay.
+    /// Applies a scan that started at that time. Messages for a destination outside the settings
+    /// wait for another relay.
     pub(crate) fn scanned(&mut self, due: &[DueDestination], known: &Destinations, at: Instant) {
         self.all.iter_mut().for_each(|it| it.due = None);
         for due in due {
@@ -124,8 +127,8 @@ impl RunDestinations {
         }
     }
 
-    /// Divides a claim evenly, in full requests, among the destinations whose queue has room. If it does not reach
-    /// them all, the next claim starts with the others.
+    /// Divides a claim evenly, in full requests, among the destinations whose queue has room. If it
+    /// does not reach them all, the next claim starts with the others.
     pub(crate) fn divide(&mut self, n_messages: u32, room: Room) -> Wanted {
         let wanting: Vec<usize> =
             self.in_turn().filter(|&it| self.all[it].wants_claim(room)).collect();
@@ -151,7 +154,8 @@ impl RunDestinations {
         wanted
     }
 
-    /// Applies a claim. A destination that returned less than its share has nothing more until the next scan.
+    /// Applies a claim. A destination that returned less than its share has nothing more until the
+    /// next scan.
     pub(crate) fn claimed(&mut self, wanted: &Wanted, claim: &Claim) {
         let mut counts: HashMap<&str, u32> = HashMap::new();
         for message in claim.messages.iter().filter(|message| message.message_group.is_none()) {
@@ -173,7 +177,8 @@ impl RunDestinations {
             state.cursor = claim.ends.get(name).copied().unwrap_or(state.cursor);
             if let Some(due) = &mut state.due {
                 let may_have_more = if state.has_unordered_groups {
-                    // This also counts what the groups got in their turns, which costs one empty claim at worst.
+                    // This also counts what the groups got in their turns, which costs one empty
+                    // claim at worst.
                     let claimed = claim.messages.iter().filter(|it| it.destination == name);
                     claimed.count() >= quota.n_messages as usize
                 } else {
@@ -184,8 +189,8 @@ impl RunDestinations {
         }
     }
 
-    /// Ends the search for groups in the destinations of that claim. A mark that ended during the claim would start it again, and
-    /// each further claim would bring one more such mark.
+    /// Ends the search for groups in the destinations of that claim. A mark that ended during the
+    /// claim would start it again, and each further claim would bring one more such mark.
     pub(crate) fn end_searches(&mut self, wanted: &Wanted) {
         for quota in &wanted.groups {
             self.all[self.indexes[&quota.destination]].groups.wait_for_scan();
@@ -201,7 +206,8 @@ impl RunDestinations {
         }
     }
 
-    /// Starts a write of the breakers: returns the destinations that recovered, and the requests that failed.
+    /// Starts a write of the breakers: returns the destinations that recovered, and the requests
+    /// that failed.
     pub(crate) fn take_breaker_changes(&mut self) -> Option<(Vec<String>, Vec<FailedRequests>)> {
         let mut recovered = Vec::new();
         let mut failed = Vec::new();
@@ -220,7 +226,8 @@ impl RunDestinations {
         }
     }
 
-    /// Returns that destination's refusal of the relay's credentials if it holds for all. Otherwise only logs it.
+    /// Returns that destination's refusal of the relay's credentials if it holds for all. Otherwise
+    /// only logs it.
     pub(crate) fn fatal_fault(&self, index: usize, known: &Destinations) -> Option<Failure> {
         let fault = self.all[index].breaker.own_fault()?;
         let refusing = self.all.iter().filter(|it| it.breaker.own_fault().is_some());

@@ -1,6 +1,7 @@
 //! Runs the doorbell's session beside a lingering run, and passes its rings to the run.
 //!
-//! `outbox-store/src/relay/doorbell.rs` explains the doorbell. The run never waits for this session, and no message depends on it.
+//! `outbox-store/src/relay/doorbell.rs` explains the doorbell. The run never waits for this
+//! session, and no message depends on it.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -87,7 +88,8 @@ impl DoorbellWatch {
 
 /// The session's side.
 impl DoorbellWatch {
-    /// Listens until `run` ends. It closes the session before it returns, because a function is frozen after that.
+    /// Listens until `run` ends. It closes the session before it returns, because a function is
+    /// frozen after that.
     pub(crate) async fn listen_during<T>(
         &self,
         store: &impl RelayStore,
@@ -110,7 +112,8 @@ impl DoorbellWatch {
         store: &S,
         session: &mut Option<S::Listener>,
     ) -> Infallible {
-        // Opening needs a query on the pool. Beside the first scan, that would cost a second connection.
+        // Opening needs a query on the pool. Beside the first scan, that would cost a second
+        // connection.
         self.is_awaited.notified().await;
         let (mut open_in, mut was_lost) = (Duration::ZERO, false);
         loop {

@@ -1,6 +1,7 @@
 //! One run from start to end: the version check, the loop (`run.rs`), and the report.
 //!
-//! [`Engine::run`] can't fail. It returns an error beside the report, so no early return can lose the counts.
+//! [`Engine::run`] can't fail. It returns an error beside the report, so no early return can lose
+//! the counts.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -26,7 +27,8 @@ use crate::store::RelayStore;
 use crate::table_check::TableChecker;
 use crate::targets::TargetRecorder;
 
-/// A run that lasts this long records the targets beside its work. A shorter one does so at its end, on the same connection.
+/// A run that lasts this long records the targets beside its work. A shorter one does so at its
+/// end, on the same connection.
 const LONG_RUN: Duration = Duration::from_secs(2);
 
 /// What a run leaves for the next one.
@@ -66,7 +68,8 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         deadline: Option<Instant>,
         stop: &CancellationToken,
     ) -> FinishedRun {
-        // Wakes and turns can come many times a second. Every other run checks the table, however recent the last check is.
+        // Wakes and turns can come many times a second. Every other run checks the table, however
+        // recent the last check is.
         if !self.calls.store.is_woken() {
             self.checker.make_due();
         }
@@ -169,7 +172,8 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds the backlog's age. If the query fails the age stays absent, because a zero would look healthy.
+    /// Adds the backlog's age. If the query fails the age stays absent, because a zero would look
+    /// healthy.
     async fn report_ages(&self, report: &mut FullReport, times: Times) {
         match within(times.query_until, self.calls.store.scan()).await {
             Ok((due, _)) => report.ages(due, &self.calls.destinations),
@@ -179,7 +183,8 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         }
     }
 
-    /// Writes the run's row for `outbox status`, and returns whether it did. This never fails the run or keeps it past its deadline.
+    /// Writes the run's row for `outbox status`, and returns whether it did. This never fails the
+    /// run or keeps it past its deadline.
     async fn record(&self, report: &FullReport, error: Option<&Error>, times: Times) -> bool {
         let error = error.map(Error::store);
         let is_database_away = error.is_some_and(outbox_store::Error::leaves_nothing_to_write_to);

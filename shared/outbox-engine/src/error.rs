@@ -8,8 +8,8 @@ pub enum Error {
     /// Nothing could be claimed. No message was touched by the failed step.
     #[error("could not claim messages from the outbox: {0}")]
     Claim(#[source] outbox_store::Error),
-    /// Outcomes could not be written within the run's time. Messages that the broker accepted are sent again
-    /// after the lease, with the same ids.
+    /// Outcomes could not be written within the run's time. Messages that the broker accepted are
+    /// sent again after the lease, with the same ids.
     #[error("could not record the results of {n_messages} messages: {source}")]
     Mark {
         /// Messages whose outcome was not written.

@@ -1,8 +1,8 @@
 //! The engine: claim, send and mark messages until nothing is due or time runs out.
 //!
-//! A run is one loop with one queue per destination. The loop claims what the queues have room for. Whenever it waits,
-//! the sender empties the queues. Only network calls run concurrently, and they share no state. A *turn* is a short run for one source
-//! among many.
+//! A run is one loop with one queue per destination. The loop claims what the queues have room for.
+//! Whenever it waits, the sender empties the queues. Only network calls run concurrently, and they
+//! share no state. A *turn* is a short run for one source among many.
 //!
 //! ```text
 //! relay.rs             Relay: the public methods
@@ -26,7 +26,8 @@
 //!     store.rs         the queries, as a private trait
 //! ```
 //!
-//! The engine reads tokio's clock, so the unit tests run whole runs in paused time on a store in memory.
+//! The engine reads tokio's clock, so the unit tests run whole runs in paused time on a store in
+//! memory.
 //!
 //! Start at [`Relay::run`]. ARCHITECTURE.md lists the rules that the engine must keep.
 //!

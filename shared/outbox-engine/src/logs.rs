@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use outbox::{Mark, Message};
 
-/// In this time, one retry per destination and error code is logged as a warning. The others are logged at `debug`.
+/// In this time, one retry per destination and error code is logged as a warning. The others are
+/// logged at `debug`.
 pub(crate) const WARN_EVERY: Duration = Duration::from_mins(1);
 
 /// Most warnings in that time, because all destinations may fail at once.
@@ -20,8 +21,8 @@ pub(crate) struct Warning {
     at: Instant,
 }
 
-/// Logs a message that is dead or will be retried. Every dead one is logged, because someone must look at it. Expired
-/// messages can be millions, so `destination/expiry.rs` only logs their count.
+/// Logs a message that is dead or will be retried. Every dead one is logged, because someone must
+/// look at it. Expired messages can be millions, so `destination/expiry.rs` only logs their count.
 pub(crate) fn failure(message: &Message, mark: &Mark) {
     if let Mark::Dead { reason, code, .. } = mark {
         tracing::error!(

@@ -1,6 +1,7 @@
 //! Writes results to the database: the marks of messages, and the state of breakers.
 //!
-//! Marks are retried while time is left, because an unmarked message is sent again. Breakers get one try.
+//! Marks are retried while time is left, because an unmarked message is sent again. Breakers get
+//! one try.
 
 use std::time::Duration;
 
@@ -122,7 +123,8 @@ async fn write_with_retries(
     }
 }
 
-/// Updates the breakers that all relays share. Recoveries come first, because later failures start a new count.
+/// Updates the breakers that all relays share. Recoveries come first, because later failures start
+/// a new count.
 pub(crate) async fn write_breakers(
     store: &impl RelayStore,
     recovered: &[String],
@@ -152,7 +154,8 @@ pub(crate) async fn write_breakers(
     }
 }
 
-/// Releases trials that showed nothing about their destinations. Otherwise the next trial would wait a minute.
+/// Releases trials that showed nothing about their destinations. Otherwise the next trial would
+/// wait a minute.
 pub(crate) async fn release_trials(
     store: &impl RelayStore,
     token: ClaimToken,

@@ -1,8 +1,10 @@
-//! Finds the messages that lost their place in a FIFO group. Only a destination with `batch_groups` has any.
+//! Finds the messages that lost their place in a FIFO group. Only a destination with `batch_groups`
+//! has any.
 
 use outbox::{Destination, Entry, Outcome};
 
-/// Logs and counts the messages of a request that were not accepted, although a later one of their group was.
+/// Logs and counts the messages of a request that were not accepted, although a later one of their
+/// group was.
 ///
 /// A message whose outcome is unknown counts too, because it may have failed.
 pub(crate) fn log_and_count(

@@ -1,4 +1,5 @@
-//! When the next round starts. A round is a scan or a ring of the doorbell, and the claims that follow it.
+//! When the next round starts. A round is a scan or a ring of the doorbell, and the claims that
+//! follow it.
 //!
 //! [`Pace::next`] is the whole rule. It reads no clock and changes nothing.
 
@@ -14,21 +15,25 @@ use load::Load;
 /// The result of a scan is used for at most this long.
 const LONGEST_SCAN_LIFETIME: Duration = Duration::from_secs(1);
 
-/// A run that can't rely on the doorbell polls this many times as often for a while after it has found messages.
+/// A run that can't rely on the doorbell polls this many times as often for a while after it has
+/// found messages.
 const EAGER: u32 = 8;
 const EAGER_FOR: Duration = Duration::from_secs(5);
 
-/// The gap between rounds lets messages gather, because a round costs the database nearly the same for one message as for ten.
+/// The gap between rounds lets messages gather, because a round costs the database nearly the same
+/// for one message as for ten.
 const GAP: Duration = Duration::from_millis(40);
 
 /// The gap of a busy run that has a doorbell. Its connection is direct, so its rounds are cheap.
 const SHORT_GAP: Duration = Duration::from_millis(28);
 
-/// Every message that enters an empty outbox rings. So its polls are this many times as far apart, up to a second.
+/// Every message that enters an empty outbox rings. So its polls are this many times as far apart,
+/// up to a second.
 const DOZE: u32 = 4;
 const LONGEST_DOZE: Duration = Duration::from_secs(1);
 
-/// A poll waits this long for the requests of messages that rang. It would find those messages, and try to claim them again.
+/// A poll waits this long for the requests of messages that rang. It would find those messages, and
+/// try to claim them again.
 const REQUESTS_BEFORE_POLL: Duration = Duration::from_millis(50);
 
 /// A poll waits this long for a mark. It stops waiting in case somebody has locked a row.
@@ -256,7 +261,8 @@ impl Pace {
         self.round = Round::default();
     }
 
-    /// Starts a round for a ring. That counts as one message even if it finds none, so rings can't drive the run faster than messages.
+    /// Starts a round for a ring. That counts as one message even if it finds none, so rings can't
+    /// drive the run faster than messages.
     pub(crate) fn start_answer(&mut self, now: Instant) {
         self.round = Round { is_answer: true, ..Round::default() };
         if self.table == Table::Empty {
@@ -265,7 +271,8 @@ impl Pace {
         self.load.add(1, self.short_gap(), now);
     }
 
-    /// The round has claimed all that it can. If no gap follows, it stays open for the groups that its marks will free.
+    /// The round has claimed all that it can. If no gap follows, it stays open for the groups that
+    /// its marks will free.
     pub(crate) fn end_round(&mut self, now: Instant) {
         if self.round.n_messages == 0 && self.has_steady_traffic(now) {
             self.round.gap_from.get_or_insert(now);
@@ -283,8 +290,9 @@ impl Pace {
         self.queried_at = now;
     }
 
-    /// Counts a claim that got messages. No gap follows a round with `many`, because more are probably waiting. None follows the run's
-    /// first messages either, so that a woken run ends at once.
+    /// Counts a claim that got messages. No gap follows a round with `many`, because more are
+    /// probably waiting. None follows the run's first messages either, so that a woken run ends at
+    /// once.
     pub(crate) fn claimed(&mut self, n_messages: usize, many: usize, now: Instant) {
         let n_counted = usize::from(self.round.is_answer && self.round.n_messages == 0);
         self.load.add(n_messages - n_counted, self.short_gap(), now);

@@ -45,16 +45,18 @@ impl<P: Publish> Relay<P> {
         self
     }
 
-    /// Publishes what is due, and keeps polling for the policy's linger time. It ends early at the margin before
-    /// `deadline`, or at `stop`. Logs and returns the report. To detect invalid credentials, use [`Relay::run_for`].
+    /// Publishes what is due, and keeps polling for the policy's linger time. It ends early at the
+    /// margin before `deadline`, or at `stop`. Logs and returns the report. To detect invalid
+    /// credentials, use [`Relay::run_for`].
     ///
     /// # Errors
-    /// [`Error`], if the database failed. Messages that were accepted but not marked are sent again after the lease,
-    /// with the same ids. To get the counts of a failed run, use [`Relay::run_and_report`].
+    /// [`Error`], if the database failed. Messages that were accepted but not marked are sent again
+    /// after the lease, with the same ids. To get the counts of a failed run, use
+    /// [`Relay::run_and_report`].
     ///
     /// # Cancellation
-    /// Use `stop`: requests in flight are awaited and marked, and the rest is released. If the future is dropped, all
-    /// unmarked messages are claimed again after the lease.
+    /// Use `stop`: requests in flight are awaited and marked, and the rest is released. If the
+    /// future is dropped, all unmarked messages are claimed again after the lease.
     pub async fn run(
         &self,
         deadline: Option<Instant>,
@@ -76,7 +78,8 @@ impl<P: Publish> Relay<P> {
         self.run_for(Duration::ZERO, deadline, stop).await.map(|report| report.counts)
     }
 
-    /// Like [`Relay::run`], but lingers for `linger`. Its report also shows invalid credentials and unknown destinations.
+    /// Like [`Relay::run`], but lingers for `linger`. Its report also shows invalid credentials and
+    /// unknown destinations.
     ///
     /// # Errors
     /// See [`Relay::run`], also for cancellation.
@@ -90,8 +93,8 @@ impl<P: Publish> Relay<P> {
         error.map_or(Ok(report), Err)
     }
 
-    /// Like [`Relay::run_for`], but returns the report of a failed run too. Use it if you count dead messages, because a
-    /// run can mark some dead and then lose the database.
+    /// Like [`Relay::run_for`], but returns the report of a failed run too. Use it if you count
+    /// dead messages, because a run can mark some dead and then lose the database.
     ///
     /// # Cancellation
     /// See [`Relay::run`].
@@ -110,8 +113,9 @@ impl<P: Publish> Relay<P> {
         self.engine.calls.policy = policy;
     }
 
-    /// Like [`Relay::run_and_report`], for a relay that takes turns with others. It never lingers, and starts nothing after
-    /// `length`. `store` is the same outbox as before, on the connections that it may use now.
+    /// Like [`Relay::run_and_report`], for a relay that takes turns with others. It never lingers,
+    /// and starts nothing after `length`. `store` is the same outbox as before, on the connections
+    /// that it may use now.
     #[doc(hidden)]
     pub async fn take_turn(
         &mut self,

@@ -8,7 +8,8 @@ use serde::Serialize;
 
 use crate::error::Error;
 
-/// Most unknown destinations in a report. Even with the longest names, it then fits into the run's row.
+/// Most unknown destinations in a report. Even with the longest names, it then fits into the run's
+/// row.
 const MAX_UNKNOWN: usize = 10;
 
 /// What a run did. The counts are of messages; one that was claimed twice in a run counts twice.
@@ -26,14 +27,16 @@ pub struct RunReport {
     pub fenced: u64,
     /// Released unsent.
     pub released: u64,
-    /// Whether nothing was left to claim when the run ended. It is also false if the run used the bookmark without checking it.
+    /// Whether nothing was left to claim when the run ended. It is also false if the run used the
+    /// bookmark without checking it.
     pub drained: bool,
-    /// Age of the oldest due message at the end, in seconds by the database's clock; 0 if none is due, and absent if
-    /// the query for it failed.
+    /// Age of the oldest due message at the end, in seconds by the database's clock; 0 if none is
+    /// due, and absent if the query for it failed.
     pub oldest_due_seconds: Option<f64>,
     /// How long the run took, in milliseconds.
     pub duration_ms: u64,
-    /// The destinations that have something due, at the end; for metrics, and not part of the public report.
+    /// The destinations that have something due, at the end; for metrics, and not part of the
+    /// public report.
     #[serde(skip)]
     pub destinations: Vec<DueDestination>,
 }
@@ -45,14 +48,16 @@ pub struct FullReport {
     /// What the run did.
     #[serde(flatten)]
     pub counts: RunReport,
-    /// Messages that failed, or may have, while a later one of their group in the same request was accepted. Only FIFO
-    /// targets with the option `batch_groups` have any.
+    /// Messages that failed, or may have, while a later one of their group in the same request was
+    /// accepted. Only FIFO targets with the option `batch_groups` have any.
     pub overtaken: u64,
     /// Messages that were older than their destination's `max_age`. They are counted as dead, too.
     pub expired: u64,
-    /// The first ten destinations, by name, that have due messages but are not in this relay's settings.
+    /// The first ten destinations, by name, that have due messages but are not in this relay's
+    /// settings.
     pub unknown_destinations: Vec<String>,
-    /// Set if the run ended because the relay has no region or no valid credentials. Report it as a failure.
+    /// Set if the run ended because the relay has no region or no valid credentials. Report it as a
+    /// failure.
     #[serde(skip)]
     pub own_fault: Option<Failure>,
     /// Whether the table had no unfinished message at the end, not even a scheduled one.
@@ -69,7 +74,8 @@ pub struct FullReport {
 #[must_use = "the run may have failed"]
 #[non_exhaustive]
 pub struct FinishedRun {
-    /// After an error, this counts the marks that the database confirmed. The backlog's age is absent then.
+    /// After an error, this counts the marks that the database confirmed. The backlog's age is
+    /// absent then.
     pub report: FullReport,
     /// Set if the database failed.
     pub error: Option<Error>,
@@ -105,7 +111,8 @@ impl FullReport {
         self.counts.destinations = due;
     }
 
-    /// Counts marks for their destination. They are not written yet, so this includes those that will be fenced.
+    /// Counts marks for their destination. They are not written yet, so this includes those that
+    /// will be fenced.
     pub(crate) fn count(&mut self, destination: &str, marks: &[(i64, Mark)]) {
         let figures = self.figures(destination);
         for (_, mark) in marks {

@@ -6,7 +6,8 @@ use tokio::time::Instant;
 
 use crate::error::Error;
 
-/// The nth retry waits n times the pause. That makes 7.5 seconds in all, to outlast a quick failover.
+/// The nth retry waits n times the pause. That makes 7.5 seconds in all, to outlast a quick
+/// failover.
 const MAX_RETRIES: u32 = 5;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
@@ -19,15 +20,16 @@ pub(crate) struct Retries {
 }
 
 impl Retries {
-    /// The run claimed something, or found that there is nothing. A scan alone proves too little, because the claim after it may fail.
+    /// The run claimed something, or found that there is nothing. A scan alone proves too little,
+    /// because the claim after it may fail.
     pub(crate) fn succeeded(&mut self) {
         *self = Self { has_succeeded: true, ..Self::default() };
     }
 
     /// Returns when to try again, or the error if the run must end.
     ///
-    /// A run that has worked retries a few times, because a failover takes seconds. Any other run fails at once, except
-    /// that it replaces a stale connection.
+    /// A run that has worked retries a few times, because a failover takes seconds. Any other run
+    /// fails at once, except that it replaces a stale connection.
     pub(crate) fn failed(&mut self, error: Error, now: Instant) -> Result<Instant, Error> {
         let Error::Claim(cause) = &error else { return Err(error) };
         self.n_failed += 1;

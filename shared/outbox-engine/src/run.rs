@@ -1,6 +1,7 @@
 //! The loop of a run: find out what is due, and claim it into the destinations' queues.
 //!
-//! The loop makes one query at a time. It always waits through the [`Sender`], so sending and marking never pause.
+//! The loop makes one query at a time. It always waits through the [`Sender`], so sending and
+//! marking never pause.
 
 mod bookmark;
 mod expire;
@@ -47,7 +48,8 @@ pub(crate) struct RunLoop<'a, P, S> {
     start_at: Option<Instant>,
     /// A round that lasts until then makes way for a scan.
     rescan_at: Instant,
-    /// After a query for groups, claims go first for as long as it took. So neither starves the other.
+    /// After a query for groups, claims go first for as long as it took. So neither starves the
+    /// other.
     claims_first_until: Instant,
     /// After a check for expired messages, other work goes first for as long as it took.
     expire_at: Instant,
@@ -177,7 +179,8 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         }
     }
 
-    /// All that the round found is claimed, or waits for room in its queue. Also notes whether the run is drained.
+    /// All that the round found is claimed, or waits for room in its queue. Also notes whether the
+    /// run is drained.
     fn end_round(&mut self, has_work: bool, now: Instant) -> Step {
         let situation = self.situation(has_work);
         if situation.sending != Sending::BackedUp {

@@ -1,7 +1,9 @@
-//! The sender empties the destinations' queues: it uploads large bodies, sends requests and writes marks.
+//! The sender empties the destinations' queues: it uploads large bodies, sends requests and writes
+//! marks.
 //!
-//! [`Sender::start_calls`] starts every call that may start. Each call ends in a [`CallEnd`], and [`Sender::advance`]
-//! handles one event at a time. No call waits for another, so a destination that hangs delays only its own messages.
+//! [`Sender::start_calls`] starts every call that may start. Each call ends in a [`CallEnd`], and
+//! [`Sender::advance`] handles one event at a time. No call waits for another, so a destination
+//! that hangs delays only its own messages.
 
 mod open_claim;
 
@@ -42,7 +44,8 @@ pub(crate) struct Sender<'a, P, S> {
     pub(crate) destinations: &'a mut RunDestinations,
     pub(crate) report: &'a mut FullReport,
     pub(crate) batch_size: &'a mut BatchSize,
-    /// Whether a claim ended or a breaker changed since the last scan began. More may be claimable then.
+    /// Whether a claim ended or a breaker changed since the last scan began. More may be claimable
+    /// then.
     pub(crate) is_scan_stale: bool,
     pub(crate) failure: Option<Error>,
     /// A check of the table that runs beside the calls, and the result of one that has ended.
@@ -239,7 +242,8 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         goal(self)
     }
 
-    /// Waits for one event, a timer or the stop, then starts what has become possible. Dropping it loses nothing.
+    /// Waits for one event, a timer or the stop, then starts what has become possible. Dropping it
+    /// loses nothing.
     pub(crate) async fn advance(&mut self, until: Option<Instant>) {
         let timers = self.claims.values().filter_map(|claim| claim.release_at(self.sending_at));
         let wake_at = timers.chain(self.next_partial_mark().map(|(_, at)| at)).chain(until).min();
@@ -344,7 +348,8 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             let to = self.rotation[0];
             self.rotation.rotate_left(1);
             let limit = self.request_limit();
-            // Large requests that hang must not block the other destinations, so each may still have one.
+            // Large requests that hang must not block the other destinations, so each may still
+            // have one.
             let limit = if self.n_requests < limit { limit_each(limit) } else { 1 };
             let state = &mut self.destinations.all[to];
             let Some(OutgoingRequest { token, until, entries }) = state.next_request(limit, now)
@@ -383,8 +388,8 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         });
     }
 
-    /// Which claim writes a part of its marks next, and when. They go one at a time unless a write is
-    /// stuck, because many long claims would otherwise keep all connections busy.
+    /// Which claim writes a part of its marks next, and when. They go one at a time unless a write
+    /// is stuck, because many long claims would otherwise keep all connections busy.
     fn next_partial_mark(&self) -> Option<(ClaimToken, Instant)> {
         let waiting = self.claims.iter().filter_map(|(&token, it)| Some((token, it.write_at()?)));
         let (token, at) = waiting.min_by_key(|&(_, at)| at)?;
@@ -413,7 +418,8 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         }
     }
 
-    /// Breakers are written when marks are, one write at a time so that their changes stay in order.
+    /// Breakers are written when marks are, one write at a time so that their changes stay in
+    /// order.
     fn start_breaker_write(&mut self) {
         let is_writing = !self.destinations.being_written.is_empty();
         if is_writing || !std::mem::take(&mut self.breakers_are_due) {
@@ -428,7 +434,8 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         }));
     }
 
-    /// Collects the marks that a call led to, and ends the run if the call showed that the relay can't send at all.
+    /// Collects the marks that a call led to, and ends the run if the call showed that the relay
+    /// can't send at all.
     fn collect(&mut self, to: usize, token: ClaimToken, marks: Vec<(i64, Mark)>) {
         self.report.count(&self.destinations.all[to].settings.name, &marks);
         self.claim(token).add(marks);

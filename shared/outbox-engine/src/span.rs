@@ -1,4 +1,5 @@
-//! The spans of a run, exported only with a function's feature `otel`. The publisher makes the spans of requests.
+//! The spans of a run, exported only with a function's feature `otel`. The publisher makes the
+//! spans of requests.
 
 use outbox::ClaimToken;
 use outbox::telemetry::attribute;

@@ -1,4 +1,5 @@
-//! The queries that the engine needs. [`Store`] answers them from Postgres, and the unit tests from memory.
+//! The queries that the engine needs. [`Store`] answers them from Postgres, and the unit tests from
+//! memory.
 
 use std::collections::HashSet;
 use std::ops::RangeInclusive;
@@ -95,7 +96,8 @@ pub(crate) trait RelayStore: Send + Sync {
 
     fn record_targets(&self, all: &Destinations) -> impl Future<Output = StoreResult<bool>> + Send;
 
-    /// See [`Error::is_lock_timeout`]. It is part of this trait because only a real server can produce that error.
+    /// See [`Error::is_lock_timeout`]. It is part of this trait because only a real server can
+    /// produce that error.
     fn is_lock_timeout(&self, error: &Error) -> bool;
 }
 

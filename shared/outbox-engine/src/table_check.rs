@@ -1,6 +1,8 @@
-//! Compares the bookmark with the table, so that a wrong bookmark can delay a message but never hide it.
+//! Compares the bookmark with the table, so that a wrong bookmark can delay a message but never
+//! hide it.
 //!
-//! The schedule is in the relay's memory, so nothing in the database can put a check off. A check runs beside the claims.
+//! The schedule is in the relay's memory, so nothing in the database can put a check off. A check
+//! runs beside the claims.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -16,7 +18,8 @@ const PAUSE_FACTOR: u32 = 30;
 const SHORTEST_PAUSE: Duration = Duration::from_secs(5);
 const LONGEST_PAUSE: Duration = Duration::from_mins(5);
 
-/// If a check fails twice, or after this long, the table is checked in parts, newest first. Each later check goes on for this long.
+/// If a check fails twice, or after this long, the table is checked in parts, newest first. Each
+/// later check goes on for this long.
 const LONG_CHECK: Duration = Duration::from_secs(5);
 const PAUSE_BETWEEN_PARTS: Duration = Duration::from_secs(15);
 

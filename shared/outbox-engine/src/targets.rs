@@ -1,4 +1,5 @@
-//! When a relay records its destinations in `outbox.destination`: in its first run, and then once an hour.
+//! When a relay records its destinations in `outbox.destination`: in its first run, and then once
+//! an hour.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,5 @@
-//! Tests of the engine's decisions, and of whole runs in paused time (`rig.rs`). `tests/it` runs it on a real Postgres.
+//! Tests of the engine's decisions, and of whole runs in paused time (`rig.rs`). `tests/it` runs it
+//! on a real Postgres.
 
 mod bookmark;
 mod breaker;

@@ -34,7 +34,8 @@ pub(crate) struct Body {
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Slice {
     pub(crate) sources: Vec<String>,
-    /// After this time the slice is dropped. Otherwise sweeps that can't keep up would fill the queue.
+    /// After this time the slice is dropped. Otherwise sweeps that can't keep up would fill the
+    /// queue.
     pub(crate) until_ms: u64,
 }
 

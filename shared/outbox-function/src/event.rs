@@ -1,11 +1,13 @@
 //! Reads an invocation's event. Any JSON is accepted.
 //!
-//! Don't import from this crate here, because the fuzz target in `tests/fuzz` compiles this file too.
+//! Don't import from this crate here, because the fuzz target in `tests/fuzz` compiles this file
+//! too.
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-/// An invocation's event. Unknown events count as the timer's, and `outbox.helper` starts an extra relay.
+/// An invocation's event. Unknown events count as the timer's, and `outbox.helper` starts an extra
+/// relay.
 #[derive(Clone, Debug)]
 pub struct RelayEvent {
     pub(crate) is_extra_relay: bool,
@@ -52,7 +54,8 @@ pub(crate) struct DelayedWake {
 }
 
 impl RelayEvent {
-    /// Whether only the timer asked for this run: directly, by its test of the wake queue, or by the wake that it sends when the database fails.
+    /// Whether only the timer asked for this run: directly, by its test of the wake queue, or by
+    /// the wake that it sends when the database fails.
     pub(crate) fn is_of_timer(&self) -> bool {
         let own = [OwnWake::SelfTest {}, OwnWake::Delayed(DelayedWake::default())].map(Wake::Own);
         !self.is_extra_relay && self.wakes.iter().all(|wake| own.contains(wake))
@@ -74,7 +77,8 @@ fn n_deliveries(record: &Value) -> Option<u32> {
 impl<'de> Deserialize<'de> for RelayEvent {
     fn deserialize<D: Deserializer<'de>>(event: D) -> Result<Self, D::Error> {
         let event = Value::deserialize(event).unwrap_or_default();
-        // Any value but `false` means an extra relay. That is the safe reading, because it starts no others.
+        // Any value but `false` means an extra relay. That is the safe reading, because it starts
+        // no others.
         let helper = event.get("outbox").and_then(|outbox| outbox.get("helper"));
         let is_extra_relay = helper.is_some_and(|helper| *helper != Value::Bool(false));
         let records = event["Records"].as_array().into_iter().flatten();

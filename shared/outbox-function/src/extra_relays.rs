@@ -1,7 +1,9 @@
-//! A run with a large backlog starts extra relays, by invoking this function again. The settings and the event call them *helpers*.
+//! A run with a large backlog starts extra relays, by invoking this function again. The settings
+//! and the event call them *helpers*.
 //!
-//! They are invoked asynchronously, once, at the start of a run. Their number stays bounded: an extra relay starts no others, a run
-//! starts no more than the settings allow, and Lambda does not retry the event. One that isn't needed finds nothing to claim.
+//! They are invoked asynchronously, once, at the start of a run. Their number stays bounded: an
+//! extra relay starts no others, a run starts no more than the settings allow, and Lambda does not
+//! retry the event. One that isn't needed finds nothing to claim.
 
 use std::time::{Duration, Instant};
 
@@ -69,7 +71,8 @@ impl ExtraRelays {
         0
     }
 
-    /// Starts that many, unless the run is stopped first. A failure is logged, and the run does the work alone.
+    /// Starts that many, unless the run is stopped first. A failure is logged, and the run does the
+    /// work alone.
     pub(crate) async fn start(&self, n_relays: u32, deadline: Instant, stop: &CancellationToken) {
         if n_relays == 0 {
             return;
@@ -114,7 +117,8 @@ fn time_limit(deadline: Instant) -> Duration {
     LONGEST_WAIT.min(deadline.saturating_duration_since(Instant::now()) / TIME_SHARE)
 }
 
-/// The run itself takes the first `threshold` messages. Each further `threshold`, or part of it, gets an extra relay.
+/// The run itself takes the first `threshold` messages. Each further `threshold`, or part of it,
+/// gets an extra relay.
 fn n_needed(n_due: u64, settings: FanOut) -> u32 {
     let further = n_due.saturating_sub(1) / u64::from(settings.threshold.max(1));
     u32::try_from(further).unwrap_or(u32::MAX).min(settings.max_helpers)

@@ -1,6 +1,7 @@
 //! An invocation from start to end.
 //!
-//! It fails only for what concerns all sources. One source among many that fails is logged, counted as unvisited, and tried again.
+//! It fails only for what concerns all sources. One source among many that fails is logged, counted
+//! as unvisited, and tried again.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -34,7 +35,8 @@ pub struct RelayFunction {
     /// The names of the configured destinations.
     destinations: Vec<String>,
     metrics: FunctionMetrics,
-    /// Every message that a single outbox got before this time has been sent, or has a delayed wake.
+    /// Every message that a single outbox got before this time has been sent, or has a delayed
+    /// wake.
     served_until_ms: Cell<u64>,
     n_skipped: Cell<u64>,
 }
@@ -186,7 +188,8 @@ impl RelayFunction {
         failure.filter(|_| was_in_vain).or(own).map_or(Ok(()), Err)
     }
 
-    /// Passes the early wakes on as the last step. If the invocation failed after that, SQS would deliver them again and double them.
+    /// Passes the early wakes on as the last step. If the invocation failed after that, SQS would
+    /// deliver them again and double them.
     async fn finish(
         &self,
         visits: &Visits<'_>,
@@ -213,7 +216,8 @@ impl RelayFunction {
             .and("the relay still sends over its old connections, but would miss a switchover"))
     }
 
-    /// A failed send is no error if failing the invocation would not help. The timer takes over then.
+    /// A failed send is no error if failing the invocation would not help. The timer takes over
+    /// then.
     fn check_wakes(&self, event: &RelayEvent) -> Result<(), Failure> {
         let Some(wake_sender) = &self.instance.wake_sender else { return Ok(()) };
         let n_deliveries = (!event.wakes.is_empty()).then_some(event.n_deliveries);

@@ -1,4 +1,5 @@
-//! The work of the relay function. It maps the scheduler of `outbox-sources` to Lambda's invocations and to the wake queue.
+//! The work of the relay function. It maps the scheduler of `outbox-sources` to Lambda's
+//! invocations and to the wake queue.
 //!
 //! **This crate is internal, and any release may change it.**
 //!

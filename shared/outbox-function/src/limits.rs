@@ -6,13 +6,15 @@ use outbox_sources::scheduler::WakeRetries;
 
 // Sweeps.
 
-/// The sources that one invocation takes on. It hands the others to the wake queue, in slices of this size.
+/// The sources that one invocation takes on. It hands the others to the wake queue, in slices of
+/// this size.
 pub(crate) const SLICE: usize = 1_000;
 
 /// With a wake queue, an invocation also hands on the visits that it has not begun by then.
 pub(crate) const SWEEP_TIME: Duration = Duration::from_secs(20);
 
-/// Slices start one after the other, so that they leave instances for wakes and don't hit a server all at once.
+/// Slices start one after the other, so that they leave instances for wakes and don't hit a server
+/// all at once.
 pub(crate) const SLICES_APART: Duration = Duration::from_secs(5);
 
 /// The last slice starts within this time, which is before the next timer by default.
@@ -21,7 +23,8 @@ pub(crate) const SLICES_WITHIN: Duration = Duration::from_secs(50);
 /// A sweep starts no visit with less time than this, beyond the engine's own margin.
 pub(crate) const SHORTEST_VISIT: Duration = Duration::from_secs(2);
 
-/// Visits to sources end this long before the invocation does, which leaves time for the last sends to the wake queue.
+/// Visits to sources end this long before the invocation does, which leaves time for the last sends
+/// to the wake queue.
 pub(crate) const TIME_TO_FINISH: Duration = Duration::from_secs(1);
 
 // Wakes.
@@ -32,18 +35,22 @@ pub(crate) const CLOCK_ERROR_MS: u64 = 1_000;
 /// The relay plans at most a day ahead, so a wake for a later time is not its own.
 pub(crate) const LONGEST_WAIT_MS: u64 = 24 * 3_600_000;
 
-/// Newer wakes may be queued behind old ones, so only this many invocations in a row go without a run.
+/// Newer wakes may be queued behind old ones, so only this many invocations in a row go without a
+/// run.
 pub(crate) const MOST_SKIPPED: u64 = 3;
 
-/// A woken visit waits for a connection only for this part of the time limit. Otherwise a silent server would occupy every instance.
+/// A woken visit waits for a connection only for this part of the time limit. Otherwise a silent
+/// server would occupy every instance.
 pub(crate) const CONNECT_DIVISOR: u32 = 5;
 
-/// A wake that has been postponed this often gets its visit, even while its source keeps another instance waiting.
+/// A wake that has been postponed this often gets its visit, even while its source keeps another
+/// instance waiting.
 pub(crate) const MOST_POSTPONEMENTS: u8 = 2;
 
 // Retries. The template moves a wake to the failure queue after 15 deliveries.
 
-/// A source is woken again as often as SQS would deliver a single outbox's wake. After that, the timer takes over.
+/// A source is woken again as often as SQS would deliver a single outbox's wake. After that, the
+/// timer takes over.
 pub(crate) const RETRIES: WakeRetries = WakeRetries {
     first: Duration::from_secs(3),
     longest: Duration::from_mins(1),
@@ -51,8 +58,8 @@ pub(crate) const RETRIES: WakeRetries = WakeRetries {
     clock_error: Duration::from_millis(CLOCK_ERROR_MS),
 };
 
-/// From this delivery on, a failed send no longer fails the invocation. Otherwise a missing route to SQS would use up every wake's
-/// deliveries, and hold up the producers' wakes.
+/// From this delivery on, a failed send no longer fails the invocation. Otherwise a missing route
+/// to SQS would use up every wake's deliveries, and hold up the producers' wakes.
 pub(crate) const MAX_DELIVERIES_FOR_A_SEND: u32 = 3;
 
 /// From this delivery on, even a failed invocation passes its early wakes on.

@@ -1,14 +1,14 @@
 //! The report of a run in the form of metrics.
 //!
-//! The age of the whole backlog includes destinations that the settings don't have. Only configured destinations get a
-//! metric of their own, because `CloudWatch` charges for each.
+//! The age of the whole backlog includes destinations that the settings don't have. Only configured
+//! destinations get a metric of their own, because `CloudWatch` charges for each.
 
 use outbox_engine::FullReport;
 use outbox_runtime::{DestinationMetrics, RelayMetrics};
 use outbox_store::DueDestination;
 
-/// The metrics of a run. A configured destination with nothing due has the age 0. If the run could not query the backlog,
-/// all figures about it are left out.
+/// The metrics of a run. A configured destination with nothing due has the age 0. If the run could
+/// not query the backlog, all figures about it are left out.
 pub(crate) fn measured(full: &FullReport, destinations: &[String]) -> RelayMetrics {
     let report = &full.counts;
     let is_known = report.oldest_due_seconds.is_some();

@@ -10,9 +10,11 @@ use crate::limits::{CLOCK_ERROR_MS, LONGEST_WAIT_MS, MAX_DELIVERIES_FOR_A_SEND};
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Wakes {
     pub(crate) needs_run: bool,
-    /// The delayed wake that is due. Of several, it is the one that was planned for the latest time.
+    /// The delayed wake that is due. Of several, it is the one that was planned for the latest
+    /// time.
     pub(crate) arrived: Option<DelayedWake>,
-    /// Delayed wakes that must be sent again. SQS delays for 15 minutes at most, so a longer wait takes several messages.
+    /// Delayed wakes that must be sent again. SQS delays for 15 minutes at most, so a longer wait
+    /// takes several messages.
     pub(crate) early: Vec<DelayedWake>,
     /// How many visits have failed since the newest of these wakes.
     pub(crate) n_failures: u8,
@@ -57,14 +59,16 @@ pub(crate) fn n_futile(arrived: Option<DelayedWake>, has_sent: bool) -> u8 {
     }
 }
 
-/// Whether a send that failed with this code should fail the invocation, so that SQS delivers its wakes again.
+/// Whether a send that failed with this code should fail the invocation, so that SQS delivers its
+/// wakes again.
 ///
 /// A timer's run has no wakes to redeliver, and a retry doesn't fix a permanent error.
 pub(crate) fn redelivery_helps(code: &str, n_deliveries: Option<u32>) -> bool {
     n_deliveries.is_some_and(|n| n < MAX_DELIVERIES_FOR_A_SEND) && !is_permanent(code)
 }
 
-/// The table has its codes without a namespace and without `Exception`. An unknown code counts as transient.
+/// The table has its codes without a namespace and without `Exception`. An unknown code counts as
+/// transient.
 fn is_permanent(code: &str) -> bool {
     CODES.iter().any(|(class, names)| {
         matches!(class, FailureClass::DestinationFault | FailureClass::Permanent)

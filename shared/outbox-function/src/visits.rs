@@ -86,7 +86,8 @@ impl<'a> Visits<'a> {
         }
     }
 
-    /// Visits all sources, or only the one named. If the list can't be read, it visits those of the last list and then fails.
+    /// Visits all sources, or only the one named. If the list can't be read, it visits those of the
+    /// last list and then fails.
     pub(crate) async fn sweep(&self, only: Option<&str>) -> Result<(), Failure> {
         let Instance { catalogue, driver, visitor, extra_relays, stop, .. } = self.instance;
         self.renew_connections().await;
@@ -150,7 +151,8 @@ impl<'a> Visits<'a> {
         Ok(())
     }
 
-    /// Sends the early wakes again for the rest of their wait. That needs no database unless a send fails.
+    /// Sends the early wakes again for the rest of their wait. That needs no database unless a send
+    /// fails.
     pub(crate) async fn pass_on_early_wakes(&self) -> Result<(), Failure> {
         let Some(wake_sender) = &self.instance.wake_sender else { return Ok(()) };
         let pass_on = async {
@@ -158,7 +160,8 @@ impl<'a> Visits<'a> {
             for (source, wakes) in &self.received.wakes {
                 for &wake in &wakes.early {
                     if wake_sender.pass_on(source, wake).await.is_err() {
-                        // The database must forget this wake. Otherwise later runs would rely on it.
+                        // The database must forget this wake. Otherwise later runs would rely on
+                        // it.
                         let planned = self.plan_without_visit(wake_sender, source, Some(wake.key));
                         result = result.and(Box::pin(planned).await);
                     }
@@ -227,7 +230,8 @@ impl<'a> Visits<'a> {
         &names[n_handed_on..]
     }
 
-    /// Runs beside the timer's visits. A single outbox also gets a wake in case its run dies, since no message would come back.
+    /// Runs beside the timer's visits. A single outbox also gets a wake in case its run dies, since
+    /// no message would come back.
     async fn test_wake_queue(&self, ended: &CancellationToken) {
         if let Some(wake_sender) = self.instance.wake_sender.as_ref().filter(|_| self.is_timer)
             && wake_sender.send(&OwnWake::SelfTest {}, Duration::ZERO).await
@@ -271,7 +275,8 @@ impl<'a> Visits<'a> {
         planned.map_err(|error| describe(&outbox.database, &error).into())
     }
 
-    /// Arranges the next wake after a visit. A source with more to send goes to the back of the wake queue at once.
+    /// Arranges the next wake after a visit. A source with more to send goes to the back of the
+    /// wake queue at once.
     async fn plan(
         &self,
         source: &str,

@@ -1,7 +1,8 @@
 //! Sends the relay's own messages to the wake queue.
 //!
-//! Each woken invocation sends the next wake, and Lambda then deletes the one that started it. If the next wake can't be
-//! sent because of a temporary error, the invocation fails, so that SQS delivers the old one again (`redelivery_helps`).
+//! Each woken invocation sends the next wake, and Lambda then deletes the one that started it. If
+//! the next wake can't be sent because of a temporary error, the invocation fails, so that SQS
+//! delivers the old one again (`redelivery_helps`).
 
 use std::cell::RefCell;
 use std::time::{Duration, UNIX_EPOCH};
@@ -49,13 +50,15 @@ impl WakeSender {
         Ok(())
     }
 
-    /// Sends an early wake again for the rest of its wait. If that fails, the caller must replace the wake.
+    /// Sends an early wake again for the rest of its wait. If that fails, the caller must replace
+    /// the wake.
     pub(crate) async fn pass_on(&self, source: &str, wake: DelayedWake) -> Result<(), WakeError> {
         let wait = Duration::from_millis(wake.due_ms.saturating_sub(now_ms()));
         self.try_send(&Body { delayed: Some(wake), ..Body::waking(source) }, wait).await
     }
 
-    /// Hands sources to other invocations, in slices that start `apart`. Returns how many of the first were handed on.
+    /// Hands sources to other invocations, in slices that start `apart`. Returns how many of the
+    /// first were handed on.
     pub(crate) async fn hand_on(&self, names: &[Name], until_ms: u64, apart: Duration) -> usize {
         let n_slices = u32::try_from(names.len().div_ceil(SLICE)).unwrap_or(u32::MAX);
         let apart = apart.min(SLICES_WITHIN / n_slices.max(1));

@@ -8,7 +8,8 @@ use crate::meaning::{can_be_redriven, class_of};
 /// The code of messages that outlived their destination's `max_age`.
 pub const EXPIRED: &str = "expired";
 
-/// The first step towards sending messages again that a target has lost. It only counts, and shows how to choose the time.
+/// The first step towards sending messages again that a target has lost. It only counts, and shows
+/// how to choose the time.
 #[cfg(any(feature = "destinations", feature = "receivers"))]
 pub(crate) fn count_replay() -> Command {
     Command::new("replay").option("since", "1d").flag("dry-run")
@@ -71,7 +72,8 @@ pub(crate) fn from_store(text: &str) -> String {
     Command::new("migrate").fill_in_backticks(text)
 }
 
-/// The advice with placeholders for its destination and group, so that similar problems can share it.
+/// The advice with placeholders for its destination and group, so that similar problems can share
+/// it.
 pub fn advice_for_any(next: &str) -> String {
     let mut words = Vec::new();
     let mut rest = next;

@@ -1,4 +1,5 @@
-//! Whether the bookmark hides messages, for `status` and `doctor`. Status counts from the bookmark on, so only the table can show that.
+//! Whether the bookmark hides messages, for `status` and `doctor`. Status counts from the bookmark
+//! on, so only the table can show that.
 
 use outbox_advice::Command;
 use outbox_store::{Store, TableCheck};

@@ -41,7 +41,8 @@ fn number(known: &mut HashMap<String, usize>, address: String) -> usize {
     *known.entry(address).or_insert(next)
 }
 
-/// Calls `check` with the single outbox or the source `name`, and its settings. With sources but no name, it checks only the list.
+/// Calls `check` with the single outbox or the source `name`, and its settings. With sources but no
+/// name, it checks only the list.
 pub async fn examine(
     catalogue: &Catalogue,
     name: Option<&str>,

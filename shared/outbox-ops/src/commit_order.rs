@@ -39,9 +39,11 @@ pub struct CommitOrderSet {
     pub on: bool,
     /// False if it was so already.
     pub changed: bool,
-    /// Process ids of the transactions that began before it was turned on and are still open. Their messages may be out of order.
+    /// Process ids of the transactions that began before it was turned on and are still open. Their
+    /// messages may be out of order.
     pub older_transactions: Vec<i32>,
-    /// Whether it was turned on, or was off already, for a name that no message has. That may be a typo.
+    /// Whether it was turned on, or was off already, for a name that no message has. That may be a
+    /// typo.
     pub is_unknown: bool,
 }
 
@@ -71,7 +73,8 @@ impl CommitOrder {
         let mut reply =
             CommitOrderSet { on: *on, changed, older_transactions: Vec::new(), is_unknown: false };
         if *on && changed {
-            // Such a transaction may have enqueued without a lock, or may have a snapshot that hides the change.
+            // Such a transaction may have enqueued without a lock, or may have a snapshot that
+            // hides the change.
             reply.older_transactions = wait_for_open_transactions(store).await?;
         }
         // A typo looks like one of two results: "now on" or "already off".
@@ -88,7 +91,8 @@ pub(crate) async fn with_commit_order(store: &Store) -> Result<Vec<String>, Erro
     store.query(sql!("commit_order/with_commit_order.sql")).await
 }
 
-/// Waits for the transactions that are open now, and returns the process ids of those that outlast [`MAX_WAIT`]. It takes no lock.
+/// Waits for the transactions that are open now, and returns the process ids of those that outlast
+/// [`MAX_WAIT`]. It takes no lock.
 async fn wait_for_open_transactions(store: &Store) -> Result<Vec<i32>, Error> {
     let deadline = Instant::now() + MAX_WAIT;
     let open_transactions = sql!("commit_order/open_transactions.sql");

@@ -1,10 +1,12 @@
 //! Erasure: removes the contents and the name of one group or correlation id from the database.
 //!
-//! The request `erase` has the fields of [`Erase`], and the reply is [`Erased`], also to a dry run. The admin function does one short step
-//! for each request. The program `outbox` sends the steps, and then erases the copies in S3 with the operator's own credentials. So the
-//! console gets one reply, when all of that is done.
+//! The request `erase` has the fields of [`Erase`], and the reply is [`Erased`], also to a dry run.
+//! The admin function does one short step for each request. The program `outbox` sends the steps,
+//! and then erases the copies in S3 with the operator's own credentials. So the console gets one
+//! reply, when all of that is done.
 //!
-//! The admin function of release 0.3 refuses unknown fields, and its program drops them from `so_far`. So newer fields are optional.
+//! The admin function of release 0.3 refuses unknown fields, and its program drops them from
+//! `so_far`. So newer fields are optional.
 
 mod steps;
 
@@ -44,7 +46,8 @@ pub struct Erase {
     /// The same for an S3 location of large bodies; may be repeated
     #[cfg_attr(feature = "args", arg(long, value_name = "s3://BUCKET/PREFIX"))]
     pub bodies: Vec<String>,
-    /// Also erase what other outboxes stored in these S3 locations, such as a deleted one of the same name
+    /// Also erase what other outboxes stored in these S3 locations, such as a deleted one of the
+    /// same name
     #[serde(skip_serializing)] // Only the program reads it.
     #[cfg_attr(feature = "args", arg(long))]
     pub other_outboxes: bool,
@@ -54,8 +57,8 @@ pub struct Erase {
     /// The reply to the previous step.
     #[cfg_attr(feature = "args", arg(skip))]
     pub so_far: Option<Erased>,
-    /// After the last step: ids of messages with a body in S3. The reply then has their rows, and in `body_names` their names from
-    /// before a redrive.
+    /// After the last step: ids of messages with a body in S3. The reply then has their rows, and
+    /// in `body_names` their names from before a redrive.
     #[cfg_attr(feature = "args", arg(skip))]
     pub archived_ids: Vec<i64>,
     /// After the program's work in S3: the result to record.

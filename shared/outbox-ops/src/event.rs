@@ -1,4 +1,5 @@
-//! The admin function's event: a request, who sends it, and whether the reply goes into an envelope.
+//! The admin function's event: a request, who sends it, and whether the reply goes into an
+//! envelope.
 
 use std::fmt;
 
@@ -37,7 +38,8 @@ const MAX_OPERATOR_CHARS: usize = 128;
 
 /// An event, as far as it could be read.
 ///
-/// Reading never fails, even for an empty text. Otherwise Lambda's runtime would answer, and not list the commands.
+/// Reading never fails, even for an empty text. Otherwise Lambda's runtime would answer, and not
+/// list the commands.
 #[derive(Debug)]
 pub struct Event {
     /// The request, or why there is none.
@@ -50,12 +52,14 @@ pub struct Event {
     pub is_via: bool,
     /// The `--via` for the commands that the reply suggests. `outbox verify` sends it.
     pub suggest_via: Option<String>,
-    /// Whether it is the `migrate` of a deploy, which covers all sources and fails unless they are ready.
+    /// Whether it is the `migrate` of a deploy, which covers all sources and fails unless they are
+    /// ready.
     pub is_deploy: bool,
 }
 
 impl Event {
-    /// The event that `outbox --via` sends. It shortens the operator's name to what the function accepts.
+    /// The event that `outbox --via` sends. It shortens the operator's name to what the function
+    /// accepts.
     pub fn via(request: &Request, operator: &str) -> Value {
         let mut event = json!(request);
         event["operator"] = operator.chars().take(MAX_OPERATOR_CHARS).collect::<String>().into();

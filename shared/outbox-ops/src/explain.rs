@@ -1,4 +1,5 @@
-//! Turns errors into a [`Failure`] that says what to do. That needs the settings, so that it can name the database.
+//! Turns errors into a [`Failure`] that says what to do. That needs the settings, so that it can
+//! name the database.
 
 use outbox_advice::Failure;
 use outbox_runtime::Database;
@@ -7,7 +8,8 @@ use outbox_store::Interrupted;
 use crate::failure::VerbError;
 
 impl VerbError {
-    /// Says what went wrong and what to do. `role` has the rights for the request; `None` if only the schema's owner has.
+    /// Says what went wrong and what to do. `role` has the rights for the request; `None` if only
+    /// the schema's owner has.
     pub fn explain(&self, database: &Database, role: Option<&str>) -> Failure {
         match self {
             Self::Unreadable(problem) => Failure { is_unreadable: true, ..Failure::usage(problem) },

@@ -1,7 +1,7 @@
 //! How a request fails.
 //!
-//! A verb returns a [`VerbError`], which still holds the driver's error. `explain.rs` turns that into the [`Failure`] that
-//! the command line, the console and the admin function pass on.
+//! A verb returns a [`VerbError`], which still holds the driver's error. `explain.rs` turns that
+//! into the [`Failure`] that the command line, the console and the admin function pass on.
 
 use outbox_advice::{Failure, how_to_get_role};
 use outbox_store::{Interrupted, Progress};
@@ -27,7 +27,8 @@ pub enum VerbError {
          filter"
     )]
     TooMuch(outbox_store::Error),
-    /// A redrive or a discard stopped halfway. Its changes stay, and the same request does the rest.
+    /// A redrive or a discard stopped halfway. Its changes stay, and the same request does the
+    /// rest.
     #[error("{interrupted}; {}", action.so_far(interrupted.operation, interrupted.n_messages))]
     Interrupted {
         /// What was being done.

@@ -32,7 +32,8 @@ impl<'a> Filters<'a> {
         Self { destination, ..Self::default() }
     }
 
-    /// Refuses a value that no message has. The error never quotes it, because it may be personal data.
+    /// Refuses a value that no message has. The error never quotes it, because it may be personal
+    /// data.
     pub fn check(self) -> Result<(), VerbError> {
         self.problem().map_or(Ok(()), |problem| Err(VerbError::Usage(problem)))
     }
@@ -89,7 +90,8 @@ impl TimeRange {
         Self { start: ("since", since), end: ("until", until) }
     }
 
-    /// Refuses an empty range. Without the database's time, only two ages or two timestamps can be compared.
+    /// Refuses an empty range. Without the database's time, only two ages or two timestamps can be
+    /// compared.
     pub(crate) fn check(self, now_ms: Option<i64>) -> Result<(), VerbError> {
         let Self { start: (from, Some(start)), end: (to, end) } = self else { return Ok(()) };
         let is_reversed = |end: &Moment| match (start, *end) {

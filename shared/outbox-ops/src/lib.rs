@@ -1,17 +1,19 @@
-//! The operator's work: status, doctor, finding and redriving messages, pauses, migrations and the purge.
+//! The operator's work: status, doctor, finding and redriving messages, pauses, migrations and the
+//! purge.
 //!
 //! **This crate is internal, and any release may change it.** Other programs use `outbox-admin`.
 //!
-//! The command line, the console and the admin function all send a [`Request`], and get a [`Reply`] or a [`Failure`].
-//! Start at [`Request::run`].
+//! The command line, the console and the admin function all send a [`Request`], and get a [`Reply`]
+//! or a [`Failure`]. Start at [`Request::run`].
 //!
 //! A verb's struct declares its options once, for JSON and for the command line. The comment of a
 //! field with `arg` is that option's help. The program fills the fields with `arg(skip)` itself.
 //!
-//! A verb's queries are `.sql` files beside it (`outbox_store::statement`). Only those that a release has offered are in the store.
+//! A verb's queries are `.sql` files beside it (`outbox_store::statement`). Only those that a
+//! release has offered are in the store.
 //!
-//! This crate sends no outbox message. Only the feature `destinations`, for the doctor, brings in a publisher. The purge and
-//! admin functions leave it off.
+//! This crate sends no outbox message. Only the feature `destinations`, for the doctor, brings in a
+//! publisher. The purge and admin functions leave it off.
 //!
 //! # Where the rules are
 //!

@@ -1,7 +1,8 @@
-//! What each error code means and what to do about it, for `outbox show` and `docs/reference/codes.md`.
+//! What each error code means and what to do about it, for `outbox show` and
+//! `docs/reference/codes.md`.
 //!
-//! This table only explains. The relay decides by `CODES` of `outbox-publish`, which the admin function cannot use without
-//! linking the SDKs. `make docs` fails if the two disagree.
+//! This table only explains. The relay decides by `CODES` of `outbox-publish`, which the admin
+//! function cannot use without linking the SDKs. `make docs` fails if the two disagree.
 
 use outbox_advice::Command;
 
@@ -30,7 +31,8 @@ pub struct Row {
 }
 
 impl Row {
-    /// The advice, with commands that name the current source. A test checks that no row suggests another verb.
+    /// The advice, with commands that name the current source. A test checks that no row suggests
+    /// another verb.
     fn advice_in_scope(&self) -> String {
         let commands = ["doctor", "migrate", "replay"].map(Command::new);
         commands.iter().fold(self.advice.to_owned(), |advice, command| command.fill_in(&advice))
@@ -338,7 +340,8 @@ pub const CLASSES: &[Class] = &[
     },
 ];
 
-/// The values of a failed run's `error.type`: `Error::code` of `outbox-store`, `outbox-lambda` and this crate.
+/// The values of a failed run's `error.type`: `Error::code` of `outbox-store`, `outbox-lambda` and
+/// this crate.
 pub const RUN_FAILURES: &[Row] = &[
     Row {
         codes: "database_unreachable connection",
@@ -426,12 +429,14 @@ pub const RUN_FAILURES: &[Row] = &[
 const BEYOND_REPAIR: &str =
     "invalid_character invalid_headers invalid_attribute_name invalid_attribute_value";
 
-/// Whether a message that died with this code may be accepted after a redrive, without a correction.
+/// Whether a message that died with this code may be accepted after a redrive, without a
+/// correction.
 pub(crate) fn can_be_redriven(code: &str) -> bool {
     code != "erased" && !BEYOND_REPAIR.split(' ').any(|listed| listed == code)
 }
 
-/// Whether a waiting message's failure goes on until somebody changes a setting, a permission, the network or the target.
+/// Whether a waiting message's failure goes on until somebody changes a setting, a permission, the
+/// network or the target.
 pub(crate) fn is_lasting(code: &str) -> bool {
     let (of_s3, code) = code.strip_prefix("S3.").map_or((false, code), |code| (true, code));
     if code.starts_with("http_5") || code == "http_408" {

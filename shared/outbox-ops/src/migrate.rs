@@ -1,4 +1,5 @@
-//! `migrate`, for the command line and the admin function. It needs the schema's owner, so it takes a connection, not a store.
+//! `migrate`, for the command line and the admin function. It needs the schema's owner, so it takes
+//! a connection, not a store.
 
 use std::fmt;
 
@@ -98,7 +99,8 @@ fn unrepaired(repairs: &Repairs) -> Vec<String> {
 }
 
 impl Migrated {
-    /// Whether nothing is pending or broken. A subscriber that waits for its publisher has done all it can, and fails only a check.
+    /// Whether nothing is pending or broken. A subscriber that waits for its publisher has done all
+    /// it can, and fails only a check.
     pub fn is_ready(&self) -> bool {
         match self {
             Self::Checked { pending, missing, unrepaired } => {

@@ -22,8 +22,8 @@ pub struct Pause {
     pub reason: String,
 }
 
-/// What to resume, and why: a destination that is paused or whose circuit breaker is open, or a message group that a dead
-/// message holds.
+/// What to resume, and why: a destination that is paused or whose circuit breaker is open, or a
+/// message group that a dead message holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
@@ -85,7 +85,8 @@ impl Pause {
         let paused = store.pause(name(self.destination.as_deref()), actor, &self.reason).await?;
         let note = match self.destination.as_deref() {
             None | Some(ALL_DESTINATIONS) => None,
-            // The pause stands, because the first message may be yet to come. A failed lookup only loses the note.
+            // The pause stands, because the first message may be yet to come. A failed lookup only
+            // loses the note.
             Some(name) => match store.knows_destination(name).await {
                 Ok(false) => Some(unknown(name)),
                 Ok(true) | Err(_) => None,

@@ -1,7 +1,7 @@
 //! The one request and the one reply between the command line, the console and the admin function.
 //!
-//! A new verb is a variant of [`Request`] and an arm in [`Request::run`]. The JSON of both is released: fields may be added,
-//! but never renamed or removed.
+//! A new verb is a variant of [`Request`] and an arm in [`Request::run`]. The JSON of both is
+//! released: fields may be added, but never renamed or removed.
 
 use outbox_advice::Failure;
 use outbox_store::{Followed, Progress, Store, TimeLimits};
@@ -37,13 +37,17 @@ pub enum Request {
     List(Box<List>),
     /// Replies with [`Shown`](crate::Shown).
     Show(Show),
-    /// Replies with a `WireMessage` for each message of that `show`. The admin function answers it with the relay's destinations.
+    /// Replies with a `WireMessage` for each message of that `show`. The admin function answers it
+    /// with the relay's destinations.
     Wire(Show),
-    /// Replies with [`Redriven`](crate::Redriven), or to a dry run with a [`Preview`](crate::Preview).
+    /// Replies with [`Redriven`](crate::Redriven), or to a dry run with a
+    /// [`Preview`](crate::Preview).
     Redrive(Box<Operation>),
-    /// Replies with [`Discarded`](crate::Discarded), or to a dry run with a [`Preview`](crate::Preview).
+    /// Replies with [`Discarded`](crate::Discarded), or to a dry run with a
+    /// [`Preview`](crate::Preview).
     Discard(Box<Operation>),
-    /// Replies with [`Replayed`](crate::Replayed), or to a dry run with a [`ReplayPreview`](crate::ReplayPreview).
+    /// Replies with [`Replayed`](crate::Replayed), or to a dry run with a
+    /// [`ReplayPreview`](crate::ReplayPreview).
     Replay(Box<Replay>),
     /// Replies with [`Replayed`](crate::Replayed).
     ContinueReplay(ContinueReplay),
@@ -59,7 +63,8 @@ pub enum Request {
     Resume(Resume),
     /// Replies with [`CommitOrderSet`](crate::CommitOrderSet).
     CommitOrder(CommitOrder),
-    /// Replies with a [`MigrateReport`](crate::MigrateReport). The admin function runs it with the owner's login.
+    /// Replies with a [`MigrateReport`](crate::MigrateReport). The admin function runs it with the
+    /// owner's login.
     Migrate(Migrate),
     /// Replies with an [`ActivityReport`](crate::ActivityReport).
     Activity(ActivityOptions),
@@ -93,9 +98,11 @@ pub enum Request {
         /// The start of the functions' names.
         stack: String,
     },
-    /// Replies with [`SourceNames`](crate::SourceNames). Only an admin function with many outboxes answers it.
+    /// Replies with [`SourceNames`](crate::SourceNames). Only an admin function with many outboxes
+    /// answers it.
     Sources {
-        /// Lets the migration secret run the query if the function's own login can't, as before the first migration.
+        /// Lets the migration secret run the query if the function's own login can't, as before the
+        /// first migration.
         #[serde(default)]
         for_migrate: bool,
     },
@@ -117,7 +124,8 @@ pub enum Effect {
     Migrates,
 }
 
-/// The answer to a request, as JSON. Each variant of [`Request`] names the type to [`read`](Reply::read) it as.
+/// The answer to a request, as JSON. Each variant of [`Request`] names the type to
+/// [`read`](Reply::read) it as.
 #[derive(Debug, Serialize)]
 #[serde(transparent)]
 pub struct Reply {
@@ -249,8 +257,9 @@ impl Request {
         }
     }
 
-    /// Makes a redrive or a discard do one step from `progress`, and returns which of the two it is. Its reply has the
-    /// progress for the next step, unless the work is done. Other requests have no steps, and stay as they are.
+    /// Makes a redrive or a discard do one step from `progress`, and returns which of the two it
+    /// is. Its reply has the progress for the next step, unless the work is done. Other requests
+    /// have no steps, and stay as they are.
     pub fn step_from(&mut self, progress: &Progress) -> Option<Action> {
         let (action, operation) = match self {
             Self::Redrive(operation) if !operation.dry_run => (Action::Redrive, operation),

@@ -1,4 +1,5 @@
-//! Drives the purge, for the function, the service and the command. Sources take turns, so that a large one can't use up the time.
+//! Drives the purge, for the function, the service and the command. Sources take turns, so that a
+//! large one can't use up the time.
 
 mod terms;
 
@@ -97,7 +98,8 @@ pub fn log_failure(failure: &Failure) {
 }
 
 impl Purger<'_> {
-    /// Purges each outbox that `is_due`. `progress` gets the numbers of messages purged and archived since its last call.
+    /// Purges each outbox that `is_due`. `progress` gets the numbers of messages purged and
+    /// archived since its last call.
     pub async fn run(
         &self,
         limits: TimeLimits,
@@ -131,7 +133,8 @@ impl Purger<'_> {
         Purged { n_invalid, took: started.elapsed(), ..visits.ended.take() }
     }
 
-    /// Logs the first failures and the sum. The lines name the archive, because a missing setting would go unnoticed.
+    /// Logs the first failures and the sum. The lines name the archive, because a missing setting
+    /// would go unnoticed.
     ///
     /// # Errors
     /// If any outbox failed.

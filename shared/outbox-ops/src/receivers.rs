@@ -1,7 +1,9 @@
-//! Who would receive a message? AWS accepts a message that every filter drops, so the relay never notices that loss.
+//! Who would receive a message? AWS accepts a message that every filter drops, so the relay never
+//! notices that loss.
 //!
-//! This file runs the check for `doctor`, and `wire.rs` for `show`. `comparison.rs` and `subscribers.rs` make the findings, without
-//! I/O. The crate `outbox-receivers` reads and matches the filters.
+//! This file runs the check for `doctor`, and `wire.rs` for `show`. `comparison.rs` and
+//! `subscribers.rs` make the findings, without I/O. The crate `outbox-receivers` reads and matches
+//! the filters.
 
 mod comparison;
 mod sample;
@@ -40,7 +42,8 @@ const BATCH_BYTES: u32 = 2 * 1024 * 1024;
 const NO_DESTINATIONS: &str = "OUTBOX_DESTINATIONS is not set here. Give it the relay's value, or \
                                for --via deploy the stack with CheckReceivers=true";
 
-/// Compares messages with the filters of topics and buses. It only reads, and can serve many sources.
+/// Compares messages with the filters of topics and buses. It only reads, and can serve many
+/// sources.
 #[derive(Debug, Default)]
 pub struct ReceiverCheck {
     /// Loaded for the first topic or bus.
@@ -50,7 +53,8 @@ pub struct ReceiverCheck {
 
 /// One outbox that is being checked.
 struct CheckedOutbox<'a> {
-    /// Locked for each query, so that the check needs one connection and holds one large payload at most.
+    /// Locked for each query, so that the check needs one connection and holds one large payload at
+    /// most.
     store: Mutex<&'a Store>,
     destinations: &'a Destinations,
     deadline: Instant,

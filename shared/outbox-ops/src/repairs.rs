@@ -45,7 +45,8 @@ pub(crate) fn cached_ids(n_ids: impl Display, schema: &str) -> (String, String) 
     (text, format!("ALTER SEQUENCE {schema}.message_id_seq CACHE 1"))
 }
 
-/// What row security hides, and the statements that end it. A policy for a shared role usually covers the login too.
+/// What row security hides, and the statements that end it. A policy for a shared role usually
+/// covers the login too.
 pub(crate) fn hidden_rows(hidden: &[&HiddenRows]) -> Option<(String, String)> {
     let is_covered = |of: &HiddenRows| {
         let is_shared = |other: &&HiddenRows| !other.is_login && !other.is_owner;

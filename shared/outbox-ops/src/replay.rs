@@ -1,4 +1,5 @@
-//! Replay: sends dispatched messages again, by inserting a copy of each. `sql/schema/replay.sql` has the database's part.
+//! Replay: sends dispatched messages again, by inserting a copy of each. `sql/schema/replay.sql`
+//! has the database's part.
 //!
 //! | Request | Reply |
 //! | --- | --- |
@@ -8,8 +9,9 @@
 //! | `cancel_replay`, with `id` and `reason` | [`Replayed`] |
 //! | `replays` | [`Replays`] |
 //!
-//! The admin function does one short step for each request. The program `outbox` sends the steps, and reads the archive. So the console
-//! gets its reply to `replay` and `continue_replay` only when the replay has ended, and asks for `replays` meanwhile.
+//! The admin function does one short step for each request. The program `outbox` sends the steps,
+//! and reads the archive. So the console gets its reply to `replay` and `continue_replay` only when
+//! the replay has ended, and asks for `replays` meanwhile.
 
 mod pace;
 mod preview;
@@ -63,7 +65,8 @@ pub struct Replay {
     /// Read purged messages from this archive, instead of the table
     #[cfg_attr(feature = "args", arg(long, value_name = "s3://BUCKET/PREFIX"))]
     pub archive: Option<String>,
-    /// Also take messages that another outbox archived there, such as a deleted one of the same name
+    /// Also take messages that another outbox archived there, such as a deleted one of the same
+    /// name
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[cfg_attr(feature = "args", arg(long, requires = "archive"))]
     pub other_outboxes: bool,
@@ -134,7 +137,8 @@ impl Replay {
         Replayed::of(stored(store, id).await?)
     }
 
-    /// The replay that answers this request instead of a new one. A command that was killed may have finished, so that one counts too.
+    /// The replay that answers this request instead of a new one. A command that was killed may
+    /// have finished, so that one counts too.
     async fn earlier(&self, store: &Store) -> Result<Option<StoredReplay>, VerbError> {
         let earlier = StoredReplay::find(store, None, Some(&json!(self.selection())), 1).await?;
         Ok(earlier.into_iter().find(|replay| replay.ended_ms.is_none() || !self.again))

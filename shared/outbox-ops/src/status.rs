@@ -100,16 +100,18 @@ pub struct DestinationRow {
     pub is_unknown: bool,
 }
 
-/// Gathers the facts and judges them. It does a limited amount of work however long the backlog is, except that it compares a bookmark
-/// with the table. That has a time limit.
+/// Gathers the facts and judges them. It does a limited amount of work however long the backlog is,
+/// except that it compares a bookmark with the table. That has a time limit.
 pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, VerbError> {
     store.check_version().await?;
-    // The check comes before the counts. Otherwise a relay could drop a wrong bookmark in between, and wrong counts would pass.
+    // The check comes before the counts. Otherwise a relay could drop a wrong bookmark in between,
+    // and wrong counts would pass.
     let bookmark = BookmarkTrouble::find(store).await;
     Ok(Status::new(gather(store, bookmark, options).await?, options))
 }
 
-/// The status from which `show` and `doctor` take their causes. It skips the slow check of the bookmark, so it can't prove health.
+/// The status from which `show` and `doctor` take their causes. It skips the slow check of the
+/// bookmark, so it can't prove health.
 pub(crate) async fn causes(store: &Store) -> Result<Status, outbox_store::Error> {
     let options = StatusOptions::default();
     Ok(Status::new(gather(store, None, options).await?, options))
@@ -159,7 +161,8 @@ async fn gather(
 }
 
 impl Status {
-    /// Whether the table may have waiting messages that the counts leave out, even if all counts are 0.
+    /// Whether the table may have waiting messages that the counts leave out, even if all counts
+    /// are 0.
     pub fn may_miss_messages(&self) -> bool {
         // The console has the same list.
         let in_doubt = [Code::RowsHidden, Code::BookmarkWrong, Code::TableUnchecked];

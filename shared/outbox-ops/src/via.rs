@@ -4,7 +4,8 @@
 //! {"command": "status", "via": true} ──▶ {"outbox_admin": "VERSION", "result": {"Ok": REPLY} or {"Err": FAILURE}}
 //! ```
 //!
-//! An older admin function refuses the field `via` before it does anything. Other functions don't answer with an envelope.
+//! An older admin function refuses the field `via` before it does anything. Other functions don't
+//! answer with an envelope.
 
 use std::time::Duration;
 
@@ -14,17 +15,19 @@ use serde_json::value::{RawValue, to_raw_value};
 
 use crate::protocol::{Effect, Request};
 
-/// The longest that the function works on one step of a redrive or a discard, even if its timeout is longer.
+/// The longest that the function works on one step of a redrive or a discard, even if its timeout
+/// is longer.
 pub const TIME_LIMIT: Duration = Duration::from_mins(1);
 
-/// Ends the name and the ARN of the alias through which the function only reads. IAM grants it separately.
+/// Ends the name and the ARN of the alias through which the function only reads. IAM grants it
+/// separately.
 pub const READ_ONLY: &str = ":read-only";
 
 /// Lambda's limit for a reply, less room for the envelope.
 const MAX_REPLY_BYTES: usize = 6 * 1024 * 1024 - 1024;
 
-/// Refuses a change if `function`, the name or ARN that is invoked, is the [`READ_ONLY`] alias. It also refuses
-/// `migrate --check`, which signs in as the schema's owner.
+/// Refuses a change if `function`, the name or ARN that is invoked, is the [`READ_ONLY`] alias. It
+/// also refuses `migrate --check`, which signs in as the schema's owner.
 ///
 /// # Errors
 /// Says which permission the request needs.

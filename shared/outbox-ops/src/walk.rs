@@ -1,5 +1,6 @@
-//! Searches the whole message table in order of id. No index covers sent messages by group or time, because every enqueue would pay
-//! for it. So a search works in short steps, and rests as long as it worked.
+//! Searches the whole message table in order of id. No index covers sent messages by group or time,
+//! because every enqueue would pay for it. So a search works in short steps, and rests as long as
+//! it worked.
 
 use std::time::{Duration, Instant};
 
@@ -48,7 +49,8 @@ pub(crate) struct Walked {
 }
 
 impl WalkFilter<'_> {
-    /// Searches the ids after `after_id` and up to `last_id`, until it has found `most` messages or the step's time is up.
+    /// Searches the ids after `after_id` and up to `last_id`, until it has found `most` messages or
+    /// the step's time is up.
     pub(crate) async fn walk(
         self,
         store: &Store,
@@ -88,7 +90,8 @@ impl WalkFilter<'_> {
     }
 }
 
-/// How long to rest after a step that began then, so that the search takes at most half of one of the database's cores.
+/// How long to rest after a step that began then, so that the search takes at most half of one of
+/// the database's cores.
 pub(crate) fn rest_ms(started: Instant) -> u64 {
     u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX).min(1_000)
 }

@@ -45,8 +45,9 @@ impl Error {
             .unwrap_or(Self::Database(error))
     }
 
-    /// Class 22 has the refusals of `outbox.enqueue`, and values that Postgres can't read, such as a NUL character.
-    /// A refusal drops the driver's error, because its detail can quote the message.
+    /// Class 22 has the refusals of `outbox.enqueue`, and values that Postgres can't read, such as
+    /// a NUL character. A refusal drops the driver's error, because its detail can quote the
+    /// message.
     pub(crate) fn refusal(
         code: &str,
         reason: &str,

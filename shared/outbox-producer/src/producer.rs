@@ -17,8 +17,9 @@ static DEFAULT: LazyLock<Producer> = LazyLock::new(|| Producer::new(&Schema::def
 
 /// Enqueues a message in the caller's transaction and returns its row id.
 ///
-/// If the destination already has a message with this message id, it inserts nothing and returns that row's id. If that
-/// message has another type, the server only warns. Prefer [`enqueue_strict`], which fails then.
+/// If the destination already has a message with this message id, it inserts nothing and returns
+/// that row's id. If that message has another type, the server only warns. Prefer
+/// [`enqueue_strict`], which fails then.
 ///
 /// # Errors
 /// [`Error::Refused`] for an invalid message, otherwise [`Error::Database`].
@@ -32,7 +33,8 @@ pub async fn enqueue<C: GenericClient>(client: &C, message: &NewMessage) -> Resu
 /// Like [`enqueue`], but fails if the message id already names a message of another type.
 ///
 /// # Errors
-/// [`Error::Refused`] for an invalid message, [`Error::Conflict`] for such a message id, otherwise [`Error::Database`].
+/// [`Error::Refused`] for an invalid message, [`Error::Conflict`] for such a message id, otherwise
+/// [`Error::Database`].
 pub async fn enqueue_strict<C: GenericClient>(
     client: &C,
     message: &NewMessage,
@@ -42,7 +44,8 @@ pub async fn enqueue_strict<C: GenericClient>(
 
 /// Like [`enqueue_strict`], with these bytes in place of the message's own payload.
 ///
-/// JSON and other text is sent as it is. Anything else is sent as base64, with the attribute `content_transfer_encoding`.
+/// JSON and other text is sent as it is. Anything else is sent as base64, with the attribute
+/// `content_transfer_encoding`.
 ///
 /// # Errors
 /// See [`enqueue_strict`].
@@ -54,7 +57,8 @@ pub async fn enqueue_bytes<C: GenericClient>(
     DEFAULT.enqueue_bytes(client, message, payload).await
 }
 
-/// Enqueues all messages in one round trip, and returns their row ids in the same order. It locks their groups first.
+/// Enqueues all messages in one round trip, and returns their row ids in the same order. It locks
+/// their groups first.
 ///
 /// # Errors
 /// See [`enqueue_strict`]. After an error, none of them is enqueued.
@@ -65,7 +69,8 @@ pub async fn enqueue_many<C: GenericClient>(
     DEFAULT.enqueue_many(client, messages).await
 }
 
-/// Deletes a message in the caller's transaction, unless a relay has ever claimed it. The rest of its group goes on without it.
+/// Deletes a message in the caller's transaction, unless a relay has ever claimed it. The rest of
+/// its group goes on without it.
 pub async fn cancel<C: GenericClient>(
     client: &C,
     message: impl Into<MessageKey<'_>>,
@@ -73,7 +78,8 @@ pub async fn cancel<C: GenericClient>(
     DEFAULT.cancel(client, message).await
 }
 
-/// Sets the earliest time to send a message, unless a relay has ever claimed it. A past time means now.
+/// Sets the earliest time to send a message, unless a relay has ever claimed it. A past time means
+/// now.
 pub async fn reschedule<C: GenericClient>(
     client: &C,
     message: impl Into<MessageKey<'_>>,
@@ -82,10 +88,11 @@ pub async fn reschedule<C: GenericClient>(
     DEFAULT.reschedule(client, message, available_at).await
 }
 
-/// Locks the groups of these messages until the caller's transaction ends. It only locks for destinations with commit order.
+/// Locks the groups of these messages until the caller's transaction ends. It only locks for
+/// destinations with commit order.
 ///
-/// Call it once, before the first [`enqueue`] of a transaction that enqueues to several groups. Two such transactions could
-/// otherwise deadlock.
+/// Call it once, before the first [`enqueue`] of a transaction that enqueues to several groups. Two
+/// such transactions could otherwise deadlock.
 pub async fn lock_groups<C: GenericClient>(
     client: &C,
     messages: &[NewMessage],
@@ -95,8 +102,8 @@ pub async fn lock_groups<C: GenericClient>(
 
 /// Records a message in a consumer's inbox. Returns true the first time, and false for a duplicate.
 ///
-/// Call it in the transaction that handles the message. A concurrent call waits for that transaction, and returns true if it
-/// rolled back.
+/// Call it in the transaction that handles the message. A concurrent call waits for that
+/// transaction, and returns true if it rolled back.
 pub async fn receive<C: GenericClient>(
     client: &C,
     consumer: &str,

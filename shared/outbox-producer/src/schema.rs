@@ -19,7 +19,8 @@ impl Schema {
     /// A schema of that name, which is quoted wherever it is used: `My-Schema` works.
     ///
     /// # Errors
-    /// [`SchemaError`] for an empty name, one over Postgres's 63 bytes, or one with a character that can't be quoted.
+    /// [`SchemaError`] for an empty name, one over Postgres's 63 bytes, or one with a character
+    /// that can't be quoted.
     pub fn new(name: impl Into<String>) -> Result<Self, SchemaError> {
         let name = name.into();
         // The name also appears in SQL's literals and comments, where quoting doesn't protect it.

@@ -1,4 +1,5 @@
-//! The statements and their parameters. This module is public only so that `outbox-store` can share it.
+//! The statements and their parameters. This module is public only so that `outbox-store` can share
+//! it.
 
 use std::fmt::Debug;
 
@@ -46,7 +47,8 @@ impl Statements {
     }
 }
 
-/// A file's SQL for that schema. Comments are removed, except the first line, which names the statement.
+/// A file's SQL for that schema. Comments are removed, except the first line, which names the
+/// statement.
 pub fn statement(file: &str, schema: &Schema) -> String {
     let mut sql = String::with_capacity(file.len());
     for (number, line) in file.lines().enumerate() {
@@ -107,7 +109,8 @@ pub(crate) fn groups_of<'a>(
     messages
         .into_iter()
         .filter_map(|message| Some((&*message.destination, message.message_group.as_deref()?)))
-        // Postgres can't read a NUL. The message's own enqueue reports that, so that the caller learns which message has it.
+        // Postgres can't read a NUL. The message's own enqueue reports that, so that the caller
+        // learns which message has it.
         .filter(|(destination, group)| !destination.contains('\0') && !group.contains('\0'))
         .unzip()
 }

@@ -22,8 +22,8 @@ use crate::{
     store,
 };
 
-/// Time for one attempt. A batch is answered in tens of milliseconds, and a megabyte on a slow link within
-/// seconds.
+/// Time for one attempt. A batch is answered in tens of milliseconds, and a megabyte on a slow link
+/// within seconds.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The time for all attempts of one call. `publish` makes one call, and at worst resends each entry
@@ -33,8 +33,8 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// take longer. The engine stops waiting before the lease ends.
 const CALL_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// How many entries of a refused request are resent at once. A hundred for each request in flight would need more
-/// connections than a function may open.
+/// How many entries of a refused request are resent at once. A hundred for each request in flight
+/// would need more connections than a function may open.
 const RESENT_AT_ONCE: usize = 10;
 
 /// The configuration for that SDK's client. The SDKs' builders share no trait.
@@ -57,7 +57,8 @@ fn timeouts() -> TimeoutConfig {
         .build()
 }
 
-/// The clients for both kinds of bus. Each is built on first use, so that a relay without such a bus starts no slower.
+/// The clients for both kinds of bus. Each is built on first use, so that a relay without such a
+/// bus starts no slower.
 #[derive(Debug)]
 struct LazyBuses {
     config: SdkConfig,
@@ -160,7 +161,8 @@ impl AwsPublisher {
         self.examine(target).await.map(|inspection| inspection.properties)
     }
 
-    /// The same, and how many queues are behind a topic, or how many rules or subscribers a bus has.
+    /// The same, and how many queues are behind a topic, or how many rules or subscribers a bus
+    /// has.
     pub async fn examine(&self, target: &Target) -> Result<Inspection, Failure> {
         self.check_signing(target).map_err(RequestError::into_failure)?;
         let inspected = match target {
@@ -178,8 +180,9 @@ impl AwsPublisher {
 
     /// Checks the permission to send to a target, with an empty batch. No message is sent.
     ///
-    /// `Ok` means that the target was reached and did not deny access. That is no proof of the permission: AWS may reject
-    /// the empty batch first. A Classic bus is always `Ok`, without a call: an empty batch would name no bus.
+    /// `Ok` means that the target was reached and did not deny access. That is no proof of the
+    /// permission: AWS may reject the empty batch first. A Classic bus is always `Ok`, without a
+    /// call: an empty batch would name no bus.
     ///
     /// # Errors
     /// Any failure other than the rejection of the empty batch, classified as for a message.
@@ -276,8 +279,8 @@ impl AwsPublisher {
         outcomes.flatten().collect()
     }
 
-    /// Sends entries alone, one after the other. If a request fails for a reason other than its entry, the rest is not
-    /// sent and fails with the same error.
+    /// Sends entries alone, one after the other. If a request fails for a reason other than its
+    /// entry, the rest is not sent and fails with the same error.
     async fn send_in_turn(
         &self,
         destination: &Destination,

@@ -1,7 +1,7 @@
 //! `PutEvents`: entries to a Classic bus, and its answer to outcomes.
 //!
-//! AWS reports success for events to a bus that does not exist, and drops them (aws/aws-sdk#186). So the bus is looked up
-//! before sending.
+//! AWS reports success for events to a bus that does not exist, and drops them (aws/aws-sdk#186).
+//! So the bus is looked up before sending.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -29,7 +29,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(crate) struct Buses {
     client: Client,
-    /// When each bus last passed its lookup, by ARN. The monotonic clock may stand still in a frozen function.
+    /// When each bus last passed its lookup, by ARN. The monotonic clock may stand still in a
+    /// frozen function.
     passed_at: Mutex<HashMap<String, SystemTime>>,
 }
 
@@ -76,8 +77,8 @@ impl Buses {
         Ok(Inspection { rules, ..Inspection::default() })
     }
 
-    /// Fails if the bus is missing, or if AWS has never answered a lookup. A denied lookup passes: another account's bus
-    /// usually allows only `PutEvents`.
+    /// Fails if the bus is missing, or if AWS has never answered a lookup. A denied lookup passes:
+    /// another account's bus usually allows only `PutEvents`.
     async fn check_exists(&self, bus: Bus<'_>) -> Result<(), RequestError> {
         let passed_at = || self.passed_at.lock().unwrap_or_else(PoisonError::into_inner);
         let last = passed_at().get(bus.arn).copied();
@@ -103,8 +104,9 @@ impl Buses {
         Ok(())
     }
 
-    /// Finds the bus, and returns what found it: its ARN, or its name. `MiniStack` knows a bus only by name. A name means a
-    /// bus of the caller's own account, so it counts only if that bus has the right ARN.
+    /// Finds the bus, and returns what found it: its ARN, or its name. `MiniStack` knows a bus only
+    /// by name. A name means a bus of the caller's own account, so it counts only if that bus has
+    /// the right ARN.
     async fn look_up<'a>(&self, bus: Bus<'a>, config: Builder) -> Result<&'a str, RequestError> {
         let missing = match self.describe(bus.arn, config.clone()).await {
             Err(error) if error.code() == "ResourceNotFound" => error,
@@ -135,7 +137,8 @@ fn in_region(bus: Bus<'_>) -> Builder {
     Config::builder().region(Region::new(bus.region.to_owned()))
 }
 
-/// Results match entries by position alone, so a list of another length says nothing about any entry.
+/// Results match entries by position alone, so a list of another length says nothing about any
+/// entry.
 fn outcomes(results: &[PutEventsResultEntry], n_entries: usize) -> Vec<Outcome> {
     let mut answer = EntryOutcomes::to(n_entries);
     if results.len() == n_entries {

@@ -47,11 +47,13 @@ const KMS_CODES: &[&str] = &[
     "Throttling",
 ];
 
-/// The class of an error code of SQS or SNS, in any of its spellings; `None` for a code not known here.
+/// The class of an error code of SQS or SNS, in any of its spellings; `None` for a code not known
+/// here.
 pub(crate) fn class_of(code: &str, text: Option<&str>) -> Option<FailureClass> {
     let name = bare(code);
     if behind_kms(name).is_some() {
-        // `KMS.ThrottlingException`, `KMSThrottling`, `KmsThrottled`: the rest are states of the key.
+        // `KMS.ThrottlingException`, `KMSThrottling`, `KmsThrottled`: the rest are states of the
+        // key.
         return Some(if name.contains("Throttl") { Throttled } else { DestinationFault });
     }
     let (class, _) = CODES.iter().find(|(_, codes)| codes.contains(&name))?;
@@ -94,7 +96,8 @@ pub(crate) fn plain(text: &str) -> String {
 }
 
 /// The code without what differs by protocol: `com.amazonaws.sqs#QueueDoesNotExist`,
-/// `AWS.SimpleQueueService.NonExistentQueue`, `ThrottlingException`, `ThrottlingException:http://...`.
+/// `AWS.SimpleQueueService.NonExistentQueue`, `ThrottlingException`,
+/// `ThrottlingException:http://...`.
 pub(crate) fn bare(code: &str) -> &str {
     let code = code.split(':').next().unwrap_or(code);
     let code = code.rsplit('#').next().unwrap_or(code);

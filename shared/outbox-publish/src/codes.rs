@@ -9,7 +9,8 @@ use outbox::{FailureClass, RELAY_FAULT_CODES};
 
 use FailureClass::{DestinationFault, Permanent, Throttled, Transient};
 
-/// Error codes of SQS, SNS and event buses by class, without their namespace and without a final `Exception`.
+/// Error codes of SQS, SNS and event buses by class, without their namespace and without a final
+/// `Exception`.
 pub const CODES: &[(FailureClass, &[&str])] = &[
     (
         Throttled,
@@ -105,7 +106,8 @@ pub const CODES: &[(FailureClass, &[&str])] = &[
             "RequestTimeout",
             "ServerUnavailable",
             "ServiceUnavailable",
-            // A bus may forbid one type and take the others, so this is not a fault of the destination.
+            // A bus may forbid one type and take the others, so this is not a fault of the
+            // destination.
             "NotAuthorizedForDetailType",
             // Bugs in this crate or the packer. No message may die of them.
             "BatchEntryIdsNotDistinct",

@@ -94,8 +94,8 @@ fn in_region(bus: Bus<'_>) -> Builder {
     Config::builder().region(Region::new(bus.region.to_owned()))
 }
 
-/// Results match entries by position alone, so a list of another length says nothing about any entry. `DEDUPLICATED` is a
-/// success: the bus has the event already, and need not repeat its id.
+/// Results match entries by position alone, so a list of another length says nothing about any
+/// entry. `DEDUPLICATED` is a success: the bus has the event already, and need not repeat its id.
 fn outcomes(results: &[PutEventsResultEntry], n_entries: usize) -> Vec<Outcome> {
     let mut answer = EntryOutcomes::to(n_entries);
     if results.len() == n_entries {

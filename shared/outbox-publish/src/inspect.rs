@@ -46,7 +46,8 @@ pub struct Inspection {
     pub properties: Properties,
     /// How many of a topic's subscriptions, up to 25, are queues. `None` if they could not be read.
     pub queues: Option<usize>,
-    /// How many of a Classic bus's rules, up to 100, are enabled; `None` if they could not be listed.
+    /// How many of a Classic bus's rules, up to 100, are enabled; `None` if they could not be
+    /// listed.
     pub rules: Option<usize>,
     /// What a Custom Event Bus is like; `None` for any other target.
     pub custom_bus: Option<CustomBus>,
@@ -58,7 +59,8 @@ pub struct Inspection {
 pub struct CustomBus {
     /// Its state, such as `CREATING`, if it takes no events in that state.
     pub unusable_state: Option<String>,
-    /// How many of its subscribers, on the first page of their list, are running; `None` if they could not be listed.
+    /// How many of its subscribers, on the first page of their list, are running; `None` if they
+    /// could not be listed.
     pub subscribers: Option<usize>,
     /// How many of those deliver each group in order.
     pub fifo_subscribers: usize,

@@ -67,7 +67,8 @@ impl RequestError {
         Self::new(FailureClass::DestinationFault, code, &format!("{advice}{colon}{cause}"))
     }
 
-    /// Blames the relay if the SDK could not work out where to send. Only for a target that is itself well formed.
+    /// Blames the relay if the SDK could not work out where to send. Only for a target that is
+    /// itself well formed.
     pub(crate) fn blaming_settings(self) -> Self {
         // The SDK's error types for these differ by service and by protocol.
         const SIGNS: [&str; 3] =

@@ -1,4 +1,5 @@
-//! Shows the caller whether a request was sent again. The SDK's own retries would otherwise hide most throttling.
+//! Shows the caller whether a request was sent again. The SDK's own retries would otherwise hide
+//! most throttling.
 
 use std::cell::Cell;
 
@@ -13,7 +14,8 @@ tokio::task_local! {
     static WAS_RETRIED: Cell<bool>;
 }
 
-/// Runs `call`, and also returns whether an [`AwsPublisher`](crate::AwsPublisher) sent a request again during it.
+/// Runs `call`, and also returns whether an [`AwsPublisher`](crate::AwsPublisher) sent a request
+/// again during it.
 pub async fn watch_retries<T>(call: impl Future<Output = T>) -> (T, bool) {
     WAS_RETRIED.scope(Cell::new(false), async { (call.await, WAS_RETRIED.with(Cell::get)) }).await
 }

@@ -1,7 +1,8 @@
 //! Keeps the trace of the relay's own run off the messages.
 //!
-//! In Lambda the SDK adds the header `X-Amzn-Trace-Id` to every request. SQS and SNS put it on each message that has no trace
-//! header of its own: the consumers of a whole batch would join the relay's trace, and follow its decision to sample or not.
+//! In Lambda the SDK adds the header `X-Amzn-Trace-Id` to every request. SQS and SNS put it on each
+//! message that has no trace header of its own: the consumers of a whole batch would join the
+//! relay's trace, and follow its decision to sample or not.
 
 use aws_smithy_runtime_api::box_error::BoxError;
 use aws_smithy_runtime_api::client::interceptors::context::BeforeTransmitInterceptorContextMut;

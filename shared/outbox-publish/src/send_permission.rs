@@ -1,9 +1,9 @@
 //! Checks the permission to send, with an empty batch. `outbox doctor` uses it.
 //!
-//! SQS answers such a request with `EmptyBatchRequest`. SNS documents the same, but speaks a protocol that can't tell an empty
-//! list from a missing one, and may call a parameter missing or invalid instead. A Custom Event Bus calls it
-//! `InvalidInput`. No service documents whether it checks permissions first. So such an answer proves no permission, but a
-//! denial is certain.
+//! SQS answers such a request with `EmptyBatchRequest`. SNS documents the same, but speaks a
+//! protocol that can't tell an empty list from a missing one, and may call a parameter missing or
+//! invalid instead. A Custom Event Bus calls it `InvalidInput`. No service documents whether it
+//! checks permissions first. So such an answer proves no permission, but a denial is certain.
 
 use aws_sdk_sns::config::{Config, Region};
 use outbox::Failure;

@@ -11,7 +11,8 @@ use crate::request_error::RequestError;
 
 /// The span of a request with these entries, linked to the context that each was created in.
 ///
-/// It is of the kind `CLIENT`: a message's own context is its producer's, and is never replaced by this one.
+/// It is of the kind `CLIENT`: a message's own context is its producer's, and is never replaced by
+/// this one.
 pub(crate) fn of(destination: &Destination, request: &[Entry]) -> Span {
     let is_bus = destination.target.bus().is_some();
     let (system, operation) = match destination.target {

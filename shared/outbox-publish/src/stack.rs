@@ -1,4 +1,5 @@
-//! Reads a stack's own queues and its alarms' topics, for `outbox verify`. It is internal, and any release may change it.
+//! Reads a stack's own queues and its alarms' topics, for `outbox verify`. It is internal, and any
+//! release may change it.
 
 use std::error::Error;
 use std::iter;
@@ -65,7 +66,8 @@ impl StackQueues {
         Ok(counts.filter_map(|count| count.parse::<u64>().ok()).sum())
     }
 
-    /// Waits a few seconds for the message with this body, and deletes it. Returns when SQS accepted it, in milliseconds since 1970.
+    /// Waits a few seconds for the message with this body, and deletes it. Returns when SQS
+    /// accepted it, in milliseconds since 1970.
     pub async fn take(&self, url: &str, body: &str) -> Result<Option<i64>, String> {
         Ok(self.take_any(url, |found| found == body).await?.pop().map(|(_, sent_ms)| sent_ms))
     }

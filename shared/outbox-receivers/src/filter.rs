@@ -1,7 +1,8 @@
 //! Matches a message against a filter policy or an event pattern. The two share their syntax.
 //!
-//! SNS has no test call, and `TestEventPattern` doesn't name the field that fails. The crate `quamina` doesn't name it
-//! either, and lacks `$or`. Where AWS's documentation leaves a case open, the answer is "can't tell".
+//! SNS has no test call, and `TestEventPattern` doesn't name the field that fails. The crate
+//! `quamina` doesn't name it either, and lacks `$or`. Where AWS's documentation leaves a case open,
+//! the answer is "can't tell".
 
 mod condition;
 mod fields;
@@ -94,7 +95,8 @@ impl ReceiverFilter {
         verdict
     }
 
-    /// The values that satisfy a term. There are none if the term is satisfied by the field's absence.
+    /// The values that satisfy a term. There are none if the term is satisfied by the field's
+    /// absence.
     fn matching_values<'a>(
         &self,
         term: &Term,

@@ -1,6 +1,8 @@
-//! Who would receive a message: a topic's subscriptions, a Classic bus's rules, or a Custom Event Bus's subscribers.
+//! Who would receive a message: a topic's subscriptions, a Classic bus's rules, or a Custom Event
+//! Bus's subscribers.
 //!
-//! This crate is internal: any release may change it. It never publishes, and no answer contains a value of a message.
+//! This crate is internal: any release may change it. It never publishes, and no answer contains a
+//! value of a message.
 //!
 //! ```text
 //! Receivers::read      read.rs      limits on calls and time; read/ has a file for each kind of target
@@ -43,8 +45,8 @@ pub struct Receivers {
 impl Receivers {
     /// Reads a destination's receivers. A queue has none, and gives `None`.
     ///
-    /// `within` limits the calls of this method and of all later checks together. Anything that can't be read becomes
-    /// "can't tell".
+    /// `within` limits the calls of this method and of all later checks together. Anything that
+    /// can't be read becomes "can't tell".
     pub async fn read(
         aws: &SdkConfig,
         destination: &Destination,

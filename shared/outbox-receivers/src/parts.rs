@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use crate::verdict::{Miss, Place, Verdict};
 
-/// The fields that AWS fills in or formats, each with a stand-in for `TestEventPattern`. The account is the sender's.
+/// The fields that AWS fills in or formats, each with a stand-in for `TestEventPattern`. The
+/// account is the sender's.
 pub(crate) const SET_BY_AWS: [(&str, &str); 3] = [
     ("id", "00000000-0000-0000-0000-000000000000"),
     ("account", "000000000000"),
@@ -17,7 +18,8 @@ pub(crate) const SET_BY_AWS: [(&str, &str); 3] = [
 pub(crate) struct Parts {
     /// Those that filters see, so none of the type `Binary`.
     pub(crate) attributes: Value,
-    /// The body on a topic, or the event on a bus. If it can't be read, the verdict of any filter on it.
+    /// The body on a topic, or the event on a bus. If it can't be read, the verdict of any filter
+    /// on it.
     pub(crate) content: Result<Value, Verdict>,
     /// Whether the body has further fields, which AWS fills in.
     pub(crate) is_partial: bool,
@@ -64,8 +66,9 @@ impl Parts {
 
     /// What the attributes' characters mean for a filter on attributes, whichever of them it names.
     ///
-    /// SNS reads each `String` as if it stood between the quotes of a JSON string. If one is then invalid, it drops the message and
-    /// counts that in `NumberOfNotificationsFilteredOut-InvalidAttributes`.
+    /// SNS reads each `String` as if it stood between the quotes of a JSON string. If one is then
+    /// invalid, it drops the message and counts that in
+    /// `NumberOfNotificationsFilteredOut-InvalidAttributes`.
     pub(crate) fn readability(&self) -> Verdict {
         let attributes = self.attributes.as_object().into_iter().flatten();
         let texts = attributes.filter_map(|(name, value)| Some((name, value.as_str()?)));

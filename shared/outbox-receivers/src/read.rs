@@ -65,7 +65,8 @@ impl Deadline {
         self.0.saturating_duration_since(Instant::now())
     }
 
-    /// Makes a call. `action` is its name in IAM. A failure leaves out AWS's text, which may repeat the request.
+    /// Makes a call. `action` is its name in IAM. A failure leaves out AWS's text, which may repeat
+    /// the request.
     async fn call<T, E: ProvideErrorMetadata>(
         self,
         action: &str,

@@ -43,7 +43,8 @@ pub struct Delivery {
 }
 
 impl Receiver {
-    /// The verdict on a message from an AWS service. It has no attributes, and only these fields of its body are known.
+    /// The verdict on a message from an AWS service. It has no attributes, and only these fields of
+    /// its body are known.
     pub fn judge_notification(&self, known_fields: Value) -> Verdict {
         self.judge(&Parts {
             attributes: serde_json::Map::new().into(),

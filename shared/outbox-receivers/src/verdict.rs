@@ -1,4 +1,5 @@
-//! Whether a receiver gets a message, and why not. An answer may name a field or attribute, but never shows its value.
+//! Whether a receiver gets a message, and why not. An answer may name a field or attribute, but
+//! never shows its value.
 
 use std::fmt::{self, Display, Formatter};
 

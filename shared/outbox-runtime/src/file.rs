@@ -28,7 +28,8 @@ const OTHERS: [(&[u8], &str); 7] = [
     (b"\0\0\xfe\xff", "UTF-32"),
 ];
 
-/// Reads a file or stream as text: unzips gzip, turns UTF-16 into UTF-8, and leaves out a byte order mark.
+/// Reads a file or stream as text: unzips gzip, turns UTF-16 into UTF-8, and leaves out a byte
+/// order mark.
 ///
 /// # Errors
 /// The input's own errors, and `InvalidData` for a file that is not text.

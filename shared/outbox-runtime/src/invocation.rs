@@ -25,7 +25,8 @@ pub(crate) struct Current {
     pub(crate) is_cold_start: bool,
 }
 
-/// An invocation from its event to its answer: log lines and spans carry its id until this is dropped.
+/// An invocation from its event to its answer: log lines and spans carry its id until this is
+/// dropped.
 #[must_use = "it ends when it is dropped"]
 #[derive(Debug)]
 pub struct Invocation(());

@@ -2,10 +2,11 @@
 //!
 //! **This crate is internal, and any release may change it.** Other programs use `outbox-lambda`.
 //!
-//! `settings` reads the environment, `connect` reaches the database and AWS, and `telemetry` has logs, metrics and traces.
+//! `settings` reads the environment, `connect` reaches the database and AWS, and `telemetry` has
+//! logs, metrics and traces.
 //!
-//! Nothing here prints a password or a connection URL, at any log level: not in a message, not in an
-//! error's text or source, not in a `Debug` form.
+//! Nothing here prints a password or a connection URL, at any log level: not in a message, not in
+//! an error's text or source, not in a `Debug` form.
 //!
 //! # Where the rules are
 //!

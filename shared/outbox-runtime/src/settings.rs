@@ -48,7 +48,8 @@ pub(crate) use security::Security;
 pub(crate) use sources::CONNECTIONS;
 pub(crate) use value::{unwrapped, without_line_end};
 
-/// All settings there are, in the order of `.env.example`: for documents and the tests that check them.
+/// All settings there are, in the order of `.env.example`: for documents and the tests that check
+/// them.
 pub fn all() -> &'static [&'static Setting] {
     &table::ALL
 }
@@ -70,8 +71,8 @@ pub struct Settings {
     pub metrics_namespace: Option<String>,
 }
 
-/// The program that starts; it decides what must be given, and what the server sees as the session's
-/// `application_name`.
+/// The program that starts; it decides what must be given, and what the server sees as the
+/// session's `application_name`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
     /// Publishes messages, in a function or from the command line; needs destinations.

@@ -1,4 +1,5 @@
-//! Objects that exist already: listing, reading, replacing and deleting them. Only an operator's replay and erasure do that.
+//! Objects that exist already: listing, reading, replacing and deleting them. Only an operator's
+//! replay and erasure do that.
 
 use std::error::Error as StdError;
 use std::fmt::Debug;
@@ -31,7 +32,8 @@ impl Objects {
         Ok(keys)
     }
 
-    /// Reads an object or an old version of it, unless it is larger than `most_bytes`. Returns `None` if it is gone.
+    /// Reads an object or an old version of it, unless it is larger than `most_bytes`. Returns
+    /// `None` if it is gone.
     pub async fn get_version(
         &self,
         bucket: &str,
@@ -51,7 +53,8 @@ impl Objects {
         Ok(Some(Fetched { body: body.into_bytes(), e_tag: object.e_tag }))
     }
 
-    /// Writes over an object. Returns `false` and writes nothing if it has changed since it had that tag.
+    /// Writes over an object. Returns `false` and writes nothing if it has changed since it had
+    /// that tag.
     pub async fn replace(
         &self,
         object: crate::Object<'_>,
@@ -70,7 +73,8 @@ impl Objects {
         }
     }
 
-    /// Deletes a version or a delete marker for good. Without an id it deletes the object, which a bucket with versioning only hides.
+    /// Deletes a version or a delete marker for good. Without an id it deletes the object, which a
+    /// bucket with versioning only hides.
     pub async fn delete_version(
         &self,
         bucket: &str,

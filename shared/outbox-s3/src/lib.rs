@@ -39,8 +39,8 @@ pub type HeadError = SdkError<HeadBucketError, HttpResponse>;
 /// A bucket's lifecycle rules could not be read.
 pub type LifecycleError = SdkError<GetBucketLifecycleConfigurationError, HttpResponse>;
 
-/// The SDK's attempts for one call, here and in the publisher. They cover a lost connection or a short 5xx. Longer failures go to the
-/// caller's backoff, which costs no function time.
+/// The SDK's attempts for one call, here and in the publisher. They cover a lost connection or a
+/// short 5xx. Longer failures go to the caller's backoff, which costs no function time.
 #[doc(hidden)]
 pub const MAX_ATTEMPTS: u32 = 3;
 
@@ -94,7 +94,8 @@ impl Objects {
     /// If the response was lost, the object may still exist.
     ///
     /// # Cancellation
-    /// A dropped future leaves the object written as a whole, or not at all: S3 shows no half object.
+    /// A dropped future leaves the object written as a whole, or not at all: S3 shows no half
+    /// object.
     pub async fn put(&self, object: Object<'_>, time: Duration) -> Result<(), PutError> {
         let put = self.client.put_object().bucket(object.bucket).key(object.key);
         let put = put.content_type(object.content_type).body(ByteStream::from(object.body));
@@ -157,7 +158,8 @@ impl Objects {
     }
 }
 
-/// Whether a rule is in force for every object under the prefix. One that selects by tag or by size is not.
+/// Whether a rule is in force for every object under the prefix. One that selects by tag or by size
+/// is not.
 fn is_for_all_of(rule: &LifecycleRule, prefix: &str) -> bool {
     #[expect(deprecated, reason = "rules from before there were filters have it still")]
     let own = rule.prefix.as_deref();
@@ -180,8 +182,8 @@ fn is_for_all_of(rule: &LifecycleRule, prefix: &str) -> bool {
 
 /// An error of any AWS SDK and its causes in one line, safe to log.
 ///
-/// The text ends where the SDK starts to quote a request with its body, an endpoint with its password, or the output of a
-/// `credential_process`.
+/// The text ends where the SDK starts to quote a request with its body, an endpoint with its
+/// password, or the output of a `credential_process`.
 pub fn error_text(error: &(dyn std::error::Error + 'static)) -> String {
     let causes = std::iter::successors(Some(error), |&error| error.source());
     let mut text = causes.map(ToString::to_string).collect::<Vec<_>>().join(": ");

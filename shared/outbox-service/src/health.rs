@@ -1,7 +1,8 @@
-//! Whether the relay is alive and ready. Also `outbox health`, and the listener in `outbox relay` that answers it with one word.
+//! Whether the relay is alive and ready. Also `outbox health`, and the listener in `outbox relay`
+//! that answers it with one word.
 //!
-//! A failed liveness check restarts the relay, so it fails only if a restart can help. It uses a port and not a
-//! file, because containers often have no writable folder.
+//! A failed liveness check restarts the relay, so it fails only if a restart can help. It uses a
+//! port and not a file, because containers often have no writable folder.
 
 mod writable;
 
@@ -96,7 +97,8 @@ fn request_state(port: u16) -> io::Result<String> {
     io::read_to_string(stream.take(16))
 }
 
-/// Answers health checks until the process ends. It has its own thread, so that a busy relay answers in time.
+/// Answers health checks until the process ends. It has its own thread, so that a busy relay
+/// answers in time.
 pub(crate) fn listen(port: u16, heartbeat: Heartbeat) -> Result<(), Failure> {
     let cannot = |error| Failure::usage(format!("cannot listen on --health-port {port}: {error}"));
     let listener = TcpListener::bind(loopback(port)).map_err(cannot)?;

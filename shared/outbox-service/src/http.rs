@@ -1,4 +1,5 @@
-//! `--listen`: serves `/metrics`, `/livez` and `/readyz` from memory. Nothing here can reach the database.
+//! `--listen`: serves `/metrics`, `/livez` and `/readyz` from memory. Nothing here can reach the
+//! database.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -24,7 +25,8 @@ use crate::own_thread;
 /// The limit leaves file descriptors for the relay's own connections. Further clients wait.
 const MAX_CONNECTIONS: usize = 256;
 
-/// For one request and its response, as long as Prometheus waits by default. A connection serves only one request.
+/// For one request and its response, as long as Prometheus waits by default. A connection serves
+/// only one request.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

@@ -1,6 +1,7 @@
 //! The service's metrics. The other parts update them as they work, and a scrape only reads them.
 //!
-//! A label's value is a fixed word, a configured destination or one of the worst sources, so producers can't add series.
+//! A label's value is a fixed word, a configured destination or one of the worst sources, so
+//! producers can't add series.
 
 mod table;
 
@@ -30,11 +31,13 @@ pub(crate) struct PrometheusMetrics {
     backlog: Mutex<KnownBacklog>,
 }
 
-/// Scans are more frequent than scrapes, so a scan only stores its result, and the scrape sets the gauges from it.
+/// Scans are more frequent than scrapes, so a scan only stores its result, and the scrape sets the
+/// gauges from it.
 #[derive(Default)]
 struct KnownBacklog {
     configured: BTreeSet<String>,
-    /// `None` before the first scan and while no outbox is served, because an old result could look healthy.
+    /// `None` before the first scan and while no outbox is served, because an old result could look
+    /// healthy.
     due: Option<Vec<DueDestination>>,
 }
 

@@ -1,8 +1,9 @@
 //! The service's own purge, with a login of its own. A failed purge never stops the relay.
 //!
-//! Purges may overlap without harm, but could then archive a message twice. So replicas look up the last purge in
-//! `outbox.run`: its replica also runs the next one, and the others take over only if that is late. There is no lock,
-//! because a session's lock doesn't work through a pooler, and no transaction may stay open during a call to S3.
+//! Purges may overlap without harm, but could then archive a message twice. So replicas look up the
+//! last purge in `outbox.run`: its replica also runs the next one, and the others take over only if
+//! that is late. There is no lock, because a session's lock doesn't work through a pooler, and no
+//! transaction may stay open during a call to S3.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -21,18 +22,21 @@ use crate::own_thread;
 
 const EVERY: Duration = Duration::from_hours(1);
 
-/// A longer purge stops and records its run, so that other replicas see it. It continues after [`BREATHER`].
+/// A longer purge stops and records its run, so that other replicas see it. It continues after
+/// [`BREATHER`].
 const LONGEST: Duration = Duration::from_mins(5);
 const MARGIN: Duration = Duration::from_secs(30);
 const BREATHER: Duration = Duration::from_secs(10);
 
-/// Another replica takes over when the purge is late by one to three times this. It must exceed [`LONGEST`].
+/// Another replica takes over when the purge is late by one to three times this. It must exceed
+/// [`LONGEST`].
 const GRACE: Duration = Duration::from_mins(10);
 
 /// The wait after a failure.
 const RETRY_AFTER: Duration = Duration::from_mins(5);
 
-/// Purges until the process ends. That may interrupt a purge, which deletes nothing that isn't archived.
+/// Purges until the process ends. That may interrupt a purge, which deletes nothing that isn't
+/// archived.
 pub(crate) fn start(
     settings: Settings,
     catalogue: Catalogue,

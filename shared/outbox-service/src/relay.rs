@@ -1,7 +1,7 @@
 //! The service's sweeps, wakes and visits.
 //!
-//! Sources are swept every few seconds, and each sweep counts as a run. A single outbox is polled instead: its visit is a run of a
-//! minute, and the next follows at once.
+//! Sources are swept every few seconds, and each sweep counts as a run. A single outbox is polled
+//! instead: its visit is a run of a minute, and the next follows at once.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -243,11 +243,13 @@ impl ServiceHost {
 
 /// The visits.
 impl ServiceHost {
-    /// The run is stopped and not given a deadline. That would cut off a claim, whose messages would then wait for their lease.
+    /// The run is stopped and not given a deadline. That would cut off a claim, whose messages
+    /// would then wait for their lease.
     async fn run_for_a_minute(&self, outbox: &Arc<Outbox>, visit: &Visit) -> VisitReport {
         let stop = self.stop.child_token();
         if self.totals.borrow().n_visits == 0 {
-            // The first run ends before it claims anything. Its row shows the relay to `outbox status` at once.
+            // The first run ends before it claims anything. Its row shows the relay to
+            // `outbox status` at once.
             stop.cancel();
         }
         // Watch a copy, so that `follow_destinations` still sees the change before the next run.
@@ -289,7 +291,8 @@ impl ServiceHost {
             else {
                 return Ok(VisitOutcome::More);
             };
-            // No wake is needed for messages that this visit could not send, or that are due after the next sweep. Sweeps find them.
+            // No wake is needed for messages that this visit could not send, or that are due after
+            // the next sweep. Sweeps find them.
             let n_futile = if visited.has_sent() { 0 } else { u8::MAX };
             let next = visitor.next_wake(store, &visited.report, None, n_futile).await?;
             Ok(VisitOutcome::Done {

@@ -1,7 +1,7 @@
 //! Watches the destinations file. `relay.rs` switches to the new destinations between two visits.
 //!
-//! It reads the file every second and compares the text. Unlike file events, that works on network file systems, and when
-//! Kubernetes swaps a link above the file.
+//! It reads the file every second and compares the text. Unlike file events, that works on network
+//! file systems, and when Kubernetes swaps a link above the file.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -104,7 +104,8 @@ impl File {
         Ok(Some(destinations))
     }
 
-    /// Logs a problem once, when two checks in a row have found it. A single check may see a half-written file.
+    /// Logs a problem once, when two checks in a row have found it. A single check may see a
+    /// half-written file.
     fn report(&mut self, problem: String) {
         match &mut self.last_problem {
             Some((last, is_logged)) if *last == problem => {

@@ -20,17 +20,20 @@ pub const EMPTY_CATALOGUE: &str = "empty_catalogue";
 /// How long wakes rely on a list that has their sources.
 const KEEP_FOR: Duration = Duration::from_mins(1);
 
-/// How long an operator's commands rely on a list. A command for all sources then doesn't read it once for each source.
+/// How long an operator's commands rely on a list. A command for all sources then doesn't read it
+/// once for each source.
 const KEEP_FOR_OPERATORS: Duration = Duration::from_secs(10);
 
 /// Wakes for an unknown source read the list again, but no more often than this.
 const SHORTEST_GAP: Duration = Duration::from_secs(1);
 
-/// How long wakes wait for a new list if there is an old one, and how long they then keep to the old one.
+/// How long wakes wait for a new list if there is an old one, and how long they then keep to the
+/// old one.
 const PATIENCE: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(10);
 
-/// Once in this time, wakes wait for the list however long it takes. Otherwise a slow catalogue would never be read.
+/// Once in this time, wakes wait for the list however long it takes. Otherwise a slow catalogue
+/// would never be read.
 const WAIT_IN_FULL_EVERY: Duration = Duration::from_mins(3);
 
 /// The sources of a program, and its connections to them.
@@ -75,7 +78,8 @@ impl Catalogue {
         }
     }
 
-    /// A query runs on `base`. The sources get `base` and `schema`, except for what they name themselves.
+    /// A query runs on `base`. The sources get `base` and `schema`, except for what they name
+    /// themselves.
     pub fn of_sources(sources: Sources, base: Database, schema: &str, role: SourceRole) -> Self {
         let connections = Connections::new(sources.n_at_once);
         let reader = ListReader { sources: sources.clone(), base, schema: schema.to_owned(), role };
@@ -83,7 +87,8 @@ impl Catalogue {
         Self { connections, role, sources: Some(sources), rivals, known: RefCell::default() }
     }
 
-    /// A list of one unnamed source. Give `listed` if the settings are those of a source that `--source` has chosen.
+    /// A list of one unnamed source. Give `listed` if the settings are those of a source that
+    /// `--source` has chosen.
     pub fn single(
         settings: &Settings,
         role: SourceRole,
@@ -141,7 +146,8 @@ impl Catalogue {
         Ok(listing)
     }
 
-    /// Reads the list for a relay's or a purge's sweep, and logs the entries that have become wrong.
+    /// Reads the list for a relay's or a purge's sweep, and logs the entries that have become
+    /// wrong.
     ///
     /// # Errors
     /// As [`Catalogue::read`], or if no source is left to visit.
@@ -160,13 +166,14 @@ impl Catalogue {
         Ok(())
     }
 
-    /// The list that was read last, or an empty one. Sweeps fall back on it while the catalogue is down.
+    /// The list that was read last, or an empty one. Sweeps fall back on it while the catalogue is
+    /// down.
     pub fn last(&self) -> Arc<Listing> {
         self.known.borrow().as_ref().map(|known| Arc::clone(&known.listing)).unwrap_or_default()
     }
 
-    /// A list for serving these sources at once. It is read again if it is old or lacks one of them. If that fails or is slow,
-    /// the old list is used.
+    /// A list for serving these sources at once. It is read again if it is old or lacks one of
+    /// them. If that fails or is slow, the old list is used.
     ///
     /// # Errors
     /// As [`Catalogue::read`], if there is no old list.
@@ -199,7 +206,8 @@ impl Catalogue {
         Ok(listing)
     }
 
-    /// The source of that name, for an operator. The list is read again unless it is ten seconds old at most and has the source.
+    /// The source of that name, for an operator. The list is read again unless it is ten seconds
+    /// old at most and has the source.
     pub async fn find(&self, name: &str) -> Result<Arc<Outbox>, Failure> {
         let known = self
             .known

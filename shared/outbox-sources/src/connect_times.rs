@@ -1,7 +1,8 @@
 //! Distinguishes a busy server from an unresponsive one, by how long its last connections took.
 //!
-//! A woken visit gives up a slow connection, and its database then counts as unreachable for a while. With a fixed time limit, that
-//! would also stop every source of a server that is only short of CPU.
+//! A woken visit gives up a slow connection, and its database then counts as unreachable for a
+//! while. With a fixed time limit, that would also stop every source of a server that is only short
+//! of CPU.
 
 use std::collections::HashMap;
 use std::time::{Duration, SystemTime};
@@ -12,7 +13,8 @@ const MARGIN: u32 = 10;
 /// A slow connection counts half as much after this time.
 const HALF_LIFE: Duration = Duration::from_secs(10);
 
-/// The slowest recent connection of each server. It uses the wall clock, because the monotonic one may stand still in a frozen function.
+/// The slowest recent connection of each server. It uses the wall clock, because the monotonic one
+/// may stand still in a frozen function.
 #[derive(Default)]
 pub(crate) struct ConnectTimes(HashMap<String, Slowest>);
 
@@ -30,7 +32,8 @@ impl ConnectTimes {
         }
     }
 
-    /// How long the next connection may take if that server still works. It is in whole milliseconds, because errors show it.
+    /// How long the next connection may take if that server still works. It is in whole
+    /// milliseconds, because errors show it.
     pub(crate) fn longest_expected(&self, server: &str, now: SystemTime) -> Duration {
         let exact = self.slowest(server, now) * MARGIN;
         Duration::new(exact.as_secs(), exact.subsec_millis() * 1_000_000)

@@ -1,7 +1,8 @@
 //! Opens and closes the connections to the sources' servers.
 //!
-//! Each slot of a server has one pool of at most two connections. So the cap on connections also holds for work
-//! outside the scheduler, such as the catalogue's query. A pool is kept for the next source of the same database.
+//! Each slot of a server has one pool of at most two connections. So the cap on connections also
+//! holds for work outside the scheduler, such as the catalogue's query. A pool is kept for the next
+//! source of the same database.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -17,7 +18,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::connect_times::ConnectTimes;
 use crate::listing::Outbox;
 
-/// A session caches the plans of every schema that it has served. So a pool is replaced after this many sources.
+/// A session caches the plans of every schema that it has served. So a pool is replaced after this
+/// many sources.
 const USES_OF_A_POOL: u32 = 32;
 
 /// Over all servers, so that idle pools can't use up the sockets.
@@ -45,7 +47,8 @@ pub(crate) struct Pool {
     n_uses: u32,
 }
 
-/// An outbox that is connected. Call [`Slot::leave`] or [`Slot::close`], because dropping it cuts its connections.
+/// An outbox that is connected. Call [`Slot::leave`] or [`Slot::close`], because dropping it cuts
+/// its connections.
 pub struct Slot<'a> {
     /// Don't use it after leaving the slot.
     pub store: Store,
@@ -105,7 +108,8 @@ impl Connections {
         self.connect_times.borrow().longest_expected(&database.server(), SystemTime::now())
     }
 
-    /// An idle pool of that database, or else a new one. A new one replaces any idle pool of its server.
+    /// An idle pool of that database, or else a new one. A new one replaces any idle pool of its
+    /// server.
     async fn pool_for(&self, database: &Database, server: String) -> Result<Pool, Failure> {
         let is_usable = |it: &Pool| it.n_uses < USES_OF_A_POOL && !it.connections.is_old();
         if let Some(pool) = self.take_idle(|it| is_usable(it) && it.database.is_same(database)) {
@@ -129,7 +133,8 @@ impl Connections {
 }
 
 impl Slot<'_> {
-    /// Ends a scheduled visit. If it has not failed, its connections stay open until the scheduler has no visit left on the server.
+    /// Ends a scheduled visit. If it has not failed, its connections stay open until the scheduler
+    /// has no visit left on the server.
     pub async fn leave(self, failure: Option<&Failure>) {
         // After most failures, a statement may still be running.
         let is_usable = failure.is_none_or(|it| FAILED_CHECKS.contains(&it.code.as_str()));

@@ -17,7 +17,8 @@ use crate::scheduler::{
     HostAction, LaterWake, Limits, Name, Scheduler, Shares, Time, Visit, VisitOutcome,
 };
 
-/// What a program does for the scheduler. Whatever it logs or suggests in these calls names the source.
+/// What a program does for the scheduler. Whatever it logs or suggests in these calls names the
+/// source.
 pub trait Host {
     /// Makes a visit. It calls [`Driver::turn`] before it uses requests or much memory.
     fn visit(&self, visit: &Visit) -> impl Future<Output = VisitOutcome>;
@@ -50,7 +51,8 @@ impl Driver {
         }
     }
 
-    /// Starts an invocation. It sets the time anew, because the monotonic clock may stand still in a frozen function.
+    /// Starts an invocation. It sets the time anew, because the monotonic clock may stand still in
+    /// a frozen function.
     pub fn restart(&self) {
         self.origin.set(read_clocks());
         self.scheduler.borrow_mut().restart();

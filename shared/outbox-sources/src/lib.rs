@@ -1,4 +1,5 @@
-//! Decides which outbox is visited when, and makes the visits. A single outbox is a list of one unnamed source.
+//! Decides which outbox is visited when, and makes the visits. A single outbox is a list of one
+//! unnamed source.
 //!
 //! **This crate is internal, and any release may change it.**
 //!

@@ -16,7 +16,8 @@ use crate::wake::DEFAULT_SOURCE;
 /// The name of a single outbox. No listed source can have it.
 pub const UNNAMED: &str = "";
 
-/// Failed or invalid sources that a sweep logs, or a report names. An outage can fail thousands, and `outbox status` names them all.
+/// Failed or invalid sources that a sweep logs, or a report names. An outage can fail thousands,
+/// and `outbox status` names them all.
 pub const MOST_NAMED: usize = 20;
 
 /// What is wrong with a row that would take over the outbox of the settings.
@@ -26,7 +27,8 @@ pub(crate) const UNFINISHED: &str = "its host, database or schema is NULL or emp
 /// A database and a schema, as text.
 pub(crate) type OutboxPlace = (String, String);
 
-/// Which outboxes a source may lead to under another host name. Only a connection can show whether it does.
+/// Which outboxes a source may lead to under another host name. Only a connection can show whether
+/// it does.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Resembles {
     /// The outbox of the settings. It is set only for a row that looks unfinished.
@@ -52,7 +54,8 @@ pub struct Outbox {
 pub struct Listing {
     /// Those that can be visited, by name.
     pub outboxes: BTreeMap<String, Arc<Outbox>>,
-    /// What is wrong with the others, by name. An entry without a valid name is called `#1` and so on.
+    /// What is wrong with the others, by name. An entry without a valid name is called `#1` and so
+    /// on.
     pub broken: BTreeMap<String, String>,
 }
 
@@ -116,8 +119,9 @@ fn place(database: &Database, schema: &str) -> OutboxPlace {
     (if has_host { database.address() } else { database.to_string() }, schema.to_owned())
 }
 
-/// Notes which sources may lead to an outbox that is not theirs. A row with NULLs may be a tenant that is not set up yet. Its NULLs
-/// count as intended if all rows have the same ones, or if a row with the same NULLs has a schema other than that of the settings.
+/// Notes which sources may lead to an outbox that is not theirs. A row with NULLs may be a tenant
+/// that is not set up yet. Its NULLs count as intended if all rows have the same ones, or if a row
+/// with the same NULLs has a schema other than that of the settings.
 fn note_resemblances(outboxes: &mut [Outbox], base: &Database, schema: &str) {
     let mut meant: HashSet<_> = outboxes
         .iter()
@@ -188,7 +192,8 @@ impl Listing {
         listing
     }
 
-    /// Of two sources with one name or one outbox, neither is served. Either choice could send messages to the wrong target.
+    /// Of two sources with one name or one outbox, neither is served. Either choice could send
+    /// messages to the wrong target.
     fn add(&mut self, outbox: Outbox, rival: Option<String>) {
         let name = outbox.name().to_owned();
         if let Some(rival) = rival.filter(|rival| *rival != name) {

@@ -16,7 +16,8 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(15);
 
 const SYNTAX_ERROR: &str = "42601";
 
-/// A query runs on `base`. The sources get `base` and `schema`, except for what they name themselves.
+/// A query runs on `base`. The sources get `base` and `schema`, except for what they name
+/// themselves.
 pub(crate) struct ListReader {
     pub(crate) sources: Sources,
     pub(crate) base: Database,
@@ -25,7 +26,8 @@ pub(crate) struct ListReader {
 }
 
 impl ListReader {
-    /// `connect` is awaited only for a query. It returns a pool on `base`, and a guard that is kept until the pool is closed.
+    /// `connect` is awaited only for a query. It returns a pool on `base`, and a guard that is kept
+    /// until the pool is closed.
     pub(crate) async fn entries<G>(
         &self,
         connect: impl Future<Output = Result<(ClosablePool, G), Failure>>,

@@ -23,7 +23,8 @@ pub(crate) struct Rivals {
     pub(crate) reader: ListReader,
     spare: SpareConnections,
     last_reading: tokio::sync::Mutex<Option<Reading>>,
-    /// The first source that led to each outbox without a recorded source. With it, a command that only reads notices a second one.
+    /// The first source that led to each outbox without a recorded source. With it, a command that
+    /// only reads notices a second one.
     first_seen: Mutex<HashMap<LiveTable, String>>,
 }
 
@@ -67,7 +68,8 @@ impl Rivals {
         first_seen.entry(table).or_insert_with(|| name.to_owned()).clone()
     }
 
-    /// A list that was read after this call began. Callers that wait at the same time share one query.
+    /// A list that was read after this call began. Callers that wait at the same time share one
+    /// query.
     async fn fresh_listing(&self) -> Result<Arc<Listing>, Failure> {
         let asked_at = Instant::now();
         let mut last = self.last_reading.lock().await;
@@ -183,7 +185,8 @@ impl Candidate {
                 Err(for_good(format!("the source {} is defined wrongly: {UNFINISHED}", self.name)))
             }
             Err(failure) if failure.is_transient && has_catalogue => Err(unchecked(failure)),
-            // The login of the settings need not have an outbox. With a fixed list, their database need not exist.
+            // The login of the settings need not have an outbox. With a fixed list, their database
+            // need not exist.
             _ => Ok(()),
         }
     }

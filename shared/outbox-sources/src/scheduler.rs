@@ -1,5 +1,5 @@
-//! Decides which source is visited next. It has no I/O and no clock: its host tells it what happened, and asks for the next
-//! [`HostAction`].
+//! Decides which source is visited next. It has no I/O and no clock: its host tells it what
+//! happened, and asks for the next [`HostAction`].
 //!
 //! | Word | Meaning | Rules |
 //! | --- | --- | --- |
@@ -10,7 +10,8 @@
 //! | Turn | The part of a visit that sends or purges. An idle source needs none. | `turns.rs` |
 //! | Share | One of the equal parts of the process's requests and memory. A turn has at least one. | `turns.rs` |
 //!
-//! `outages.rs` remembers what is down, and `health.rs` which sources fail or are overdue. `limits.rs` has the numbers.
+//! `outages.rs` remembers what is down, and `health.rs` which sources fail or are overdue.
+//! `limits.rs` has the numbers.
 
 mod health;
 mod limits;
@@ -73,7 +74,8 @@ struct RunningVisit {
     address: Address,
     cause: VisitCause,
     started_at: Time,
-    /// Whether another visit had the same login meanwhile, so that the two could have shared connections.
+    /// Whether another visit had the same login meanwhile, so that the two could have shared
+    /// connections.
     had_company: bool,
 }
 
@@ -127,7 +129,8 @@ impl Scheduler {
         }
     }
 
-    /// A wake has arrived. A visit that starts after this call will follow, here or after a [`HostAction::Wake`].
+    /// A wake has arrived. A visit that starts after this call will follow, here or after a
+    /// [`HostAction::Wake`].
     pub fn wake(&mut self, name: &Name, n_failures: u8, now: Time) -> Woken {
         let Some(source) = self.sources.get_mut(name) else {
             if n_failures > 0 {
@@ -151,7 +154,8 @@ impl Scheduler {
         Woken::Now
     }
 
-    /// A [`HostAction::Wake`] could not be carried out. A source that was only postponed or skipped is visited after all.
+    /// A [`HostAction::Wake`] could not be carried out. A source that was only postponed or skipped
+    /// is visited after all.
     pub fn wake_failed(&mut self, name: &Name) {
         let Some(source) = self.sources.get_mut(name) else { return };
         source.wake_at = Time::ZERO;
@@ -161,7 +165,8 @@ impl Scheduler {
         }
     }
 
-    /// A visit has its connection. The wait for that doesn't make a source slow, because a paused database takes long only once.
+    /// A visit has its connection. The wait for that doesn't make a source slow, because a paused
+    /// database takes long only once.
     pub fn connected(&mut self, name: &Name, now: Time) {
         if let Some(visit) = self.visits.get_mut(name) {
             visit.started_at = now;
@@ -175,7 +180,8 @@ impl Scheduler {
         }
     }
 
-    /// A visit has ended. This frees its slot and its shares, and decides when the next one follows.
+    /// A visit has ended. This frees its slot and its shares, and decides when the next one
+    /// follows.
     pub fn ended(&mut self, name: &Name, outcome: VisitOutcome, now: Time) {
         let Some(visit) = self.visits.remove(name) else { return };
         let took = now.saturating_sub(visit.started_at + self.turns.end(name));
@@ -185,7 +191,8 @@ impl Scheduler {
         self.release(&visit.queued, now);
     }
 
-    /// Forgets all visits and failures, but not what is slow or down. A function calls it first, as a panic may have left visits behind.
+    /// Forgets all visits and failures, but not what is slow or down. A function calls it first, as
+    /// a panic may have left visits behind.
     pub fn restart(&mut self) {
         if !self.queue.is_empty() || !self.actions.is_empty() {
             for source in self.sources.values_mut() {
@@ -216,8 +223,9 @@ impl Scheduler {
         self.actions.pop_front()
     }
 
-    /// One source of each database comes first, so that the first timeouts show what is down. The others follow by database, so that
-    /// they share connections. The start depends on the time, so that the same sources are not always last.
+    /// One source of each database comes first, so that the first timeouts show what is down. The
+    /// others follow by database, so that they share connections. The start depends on the time, so
+    /// that the same sources are not always last.
     pub fn sweep_order(&self, now: Time) -> Vec<Name> {
         let mut all: Vec<_> = self.sources.iter().map(|(name, it)| (&it.address, name)).collect();
         all.sort_unstable();
@@ -239,7 +247,8 @@ impl Scheduler {
         &self.health
     }
 
-    /// How long the oldest visit has been running, apart from any wait for a turn. Only a stuck process makes this grow without limit.
+    /// How long the oldest visit has been running, apart from any wait for a turn. Only a stuck
+    /// process makes this grow without limit.
     pub fn longest_visit(&self, now: Time) -> Duration {
         let length = |(name, visit): (&Name, &RunningVisit)| {
             now.saturating_sub(visit.started_at + self.turns.waited(name, now))
@@ -285,7 +294,8 @@ impl Scheduler {
         self.actions.push_back(HostAction::Visit(Visit { source: name, cause }));
     }
 
-    /// Takes the source's request for a visit. `None` if the source was removed or moved, or has changed lanes since it was queued.
+    /// Takes the source's request for a visit. `None` if the source was removed or moved, or has
+    /// changed lanes since it was queued.
     fn take_request(&mut self, queued: &QueuedVisit) -> Option<(Address, VisitCause)> {
         let source = self.sources.get_mut(&queued.source)?;
         source.queued_in.remove(&queued.lane);
@@ -378,7 +388,8 @@ impl Scheduler {
         true
     }
 
-    /// Does nothing if a wake is on its way that comes within `latest`. So wakes don't multiply, however many the producers send.
+    /// Does nothing if a wake is on its way that comes within `latest`. So wakes don't multiply,
+    /// however many the producers send.
     fn ask_for_wake(
         &mut self,
         name: &Name,

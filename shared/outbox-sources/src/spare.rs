@@ -1,5 +1,5 @@
-//! The one connection that a server gets beyond its slots. It is for a caller that holds a slot already, and could wait forever for a
-//! second.
+//! The one connection that a server gets beyond its slots. It is for a caller that holds a slot
+//! already, and could wait forever for a second.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -44,7 +44,8 @@ impl SpareConnections {
 }
 
 impl Permit {
-    /// Passes an outage on to the callers that wait for the same database. Otherwise their timeouts would add up.
+    /// Passes an outage on to the callers that wait for the same database. Otherwise their timeouts
+    /// would add up.
     pub(crate) fn report(mut self, database: &Database, failure: &Failure) {
         *self.0 = failure.is_transient.then(|| LastFailure {
             database: database.clone(),

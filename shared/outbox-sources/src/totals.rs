@@ -1,4 +1,5 @@
-//! Adds up the relay's visits, so that the number of metrics and log lines doesn't grow with the sources.
+//! Adds up the relay's visits, so that the number of metrics and log lines doesn't grow with the
+//! sources.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, Instant};
@@ -102,7 +103,8 @@ impl Totals {
         self.sum.clone()
     }
 
-    /// The sum. Its age is the worst one, and it lists a destination once for each source that has due messages there.
+    /// The sum. Its age is the worst one, and it lists a destination once for each source that has
+    /// due messages there.
     pub fn of_sources(&self) -> FullReport {
         let mut report = self.sum.clone();
         report.counts.destinations = self.due.values().flatten().cloned().collect();
@@ -113,7 +115,8 @@ impl Totals {
         report
     }
 
-    /// `unvisited` comes from the scheduler. Its newest are named, so that old failures can't hide a new one.
+    /// `unvisited` comes from the scheduler. Its newest are named, so that old failures can't hide
+    /// a new one.
     #[expect(clippy::cast_precision_loss, reason = "counts for a gauge")]
     pub fn health(&self, listing: &Listing, unvisited: &BTreeMap<Name, Duration>) -> Health {
         let mut newest: Vec<_> = unvisited.iter().collect();

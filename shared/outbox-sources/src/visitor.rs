@@ -1,6 +1,7 @@
 //! The relay's visit to an outbox.
 //!
-//! One of many sources gets a cheap query, and then a turn of a second unless it is idle. A single outbox gets a whole run.
+//! One of many sources gets a cheap query, and then a turn of a second unless it is idle. A single
+//! outbox gets a whole run.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -21,7 +22,8 @@ use crate::driver::Driver;
 use crate::listing::Outbox;
 use crate::scheduler::{Visit, VisitOutcome};
 
-/// A longer turn would drain a backlog a little faster, but keep a slot from the other sources for longer.
+/// A longer turn would drain a backlog a little faster, but keep a slot from the other sources for
+/// longer.
 const TURN: Duration = Duration::from_secs(1);
 
 /// A visit gives up whatever is still under way after this long.
@@ -33,11 +35,12 @@ pub const TIME_TO_ANSWER: Duration = Duration::from_millis(200);
 /// How long a relay waits for the server to cancel a statement that has timed out.
 pub const TIME_TO_CANCEL: Duration = Duration::from_secs(1);
 
-/// A slow server gets up to this many times [`VisitTerms::connect_within`]. That stays below the full time limit, after which sweeps would
-/// skip the database too.
+/// A slow server gets up to this many times [`VisitTerms::connect_within`]. That stays below the
+/// full time limit, after which sweeps would skip the database too.
 const MOST_PATIENCE: u32 = 4;
 
-/// Engines that are kept between turns. Each remembers which groups are next, so that none starves in a backlog.
+/// Engines that are kept between turns. Each remembers which groups are next, so that none starves
+/// in a backlog.
 const MAX_CACHED_ENGINES: usize = 256;
 
 const ROLE: Option<&str> = Some("outbox_relay");
@@ -70,9 +73,11 @@ pub struct VisitTerms<'a> {
     pub visit: &'a Visit,
     pub driver: &'a Driver,
     pub connections: &'a Connections,
-    /// Gives a connection up early, because other wakes wait behind this one. A server that is known to be slow gets longer.
+    /// Gives a connection up early, because other wakes wait behind this one. A server that is
+    /// known to be slow gets longer.
     pub connect_within: Option<Duration>,
-    /// Skips a source whose slow target is keeping another relay waiting, because other wakes wait behind this one.
+    /// Skips a source whose slow target is keeping another relay waiting, because other wakes wait
+    /// behind this one.
     pub skips_slow: bool,
     /// False if a timer has caused the visit.
     pub is_woken: bool,
@@ -127,7 +132,8 @@ impl<P: Publish + Clone> Visitor<P> {
         store.clone().for_destinations(&self.destinations)
     }
 
-    /// Visits an outbox. Unless that fails, `plan` arranges the next visit while the outbox is still connected.
+    /// Visits an outbox. Unless that fails, `plan` arranges the next visit while the outbox is
+    /// still connected.
     pub async fn visit(
         &self,
         outbox: &Arc<Outbox>,
@@ -246,13 +252,15 @@ impl<P: Publish + Clone> Visitor<P> {
             } else if was_cut && visited.has_sent() {
                 visited.outcome = VisitOutcome::More;
             } else if was_cut && Instant::now() + length < deadline {
-                continue; // A database that is far away or slow needs a longer turn to send anything at all.
+                // A database that is far away or slow needs a longer turn to send anything at all.
+                continue;
             }
             return visited;
         }
     }
 
-    /// The row is how `outbox status` knows that somebody visits the source. No message depends on it.
+    /// The row is how `outbox status` knows that somebody visits the source. No message depends on
+    /// it.
     async fn record_idle(&self, store: &Store, started: Instant) -> VisitReport {
         let mut report = FullReport::default();
         report.is_idle = true;
@@ -267,7 +275,8 @@ impl<P: Publish + Clone> Visitor<P> {
         VisitReport { report, outcome: VisitOutcome::DONE, is_recorded, is_read_only: false }
     }
 
-    /// The engine of the outbox's last turn, unless its source has changed or leads to another outbox now.
+    /// The engine of the outbox's last turn, unless its source has changed or leads to another
+    /// outbox now.
     fn engine(&self, outbox: &Outbox, store: &Store) -> Result<Relay<P>, Failure> {
         let mut engines = self.engines.borrow_mut();
         let index = engines.iter().position(|cached| cached.outbox.source == outbox.source);

@@ -1,9 +1,11 @@
-//! The body of a wake that names its source: `{"source":"acme"}`. The name only selects among the configured sources.
+//! The body of a wake that names its source: `{"source":"acme"}`. The name only selects among the
+//! configured sources.
 
 use outbox_runtime::settings::SourceEntry;
 use serde::Deserialize;
 
-/// The source of a wake that names none. So a single outbox can become a source before its producers are changed.
+/// The source of a wake that names none. So a single outbox can become a source before its
+/// producers are changed.
 pub const DEFAULT_SOURCE: &str = "default";
 
 /// The body that wakes this source, or the only outbox.

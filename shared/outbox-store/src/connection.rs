@@ -52,8 +52,8 @@ impl Store {
 
     /// Runs several statements in one guarded transaction.
     ///
-    /// Everything is sent at once and answered in order, so that the transaction costs one round trip. The server
-    /// turns the COMMIT into a rollback if a statement failed.
+    /// Everything is sent at once and answered in order, so that the transaction costs one round
+    /// trip. The server turns the COMMIT into a rollback if a statement failed.
     pub(crate) async fn guarded_each<const N: usize>(
         &self,
         statements: [Statement<'_>; N],
@@ -72,8 +72,8 @@ impl Store {
         connection.release(answer)
     }
 
-    /// Runs guarded statements with short time limits, so that a source whose table is locked soon frees its connection.
-    /// Returns the rows of the last one.
+    /// Runs guarded statements with short time limits, so that a source whose table is locked soon
+    /// frees its connection. Returns the rows of the last one.
     pub(crate) async fn guarded_briefly(
         &self,
         statements: &[Statement<'_>],
@@ -108,7 +108,8 @@ impl Store {
         connection: &PooledConnection<'_>,
         statements: &[Statement<'_>],
     ) -> Vec<String> {
-        // Where each statement is planned again, `outbox.bounds` is cheaper, because the pooler's sessions keep that function's plans.
+        // Where each statement is planned again, `outbox.bounds` is cheaper, because the pooler's
+        // sessions keep that function's plans.
         let is_worth_inlining = connection.session.route != Some(Route::OtherPooler);
         let may_inline = is_worth_inlining && self.has_no_bookmark.load(Ordering::Relaxed);
         let render = |file: &str| {

@@ -114,7 +114,8 @@ impl Error {
         }
     }
 
-    /// Whether the server itself refused the statement and rolled back. After any other error, a commit may have succeeded.
+    /// Whether the server itself refused the statement and rolled back. After any other error, a
+    /// commit may have succeeded.
     #[doc(hidden)]
     pub fn has_rolled_back(&self) -> bool {
         let Self::Database(error) = self else { return false };
@@ -162,7 +163,8 @@ impl Error {
         error.and_then(tokio_postgres::Error::code) == Some(&SqlState::INSUFFICIENT_PRIVILEGE)
     }
 
-    /// Whether row security refused a new row. That has the code of a missing right, but no grant helps.
+    /// Whether row security refused a new row. That has the code of a missing right, but no grant
+    /// helps.
     #[doc(hidden)]
     pub fn lacks_policy(&self) -> bool {
         let Self::Database(error) = self else { return false };
@@ -192,7 +194,8 @@ impl Error {
         }
     }
 
-    /// Whether the connection must not be used again: it is lost, or leads to a server that can't serve us.
+    /// Whether the connection must not be used again: it is lost, or leads to a server that can't
+    /// serve us.
     pub fn condemns_connection(&self) -> bool {
         match self {
             Self::Timeout(_) => true,

@@ -1,4 +1,5 @@
-//! The outbox in Postgres: enqueue, claim, mark, purge, redrive, discard, backlog, inbox and migrations.
+//! The outbox in Postgres: enqueue, claim, mark, purge, redrive, discard, backlog, inbox and
+//! migrations.
 //!
 //! Each statement is a `.sql` file beside the method that runs it, and `statement.rs` shows such a
 //! call. This crate never sends a message.

@@ -48,7 +48,8 @@ pub async fn receive<C: GenericClient>(
     DEFAULT.receive(client, consumer, message_id).await
 }
 
-/// The application's calls for a schema of any name. An error aborts the caller's transaction, like any failed statement.
+/// The application's calls for a schema of any name. An error aborts the caller's transaction, like
+/// any failed statement.
 #[derive(Clone, Debug)]
 pub struct Producer {
     schema: Schema,
@@ -77,8 +78,9 @@ impl Producer {
         self.enqueue_with_headers(client, message, &message.headers).await
     }
 
-    /// [`enqueue`](Self::enqueue) with these headers in place of the message's own. A `serde_json::value::RawValue` keeps all
-    /// digits of their numbers, which a `serde_json::Value` rounds.
+    /// [`enqueue`](Self::enqueue) with these headers in place of the message's own. A
+    /// `serde_json::value::RawValue` keeps all digits of their numbers, which a `serde_json::Value`
+    /// rounds.
     pub async fn enqueue_with_headers<C: GenericClient>(
         &self,
         client: &C,
@@ -123,8 +125,8 @@ impl Producer {
         Ok(self.schema.query(client, other_types).await?)
     }
 
-    /// Locks the groups of these messages, so that enqueueing them can't deadlock. `is_partial` says that the transaction has other
-    /// messages too.
+    /// Locks the groups of these messages, so that enqueueing them can't deadlock. `is_partial`
+    /// says that the transaction has other messages too.
     #[doc(hidden)]
     pub async fn lock_groups<C: GenericClient>(
         &self,
@@ -135,7 +137,8 @@ impl Producer {
         Ok(sql::lock_groups(client, &self.lock_groups, messages, is_partial).await?)
     }
 
-    /// Sets `created_at` of messages that this transaction has enqueued. Each pair is an id and a time.
+    /// Sets `created_at` of messages that this transaction has enqueued. Each pair is an id and a
+    /// time.
     #[doc(hidden)]
     pub async fn backdate<C: GenericClient>(
         &self,

@@ -1,7 +1,9 @@
-//! A list of the store's statements, for tests and benchmarks: each file, the types of its parameters and its columns.
+//! A list of the store's statements, for tests and benchmarks: each file, the types of its
+//! parameters and its columns.
 //!
-//! The store's methods don't use it. `make schema` writes it from the files, and `tests/it/database/queries.rs` checks that it is current.
-//! Its entries change with the store's SQL, in any release.
+//! The store's methods don't use it. `make schema` writes it from the files, and
+//! `tests/it/database/queries.rs` checks that it is current. Its entries change with the store's
+//! SQL, in any release.
 
 use tokio_postgres::types::Type;
 
@@ -18,7 +20,8 @@ pub use crate::connection::settings::KEEP_PLANS;
 pub struct Query {
     /// Name of the file and of the function that binds it.
     pub name: &'static str,
-    /// The file's text. It may include lines of another file, so run what [`Query::render`] returns.
+    /// The file's text. It may include lines of another file, so run what [`Query::render`]
+    /// returns.
     pub sql: &'static str,
     /// Types of the parameters, in order.
     pub params: &'static [Type],
@@ -30,8 +33,8 @@ pub struct Query {
 pub const ALL: &[Query] = &include!("queries/all.rs");
 
 impl Query {
-    /// The statement for that schema. Of the file's comments only the first line is kept, which names the
-    /// statement in `pg_stat_activity` and in the server's log.
+    /// The statement for that schema. Of the file's comments only the first line is kept, which
+    /// names the statement in `pg_stat_activity` and in the server's log.
     pub fn render(&self, schema: &Schema) -> String {
         schema.statement(match self.name {
             "claim_unordered" => &CLAIM_UNORDERED,

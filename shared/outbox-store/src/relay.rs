@@ -1,4 +1,5 @@
-//! What a relay needs: finding due messages, claiming and marking them, the breaker, wakes and the record of its runs.
+//! What a relay needs: finding due messages, claiming and marking them, the breaker, wakes and the
+//! record of its runs.
 
 pub(crate) mod bookmark;
 pub(crate) mod breaker;
@@ -19,5 +20,6 @@ pub(crate) mod wake;
 
 use crate::statement::{Statement, sql};
 
-/// Goes with each poll, in the same round trip. Without it, an idle relay would stay on a database that has become read-only.
+/// Goes with each poll, in the same round trip. Without it, an idle relay would stay on a database
+/// that has become read-only.
 const NEEDS_WRITER: Statement<'_> = sql!("relay/needs_writer.sql");

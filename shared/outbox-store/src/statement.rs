@@ -16,7 +16,8 @@
 //! }
 //! ```
 //!
-//! The values give the parameters their types (`params.rs`), and the result's type says how to read the rows (`rows.rs`).
+//! The values give the parameters their types (`params.rs`), and the result's type says how to read
+//! the rows (`rows.rs`).
 
 pub(crate) mod marks;
 mod params;
@@ -39,7 +40,8 @@ pub fn milliseconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// A [`Statement`]: the path of its file from the caller's, and the values of `$1`, `$2` and so on. It borrows the values.
+/// A [`Statement`]: the path of its file from the caller's, and the values of `$1`, `$2` and so on.
+/// It borrows the values.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! sql {

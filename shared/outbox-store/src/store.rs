@@ -27,7 +27,8 @@ pub struct Store {
     pub(crate) run_interval: Option<std::time::Duration>,
     /// See [`Store::record_runs_as_woken`].
     pub(crate) is_woken: Arc<std::sync::atomic::AtomicBool>,
-    /// Set while the last scan found no bookmark. Statements then use whole bounds (`connection/whole_bounds.rs`).
+    /// Set while the last scan found no bookmark. Statements then use whole bounds
+    /// (`connection/whole_bounds.rs`).
     pub(crate) has_no_bookmark: Arc<std::sync::atomic::AtomicBool>,
     pub(crate) sessions: Arc<Sessions>,
     /// See [`Store::owning_its_pool`].
@@ -72,7 +73,8 @@ impl Store {
         }
     }
 
-    /// Promises that nothing else uses the pool. The store may then change the settings of its sessions.
+    /// Promises that nothing else uses the pool. The store may then change the settings of its
+    /// sessions.
     #[doc(hidden)]
     #[must_use]
     pub fn owning_its_pool(self) -> Self {
@@ -91,7 +93,8 @@ impl Store {
         }
     }
 
-    /// The same for a source among many. [`Store::check_version`] then refuses another source's outbox.
+    /// The same for a source among many. [`Store::check_version`] then refuses another source's
+    /// outbox.
     #[doc(hidden)]
     #[must_use]
     pub fn for_source(self, source: Option<Arc<dyn ListedSource>>) -> Self {

@@ -38,7 +38,8 @@ impl TimeLimits {
         self.end_by.map_or(Duration::MAX, left)
     }
 
-    /// Abandons a statement with [`Error::Timeout`] when the time runs out. The statement may still have succeeded.
+    /// Abandons a statement with [`Error::Timeout`] when the time runs out. The statement may still
+    /// have succeeded.
     pub async fn in_time<T>(
         self,
         statement: impl Future<Output = Result<T, Error>>,

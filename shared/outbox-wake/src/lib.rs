@@ -1,9 +1,10 @@
 //! Wakes the relay through its wake queue, so that a message goes out right after its commit.
 //!
-//! Build one [`Waker`] per process, and call [`Waker::wake`] after each commit that enqueued something. A wake that fails only
-//! costs time: the relay's timer sends the message.
+//! Build one [`Waker`] per process, and call [`Waker::wake`] after each commit that enqueued
+//! something. A wake that fails only costs time: the relay's timer sends the message.
 //!
-//! If one relay serves many outboxes, name the one that you wrote to: `waker.for_source("acme").wake()`.
+//! If one relay serves many outboxes, name the one that you wrote to:
+//! `waker.for_source("acme").wake()`.
 
 mod queue;
 mod sender;
@@ -40,9 +41,11 @@ impl Waker {
         Self { queue, sender, body: Some(BODY.to_owned()) }
     }
 
-    /// A clone whose wakes name this source. It shares the client and the background task, so you can make one for each commit.
+    /// A clone whose wakes name this source. It shares the client and the background task, so you
+    /// can make one for each commit.
     ///
-    /// A name has 1 to 63 letters, digits, `-` and `_`. With any other, the clone sends no wakes and logs a warning.
+    /// A name has 1 to 63 letters, digits, `-` and `_`. With any other, the clone sends no wakes
+    /// and logs a warning.
     #[must_use]
     pub fn for_source(&self, name: &str) -> Self {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
@@ -51,7 +54,8 @@ impl Waker {
         Self { queue: self.queue.clone(), sender: Arc::clone(&self.sender), body }
     }
 
-    /// Asks for a wake and returns at once. For each source, at most twenty are sent a second, and one always follows the last call.
+    /// Asks for a wake and returns at once. For each source, at most twenty are sent a second, and
+    /// one always follows the last call.
     pub fn wake(&self) {
         match &self.body {
             Some(body) => self.sender.ask(body),
@@ -59,8 +63,8 @@ impl Waker {
         }
     }
 
-    /// Waits up to a second for the wakes asked for so far, of all sources. Call it before the process exits or a Lambda handler
-    /// returns.
+    /// Waits up to a second for the wakes asked for so far, of all sources. Call it before the
+    /// process exits or a Lambda handler returns.
     pub async fn flush(&self) {
         _ = timeout(CALLER_WAITS, self.sender.served()).await;
     }
@@ -68,7 +72,8 @@ impl Waker {
     /// Sends one wake, and waits up to a second for it.
     ///
     /// # Errors
-    /// Why the queue refused it. Log that and go on, because the message is committed and the timer will send it.
+    /// Why the queue refused it. Log that and go on, because the message is committed and the timer
+    /// will send it.
     pub async fn wake_now(&self) -> Result<(), WakeError> {
         let body = self.body.as_deref().ok_or_else(WakeError::invalid_source)?;
         timeout(CALLER_WAITS, self.queue.send(body, Duration::ZERO)).await?

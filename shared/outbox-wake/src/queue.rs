@@ -22,7 +22,8 @@ const MAX_WAIT_SECONDS: u8 = 20;
 /// The most messages that SQS takes in one request.
 pub(crate) const MAX_BATCH: usize = 10;
 
-/// Lambda follows this header to detect loops, and would stop a relay that wakes itself 16 times in a row.
+/// Lambda follows this header to detect loops, and would stop a relay that wakes itself 16 times in
+/// a row.
 const TRACE_HEADER: &str = "x-amzn-trace-id";
 
 /// The wake queue, as the relay itself uses it. Producers use a [`Waker`](crate::Waker).
@@ -55,7 +56,8 @@ impl From<Elapsed> for WakeError {
 }
 
 impl WakeQueue {
-    /// Builds a client for the region that the URL names, or else for the configured one. Nothing is sent yet.
+    /// Builds a client for the region that the URL names, or else for the configured one. Nothing
+    /// is sent yet.
     pub fn new(aws: &SdkConfig, url: impl Into<String>) -> Self {
         let url = url.into();
         // One quick retry, because a thawed function may find its connection closed.
@@ -71,7 +73,8 @@ impl WakeQueue {
         Self { client: Client::from_conf(config.build()), url }
     }
 
-    /// Sends a message that arrives after `delay`, which is rounded up to seconds and cut to 15 minutes.
+    /// Sends a message that arrives after `delay`, which is rounded up to seconds and cut to 15
+    /// minutes.
     ///
     /// # Errors
     /// [`WakeError`], after three seconds at most.
@@ -110,7 +113,8 @@ impl WakeQueue {
         failed.into_iter().next().map_or(Ok(()), |entry| Err(WakeError(entry.code)))
     }
 
-    /// Waits up to 20 seconds for wakes, and returns their bodies. It deletes them at once, because no message depends on a wake.
+    /// Waits up to 20 seconds for wakes, and returns their bodies. It deletes them at once, because
+    /// no message depends on a wake.
     ///
     /// # Errors
     /// [`WakeError`], also if they could not be deleted.

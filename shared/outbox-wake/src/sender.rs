@@ -1,4 +1,5 @@
-//! The background task. It works in batches, and each batch sends one wake for every source that asked since the last one.
+//! The background task. It works in batches, and each batch sends one wake for every source that
+//! asked since the last one.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};

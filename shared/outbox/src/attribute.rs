@@ -1,7 +1,7 @@
 //! A message attribute as SQS and SNS carry it. `entry.rs` decides which attributes a message gets.
 
-/// Starts the value of a `Binary` attribute, because [`AttributeType`] is released and can't grow. No other value has this
-/// character, and AWS would refuse it.
+/// Starts the value of a `Binary` attribute, because [`AttributeType`] is released and can't grow.
+/// No other value has this character, and AWS would refuse it.
 const BINARY_MARK: char = '\0';
 
 /// A message attribute.
@@ -11,7 +11,8 @@ pub struct Attribute {
     pub name: String,
     /// Its data type.
     pub data_type: AttributeType,
-    /// Its value as text. If the destination has the option `binary_headers`, use [`text`](Self::text) instead.
+    /// Its value as text. If the destination has the option `binary_headers`, use
+    /// [`text`](Self::text) instead.
     pub value: String,
 }
 

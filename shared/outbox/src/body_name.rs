@@ -1,7 +1,9 @@
-//! The name of a large body in S3: `MESSAGE_ID-ROW_ID-BYTES.OUTBOX.DESTINATION.GROUP.CORRELATION_ID`.
+//! The name of a large body in S3:
+//! `MESSAGE_ID-ROW_ID-BYTES.OUTBOX.DESTINATION.GROUP.CORRELATION_ID`.
 //!
-//! The last four parts are short hashes, the *tags*. With them an erasure finds a body whose row is gone, and a copied outbox never
-//! overwrites the original's bodies. Releases before 0.4 wrote no tags.
+//! The last four parts are short hashes, the *tags*. With them an erasure finds a body whose row is
+//! gone, and a copied outbox never overwrites the original's bodies. Releases before 0.4 wrote no
+//! tags.
 
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
@@ -29,8 +31,9 @@ pub struct BodyTags {
     correlation_id: u64,
 }
 
-/// The name is the same on every attempt. The row's id separates the copies of a message for several destinations. The size separates
-/// the bodies that different settings made of one row, because a pointer in a queue states its body's size.
+/// The name is the same on every attempt. The row's id separates the copies of a message for
+/// several destinations. The size separates the bodies that different settings made of one row,
+/// because a pointer in a queue states its body's size.
 pub(crate) fn body_name(outbox: Option<Uuid>, message: &Message, body_bytes: usize) -> String {
     let start = format!("{}-{}-{body_bytes}", message.message_id, message.id);
     let Some(outbox) = outbox.map(outbox_tag) else { return start };

@@ -1,9 +1,11 @@
 //! An event bus as a target.
 //!
-//! There are two kinds. A *Classic* bus is `event-bus/NAME`. A *Custom Event Bus* is `event-busv2/NAME/ID`, and is FIFO.
+//! There are two kinds. A *Classic* bus is `event-bus/NAME`. A *Custom Event Bus* is
+//! `event-busv2/NAME/ID`, and is FIFO.
 //!
-//! Programs match `Target` and build `Destination` exhaustively, so neither can grow. A bus is therefore stored as a
-//! `Target::Topic` whose `arn` is `ARN`, or `ARN SOURCE DETAIL_TYPE` if it has options. Only this file knows that form.
+//! Programs match `Target` and build `Destination` exhaustively, so neither can grow. A bus is
+//! therefore stored as a `Target::Topic` whose `arn` is `ARN`, or `ARN SOURCE DETAIL_TYPE` if it
+//! has options. Only this file knows that form.
 
 /// How the last part of an ARN starts, for each kind of bus.
 const CLASSIC: &str = "event-bus/";
@@ -24,8 +26,9 @@ pub struct Bus<'a> {
     pub(crate) detail_type: Option<&'a str>,
 }
 
-/// The bus's name in the last part of its ARN. A Custom Event Bus calls a malformed ARN invalid input, as it does a malformed
-/// message. So its ARN is checked in full here, and no message dies of it.
+/// The bus's name in the last part of its ARN. A Custom Event Bus calls a malformed ARN invalid
+/// input, as it does a malformed message. So its ARN is checked in full here, and no message dies
+/// of it.
 pub(crate) fn name_in_arn<'a>(account: &str, resource: &'a str) -> Result<&'a str, &'static str> {
     let Some(name_and_id) = resource.strip_prefix(CUSTOM) else {
         let name = resource.strip_prefix(CLASSIC);
@@ -53,7 +56,8 @@ impl<'a> Bus<'a> {
         Some(Bus { arn, region, source: next(), detail_type: next() })
     }
 
-    /// Whether it is a Classic bus, with rules. Otherwise it is a Custom Event Bus, with subscribers.
+    /// Whether it is a Classic bus, with rules. Otherwise it is a Custom Event Bus, with
+    /// subscribers.
     pub fn is_classic(self) -> bool {
         !self.arn.contains(CUSTOM)
     }

@@ -23,8 +23,8 @@ const ADDED_KEY: &str = "_outbox";
 /// What AWS counts for an event's time.
 const TIME_BYTES: usize = 14;
 
-/// A Custom Event Bus stores an event in a JSON envelope of about 200 bytes. AWS doesn't say whether that counts against
-/// the limit of a request, so the relay leaves room for it.
+/// A Custom Event Bus stores an event in a JSON envelope of about 200 bytes. AWS doesn't say
+/// whether that counts against the limit of a request, so the relay leaves room for it.
 const ENVELOPE_BYTES: usize = 256;
 
 impl<'a> Bus<'a> {
@@ -38,7 +38,8 @@ impl<'a> Bus<'a> {
         self.detail_type.unwrap_or(&message.message_type)
     }
 
-    /// An event's `time`: when its message was enqueued. Without one, AWS takes the time of the request.
+    /// An event's `time`: when its message was enqueued. Without one, AWS takes the time of the
+    /// request.
     pub fn time(self, message: &Message) -> Option<SystemTime> {
         message.created_at?.system_time()
     }
@@ -82,7 +83,8 @@ impl<'a> Bus<'a> {
     }
 }
 
-/// An event's `detail`. The payload is never parsed and printed again, so its bytes stay as they are.
+/// An event's `detail`. The payload is never parsed and printed again, so its bytes stay as they
+/// are.
 pub(crate) fn detail(
     form: Detail,
     message: &Message,
@@ -140,7 +142,8 @@ fn metadata(attributes: &[Attribute]) -> Result<String, Defect> {
     serde_json::to_string(&metadata).map_err(|_| Defect::Headers)
 }
 
-/// AWS documents only integers of 64 bits for events. A header beyond that goes as a string, which keeps its digits.
+/// AWS documents only integers of 64 bits for events. A header beyond that goes as a string, which
+/// keeps its digits.
 fn is_huge_integer(number: &str) -> bool {
     !number.contains(['.', 'e', 'E']) && number.parse::<i64>().is_err()
 }

@@ -1,4 +1,5 @@
-//! Payloads that were enqueued as bytes. `outbox.encode_bytes` stores those that are not text as base64, and marks them with a header.
+//! Payloads that were enqueued as bytes. `outbox.encode_bytes` stores those that are not text as
+//! base64, and marks them with a header.
 
 use crate::check;
 use crate::message::Message;

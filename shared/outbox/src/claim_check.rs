@@ -1,4 +1,5 @@
-//! The claim check: a body too large for its destination goes to S3, and the message says where it is.
+//! The claim check: a body too large for its destination goes to S3, and the message says where it
+//! is.
 //!
 //! The format is that of AWS's extended clients: the body is a pointer, and an attribute has the
 //! original's size. The key is derived from the row, so every attempt writes the same object.

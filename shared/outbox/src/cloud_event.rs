@@ -1,4 +1,5 @@
-//! The envelope `cloudevents`: a message as one JSON object, in the structured mode of `CloudEvents` 1.0.
+//! The envelope `cloudevents`: a message as one JSON object, in the structured mode of
+//! `CloudEvents` 1.0.
 //!
 //! Every value comes from the row, so each attempt sends the same bytes. A JSON payload is inserted
 //! as it is stored, and never reformatted.
@@ -41,8 +42,8 @@ struct EventContext<'a> {
 /// The event of a message.
 ///
 /// # Errors
-/// A [`Defect`] if the payload is not the JSON that its content type says it is, or if an attribute has a character that
-/// SQS and SNS do not carry, or that `CloudEvents` does not allow.
+/// A [`Defect`] if the payload is not the JSON that its content type says it is, or if an attribute
+/// has a character that SQS and SNS do not carry, or that `CloudEvents` does not allow.
 pub(crate) fn wrap(message: &Message, source: &Source) -> Result<String, Defect> {
     // An event's attribute must not be empty, so an empty text counts as absent.
     fn given(text: Option<&String>) -> Option<&str> {
@@ -106,7 +107,8 @@ fn attribute(place: &str, text: &str) -> Result<(), Defect> {
     }
 }
 
-/// Whether a media type declares JSON, by the rule of the JSON format: its subtype is `json`, or ends with `+json`.
+/// Whether a media type declares JSON, by the rule of the JSON format: its subtype is `json`, or
+/// ends with `+json`.
 fn says_json(content_type: &str) -> bool {
     let media_type = content_type.split(';').next().unwrap_or_default().trim();
     let Some((_, subtype)) = media_type.split_once('/') else { return false };

@@ -8,7 +8,8 @@ use crate::limits::{MAX_ATTRIBUTES, MAX_GROUP_CHARS};
 /// and sizes, but never the payload or a header's value.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Defect {
-    /// The relay's settings have no such destination. Only rows of earlier versions have it: today such a message waits.
+    /// The relay's settings have no such destination. Only rows of earlier versions have it: today
+    /// such a message waits.
     #[error("destination {0:?} is not in OUTBOX_DESTINATIONS")]
     NoRoute(String),
     /// SQS and SNS refuse an empty body.
@@ -53,8 +54,9 @@ pub enum Defect {
         /// The destination's name.
         destination: String,
     },
-    /// The content type says JSON, and the payload is something else; it can't stand in an envelope of JSON.
-    /// Also a payload for an event bus that is not a JSON object, or that has the reserved key `_outbox`.
+    /// The content type says JSON, and the payload is something else; it can't stand in an envelope
+    /// of JSON. Also a payload for an event bus that is not a JSON object, or that has the reserved
+    /// key `_outbox`.
     #[error("{}", not_json(*.line, *.column))]
     NotJson {
         /// The line of the syntax error, from 1. It is 0 for an event bus.
@@ -79,7 +81,8 @@ pub enum Defect {
         /// Which rule.
         problem: &'static str,
     },
-    /// An attribute's value is empty, of a type that is not sent, or unfit for `type_attribute` or `subject_from`.
+    /// An attribute's value is empty, of a type that is not sent, or unfit for `type_attribute` or
+    /// `subject_from`.
     #[error("header {name:?} {problem}")]
     AttributeValue {
         /// The name.
@@ -117,7 +120,8 @@ const MISSING_SUBJECT: &str = "is missing, but subject_from takes the Subject fr
 const INVALID_SUBJECT: &str =
     "can't be the Subject, which allows 100 characters and no line break or control character";
 
-// These defects share a variant with others, because a new variant would break programs that match them all.
+// These defects share a variant with others, because a new variant would break programs that match
+// them all.
 impl Defect {
     /// The payload for an event bus is not a JSON object.
     pub(crate) const NOT_AN_OBJECT: Self = Self::NotJson { line: 0, column: 0 };

@@ -13,7 +13,8 @@ pub struct Destination {
     pub name: String,
     /// The queue or topic behind it.
     pub target: Target,
-    /// Most bytes of one message, and of one request: bodies plus attribute names, types and values.
+    /// Most bytes of one message, and of one request: bodies plus attribute names, types and
+    /// values.
     pub max_bytes: usize,
     /// Whether a standard queue is sent the message group too (SQS fair queues).
     pub fair: bool,
@@ -32,7 +33,8 @@ pub enum OnDead {
     /// It goes on without that message.
     #[default]
     Continue,
-    /// It waits until a person redrives or discards the message, or lets the group go on without it.
+    /// It waits until a person redrives or discards the message, or lets the group go on without
+    /// it.
     Hold,
 }
 

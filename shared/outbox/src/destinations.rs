@@ -1,4 +1,5 @@
-//! The map from logical destination names to targets, as the setting `OUTBOX_DESTINATIONS` gives it.
+//! The map from logical destination names to targets, as the setting `OUTBOX_DESTINATIONS` gives
+//! it.
 
 mod error;
 mod given;
@@ -45,7 +46,8 @@ impl Destinations {
                 return Err(DestinationError::Twice { name: name.clone() });
             }
         }
-        // Spaces around a name are usually a slip, but rows may carry them too. Both spellings are served.
+        // Spaces around a name are usually a slip, but rows may carry them too. Both spellings are
+        // served.
         for (name, value) in &given {
             if !destinations.contains_key(name.trim())
                 && let Ok(trimmed) = read(name.trim().to_owned(), value)
@@ -64,24 +66,28 @@ impl Destinations {
 
     /// Whether a request to that destination may carry several messages of one group.
     ///
-    /// That is so if its target keeps no order and its groups are not held at a dead message, or if it has the option
-    /// `batch_groups`. Only [`from_json`](Self::from_json) sets that option, and a [`Destination`] does not carry it.
+    /// That is so if its target keeps no order and its groups are not held at a dead message, or if
+    /// it has the option `batch_groups`. Only [`from_json`](Self::from_json) sets that option, and
+    /// a [`Destination`] does not carry it.
     pub fn batches_groups(&self, name: &str) -> bool {
         self.by_name.get(name).is_some_and(|it| it.batches_groups)
     }
 
-    /// How long a message to that destination may be due before it expires. Only [`from_json`](Self::from_json) sets it.
+    /// How long a message to that destination may be due before it expires. Only
+    /// [`from_json`](Self::from_json) sets it.
     pub fn max_age(&self, name: &str) -> Option<Duration> {
         self.by_name.get(name)?.max_age
     }
 
-    /// The form in which that destination's messages are sent. Only [`from_json`](Self::from_json) sets it.
+    /// The form in which that destination's messages are sent. Only [`from_json`](Self::from_json)
+    /// sets it.
     #[doc(hidden)]
     pub fn shape(&self, name: &str) -> &Shape {
         self.by_name.get(name).map_or(DEFAULT_SHAPE, |it| &it.shape)
     }
 
-    /// Whether that destination's groups keep their order. They do unless it has `"ordered_groups": false`.
+    /// Whether that destination's groups keep their order. They do unless it has
+    /// `"ordered_groups": false`.
     #[doc(hidden)]
     pub fn orders_groups(&self, name: &str) -> bool {
         !self.shape(name).group_is_label
@@ -98,7 +104,8 @@ impl Destinations {
         self.iter().any(|destination| destination.envelope != Envelope::Raw)
     }
 
-    /// Whether any of them needs a message's time: for an envelope, for an event on a bus, or for its `max_age`.
+    /// Whether any of them needs a message's time: for an envelope, for an event on a bus, or for
+    /// its `max_age`.
     #[doc(hidden)]
     pub fn any_needs_time(&self) -> bool {
         self.iter().any(|it| it.envelope != Envelope::Raw || it.target.bus().is_some())

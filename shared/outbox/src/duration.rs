@@ -1,6 +1,7 @@
 //! Finds durations that people and the parser may read differently.
 
-/// If a duration has two readings, says which: `could mean 30 minutes (write 30min) or 30 months (write 30months)`.
+/// If a duration has two readings, says which:
+/// `could mean 30 minutes (write 30min) or 30 months (write 30months)`.
 #[doc(hidden)]
 pub fn ambiguous_duration(text: &str) -> Option<String> {
     humantime::parse_duration(text).ok()?;

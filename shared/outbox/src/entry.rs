@@ -34,10 +34,11 @@ pub struct Entry {
     pub group_id: Option<String>,
     /// `MessageDeduplicationId`, on FIFO targets: the message id, the same on every attempt.
     pub deduplication_id: Option<String>,
-    /// The system attribute `AWSTraceHeader`, for a queue or Classic bus and a well-formed `traceparent`. It counts neither as an attribute
-    /// nor against the limits.
+    /// The system attribute `AWSTraceHeader`, for a queue or Classic bus and a well-formed
+    /// `traceparent`. It counts neither as an attribute nor against the limits.
     ///
-    /// A topic takes no trace header, and this struct can't grow. So a topic's entry keeps its [`subject`](Self::subject) here.
+    /// A topic takes no trace header, and this struct can't grow. So a topic's entry keeps its
+    /// [`subject`](Self::subject) here.
     pub trace_header: Option<String>,
     /// Bytes that count against the limits: body, subject, and attribute names, types and values.
     pub bytes: usize,
@@ -70,8 +71,9 @@ impl Default for EntryContext<'_> {
 }
 
 impl Entry {
-    /// Makes a message ready for its destination, in the default shape. A [`Destination`] does not carry the options `detail`,
-    /// `type_attribute`, `subject_from` and `binary_headers`. The relay takes them from its [`Destinations`](crate::Destinations).
+    /// Makes a message ready for its destination, in the default shape. A [`Destination`] does not
+    /// carry the options `detail`, `type_attribute`, `subject_from` and `binary_headers`. The relay
+    /// takes them from its [`Destinations`](crate::Destinations).
     ///
     /// # Errors
     /// [`Rejected`] has the message and its first [`Defect`]. AWS would refuse it on every attempt,
@@ -80,8 +82,8 @@ impl Entry {
         Self::prepare_in(EntryContext::default(), message, destination)
     }
 
-    /// The same in any shape. A message of one source among many names its source in an attribute, and in its deduplication id,
-    /// because two sources may derive the same message id.
+    /// The same in any shape. A message of one source among many names its source in an attribute,
+    /// and in its deduplication id, because two sources may derive the same message id.
     pub(crate) fn prepare_in(
         context: EntryContext<'_>,
         message: Message,
@@ -312,7 +314,8 @@ impl Attributes {
         Ok(())
     }
 
-    /// The attribute `tracestate`, if it may go with these. Callers add it last and only if it fits, so it never costs a message.
+    /// The attribute `tracestate`, if it may go with these. Callers add it last and only if it
+    /// fits, so it never costs a message.
     fn tracestate(&self, message: &Message) -> Option<Attribute> {
         let tracestate = Attribute::string("tracestate", message.tracestate.as_deref()?);
         let is_traced = self.own.iter().any(|it| it.name == "traceparent");

@@ -5,8 +5,8 @@
 //! waits. So all of that is tested without a database or a network.
 //!
 //! Read in the order of the modules: a [`Message`] is claimed, its [`Destination`] is looked up, it
-//! becomes an [`Entry`] (or is found to have a [`Defect`]), a [`Packer`] hands entries out request by
-//! request, and each [`Outcome`] is turned into a [`Mark`].
+//! becomes an [`Entry`] (or is found to have a [`Defect`]), a [`Packer`] hands entries out request
+//! by request, and each [`Outcome`] is turned into a [`Mark`].
 //!
 //! # Where the rules are
 //!

@@ -1,4 +1,5 @@
-//! The limits of AWS on requests, messages, attributes and groups. `packer.rs` and `check.rs` enforce them, and `defect.rs` quotes them.
+//! The limits of AWS on requests, messages, attributes and groups. `packer.rs` and `check.rs`
+//! enforce them, and `defect.rs` quotes them.
 
 use std::ops::RangeInclusive;
 
@@ -27,8 +28,8 @@ pub const MAX_GROUP_CHARS: usize = 128;
 /// Most characters of an attribute's name.
 pub(crate) const MAX_ATTRIBUTE_NAME_CHARS: usize = 256;
 
-/// Most characters of a topic's `Subject`. AWS documents "less than 100", but publishers commonly cut to exactly 100. The
-/// relay lets SNS judge those.
+/// Most characters of a topic's `Subject`. AWS documents "less than 100", but publishers commonly
+/// cut to exactly 100. The relay lets SNS judge those.
 pub(crate) const MAX_SUBJECT_CHARS: usize = 100;
 
 /// Most significant digits of a `Number` attribute.

@@ -15,7 +15,8 @@ use crate::timestamp::Timestamp;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NewMessage {
-    /// Logical name of where it goes, such as `orders`; the relay's settings map it to a queue or topic.
+    /// Logical name of where it goes, such as `orders`; the relay's settings map it to a queue or
+    /// topic.
     pub destination: String,
     /// Logical, versioned name of what happened, such as `order.placed.v1`.
     pub message_type: String,
@@ -88,7 +89,8 @@ impl NewMessage {
         self
     }
 
-    /// Holds the message until this time, by the database's clock. It also takes the times of `chrono`, `time` and `jiff`.
+    /// Holds the message until this time, by the database's clock. It also takes the times of
+    /// `chrono`, `time` and `jiff`.
     ///
     /// A time before 1970 counts as 1970. Enqueueing refuses a time after the year 9999.
     #[must_use]

@@ -90,7 +90,8 @@ pub const RELAY_FAULT_CODES: &[&str] = &[
 ];
 
 impl Failure {
-    /// Whether the relay itself is at fault, as with missing or expired credentials. Another relay may send the message.
+    /// Whether the relay itself is at fault, as with missing or expired credentials. Another relay
+    /// may send the message.
     pub fn is_relay_fault(&self) -> bool {
         self.class == FailureClass::DestinationFault
             && RELAY_FAULT_CODES.contains(&self.code.as_str())
@@ -211,8 +212,8 @@ impl Mark {
     }
 }
 
-/// Blames the request instead of its messages if it has `at_least` entries and all failed temporarily. The broker is then
-/// the more likely cause.
+/// Blames the request instead of its messages if it has `at_least` entries and all failed
+/// temporarily. The broker is then the more likely cause.
 pub fn blame_request(outcomes: &mut [Outcome], at_least: usize) {
     let is_passing = |outcome: &Outcome| match outcome {
         Outcome::Accepted { .. } => false,

@@ -1,10 +1,11 @@
 //! Packs claimed messages into requests, and keeps each message group in order on the wire.
 //!
-//! A group has one request in flight at a time, and goes on when all its messages in that request are accepted. After a
-//! failure, the rest of the group stays unsent. The database's half of the order is `claim_groups.sql`.
+//! A group has one request in flight at a time, and goes on when all its messages in that request
+//! are accepted. After a failure, the rest of the group stays unsent. The database's half of the
+//! order is `claim_groups.sql`.
 //!
-//! SQS may accept an entry of a request after refusing an earlier one. So a request carries one message per group,
-//! unless [`Packer::batch_groups`] allows more.
+//! SQS may accept an entry of a request after refusing an earlier one. So a request carries one
+//! message per group, unless [`Packer::batch_groups`] allows more.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -62,7 +63,8 @@ impl OpenRequest {
 }
 
 impl Group {
-    /// Adds the group's next messages to the request. It stops at one that does not fit, or whose body must go to S3 first.
+    /// Adds the group's next messages to the request. It stops at one that does not fit, or whose
+    /// body must go to S3 first.
     fn fill(&mut self, request: &mut OpenRequest) {
         while let Some(next) =
             self.behind.pop_front_if(|next| next.to_store.is_none() && request.has_room_for(next))
@@ -74,8 +76,9 @@ impl Group {
 }
 
 impl Packer {
-    /// Takes the claimed messages of one destination in order of their ids. Those that can't be sent go to `unsendable`
-    /// with their mark: a message with a defect is dead, and the rest of its group is released.
+    /// Takes the claimed messages of one destination in order of their ids. Those that can't be
+    /// sent go to `unsendable` with their mark: a message with a defect is dead, and the rest of
+    /// its group is released.
     pub fn of_claim(
         messages: Vec<Message>,
         destination: &Arc<Destination>,
@@ -91,7 +94,8 @@ impl Packer {
         )
     }
 
-    /// The same with a source and a shape. See [`Destinations::entry_context`](crate::Destinations::entry_context).
+    /// The same with a source and a shape. See
+    /// [`Destinations::entry_context`](crate::Destinations::entry_context).
     #[doc(hidden)]
     pub fn of_claim_from(
         context: EntryContext<'_>,
@@ -122,7 +126,8 @@ impl Packer {
         Self { max_entries, ..Self::new(destination.max_bytes, first_tries_first(entries)) }
     }
 
-    /// Takes the entries of one destination in order of their ids; a request has at most ten, and `max_bytes`.
+    /// Takes the entries of one destination in order of their ids; a request has at most ten, and
+    /// `max_bytes`.
     pub fn new(max_bytes: usize, entries: impl IntoIterator<Item = Entry>) -> Self {
         let mut packer = Self {
             max_bytes,
@@ -140,8 +145,10 @@ impl Packer {
         packer
     }
 
-    /// Lets a request carry several messages of one group, in order of their ids. If one of them fails, the later ones may
-    /// overtake it. [`Destinations::batches_groups`](crate::Destinations::batches_groups) says which destinations allow that.
+    /// Lets a request carry several messages of one group, in order of their ids. If one of them
+    /// fails, the later ones may overtake it.
+    /// [`Destinations::batches_groups`](crate::Destinations::batches_groups) says which
+    /// destinations allow that.
     pub fn batch_groups(&mut self) {
         self.batches_groups = true;
     }
@@ -233,8 +240,9 @@ impl Packer {
         std::mem::take(&mut self.stopped)
     }
 
-    /// The next request: as many entries as the limits allow, all of different groups unless groups are batched.
-    /// `None` while nothing is ready, which may change when an entry in flight is accepted.
+    /// The next request: as many entries as the limits allow, all of different groups unless groups
+    /// are batched. `None` while nothing is ready, which may change when an entry in flight is
+    /// accepted.
     pub fn next_request(&mut self) -> Option<Vec<Entry>> {
         let entries = Vec::with_capacity(self.ready.len().min(self.max_entries));
         let mut request =
@@ -253,7 +261,8 @@ impl Packer {
         (!request.entries.is_empty()).then_some(request.entries)
     }
 
-    /// Reports that an entry of this group was accepted. After the last one of its request, the group's next message is ready.
+    /// Reports that an entry of this group was accepted. After the last one of its request, the
+    /// group's next message is ready.
     pub fn accepted(&mut self, group: &str) {
         let Some(group) = self.groups.get_mut(group) else { return };
         group.n_unaccepted = group.n_unaccepted.saturating_sub(1);
@@ -273,7 +282,8 @@ impl Packer {
         }
     }
 
-    /// Keeps these messages out of all later requests, and with each the rest of its group. They stay unsent.
+    /// Keeps these messages out of all later requests, and with each the rest of its group. They
+    /// stay unsent.
     #[doc(hidden)]
     pub fn hold_back(&mut self, is_held: impl Fn(&Message) -> bool) {
         for group in self.groups.values_mut() {
@@ -310,7 +320,8 @@ fn prepare(
     destination: &Arc<Destination>,
     max_attempts: u32,
 ) -> Result<Entry, Box<Rejected>> {
-    // A message that kills its relays arrives here over the cap. Only one that was sent alone is known to be the cause.
+    // A message that kills its relays arrives here over the cap. Only one that was sent alone is
+    // known to be the cause.
     if message.was_alone && i64::from(message.attempts) > i64::from(max_attempts) {
         let defect = Defect::NoOutcome { attempts: message.attempts, max_attempts };
         return Err(Box::new(Rejected { message, defect }));
@@ -318,8 +329,8 @@ fn prepare(
     Entry::prepare_in(context, message, destination)
 }
 
-/// Puts retries last. They then meet a destination that is known to work, so their failures count against them. A group
-/// moves as a whole, by its first message.
+/// Puts retries last. They then meet a destination that is known to work, so their failures count
+/// against them. A group moves as a whole, by its first message.
 fn first_tries_first(entries: Vec<Entry>) -> impl Iterator<Item = Entry> {
     let mut groups: HashMap<String, bool> = HashMap::new();
     let has_failed = |entry: &Entry| match &entry.message.message_group {

@@ -14,9 +14,11 @@ pub const FAILURES_TO_OPEN: u32 = 3;
 pub struct RunPolicy {
     /// Most messages of one claim.
     pub batch_size: u32,
-    /// Most bytes of one claim's payloads and headers. A run holds twice that, and each byte up to three times.
+    /// Most bytes of one claim's payloads and headers. A run holds twice that, and each byte up to
+    /// three times.
     pub claim_bytes: u64,
-    /// Most requests in flight at once. A destination gets more than 16 only while it keeps up with them.
+    /// Most requests in flight at once. A destination gets more than 16 only while it keeps up with
+    /// them.
     pub concurrency: usize,
     /// How long a claim keeps its messages from other relays.
     pub lease: Duration,

@@ -64,7 +64,8 @@ impl S3Location {
         &self.bucket
     }
 
-    /// The folder of that name under the prefix. The name must be valid in a prefix, as a source's is.
+    /// The folder of that name under the prefix. The name must be valid in a prefix, as a source's
+    /// is.
     #[doc(hidden)]
     #[must_use]
     pub fn folder(&self, name: &str) -> Self {

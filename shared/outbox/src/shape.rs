@@ -1,4 +1,5 @@
-//! The options with which a destination keeps the shape that its consumers already know. `entry.rs` applies them.
+//! The options with which a destination keeps the shape that its consumers already know. `entry.rs`
+//! applies them.
 
 use serde::Deserialize;
 
@@ -73,7 +74,8 @@ impl Shape {
         name_problem(name).is_none()
     }
 
-    /// Adds the `type_attribute` to a message's headers, unless its producer has already set it to the same text.
+    /// Adds the `type_attribute` to a message's headers, unless its producer has already set it to
+    /// the same text.
     pub(crate) fn add_type_attribute(
         &self,
         message: &Message,

@@ -27,7 +27,8 @@ pub enum Target {
     },
 }
 
-/// A target that is not a queue, topic or event bus, or that does not fit its destination's options.
+/// A target that is not a queue, topic or event bus, or that does not fit its destination's
+/// options.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("target {given} is {problem}; allowed: {allowed}")]
 pub struct TargetError {
@@ -116,8 +117,8 @@ impl Target {
         matches!(self, Self::Topic { .. }) && self.bus().is_none()
     }
 
-    /// Whether the target keeps each group in order and drops duplicates. A Custom Event Bus does, and so does a queue or
-    /// topic whose name ends in `.fifo`.
+    /// Whether the target keeps each group in order and drops duplicates. A Custom Event Bus does,
+    /// and so does a queue or topic whose name ends in `.fifo`.
     pub fn is_fifo(&self) -> bool {
         if let Some(bus) = self.bus() {
             return !bus.is_classic();
@@ -137,8 +138,8 @@ impl Target {
         }
     }
 
-    /// The limit of the target as AWS creates it, in bytes of body and attributes: 1 MiB for a queue
-    /// (attribute `MaximumMessageSize`, August 2025) or a bus, 256 KiB for a topic.
+    /// The limit of the target as AWS creates it, in bytes of body and attributes: 1 MiB for a
+    /// queue (attribute `MaximumMessageSize`, August 2025) or a bus, 256 KiB for a topic.
     pub fn default_max_bytes(&self) -> usize {
         match self {
             Self::Topic { .. } if self.bus().is_none() => DEFAULT_TOPIC_BYTES,
@@ -178,8 +179,8 @@ fn domain(partition: &str) -> &'static str {
     }
 }
 
-/// `sqs.REGION.…`, `sqs-fips.REGION.…`, the same behind the name of a VPC endpoint, and the legacy `REGION.queue.…` and
-/// `queue.amazonaws.com`; any other host names no region.
+/// `sqs.REGION.…`, `sqs-fips.REGION.…`, the same behind the name of a VPC endpoint, and the legacy
+/// `REGION.queue.…` and `queue.amazonaws.com`; any other host names no region.
 fn region_of_host(host: &str) -> Option<String> {
     let host = host.split(':').next().unwrap_or(host).to_ascii_lowercase();
     let labels: Vec<&str> = host.split('.').collect();

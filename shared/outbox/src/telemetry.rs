@@ -3,7 +3,8 @@
 //! They follow OpenTelemetry's semantic conventions for messaging. Our own names start with
 //! `outbox.`. `make docs` lists the spans in `docs/reference/metrics.md`.
 
-/// The version of the semantic conventions that the names are taken from. Messaging is in development there.
+/// The version of the semantic conventions that the names are taken from. Messaging is in
+/// development there.
 pub const CONVENTIONS: &str = "1.45.0";
 
 /// One kind of span.

@@ -16,8 +16,9 @@ pub struct TraceContext<'a> {
 }
 
 impl<'a> TraceContext<'a> {
-    /// Reads a `traceparent` by the rules of W3C Trace Context: `00-<trace>-<span>-<flags>`, in lower case. A later version
-    /// than 00 may have more behind it. `None` if it is not well formed.
+    /// Reads a `traceparent` by the rules of W3C Trace Context: `00-<trace>-<span>-<flags>`, in
+    /// lower case. A later version than 00 may have more behind it. `None` if it is not well
+    /// formed.
     pub fn parse(traceparent: &'a str) -> Option<Self> {
         let mut parts = traceparent.split('-');
         let version = parts.next()?;

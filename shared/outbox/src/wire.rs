@@ -42,10 +42,12 @@ pub struct WireEvent {
 }
 
 impl Destinations {
-    /// What a relay with these destinations sends for a message. The outbox's id only affects the key of a body in S3.
+    /// What a relay with these destinations sends for a message. The outbox's id only affects the
+    /// key of a body in S3.
     ///
     /// # Errors
-    /// The [`Defect`] for which the relay would mark it dead, or [`Defect::NoRoute`] if its destination is unknown.
+    /// The [`Defect`] for which the relay would mark it dead, or [`Defect::NoRoute`] if its
+    /// destination is unknown.
     #[doc(hidden)]
     pub fn wire(&self, message: Message, outbox: Option<Uuid>) -> Result<Wire, Defect> {
         let Some(destination) = self.get(&message.destination) else {

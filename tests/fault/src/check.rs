@@ -54,7 +54,8 @@ pub struct Findings {
     pub fault_kinds: usize,
     /// The number of faults of each kind.
     pub faults_by_kind: BTreeMap<String, usize>,
-    /// Committed, and neither received, nor dead for a cause, nor discarded, nor cancelled. Also a row whose payload is missing.
+    /// Committed, and neither received, nor dead for a cause, nor discarded, nor cancelled. Also a
+    /// row whose payload is missing.
     pub lost: usize,
     /// Received, though not committed, or never enqueued.
     pub phantom: usize,
@@ -68,15 +69,20 @@ pub struct Findings {
     pub marked_in_other_source: usize,
     /// First received before a message of its group that should have come first.
     pub reordered: usize,
-    /// First received before an earlier message of its group that the same request failed, as `batch_groups` allows.
+    /// First received before an earlier message of its group that the same request failed, as
+    /// `batch_groups` allows.
     pub overtaking: usize,
-    /// Transactions that began before the previous one of their group had committed, where commit order is on.
+    /// Transactions that began before the previous one of their group had committed, where commit
+    /// order is on.
     pub contended: usize,
-    /// Requests with several messages of one group, to a destination that keeps its groups in order.
+    /// Requests with several messages of one group, to a destination that keeps its groups in
+    /// order.
     pub overfilled: usize,
-    /// Requests that had room for the next claimed message of a group, to a destination that batches its groups.
+    /// Requests that had room for the next claimed message of a group, to a destination that
+    /// batches its groups.
     pub underfilled: usize,
-    /// Requests with ten or more messages of one group, for each destination that batches groups and was sent any.
+    /// Requests with ten or more messages of one group, for each destination that batches groups
+    /// and was sent any.
     pub full_requests: BTreeMap<String, usize>,
     /// Requests with more than ten entries, which only a bus takes.
     pub large_requests: usize,
@@ -121,7 +127,8 @@ pub struct Findings {
     pub false_healthy: usize,
     /// Answers of `/readyz` that still passed long after the database had become read-only.
     pub false_ready: usize,
-    /// How many messages had to follow each kind of switchover, and how many commands ran on staging copies.
+    /// How many messages had to follow each kind of switchover, and how many commands ran on
+    /// staging copies.
     pub trials: BTreeMap<String, usize>,
     /// Messages in the new database of a switchover that were sent too late, or never.
     pub left_behind: usize,
@@ -208,8 +215,8 @@ impl Traces<'_> {
 /// Checks a campaign's history.
 ///
 /// # Errors
-/// If the history contradicts itself: a transaction whose COMMIT was answered and whose business row is missing, or one that
-/// was rolled back and left its row.
+/// If the history contradicts itself: a transaction whose COMMIT was answered and whose business
+/// row is missing, or one that was rolled back and left its row.
 pub fn check(history: &History) -> anyhow::Result<Findings> {
     let replayed = replays::with_originals(history);
     let traces = traces(history, &replayed)?;

@@ -13,7 +13,8 @@ use std::collections::HashMap;
 pub use read::{Fields, read};
 pub use trials::{HealthCheck, Listing, Span, Switchover};
 
-/// Splits a message id or a destination's name into its source and the rest. A single outbox has no source.
+/// Splits a message id or a destination's name into its source and the rest. A single outbox has no
+/// source.
 pub fn split_source(name: &str) -> (&str, &str) {
     name.split_once(':').unwrap_or(("", name))
 }
@@ -56,7 +57,8 @@ pub struct Message {
     pub destination: String,
     /// Its message group, or empty.
     pub group: String,
-    /// Its transaction's place in the order of its group, where the producer locked the aggregate's row.
+    /// Its transaction's place in the order of its group, where the producer locked the aggregate's
+    /// row.
     pub sequence: Option<u64>,
     /// Whether the endpoint rejects it until the operator redrives it.
     pub is_poison: bool,
@@ -157,8 +159,9 @@ pub struct Receipt {
     pub source: String,
 }
 
-/// A request that reached the endpoint, whatever it answered. `requests.tsv`, in order of arrival: moment, target, sender,
-/// the message ids of all entries, and those of the refused ones. `LocalStack` reports none.
+/// A request that reached the endpoint, whatever it answered. `requests.tsv`, in order of arrival:
+/// moment, target, sender, the message ids of all entries, and those of the refused ones.
+/// `LocalStack` reports none.
 #[derive(Clone, Debug)]
 pub struct Request {
     /// When it arrived.
@@ -282,7 +285,8 @@ pub struct History {
     pub journal: Vec<Change>,
     /// The table at the end.
     pub table: Vec<Row>,
-    /// Transactions whose business row is there, with Postgres's own time of their commit. `bookings.tsv`: number, moment.
+    /// Transactions whose business row is there, with Postgres's own time of their commit.
+    /// `bookings.tsv`: number, moment.
     pub bookings: HashMap<u64, i64>,
     /// By name. `destinations.tsv`: name, then the fields in their order.
     pub destinations: HashMap<String, Destination>,
@@ -319,7 +323,8 @@ pub struct Destination {
 }
 
 impl Destination {
-    /// Whether guarantee 4 applies in full, so that a request may carry only one message of a group.
+    /// Whether guarantee 4 applies in full, so that a request may carry only one message of a
+    /// group.
     pub fn keeps_order(&self) -> bool {
         self.holds_group || (self.is_fifo && !self.has_batch_groups)
     }

@@ -1,4 +1,5 @@
-//! The settings: any variables give settings, or an error that names each wrong variable and shows no secret.
+//! The settings: any variables give settings, or an error that names each wrong variable and shows
+//! no secret.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;

@@ -49,7 +49,8 @@ async fn id_of(client: &Client, sql: &str) -> i64 {
     client.query_one(sql, &[]).await.unwrap().get(0)
 }
 
-/// The first transaction enqueues again while the second waits, so the second's id from before its wait would be too low.
+/// The first transaction enqueues again while the second waits, so the second's id from before its
+/// wait would be too low.
 #[tokio::test]
 async fn a_transaction_waits_for_its_group_and_then_gets_the_highest_id() {
     let db = ordered().await;

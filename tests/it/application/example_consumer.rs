@@ -1,4 +1,5 @@
-//! A consumer from end to end: the outbox, the relay, SQS, and `examples/consumer` as Lambda runs it.
+//! A consumer from end to end: the outbox, the relay, SQS, and `examples/consumer` as Lambda runs
+//! it.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -56,7 +57,8 @@ async fn publish_by(db: &Database, config: &SdkConfig, target: &str) -> usize {
     report.dispatched.try_into().unwrap()
 }
 
-/// Makes the first `n` messages due again, as after a crash between SQS accepting them and their mark.
+/// Makes the first `n` messages due again, as after a crash between SQS accepting them and their
+/// mark.
 async fn forget_marks(db: &Database, n: usize) {
     db.run(&format!("UPDATE outbox.message SET dispatched_at = NULL WHERE id <= {n}")).await;
     db.expire_leases().await;
@@ -137,7 +139,8 @@ async fn ten_thousand_messages_of_which_three_thousand_come_twice_have_ten_thous
     forget_marks(&db, COPIES).await;
     assert_eq!(publish_by(&db, &endpoint.sdk_config(), &target).await, COPIES);
 
-    // A standard queue keeps no order, so a duplicate may come before its original, or at the same time.
+    // A standard queue keeps no order, so a duplicate may come before its original, or at the same
+    // time.
     let mut accepted = endpoint.accepted();
     fastrand::Rng::with_seed(7).shuffle(&mut accepted);
     let (for_a, for_b) = accepted.split_at(accepted.len() / 2);

@@ -1,4 +1,5 @@
-//! Message ids: generated ones are time-ordered UUIDs, and one index keeps all of them unique per destination.
+//! Message ids: generated ones are time-ordered UUIDs, and one index keeps all of them unique per
+//! destination.
 
 use outbox_store::Store;
 use outbox_tests::Database;

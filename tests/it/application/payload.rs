@@ -204,7 +204,8 @@ async fn a_dispatched_message_takes_little_more_disk_than_its_payload() {
         for _ in 0..N_MESSAGES / 500 {
             claims.push(claim_ungrouped(&store, &[quota("orders", 500)]).await.unwrap());
         }
-        // A mark reuses the space of the unclaimed row, unless an older write in any database of the server is still open.
+        // A mark reuses the space of the unclaimed row, unless an older write in any database of
+        // the server is still open.
         older_writes_end(&db).await;
         for claim in claims {
             let mut marks = Marks::default();

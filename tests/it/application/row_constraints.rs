@@ -48,7 +48,8 @@ async fn a_row_that_breaks_a_rule_gets_a_check_violation_with_the_rules_name() {
         db.client.batch_execute("UPDATE outbox.message SET payload = NULL").await.unwrap_err();
     assert_eq!(error.code(), Some(&SqlState::NOT_NULL_VIOLATION));
 
-    // A change of state always fires the trigger, so these start from a message that is dead already.
+    // A change of state always fires the trigger, so these start from a message that is dead
+    // already.
     db.run("UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused'").await;
     for (rule, change) in [
         ("dead_with_reason", "dead_reason = NULL"),

@@ -1,4 +1,5 @@
-//! `outbox --help`, `outbox completions` and `outbox man`, which need neither settings nor a database.
+//! `outbox --help`, `outbox completions` and `outbox man`, which need neither settings nor a
+//! database.
 
 use outbox_tests::{Ended, Process, program};
 

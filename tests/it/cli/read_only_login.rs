@@ -22,7 +22,8 @@ async fn login(db: &Database, role: &str) -> (String, String) {
     (url, name)
 }
 
-/// A dead message that holds its group, messages that wait in and outside that group, and one that was sent.
+/// A dead message that holds its group, messages that wait in and outside that group, and one that
+/// was sent.
 async fn troubled() -> Database {
     let db = Database::fresh().await;
     db.insert(4, "'orders'", "CASE WHEN i < 3 THEN 'g' END").await;

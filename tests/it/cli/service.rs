@@ -1,4 +1,5 @@
-//! `outbox relay --listen`: its metrics and health checks. `make check-service` has a real Prometheus scrape it.
+//! `outbox relay --listen`: its metrics and health checks. `make check-service` has a real
+//! Prometheus scrape it.
 
 use std::collections::BTreeSet;
 

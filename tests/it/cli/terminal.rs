@@ -1,4 +1,5 @@
-//! On a terminal, a command's logs are text like its output. In a pipe they are JSON, for a log collector.
+//! On a terminal, a command's logs are text like its output. In a pipe they are JSON, for a log
+//! collector.
 
 use outbox_tests::{Database, Process};
 use tokio::process::Command;

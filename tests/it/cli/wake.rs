@@ -13,7 +13,8 @@ pub(crate) async fn n_wakes(queue: &Queue) -> usize {
     receive.send().await.unwrap().messages().len()
 }
 
-/// Runs `outbox` with a wake queue and one message on its input. Returns its exit code and its standard error.
+/// Runs `outbox` with a wake queue and one message on its input. Returns its exit code and its
+/// standard error.
 async fn run(db: &Database, queue_url: &str, args: &str) -> (Option<i32>, String) {
     let (input, mut writer) = std::io::pipe().unwrap();
     writer.write_all(br#"{"destination":"orders","message_type":"t","payload":"p"}"#).unwrap();

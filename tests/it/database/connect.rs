@@ -43,7 +43,8 @@ async fn failure(url: &str, more: &[(&str, &str)]) -> Error {
     let (alone, pooled) = tokio::join!(connect(&database), pool.get());
     assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
     let (alone, pooled) = (alone.unwrap_err(), pooled.unwrap_err());
-    // The error of an expired certificate ends with the current second, which may differ between the two.
+    // The error of an expired certificate ends with the current second, which may differ between
+    // the two.
     let timeless =
         |error: &Error| format!("{error:?}").split("verification time").take(1).collect::<String>();
     assert_eq!(explain(&database, &pooled).as_ref().map(timeless), Some(timeless(&alone)));

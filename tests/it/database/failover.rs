@@ -89,7 +89,8 @@ async fn a_failover_between_publish_and_mark_sends_nothing_twice() {
 /// message once.
 async fn assert_run_survives_termination(lock_mode: &str) {
     let db = Database::fresh().await;
-    db.store().adopt().await.unwrap(); // Otherwise the first use would meet the lock before the scan does.
+    // Otherwise the first use would meet the lock before the scan does.
+    db.store().adopt().await.unwrap();
     let endpoint = Endpoint::start();
     let relay = relay_to(&db, &endpoint);
     let stop = CancellationToken::new();
@@ -152,7 +153,8 @@ async fn a_claim_on_a_silent_connection_times_out_before_the_deadline() {
     url.set_host(Some("127.0.0.1")).unwrap();
     url.set_port(Some(proxy.port)).unwrap();
     let mut command = set_up("relay", url.as_str(), &endpoint);
-    command.env("OUTBOX_DEADLINE_MARGIN_MS", "6000"); // A claim times out with half of the margin left.
+    // A claim times out with half of the margin left.
+    command.env("OUTBOX_DEADLINE_MARGIN_MS", "6000");
     let relay = Function::start(command).await;
     db.pending(3).await;
     assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["dispatched"], 3);

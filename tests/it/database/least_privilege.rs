@@ -440,7 +440,8 @@ fn receivers_may_be_read_only_on_request_and_only_for_the_kinds_of_target_in_use
     }
 }
 
-/// Lambda acts as the role too: it writes the logs, attaches to the subnets and reports failed runs.
+/// Lambda acts as the role too: it writes the logs, attaches to the subnets and reports failed
+/// runs.
 #[test]
 fn each_role_lets_lambda_write_its_own_logs_and_report_failed_runs() {
     let stack = Stack::with(&json!({ "QueueArns": [QUEUE], "SubnetIds": ["subnet-1"] }));

@@ -301,7 +301,8 @@ async fn a_purge_that_times_out_counts_as_a_failed_run() {
     let db = Database::fresh().await;
     let mut command = program("purge");
     command.env("OUTBOX_DATABASE_URL", db.url());
-    command.env("OUTBOX_DEADLINE_MARGIN_MS", "12000"); // Three of the five seconds are for the reply.
+    // Three of the five seconds are for the reply.
+    command.env("OUTBOX_DEADLINE_MARGIN_MS", "12000");
     let purge = Function::start(command).await;
     let mut other = db.connect().await;
     let lock = other.transaction().await.unwrap();

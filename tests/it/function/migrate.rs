@@ -99,7 +99,8 @@ async fn one_migrate_takes_an_empty_database_to_its_first_message() {
     assert_eq!(planned["logins"].as_array().unwrap().len(), 3, "{planned}");
 
     let done = migrate(&admin).await.unwrap();
-    // This server refuses tokens, like RDS with IAM authentication off. `logins.rs` has one that takes them.
+    // This server refuses tokens, like RDS with IAM authentication off. `logins.rs` has one that
+    // takes them.
     assert_eq!(done["ready"], false, "{done}");
     assert_eq!(done["problems"].as_array().unwrap().len(), 1, "{done}");
     assert!(done["problems"][0].to_string().contains("Turn on IAM authentication"), "{done}");

@@ -62,7 +62,8 @@ async fn a_failure_after_a_successful_run_counts_in_a_new_stack_too() {
     }
 }
 
-/// A failed run returns its wake to the queue, so the producer's message doesn't wait for the timer.
+/// A failed run returns its wake to the queue, so the producer's message doesn't wait for the
+/// timer.
 #[tokio::test]
 async fn a_producers_wake_fails_in_a_new_stack_but_the_timers_retry_does_not() {
     let db = Database::empty().await;

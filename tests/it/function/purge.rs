@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use super::{MINUTE, set_up};
 use crate::operations::purge::{left, one_to_purge_and_four_to_keep};
 
-/// No batch but the first starts in the last twenty seconds before the deadline, and the last five are for the reply.
+/// No batch but the first starts in the last twenty seconds before the deadline, and the last five
+/// are for the reply.
 const WIDE_MARGIN: (&str, &str) = ("OUTBOX_DEADLINE_MARGIN_MS", "20000");
 
 #[tokio::test]
@@ -53,7 +54,8 @@ async fn the_purge_function_meets_its_deadline_when_a_query_hangs() {
     let db = Database::fresh().await;
     let mut command = outbox_tests::program("purge");
     command.env("OUTBOX_DATABASE_URL", db.url());
-    command.env("OUTBOX_DEADLINE_MARGIN_MS", "12000"); // Three of the five seconds are for the reply.
+    // Three of the five seconds are for the reply.
+    command.env("OUTBOX_DEADLINE_MARGIN_MS", "12000");
     let function = Function::start(command).await;
     let mut other = db.connect().await;
     let lock = other.transaction().await.unwrap();

@@ -58,7 +58,8 @@ pub(crate) async fn n_sessions_reach_zero(db: &Database) {
         .await;
 }
 
-/// A program for the catalogue's sources, each with a topic of its own. The wake queue is on `LocalStack`.
+/// A program for the catalogue's sources, each with a topic of its own. The wake queue is on
+/// `LocalStack`.
 pub(crate) fn for_sources(
     name: &str,
     url: &str,

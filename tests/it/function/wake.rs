@@ -36,7 +36,8 @@ fn wake(body: &str, sent_ms: u64) -> Value {
     json!({ "Records": [{ "eventSource": "aws:sqs", "body": body, "attributes": attributes }] })
 }
 
-/// Waits for the next messages of the queue. None may carry a trace header, by which Lambda would see a loop.
+/// Waits for the next messages of the queue. None may carry a trace header, by which Lambda would
+/// see a loop.
 pub(super) async fn next_bodies(queue: &Queue) -> Vec<String> {
     let client = aws_sdk_sqs::Client::new(&Queue::sdk_config());
     let receive = client.receive_message().queue_url(queue.url()).wait_time_seconds(20);

@@ -42,7 +42,8 @@ async fn a_run_with_its_clock_ahead_by(seconds: i32) {
 
     let shift = ClockShift::build().await;
     let mut command = set_up("relay", &db.url(), &endpoint);
-    // The retry is due in 30 seconds to 5 minutes, which a shift of ten minutes would miss either way.
+    // The retry is due in 30 seconds to 5 minutes, which a shift of ten minutes would miss either
+    // way.
     command.env("OUTBOX_BACKOFF_BASE_MS", "300000").env("OUTBOX_BACKOFF_MAX_MS", "300000");
     shift.shift(&mut command, seconds.into());
     let relay = Function::start(command).await;

@@ -1,4 +1,5 @@
-//! The read-only commands behind the console, run by a login with the role `outbox_admin` that can't write.
+//! The read-only commands behind the console, run by a login with the role `outbox_admin` that
+//! can't write.
 
 use outbox_ops::Request;
 use outbox_store::{Store, TimeLimits};

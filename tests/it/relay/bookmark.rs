@@ -31,7 +31,8 @@ pub(crate) async fn undisturbed_database() -> Database {
 
 /// Moves the bookmark to the newest message.
 pub(crate) async fn catch_up(store: &Store) {
-    store.move_bookmark(true).await.unwrap(); // If the bookmark is invalid, this call only deletes it.
+    // If the bookmark is invalid, this call only deletes it.
+    store.move_bookmark(true).await.unwrap();
     while store.move_bookmark(true).await.unwrap() {}
 }
 
@@ -232,7 +233,8 @@ async fn messages_are_found_after_the_bookmark_was_invalidated_and_a_new_one_is_
          ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_inserted_late",
         "ALTER SEQUENCE outbox.late_below RESTART; {old}",
         "{old}; TRUNCATE outbox.late_message",
-        "{old}; DELETE FROM outbox.late_message; UPDATE outbox.relay_bookmark SET moved_at = moved_at", // As a replicated row.
+        // As a replicated row.
+        "{old}; DELETE FROM outbox.late_message; UPDATE outbox.relay_bookmark SET moved_at = moved_at",
         "{old}; DELETE FROM outbox.late_message; DELETE FROM outbox.relay_bookmark",
     ] {
         let db = undisturbed_database().await;
@@ -254,7 +256,9 @@ async fn row_security_that_hides_messages_from_the_owner_keeps_the_bookmark_wher
          GRANT EXECUTE ON FUNCTION outbox.lock_bookmark TO outbox_relay;
          ALTER TABLE outbox.message ENABLE ROW LEVEL SECURITY",
     )
-    .await; // The tests' owner is a superuser and bypasses row security, so the relay's login stands in for it.
+    // The tests' owner is a superuser and bypasses row security, so the relay's login stands in for
+    // it.
+    .await;
     db.pending(300).await;
     let store = db.store_as(&db.url_as("outbox_relay").await);
     assert!(!store.move_bookmark(true).await.unwrap());

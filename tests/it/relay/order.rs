@@ -1,4 +1,5 @@
-//! Order within a message group: a claim takes a group's first unfinished messages without a gap, or none.
+//! Order within a message group: a claim takes a group's first unfinished messages without a gap,
+//! or none.
 
 use std::time::Duration;
 

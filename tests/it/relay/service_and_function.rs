@@ -1,6 +1,7 @@
 //! What the relay service and the relay function both do, with one outbox and with many.
 //!
-//! Each behaviour is written once, as a function of a [`Scene`](scene::Scene). It sees only what a user sees.
+//! Each behaviour is written once, as a function of a [`Scene`](scene::Scene). It sees only what a
+//! user sees.
 
 /// Makes a test of the behaviour for each named scene, or else for all four.
 macro_rules! check {

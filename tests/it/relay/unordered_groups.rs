@@ -15,7 +15,8 @@ use tokio_util::sync::CancellationToken;
 use crate::relay::bookmark::{catch_up, undisturbed_database};
 use crate::relay::claim::{ids, quota, try_claim_of};
 
-/// A relay with two fair queues. The groups of `orders` are always ordered, and those of `jobs` only if `is_ordered`.
+/// A relay with two fair queues. The groups of `orders` are always ordered, and those of `jobs`
+/// only if `is_ordered`.
 struct Rig {
     db: Database,
     endpoint: Endpoint,

@@ -82,7 +82,8 @@ async fn time_out_a_request(lease: Duration) -> Limit {
         Err(error) => panic!("{error}"),
     };
     if report.fenced > 0 {
-        return Limit::TooShort; // The lease ended before the mark, and the next claim took its messages.
+        // The lease ended before the mark, and the next claim took its messages.
+        return Limit::TooShort;
     }
     assert_eq!((report.retried, report.dispatched, report.dead), (10, 10, 0), "{report:?}");
     assert!(report.released >= 10, "{report:?}");

@@ -194,7 +194,8 @@ fn the_crates_require_each_other_in_the_version_of_the_workspace() {
     }
 }
 
-/// Otherwise each edit in the command line would recompile these tests. Those that need `outbox-admin` are in `tests/facades`.
+/// Otherwise each edit in the command line would recompile these tests. Those that need
+/// `outbox-admin` are in `tests/facades`.
 #[test]
 fn these_tests_do_not_depend_on_the_cli() {
     let tree = tree("outbox-tests");

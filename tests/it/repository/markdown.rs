@@ -1,4 +1,5 @@
-//! What readers rely on in every Markdown file: links resolve, named things exist, and commands parse.
+//! What readers rely on in every Markdown file: links resolve, named things exist, and commands
+//! parse.
 //!
 //! No test here depends on wording. Each reports all of its findings at once.
 
@@ -123,7 +124,8 @@ async fn every_documented_outbox_command_parses() {
 
 /// The text of every file that git does not ignore, by its path from the root.
 static FILES: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
-    // To an empty repository every file is new. This also works in a source archive, which has no `.git`.
+    // To an empty repository every file is new. This also works in a source archive, which has no
+    // `.git`.
     let empty = std::env::temp_dir().join(format!("outbox-pages-{}", uuid::Uuid::new_v4()));
     let git = |args: &[&str]| {
         let mut git = Command::new("git");

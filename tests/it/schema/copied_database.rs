@@ -1,4 +1,5 @@
-//! A database that was copied: without its privileges, onto a server without the roles, or without its sequences.
+//! A database that was copied: without its privileges, onto a server without the roles, or without
+//! its sequences.
 
 use outbox_store::{Schema, lacking_in, migrations};
 use outbox_tests::{Database, Process, postgres_bin};

@@ -1,4 +1,5 @@
-//! Install, upgrade and the everyday commands on the database of `tests/lived_in.sql`, each with its own login.
+//! Install, upgrade and the everyday commands on the database of `tests/lived_in.sql`, each with
+//! its own login.
 
 use outbox_store::{Schema, upgrade_sql};
 use outbox_tests::endpoint::Endpoint;

@@ -99,7 +99,8 @@ pub(crate) async fn assert_same_as_a_new_install(upgraded: &Database) {
     assert_same(&dump(upgraded).await, &installed);
 }
 
-/// The schema with its comments. Grants are sorted, because Postgres lists them in the order they were given.
+/// The schema with its comments. Grants are sorted, because Postgres lists them in the order they
+/// were given.
 pub(crate) async fn dump(db: &Database) -> String {
     let mut dump = client_program("pg_dump");
     dump.args(["--schema-only", &db.url()]);

@@ -140,7 +140,8 @@ async fn a_program_accepts_a_newer_schema_that_still_supports_its_version() {
     assert!(error.contains("run `outbox migrate`"), "{error}");
 }
 
-/// A file that is applied with psql alone never leaves producers waiting behind an open transaction.
+/// A file that is applied with psql alone never leaves producers waiting behind an open
+/// transaction.
 #[tokio::test]
 async fn migrations_after_version_8_set_their_own_lock_timeout() {
     let files = migrations(&Schema::default());

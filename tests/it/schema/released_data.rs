@@ -11,7 +11,8 @@ use uuid::Uuid;
 use crate::cli::command;
 use crate::schema::upgrade::{at_version, dump};
 
-/// The ids from 1 to 6 belong to ada and bob in turn. The first two are archived, the next two dispatched, and the last two dead.
+/// The ids from 1 to 6 belong to ada and bob in turn. The first two are archived, the next two
+/// dispatched, and the last two dead.
 const IDS: std::ops::RangeInclusive<u8> = 1..=6;
 
 const HEADERS: &str = r#"{"weight": 1.50}"#;

@@ -1,6 +1,7 @@
 //! A schema that was renamed or copied never acts on the original, and `migrate` repairs it.
 //!
-//! The original is `acme`, and the other one is `sandbox`. The original's tables are locked, so even a read of them fails a test.
+//! The original is `acme`, and the other one is `sandbox`. The original's tables are locked, so
+//! even a read of them fails a test.
 
 use outbox_store::{
     Repairs, SCHEMA_VERSION, Schema, install_sql, lacking_in, migrate, upgrade_sql,
@@ -222,7 +223,8 @@ async fn the_upgrade_repairs_a_copy_of_each_earlier_release() {
     }
 }
 
-/// The migration replaces the old name in the functions that it doesn't change, whatever characters the two names have.
+/// The migration replaces the old name in the functions that it doesn't change, whatever characters
+/// the two names have.
 #[tokio::test]
 async fn the_upgrade_of_a_renamed_schema_changes_only_the_outboxs_functions() {
     let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));

@@ -1,4 +1,5 @@
-//! Classic buses: from a producer through a rule on the local stack, and with faults on the scripted endpoint.
+//! Classic buses: from a producer through a rule on the local stack, and with faults on the
+//! scripted endpoint.
 
 use aws_config::SdkConfig;
 use outbox::{Destinations, NewMessage};

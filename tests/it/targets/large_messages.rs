@@ -150,7 +150,8 @@ impl Fixture {
     }
 }
 
-/// The cases run concurrently, because a relay pauses its uploads for ten seconds after three failures.
+/// The cases run concurrently, because a relay pauses its uploads for ten seconds after three
+/// failures.
 #[tokio::test]
 async fn a_failing_bucket_delays_only_large_messages_and_makes_none_dead() {
     tokio::join!(

@@ -1,5 +1,6 @@
-//! Existing consumers need no change. The tests send each kind of message with AWS's SDK, and then through the relay. The same
-//! filters and rules must match, and the consumer must get the same message.
+//! Existing consumers need no change. The tests send each kind of message with AWS's SDK, and then
+//! through the relay. The same filters and rules must match, and the consumer must get the same
+//! message.
 
 mod bus;
 mod consumer;

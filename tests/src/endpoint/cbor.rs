@@ -4,7 +4,8 @@ use aws_smithy_cbor::data::Type;
 use aws_smithy_cbor::{Decoder, Encoder};
 use serde_json::{Map, Value};
 
-/// A timestamp becomes its seconds since 1970. `None` for a type that no request of the relay has, or for bytes left over.
+/// A timestamp becomes its seconds since 1970. `None` for a type that no request of the relay has,
+/// or for bytes left over.
 pub(super) fn decode(bytes: &[u8]) -> Option<Value> {
     let mut decoder = Decoder::new(bytes);
     read(&mut decoder).filter(|_| decoder.position() == bytes.len())

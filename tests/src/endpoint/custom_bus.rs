@@ -1,7 +1,8 @@
 //! The wire format and validation of a Custom Event Bus's `PutEvents`.
 //!
-//! The rules are the constraints in the API reference of `eventsv2`, version 2025-05-15. That gives no size. The limit here is
-//! the one in AWS's Kafka connector, 1 MiB of stored data, so an event counts with its envelope.
+//! The rules are the constraints in the API reference of `eventsv2`, version 2025-05-15. That gives
+//! no size. The limit here is the one in AWS's Kafka connector, 1 MiB of stored data, so an event
+//! counts with its envelope.
 
 use std::collections::BTreeMap;
 
@@ -74,7 +75,8 @@ fn invalid_member(entry: &Received) -> Option<&'static str> {
     }
 }
 
-/// The event as the bus stores it, and as a subscriber delivers it by default. Its time is always the same.
+/// The event as the bus stores it, and as a subscriber delivers it by default. Its time is always
+/// the same.
 pub(super) fn stored(entry: &Received, region: &str) -> String {
     let envelope = json!({
         "version": "0", "id": entry.broker_message_id, "detail-type": entry.detail_type,

@@ -1,7 +1,7 @@
 //! Gives a process a share of one core, as Lambda does, by stopping and continuing it.
 //!
-//! It follows the kernel's CPU bandwidth control, which would need root: the process has a quota for
-//! each period, can't save it up, and pays back an overrun.
+//! It follows the kernel's CPU bandwidth control, which would need root: the process has a quota
+//! for each period, can't save it up, and pays back an overrun.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;

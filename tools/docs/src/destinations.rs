@@ -1,6 +1,8 @@
-//! The rules for destinations, as the three ways to deploy follow them. The comments in `infra/destinations.yaml` explain the keys.
+//! The rules for destinations, as the three ways to deploy follow them. The comments in
+//! `infra/destinations.yaml` explain the keys.
 //!
-//! The deploy command and the CDK read them as JSON. `terraform` turns them into validations, and `verdicts` makes their tests' cases.
+//! The deploy command and the CDK read them as JSON. `terraform` turns them into validations, and
+//! `verdicts` makes their tests' cases.
 
 pub(crate) mod terraform;
 pub(crate) mod verdicts;

@@ -1,6 +1,7 @@
 //! `make docs`: writes the reference pages, `.env.example` and the deploy parameters.
 //!
-//! Each module makes one page. It holds the page's fixed text and reads the rest from the table that the programs use.
+//! Each module makes one page. It holds the page's fixed text and reads the rest from the table
+//! that the programs use.
 
 #![expect(clippy::print_stdout, reason = "it names the files that it writes")]
 

@@ -1,4 +1,5 @@
-//! The console's `replies.d.ts`: the replies of `outbox-ops` as TypeScript types, so that tsc checks the pages against them.
+//! The console's `replies.d.ts`: the replies of `outbox-ops` as TypeScript types, so that tsc
+//! checks the pages against them.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! `docs/reference/sql.md` and `contributing/sql-internals.md`, from the catalog that `make schema` saves and
-//! the lists in `sql/reference.yaml`.
+//! `docs/reference/sql.md` and `contributing/sql-internals.md`, from the catalog that `make schema`
+//! saves and the lists in `sql/reference.yaml`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -164,7 +164,8 @@ impl Object {
         self.signature().contains("fallback_text")
     }
 
-    /// A function's arguments and result. Optional arguments are in brackets, and an overload doesn't repeat them.
+    /// A function's arguments and result. Optional arguments are in brackets, and an overload
+    /// doesn't repeat them.
     fn signature(&self) -> String {
         let arguments = between(&self.definition, "(", ")\n").split(", ");
         let shown = arguments.filter_map(|argument| match argument.split_once(" DEFAULT ") {

@@ -1,7 +1,8 @@
-//! outbox-core with outbox-postgres: a worker fetches a batch, publishes its events one after the other and marks them
-//! together.
+//! outbox-core with outbox-postgres: a worker fetches a batch, publishes its events one after the
+//! other and marks them together.
 //!
-//! Each worker waits for its own event, so many work side by side, and their events share requests of ten.
+//! Each worker waits for its own event, so many work side by side, and their events share requests
+//! of ten.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 /// Workers and their batch size, for an endpoint that answers at once.
 const INSTANT: (u32, u32) = (40, 500);
 
-/// For a slow endpoint: enough workers to fill 64 requests. A large batch would wait for its one worker.
+/// For a slow endpoint: enough workers to fill 64 requests. A large batch would wait for its one
+/// worker.
 const DAY: (u32, u32) = (640, 10);
 
 const CONNECTIONS: u32 = 42;
@@ -140,7 +142,8 @@ async fn main() -> anyhow::Result<()> {
     println!("{}", json!({ "name": "outbox-core 0.6", "settings": about }));
     std::io::stdin().read_line(&mut String::new())?;
 
-    // With one storage the workers share a listener, so that a notification wakes one of them and not all.
+    // With one storage the workers share a listener, so that a notification wakes one of them and
+    // not all.
     let storage = Arc::new(PostgresOutbox::new(pool, Arc::clone(&settings)));
     let publisher = Arc::new(Gathered(sender));
     for _ in 1..n_workers {

@@ -12,7 +12,8 @@ pub(super) const PRODUCER: &str = "producer";
 /// A session's count is gone once it has ended, so the meter reads this often.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// Runs `work`, and adds up the milliseconds that the database's other sessions use meanwhile. A new one counts from its start.
+/// Runs `work`, and adds up the milliseconds that the database's other sessions use meanwhile. A
+/// new one counts from its start.
 pub(super) async fn measure<T>(
     client: &Client,
     work: impl Future<Output = anyhow::Result<T>>,

@@ -1,4 +1,5 @@
-//! Takes one system through a run: live traffic on a clean database, then with a snapshot held open, then after its end.
+//! Takes one system through a run: live traffic on a clean database, then with a snapshot held
+//! open, then after its end.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};

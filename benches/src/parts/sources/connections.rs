@@ -1,4 +1,5 @@
-//! Counts a server's connections from its log. Sampling `pg_stat_activity` would miss the short ones.
+//! Counts a server's connections from its log. Sampling `pg_stat_activity` would miss the short
+//! ones.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! Runs the relay function as Lambda does: an invocation takes an idle instance, or else starts one.
+//! Runs the relay function as Lambda does: an invocation takes an idle instance, or else starts
+//! one.
 
 use std::cell::RefCell;
 use std::time::{Duration, UNIX_EPOCH};

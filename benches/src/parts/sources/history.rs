@@ -1,6 +1,7 @@
 //! Gives an outbox a past backlog, because a new one may be cheaper to visit than one in use.
 //!
-//! Sending millions of messages would take longer than all measurements together. So the relay sends only each backlog's end.
+//! Sending millions of messages would take longer than all measurements together. So the relay
+//! sends only each backlog's end.
 
 use tokio_postgres::Client;
 

@@ -1,4 +1,5 @@
-//! Live traffic in many sources: commits to random schemas, each with its wake, and the timer's sweeps.
+//! Live traffic in many sources: commits to random schemas, each with its wake, and the timer's
+//! sweeps.
 
 use std::time::{Duration, Instant};
 
@@ -120,7 +121,8 @@ impl Traffic<'_> {
 }
 
 impl Delivered {
-    /// The latency of the live messages that were due before `end`. A producer's own delay counts too.
+    /// The latency of the live messages that were due before `end`. A producer's own delay counts
+    /// too.
     pub(super) fn latency_until(&self, end: Instant) -> Latency {
         let dues = (0..).map(|number| due(self.began, number)).take_while(|&due| due < end);
         let arrivals = self.arrivals.by_number.iter().flatten();

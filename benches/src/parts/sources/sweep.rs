@@ -20,7 +20,8 @@ struct Sweep {
     peak_mib: f64,
 }
 
-/// Sweeps all sources, and then each quarter of them. So both sides visit the same sources, equally long after their last visit.
+/// Sweeps all sources, and then each quarter of them. So both sides visit the same sources, equally
+/// long after their last visit.
 pub(super) async fn measure(
     bench: &Bench,
     tenants: &Tenants<'_>,
@@ -61,7 +62,8 @@ pub(super) async fn measure(
     Ok(())
 }
 
-/// There is no wake queue, so one invocation must visit them all. Its time includes the start of the process.
+/// There is no wake queue, so one invocation must visit them all. Its time includes the start of
+/// the process.
 async fn sweep(bench: &Bench, tenants: &Tenants<'_>, rows: Range<u64>) -> anyhow::Result<Sweep> {
     let n = rows.end - rows.start;
     let functions = Functions::new(tenants.programs_for(rows, &bench.endpoint));

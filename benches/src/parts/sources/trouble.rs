@@ -1,4 +1,5 @@
-//! Live messages in many sources: first alone, then beside a silent server, a source with a slow queue, and one with a large backlog.
+//! Live messages in many sources: first alone, then beside a silent server, a source with a slow
+//! queue, and one with a large backlog.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;

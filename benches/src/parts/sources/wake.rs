@@ -1,4 +1,5 @@
-//! From commit to queue with a wake: one source among many, against a single outbox that must connect first.
+//! From commit to queue with a wake: one source among many, against a single outbox that must
+//! connect first.
 
 use std::time::{Duration, Instant};
 

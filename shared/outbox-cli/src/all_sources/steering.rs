@@ -1,4 +1,5 @@
-//! What the commands with `--all-sources` share. A source that fails doesn't stop the others, and nothing is undone.
+//! What the commands with `--all-sources` share. A source that fails doesn't stop the others, and
+//! nothing is undone.
 
 use std::collections::HashMap;
 
@@ -36,7 +37,8 @@ impl Steering {
         Summary::of(self.visit(work).await).expecting_sources()
     }
 
-    /// Runs `work` with each source's preview. A source whose preview failed is left alone, and keeps that failure.
+    /// Runs `work` with each source's preview. A source whose preview failed is left alone, and
+    /// keeps that failure.
     pub(crate) async fn each_previewed<P: Judged, T: Judged>(
         mut self,
         previews: &Summary<P>,

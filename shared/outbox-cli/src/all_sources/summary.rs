@@ -1,4 +1,5 @@
-//! What a command for all sources prints: the troubles grouped by cause, the worst first, and then the counts.
+//! What a command for all sources prints: the troubles grouped by cause, the worst first, and then
+//! the counts.
 
 mod cause;
 

@@ -1,4 +1,5 @@
-//! Has the scheduler visit each source once. It needs only the list of names, so it works the same through the admin function.
+//! Has the scheduler visit each source once. It needs only the list of names, so it works the same
+//! through the admin function.
 
 use std::cell::RefCell;
 
@@ -20,7 +21,8 @@ struct CommandVisits<'a> {
     knows_logins: bool,
 }
 
-/// Calls `work` for each source that may answer, and `done` for every source. Give the `catalogue` whose connections `work` leaves open.
+/// Calls `work` for each source that may answer, and `done` for every source. Give the `catalogue`
+/// whose connections `work` leaves open.
 pub(super) async fn visit_all<T>(
     names: &SourceNames,
     catalogue: Option<&Catalogue>,
@@ -67,7 +69,8 @@ fn address(source: &SourceName, catalogue: Option<&Catalogue>) -> Address {
 
 impl Host for CommandVisits<'_> {
     async fn visit(&self, visit: &Visit) -> VisitOutcome {
-        // The scheduler may repeat a visit that could not connect, so one that has changed messages doesn't count.
+        // The scheduler may repeat a visit that could not connect, so one that has changed messages
+        // doesn't count.
         let is_connection = |failure: &Failure| match &*failure.code {
             _ if failure.operation.is_some() => false,
             "database_unreachable" | "database_busy" => true,

@@ -1,7 +1,8 @@
 //! The archive's selected messages, in order of id and each once.
 //!
-//! The id ranges of objects overlap, because a message that was sent late is purged late, and a purge may archive a message twice. So an
-//! object is opened when the merge reaches its first id, and stays open until its last selected line.
+//! The id ranges of objects overlap, because a message that was sent late is purged late, and a
+//! purge may archive a message twice. So an object is opened when the merge reaches its first id,
+//! and stays open until its last selected line.
 
 mod folders;
 
@@ -32,7 +33,8 @@ pub(crate) struct Merge {
     /// For each folder, how many selected lines were not this outbox's.
     left_out: Vec<u64>,
     selection: ReplaySelection,
-    /// The unfinished objects, by the lowest id that each may still give, and a number that keeps them apart.
+    /// The unfinished objects, by the lowest id that each may still give, and a number that keeps
+    /// them apart.
     objects: BTreeMap<(i64, usize), Input>,
     open_bytes: usize,
 }
@@ -47,7 +49,8 @@ struct Input {
 }
 
 impl Merge {
-    /// Lists the archive that the selection names, and the outbox's other folders. The merge starts after that id.
+    /// Lists the archive that the selection names, and the outbox's other folders. The merge starts
+    /// after that id.
     pub(crate) async fn open(
         selection: &ReplaySelection,
         identity: Identity,
@@ -95,7 +98,8 @@ impl Merge {
         self.folder_notes.iter().cloned().chain(left_out).collect()
     }
 
-    /// The messages with the next id, which is one unless the ids were restarted. It is empty at the end.
+    /// The messages with the next id, which is one unless the ids were restarted. It is empty at
+    /// the end.
     pub(crate) async fn next(&mut self) -> Result<Vec<ArchivedLine>, Failure> {
         let mut found = Vec::<ArchivedLine>::new();
         while let Some(entry) = self.objects.first_entry() {
@@ -135,7 +139,8 @@ impl Merge {
 
     async fn read(&mut self, input: &mut Input, from_id: i64) -> Result<(), String> {
         let ArchiveFolder { address, archive, .. } = &self.folders[input.folder];
-        // The outbox's earlier folder may be a new tenant's by now, so the flag applies only to the named one.
+        // The outbox's earlier folder may be a new tenant's by now, so the flag applies only to the
+        // named one.
         let takes_all = self.selection.other_outboxes && input.folder == 0;
         let contents = archive.read(&input.object).await?;
         let mut selected = Vec::new();
@@ -157,7 +162,8 @@ impl Merge {
     }
 }
 
-/// As in `walk.sql`. A replay's copy is no original. An empty payload was erased, and archived by the purge of an older release.
+/// As in `walk.sql`. A replay's copy is no original. An empty payload was erased, and archived by
+/// the purge of an older release.
 fn is_selected(line: &ArchiveLine<'_>, selection: &ReplaySelection) -> bool {
     let (since_ms, until_ms) = selection.times_ms();
     let is_in_time = || {

@@ -15,7 +15,8 @@ pub(crate) struct MigrateArgs {
     /// With --print-sql: only create the four roles, for an owner who may not
     #[arg(long, requires = "print_sql", conflicts_with_all = ["from", "into"])]
     pub(crate) roles: bool,
-    /// With --print-sql: write numbered files into this folder of migrations, after the existing ones
+    /// With --print-sql: write numbered files into this folder of migrations, after the existing
+    /// ones
     ///
     /// If the folder has files from an earlier call, only the newer migrations are written.
     #[arg(long, value_name = "FOLDER", requires = "print_sql")]

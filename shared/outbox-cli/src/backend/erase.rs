@@ -104,7 +104,8 @@ async fn erase_in_s3(
     let recorded = recorded_places(identity);
     let new_archives = leading_elsewhere(&job.typed.archives, &recorded, source)?;
     let new_bodies = leading_elsewhere(&job.typed.bodies, &recorded, source)?;
-    // A source's name was appended to each typed address. But the operator may have meant a folder with an earlier name.
+    // A source's name was appended to each typed address. But the operator may have meant a folder
+    // with an earlier name.
     add_places(&mut erased.archives, &new_archives);
     add_places(&mut erased.bodies, &new_bodies);
     let own_bodies = own_places_of_bodies(&erased.bodies, identity, source);
@@ -163,7 +164,8 @@ async fn erase_in_s3(
     Ok(())
 }
 
-/// The places that this database's programs have used, and those in the operator's options and settings.
+/// The places that this database's programs have used, and those in the operator's options and
+/// settings.
 fn confirmed_places(job: &ErasureJob<'_>) -> Result<PlacesInS3, Failure> {
     let as_typed = |typed: &[String]| -> Result<Vec<_>, Failure> {
         typed.iter().map(|it| Ok(location(it)?.to_string())).collect()

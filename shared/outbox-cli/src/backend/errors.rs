@@ -1,4 +1,5 @@
-//! What a failed invocation means to the operator: an exit code, and a sentence that says what to do.
+//! What a failed invocation means to the operator: an exit code, and a sentence that says what to
+//! do.
 
 use std::error::Error;
 use std::iter;
@@ -25,8 +26,8 @@ pub(super) fn in_doubt(failure: Failure, effect: Effect) -> Failure {
     }
 }
 
-/// Whether Lambda refused because the function is inactive or pending. A function in a VPC becomes inactive after 14 idle days,
-/// and the refused request starts its activation.
+/// Whether Lambda refused because the function is inactive or pending. A function in a VPC becomes
+/// inactive after 14 idle days, and the refused request starts its activation.
 pub(super) fn is_not_ready(error: &SdkError<InvokeError>) -> bool {
     matches!(
         error.code(),

@@ -86,7 +86,8 @@ impl AdminFunction {
         Backend::Function(Box::new(Self { source: source.map(str::to_owned), ..self.clone() }))
     }
 
-    /// The name, the region, and the account or profile if known. Stacks in different places often share a name.
+    /// The name, the region, and the account or profile if known. Stacks in different places often
+    /// share a name.
     pub(crate) fn label(&self) -> String {
         let (name, owner) = match self.name.split_once(":function:") {
             Some((prefix, name)) => (name, prefix.rsplit(':').next().map(str::to_owned)),
@@ -135,7 +136,8 @@ impl AdminFunction {
         ))
     }
 
-    /// Has the function suggest commands with our `--via`. An older one refuses that field before it does anything.
+    /// Has the function suggest commands with our `--via`. An older one refuses that field before
+    /// it does anything.
     async fn invoke_in_scope(&self, event: &Value, effect: Effect) -> Result<Envelope, Failure> {
         if let Some(function) = scope::via().filter(|_| !self.refuses_suggest_via.get()) {
             let mut event = event.clone();
@@ -179,7 +181,8 @@ impl AdminFunction {
         serde_json::from_slice(payload).map_err(|_| wrong().and(WHICH))
     }
 
-    /// Whether to keep waiting for a function that is not ready. The first call says why the command takes so long.
+    /// Whether to keep waiting for a function that is not ready. The first call says why the
+    /// command takes so long.
     fn waits(&self, since: &mut Option<Instant>, error: &SdkError<InvokeError>) -> bool {
         let since = since.get_or_insert_with(|| {
             warn(Some(&format!(

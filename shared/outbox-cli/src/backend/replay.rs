@@ -1,4 +1,5 @@
-//! Runs a replay to its end: it sends the steps, waits between them, and feeds them from the archive.
+//! Runs a replay to its end: it sends the steps, waits between them, and feeds them from the
+//! archive.
 
 use std::time::Duration;
 
@@ -22,7 +23,8 @@ const MOST_BATCH_BYTES: usize = 1 << 20;
 const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(5);
 
 impl Backend {
-    /// For a source, turns the archive into that source's folder in it, unless it is a folder that the outbox remembers.
+    /// For a source, turns the archive into that source's folder in it, unless it is a folder that
+    /// the outbox remembers.
     pub(crate) async fn in_own_archive(&self, replay: &Replay) -> Result<Replay, Failure> {
         let mut replay = replay.clone();
         if let (Some(address), Some(_)) = (&mut replay.archive, self.source()) {

@@ -1,7 +1,8 @@
 //! Decides who may use the console.
 //!
-//! The printed link's token is exchanged once for a cookie and a key, and every command needs both. A cookie alone is not
-//! enough, because browsers send it to every port of a host. The page keeps the key in storage that only its own origin can read.
+//! The printed link's token is exchanged once for a cookie and a key, and every command needs both.
+//! A cookie alone is not enough, because browsers send it to every port of a host. The page keeps
+//! the key in storage that only its own origin can read.
 //!
 //! The token expires. The cookie and the key last until the program ends.
 
@@ -56,7 +57,8 @@ impl ConsoleAccess {
         );
     }
 
-    /// Uses up the token, and prints the next link. Returns the `Set-Cookie` value and the key, unless the token has expired.
+    /// Uses up the token, and prints the next link. Returns the `Set-Cookie` value and the key,
+    /// unless the token has expired.
     pub(super) fn sign_in(&self, token: &str, now: SystemTime) -> Option<(String, &str)> {
         if !is_same(token, &self.token.borrow().secret) {
             return None;

@@ -9,7 +9,8 @@ use crate::backend::Backend;
 pub(super) enum Outboxes {
     /// The only outbox, or the source that the console was started for.
     One(Backend),
-    /// The sources of the settings, or an admin function. That may have a single outbox, which only its answers show.
+    /// The sources of the settings, or an admin function. That may have a single outbox, which only
+    /// its answers show.
     Any(AllSources),
 }
 
@@ -35,7 +36,8 @@ impl Outboxes {
         }
     }
 
-    /// Runs `work` on that source, or without one. Work that `is_long` gets its own connections, so that pages don't wait for it.
+    /// Runs `work` on that source, or without one. Work that `is_long` gets its own connections, so
+    /// that pages don't wait for it.
     pub(super) async fn with<T>(
         &self,
         source: Option<&str>,

@@ -51,7 +51,8 @@ pub(super) struct Console {
 }
 
 impl Console {
-    /// Why changes are refused. It is checked each time, because a failover or a grant changes the answer.
+    /// Why changes are refused. It is checked each time, because a failover or a grant changes the
+    /// answer.
     async fn why_read_only(&self, source: Option<&str>) -> Option<&'static str> {
         if self.args.read_only {
             return Some("this console was started with --read-only");
@@ -185,7 +186,8 @@ fn survey(console: &Rc<Console>, body: &Value) -> HttpAnswer {
     Ok(ok(JSON, console.survey.page(body["search"].as_str().unwrap_or_default()).to_string()))
 }
 
-/// The console runs every verb but `migrate`. [`Request::effect`] says which of them change something.
+/// The console runs every verb but `migrate`. [`Request::effect`] says which of them change
+/// something.
 async fn allow(
     console: &Console,
     request: &Request,

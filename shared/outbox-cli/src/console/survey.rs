@@ -1,4 +1,5 @@
-//! The console's list of sources. One survey at a time asks each source for its status, and all pages read its results from memory.
+//! The console's list of sources. One survey at a time asks each source for its status, and all
+//! pages read its results from memory.
 
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
@@ -92,8 +93,8 @@ impl Survey {
         Ok(())
     }
 
-    /// The sources whose name contains `search`: a group for each cause, and then each other source by itself.
-    /// `SourceSurvey` in `ui/types.d.ts` is its type.
+    /// The sources whose name contains `search`: a group for each cause, and then each other source
+    /// by itself. `SourceSurvey` in `ui/types.d.ts` is its type.
     pub(super) fn page(&self, search: &str) -> Value {
         let (rows, search) = (self.rows.borrow(), search.to_lowercase());
         let mut found: Vec<&SurveyRow> =

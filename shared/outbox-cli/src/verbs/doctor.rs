@@ -48,7 +48,8 @@ pub(crate) async fn run(args: Doctor, via: Option<&str>, output: Output) -> Resu
     Ok(if report.healthy { Exit::Ok } else { Exit::Problem })
 }
 
-/// The summary of all sources leaves notes out, but an incomplete check must not look like a passed one.
+/// The summary of all sources leaves notes out, but an incomplete check must not look like a passed
+/// one.
 fn doubts_receivers(diagnosis: &Diagnosis) -> bool {
     let is_doubt = |it: &Finding| it.severity == Severity::Note && ReceiverCheck::is_source_of(it);
     diagnosis.healthy && diagnosis.findings.iter().any(is_doubt)
@@ -134,8 +135,9 @@ impl Examiner {
     }
 }
 
-/// Reads the settings for that role. Only a relay needs destinations. If the role is not known yet, missing destinations are
-/// returned as a failure to report in case the login turns out to be a relay's.
+/// Reads the settings for that role. Only a relay needs destinations. If the role is not known yet,
+/// missing destinations are returned as a failure to report in case the login turns out to be a
+/// relay's.
 fn context(role: Option<Login>) -> Result<(Context, Option<Failure>), Failure> {
     match role {
         Some(Login::Relay) => Ok((Context::quiet(Program::Relay)?, None)),
@@ -150,7 +152,8 @@ fn context(role: Option<Login>) -> Result<(Context, Option<Failure>), Failure> {
     }
 }
 
-/// The findings in columns, or as wrapped paragraphs if the terminal is too narrow; then the counts.
+/// The findings in columns, or as wrapped paragraphs if the terminal is too narrow; then the
+/// counts.
 pub(super) fn text(findings: &[Finding], width: usize) -> String {
     let longest = findings.iter().map(|finding| finding.subject.chars().count()).max().unwrap_or(0);
     let mut lines: Vec<String> = findings

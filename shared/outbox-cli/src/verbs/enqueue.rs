@@ -1,7 +1,7 @@
 //! `outbox enqueue`: a file of messages into the outbox, a thousand to a transaction.
 //!
-//! `source` opens the file, `reader` parses it, and `chunks` divides it. `feed` runs those three in a thread, and `transaction`
-//! writes what they deliver.
+//! `source` opens the file, `reader` parses it, and `chunks` divides it. `feed` runs those three in
+//! a thread, and `transaction` writes what they deliver.
 
 mod chunks;
 mod cursor;

@@ -53,8 +53,8 @@ fn text(page: &Page, width: usize, colour: Colour) -> String {
     lines.join("\n")
 }
 
-/// Returns a line for each message, and whether the terminal is too narrow for the names. They then go below the line,
-/// uncut, so that they can be copied.
+/// Returns a line for each message, and whether the terminal is too narrow for the names. They then
+/// go below the line, uncut, so that they can be copied.
 fn table(messages: &[Item], width: usize) -> (String, bool) {
     let with = |columns: &[Column]| {
         let header: Vec<_> = columns.iter().map(|(heading, _)| *heading).collect();

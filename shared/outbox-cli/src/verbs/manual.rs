@@ -1,4 +1,5 @@
-//! `outbox completions` and `outbox man`: the program described by itself, for shells and for people.
+//! `outbox completions` and `outbox man`: the program described by itself, for shells and for
+//! people.
 
 use std::fs;
 

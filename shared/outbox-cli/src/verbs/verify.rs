@@ -1,6 +1,7 @@
 //! `outbox verify`: proves a deployed stack, with the operator's own AWS credentials.
 //!
-//! It finds everything by name, so it doesn't matter whether SAM, the CDK or Terraform made the stack.
+//! It finds everything by name, so it doesn't matter whether SAM, the CDK or Terraform made the
+//! stack.
 
 mod alarms;
 mod awaited;

@@ -1,4 +1,5 @@
-//! Runs `clients/records.json`, as the packages for Python and TypeScript do. `clients/README.md` explains its format.
+//! Runs `clients/records.json`, as the packages for Python and TypeScript do. `clients/README.md`
+//! explains its format.
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -18,7 +19,8 @@ type AttributeTexts = BTreeMap<String, String>;
 /// The crate reads only what a queue or a bus gives to Lambda, so these routes don't reach it.
 const OTHER_ROUTES: [&str; 2] = ["polled", "sns"];
 
-/// [`Message`] keeps the body as it arrived, and with it the attributes that say how to read that body.
+/// [`Message`] keeps the body as it arrived, and with it the attributes that say how to read that
+/// body.
 const ABOUT_THE_BODY: [&str; 4] =
     ["message_id", "content_type", "content_transfer_encoding", "ExtendedPayloadSize"];
 
@@ -162,7 +164,8 @@ fn read_batch(input: &Value, bodies: &mut Vec<String>) -> Result<(), &'static st
         assert!(!error.to_string().contains("s3cret"), "{error}");
         "not_events"
     })?;
-    // `Inbox::consume` reports failures in a result that is meant for SQS, so it must never get these.
+    // `Inbox::consume` reports failures in a result that is meant for SQS, so it must never get
+    // these.
     assert!(SqsEvent::deserialize(input).is_err());
     for record in &events.records {
         bodies.push(Message::read(record).map_err(super::Unreadable::code)?.body);

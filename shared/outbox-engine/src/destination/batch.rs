@@ -1,4 +1,5 @@
-//! A batch: the messages of one claim for one destination, checked and ready to be packed into requests.
+//! A batch: the messages of one claim for one destination, checked and ready to be packed into
+//! requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use crate::cutoff::Cutoff;
 use crate::logs;
 use crate::room::{Amount, Occupant};
 
-/// A message whose body was stored has this long to be sent, even if its turn is over. Otherwise a slow upload would be repeated forever.
+/// A message whose body was stored has this long to be sent, even if its turn is over. Otherwise a
+/// slow upload would be repeated forever.
 const AFTER_UPLOAD: Duration = Duration::from_secs(1);
 
 pub(crate) struct Batch {
@@ -26,7 +28,8 @@ pub(crate) struct Batch {
     pub(crate) n_calls: usize,
     /// The entries in the packer and in those calls.
     held: Amount,
-    /// In one pass, a batch sends the entries that were ready at its start. Then the next batch goes.
+    /// In one pass, a batch sends the entries that were ready at its start. Then the next batch
+    /// goes.
     n_left_in_pass: usize,
     has_made_pass: bool,
     /// Whether it is an open breaker's trial request and has no result yet.

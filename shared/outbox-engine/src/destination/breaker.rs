@@ -1,7 +1,8 @@
 //! A run's copy of a destination's circuit breaker.
 //!
-//! All relays share the breaker in `outbox.destination`; `requests_failed.sql` opens it and times its trial requests. The SQL and
-//! the store's released items call those *probes*. The copy reacts to answers at once, and keeps the changes that are still to be written.
+//! All relays share the breaker in `outbox.destination`; `requests_failed.sql` opens it and times
+//! its trial requests. The SQL and the store's released items call those *probes*. The copy reacts
+//! to answers at once, and keeps the changes that are still to be written.
 
 mod request_limit;
 
@@ -23,7 +24,8 @@ pub(crate) struct RunBreaker {
     /// Requests in flight.
     n_requests: usize,
     limit: RequestLimit,
-    /// Whether the last answer was throttling that the breaker did not count. Requests then go one at a time.
+    /// Whether the last answer was throttling that the breaker did not count. Requests then go one
+    /// at a time.
     is_backing_off: bool,
     /// A fault of this relay. It never opens the shared breaker.
     own_fault: Option<Failure>,
@@ -88,8 +90,8 @@ impl RunBreaker {
         self.limit.halve(self.n_requests, now);
     }
 
-    /// Until a destination has accepted something, and after a failure, it gets only as many requests as would open its
-    /// breaker. Returns whether those are all in flight.
+    /// Until a destination has accepted something, and after a failure, it gets only as many
+    /// requests as would open its breaker. Returns whether those are all in flight.
     pub(crate) fn is_at_limit(&self) -> bool {
         if self.is_backing_off {
             return self.n_requests > 0;
@@ -109,7 +111,8 @@ impl RunBreaker {
         self.failed_in_row = u32::try_from(due.failed_requests).unwrap_or(0);
     }
 
-    /// Counts the answer to a request. Returns whether it shows that the destination is up, or that it is down.
+    /// Counts the answer to a request. Returns whether it shows that the destination is up, or that
+    /// it is down.
     pub(crate) fn answered(
         &mut self,
         outcomes: &[Outcome],
@@ -157,8 +160,9 @@ impl RunBreaker {
         true
     }
 
-    /// If every entry failed, that costs the messages no attempt unless the destination is known to work. One failed
-    /// entry is too little to blame a destination that has accepted nothing in this run.
+    /// If every entry failed, that costs the messages no attempt unless the destination is known to
+    /// work. One failed entry is too little to blame a destination that has accepted nothing in
+    /// this run.
     pub(crate) fn assign_blame(&self, outcomes: &mut [Outcome], now: Instant) {
         match self.accepted_at {
             Some(at) if now < at + KNOWN_TO_WORK => {}
@@ -172,7 +176,8 @@ impl RunBreaker {
         self.unwritten.has_recovered || self.unwritten.n_failed > 0
     }
 
-    /// Starts a write: adds the changes to the arguments of `Store::recovered` and `Store::requests_failed`.
+    /// Starts a write: adds the changes to the arguments of `Store::recovered` and
+    /// `Store::requests_failed`.
     pub(crate) fn take_changes(
         &mut self,
         name: &str,

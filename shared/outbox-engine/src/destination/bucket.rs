@@ -1,6 +1,8 @@
-//! The health of the S3 bucket for a destination's large bodies. A failing bucket delays only the messages that need it.
+//! The health of the S3 bucket for a destination's large bodies. A failing bucket delays only the
+//! messages that need it.
 //!
-//! It is kept between runs, and uses the wall clock because that goes on while a function is frozen.
+//! It is kept between runs, and uses the wall clock because that goes on while a function is
+//! frozen.
 
 use std::time::{Duration, SystemTime};
 
@@ -93,8 +95,8 @@ impl UploadPermit {
         }
     }
 
-    /// Messages refused during a pause wait long, because each claim reads their whole payload. The few that were tried
-    /// come back soon and test the bucket.
+    /// Messages refused during a pause wait long, because each claim reads their whole payload. The
+    /// few that were tried come back soon and test the bucket.
     pub(crate) fn retry_delay(&self, backoff: &Backoff) -> Duration {
         match self {
             Self::RefusedDuringPause(_) => backoff.longest_delay(fastrand::f64()),

@@ -7,7 +7,8 @@ use outbox::{Destinations, Mark, Message, Packer};
 use outbox_store::{Ages, DueDestination};
 use tokio::time::Instant;
 
-/// The pause after a check that found all expired messages. Without it, a paused destination with steady traffic would keep a run busy.
+/// The pause after a check that found all expired messages. Without it, a paused destination with
+/// steady traffic would keep a run busy.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Expired messages are counted for this long, and then logged as one line.

@@ -16,7 +16,8 @@ use tokio::time::Instant;
 
 use crate::batch_size::even_parts;
 
-/// How many claims in a row a message has lost (`run/suspects.rs`). One is bad luck, such as a restart.
+/// How many claims in a row a message has lost (`run/suspects.rs`). One is bad luck, such as a
+/// restart.
 pub(crate) type Level = RangeInclusive<i32>;
 pub(crate) const NOT_SUSPECT: Level = 0..=1;
 
@@ -56,11 +57,13 @@ pub(crate) struct Groups {
     wants_search: bool,
     n_visited: u32,
     has_found: bool,
-    /// Whether one page has listed them all. Otherwise deeper claims would make a quiet group wait long for its turn.
+    /// Whether one page has listed them all. Otherwise deeper claims would make a quiet group wait
+    /// long for its turn.
     are_few: bool,
     /// Whether the last claim got all that it asked for.
     pub(crate) has_backlog: bool,
-    /// False if the last search and its claim found a single message, so that none can wait behind it.
+    /// False if the last search and its claim found a single message, so that none can wait behind
+    /// it.
     pub(crate) may_have_more: bool,
     paused_until: Option<Instant>,
     searched_at: Option<Instant>,
@@ -78,7 +81,8 @@ impl Groups {
         self.wants_search |= self.position.is_empty() && !is_paused;
     }
 
-    /// This run has marked messages of groups. A search that passed those groups while they were leased is out of date.
+    /// This run has marked messages of groups. A search that passed those groups while they were
+    /// leased is out of date.
     pub(crate) fn freed(&mut self, busy_groups: Vec<String>) {
         for group in busy_groups {
             self.found.swap_remove(&group);

@@ -1,4 +1,5 @@
-//! When a run starts, moves and checks the bookmark, which keeps its queries fast during a long transaction (`sql/schema/bookmark.sql`).
+//! When a run starts, moves and checks the bookmark, which keeps its queries fast during a long
+//! transaction (`sql/schema/bookmark.sql`).
 //!
 //! No message depends on a move. A bookmark that lags behind only makes queries read more.
 
@@ -13,7 +14,8 @@ use crate::error::Error;
 use crate::store::RelayStore;
 use crate::table_check::{self, Checked};
 
-/// How often a run asks the database whether a move is needed. An idle run asks for the sake of other relays' messages.
+/// How often a run asks the database whether a move is needed. An idle run asks for the sake of
+/// other relays' messages.
 const BUSY_PAUSE: Duration = Duration::from_millis(250);
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 
@@ -25,8 +27,8 @@ const BEHIND_FACTOR: u32 = 3;
 /// One move may not catch up, so a run repeats it for up to this long.
 const LONGEST_SHARE: Duration = Duration::from_millis(400);
 
-/// A run that sends a backlog sees no new messages. It calls the bookmark stale once it has claimed this many, but spends
-/// only one part in [`STALE_FACTOR`] of its time on such moves.
+/// A run that sends a backlog sees no new messages. It calls the bookmark stale once it has claimed
+/// this many, but spends only one part in [`STALE_FACTOR`] of its time on such moves.
 const STALE_AFTER: u64 = 200;
 const STALE_FACTOR: u32 = 40;
 const LONGEST_STALE_PAUSE: Duration = Duration::from_secs(5);
@@ -72,7 +74,8 @@ impl BookmarkPace {
         }
     }
 
-    /// A slow scan means that a bound has stayed behind, so a move should come before the next query.
+    /// A slow scan means that a bound has stayed behind, so a move should come before the next
+    /// query.
     pub(super) fn scanned(&mut self, state: Bookmark, took: Duration) {
         self.state = state;
         if took >= SLOW_SCAN {
@@ -146,7 +149,8 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
     pub(super) fn follow_table_check(&mut self) {
         if let Some(checked) = self.sender.checked.take() {
             self.bookmark.is_confirmed = checked != Checked::Unknown;
-            self.sender.is_scan_stale = true; // The last scan may have used a bookmark that another relay has replaced since.
+            // The last scan may have used a bookmark that another relay has replaced since.
+            self.sender.is_scan_stale = true;
             if checked == Checked::Dropped {
                 self.start_over();
             }
@@ -167,7 +171,8 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         self.sender.report.counts.drained &= self.sender.checked != Some(Checked::Dropped);
     }
 
-    /// After a failed query, drops a bookmark that is unreadable, or starts one that is missing. Returns whether the run can go on at once.
+    /// After a failed query, drops a bookmark that is unreadable, or starts one that is missing.
+    /// Returns whether the run can go on at once.
     pub(super) async fn mend_bookmark(&mut self, error: &Error) -> bool {
         let Error::Claim(cause) = error else { return false };
         let store = &self.calls.store;
@@ -190,7 +195,8 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         false
     }
 
-    /// The bookmark was dropped. The next move replaces it if scans are still slow, and the next scan finds what it hid.
+    /// The bookmark was dropped. The next move replaces it if scans are still slow, and the next
+    /// scan finds what it hid.
     fn start_over(&mut self) {
         self.bookmark.pause(Duration::ZERO, Duration::ZERO);
         self.last_scan = None;
@@ -201,8 +207,8 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         }
     }
 
-    /// Moves it at least once. It goes on for a third of the time since the last call, or for longer if scans are slow.
-    /// Returns whether it is still behind.
+    /// Moves it at least once. It goes on for a third of the time since the last call, or for
+    /// longer if scans are slow. Returns whether it is still behind.
     async fn catch_up(&mut self, is_stale: bool) -> Result<bool, Error> {
         let share = (self.bookmark.paused_at.elapsed() / BEHIND_FACTOR).min(LONGEST_SHARE);
         let until = Instant::now() + share.max(self.scan_took * 2);

@@ -1,12 +1,15 @@
 //! Messages that are older than their destination's `max_age` become dead without being sent.
 //!
-//! Only the database decides that, by its own clock (`expire.sql`). The run has it check in two places:
+//! Only the database decides that, by its own clock (`expire.sql`). The run has it check in two
+//! places:
 //!
-//! - A destination's oldest messages are checked if a scan shows that they are too old. That reads no payload. It also finds the
-//!   messages that no claim would reach, behind a pause, an open breaker or another message of their group.
+//! - A destination's oldest messages are checked if a scan shows that they are too old. That reads
+//!   no payload. It also finds the messages that no claim would reach, behind a pause, an open
+//!   breaker or another message of their group.
 //! - After a claim, the messages past their deadline are checked before the rest is queued.
 //!
-//! A message that expires in the queue is released with the rest of its group, and then found in one of these places.
+//! A message that expires in the queue is released with the rest of its group, and then found in
+//! one of these places.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;

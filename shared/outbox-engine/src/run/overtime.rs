@@ -16,7 +16,8 @@ use crate::store::RelayStore;
 /// A destination is late if its requests last this long after the time to start them has ended.
 const LATE_AFTER: Duration = Duration::from_millis(100);
 
-/// An extension is short, because it can outlast the late requests. But it has time for a few queries.
+/// An extension is short, because it can outlast the late requests. But it has time for a few
+/// queries.
 const SHORTEST_EXTENSION: Duration = Duration::from_millis(250);
 const QUERIES_PER_EXTENSION: u32 = 8;
 

@@ -1,4 +1,5 @@
-//! The start of a round: finding out which destinations have something due, by the cheapest way that fits.
+//! The start of a round: finding out which destinations have something due, by the cheapest way
+//! that fits.
 
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use crate::error::Error;
 use crate::progress::RunProgress;
 use crate::store::RelayStore;
 
-/// A long round scans this often, to find new destinations and messages that committed late with a lower id.
+/// A long round scans this often, to find new destinations and messages that committed late with a
+/// lower id.
 const RESCAN: Duration = Duration::from_millis(200);
 
 /// Slow scans, as with thousands of destinations, are spaced out up to this interval.
@@ -25,7 +27,8 @@ pub(super) struct LastScan {
 }
 
 impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
-    /// Starts a round with the destinations that rang. It scans only if a ring names none, or if claims need the bookmark's bounds.
+    /// Starts a round with the destinations that rang. It scans only if a ring names none, or if
+    /// claims need the bookmark's bounds.
     pub(super) async fn answer_rings(&mut self) -> Result<(), Error> {
         let now = Instant::now();
         let rings = self.doorbell.take_rings();

@@ -1,12 +1,15 @@
-//! The phase for suspects: messages that lost two or more claims in a row, and so may have killed their relays.
+//! The phase for suspects: messages that lost two or more claims in a row, and so may have killed
+//! their relays.
 //!
-//! Attempts rise at the claim, so a message that kills the process reaches the cap. So would the hundreds claimed with
-//! it. Suspects are therefore sent while nothing else is in flight, in ever smaller batches, and finally alone.
+//! Attempts rise at the claim, so a message that kills the process reaches the cap. So would the
+//! hundreds claimed with it. Suspects are therefore sent while nothing else is in flight, in ever
+//! smaller batches, and finally alone.
 //!
-//! Other messages wait a second for a suspect's answer and then go on, because its destination may hang. A crash after
-//! that second proves nothing about the suspect. So its last attempt is different: the row is noted as sent alone, and
-//! nothing else is sent until the answer comes. Only a crash during that attempt makes a message dead
-//! ([`outbox::Packer::of_claim`]). A destination that hangs never leads there, because a timeout clears the lost claims.
+//! Other messages wait a second for a suspect's answer and then go on, because its destination may
+//! hang. A crash after that second proves nothing about the suspect. So its last attempt is
+//! different: the row is noted as sent alone, and nothing else is sent until the answer comes. Only
+//! a crash during that attempt makes a message dead ([`outbox::Packer::of_claim`]). A destination
+//! that hangs never leads there, because a timeout clears the lost claims.
 
 use std::time::Duration;
 
@@ -34,7 +37,8 @@ const LOST_TO_BE_ALONE: i32 = 4;
 /// How often a busy run interrupts its work to look for suspects.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 
-/// How long suspects wait for other messages to finish. After that they are released, and the run goes on.
+/// How long suspects wait for other messages to finish. After that they are released, and the run
+/// goes on.
 const WAIT_FOR_OTHERS: Duration = Duration::from_secs(1);
 
 /// How long other messages wait for suspects, except on a suspect's last attempt.
@@ -42,7 +46,8 @@ const WAIT_FOR_SUSPECTS: Duration = Duration::from_secs(1);
 
 /// What a run knows about suspects.
 pub(super) struct Suspects {
-    /// Even a busy run checks for suspects at this time. Other messages go first, because a suspect may kill the run.
+    /// Even a busy run checks for suspects at this time. Other messages go first, because a suspect
+    /// may kill the run.
     pub(super) check_at: Instant,
     /// An idle run checks at once, until a check finds none.
     pub(super) may_exist: bool,
@@ -121,7 +126,8 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         self.suspects.check_at = Instant::now() + CHECK_EVERY.min(started.elapsed() * 4);
     }
 
-    /// Waits for other messages to finish, and notes a last attempt in its row. Returns whether the claim may be sent.
+    /// Waits for other messages to finish, and notes a last attempt in its row. Returns whether the
+    /// claim may be sent.
     async fn make_way(&mut self, claim: &Claim, attempt: Attempt) -> bool {
         let limit = Some(Instant::now() + WAIT_FOR_OTHERS);
         let overdue = &self.suspects.overdue;
@@ -152,7 +158,8 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         true
     }
 
-    /// Claims suspects of the worst level that has any: first those with a group, then those without.
+    /// Claims suspects of the worst level that has any: first those with a group, then those
+    /// without.
     async fn claim_suspects(&mut self) -> Result<Option<Leased>, Error> {
         let indexes = self.destinations_with_suspects();
         for (level, most) in LEVELS {
@@ -173,7 +180,8 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         Ok(None)
     }
 
-    /// Leaves out destinations that have not answered earlier suspects yet. The run would only wait for them again.
+    /// Leaves out destinations that have not answered earlier suspects yet. The run would only wait
+    /// for them again.
     fn destinations_with_suspects(&self) -> Vec<usize> {
         let mut indexes = Vec::new();
         for (index, destination) in self.sender.destinations.all.iter().enumerate() {

@@ -1,4 +1,5 @@
-//! A claim whose messages are not all marked yet. It collects marks, so that one transaction writes many.
+//! A claim whose messages are not all marked yet. It collects marks, so that one transaction writes
+//! many.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -16,7 +17,8 @@ pub(super) const MARK_WITHIN: Duration = Duration::from_millis(250);
 /// The same for the mark that frees a group, whose next message may be waiting for it.
 const FREE_GROUP_WITHIN: Duration = Duration::from_millis(100);
 
-/// Destinations whose groups are free once the marks are written, each with the groups to claim again at once.
+/// Destinations whose groups are free once the marks are written, each with the groups to claim
+/// again at once.
 pub(super) type FreedGroups = Vec<(usize, Vec<String>)>;
 
 pub(super) struct OpenClaim {
@@ -89,7 +91,8 @@ impl OpenClaim {
         self.write_at.filter(|_| self.n_writing == 0)
     }
 
-    /// The marks to write now: when every message has one, or the first has waited long enough. One write runs at a time.
+    /// The marks to write now: when every message has one, or the first has waited long enough. One
+    /// write runs at a time.
     pub(super) fn take_due_marks(&mut self, has_waited: bool) -> Option<Vec<(i64, Mark)>> {
         let is_complete = self.marks.len() >= self.n_unmarked;
         if self.write_at().is_none() || !(has_waited || is_complete) {
@@ -100,7 +103,8 @@ impl OpenClaim {
         Some(std::mem::take(&mut self.marks))
     }
 
-    /// Ends a write. After the last one, returns how many messages the claim dispatched and how long that took.
+    /// Ends a write. After the last one, returns how many messages the claim dispatched and how
+    /// long that took.
     pub(super) fn written(&mut self, tally: Tally) -> Option<(u64, Duration)> {
         self.n_unmarked -= std::mem::take(&mut self.n_writing);
         self.n_dispatched += tally.dispatched;

@@ -1,4 +1,5 @@
-//! A store in memory whose queries can be made to fail. It has no pauses or breakers: `tests/it` covers those.
+//! A store in memory whose queries can be made to fail. It has no pauses or breakers: `tests/it`
+//! covers those.
 
 mod claims;
 

@@ -1,4 +1,5 @@
-//! The rule for when the next round starts, case by case. Times are milliseconds after the last scan.
+//! The rule for when the next round starts, case by case. Times are milliseconds after the last
+//! scan.
 
 use super::*;
 use crate::doorbell::DoorbellMode;

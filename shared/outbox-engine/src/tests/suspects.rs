@@ -80,8 +80,8 @@ async fn a_message_that_crashed_its_last_attempt_is_dead_even_while_the_relay_is
     assert_eq!(run.report.counts.dead, 1);
 }
 
-/// Runs relays for a minute each, while a producer enqueues a message a second. Stops after the first relay that ends with
-/// that message dead. Returns how many relays crashed.
+/// Runs relays for a minute each, while a producer enqueues a message a second. Stops after the
+/// first relay that ends with that message dead. Returns how many relays crashed.
 async fn crashes_until_dead(rig: &Rig, id: i64) -> u32 {
     let mut n_crashes = 0;
     for _ in 0..40 {

@@ -16,7 +16,8 @@ const VACUUM_IS_LATE: u64 = 500_000_000;
 /// At this age, the server will soon stop accepting writes.
 const NO_WRITES_SOON: u64 = 1_500_000_000;
 
-/// The kinds of fact. The header of `checkup.sql` describes them, and a test checks that none of its kinds is missing here.
+/// The kinds of fact. The header of `checkup.sql` describes them, and a test checks that none of
+/// its kinds is missing here.
 #[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Aspect {
@@ -176,7 +177,8 @@ mod tests {
     fn every_aspect_and_setting_of_the_query_is_known_here() {
         let checkup = outbox_store::queries::ALL.iter().find(|it| it.name == "checkup").unwrap();
         let strings = |line: &'static str| line.split('\'').skip(1).step_by(2);
-        // A branch begins with its aspect, or with a CASE that chooses one. The names of privileges are in capitals.
+        // A branch begins with its aspect, or with a CASE that chooses one. The names of privileges
+        // are in capitals.
         let aspects = checkup.sql.lines().filter(|line| line.starts_with("SELECT ")).map(|line| {
             let n_aspects = if line.starts_with("SELECT '") { 1 } else { usize::MAX };
             strings(line).take(n_aspects).filter(|it| it.contains(char::is_lowercase))

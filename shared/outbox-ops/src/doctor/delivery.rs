@@ -1,6 +1,7 @@
 //! What keeps messages from going out right now, in the words of `status`.
 //!
-//! The other checks use this machine's settings and credentials, which may work where the relay's don't.
+//! The other checks use this machine's settings and credentials, which may work where the relay's
+//! don't.
 
 use super::Finding;
 use crate::meaning::is_lasting;

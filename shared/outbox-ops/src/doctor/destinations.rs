@@ -1,4 +1,5 @@
-//! Checks every destination against its real queue, topic or bus, for the command line and the relay function.
+//! Checks every destination against its real queue, topic or bus, for the command line and the
+//! relay function.
 //!
 //! This file makes the requests. The modules below judge the responses and do no I/O.
 
@@ -29,7 +30,8 @@ impl Doctor {
         backlog::judge(backlog, known)
     }
 
-    /// Suggests commit order for the FIFO targets that lack it. [`Doctor::examine_as`] reports a database that can't be read.
+    /// Suggests commit order for the FIFO targets that lack it. [`Doctor::examine_as`] reports a
+    /// database that can't be read.
     pub async fn suggest_commit_order(store: &Store, destinations: &Destinations) -> Vec<Finding> {
         match crate::commit_order::with_commit_order(store).await {
             Ok(ordered) => commit_order::suggest(destinations, &ordered),
@@ -37,7 +39,8 @@ impl Doctor {
         }
     }
 
-    /// Checks the destinations in the order of their names, without sending a message. `allowed_bytes` is from [`super::Examined`].
+    /// Checks the destinations in the order of their names, without sending a message.
+    /// `allowed_bytes` is from [`super::Examined`].
     pub async fn examine_destinations(
         publisher: &AwsPublisher,
         destinations: &Destinations,
@@ -86,7 +89,8 @@ impl Doctor {
         judged.into_iter().flatten().collect()
     }
 
-    /// Reports a relay that can't connect to its stack's probe queue. That is only a note if nothing else needs SQS.
+    /// Reports a relay that can't connect to its stack's probe queue. That is only a note if
+    /// nothing else needs SQS.
     pub async fn examine_probe_queue(
         publisher: &AwsPublisher,
         url: &str,
@@ -99,7 +103,8 @@ impl Doctor {
     }
 }
 
-/// A stack's relay may only put objects, so nothing but a write shows that its grant, key and route work.
+/// A stack's relay may only put objects, so nothing but a write shows that its grant, key and route
+/// work.
 async fn examine_bucket(
     publisher: &AwsPublisher,
     destination: &Destination,

@@ -1,4 +1,5 @@
-//! The steps of an erasure in the database: the messages, then the other tables, then the planner's statistics.
+//! The steps of an erasure in the database: the messages, then the other tables, then the planner's
+//! statistics.
 
 use std::collections::HashMap;
 use std::time::Instant;
@@ -73,8 +74,9 @@ impl Erase {
         Ok(erased)
     }
 
-    /// Erases the dispatched and dead messages among these, and returns the ids of those that it changed. With `unfinished`, its audit
-    /// row marks the erasure as unfinished, and later erasures search those places too.
+    /// Erases the dispatched and dead messages among these, and returns the ids of those that it
+    /// changed. With `unfinished`, its audit row marks the erasure as unfinished, and later
+    /// erasures search those places too.
     async fn erase(
         &self,
         store: &Store,
@@ -114,7 +116,8 @@ impl Erase {
 
     async fn begin(&self, store: &Store, actor: &str) -> Result<Erased, VerbError> {
         let operation = Uuid::new_v4();
-        // From this audit row on, no replay copies these messages. It also proves an erasure that finds nothing.
+        // From this audit row on, no replay copies these messages. It also proves an erasure that
+        // finds nothing.
         if !self.dry_run {
             let no_places = PlacesInS3::default();
             self.erase(store, Erasure { operation, actor }, &[], Some(&no_places)).await?;
@@ -226,7 +229,8 @@ impl Erase {
         erased.add_places(&identity);
         let (_, named_earlier) = self.unfinished_places(store).await?;
         identity.confirmed.extend(named_earlier);
-        // Releases before 0.3 did not record where they archived. A copy has a known age, and its original's purges don't count.
+        // Releases before 0.3 did not record where they archived. A copy has a known age, and its
+        // original's purges don't count.
         if erased.archives.is_empty()
             && identity.created_ms.is_none()
             && store.query::<Row>(sql!("../purger/purge_history.sql")).await?.get("has_archived")

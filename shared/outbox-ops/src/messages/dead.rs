@@ -1,4 +1,5 @@
-//! Dead letters by destination and code, with what each code means. It does a limited amount of work however many there are.
+//! Dead letters by destination and code, with what each code means. It does a limited amount of
+//! work however many there are.
 
 use std::collections::BTreeMap;
 

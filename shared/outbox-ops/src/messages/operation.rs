@@ -1,4 +1,5 @@
-//! Redrive and discard: selected messages become pending again, go to another destination, or are deleted.
+//! Redrive and discard: selected messages become pending again, go to another destination, or are
+//! deleted.
 
 mod check;
 
@@ -17,7 +18,8 @@ use crate::json::is_default;
 use crate::messages::action::Action;
 use crate::moment::Moment;
 
-/// The options of a redrive or a discard. A message must match every filter, and `all` is needed if there is none.
+/// The options of a redrive or a discard. A message must match every filter, and `all` is needed if
+/// there is none.
 #[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "args", derive(clap::Args))]
@@ -61,7 +63,8 @@ pub struct Operation {
     /// are due at once.
     #[cfg_attr(feature = "args", arg(skip))]
     pub rate: Option<i64>,
-    /// For a redrive: gives each message a new message id. Neither a FIFO target nor a consumer then sees it as a duplicate.
+    /// For a redrive: gives each message a new message id. Neither a FIFO target nor a consumer
+    /// then sees it as a duplicate.
     #[cfg_attr(feature = "args", arg(skip))]
     pub new_dedup_id: bool,
     /// Only counts the selected messages, and needs no reason.
@@ -81,8 +84,8 @@ pub struct Operation {
 pub struct Redriven {
     /// Messages that are pending again, or wait for another destination now.
     pub redriven: u64,
-    /// Messages that match but were left alone: locked, already attempted, or behind such a message in their group. `None` if
-    /// they could not be counted.
+    /// Messages that match but were left alone: locked, already attempted, or behind such a message
+    /// in their group. `None` if they could not be counted.
     pub skipped: Option<u64>,
     /// The operation's id, as in the column `selection` of `outbox.audit`.
     pub operation: Uuid,
@@ -101,7 +104,8 @@ pub struct Redriven {
 pub struct Discarded {
     /// Messages that are gone.
     pub discarded: u64,
-    /// Messages that match but were left alone, as in a redrive. `None` if they could not be counted.
+    /// Messages that match but were left alone, as in a redrive. `None` if they could not be
+    /// counted.
     pub skipped: Option<u64>,
     /// The operation's id, as in the column `selection` of `outbox.audit`.
     pub operation: Uuid,
@@ -237,7 +241,8 @@ impl Operation {
     }
 }
 
-/// Returns what was done, and the progress if another step must follow. A step that runs out of time has not failed.
+/// Returns what was done, and the progress if another step must follow. A step that runs out of
+/// time has not failed.
 fn outcome(
     ended: Result<Done, Interrupted>,
     action: Action,
@@ -255,7 +260,8 @@ fn outcome(
     }
 }
 
-/// Refuses `"ids": null`. Like an empty list, it is more likely a mistake than a wish to select everything.
+/// Refuses `"ids": null`. Like an empty list, it is more likely a mistake than a wish to select
+/// everything.
 fn not_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<i64>>, D::Error> {
     Vec::deserialize(deserializer).map(Some)
 }

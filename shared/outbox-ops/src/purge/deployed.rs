@@ -1,4 +1,5 @@
-//! The settings that a deployed purge records in each outbox, so that a purge by hand can follow them.
+//! The settings that a deployed purge records in each outbox, so that a purge by hand can follow
+//! them.
 
 use outbox::S3Location;
 use outbox_store::{Error, Store};
@@ -31,7 +32,8 @@ impl Deployed {
         Some(self.source.as_deref().map_or_else(|| archive.clone(), |name| archive.folder(name)))
     }
 
-    /// Records the settings and confirms the archive, unless that is done already. The outbox must have its id.
+    /// Records the settings and confirms the archive, unless that is done already. The outbox must
+    /// have its id.
     pub(crate) async fn record(&self, store: &Store) -> Result<(), Error> {
         let identity = store.identity().await?;
         if let Some(folder) = self.folder().map(|it| it.to_string())

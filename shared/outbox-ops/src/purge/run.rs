@@ -208,7 +208,8 @@ impl<'a> PurgeRun<'a> {
         self.limits.in_time(read).await
     }
 
-    /// Archives the next messages. The outbox first records the place and the upload, so that an erasure misses neither.
+    /// Archives the next messages. The outbox first records the place and the upload, so that an
+    /// erasure misses neither.
     async fn archive(&mut self, archive: &Archive, first_id: i64) -> Result<(), PurgeFailure> {
         let (store, address) = (self.purge.store, archive.location().to_string());
         let outbox = self.limits.in_time(store.record_archive(&address)).await?;

@@ -1,5 +1,6 @@
-//! A purge announces each upload to the archive before it reads the messages. An erasure empties its rows, and then waits for the
-//! uploads that are announced. So no erased text reaches the archive after the erasure has listed it.
+//! A purge announces each upload to the archive before it reads the messages. An erasure empties
+//! its rows, and then waits for the uploads that are announced. So no erased text reaches the
+//! archive after the erasure has listed it.
 
 use std::time::{Duration, Instant};
 

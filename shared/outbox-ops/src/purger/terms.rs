@@ -1,4 +1,5 @@
-//! The retention and the archive for one outbox. A purge by hand never guesses either, and never follows a copied record into S3.
+//! The retention and the archive for one outbox. A purge by hand never guesses either, and never
+//! follows a copied record into S3.
 
 use std::time::Duration;
 
@@ -34,7 +35,8 @@ impl PurgeTerms {
         Self { retention: settings.retention, archive: settings.archive.clone() }
     }
 
-    /// The given settings, and the deployed purge's for those that are not given. It writes nothing.
+    /// The given settings, and the deployed purge's for those that are not given. It writes
+    /// nothing.
     ///
     /// # Errors
     /// If a setting is neither given nor known. The failure says what to set.

@@ -23,7 +23,8 @@ pub(super) struct Compared {
     /// `None` if somebody receives it.
     trouble: Option<SampleTrouble>,
     matched_by: Vec<String>,
-    /// The receivers that refuse it only because it lacks something. If nobody matches, `trouble` says that instead.
+    /// The receivers that refuse it only because it lacks something. If nobody matches, `trouble`
+    /// says that instead.
     lacking: Vec<(String, Miss)>,
     /// The receivers whose answer is unknown, with the same exception.
     unknown: Vec<String>,
@@ -99,8 +100,9 @@ impl Reasons {
     }
 }
 
-/// The first thing that a message lacks, such as a field or readable attributes, if a filter has no other objection. That points to a wrong shape, while a filter
-/// that wants another value is usually meant for other messages.
+/// The first thing that a message lacks, such as a field or readable attributes, if a filter has no
+/// other objection. That points to a wrong shape, while a filter that wants another value is
+/// usually meant for other messages.
 fn only_lack(verdict: &Verdict) -> Option<&Miss> {
     let Verdict::Misses(misses) = verdict else { return None };
     let is_lack =
@@ -177,7 +179,8 @@ impl Comparison<'_> {
         findings.collect()
     }
 
-    /// One receiver without a filter, such as an audit queue, must not hide that the others get nothing.
+    /// One receiver without a filter, such as an audit queue, must not hide that the others get
+    /// nothing.
     fn starved_receivers(&self) -> Vec<Finding> {
         let served = self.served();
         let mut groups = BTreeMap::<_, (BTreeSet<&String>, Vec<&Compared>)>::new();

@@ -27,7 +27,8 @@ pub(super) struct Sample {
 }
 
 impl Sample {
-    /// Samples a destination's waiting and recently sent messages. The work is limited, however large the table is.
+    /// Samples a destination's waiting and recently sent messages. The work is limited, however
+    /// large the table is.
     pub(super) async fn of(store: &Store, destination: &str) -> Result<Self, Error> {
         let sample =
             sql!("sample.sql", destination, MAX_ROWS_OF_AN_INDEX, MAX_OF_A_TYPE, MAX_MESSAGES);

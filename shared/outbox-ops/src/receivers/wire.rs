@@ -33,7 +33,8 @@ pub struct WireMessage {
     pub receivers: Vec<ReceiverAnswer>,
     /// Why there is no `form`, or why `receivers` may be incomplete.
     pub note: Option<String>,
-    /// Whether the note only asks for the relay's settings, although there are no receivers to check.
+    /// Whether the note only asks for the relay's settings, although there are no receivers to
+    /// check.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_note_optional: bool,
     /// What to do if SNS can't read the message's attributes.
@@ -46,8 +47,8 @@ pub struct WireMessage {
 pub struct WireForm {
     /// The bytes that count against `max_bytes`.
     pub bytes: usize,
-    /// Those that are set of `subject`, `source`, `detail-type`, `time`, `group`, `deduplication` and `trace`. A hidden value is
-    /// `None`.
+    /// Those that are set of `subject`, `source`, `detail-type`, `time`, `group`, `deduplication`
+    /// and `trace`. A hidden value is `None`.
     pub fields: BTreeMap<String, Option<String>>,
     /// The message attributes.
     pub attributes: Vec<WireAttribute>,

@@ -1,4 +1,5 @@
-//! How many copies a replay may insert now. Live messages queue behind unsent copies of their group, so few may be unsent.
+//! How many copies a replay may insert now. Live messages queue behind unsent copies of their
+//! group, so few may be unsent.
 
 use std::collections::HashMap;
 
@@ -8,7 +9,8 @@ use outbox_store::statement::FromRow;
 /// While the relay keeps up, a live message has at most this many copies of its group ahead of it.
 const MOST_RECENT_IN_A_GROUP: usize = 10;
 
-/// These two apply while no relay sends, as between the runs of a timer. They are high enough to give the next run a minute's work.
+/// These two apply while no relay sends, as between the runs of a timer. They are high enough to
+/// give the next run a minute's work.
 const MOST_UNSENT_IN_A_GROUP: usize = 500;
 const MOST_UNSENT: usize = 10_000;
 

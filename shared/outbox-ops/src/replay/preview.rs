@@ -29,8 +29,8 @@ pub struct ReplayPreview {
     pub rate: u32,
     /// What to know before starting it, in whole sentences.
     pub notes: Vec<String>,
-    /// The replay of the same request. If it is unfinished, the request continues it, and the counts are of what is left. If it has
-    /// ended, the request does nothing without `again`.
+    /// The replay of the same request. If it is unfinished, the request continues it, and the
+    /// counts are of what is left. If it has ended, the request does nothing without `again`.
     pub earlier: Option<Replayed>,
     /// For the program that reads the archive. An older admin function doesn't send it.
     #[cfg_attr(feature = "_typescript", ts(skip))]
@@ -63,7 +63,8 @@ impl ReplayPreview {
 }
 
 impl Replay {
-    /// The first step only makes the plan. With an archive it is the last, because the program counts there.
+    /// The first step only makes the plan. With an archive it is the last, because the program
+    /// counts there.
     pub(crate) async fn preview(&self, store: &Store) -> Result<ReplayPreview, VerbError> {
         self.check()?;
         let Some(mut preview) = self.counted.clone() else { return self.begin(store).await };
@@ -105,7 +106,8 @@ impl Replay {
     }
 }
 
-/// A command that differs only a little is another replay, which would send the same messages again.
+/// A command that differs only a little is another replay, which would send the same messages
+/// again.
 async fn other_unfinished(
     own: Option<&StoredReplay>,
     store: &Store,

@@ -1,4 +1,5 @@
-//! What a replay selects, and its plan: the same with fixed times, so that it means the same messages when it continues.
+//! What a replay selects, and its plan: the same with fixed times, so that it means the same
+//! messages when it continues.
 
 use outbox_store::statement::{Row, sql};
 use outbox_store::{BEFORE_FIRST_ID, Store};
@@ -17,7 +18,8 @@ use crate::walk::WalkFilter;
 #[cfg_attr(feature = "args", derive(clap::ValueEnum))]
 #[serde(rename_all = "snake_case")]
 pub enum ReplayIds {
-    /// A consumer skips the messages that its inbox has, and a FIFO target those of the last five minutes
+    /// A consumer skips the messages that its inbox has, and a FIFO target those of the last five
+    /// minutes
     Same,
     /// Every consumer handles every message again
     New,
@@ -95,7 +97,8 @@ impl ReplaySelection {
     }
 }
 
-/// The column `plan` of `outbox.replay`. The SQL functions read `selection`, and its fields `to` and `ids`.
+/// The column `plan` of `outbox.replay`. The SQL functions read `selection`, and its fields `to`
+/// and `ids`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ReplayPlan {
     pub(super) selection: ReplaySelection,
@@ -125,7 +128,8 @@ impl ReplayPlan {
         Ok((Self { selection, started_ms, after_id, last_id }, range.get("first_created_ms")))
     }
 
-    /// A message that was still pending at the start is left out, because its first copy is only just going out.
+    /// A message that was still pending at the start is left out, because its first copy is only
+    /// just going out.
     pub(super) fn sought(&self) -> WalkFilter<'_> {
         let (since_ms, until_ms) = self.selection.times_ms();
         WalkFilter {

@@ -55,7 +55,8 @@ pub struct Replayed {
     pub started_at: String,
     /// When it finished or was cancelled.
     pub ended_at: Option<String>,
-    /// Whether the request changed nothing about it: an earlier request had started it, or had ended it.
+    /// Whether the request changed nothing about it: an earlier request had started it, or had
+    /// ended it.
     pub is_earlier: bool,
     /// Set while it waits for the relay: how many of its copies are unsent.
     pub waits_for: Option<u64>,
@@ -94,7 +95,8 @@ pub(crate) struct StoredReplay {
 }
 
 impl StoredReplay {
-    /// The replay with that id, the recent ones of that request, or all. The unfinished ones come first.
+    /// The replay with that id, the recent ones of that request, or all. The unfinished ones come
+    /// first.
     pub(crate) async fn find(
         store: &Store,
         id: Option<i64>,

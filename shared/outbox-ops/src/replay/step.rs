@@ -156,7 +156,8 @@ impl StepFacts<'_> {
             .collect();
         let admitted = admit(&candidates, &self.unsent, self.allowance());
         let to_position = lines[..admitted.n_messages].last().map_or(*after, |line| line.id);
-        // An archive can have an id twice if the ids were restarted, and the position can't lie between the two.
+        // An archive can have an id twice if the ids were restarted, and the position can't lie
+        // between the two.
         let (copied, waiting) = lines.split_at(lines.partition_point(|it| it.id <= to_position));
         Ok(PlannedStep {
             to_position,

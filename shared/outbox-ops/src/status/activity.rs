@@ -40,7 +40,8 @@ pub struct ActivityReport {
     pub last_trouble_at: Option<String>,
     /// The start of the first relay run in the period.
     pub recorded_since: Option<String>,
-    /// Whether the destination's points may be too low. A run records about 100 destinations, and an older relay none.
+    /// Whether the destination's points may be too low. A run records about 100 destinations, and
+    /// an older relay none.
     #[serde(default)]
     pub is_partial: bool,
 }

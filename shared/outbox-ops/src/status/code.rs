@@ -1,4 +1,5 @@
-//! The kinds of problem that `status` finds. `doctor` and `show` take some of their causes from them.
+//! The kinds of problem that `status` finds. `doctor` and `show` take some of their causes from
+//! them.
 
 use std::fmt;
 

@@ -1,6 +1,7 @@
 //! The verdict: one problem for each cause, the worst first. Pure: no SQL, no clock.
 //!
-//! An overdue age is a symptom, and is shown under its cause. It is never healthy while a message is overdue.
+//! An overdue age is a symptom, and is shown under its cause. It is never healthy while a message
+//! is overdue.
 
 mod database;
 mod dead;
@@ -57,7 +58,8 @@ pub(super) struct Facts {
     pub(super) first_dead: BTreeMap<String, Vec<FirstDead>>,
     /// By destination and code, the first waiting message that has failed with it.
     pub(super) failures: BTreeMap<String, BTreeMap<String, i64>>,
-    /// The destinations in the relays' settings. It is empty unless something has failed or is unrecorded.
+    /// The destinations in the relays' settings. It is empty unless something has failed or is
+    /// unrecorded.
     pub(super) targets: Vec<KnownDestination>,
     /// What messages wait for, at the destinations that [`need_explaining`].
     pub(super) waits: Vec<Wait>,

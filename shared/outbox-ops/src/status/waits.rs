@@ -34,7 +34,8 @@ pub struct Wait {
 }
 
 impl Wait {
-    /// Says what the due and retrying messages of these destinations wait for, judging by a sample of limited size.
+    /// Says what the due and retrying messages of these destinations wait for, judging by a sample
+    /// of limited size.
     pub async fn of(store: &Store, destinations: &[&str]) -> Result<Vec<Self>, Error> {
         if destinations.is_empty() {
             return Ok(Vec::new());

@@ -14,7 +14,8 @@ const MAX_NUMBER_ON_TOPIC: f64 = 1e9;
 const MAX_NUMBER_ON_BUS: f64 = 5e9;
 const PRECISION: f64 = 1e-5;
 
-/// Yes, no, or why we can't tell. The reason continues a sentence that starts with the field's name.
+/// Yes, no, or why we can't tell. The reason continues a sentence that starts with the field's
+/// name.
 type Test = Result<bool, String>;
 
 /// Passes if one test passes, even if others are unknown.
@@ -34,7 +35,8 @@ pub(super) fn wants_absence(condition: &Value) -> bool {
     operator(condition) == Some(("exists", &Value::Bool(false)))
 }
 
-/// Why we can't test any value against this condition. Every known operator has an answer for plain text.
+/// Why we can't test any value against this condition. Every known operator has an answer for plain
+/// text.
 pub(super) fn unknown_operator(condition: &Value) -> Option<String> {
     test(condition, &"text".into(), Place::Event).err()
 }

@@ -1,4 +1,5 @@
-//! Finds the fields that a filter names. As on AWS, the key `a.b` equals `b` inside `a`, and arrays add no level.
+//! Finds the fields that a filter names. As on AWS, the key `a.b` equals `b` inside `a`, and arrays
+//! add no level.
 
 use std::ptr;
 

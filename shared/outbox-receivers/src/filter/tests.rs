@@ -1,4 +1,5 @@
-//! The cases that the emulator gets wrong or can't show. `tests/it/targets/receivers/generated.rs` compares the rest with it.
+//! The cases that the emulator gets wrong or can't show. `tests/it/targets/receivers/generated.rs`
+//! compares the rest with it.
 
 use serde_json::json;
 

@@ -20,7 +20,8 @@ const MAX_TESTS: usize = 100;
 /// What a receiver's name has before the rule's.
 const LABEL: &str = "rule ";
 
-/// AWS adds rules with these prefixes for an archive and for schema discovery. They match every event, but are no consumers.
+/// AWS adds rules with these prefixes for an archive and for schema discovery. They match every
+/// event, but are no consumers.
 const HOUSEKEEPING: [&str; 2] = ["Events-Archive-", "Schemas-"];
 
 /// The calls about one bus's rules, with the answers so far.
@@ -54,7 +55,8 @@ impl Rules {
     pub(crate) async fn read(&mut self, bus: Bus<'_>) -> ListedItems<Receiver> {
         let mut listing = self.list(bus.arn).await;
         if listing.items.is_empty() {
-            // `MiniStack` knows a bus only by name. A name means the caller's own account, which must then be the bus's.
+            // `MiniStack` knows a bus only by name. A name means the caller's own account, which
+            // must then be the bus's.
             let by_name = self.list(bus.name()).await;
             if by_name.items.first().and_then(Rule::arn).and_then(account_in) == account_in(bus.arn)
             {

@@ -31,7 +31,8 @@ pub(crate) async fn read(
         call.send().map_ok(|page| (page.subscribers, page.next_token))
     };
     let mut listing = deadline.list("events:ListSubscribers", page).await;
-    // Other accounts see only their own subscribers. So one of the owner's proves that the caller is the owner.
+    // Other accounts see only their own subscribers. So one of the owner's proves that the caller
+    // is the owner.
     let is_owners =
         |it: &SubscriberSummary| it.subscriber_arn().and_then(account_in) == account_in(bus_arn);
     if listing.gap.is_none() && !listing.items.iter().any(is_owners) {

@@ -59,7 +59,8 @@ fn arn(subscription: &Subscription) -> Option<&str> {
     subscription.subscription_arn().filter(|arn| arn.starts_with("arn:"))
 }
 
-/// An endpoint that is no ARN may hold a password or a person's address, so the subscription's id stands for it.
+/// An endpoint that is no ARN may hold a password or a person's address, so the subscription's id
+/// stands for it.
 fn name(subscription: &Subscription) -> String {
     let protocol = subscription.protocol().unwrap_or_default();
     let endpoint = subscription.endpoint().filter(|it| it.starts_with("arn:"));

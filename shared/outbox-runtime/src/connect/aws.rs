@@ -59,7 +59,8 @@ async fn region(from: impl ProvideRegion) -> Option<Region> {
 /// # Errors
 /// One sentence that says how to fix it, without any secret.
 pub async fn sign_in(config: &SdkConfig) -> Result<(), String> {
-    // The settings don't check these for commands that only sometimes call AWS, such as `outbox purge`.
+    // The settings don't check these for commands that only sometimes call AWS, such as
+    // `outbox purge`.
     let vars = std::env::vars_os()
         .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
     if let Some(problem) = crate::settings::aws::problems(&vars.collect()).pop() {

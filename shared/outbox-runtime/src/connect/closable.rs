@@ -1,7 +1,7 @@
 //! Pools that are opened for a moment and then closed, for a process that visits many databases.
 //!
-//! An ordinary pool closes its connections in the background, and nobody can wait for that. A function must, because it is
-//! frozen as soon as it has answered.
+//! An ordinary pool closes its connections in the background, and nobody can wait for that. A
+//! function must, because it is frozen as soon as it has answered.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,7 +21,8 @@ use crate::connect::lifetime::{LIFETIME, is_within};
 use crate::connect::{credentials, tls};
 use crate::settings::{Database, Security};
 
-/// Makes pools. They share certificates, secrets and AWS clients, so a new one costs almost nothing.
+/// Makes pools. They share certificates, secrets and AWS clients, so a new one costs almost
+/// nothing.
 #[derive(Default)]
 pub struct Connectors {
     tls: Vec<(Security, MakeRustlsConnect)>,
@@ -31,7 +32,8 @@ pub struct Connectors {
 /// A pool of at most two connections. Dropping it cuts them, without telling the server.
 pub struct ClosablePool {
     pool: Pool,
-    /// The stores of all schemas are made from this one, so they share what is known about the connections.
+    /// The stores of all schemas are made from this one, so they share what is known about the
+    /// connections.
     first: Store,
     cancel: Cancel,
     made_at: SystemTime,
@@ -90,7 +92,8 @@ impl ClosablePool {
         self.pool.get().await.map(drop).map_err(|source| outbox_store::Error::Connection { source })
     }
 
-    /// Runs the user's query for sources, and returns up to `limit` rows as JSON. After an error, close the pool.
+    /// Runs the user's query for sources, and returns up to `limit` rows as JSON. After an error,
+    /// close the pool.
     pub async fn read_catalogue(
         &self,
         query: &str,

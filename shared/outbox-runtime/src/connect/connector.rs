@@ -27,7 +27,8 @@ use crate::settings::Database;
 /// How long sending a cancel request may take.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a connection may take to close properly. After that it is cut, even if it still waits for an answer.
+/// How long a connection may take to close properly. After that it is cut, even if it still waits
+/// for an answer.
 pub(super) const CLOSE_WITHIN: Duration = Duration::from_millis(200);
 
 /// The wait between attempts to reach a database that is resuming.
@@ -111,7 +112,8 @@ impl Connector {
 
     /// Has the server close the connection when it is idle, because a frozen function can't.
     ///
-    /// A pooler refuses or drops a startup option. It would pass a `SET` on to a session that other clients share.
+    /// A pooler refuses or drops a startup option. It would pass a `SET` on to a session that other
+    /// clients share.
     pub(super) async fn open_for_pool(&self, settings: &Config) -> OpenResult {
         if let Some(timeout) = self.idle_timeout
             && !self.is_pooled.load(Ordering::Relaxed)

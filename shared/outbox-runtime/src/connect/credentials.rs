@@ -132,7 +132,8 @@ pub(crate) fn of(database: &Database) -> Arc<dyn Credentials> {
     SharedCredentials::default().of(database)
 }
 
-/// What the credentials of many databases share, so that each secret is fetched once and no database needs its own AWS client.
+/// What the credentials of many databases share, so that each secret is fetched once and no
+/// database needs its own AWS client.
 #[derive(Default)]
 pub(crate) struct SharedCredentials {
     aws: Arc<OnceCell<SdkConfig>>,

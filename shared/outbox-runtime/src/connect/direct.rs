@@ -1,4 +1,5 @@
-//! A connection that keeps one session of the server. Migrations and benches need that, because they hold a session lock.
+//! A connection that keeps one session of the server. Migrations and benches need that, because
+//! they hold a session lock.
 
 use tokio_postgres::Client;
 
@@ -49,8 +50,8 @@ async fn through_session_pooler(database: &Database) -> Result<Client, Error> {
     }
 }
 
-/// A transaction pooler gives our session to the other client, or gives us another one. A busy one may pass by chance, so
-/// this catches a wrong setting but can't replace it.
+/// A transaction pooler gives our session to the other client, or gives us another one. A busy one
+/// may pass by chance, so this catches a wrong setting but can't replace it.
 async fn keeps_session(client: &Client, other: &Client) -> Result<bool, tokio_postgres::Error> {
     let ours = session_id(client).await?;
     other.batch_execute("BEGIN").await?;

@@ -1,4 +1,5 @@
-//! The connection on which a relay listens to the doorbell. It shares the pool's credentials and certificates.
+//! The connection on which a relay listens to the doorbell. It shares the pool's credentials and
+//! certificates.
 
 use std::sync::Arc;
 

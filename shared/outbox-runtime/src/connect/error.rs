@@ -34,7 +34,8 @@ pub enum Error {
         /// What happened, and what to check.
         problem: String,
     },
-    /// No credentials to sign in with: the secret, or the AWS credentials that a token is signed with.
+    /// No credentials to sign in with: the secret, or the AWS credentials that a token is signed
+    /// with.
     #[error("no credentials for the database {database}: {problem}")]
     Credentials {
         /// Host, port, database and role.

@@ -165,7 +165,8 @@ pub(crate) fn refuses_login(answer: &DbError) -> bool {
     states.contains(answer.code()) || is_poolers_refusal(answer)
 }
 
-/// Whether a database that is resuming may fail a connection this way. A refused login or certificate is final.
+/// Whether a database that is resuming may fail a connection this way. A refused login or
+/// certificate is final.
 pub(crate) fn may_be_resuming(error: &tokio_postgres::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof};
     let kind = error.source().and_then(|cause| cause.downcast_ref()).map(io::Error::kind);

@@ -10,7 +10,8 @@ const ADD_POLICY: &str =
     "the table needs a policy for this login: see docs/reference/schema.md#row-security";
 
 impl Database {
-    /// Explains a failed statement or connection. `role` has the rights for the work; `None` if only the schema's owner has.
+    /// Explains a failed statement or connection. `role` has the rights for the work; `None` if
+    /// only the schema's owner has.
     #[doc(hidden)]
     pub fn failure(&self, error: &outbox_store::Error, role: Option<&str>) -> Failure {
         let failure = Failure::from(describe(self, error));

@@ -1,4 +1,5 @@
-//! A secret's login, in the form that `CREATE ROLE` takes. The password is hashed here, because a server may log its statements.
+//! A secret's login, in the form that `CREATE ROLE` takes. The password is hashed here, because a
+//! server may log its statements.
 
 use postgres_protocol::password::scram_sha_256;
 use tokio_postgres::Config;

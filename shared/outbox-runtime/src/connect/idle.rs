@@ -30,8 +30,9 @@ impl Idle {
         Self { timeout, ..Self::default() }
     }
 
-    /// Whether the server has closed the connection for being idle. A frozen function may have missed that, and a ping would then
-    /// wait for its time limit. Call [`Self::needs_ping`] first, which notes pauses.
+    /// Whether the server has closed the connection for being idle. A frozen function may have
+    /// missed that, and a ping would then wait for its time limit. Call [`Self::needs_ping`] first,
+    /// which notes pauses.
     pub(crate) fn has_expired(&self, metrics: &Metrics) -> bool {
         let used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
         used.expired_at.is_some_and(|at| metrics.recycled.unwrap_or(metrics.created) < at)

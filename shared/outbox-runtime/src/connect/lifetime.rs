@@ -9,8 +9,9 @@
 //! - If the sign-in fails, they stay. The pool logs why and tries again, and a relay reports it.
 //! - At the login's own limit, one of two connections makes room. At any other limit both stay,
 //!   because the application would take the free slot.
-//! - A running relay waits for no sign-in while it has a connection (`relay_pool.rs`). A thawed relay
-//!   function waits briefly for the successor. An application's pool waits for it after a pause.
+//! - A running relay waits for no sign-in while it has a connection (`relay_pool.rs`). A thawed
+//!   relay function waits briefly for the successor. An application's pool waits for it after a
+//!   pause.
 //!
 //! Within a run, the doorbell's session follows the same rule (`outbox-engine/src/doorbell.rs`).
 //! Sources keep no connections (`closable.rs`). Operators' commands and the purge never use an old

@@ -1,4 +1,5 @@
-//! Advice for a refused sign-in. Many causes share two SQLSTATEs, so the advice depends on the server's message and on how we signed in.
+//! Advice for a refused sign-in. Many causes share two SQLSTATEs, so the advice depends on the
+//! server's message and on how we signed in.
 
 use crate::settings::{Auth, Database};
 
@@ -41,7 +42,8 @@ pub(super) fn advice(database: &Database, message: &str, blames_password: bool) 
     advice.to_owned()
 }
 
-/// Characters that a tool may have put around the password. We don't remove them, because they may be part of it.
+/// Characters that a tool may have put around the password. We don't remove them, because they may
+/// be part of it.
 fn oddity(database: &Database) -> &'static str {
     match database.connection.get_password() {
         Some([b'"', .., b'"'] | [b'\'', .., b'\'']) => {

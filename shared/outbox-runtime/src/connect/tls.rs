@@ -20,7 +20,8 @@ const DER_START: &[u8] = &[0x30, 0x82];
 /// The driver's TLS connector for these settings.
 pub(crate) fn connector(security: &Security) -> Result<MakeRustlsConnect, Error> {
     let roots = trusted(security)?;
-    // The provider is named here, so that no program has to install one for the whole process first.
+    // The provider is named here, so that no program has to install one for the whole process
+    // first.
     let config =
         ClientConfig::builder_with_provider(Arc::new(crypto::aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()

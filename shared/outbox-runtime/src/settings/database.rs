@@ -17,7 +17,8 @@ use crate::settings::table;
 
 pub(crate) const DEFAULT_PORT: u16 = 5432;
 
-/// Aurora Serverless usually resumes in 15 seconds, and can take 30. A function has 60 for its whole run.
+/// Aurora Serverless usually resumes in 15 seconds, and can take 30. A function has 60 for its
+/// whole run.
 const RESUME_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// How to reach the database. Neither its text nor its `Debug` form shows the password.
@@ -145,7 +146,8 @@ impl Database {
         Self { auth: Auth::Secret { arn }, ..Self::new(reader, Program::Admin, auth, given) }
     }
 
-    /// The database for the service's purge, if a setting gives it a login. The relay's password is never used.
+    /// The database for the service's purge, if a setting gives it a login. The relay's password is
+    /// never used.
     pub(super) fn for_purge(reader: &mut Reader) -> Option<Self> {
         let own = Auth::read(reader);
         let arn = reader.text(&table::PURGE_SECRET_ARN).map(str::to_owned);

@@ -1,4 +1,5 @@
-//! Reads a connection URL: the driver's own syntax, and what other libraries write into the same variable.
+//! Reads a connection URL: the driver's own syntax, and what other libraries write into the same
+//! variable.
 //!
 //! An error never quotes the URL, except the names of known options. If a password has an unescaped
 //! character, pieces of it end up in the host, the port or an option.
@@ -97,7 +98,8 @@ const OF_OTHERS: [&str; 45] = [
     "uselibpqcompat",
 ];
 
-/// Options of libpq that the driver lacks. Ignoring one could weaken the connection or change the login.
+/// Options of libpq that the driver lacks. Ignoring one could weaken the connection or change the
+/// login.
 const UNSUPPORTED: &str = "gssdelegation gsslib keepalives_count krbsrvname oauth_client_id \
     oauth_client_secret oauth_issuer oauth_scope passfile replication require_auth requirepeer \
     requiressl scram_client_key scram_server_key service servicefile ssl_max_protocol_version \
@@ -180,7 +182,8 @@ impl<'a> Options<'a> {
         Ok(())
     }
 
-    /// The last `sslmode` wins, as in libpq. Clients differ on whether `ssl` overrides it, so the two must agree.
+    /// The last `sslmode` wins, as in libpq. Clients differ on whether `ssl` overrides it, so the
+    /// two must agree.
     fn take_sslmode(&mut self, name: &str, value: &str) -> Result<(), String> {
         let mode = sslmode(&value.to_ascii_lowercase())?;
         let is_off = mode == "disable";

@@ -1,4 +1,5 @@
-//! The settings of the admin function's `migrate`. Like those in `wake.rs`, they are checked with `Settings` and read separately.
+//! The settings of the admin function's `migrate`. Like those in `wake.rs`, they are checked with
+//! `Settings` and read separately.
 
 use outbox_store::Login;
 
@@ -26,12 +27,14 @@ pub struct Migration {
 }
 
 impl Migration {
-    /// `None` without `OUTBOX_MIGRATION_SECRET_ARN`. Call [`super::Settings::from_env`] first, which refuses bad values.
+    /// `None` without `OUTBOX_MIGRATION_SECRET_ARN`. Call [`super::Settings::from_env`] first,
+    /// which refuses bad values.
     pub fn from_env(own: &Database) -> Option<Self> {
         Self::read(&mut Reader::from_env(), own)
     }
 
-    /// How to migrate one source: with its owner's login, or else with the migration secret. `None` if there is neither.
+    /// How to migrate one source: with its owner's login, or else with the migration secret. `None`
+    /// if there is neither.
     pub fn for_source(own: &Database, source: &SourceEntry) -> Result<Option<Self>, String> {
         Self::read_for_source(&mut Reader::from_env(), own, source)
     }

@@ -15,8 +15,8 @@ use crate::settings::{aws, table};
 /// A variable with this prefix that is not a setting is refused as misspelt.
 const PREFIX: &str = "OUTBOX_";
 
-/// Everything that is wrong with the settings: one line for each, with the setting's name, the value
-/// given (unless it may hold a secret), what is allowed, and an example.
+/// Everything that is wrong with the settings: one line for each, with the setting's name, the
+/// value given (unless it may hold a secret), what is allowed, and an example.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct SettingsError {
     problems: Vec<String>,

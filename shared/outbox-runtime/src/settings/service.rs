@@ -17,7 +17,8 @@ pub struct ServiceSettings {
 }
 
 impl ServiceSettings {
-    /// Reads the environment. Call [`super::Settings::from_env`] first, which checks the other settings.
+    /// Reads the environment. Call [`super::Settings::from_env`] first, which checks the other
+    /// settings.
     pub fn from_env() -> Result<Self, SettingsError> {
         Self::read(Reader::from_env())
     }

@@ -57,7 +57,8 @@ impl fmt::Debug for SourceEntry {
 }
 
 impl SourceEntry {
-    /// Whether a source may have that name. It then fits into a queue's name, an S3 key and JSON as it is.
+    /// Whether a source may have that name. It then fits into a queue's name, an S3 key and JSON as
+    /// it is.
     pub fn is_name(name: &str) -> bool {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
         (1..=63).contains(&name.len()) && name.bytes().all(is_allowed)
@@ -66,7 +67,8 @@ impl SourceEntry {
     /// Reads the entry at `index` of a list.
     ///
     /// # Errors
-    /// The source's name, or its number if it has no valid name, and what is wrong. It quotes no value.
+    /// The source's name, or its number if it has no valid name, and what is wrong. It quotes no
+    /// value.
     pub fn read(index: usize, entry: Value) -> Result<Self, (String, String)> {
         let numbered = |problem: &str| (format!("#{}", index + 1), problem.to_owned());
         let Value::Object(fields) = entry else {
@@ -128,7 +130,8 @@ impl SourceEntry {
         self.schema.as_deref()
     }
 
-    /// Which of `host`, `database` and `schema` are NULL or empty. A field that is left out doesn't count.
+    /// Which of `host`, `database` and `schema` are NULL or empty. A field that is left out doesn't
+    /// count.
     pub fn blanks(&self) -> &[&'static str] {
         &self.blanks
     }
@@ -179,7 +182,8 @@ impl SourceEntry {
             database.connection.dbname(name);
         }
         let OwnLogin { user, password, secret_arn } = self.login(role);
-        // Without a host, the secret of the settings would lead to the catalogue's server instead of the source's.
+        // Without a host, the secret of the settings would lead to the catalogue's server instead
+        // of the source's.
         let has_a_secret =
             [&self.relay, &self.admin, &self.owner].iter().any(|it| it.secret_arn.is_some());
         if database.server().is_empty() && has_a_secret && secret_arn.is_none() {
@@ -233,7 +237,8 @@ impl SourceEntry {
         config
     }
 
-    /// The settings of a program that works on this source alone: its database, schema, targets, and folder in the archive.
+    /// The settings of a program that works on this source alone: its database, schema, targets,
+    /// and folder in the archive.
     ///
     /// # Errors
     /// If its login can't sign in, or a target is invalid with its name in it.
@@ -256,7 +261,8 @@ impl Fields {
         self.0.get(field).is_some_and(|value| value.is_null() || value == "")
     }
 
-    /// Null and the empty text count as not set. A number counts as its digits, because tenants often have no other name.
+    /// Null and the empty text count as not set. A number counts as its digits, because tenants
+    /// often have no other name.
     fn take(&mut self, field: &str) -> Result<Option<String>, String> {
         match self.0.remove(field) {
             None | Some(Value::Null) => Ok(None),

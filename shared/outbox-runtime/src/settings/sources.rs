@@ -8,8 +8,9 @@ use serde_json::Value;
 use crate::settings::reader::Reader;
 use crate::settings::{SourceEntry, read_text, table};
 
-/// The connections to one outbox: one for a claim and one for the marks. A relay has up to eight batches under way, but each
-/// needs the database only briefly. There may be many containers, and each keeps its connections while it is frozen.
+/// The connections to one outbox: one for a claim and one for the marks. A relay has up to eight
+/// batches under way, but each needs the database only briefly. There may be many containers, and
+/// each keeps its connections while it is frozen.
 pub(crate) const CONNECTIONS: usize = 2;
 
 /// How to find the sources, and how to visit them.
@@ -45,7 +46,8 @@ impl Sources {
     /// The most sources of one stack or service.
     pub const MAX: usize = 20_000;
 
-    /// `None` with a single outbox. Call [`super::Settings::from_env`] first, which refuses bad values.
+    /// `None` with a single outbox. Call [`super::Settings::from_env`] first, which refuses bad
+    /// values.
     pub fn from_env() -> Option<Self> {
         Self::read(&mut Reader::from_env())
     }
@@ -77,7 +79,8 @@ impl Sources {
         Some(sources)
     }
 
-    /// A wrong entry in the setting is refused. A file changes like a catalogue does, so there it fails only its own source.
+    /// A wrong entry in the setting is refused. A file changes like a catalogue does, so there it
+    /// fails only its own source.
     fn check(&self) -> Result<(), String> {
         if let (SourceList::Entries(entries), ListOrigin::Text(_)) = (self.list()?, &self.given) {
             for (index, entry) in entries.into_iter().enumerate() {

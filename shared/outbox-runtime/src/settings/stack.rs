@@ -21,7 +21,8 @@ pub(super) fn check(reader: &mut Reader) {
 
 /// `OUTBOX_STACK_CREATED_AT` from the environment.
 ///
-/// AWS writes this value, so a user couldn't correct it. One that can't be read counts as unset and doesn't stop the function.
+/// AWS writes this value, so a user couldn't correct it. One that can't be read counts as unset and
+/// doesn't stop the function.
 pub(crate) fn stack_created_at() -> Option<SystemTime> {
     let reader = Reader::from_env();
     let created = humantime::parse_rfc3339_weak(reader.text(&table::STACK_CREATED_AT)?);

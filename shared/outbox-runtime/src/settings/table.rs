@@ -292,7 +292,8 @@ pub(super) const MIGRATION_CONSUMERS: Setting =
         .about("Existing logins of your consumers. migrate grants them outbox_consumer.")
         .example("warehouse,mailer");
 
-/// No code reads it. Older releases don't guard the alias, and refuse to start with a setting that they don't know.
+/// No code reads it. Older releases don't guard the alias, and refuse to start with a setting that
+/// they don't know.
 const READ_ONLY_ACCESS: Setting = Setting::one_of("OUTBOX_READ_ONLY_ACCESS", &["true"])
     .about("Set this if the function has the alias read-only. It keeps that alias from allowing changes after a rollback.")
     .example("true");

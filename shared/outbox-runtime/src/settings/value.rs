@@ -3,7 +3,8 @@
 /// Postgres cuts off longer names.
 pub(super) const MAX_NAME_BYTES: usize = 63;
 
-/// Whether it can name a login, database or schema. Names are logged, so a URL with its password must not pass.
+/// Whether it can name a login, database or schema. Names are logged, so a URL with its password
+/// must not pass.
 pub(super) fn is_identifier(name: &str) -> bool {
     (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.contains("://")
 }
@@ -25,8 +26,8 @@ pub(crate) fn without_line_end(password: &str) -> &str {
     password.trim_end_matches(['\r', '\n'])
 }
 
-/// What Kubernetes sets in each pod beside a service whose name begins with `outbox`: `OUTBOX_SERVICE_HOST`,
-/// `OUTBOX_PORT=tcp://10.0.0.1:80`, `OUTBOX_PORT_80_TCP_ADDR`.
+/// What Kubernetes sets in each pod beside a service whose name begins with `outbox`:
+/// `OUTBOX_SERVICE_HOST`, `OUTBOX_PORT=tcp://10.0.0.1:80`, `OUTBOX_PORT_80_TCP_ADDR`.
 pub(super) fn is_of_kubernetes(name: &str, value: &str) -> bool {
     let is_address = ["tcp://", "udp://", "sctp://"].iter().any(|start| value.starts_with(start));
     let is_part = ["_TCP_", "_UDP_", "_SCTP_"].iter().any(|protocol| name.contains(protocol));

@@ -1,4 +1,5 @@
-//! The command line's choice between the admin function and a database. It is made before `Settings`, which needs a database.
+//! The command line's choice between the admin function and a database. It is made before
+//! `Settings`, which needs a database.
 
 use crate::settings::reader::Reader;
 use crate::settings::table;

@@ -1,4 +1,5 @@
-//! The settings for wakes, probes and a slow timer. They are checked with `Settings`, and read separately.
+//! The settings for wakes, probes and a slow timer. They are checked with `Settings`, and read
+//! separately.
 
 use std::time::Duration;
 
@@ -7,17 +8,20 @@ use outbox::Target;
 use crate::settings::reader::Reader;
 use crate::settings::{Setting, table};
 
-/// `OUTBOX_WAKE_QUEUE_URL` from the environment. `None` if it is unset, or if [`super::Settings::from_env`] refuses it.
+/// `OUTBOX_WAKE_QUEUE_URL` from the environment. `None` if it is unset, or if
+/// [`super::Settings::from_env`] refuses it.
 pub fn wake_queue() -> Option<String> {
     read_queue(&mut Reader::from_env(), &table::WAKE_QUEUE)
 }
 
-/// `OUTBOX_PROBE_QUEUE_URL` from the environment. `None` if it is unset, or if [`super::Settings::from_env`] refuses it.
+/// `OUTBOX_PROBE_QUEUE_URL` from the environment. `None` if it is unset, or if
+/// [`super::Settings::from_env`] refuses it.
 pub fn probe_queue() -> Option<String> {
     read_queue(&mut Reader::from_env(), &table::PROBE_QUEUE)
 }
 
-/// `OUTBOX_RUN_INTERVAL_SECONDS` from the environment. `None` if it is unset, or if [`super::Settings::from_env`] refuses it.
+/// `OUTBOX_RUN_INTERVAL_SECONDS` from the environment. `None` if it is unset, or if
+/// [`super::Settings::from_env`] refuses it.
 pub fn run_interval() -> Option<Duration> {
     Reader::from_env().seconds_if_given(&table::RUN_INTERVAL)
 }

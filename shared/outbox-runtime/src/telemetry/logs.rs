@@ -1,8 +1,8 @@
 //! Logs: one line an event, a constant message and fields, and no secret at any level.
 //!
-//! `OUTBOX_LOG_LEVEL` applies only to our own code. Libraries stay at warn, because below that the driver logs whole
-//! statements, and the SDK logs headers and bodies. `RUST_LOG` is ignored for the same reason. `AWS_LAMBDA_LOG_LEVEL` is
-//! ignored because Lambda already filters by it.
+//! `OUTBOX_LOG_LEVEL` applies only to our own code. Libraries stay at warn, because below that the
+//! driver logs whole statements, and the SDK logs headers and bodies. `RUST_LOG` is ignored for the
+//! same reason. `AWS_LAMBDA_LOG_LEVEL` is ignored because Lambda already filters by it.
 
 mod line;
 

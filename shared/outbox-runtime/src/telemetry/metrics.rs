@@ -117,7 +117,8 @@ impl FunctionMetrics {
         write(self.line(None, &[(&table::FAILED_WAKES, Count(1))]));
     }
 
-    /// Counts the sources that an invocation failed to serve. Only the timer's invocation counts those that are defined wrongly.
+    /// Counts the sources that an invocation failed to serve. Only the timer's invocation counts
+    /// those that are defined wrongly.
     pub fn sources(&self, n_unvisited: u64, n_invalid: Option<u64>) {
         let mut values = vec![
             (&table::UNVISITED_SOURCES, Count(n_unvisited)),

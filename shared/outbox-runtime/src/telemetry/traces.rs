@@ -1,7 +1,9 @@
-//! Traces: the spans of a function's runs, exported by OTLP at the end of each, if the feature `otel` is compiled in.
+//! Traces: the spans of a function's runs, exported by OTLP at the end of each, if the feature
+//! `otel` is compiled in.
 //!
-//! Without the feature nothing of OpenTelemetry is in the program, [`Traces`] does nothing, and no span is ever made. The spans
-//! themselves are in the engine and the publisher; `outbox::telemetry` has their names.
+//! Without the feature nothing of OpenTelemetry is in the program, [`Traces`] does nothing, and no
+//! span is ever made. The spans themselves are in the engine and the publisher; `outbox::telemetry`
+//! has their names.
 
 #[cfg(not(feature = "otel"))]
 #[path = "traces/none.rs"]

@@ -1,4 +1,5 @@
-//! Whether the relay can write to a database. Only the row of a visit proves it, because a replica answers queries too.
+//! Whether the relay can write to a database. Only the row of a visit proves it, because a replica
+//! answers queries too.
 
 use std::collections::HashMap;
 use std::time::Instant;

@@ -1,4 +1,5 @@
-//! Every metric of the service, once. `make docs` writes its part of `docs/reference/metrics.md` from this table.
+//! Every metric of the service, once. `make docs` writes its part of `docs/reference/metrics.md`
+//! from this table.
 
 use std::sync::atomic::AtomicU64;
 

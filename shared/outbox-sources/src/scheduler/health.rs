@@ -1,4 +1,5 @@
-//! Which sources fail or are overdue. Health checks, alarms and exit codes rest on this, for one outbox as for many.
+//! Which sources fail or are overdue. Health checks, alarms and exit codes rest on this, for one
+//! outbox as for many.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;

@@ -12,17 +12,20 @@ const MOST_SHARES: usize = 16;
 /// A visit of this length makes its source slow. An ordinary turn takes a second.
 const SLOW_VISIT: Duration = Duration::from_secs(4);
 
-/// A slow source's wakes are postponed for this many times the length of its visit, so it takes at most a fifth of an instance's time.
+/// A slow source's wakes are postponed for this many times the length of its visit, so it takes at
+/// most a fifth of an instance's time.
 pub(super) const POSTPONE_FACTOR: u32 = 4;
 
-/// A connection that fails sooner was refused. That costs little, and a pooler may refuse only some databases, so it doesn't count
-/// against the server.
+/// A connection that fails sooner was refused. That costs little, and a pooler may refuse only some
+/// databases, so it doesn't count against the server.
 pub(super) const SLOW_FAILURE: Duration = Duration::from_millis(500);
 
-/// A server counts as down when this many of its databases in a row can't be reached. One alone may hang behind a pooler.
+/// A server counts as down when this many of its databases in a row can't be reached. One alone may
+/// hang behind a pooler.
 pub(super) const DATABASES_TO_BE_DOWN: usize = 3;
 
-/// After a connection fails, its database is skipped for this long, or its server has fewer slots. Then the scheduler tries again.
+/// After a connection fails, its database is skipped for this long, or its server has fewer slots.
+/// Then the scheduler tries again.
 pub(super) const OUTAGE: Duration = Duration::from_secs(10);
 
 /// What a process may use.
@@ -36,7 +39,8 @@ pub struct Limits {
     pub n_shares: usize,
     /// A source whose visit takes this long is slow.
     pub slow_after: Duration,
-    /// Whether a slow source's wakes are postponed. Otherwise they would soon occupy every instance of a function.
+    /// Whether a slow source's wakes are postponed. Otherwise they would soon occupy every instance
+    /// of a function.
     pub postpones_slow: bool,
     /// For visits that fail, other than those of a sweep.
     pub retries: WakeRetries,

@@ -1,4 +1,5 @@
-//! Remembers for a moment which databases failed to connect. A thousand sources then cost one timeout, not a thousand.
+//! Remembers for a moment which databases failed to connect. A thousand sources then cost one
+//! timeout, not a thousand.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -8,7 +9,8 @@ use outbox_advice::Failure;
 use super::limits::{DATABASES_TO_BE_DOWN, OUTAGE, SLOW_FAILURE};
 use super::types::{Address, Name, Time, VisitCause};
 
-/// What is noted for [`VisitCause::Sweep`] holds for every visit, and what is noted for [`VisitCause::Wake`] only for woken ones.
+/// What is noted for [`VisitCause::Sweep`] holds for every visit, and what is noted for
+/// [`VisitCause::Wake`] only for woken ones.
 #[derive(Default)]
 pub(super) struct Outages(HashMap<(Name, VisitCause), OfServer>);
 

@@ -1,8 +1,10 @@
-//! The order of visits. A visit must get under three limits, and waits at each of them first come first served:
+//! The order of visits. A visit must get under three limits, and waits at each of them first come
+//! first served:
 //!
-//! 1. That of its lane on its server. So a wake never queues behind a whole sweep, or behind a hundred backlogs.
-//! 2. That of its lane in the process, which bounds the sockets and the memory. The oldest visit goes first here, so that the sources
-//!    of a crowded server don't wait twice.
+//! 1. That of its lane on its server. So a wake never queues behind a whole sweep, or behind a
+//!    hundred backlogs.
+//! 2. That of its lane in the process, which bounds the sockets and the memory. The oldest visit
+//!    goes first here, so that the sources of a crowded server don't wait twice.
 //! 3. Its server's slots, which bound the connections to the server.
 //!
 //! Only a limited number of visits can overtake another, so no source starves.
@@ -23,7 +25,8 @@ pub(super) enum Lane {
 }
 
 impl Lane {
-    /// Backlogs and slow sources count against the same limits, so that together they leave one slot of each server free.
+    /// Backlogs and slow sources count against the same limits, so that together they leave one
+    /// slot of each server free.
     fn limiter(self) -> usize {
         match self {
             Self::Wake => 0,

@@ -1,7 +1,8 @@
 //! Divides the requests and the memory of a process among the visits that have found work.
 //!
-//! A source with a backlog gets up to half of the shares. Any other gets one, or a quarter if it is alone, so it takes many hanging turns
-//! to use them up. Backlogs and slow sources never hold more than three quarters, so they can't block an ordinary source.
+//! A source with a backlog gets up to half of the shares. Any other gets one, or a quarter if it is
+//! alone, so it takes many hanging turns to use them up. Backlogs and slow sources never hold more
+//! than three quarters, so they can't block an ordinary source.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;

@@ -102,7 +102,8 @@ pub enum VisitOutcome {
     },
     /// The source needs another visit at once.
     More,
-    /// The host did nothing: it is stopping or out of time, or another relay is waiting for this source.
+    /// The host did nothing: it is stopping or out of time, or another relay is waiting for this
+    /// source.
     Skipped,
     Failed(Failure),
     /// No connection could be opened.

@@ -1,7 +1,8 @@
 //! Cancels a statement that its caller has abandoned.
 //!
-//! Closing the socket doesn't end a session that waits for a synchronous standby, and neither does `statement_timeout`. Each try would
-//! leave one more session behind, so the statement is cancelled.
+//! Closing the socket doesn't end a session that waits for a synchronous standby, and neither does
+//! `statement_timeout`. Each try would leave one more session behind, so the statement is
+//! cancelled.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use tokio_postgres::CancelToken;
 const CANCELS: usize = 4;
 const BETWEEN_CANCELS: Duration = Duration::from_millis(250);
 
-/// Sends a cancel request, in bounded time. That needs the pool's TLS settings, which the store doesn't know.
+/// Sends a cancel request, in bounded time. That needs the pool's TLS settings, which the store
+/// doesn't know.
 #[doc(hidden)]
 pub type Cancel = Arc<dyn Fn(CancelToken) -> BoxFuture<'static, ()> + Send + Sync>;
 

@@ -1,9 +1,10 @@
 //! Whether a connection has one session of the server to itself.
 //!
-//! At sign-in, the server gives the client its process id for cancel requests. A pooler that shares sessions has to make one up. So the
-//! connection is direct if that id is the session's own.
+//! At sign-in, the server gives the client its process id for cancel requests. A pooler that shares
+//! sessions has to make one up. So the connection is direct if that id is the session's own.
 //!
-//! The driver has no getter for the id. It can write a cancel request to any stream, though, so we let it write one to memory.
+//! The driver has no getter for the id. It can write a cancel request to any stream, though, so we
+//! let it write one to memory.
 
 use std::future::{Ready, ready};
 use std::io;

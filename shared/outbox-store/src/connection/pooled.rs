@@ -14,7 +14,8 @@ use super::session::Session;
 use crate::error::Error;
 use crate::store::Store;
 
-/// Longer than any healthy call takes, and shorter than the default lease. The engine allows less near a deadline.
+/// Longer than any healthy call takes, and shorter than the default lease. The engine allows less
+/// near a deadline.
 pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(20);
 
 /// What to do with a statement that the caller no longer waits for.
@@ -33,7 +34,8 @@ impl Store {
         Self { canceller: Some(Canceller { cancel, under_way: watch::Sender::new(()) }), ..self }
     }
 
-    /// Waits up to that long for the cancels under way. Call it before the process exits or is frozen.
+    /// Waits up to that long for the cancels under way. Call it before the process exits or is
+    /// frozen.
     pub async fn finish_cancels(&self, within: Duration) {
         if let Some(canceller) = &self.canceller {
             _ = timeout(within, canceller.under_way.closed()).await;
@@ -41,7 +43,8 @@ impl Store {
     }
 }
 
-/// A connection of the pool. It goes back only with an answer, because the next caller would wait behind an abandoned statement.
+/// A connection of the pool. It goes back only with an answer, because the next caller would wait
+/// behind an abandoned statement.
 pub(super) struct PooledConnection<'a> {
     object: Option<Object>,
     pub(super) session: Session,
@@ -116,7 +119,8 @@ impl Drop for PooledConnection<'_> {
         let Some(client) = abandoned else { return };
         let (false, Ok(runtime)) = (client.is_closed(), Handle::try_current()) else { return };
         let Some(Canceller { cancel, under_way }) = self.store.canceller.clone() else {
-            // The connection stays open for a while, because a server may give up a statement whose client is gone.
+            // The connection stays open for a while, because a server may give up a statement whose
+            // client is gone.
             runtime.spawn(async move { timeout(ANSWER_WITHIN, client.batch_execute("")).await });
             return;
         };

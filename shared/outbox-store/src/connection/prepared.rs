@@ -1,4 +1,5 @@
-//! Guarded statements whose plans the session keeps. Planning the statements of a round costs more than running them.
+//! Guarded statements whose plans the session keeps. Planning the statements of a round costs more
+//! than running them.
 //!
 //! They are named prepared statements. What a connection does depends on its route:
 //!
@@ -23,11 +24,13 @@ use crate::error::Error;
 use crate::statement::Param;
 use crate::store::Store;
 
-/// One outbox needs about a dozen. The limit is for a connection that serves many, because each plan takes memory on the server.
+/// One outbox needs about a dozen. The limit is for a connection that serves many, because each
+/// plan takes memory on the server.
 const MAX_PREPARED: usize = 100;
 
 impl Store {
-    /// Like [`Store::guarded`], for frequent statements whose plans don't depend on their parameters.
+    /// Like [`Store::guarded`], for frequent statements whose plans don't depend on their
+    /// parameters.
     pub(crate) async fn prepared<const N: usize>(
         &self,
         statements: [(&str, &[Param<'_>]); N],
@@ -36,8 +39,8 @@ impl Store {
         Ok(one_each(rows))
     }
 
-    /// Like [`Store::prepared`], for statements that only read. They share the round trip of an idle
-    /// connection's ping, because they can be repeated if it fails.
+    /// Like [`Store::prepared`], for statements that only read. They share the round trip of an
+    /// idle connection's ping, because they can be repeated if it fails.
     pub(crate) async fn polled<const N: usize>(
         &self,
         statements: [(&str, &[Param<'_>]); N],
@@ -114,8 +117,9 @@ impl Store {
         }
     }
 
-    /// Everything is sent at once, so that the server still writes a mark whose relay has run out of time. Statements that are not
-    /// prepared yet therefore run without a name this time. Preparing can wait for a lock, so it happens within the transaction's limits.
+    /// Everything is sent at once, so that the server still writes a mark whose relay has run out
+    /// of time. Statements that are not prepared yet therefore run without a name this time.
+    /// Preparing can wait for a lock, so it happens within the transaction's limits.
     async fn prepare_and_run(
         &self,
         connection: &PooledConnection<'_>,
@@ -146,7 +150,8 @@ impl Store {
                     .map(|(sql, (_, params))| connection.query_typed(sql, params))
                     .collect();
                 let (prepared, rows) = future::join(preparing, run_then(queries, commit())).await;
-                // A lone statement has committed even if its preparing failed. In a transaction, that failure is the cause.
+                // A lone statement has committed even if its preparing failed. In a transaction,
+                // that failure is the cause.
                 return rows.map_err(|error| prepared.err().map_or(error, Error::from));
             };
             let prepared = prepared?;

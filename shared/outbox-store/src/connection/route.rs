@@ -30,7 +30,8 @@ impl Route {
     }
 }
 
-/// Prepares a statement, and looks up its name in the session. A pooler that tracks statements has to give them names of its own.
+/// Prepares a statement, and looks up its name in the session. A pooler that tracks statements has
+/// to give them names of its own.
 ///
 /// The statement never runs by its name, and is closed before the transaction gives up the session.
 async fn renames_statements(client: &Client) -> Result<bool, Error> {

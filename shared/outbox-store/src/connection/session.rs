@@ -5,10 +5,12 @@ use std::time::{Duration, Instant, SystemTime};
 
 use deadpool_postgres::{Object, StatementCache};
 
-/// A connection prepares statements once it was used this often. One that serves a single short run would never use them again.
+/// A connection prepares statements once it was used this often. One that serves a single short run
+/// would never use them again.
 const USES_BEFORE_PREPARING: usize = 10;
 
-/// Testing a pooler prepares a statement, for which RDS Proxy may pin the connection. So a failed test isn't repeated at once.
+/// Testing a pooler prepares a statement, for which RDS Proxy may pin the connection. So a failed
+/// test isn't repeated at once.
 const BETWEEN_POOLER_TESTS: Duration = Duration::from_mins(10);
 
 /// The state of one connection.
@@ -31,9 +33,11 @@ pub(super) enum Route {
     Direct,
     /// The user says that it has, behind a pooler or gateway.
     SessionPooler,
-    /// A pooler remembers each client's statements, and prepares them in whichever session it lends out.
+    /// A pooler remembers each client's statements, and prepares them in whichever session it lends
+    /// out.
     TrackingPooler,
-    /// A statement's name may be unknown to the next session, or mean another client's statement there.
+    /// A statement's name may be unknown to the next session, or mean another client's statement
+    /// there.
     OtherPooler,
 }
 
@@ -53,7 +57,8 @@ pub(crate) struct Sessions(Mutex<Known>);
 #[derive(Default)]
 struct Known {
     connections: Vec<Connection>,
-    /// Whether the connections that closed last were used often. A pool replaces its connections twice a minute.
+    /// Whether the connections that closed last were used often. A pool replaces its connections
+    /// twice a minute.
     were_busy: bool,
     pooler_failed_at: Option<Instant>,
     session_pooler: SessionPooler,

@@ -1,7 +1,8 @@
 //! `OUTBOX_SESSION_POOLER`: the user says that each connection has a session of its own.
 //!
 //! That may be wrong. So statements keep their signatures, and no session gets a setting, a lock or
-//! a `LISTEN` until a test has agreed. The test needs a further connection, and uses the doorbell's.
+//! a `LISTEN` until a test has agreed. The test needs a further connection, and uses the
+//! doorbell's.
 
 use tokio_postgres::Client;
 

@@ -25,7 +25,8 @@ macro_rules! guards {
 pub const BEGIN_GUARDED: &str =
     concat!("BEGIN ISOLATION LEVEL READ COMMITTED; ", guards!("SET LOCAL"));
 
-/// Follows [`BEGIN_GUARDED`] before prepared statements. Otherwise the server would go on planning them for their parameters.
+/// Follows [`BEGIN_GUARDED`] before prepared statements. Otherwise the server would go on planning
+/// them for their parameters.
 #[doc(hidden)]
 pub const KEEP_PLANS: &str = "SET LOCAL plan_cache_mode = force_generic_plan";
 

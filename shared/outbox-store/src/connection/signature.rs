@@ -1,10 +1,12 @@
 //! Makes Postgres refuse to run any other statement in place of a prepared one.
 //!
-//! The driver names its statements s0, s1 and so on, in every process. If a pooler stops tracking them while we are connected, our
-//! name may mean another client's statement. A check inside our own statement would not help then.
+//! The driver names its statements s0, s1 and so on, in every process. If a pooler stops tracking
+//! them while we are connected, our name may mean another client's statement. A check inside our
+//! own statement would not help then.
 //!
-//! So a statement gets further parameters that it doesn't use, and their types spell out a checksum of its text. Each value is an empty
-//! array, whose binary form names its type. Postgres checks the number and the types of the values before it runs anything.
+//! So a statement gets further parameters that it doesn't use, and their types spell out a checksum
+//! of its text. Each value is an empty array, whose binary form names its type. Postgres checks the
+//! number and the types of the values before it runs anything.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 

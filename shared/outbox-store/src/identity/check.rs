@@ -1,4 +1,5 @@
-//! The check before every run and verb. It never writes, and makes one query unless something has happened to the outbox.
+//! The check before every run and verb. It never writes, and makes one query unless something has
+//! happened to the outbox.
 
 use std::cmp::Ordering;
 
@@ -13,16 +14,19 @@ use crate::statement::sql;
 use crate::store::Store;
 
 impl Store {
-    /// Checks that this program works with the database's outbox. It must have the version that the program knows, or a later one that
-    /// still serves it, so that functions can be deployed after a migration. With sources, it must not belong to another source.
+    /// Checks that this program works with the database's outbox. It must have the version that the
+    /// program knows, or a later one that still serves it, so that functions can be deployed after
+    /// a migration. With sources, it must not belong to another source.
     ///
     /// # Errors
-    /// [`Error::NoOutbox`] or [`Error::SchemaVersion`] say what to do. So does [`Error::Database`] for a schema that was renamed or copied.
+    /// [`Error::NoOutbox`] or [`Error::SchemaVersion`] say what to do. So does [`Error::Database`]
+    /// for a schema that was renamed or copied.
     pub async fn check_version(&self) -> Result<(), Error> {
         self.check().await.map(drop)
     }
 
-    /// Like [`Store::check_version`], for work that is possible at any version, such as a pause during an upgrade.
+    /// Like [`Store::check_version`], for work that is possible at any version, such as a pause
+    /// during an upgrade.
     ///
     /// # Errors
     /// The same as that method's, except [`Error::SchemaVersion`].
@@ -34,7 +38,8 @@ impl Store {
         }
     }
 
-    /// Reads the identity without any check. Returns `None` if there is no outbox, or it is too old to have one.
+    /// Reads the identity without any check. Returns `None` if there is no outbox, or it is too old
+    /// to have one.
     #[doc(hidden)]
     pub async fn observe(&self) -> Result<Option<Observation>, Error> {
         match self.query::<Vec<Row>>(sql!("sighting.sql")).await {
@@ -99,7 +104,8 @@ impl Store {
             let had_own_folders = admitted == Some(Admitted::Unrivalled);
             return Ok(Some(IdentityChange::FirstUse { had_own_folders }));
         };
-        // Only a source can confirm that its outbox has moved. Otherwise a copy could later pass for the original.
+        // Only a source can confirm that its outbox has moved. Otherwise a copy could later pass
+        // for the original.
         let update =
             (self.source.is_some() || seen.source.is_none()).then_some(IdentityChange::Update);
         if admitted == Some(Admitted::AsCopy) {
@@ -152,7 +158,8 @@ impl Store {
                 Err(_) if has_new_name && !home.is_same_table(&seen.here) => return Ok(true),
                 Err(_) => None,
             };
-            // The second case is a dump that was restored after its original had taken the id to another source.
+            // The second case is a dump that was restored after its original had taken the id to
+            // another source.
             if twin.is_some_and(|twin| has_new_name || twin.has_left(seen)) {
                 return Ok(true);
             }

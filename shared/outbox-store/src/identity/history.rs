@@ -44,8 +44,9 @@ pub struct Identity {
     pub archives: Vec<String>,
     /// Every place for large bodies that it has used.
     pub bodies: Vec<String>,
-    /// The places that a relay or purge has used in this very database, since its server started. It may have copied all others from
-    /// another database, so no command changes them unless the operator names them.
+    /// The places that a relay or purge has used in this very database, since its server started.
+    /// It may have copied all others from another database, so no command changes them unless the
+    /// operator names them.
     pub confirmed: PlacesInS3,
     /// Ids that are either its own or those of an outbox that it was copied from, oldest first.
     pub unsure_ids: Vec<Uuid>,
@@ -55,29 +56,34 @@ pub struct Identity {
     pub unsure_bodies: Vec<String>,
     /// The settings of the deployed purge. In a copy, they still name the original's id.
     pub purge: Option<serde_json::Value>,
-    /// Whether it is a copy that is not recorded yet, so that its running replays are the original's.
+    /// Whether it is a copy that is not recorded yet, so that its running replays are the
+    /// original's.
     pub is_new_copy: bool,
 }
 
 /// What has happened to an outbox since its identity was recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum IdentityChange {
-    /// It has no id yet. If earlier releases gave its source folders in S3, any other place may be an original's.
+    /// It has no id yet. If earlier releases gave its source folders in S3, any other place may be
+    /// an original's.
     FirstUse { had_own_folders: bool },
     /// It is the same outbox, with another name or in another place.
     Update,
-    /// It gets a new id. It keeps the original's past as unsure, because a copy may be a restore that later replaces the original.
+    /// It gets a new id. It keeps the original's past as unsure, because a copy may be a restore
+    /// that later replaces the original.
     Copy,
 }
 
 impl Identity {
-    /// Since when it has used that place. An older object there belongs to another outbox, unless it is marked.
+    /// Since when it has used that place. An older object there belongs to another outbox, unless
+    /// it is marked.
     pub fn since_ms(&self, address: &str) -> Option<i64> {
         let since = folders(address).rev().find_map(|folder| self.names.get(folder));
         since.copied().unwrap_or(self.created_ms)
     }
 
-    /// When it left that place, if that is the folder of an earlier name. A newer object there may be the next owner's.
+    /// When it left that place, if that is the folder of an earlier name. A newer object there may
+    /// be the next owner's.
     pub fn until_ms(&self, address: &str) -> Option<i64> {
         let (name, since) = folders(address).rev().find_map(|it| self.names.get_key_value(it))?;
         let next = *self.names.values().filter(|later| *later > since).min()?;
@@ -112,7 +118,8 @@ impl Identity {
         disowned
     }
 
-    /// Makes the places unsure and returns them. It spares the new source's folders, which an earlier release may have used already.
+    /// Makes the places unsure and returns them. It spares the new source's folders, which an
+    /// earlier release may have used already.
     fn doubt_places(&mut self, new_source: Option<&str>) -> Vec<String> {
         let is_doubted =
             |it: &mut String| new_source.is_none() || folders(it).next_back() != new_source;

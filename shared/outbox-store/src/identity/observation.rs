@@ -22,7 +22,8 @@ pub struct Observation {
     is_standby: bool,
 }
 
-/// A table on a running server. A snapshot has the same oids, but its server has started at another microsecond.
+/// A table on a running server. A snapshot has the same oids, but its server has started at another
+/// microsecond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct LiveTable {
     server_since: SystemTime,
@@ -59,7 +60,8 @@ pub enum Admitted {
     AsDefault,
     /// The recorded source has another outbox with the same id.
     AsCopy,
-    /// The recorded source leads to an outbox that is not its own either. That is often a mistake in the list.
+    /// The recorded source leads to an outbox that is not its own either. That is often a mistake
+    /// in the list.
     IfSwapIsConfirmed,
     /// No other source has this outbox or its id.
     Unrivalled,
@@ -138,7 +140,8 @@ impl Location {
         self.database_oid == other.database_oid && self.has_table_like(other)
     }
 
-    /// A database that is made from a template keeps the oids of its tables, and a restored one doesn't.
+    /// A database that is made from a template keeps the oids of its tables, and a restored one
+    /// doesn't.
     pub(super) fn is_template_of(&self, other: &Self) -> bool {
         self.database_oid != other.database_oid && self.has_table_like(other)
     }

@@ -1,4 +1,5 @@
-//! Reads and writes the identity and the places. A reader sees the identity that the next writer will record.
+//! Reads and writes the identity and the places. A reader sees the identity that the next writer
+//! will record.
 
 use std::sync::PoisonError;
 use std::time::{Duration, SystemTime};
@@ -20,7 +21,8 @@ const TRIES: usize = 3;
 
 #[doc(hidden)]
 impl Store {
-    /// Checks the outbox, and returns its identity as [`Store::adopt`] would leave it. It writes nothing.
+    /// Checks the outbox, and returns its identity as [`Store::adopt`] would leave it. It writes
+    /// nothing.
     pub async fn identity(&self) -> Result<Identity, Error> {
         for _ in 0..TRIES {
             let (seen, change) = self.check().await?;
@@ -31,7 +33,8 @@ impl Store {
         Err(self.keeps_changing().await)
     }
 
-    /// Like [`Store::identity`], for a search in S3. While a copy's original is still a source, the unsure past is the original's alone.
+    /// Like [`Store::identity`], for a search in S3. While a copy's original is still a source, the
+    /// unsure past is the original's alone.
     pub async fn own_past(&self) -> Result<Identity, Error> {
         let mut identity = self.identity().await?;
         let (Some(source), Some(&original)) = (&self.source, identity.unsure_ids.last()) else {
@@ -48,7 +51,8 @@ impl Store {
         Ok(identity)
     }
 
-    /// Checks the outbox, and records a first use, a move, a new name or a copy. A read-only database is only checked.
+    /// Checks the outbox, and records a first use, a move, a new name or a copy. A read-only
+    /// database is only checked.
     pub async fn adopt(&self) -> Result<(), Error> {
         self.adopted_id().await.map(drop)
     }
@@ -59,7 +63,8 @@ impl Store {
         if age.is_some_and(|age| age < RELY_FOR) { Ok(()) } else { self.adopt().await }
     }
 
-    /// Like [`Store::adopt`], but it confirms a swap. A logical subscriber is only checked, because it gets its identity from its publisher.
+    /// Like [`Store::adopt`], but it confirms a swap. A logical subscriber is only checked, because
+    /// it gets its identity from its publisher.
     pub async fn adopt_after_migration(&self, is_dry_run: bool) -> Result<(), Error> {
         let is_subscriber: bool = self.query(sql!("is_subscriber.sql")).await?;
         if is_dry_run || is_subscriber {
@@ -73,7 +78,8 @@ impl Store {
         self.adopted.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Records and confirms an archive before an object goes there. Returns the id that marks the objects.
+    /// Records and confirms an archive before an object goes there. Returns the id that marks the
+    /// objects.
     pub async fn record_archive(&self, address: &str) -> Result<Uuid, Error> {
         self.record_place("archive", address).await
     }
@@ -149,7 +155,8 @@ impl Store {
         Ok(())
     }
 
-    /// The identity after that change, and the places that it disowns. `None` if the id is no longer the one that was `seen`.
+    /// The identity after that change, and the places that it disowns. `None` if the id is no
+    /// longer the one that was `seen`.
     async fn history_after(
         &self,
         seen: &Observation,

@@ -1,4 +1,5 @@
-//! The audit, a page at a time: who did what, and why. For the entries about one message, see `show.rs`.
+//! The audit, a page at a time: who did what, and why. For the entries about one message, see
+//! `show.rs`.
 
 use macro_rules_attribute::derive;
 use serde_json::Value;
@@ -33,7 +34,8 @@ pub struct AuditedOperation {
 }
 
 impl Store {
-    /// Lists about 50 operations, newest first. Also returns the next page's `after`, if there may be more.
+    /// Lists about 50 operations, newest first. Also returns the next page's `after`, if there may
+    /// be more.
     pub async fn audit(
         &self,
         after: Option<i64>,

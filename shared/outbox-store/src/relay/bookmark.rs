@@ -1,4 +1,5 @@
-//! The bookmark, which keeps queries fast during a long transaction. `sql/schema/bookmark.sql` explains it.
+//! The bookmark, which keeps queries fast during a long transaction. `sql/schema/bookmark.sql`
+//! explains it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,10 +15,12 @@ pub(super) const STATE: Statement<'_> = sql!("bookmark_state.sql");
 /// From this many wasted reads on, it is worth running `outbox.scans_are_slow`.
 const MAYBE_SLOW: i64 = 4_000;
 
-/// Below this many, a pass over the indexes is quick. The gap to [`MAYBE_SLOW`] keeps the bookmark from coming straight back.
+/// Below this many, a pass over the indexes is quick. The gap to [`MAYBE_SLOW`] keeps the bookmark
+/// from coming straight back.
 const QUICK: i64 = 1_000;
 
-/// Rows of one part of a check, which must end within the time limit that the whole check has missed.
+/// Rows of one part of a check, which must end within the time limit that the whole check has
+/// missed.
 const PART: i64 = 100_000;
 
 /// What a scan has found out about the bookmark.
@@ -62,9 +65,10 @@ pub struct TableCheck {
 
 #[doc(hidden)]
 impl Store {
-    /// Moves the bookmark if many messages are new, or if the caller has claimed many and says `is_stale`. Without a bookmark,
-    /// `is_stale` starts one if scans are slow. Returns whether it is still behind. It does nothing while another relay is moving it,
-    /// or where the database takes no writes.
+    /// Moves the bookmark if many messages are new, or if the caller has claimed many and says
+    /// `is_stale`. Without a bookmark, `is_stale` starts one if scans are slow. Returns whether it
+    /// is still behind. It does nothing while another relay is moving it, or where the database
+    /// takes no writes.
     ///
     /// # Errors
     /// The bookmark stays valid after any error.
@@ -74,13 +78,15 @@ impl Store {
         Ok(is_needed && self.guarded(sql!("move_bookmark.sql")).await?)
     }
 
-    /// Deletes the bookmark, and returns whether there was one. The next move starts a new one if scans are still slow.
+    /// Deletes the bookmark, and returns whether there was one. The next move starts a new one if
+    /// scans are still slow.
     pub async fn drop_bookmark(&self) -> Result<bool, Error> {
         self.guarded(sql!("drop_bookmark.sql")).await
     }
 
-    /// Searches the table for messages that the bookmark hides. It reads nothing if there is no bookmark. Otherwise its time grows with
-    /// the messages that wait, and with those sent under the oldest snapshot.
+    /// Searches the table for messages that the bookmark hides. It reads nothing if there is no
+    /// bookmark. Otherwise its time grows with the messages that wait, and with those sent under
+    /// the oldest snapshot.
     ///
     /// # Errors
     /// After a timeout, [`Store::check_part_of_table`] still works.

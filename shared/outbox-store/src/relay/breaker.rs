@@ -1,5 +1,5 @@
-//! The circuit breaker of a destination, which all relays share. It opens after [`FAILURES_TO_OPEN`] failed requests
-//! in a row. An accepted trial closes it.
+//! The circuit breaker of a destination, which all relays share. It opens after
+//! [`FAILURES_TO_OPEN`] failed requests in a row. An accepted trial closes it.
 
 use outbox::{ClaimToken, FAILURES_TO_OPEN};
 

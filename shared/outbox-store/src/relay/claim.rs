@@ -50,7 +50,8 @@ pub struct GroupQuota {
 /// What a claim asks for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wanted {
-    /// Messages without a group. Where a relay's settings make groups unordered, also messages with one.
+    /// Messages without a group. Where a relay's settings make groups unordered, also messages with
+    /// one.
     pub ungrouped: Vec<Quota>,
     /// The first messages of groups, each group once.
     pub groups: Vec<GroupQuota>,
@@ -76,7 +77,8 @@ pub struct Terms<'a> {
     /// The most bytes of payloads and headers, so that they fit into memory. The first message is
     /// claimed whatever its size. That applies separately to messages with and without a group.
     pub max_bytes: u64,
-    /// Whether each message comes with the time when it was enqueued, which an envelope or a bus needs.
+    /// Whether each message comes with the time when it was enqueued, which an envelope or a bus
+    /// needs.
     pub for_envelopes: bool,
 }
 
@@ -106,7 +108,8 @@ impl Claim {
     }
 }
 
-/// How long each claimed message had been due at its claim, by id. Empty unless [`Terms::for_envelopes`] is set.
+/// How long each claimed message had been due at its claim, by id. Empty unless
+/// [`Terms::for_envelopes`] is set.
 #[doc(hidden)]
 pub type Ages = BTreeMap<i64, Duration>;
 

@@ -1,7 +1,8 @@
 //! The doorbell: while a relay sleeps, a producer's commit wakes it with a notification.
 //!
-//! Postgres commits notifying transactions one after the other. So producers notify only while a relay sleeps, and only one at a time.
-//! The trigger `complete_message` and `doorbell_arm.sql` agree on that through three advisory locks. Nobody ever waits for one.
+//! Postgres commits notifying transactions one after the other. So producers notify only while a
+//! relay sleeps, and only one at a time. The trigger `complete_message` and `doorbell_arm.sql`
+//! agree on that through three advisory locks. Nobody ever waits for one.
 //!
 //! | First key | The relay | A producer, until its transaction ends |
 //! | --- | --- | --- |
@@ -9,14 +10,16 @@
 //! | 715200002 | tests it, to learn whether such a producer is open | shares it if a relay sleeps |
 //! | 715200003 | | rings if it gets it |
 //!
-//! The second key, and the end of the channel's name, is the message table's oid. So outboxes, copies and renamed schemas need no setup.
+//! The second key, and the end of the channel's name, is the message table's oid. So outboxes,
+//! copies and renamed schemas need no setup.
 //!
-//! A producer that shares the first lock keeps the relay from falling asleep. One that misses the third is silent, but overlaps with
-//! one that rings. If it is still open after that ring, the second lock shows it. If it has ended, the answer to the ring finds its
-//! messages of the same destination. Its others wait for a poll, as they do after a ring that is lost or rolled back.
+//! A producer that shares the first lock keeps the relay from falling asleep. One that misses the
+//! third is silent, but overlaps with one that rings. If it is still open after that ring, the
+//! second lock shows it. If it has ended, the answer to the ring finds its messages of the same
+//! destination. Its others wait for a poll, as they do after a ring that is lost or rolled back.
 //!
-//! Only one relay can hold the first lock, and the others rely on it. So a relay that frees it rings
-//! once, and another takes it.
+//! Only one relay can hold the first lock, and the others rely on it. So a relay that frees it
+//! rings once, and another takes it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -37,8 +40,9 @@ pub(crate) const OBSTACLE: &str = include_str!("doorbell_obstacle.sql");
 /// The payload of [`Ring::Disarmed`]. Older relays take it for [`Ring::Anything`].
 const DISARMED: &str = "disarmed";
 
-/// The server ends the session of a frozen or cut-off relay, which frees its lock and its place in the queue of notifications.
-/// The second setting is for a session that is stuck in writing to the relay.
+/// The server ends the session of a frozen or cut-off relay, which frees its lock and its place in
+/// the queue of notifications. The second setting is for a session that is stuck in writing to the
+/// relay.
 const SETTINGS: &str = "SET idle_session_timeout = '5s'; SET tcp_user_timeout = '5s'";
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
@@ -61,7 +65,8 @@ pub enum Ring {
     Disarmed,
 }
 
-/// A session that listens to the doorbell. Call [`Listener::arm`] or [`Listener::disarm`] within every five seconds, or the server ends it.
+/// A session that listens to the doorbell. Call [`Listener::arm`] or [`Listener::disarm`] within
+/// every five seconds, or the server ends it.
 #[doc(hidden)]
 pub struct Listener {
     session: Session,
@@ -88,7 +93,8 @@ impl Store {
         Self { doorbell: Some(Arc::new(Doorbell::new(connect))), ..self }
     }
 
-    /// Opens the doorbell's session. Returns `None` if the store has no doorbell, or if it isn't safe here.
+    /// Opens the doorbell's session. Returns `None` if the store has no doorbell, or if it isn't
+    /// safe here.
     pub async fn open_doorbell(&self) -> Result<Option<Listener>, Error> {
         let Some(doorbell) = &self.doorbell else { return Ok(None) };
         // The pool checks first, because a further connection may be one too many.
@@ -127,7 +133,8 @@ impl Store {
 }
 
 impl Store {
-    /// Sets a new session up. It checks again, because the host name may lead to another server than the pool's.
+    /// Sets a new session up. It checks again, because the host name may lead to another server
+    /// than the pool's.
     async fn listen(
         &self,
         doorbell: &Doorbell,
@@ -142,7 +149,8 @@ impl Store {
 }
 
 impl Listener {
-    /// Has producers ring. Returns whether that holds for all of them: if so, a query that starts now sees every message that won't ring.
+    /// Has producers ring. Returns whether that holds for all of them: if so, a query that starts
+    /// now sees every message that won't ring.
     ///
     /// # Errors
     /// Close the session after any error.

@@ -8,7 +8,8 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::JoinHandle;
 use tokio_postgres::{Client, Row};
 
-/// Opens a connection outside the pool, in bounded time. Its task passes on the payloads of its notifications.
+/// Opens a connection outside the pool, in bounded time. Its task passes on the payloads of its
+/// notifications.
 #[doc(hidden)]
 pub type Connect = Arc<
     dyn Fn(UnboundedSender<String>) -> BoxFuture<'static, Result<Opened, tokio_postgres::Error>>

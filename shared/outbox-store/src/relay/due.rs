@@ -20,8 +20,8 @@ const DUE: Statement<'_> = sql!("due.sql");
 pub struct DueDestination {
     /// Its logical name; the relay's settings may not know it.
     pub destination: String,
-    /// How long its oldest message has been due, in seconds by the database's clock. A failed message has been due since
-    /// it first failed.
+    /// How long its oldest message has been due, in seconds by the database's clock. A failed
+    /// message has been due since it first failed.
     pub oldest_due_seconds: f64,
     /// The lowest id of its fresh messages without a group. A fresh message was neither scheduled
     /// nor put back. Any such message with a lower id is dispatched, dead or not committed yet.
@@ -97,7 +97,8 @@ impl Store {
     /// It fails on a read-only database.
     #[doc(hidden)]
     pub async fn scan(&self) -> Result<(Vec<DueDestination>, Bookmark), Error> {
-        // The flag stays cleared if this scan times out, because it may need a bookmark that another relay has started.
+        // The flag stays cleared if this scan times out, because it may need a bookmark that
+        // another relay has started.
         let scanner =
             self.assuming_no_bookmark(self.has_no_bookmark.swap(false, Ordering::Relaxed));
         let [_, rows, state] = scanner.polled([NEEDS_WRITER, DUE, STATE]).await?;

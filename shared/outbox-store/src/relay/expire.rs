@@ -12,14 +12,16 @@ use crate::store::Store;
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub enum Candidates<'a> {
-    /// The oldest that no relay holds. If a destination has this many expired ones, it may have more.
+    /// The oldest that no relay holds. If a destination has this many expired ones, it may have
+    /// more.
     Oldest(u16),
     /// These unsent messages of a claim.
     Claimed(ClaimToken, &'a [i64]),
 }
 
 impl Store {
-    /// Marks the candidates dead that are too old by the database's clock. Returns the id and destination of each.
+    /// Marks the candidates dead that are too old by the database's clock. Returns the id and
+    /// destination of each.
     #[doc(hidden)]
     pub async fn expire(
         &self,

@@ -1,7 +1,8 @@
-//! What a run did for each destination, as its row in `outbox.run` stores it. `activity.sql` reads it.
+//! What a run did for each destination, as its row in `outbox.run` stores it. `activity.sql` reads
+//! it.
 //!
-//! The report gets `"by_destination": {"orders": [PUBLISHED, FAILED, WAITING_SECONDS]}`, without the idle destinations. If not
-//! all fit, it also gets `"by_destination_cut": true`.
+//! The report gets `"by_destination": {"orders": [PUBLISHED, FAILED, WAITING_SECONDS]}`, without
+//! the idle destinations. If not all fit, it also gets `"by_destination_cut": true`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -36,7 +37,8 @@ pub(super) struct StoredFigures<'a> {
 }
 
 impl<'a> StoredFigures<'a> {
-    /// Takes as many destinations as fit beside the report: first the failing ones, then the busiest.
+    /// Takes as many destinations as fit beside the report: first the failing ones, then the
+    /// busiest.
     pub(super) fn beside(report: &impl Serialize, all: &'a BTreeMap<String, Figures>) -> Self {
         let mut ranked: Vec<_> = all.iter().filter(|(_, it)| **it != Figures::default()).collect();
         ranked.sort_by(|(_, a), (_, b)| {

@@ -89,8 +89,8 @@ impl Extend<(i64, Mark)> for Marks {
 }
 
 impl Store {
-    /// Writes all marks of a claim in one transaction. A message that another relay has claimed since, or that is
-    /// finished, is left alone and counted as fenced.
+    /// Writes all marks of a claim in one transaction. A message that another relay has claimed
+    /// since, or that is finished, is left alone and counted as fenced.
     ///
     /// It is safe to repeat after an error. If the first call did write the marks, the second
     /// counts them and changes nothing.

@@ -1,4 +1,5 @@
-//! Runs: the database records when the last one was and how it ended. Idle runs of a relay share a row.
+//! Runs: the database records when the last one was and how it ended. Idle runs of a relay share a
+//! row.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -91,7 +92,8 @@ struct ExtendedReport<'a, R> {
 }
 
 impl LastRun {
-    /// The longest expected gap until the next run, if one was recorded. See [`Store::with_run_interval`].
+    /// The longest expected gap until the next run, if one was recorded. See
+    /// [`Store::with_run_interval`].
     pub fn interval_seconds(&self) -> Option<f64> {
         self.report["interval_seconds"].as_f64()
     }
@@ -107,13 +109,15 @@ impl Function {
 }
 
 impl Store {
-    /// Records the longest expected gap between runs with each relay run, so that `outbox status` knows it on any machine.
+    /// Records the longest expected gap between runs with each relay run, so that `outbox status`
+    /// knows it on any machine.
     #[must_use]
     pub fn with_run_interval(self, run_interval: Option<Duration>) -> Self {
         Self { run_interval, ..self }
     }
 
-    /// Says whether something other than the timer starts the next runs, also those of this store's clones. `outbox verify` needs that.
+    /// Says whether something other than the timer starts the next runs, also those of this store's
+    /// clones. `outbox verify` needs that.
     #[doc(hidden)]
     pub fn record_runs_as_woken(&self, is_woken: bool) {
         self.is_woken.store(is_woken, Ordering::Relaxed);

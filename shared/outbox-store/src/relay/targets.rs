@@ -10,9 +10,9 @@ use crate::statement::{param, sql};
 use crate::store::Store;
 
 impl Store {
-    /// Records each destination's target, `claim_check` and `ordered_groups`, and the time. It also confirms the places for large
-    /// bodies, and ends the holds on unordered groups.
-    /// Returns `false` if it skipped a locked destination, or the database takes no writes.
+    /// Records each destination's target, `claim_check` and `ordered_groups`, and the time. It also
+    /// confirms the places for large bodies, and ends the holds on unordered groups. Returns
+    /// `false` if it skipped a locked destination, or the database takes no writes.
     #[doc(hidden)]
     pub async fn record_targets(&self, destinations: &Destinations) -> Result<bool, Error> {
         let (names, targets): (Vec<&str>, Vec<&str>) =
@@ -21,7 +21,8 @@ impl Store {
             destinations.iter().map(|it| Some(it.claim_check.as_ref()?.location.to_string()));
         let places: Vec<_> = places.collect();
         let unordered: Vec<_> = unordered_names(destinations).collect();
-        // The places come first and in order, so that this can't deadlock with another relay or with `record_identity`.
+        // The places come first and in order, so that this can't deadlock with another relay or
+        // with `record_identity`.
         let distinct_places: BTreeSet<_> = places.iter().flatten().collect();
         let of_places: Vec<_> =
             distinct_places.into_iter().map(|place| [param(&"bodies"), param(place)]).collect();
@@ -42,7 +43,8 @@ impl Store {
     }
 }
 
-/// A queue's URL, or the ARN of a topic or bus. It holds no secret: [`Target::parse`] refuses a URL with a login or a query.
+/// A queue's URL, or the ARN of a topic or bus. It holds no secret: [`Target::parse`] refuses a URL
+/// with a login or a query.
 fn address(target: &Target) -> &str {
     match target {
         Target::Queue { url, .. } => url,

@@ -28,12 +28,14 @@ pub enum Outlook {
 }
 
 impl Store {
-    /// Returns whether the table has any message that is neither dispatched nor dead. It is slow during a long transaction.
+    /// Returns whether the table has any message that is neither dispatched nor dead. It is slow
+    /// during a long transaction.
     pub async fn has_unfinished(&self) -> Result<bool, Error> {
         self.guarded(sql!("unfinished.sql", EVEN_IF_SLOW)).await
     }
 
-    /// Returns whether a relay has nothing to do: the table has no unfinished message, and no bookmark is in use or wanted.
+    /// Returns whether a relay has nothing to do: the table has no unfinished message, and no
+    /// bookmark is in use or wanted.
     ///
     /// # Errors
     /// It fails on a read-only database.
@@ -49,7 +51,8 @@ impl Store {
         Ok(Outlook::of(&rows))
     }
 
-    /// Like [`Store::is_idle`], for one of many outboxes on a connection. It also checks the version, and waits only briefly for a lock.
+    /// Like [`Store::is_idle`], for one of many outboxes on a connection. It also checks the
+    /// version, and waits only briefly for a lock.
     #[doc(hidden)]
     pub async fn is_idle_source(&self) -> Result<bool, Error> {
         self.adopt().await?;
@@ -64,8 +67,9 @@ impl Store {
         }
     }
 
-    /// After [`Store::is_idle_source`], returns whether another relay with that lease is waiting for a slow target. It returns false
-    /// while the bookmark is needed, because the query would be slow.
+    /// After [`Store::is_idle_source`], returns whether another relay with that lease is waiting
+    /// for a slow target. It returns false while the bookmark is needed, because the query would be
+    /// slow.
     #[doc(hidden)]
     pub async fn has_slow_claim(&self, lease: Duration) -> Result<bool, Error> {
         if !self.has_no_bookmark.load(Ordering::Relaxed) {

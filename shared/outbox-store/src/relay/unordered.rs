@@ -1,10 +1,12 @@
 //! Destinations with `"ordered_groups": false`, where a group is only a label.
 //!
-//! Their rows and indexes are like any others, so the option can change while messages wait. Their groups still take turns through
-//! `claim_groups.sql`, which keeps one tenant's backlog from delaying the rest. In addition, `claim_unordered.sql` takes their oldest
-//! due messages, whatever else waits in the group. The files named `*_unordered.sql` run only for these destinations.
+//! Their rows and indexes are like any others, so the option can change while messages wait. Their
+//! groups still take turns through `claim_groups.sql`, which keeps one tenant's backlog from
+//! delaying the rest. In addition, `claim_unordered.sql` takes their oldest due messages, whatever
+//! else waits in the group. The files named `*_unordered.sql` run only for these destinations.
 //!
-//! A relay follows its own settings. The column `outbox.destination.ordered_groups` only serves to explain why a message waits.
+//! A relay follows its own settings. The column `outbox.destination.ordered_groups` only serves to
+//! explain why a message waits.
 
 use std::sync::{Arc, LazyLock};
 
@@ -13,7 +15,8 @@ use outbox::Destinations;
 use crate::statement::marks::with_variant;
 use crate::store::Store;
 
-/// The whole statements of the files named `*_unordered.sql`, which have only the lines that differ.
+/// The whole statements of the files named `*_unordered.sql`, which have only the lines that
+/// differ.
 pub(crate) static CLAIM_UNORDERED: LazyLock<String> =
     LazyLock::new(|| with_variant(include_str!("claim.sql"), include_str!("claim_unordered.sql")));
 pub(crate) static CLAIMABLE_UNORDERED: LazyLock<String> = LazyLock::new(|| {
@@ -24,7 +27,8 @@ pub(crate) static NEXT_WAKE_UNORDERED: LazyLock<String> = LazyLock::new(|| {
 });
 
 impl Store {
-    /// The same store for a relay with these settings. Without this call, it claims every group in order.
+    /// The same store for a relay with these settings. Without this call, it claims every group in
+    /// order.
     #[doc(hidden)]
     #[must_use]
     pub fn for_destinations(self, destinations: &Destinations) -> Self {

@@ -19,8 +19,9 @@ pub struct NextWake {
 }
 
 impl Store {
-    /// Returns the wake that these destinations need, unless one is on its way. `arrived` is the key of the wake that started this run.
-    /// `n_futile` counts the delayed wakes in a row that achieved nothing. The wait for due messages doubles with it, up to 17 minutes.
+    /// Returns the wake that these destinations need, unless one is on its way. `arrived` is the
+    /// key of the wake that started this run. `n_futile` counts the delayed wakes in a row that
+    /// achieved nothing. The wait for due messages doubles with it, up to 17 minutes.
     pub async fn next_wake(
         &self,
         destinations: &[String],
@@ -48,7 +49,8 @@ impl Store {
         }))
     }
 
-    /// Records a wake. Call it after sending: a crash in between then costs an extra wake, not a missing one.
+    /// Records a wake. Call it after sending: a crash in between then costs an extra wake, not a
+    /// missing one.
     pub async fn wake_sent(&self, wake: NextWake) -> Result<(), Error> {
         self.prepared([sql!("wake_sent.sql", wake.key)]).await.map(drop)
     }

@@ -44,8 +44,8 @@ impl LocalBreaker {
         self.own_fault.is_none() && (is_probe || !self.is_open)
     }
 
-    /// Until a destination has accepted something, and after a failure, it gets only as many requests as would open its
-    /// breaker. Returns whether those are all in flight.
+    /// Until a destination has accepted something, and after a failure, it gets only as many
+    /// requests as would open its breaker. Returns whether those are all in flight.
     pub fn is_at_limit(&self) -> bool {
         let is_healthy = self.accepted_at.is_some() && self.failed_in_row == 0;
         let limit = FAILURES_TO_OPEN.saturating_sub(self.failed_in_row).max(1);
@@ -62,7 +62,8 @@ impl LocalBreaker {
         self.failed_in_row = u32::try_from(due.failed_requests).unwrap_or(0);
     }
 
-    /// Counts the answer to a request. Returns whether it shows that the destination is up, or that it is down.
+    /// Counts the answer to a request. Returns whether it shows that the destination is up, or that
+    /// it is down.
     pub fn answered(
         &mut self,
         outcomes: &[Outcome],
@@ -97,8 +98,9 @@ impl LocalBreaker {
         true
     }
 
-    /// If every entry failed, that costs the messages no attempt unless the destination is known to work. One failed
-    /// entry is too little to blame a destination that has accepted nothing in this run.
+    /// If every entry failed, that costs the messages no attempt unless the destination is known to
+    /// work. One failed entry is too little to blame a destination that has accepted nothing in
+    /// this run.
     pub fn assign_blame(&self, outcomes: &mut [Outcome], now: Instant) {
         match self.accepted_at {
             Some(at) if now < at + KNOWN_TO_WORK => {}
@@ -112,7 +114,8 @@ impl LocalBreaker {
         self.unwritten.has_recovered || self.unwritten.n_failed > 0
     }
 
-    /// Starts a write: adds the changes to the arguments of `Store::recovered` and `Store::requests_failed`.
+    /// Starts a write: adds the changes to the arguments of `Store::recovered` and
+    /// `Store::requests_failed`.
     pub fn take_changes(
         &mut self,
         name: &str,

@@ -1,4 +1,5 @@
-//! The released ways to call a redrive or a discard. Each fills in some arguments of the one method that does the work.
+//! The released ways to call a redrive or a discard. Each fills in some arguments of the one method
+//! that does the work.
 
 #[cfg(doc)]
 use crate::error::Error;
@@ -34,7 +35,8 @@ impl Store {
     /// still running at the end.
     ///
     /// # Errors
-    /// As [`Store::redrive`], and with [`Error::OutOfTime`] or [`Error::Timeout`] if the time did not suffice.
+    /// As [`Store::redrive`], and with [`Error::OutOfTime`] or [`Error::Timeout`] if the time did
+    /// not suffice.
     pub async fn redrive_within(
         &self,
         redrive: &Redrive,
@@ -43,10 +45,10 @@ impl Store {
         Ok(self.redrive_with(redrive, &Reach::default(), limits).await?.done)
     }
 
-    /// Like [`Store::redrive_within`], but it can also select pending messages, and move messages to another destination.
-    /// A message is not moved if that destination already has its message id. Pending messages keep
-    /// their times, whatever the rate. They also keep their group's order: if one is not moved,
-    /// neither are those behind it.
+    /// Like [`Store::redrive_within`], but it can also select pending messages, and move messages
+    /// to another destination. A message is not moved if that destination already has its message
+    /// id. Pending messages keep their times, whatever the rate. They also keep their group's
+    /// order: if one is not moved, neither are those behind it.
     pub async fn redrive_with(
         &self,
         redrive: &Redrive,
@@ -56,11 +58,12 @@ impl Store {
         self.run_redrive(redrive, reach, limits, None).await
     }
 
-    /// Does about two seconds of [`Store::redrive_with`], at least one batch, and updates `progress`. All steps are one
-    /// operation with one rate. Returns their totals.
+    /// Does about two seconds of [`Store::redrive_with`], at least one batch, and updates
+    /// `progress`. All steps are one operation with one rate. Returns their totals.
     ///
     /// # Errors
-    /// As [`Store::redrive_within`]. After [`Error::OutOfTime`], call it again with the same arguments.
+    /// As [`Store::redrive_within`]. After [`Error::OutOfTime`], call it again with the same
+    /// arguments.
     pub async fn redrive_step(
         &self,
         redrive: &Redrive,

@@ -1,6 +1,8 @@
-//! Compares the objects in the database with those of a new install, which `make schema` saves in `catalog/expected.ndjson`.
+//! Compares the objects in the database with those of a new install, which `make schema` saves in
+//! `catalog/expected.ndjson`.
 //!
-//! Objects that users have added are left alone. `catalog/cure.rs` decides what to do about each difference.
+//! Objects that users have added are left alone. `catalog/cure.rs` decides what to do about each
+//! difference.
 
 mod comments;
 pub(super) mod cure;
@@ -99,7 +101,8 @@ enum Malfunction {
 }
 
 impl Store {
-    /// How the database differs from a new install. `None` for an outbox of another version, which this program can't judge.
+    /// How the database differs from a new install. `None` for an outbox of another version, which
+    /// this program can't judge.
     #[doc(hidden)]
     pub async fn differences(&self) -> Result<Option<Vec<Difference>>, Error> {
         if self.query::<i32>(sql!("../schema_version.sql")).await? != SCHEMA_VERSION {
@@ -164,7 +167,8 @@ impl CatalogObject {
         }
     }
 
-    /// Database linters advise a fixed `search_path` for every function. That does no harm, so it counts only where we set it.
+    /// Database linters advise a fixed `search_path` for every function. That does no harm, so it
+    /// counts only where we set it.
     fn is_like(&self, found: &Self, schema: &Schema) -> bool {
         const SEARCH_PATH: &str = " SET search_path TO ";
         let is_set = self.definition.contains(SEARCH_PATH);
@@ -175,7 +179,8 @@ impl CatalogObject {
     }
 }
 
-/// The text without what depends on the session or the installing tool: quotes, the schema's name, comments and line ends.
+/// The text without what depends on the session or the installing tool: quotes, the schema's name,
+/// comments and line ends.
 fn comparable(text: &str, schema: &Schema) -> String {
     let plain = |text: &str| text.replace('"', "").split_whitespace().collect::<Vec<_>>().join(" ");
     plain(&comments::strip(text)).replace(&plain(&format!("{}.", schema.name())), "")

@@ -1,4 +1,5 @@
-//! Row security that hides rows from the programs. Postgres reports no error for those, so an outbox would only look empty.
+//! Row security that hides rows from the programs. Postgres reports no error for those, so an
+//! outbox would only look empty.
 
 use macro_rules_attribute::derive;
 
@@ -26,7 +27,8 @@ pub struct HiddenRows {
 }
 
 impl Store {
-    /// Where row security hides rows from this login, from the relay's or the operators' role, or from the owner.
+    /// Where row security hides rows from this login, from the relay's or the operators' role, or
+    /// from the owner.
     #[doc(hidden)]
     pub async fn hidden_rows(&self) -> Result<Vec<HiddenRows>, Error> {
         self.query(sql!("hidden_rows.sql", self.schema(), *TABLES)).await

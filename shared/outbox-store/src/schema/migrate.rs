@@ -1,5 +1,5 @@
-//! `migrate`: installs or upgrades the outbox with the scripts of `script.rs`, and then repairs it. `sql/upgrade.sql` takes
-//! the same steps of an upgrade with psql.
+//! `migrate`: installs or upgrades the outbox with the scripts of `script.rs`, and then repairs it.
+//! `sql/upgrade.sql` takes the same steps of an upgrade with psql.
 
 use std::time::Duration;
 
@@ -19,8 +19,8 @@ use crate::schema::script::{
 /// Keeps two programs from migrating at once. The number is arbitrary.
 const ADVISORY_LOCK: i64 = 0x006f_7574_626f_7821;
 
-/// Building an index or moving payloads blocks nobody and may take long. The steps that block producers set their own limits.
-/// `transaction_timeout` came with Postgres 17.
+/// Building an index or moving payloads blocks nobody and may take long. The steps that block
+/// producers set their own limits. `transaction_timeout` came with Postgres 17.
 const NO_TIME_LIMITS: &str = "SELECT set_config(name, '0', false) FROM pg_catalog.pg_settings
                               WHERE name IN ('lock_timeout', 'statement_timeout', 'transaction_timeout')";
 const USUAL_TIME_LIMITS: &str = "SELECT set_config(name, NULL, false) FROM pg_catalog.pg_settings
@@ -50,9 +50,9 @@ pub async fn migrate(client: &mut Client, schema: &Schema) -> Result<Vec<String>
     Ok(bring_up_to_date(client, schema).await?.applied)
 }
 
-/// Installs the outbox, or applies the migrations that are missing. Then it repairs what it safely can: functions, views,
-/// triggers, indexes, owners, roles, rights and sequences. It takes over an outbox that another tool has installed. With nothing
-/// to do, it only reads.
+/// Installs the outbox, or applies the migrations that are missing. Then it repairs what it safely
+/// can: functions, views, triggers, indexes, owners, roles, rights and sequences. It takes over an
+/// outbox that another tool has installed. With nothing to do, it only reads.
 ///
 /// The client must be connected directly, not through a transaction pooler, because a session's
 /// advisory lock keeps two migrations apart.
@@ -66,7 +66,8 @@ pub async fn migrate(client: &mut Client, schema: &Schema) -> Result<Vec<String>
 /// If the future is dropped, each migration is either applied or not. Close the connection to
 /// release the lock.
 pub async fn bring_up_to_date(client: &mut Client, schema: &Schema) -> Result<UpToDate, Error> {
-    // A statement that waited for the lock would deadlock with the holder's index build, which waits for all statements.
+    // A statement that waited for the lock would deadlock with the holder's index build, which
+    // waits for all statements.
     let try_lock = "SELECT pg_try_advisory_lock($1)";
     while !client.query_one(try_lock, &[&ADVISORY_LOCK]).await?.get::<_, bool>(0) {
         tokio::time::sleep(Duration::from_millis(100)).await;

@@ -1,6 +1,7 @@
 //! The schema's name and version.
 //!
-//! The types wrap those of `outbox-producer`, because the semver check can't follow a re-export from another crate.
+//! The types wrap those of `outbox-producer`, because the semver check can't follow a re-export
+//! from another crate.
 
 use thiserror::Error;
 use tokio_postgres::GenericClient;
@@ -23,7 +24,8 @@ impl Schema {
     /// A schema of that name, which is quoted wherever it is used: `My-Schema` works.
     ///
     /// # Errors
-    /// [`SchemaError`] for an empty name, one over Postgres's 63 bytes, or one with a character that can't be quoted.
+    /// [`SchemaError`] for an empty name, one over Postgres's 63 bytes, or one with a character
+    /// that can't be quoted.
     pub fn new(name: impl Into<String>) -> Result<Self, SchemaError> {
         outbox_producer::Schema::new(name).map(Self).map_err(SchemaError)
     }
@@ -38,7 +40,8 @@ impl Schema {
         self.0.quoted()
     }
 
-    /// A statement's file for this schema. Only its first comment is kept, which names it in `pg_stat_activity`.
+    /// A statement's file for this schema. Only its first comment is kept, which names it in
+    /// `pg_stat_activity`.
     pub(crate) fn statement(&self, file: &str) -> String {
         outbox_producer::sql::statement(file, &self.0)
     }

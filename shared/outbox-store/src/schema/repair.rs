@@ -17,7 +17,8 @@ use crate::schema::script::install_sql;
 use crate::statement::sql;
 use crate::store::Store;
 
-/// An object may need one that is created later in the pass. A new one may have the wrong owner, which the next pass changes.
+/// An object may need one that is created later in the pass. A new one may have the wrong owner,
+/// which the next pass changes.
 const MAX_PASSES: usize = 4;
 
 /// Something that is missing.
@@ -41,8 +42,8 @@ pub struct Repairs {
     pub rights: Vec<Repair>,
     /// Sequences that are behind the rows of their table.
     pub ids: Vec<Repair>,
-    /// Functions, views, triggers, indexes and owners. A statement that creates one is given without its body.
-    /// [`Store::repairs`] leaves this and the next field empty.
+    /// Functions, views, triggers, indexes and owners. A statement that creates one is given
+    /// without its body. [`Store::repairs`] leaves this and the next field empty.
     pub objects: Vec<Repair>,
     /// Harmful differences that `migrate` can't repair, each with its advice.
     pub left: Vec<String>,

@@ -1,7 +1,8 @@
 //! Rights: what each role of the outbox may do.
 //!
-//! `sql/schema/grants.sql` decides, and `make schema` saves the result in `rights/granted.rs`. `outbox doctor` and `outbox status`
-//! compare the database with that, and `outbox migrate` grants what is missing (`repair.rs`).
+//! `sql/schema/grants.sql` decides, and `make schema` saves the result in `rights/granted.rs`.
+//! `outbox doctor` and `outbox status` compare the database with that, and `outbox migrate` grants
+//! what is missing (`repair.rs`).
 
 #[rustfmt::skip]
 mod granted;
@@ -31,8 +32,8 @@ pub enum Login {
     Consumer,
 }
 
-/// A privilege, its table, view or function, and its columns. The empty text means all columns. A function's
-/// right covers every overload.
+/// A privilege, its table, view or function, and its columns. The empty text means all columns. A
+/// function's right covers every overload.
 pub type Right = (&'static str, &'static str, &'static str);
 
 /// The part of the admin's rights that a purge uses. Locking a row before deleting it needs UPDATE

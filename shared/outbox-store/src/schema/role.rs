@@ -1,4 +1,5 @@
-//! The first four kinds of login. Programs match on them exhaustively, so new kinds go into [`Login`].
+//! The first four kinds of login. Programs match on them exhaustively, so new kinds go into
+//! [`Login`].
 
 use serde::{Deserialize, Serialize};
 

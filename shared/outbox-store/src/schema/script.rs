@@ -1,6 +1,8 @@
-//! The SQL that installs or upgrades the outbox. `outbox migrate` runs it, and prints it for other migration tools.
+//! The SQL that installs or upgrades the outbox. `outbox migrate` runs it, and prints it for other
+//! migration tools.
 //!
-//! Each script is a single `DO` statement. It is therefore atomic outside a transaction too, and no tool has to split it.
+//! Each script is a single `DO` statement. It is therefore atomic outside a transaction too, and no
+//! tool has to split it.
 
 use crate::schema::name::{SCHEMA_VERSION, Schema};
 
@@ -83,7 +85,8 @@ pub fn install_sql(schema: &Schema) -> String {
     schema.render(script!("schema"))
 }
 
-/// The script that creates the four roles, for an owner who may not. The other scripts create them if they can.
+/// The script that creates the four roles, for an owner who may not. The other scripts create them
+/// if they can.
 pub fn roles_sql() -> &'static str {
     script!("schema/roles")
 }
@@ -138,13 +141,15 @@ fn step(schema: &Schema, number: i32, Migration { name, sql }: &Migration) -> St
     parts.concat()
 }
 
-/// A self-contained migration without the `DO` around its block. After an error in a nested `DO`, psql would quote all of it.
-/// The block therefore ends early with `EXIT migration`, because `RETURN` would end the whole script.
+/// A self-contained migration without the `DO` around its block. After an error in a nested `DO`,
+/// psql would quote all of it. The block therefore ends early with `EXIT migration`, because
+/// `RETURN` would end the whole script.
 fn block_of(migration: &str) -> String {
     migration.replacen("DO $migration$\n", "", 1).replacen("END\n$migration$;", "END;", 1)
 }
 
-/// The text as an SQL expression, quoted by that tag. Alembic would take `:name` for a parameter, so such a colon becomes `chr(58)`.
+/// The text as an SQL expression, quoted by that tag. Alembic would take `:name` for a parameter,
+/// so such a colon becomes `chr(58)`.
 fn literal(text: &str, tag: &str) -> String {
     let mut literal = format!("{tag}\n");
     for (at, character) in text.char_indices() {

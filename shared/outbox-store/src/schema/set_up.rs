@@ -1,4 +1,5 @@
-//! What a program needs to set up a database without psql: logins, and a session that ends by itself.
+//! What a program needs to set up a database without psql: logins, and a session that ends by
+//! itself.
 
 pub(crate) mod access;
 pub(crate) mod obstacles;
@@ -37,10 +38,11 @@ pub enum IfMissing<'a> {
     CreateWithPassword(&'a str),
 }
 
-/// Gives the login `name` the rights of `role`, in one transaction. A `dry_run` only returns the step.
+/// Gives the login `name` the rights of `role`, in one transaction. A `dry_run` only returns the
+/// step.
 ///
-/// With `create_for_iam`, a missing login is created if the server has the role `rds_iam`. An existing login never gets that
-/// role, because RDS would then refuse its password.
+/// With `create_for_iam`, a missing login is created if the server has the role `rds_iam`. An
+/// existing login never gets that role, because RDS would then refuse its password.
 pub async fn set_up_login(
     client: &Client,
     name: &str,
@@ -52,7 +54,8 @@ pub async fn set_up_login(
     ensure_login(client, name, role, if_missing, dry_run).await
 }
 
-/// Like [`set_up_login`], but also for logins with a password. An existing login keeps its password, and no step shows a new one.
+/// Like [`set_up_login`], but also for logins with a password. An existing login keeps its
+/// password, and no step shows a new one.
 #[doc(hidden)]
 pub async fn ensure_login(
     client: &Client,
@@ -61,7 +64,8 @@ pub async fn ensure_login(
     if_missing: IfMissing<'_>,
     dry_run: bool,
 ) -> Result<LoginStep, Error> {
-    // A creator that inherited `rds_iam` from the new login could no longer use its password. The setting came with Postgres 16.
+    // A creator that inherited `rds_iam` from the new login could no longer use its password. The
+    // setting came with Postgres 16.
     const NO_SELF_GRANT: &str = "SELECT set_config(name, '', true) FROM pg_catalog.pg_settings
                                  WHERE name = 'createrole_self_grant'";
     let group = role.group();
@@ -98,8 +102,9 @@ pub async fn is_schema_newer(client: &Client, schema: &Schema) -> Result<bool, E
     Ok(version(client, schema).await? > SCHEMA_VERSION)
 }
 
-/// Has the server end this session after five idle seconds, because a frozen function can't release its locks. A running
-/// statement still finishes, so an index build or a move of payloads may take longer than the function.
+/// Has the server end this session after five idle seconds, because a frozen function can't release
+/// its locks. A running statement still finishes, so an index build or a move of payloads may take
+/// longer than the function.
 pub async fn end_session_when_idle(client: &Client) -> Result<(), Error> {
     let limits = "SET idle_session_timeout = '5s';
                   SET idle_in_transaction_session_timeout = '5s';
@@ -107,8 +112,8 @@ pub async fn end_session_when_idle(client: &Client) -> Result<(), Error> {
     Ok(client.batch_execute(limits).await?)
 }
 
-/// Has the server stop a running statement when the client is gone, so that Ctrl-C ends a long migration. Servers on some systems
-/// refuse the setting, and finish the statement.
+/// Has the server stop a running statement when the client is gone, so that Ctrl-C ends a long
+/// migration. Servers on some systems refuse the setting, and finish the statement.
 #[doc(hidden)]
 pub async fn stop_with_client(client: &Client) {
     _ = client.batch_execute("SET client_connection_check_interval = '1s'").await;

@@ -1,7 +1,8 @@
-//! Where a statement varies, its file marks the section with the lines `-- begin NAME` and `-- end NAME`.
+//! Where a statement varies, its file marks the section with the lines `-- begin NAME` and
+//! `-- end NAME`.
 //!
-//! The lines between them are the usual form, so the file runs as it is. The marks are comments, and aren't sent.
-//! Another file can include those lines, with the line `-- include NAME of FILE`.
+//! The lines between them are the usual form, so the file runs as it is. The marks are comments,
+//! and aren't sent. Another file can include those lines, with the line `-- include NAME of FILE`.
 
 /// A file, divided at a pair of marks.
 pub(crate) struct Section<'a> {
@@ -26,7 +27,8 @@ impl<'a> Section<'a> {
     }
 }
 
-/// The file with each section that the variant has. The first line names a statement, so it comes from the variant too.
+/// The file with each section that the variant has. The first line names a statement, so it comes
+/// from the variant too.
 pub(crate) fn with_variant(file: &str, variant: &str) -> String {
     let mut statement = format!("{}\n{file}", variant.lines().next().unwrap_or_default());
     for name in variant.lines().filter_map(|line| line.strip_prefix("-- begin ")) {

@@ -4,19 +4,22 @@ use tokio_postgres::Row;
 use tokio_postgres::types::FromSqlOwned;
 use uuid::Uuid;
 
-/// What one row can be read as: a struct with the derive, the first column, or the first two as a pair.
+/// What one row can be read as: a struct with the derive, the first column, or the first two as a
+/// pair.
 pub trait FromRow {
     /// Reads the row.
     fn from_row(row: &Row) -> Self;
 }
 
-/// What a statement's result can be read as: nothing, its only row, or a `Vec` of all rows. A [`Row`] stays as it is.
+/// What a statement's result can be read as: nothing, its only row, or a `Vec` of all rows. A
+/// [`Row`] stays as it is.
 pub trait FromRows {
     /// Reads the result.
     fn from_rows(rows: Vec<Row>) -> Self;
 }
 
-/// Derives [`FromRow`](trait@FromRow), which reads each field from the column of the same name. A field can choose another way:
+/// Derives [`FromRow`](trait@FromRow), which reads each field from the column of the same name. A
+/// field can choose another way:
 ///
 /// | `#[derive_args(...)]` | Reads |
 /// | --- | --- |

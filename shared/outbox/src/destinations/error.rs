@@ -1,4 +1,5 @@
-//! Why a map of destinations was refused: each error names the destination, the value, what is allowed and an example.
+//! Why a map of destinations was refused: each error names the destination, the value, what is
+//! allowed and an example.
 
 use thiserror::Error;
 
@@ -16,7 +17,8 @@ pub enum DestinationError {
     /// The text is not a JSON object of strings and objects, or an entry has a wrong key or type.
     #[error("{problem}")]
     Malformed {
-        /// What is wrong, with the line and column or the destination and key. It does not repeat a value.
+        /// What is wrong, with the line and column or the destination and key. It does not repeat a
+        /// value.
         problem: String,
     },
     /// The object has no entry at all.

@@ -114,7 +114,8 @@ fn is_plain_url(url: &str) -> bool {
     has_only(url, "-_./:[]") && has_only(path, "-_./")
 }
 
-/// Finds `{x}`, `$x`, `$(x)`, `<x>` and `%x%` where x names a source or a tenant. Other texts, such as `GET /orders/{id}`, may be meant.
+/// Finds `{x}`, `$x`, `$(x)`, `<x>` and `%x%` where x names a source or a tenant. Other texts, such
+/// as `GET /orders/{id}`, may be meant.
 fn has_placeholder(text: &str) -> bool {
     let is_placeholder = |word: &str| match word.as_bytes() {
         [b'$' | b'<', first, ..] | [b'%', first, .., b'%'] => {

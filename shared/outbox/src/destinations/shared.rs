@@ -1,4 +1,5 @@
-//! Destinations that many sources share. Their JSON may contain `{source}`, which stands for each source's name.
+//! Destinations that many sources share. Their JSON may contain `{source}`, which stands for each
+//! source's name.
 
 use std::sync::Arc;
 
@@ -18,7 +19,8 @@ pub(super) struct Shared {
 
 #[doc(hidden)]
 impl Destinations {
-    /// Reads destinations for many sources. Send only to those that [`Destinations::for_source`] makes of them.
+    /// Reads destinations for many sources. Send only to those that [`Destinations::for_source`]
+    /// makes of them.
     pub fn shared_from_json(json: &str) -> Result<Self, DestinationError> {
         if json.contains("${source}") || json.contains("%{source}") {
             let problem = format!("write {PLACEHOLDER} without a $ or % before it");
@@ -36,8 +38,8 @@ impl Destinations {
         Ok(Self { shared: Some(Shared { json: json.into(), source: None }), ..destinations })
     }
 
-    /// The destinations of one source, whose name has only letters, digits, `-` and `_`. Its large bodies get a folder of their
-    /// own, because two sources may use the same ids.
+    /// The destinations of one source, whose name has only letters, digits, `-` and `_`. Its large
+    /// bodies get a folder of their own, because two sources may use the same ids.
     ///
     /// # Errors
     /// If a target is invalid with that name in it.
@@ -62,7 +64,8 @@ impl Destinations {
         self.shared.is_some() && self.source().is_none()
     }
 
-    /// Reads other JSON for the same purpose: for a single outbox, for all sources, or for this source.
+    /// Reads other JSON for the same purpose: for a single outbox, for all sources, or for this
+    /// source.
     pub fn reread(&self, json: &str) -> Result<Self, DestinationError> {
         match (&self.shared, self.source()) {
             (None, _) => Self::from_json(json),

@@ -101,7 +101,8 @@ pub(super) fn check(
     }
 }
 
-/// Counts a message that was left without a mark against its sender's reports. Returns whether one of them covers it.
+/// Counts a message that was left without a mark against its sender's reports. Returns whether one
+/// of them covers it.
 fn count_as_reported(
     reports: &mut Reports<'_>,
     changes: &[&Change],
@@ -119,7 +120,8 @@ fn count_as_reported(
     was_claimed_again && !was_marked && !was_dispatched && reports.take(before, until)
 }
 
-/// Lists what happened to a message and its two senders. A CI run keeps only its output, so this must be enough to find the cause.
+/// Lists what happened to a message and its two senders. A CI run keeps only its output, so this
+/// must be enough to find the cause.
 fn timeline(history: &History, changes: &[&Change], before: &Receipt, copy: &Receipt) -> String {
     let receipts = [before, copy].map(|it| (it.at, format!("accepted from {}", it.sender)));
     let changes = changes.iter().map(|Change { at, kind, who, error_code, lease_left, .. }| {
@@ -220,7 +222,8 @@ fn window(
 
 /// The window of a request that a fault delayed until its sender had timed out or lost its lease.
 ///
-/// A relay can't take back a request that it has started. Another relay may send the message before or after that request arrives.
+/// A relay can't take back a request that it has started. Another relay may send the message before
+/// or after that request arrives.
 fn arrived_late(
     faults: &HashMap<&str, Vec<&Fault>>,
     changes: &[&Change],

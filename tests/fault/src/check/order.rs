@@ -4,12 +4,14 @@
 //!
 //! - those that its own transaction enqueued before it;
 //! - those that were known to be committed before it was enqueued;
-//! - those whose transaction had the lock on the aggregate's row before, if producers take that lock;
+//! - those whose transaction had the lock on the aggregate's row before, if producers take that
+//!   lock;
 //! - those that Postgres committed before it, if the destination has commit order.
 //!
-//! That holds for FIFO targets, and for destinations that hold a group at a dead message. There are three exceptions. A message
-//! that was ever dead may be late, unless its group is held. With `batch_groups`, a message may pass one that stood before it
-//! in the same request and was refused there. A message that expired never holds its group, so its delayed request may be late.
+//! That holds for FIFO targets, and for destinations that hold a group at a dead message. There are
+//! three exceptions. A message that was ever dead may be late, unless its group is held. With
+//! `batch_groups`, a message may pass one that stood before it in the same request and was refused
+//! there. A message that expired never holds its group, so its delayed request may be late.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -93,7 +95,8 @@ impl<'a> Early<'a> {
         rank: impl Fn(&Traces<'_>) -> Option<K>,
         bound: impl Fn(&Traces<'_>) -> Option<K>,
     ) {
-        // Walking back from the last receipt, these are the ranks and places of the messages received later.
+        // Walking back from the last receipt, these are the ranks and places of the messages
+        // received later.
         let mut later: BTreeSet<(K, usize)> = BTreeSet::new();
         for (place, trace) in members.iter().enumerate().rev() {
             let owed = bound(trace).into_iter().flat_map(|bound| later.range(..(bound, 0)));
@@ -123,7 +126,8 @@ fn committed_at(history: &History, trace: &Traces<'_>) -> i64 {
     history.bookings[&trace.message.transaction]
 }
 
-/// Counts the transactions that began before the previous one of their group had committed. Only these test commit order.
+/// Counts the transactions that began before the previous one of their group had committed. Only
+/// these test commit order.
 fn n_contended(history: &History, mut members: Vec<&Traces<'_>>) -> usize {
     members.sort_by_key(|trace| committed_at(history, trace));
     members.dedup_by_key(|trace| trace.message.transaction);

@@ -14,7 +14,8 @@ pub(super) struct Replayed<'a> {
     pub(super) copy: Message,
 }
 
-/// Finds the original of each copy in the copy's own source. A copy without one is a phantom when it arrives.
+/// Finds the original of each copy in the copy's own source. A copy without one is a phantom when
+/// it arrives.
 pub(super) fn with_originals(history: &History) -> Vec<Replayed<'_>> {
     let originals: HashMap<_, _> = (history.messages.iter())
         .map(|it| ((split_source(&it.message_id).0, it.transaction, it.place), it))
@@ -25,7 +26,8 @@ pub(super) fn with_originals(history: &History) -> Vec<Replayed<'_>> {
         let Some(&original) = originals.get(&key) else { continue };
         let copy = Message {
             message_id: message_id.clone(),
-            // The copies keep their order among themselves, like the messages of a further transaction.
+            // The copies keep their order among themselves, like the messages of a further
+            // transaction.
             transaction: u64::MAX - transaction,
             enqueued_at: *at,
             sequence: None,

@@ -1,8 +1,9 @@
 //! Checks how requests were filled: one message per group where order is guaranteed, and as many as
 //! fit elsewhere.
 //!
-//! No message of a campaign is large. So a request with fewer entries than its target takes has room for the next claimed message of each
-//! of its groups. The journal shows whether there was one.
+//! No message of a campaign is large. So a request with fewer entries than its target takes has
+//! room for the next claimed message of each of its groups. The journal shows whether there was
+//! one.
 
 use std::collections::{HashMap, HashSet};
 

@@ -42,7 +42,8 @@ fn check_receipts(history: &History, findings: &mut Findings) {
     }
 }
 
-/// A broker's id belongs to the source whose message got it, and a claim's token to the source that it was first written in.
+/// A broker's id belongs to the source whose message got it, and a claim's token to the source that
+/// it was first written in.
 fn check_marks(history: &History, findings: &mut Findings) {
     let accepted: HashMap<&str, &str> = (history.receipts.iter())
         .map(|receipt| (&*receipt.broker_message_id, source_of(&receipt.message_id)))

@@ -387,7 +387,8 @@ fn a_timeout_explains_a_duplicate_only_near_the_deadline_or_lease_end() {
     assert_eq!(unexplained(given_up("timeout", 5 * S), Some(6 * S)), 1, "an earlier invocation");
 }
 
-/// The message is accepted from `relay_2`, and also at `at` from `relay_1`, which claimed it at the start.
+/// The message is accepted from `relay_2`, and also at `at` from `relay_1`, which claimed it at the
+/// start.
 fn unexplained_late(at: i64, gave_up: Option<&str>, fault: (&str, &str, i64, i64)) -> usize {
     const S: i64 = 1_000_000;
     let mut history = valid_history();

@@ -35,7 +35,8 @@ impl<'a> Reports<'a> {
         Self { history, by_sender: by_sender.collect() }
     }
 
-    /// Counts the message against a report that its sender made before `until`. Returns whether there was one with room.
+    /// Counts the message against a report that its sender made before `until`. Returns whether
+    /// there was one with room.
     pub(super) fn take(&mut self, accepted: &Receipt, until: i64) -> bool {
         let deadlines = self.history.deadlines.get(&accepted.sender).into_iter().flatten();
         let invocation_end = deadlines.filter(|&&at| at >= accepted.at).min();

@@ -1,6 +1,7 @@
 //! The part of a history about `status`, `/readyz`, switchovers and staging copies.
 
-/// An answer of `outbox status` (`statuses.tsv`) or of `/readyz` (`readiness.tsv`): its fields in their order.
+/// An answer of `outbox status` (`statuses.tsv`) or of `/readyz` (`readiness.tsv`): its fields in
+/// their order.
 #[derive(Clone, Debug)]
 pub struct HealthCheck {
     /// The outbox that was checked: a source's name, a trial's schema, or empty for a single
@@ -14,7 +15,8 @@ pub struct HealthCheck {
     pub has_passed: bool,
 }
 
-/// A time in which the host name led to a read-only database (`read_only.tsv`), or in which a message waited: its fields in their order.
+/// A time in which the host name led to a read-only database (`read_only.tsv`), or in which a
+/// message waited: its fields in their order.
 #[derive(Clone, Debug)]
 pub struct Span {
     /// The outbox that it is about.
@@ -25,7 +27,8 @@ pub struct Span {
     pub until: i64,
 }
 
-/// A message that was enqueued in the new database of a switchover. `switchovers.tsv`: its fields in their order.
+/// A message that was enqueued in the new database of a switchover. `switchovers.tsv`: its fields
+/// in their order.
 #[derive(Clone, Debug)]
 pub struct Switchover {
     /// Its outbox.
@@ -42,7 +45,8 @@ pub struct Switchover {
     pub has_arrived: bool,
 }
 
-/// The original's bucket after a step on a staging copy. `staging.tsv`: its fields in their order. The first line has no step.
+/// The original's bucket after a step on a staging copy. `staging.tsv`: its fields in their order.
+/// The first line has no step.
 #[derive(Clone, Debug)]
 pub struct Listing {
     /// The kind of copy, and the command that ran on it.

@@ -24,7 +24,8 @@ async fn finish(producer: &Client, sql: &str) {
     producer.batch_execute(&format!("{sql}; COMMIT")).await.unwrap();
 }
 
-/// Asserts that `waiter` can't run its statement before `holder` has run its own and committed, and then gets a higher id.
+/// Asserts that `waiter` can't run its statement before `holder` has run its own and committed, and
+/// then gets a higher id.
 async fn assert_waits(db: &Database, waiter: (&Client, &str), holder: (&Client, &str)) {
     let (later, earlier) = tokio::join!(id_of(waiter.0, waiter.1), async {
         db.lock_waits(1).await;

@@ -1,4 +1,5 @@
-//! Many producers at once, with random waits and rollbacks. Each test compares the order of ids with the order of commits.
+//! Many producers at once, with random waits and rollbacks. Each test compares the order of ids
+//! with the order of commits.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -44,7 +45,8 @@ const ONE_OF_8_GROUPS: Work = Work {
     locks_first: false,
 };
 
-/// Runs the producers. Any error fails the test, including a deadlock. Returns how many messages are out of order.
+/// Runs the producers. Any error fails the test, including a deadlock. Returns how many messages
+/// are out of order.
 async fn n_out_of_order(db: &Database, url: &str, producers: Vec<Work>) -> i64 {
     db.run(
         "CREATE TABLE committed (position bigint GENERATED ALWAYS AS IDENTITY, tag text);

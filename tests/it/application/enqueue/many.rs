@@ -96,7 +96,8 @@ async fn a_refusal_names_the_message_and_enqueues_none() {
     assert_eq!(db.count("pending").await, 0);
 }
 
-/// Each call would lock its first group and wait for the other's, if it took them in the order given.
+/// Each call would lock its first group and wait for the other's, if it took them in the order
+/// given.
 #[tokio::test]
 async fn two_calls_with_their_groups_in_opposite_order_do_not_deadlock() {
     let db = ordered().await;

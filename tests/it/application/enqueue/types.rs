@@ -1,4 +1,5 @@
-//! The types that `outbox.enqueue` takes: payloads as text, json and jsonb, and groups of several types.
+//! The types that `outbox.enqueue` takes: payloads as text, json and jsonb, and groups of several
+//! types.
 
 use outbox_tests::Database;
 use tokio_postgres::types::Type;

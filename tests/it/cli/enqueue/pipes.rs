@@ -50,7 +50,8 @@ async fn a_long_line_opens_no_transaction_until_it_ends() {
     let mut child = start(&db.url(), Stdio::piped(), &[]);
     write(&mut child, lines(1..=1)).await;
     committed(&db, 1).await;
-    // Each write is more than the pipe and the buffers hold, so the program has read past several chunks.
+    // Each write is more than the pipe and the buffers hold, so the program has read past several
+    // chunks.
     let padded = lines(2..=4_500).replace('\n', &" ".repeat(1_000));
     write(&mut child, padded).await;
     assert_eq!((n_open_transactions(&db).await, db.count("pending").await), (0, 1));

@@ -1,4 +1,5 @@
-//! A redrive or a discard continues over several invocations. A batch has one destination and at most 5,000 messages.
+//! A redrive or a discard continues over several invocations. A batch has one destination and at
+//! most 5,000 messages.
 
 use outbox_tests::LambdaAnswer::{Refuse, Run};
 use outbox_tests::{Database, Function, LambdaAnswer, ScriptedLambda};

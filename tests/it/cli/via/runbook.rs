@@ -34,7 +34,8 @@ struct Incident {
 }
 
 impl Incident {
-    /// Enqueues messages of 2 kB in these groups. Odd rows get a given id, and even rows a derived one.
+    /// Enqueues messages of 2 kB in these groups. Odd rows get a given id, and even rows a derived
+    /// one.
     async fn new(destination: &str, groups: &[&str]) -> Self {
         let (db, queue) = tokio::join!(Database::lived_in(), Queue::fifo());
         assert_eq!(outbox(&db.url_of("owner"), &["migrate"]).await.code, Some(0));

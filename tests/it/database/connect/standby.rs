@@ -1,4 +1,5 @@
-//! A server whose synchronous standby is gone. Each commit waits, and neither a timeout nor a closed socket ends its session.
+//! A server whose synchronous standby is gone. Each commit waits, and neither a timeout nor a
+//! closed socket ends its session.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! An open snapshot keeps the index entries of everything that was sent since. With the bookmark, no statement visits them.
+//! An open snapshot keeps the index entries of everything that was sent since. With the bookmark,
+//! no statement visits them.
 
 use outbox_store::queries;
 use outbox_tests::Database;
@@ -73,7 +74,8 @@ async fn no_statement_visits_what_was_sent_under_an_open_snapshot() {
     }
 }
 
-/// After a purge under an open snapshot, the table is large and `ANALYZE` finds almost no live rows.
+/// After a purge under an open snapshot, the table is large and `ANALYZE` finds almost no live
+/// rows.
 #[tokio::test]
 async fn no_mark_visits_purged_rows_when_the_statistics_count_few_rows() {
     let db = Database::fresh().await;

@@ -1,4 +1,5 @@
-//! The functions' logins, on a server that logs every statement and takes any token from the login `iam_admin`.
+//! The functions' logins, on a server that logs every statement and takes any token from the login
+//! `iam_admin`.
 
 use outbox_tests::server::{fresh_directory, write};
 use outbox_tests::{Secret, eventually};

@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use super::{column, query, set_up};
 
-/// Writes `n` rows of one message each, and returns `n_messages` of each page's entries. `operation` is SQL over `i`.
+/// Writes `n` rows of one message each, and returns `n_messages` of each page's entries.
+/// `operation` is SQL over `i`.
 async fn pages(n: i64, operation: &str) -> Vec<Vec<Value>> {
     let (db, store) = set_up().await;
     db.run(&format!(

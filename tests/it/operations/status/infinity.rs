@@ -1,4 +1,5 @@
-//! A plain INSERT or UPDATE can give a message an infinite `available_at`. Before version 17, Postgres can't subtract such times.
+//! A plain INSERT or UPDATE can give a message an infinite `available_at`. Before version 17,
+//! Postgres can't subtract such times.
 
 use outbox_tests::Database;
 use serde_json::json;

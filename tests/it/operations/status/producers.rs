@@ -13,7 +13,8 @@ fn enqueue(group: &str) -> String {
     format!("SELECT outbox.enqueue('orders', 't', '{{}}', {group})")
 }
 
-/// Runs the statements in a session of their own, and returns once that many sessions wait for a lock.
+/// Runs the statements in a session of their own, and returns once that many sessions wait for a
+/// lock.
 async fn start_waiting(db: &Database, sql: String, n_waiting: i64) -> tokio::task::JoinHandle<()> {
     let session = db.connect().await;
     let task = tokio::spawn(async move { session.batch_execute(&sql).await.unwrap() });

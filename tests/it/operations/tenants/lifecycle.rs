@@ -1,4 +1,5 @@
-//! Runs random tenant lifecycle steps with the real program. After each step, every table and every object version must match a model.
+//! Runs random tenant lifecycle steps with the real program. After each step, every table and every
+//! object version must match a model.
 //!
 //! All tenants use the same groups, correlation ids and message ids. `LIVES_SEED=7` repeats a run.
 

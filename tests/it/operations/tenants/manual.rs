@@ -1,4 +1,5 @@
-//! Runs the commands of `docs/many-outboxes/tenants.md`. The Python package's tests run its section on django-tenants.
+//! Runs the commands of `docs/many-outboxes/tenants.md`. The Python package's tests run its section
+//! on django-tenants.
 
 use std::path::Path;
 

@@ -6,7 +6,8 @@ use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, destinations, queue_at, relay};
 use tokio_util::sync::CancellationToken;
 
-/// Sends one new message with a new relay. Returns whether anything of the bookmark exists afterwards.
+/// Sends one new message with a new relay. Returns whether anything of the bookmark exists
+/// afterwards.
 async fn has_bookmark_after_a_run(db: &Database) -> bool {
     let endpoint = Endpoint::start();
     let to = destinations([queue_at("orders", &endpoint.queue_url("orders"))]);
@@ -39,7 +40,8 @@ async fn the_bookmark_is_created_under_an_old_snapshot_and_dropped_once_the_inde
         assert!(has_bookmark_after_a_run(&db).await, "{group}");
         assert!(has_bookmark_after_a_run(&db).await, "{group}");
 
-        // The transactions of other tests can hold a vacuum back, so this cleans the indexes by force.
+        // The transactions of other tests can hold a vacuum back, so this cleans the indexes by
+        // force.
         pin.batch_execute("COMMIT").await.unwrap();
         db.run("TRUNCATE outbox.message").await;
         assert!(!has_bookmark_after_a_run(&db).await, "{group}");

@@ -1,4 +1,5 @@
-//! Seeded histories of writes, commits, moves and drops. After every step, the bounds cover each unfinished message.
+//! Seeded histories of writes, commits, moves and drops. After every step, the bounds cover each
+//! unfinished message.
 
 use std::cell::Cell;
 
@@ -7,7 +8,8 @@ use futures_util::future::join_all;
 
 use super::{slow_database, uncovered};
 
-/// One write of any kind that an application, a relay or the owner can make. It waits for no other session.
+/// One write of any kind that an application, a relay or the owner can make. It waits for no other
+/// session.
 fn write(random: &mut Rng, step: i64) -> String {
     let destination = random.choice(["'a'", "'b'"]).unwrap();
     let group = random.choice(["NULL", "NULL", "'g'", "'h'", "''"]).unwrap();
@@ -58,7 +60,8 @@ async fn no_order_of_writes_commits_and_moves_hides_a_message() {
             4 => random.choice(["COMMIT", "ROLLBACK"]).unwrap().to_owned(),
             5 if step % 5 == 0 => {
                 store.drop_bookmark().await.unwrap();
-                db.run("SELECT setval('outbox.late_below', 0)").await; // As a move does once scans are quick.
+                // As a move does once scans are quick.
+                db.run("SELECT setval('outbox.late_below', 0)").await;
                 String::new()
             }
             5..=8 => {

@@ -1,4 +1,5 @@
-//! The programs with a doorbell. They poll once a minute, so only a ring gets a message out while a test waits.
+//! The programs with a doorbell. They poll once a minute, so only a ring gets a message out while a
+//! test waits.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! What an upgrade must keep: the wakes that are still in the queue, and the cost of a single outbox.
+//! What an upgrade must keep: the wakes that are still in the queue, and the cost of a single
+//! outbox.
 //!
 //! The bodies are written as commit 51b13cb sends them. Don't update them when the format changes.
 
@@ -75,7 +76,8 @@ async fn a_wake_for_part_of_a_sweep_is_served_unless_it_has_expired(scene: &Scen
 check!(a_single_outbox_makes_no_further_query_or_connection: service_with_one, function_with_one);
 async fn a_single_outbox_makes_no_further_query_or_connection(scene: &Scene) {
     let count = |name: &str| scene.proxy.steps().iter().filter(|step| *step == name).count();
-    scene.db.store().adopt().await.unwrap(); // Only the first use of an outbox records its identity.
+    // Only the first use of an outbox records its identity.
+    scene.db.store().adopt().await.unwrap();
     scene.proxy.record();
     let mut command = scene.command();
     command.env("OUTBOX_DOORBELL", "false"); // It has a connection and statements of its own.

@@ -1,4 +1,5 @@
-//! Drives a running relay. The service runs by itself, and the function needs an invocation for each run.
+//! Drives a running relay. The service runs by itself, and the function needs an invocation for
+//! each run.
 
 use outbox_tests::{Function, Process, Queue, eventually};
 use serde_json::{Value, json};
@@ -78,7 +79,8 @@ impl Host {
         }
     }
 
-    /// Expects the service to exit with this code, or an invocation to fail with this type. Returns the error's text.
+    /// Expects the service to exit with this code, or an invocation to fail with this type. Returns
+    /// the error's text.
     pub(super) async fn gives_up(&self, exit_code: i32, error_type: &str) -> String {
         match self {
             Self::Service(service) => {

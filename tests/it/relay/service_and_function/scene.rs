@@ -124,7 +124,8 @@ impl Scene {
         }
     }
 
-    /// Adds `n` messages for `orders` to each outbox, and returns their total. A payload is the name of its schema.
+    /// Adds `n` messages for `orders` to each outbox, and returns their total. A payload is the
+    /// name of its schema.
     pub(super) async fn enqueue(&self, n: usize) -> usize {
         self.run_in_each(&format!(
             r#"SELECT $schema.enqueue('orders', 't', '"$schema"') FROM generate_series(1, {n})"#

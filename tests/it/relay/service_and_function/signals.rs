@@ -48,7 +48,8 @@ async fn unanswered_requests_leave_no_lease_at_the_deadline(scene: &Scene) {
     host.tick().await; // The cold start must not use up the time.
     scene.enqueue(50).await;
 
-    // `invoke` panics if the answer comes after the deadline. A sweep starts no visit in the three seconds before the margin.
+    // `invoke` panics if the answer comes after the deadline. A sweep starts no visit in the three
+    // seconds before the margin.
     let time = Duration::from_secs(if scene.has_sources() { 12 } else { 10 });
     // On a busy machine, a run may reach its margin before it sends.
     let sends = async || {

@@ -1,4 +1,5 @@
-//! The database's host name moves to a copy while the relay is idle. Open connections stay where they are.
+//! The database's host name moves to a copy while the relay is idle. Open connections stay where
+//! they are.
 
 use outbox_tests::{ClockShift, Database, eventually};
 

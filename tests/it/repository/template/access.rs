@@ -14,7 +14,8 @@ fn statements(document: &Value) -> impl Iterator<Item = &Value> {
     statements.map(|s| s["Fn::If"].get(1).unwrap_or(s))
 }
 
-/// The actions that a policy document allows, and whether any of them is needlessly for all resources.
+/// The actions that a policy document allows, and whether any of them is needlessly for all
+/// resources.
 fn granted(document: &Value) -> (Vec<String>, bool) {
     let statements = statements(document).filter(|s| s["Effect"] == "Allow");
     let (mut actions, mut is_for_all) = (Vec::new(), false);

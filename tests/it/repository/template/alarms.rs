@@ -101,7 +101,8 @@ fn a_stopped_relay_alarms_within_five_minutes_and_a_new_stack_has_insufficient_d
     assert!((120..=180).contains(&seconds), "{seconds}");
 }
 
-/// An invocation reports only the sources that it visited, so an average or a minimum would hide the worst one.
+/// An invocation reports only the sources that it visited, so an average or a minimum would hide
+/// the worst one.
 #[test]
 fn alarms_on_the_state_of_sources_watch_the_worst_invocation() {
     let alarms = resources(&template(), "AWS::CloudWatch::Alarm");

@@ -64,7 +64,8 @@ fn setting(name: &str) -> &'static Setting {
     all().iter().find(|setting| setting.name == name).unwrap_or_else(|| panic!("no setting {name}"))
 }
 
-/// Whether a variable comes from a parameter whose pattern refuses passwords. `infra/cdk/test` tries that pattern.
+/// Whether a variable comes from a parameter whose pattern refuses passwords. `infra/cdk/test`
+/// tries that pattern.
 fn refuses_passwords(value: &Value) -> bool {
     let Some(parameter) = value["Fn::If"][1]["Ref"].as_str() else { return false };
     let pattern = &template()["Parameters"][parameter]["AllowedPattern"];

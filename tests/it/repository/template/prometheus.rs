@@ -1,4 +1,5 @@
-//! The service's alert rules and dashboard match the template's alarms. `make check-service` runs them in Prometheus.
+//! The service's alert rules and dashboard match the template's alarms. `make check-service` runs
+//! them in Prometheus.
 
 use std::collections::{BTreeMap, BTreeSet};
 

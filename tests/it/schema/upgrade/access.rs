@@ -1,7 +1,8 @@
 //! Logins with random privileges can do after an upgrade what they could before, and gain access to
 //! no payload.
 //!
-//! `ACCESS_SEED` selects other privileges. The upgrade runs with psql, because the repairs of `outbox migrate` would hide a mistake.
+//! `ACCESS_SEED` selects other privileges. The upgrade runs with psql, because the repairs of
+//! `outbox migrate` would hide a mistake.
 
 use std::collections::BTreeSet;
 use std::process::Stdio;
@@ -180,7 +181,8 @@ struct Login {
     rights: Vec<String>,
 }
 
-/// The statements and dumps that worked, the errors of the others, and the payloads that the statements returned.
+/// The statements and dumps that worked, the errors of the others, and the payloads that the
+/// statements returned.
 #[derive(Default)]
 struct Access {
     statements: Vec<String>,

@@ -66,7 +66,8 @@ async fn the_program_keeps_an_index_that_psql_has_built() {
     assert_eq!(db.value::<u32>("SELECT 'outbox.message_identity_idx'::regclass::oid").await, built);
 }
 
-/// The index build waits for every older statement, so a migrator must not wait for its turn in one transaction.
+/// The index build waits for every older statement, so a migrator must not wait for its turn in one
+/// transaction.
 #[tokio::test]
 async fn concurrent_migrators_apply_each_migration_once() {
     let db = in_use().await;

@@ -1,4 +1,5 @@
-//! Upgrading from schema version 19. Most tests use psql, because the repairs of `outbox migrate` would hide a mistake in the migration.
+//! Upgrading from schema version 19. Most tests use psql, because the repairs of `outbox migrate`
+//! would hide a mistake in the migration.
 
 use outbox_store::{SCHEMA_VERSION, Schema, roles_sql, upgrade_sql};
 use outbox_tests::{Database, eventually};
@@ -171,7 +172,8 @@ async fn upgrade_without_a_scan(url: &str) {
     assert_eq!(run_psql(url, &(upgrade + n_scans), &["-1", "-At"]).await.unwrap(), "0\n");
 }
 
-/// The producers of an upgraded outbox may still use the inbox, which is the one expected difference.
+/// The producers of an upgraded outbox may still use the inbox, which is the one expected
+/// difference.
 async fn assert_no_difference(db: &Database) {
     db.run("REVOKE INSERT ON outbox.inbox FROM outbox_producer").await;
     assert_eq!(db.store().differences().await.unwrap(), Some(vec![]));

@@ -63,7 +63,8 @@ async fn an_install_takes_over_no_table_and_replaces_no_function() {
     db.run(&install_sql(&Schema::new("events").unwrap())).await;
 }
 
-/// Version 15 keeps payloads in a table of their own, and migration 16 moves them into the messages.
+/// Version 15 keeps payloads in a table of their own, and migration 16 moves them into the
+/// messages.
 #[tokio::test]
 async fn a_login_that_would_gain_access_to_payloads_stops_the_upgrade_until_the_owner_decides() {
     let db = at_version(15).await;

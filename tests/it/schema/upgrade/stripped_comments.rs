@@ -17,7 +17,8 @@ fn stripped(sql: &str, comment: &str) -> String {
 #[tokio::test]
 async fn an_install_or_upgrade_without_comments_is_up_to_date() {
     let schema = Schema::default();
-    // Released migrations have options such as `--from` in their hints. Later SQL spells those `E'-\-from'`.
+    // Released migrations have options such as `--from` in their hints. Later SQL spells those
+    // `E'-\-from'`.
     for (version, sql, comment) in [
         (0, install_sql(&schema), "--"),
         (19, upgrade_sql(&schema, 19, SCHEMA_VERSION), "--"),

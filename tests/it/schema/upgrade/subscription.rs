@@ -1,4 +1,5 @@
-//! A database that is replicated by a publication FOR ALL TABLES, on a server with `wal_level = logical`.
+//! A database that is replicated by a publication FOR ALL TABLES, on a server with
+//! `wal_level = logical`.
 
 use outbox_store::{SCHEMA_VERSION, Schema, upgrade_sql};
 use outbox_tests::{Ended, Process, eventually};
@@ -65,7 +66,8 @@ impl Pair {
         eventually(condition, holds).await;
     }
 
-    /// Enqueues a payload that TOAST stores, marks its message, and waits until the subscriber has both.
+    /// Enqueues a payload that TOAST stores, marks its message, and waits until the subscriber has
+    /// both.
     async fn assert_replicates(&self, mark: &str) {
         self.sql(
             "pub",

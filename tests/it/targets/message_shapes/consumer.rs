@@ -1,4 +1,5 @@
-//! An existing consumer on the local stack, and the comparison of what it gets directly and through the relay.
+//! An existing consumer on the local stack, and the comparison of what it gets directly and through
+//! the relay.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,8 @@ use serde_json::{Value, json};
 
 use super::run;
 
-/// What the relay adds to these tests' messages. Existing consumers ignore attributes that they don't know.
+/// What the relay adds to these tests' messages. Existing consumers ignore attributes that they
+/// don't know.
 const ADDED_ATTRIBUTES: [&str; 3] = ["message_id", "message_type", "content_type"];
 
 /// Fields of a notification or an event that differ between any two deliveries.

@@ -1,9 +1,11 @@
 //! On generated filters and messages, our prediction agrees with what the emulator delivers.
 //!
-//! The generator avoids the cases in which the emulator departs from AWS's documentation. Other tests cover those:
+//! The generator avoids the cases in which the emulator departs from AWS's documentation. Other
+//! tests cover those:
 //!
 //! - On a topic it compares a Number attribute as text, and takes digits in a string for a number.
-//! - On a topic it lacks `wildcard` and most forms of `anything-but`, and takes null and empty text to exist.
+//! - On a topic it lacks `wildcard` and most forms of `anything-but`, and takes null and empty text
+//!   to exist.
 //! - On a bus its `*` needs at least one character.
 
 use std::collections::BTreeSet;
@@ -158,7 +160,8 @@ impl Sample {
         }
     }
 
-    /// The indexes of the messages in a queue. It waits longer while some of the expected ones are missing.
+    /// The indexes of the messages in a queue. It waits longer while some of the expected ones are
+    /// missing.
     async fn delivered(&self, queue: &Queue, n_expected: usize) -> BTreeSet<usize> {
         let sqs = aws_sdk_sqs::Client::new(&Queue::sdk_config());
         let mut delivered = BTreeSet::new();

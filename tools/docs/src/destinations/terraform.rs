@@ -1,6 +1,7 @@
 //! The validations of Terraform's variable `destinations`, and its typed copy.
 //!
-//! The variable has no type, because Terraform silently drops an attribute that an object type doesn't list.
+//! The variable has no type, because Terraform silently drops an attribute that an object type
+//! doesn't list.
 
 use serde_json::Value;
 

@@ -24,7 +24,8 @@ async fn place_order(connection: &mut AsyncPgConnection, order: &Order) -> anyho
                 .on_conflict_do_nothing()
                 .execute(connection)
                 .await?;
-            // The message id comes from the event's type and the order's id, so a retry inserts nothing.
+            // The message id comes from the event's type and the order's id, so a retry inserts
+            // nothing.
             diesel::sql_query(
                 "SELECT outbox.enqueue(
                      destination => 'orders', message_type => 'order.placed.v1', payload => $1,

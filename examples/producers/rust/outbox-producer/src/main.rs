@@ -1,4 +1,5 @@
-//! An order and its message in one transaction, with tokio-postgres and the project's own crate `outbox-producer`.
+//! An order and its message in one transaction, with tokio-postgres and the project's own crate
+//! `outbox-producer`.
 
 use outbox_producer::{NewMessage, message_id_for};
 use shop::Order;

@@ -30,7 +30,8 @@ pub fn wake_source(source: &str) {
     }
 }
 
-/// Waits up to a second for pending wakes. Call it before the program exits, or before a Lambda handler returns.
+/// Waits up to a second for pending wakes. Call it before the program exits, or before a Lambda
+/// handler returns.
 pub async fn flush() {
     if let Some(waker) = WAKER.get() {
         waker.flush().await;

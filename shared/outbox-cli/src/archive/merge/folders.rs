@@ -1,4 +1,5 @@
-//! The folders that a replay reads: the one that the operator named, and the others that the outbox remembers.
+//! The folders that a replay reads: the one that the operator named, and the others that the outbox
+//! remembers.
 
 use outbox_archive::{Archive, StoredObject};
 use outbox_ops::Failure;
@@ -15,8 +16,8 @@ pub(super) struct ArchiveFolder {
     pub(super) objects: Vec<StoredObject>,
 }
 
-/// The address that the operator means. An archive that sources share leads to the source's folder in it. An address that ends in
-/// `/dispatched` means exactly that folder.
+/// The address that the operator means. An archive that sources share leads to the source's folder
+/// in it. An address that ends in `/dispatched` means exactly that folder.
 pub(crate) fn named_folder(
     typed: &str,
     identity: &Identity,
@@ -93,7 +94,8 @@ pub(super) async fn list(
     Ok((folders, notes))
 }
 
-/// Splits an address into its archive and the part that selects days, such as `/dispatched/2026/11`.
+/// Splits an address into its archive and the part that selects days, such as
+/// `/dispatched/2026/11`.
 fn split(address: &str) -> (&str, &str) {
     let without_date = address.trim_end_matches(|c: char| c.is_ascii_digit() || c == '/');
     let is_whole_name = !address[without_date.len()..].starts_with(|c: char| c.is_ascii_digit());

@@ -1,4 +1,5 @@
-//! Removes a customer's lines from every version of an archive's objects. One version is in memory at a time.
+//! Removes a customer's lines from every version of an archive's objects. One version is in memory
+//! at a time.
 
 use outbox_archive::{Contents, History, StoredObject};
 use outbox_ops::Erase;
@@ -69,7 +70,8 @@ impl ArchiveEraser<'_, '_> {
         Err(format!("cannot rewrite {}: it keeps changing", self.archive.address(object)))
     }
 
-    /// Rewrites the current version if it has matches. Otherwise it deletes the old versions that have some.
+    /// Rewrites the current version if it has matches. Otherwise it deletes the old versions that
+    /// have some.
     async fn pass(&mut self, object: &StoredObject, history: History) -> Pass {
         let (archive, is_dry_run) = (self.archive, self.job.erase.dry_run);
         let (mut doomed, mut their_lines) = (History::default(), Vec::new());
@@ -130,7 +132,8 @@ impl ArchiveEraser<'_, '_> {
         Pass::Done
     }
 
-    /// Finds the lines to erase. It deletes their bodies without tags now, because only these lines lead to them.
+    /// Finds the lines to erase. It deletes their bodies without tags now, because only these lines
+    /// lead to them.
     async fn split<'c>(&mut self, object: &StoredObject, contents: &'c Contents) -> Split<'c> {
         let (job, address) = (self.job, self.archive.location().to_string());
         let lines = lines(self.archive, object, contents)

@@ -1,6 +1,7 @@
 //! Finds and deletes large bodies. Each place is listed once, and no body is read.
 //!
-//! A body's tags say whose it is. One without tags is matched by its name with a row, an earlier erasure or a line of the archive.
+//! A body's tags say whose it is. One without tags is matched by its name with a row, an earlier
+//! erasure or a line of the archive.
 
 use std::collections::{HashMap, HashSet};
 
@@ -26,7 +27,8 @@ pub(super) struct BodyEraser<'a> {
     own_places: &'a [String],
     /// The bodies without tags whose row is gone, by that row's id.
     orphans: HashMap<i64, Vec<FoundBody<'a>>>,
-    /// Whether a body without tags may be left. Only its line in the archive would lead to it again.
+    /// Whether a body without tags may be left. Only its line in the archive would lead to it
+    /// again.
     pub(super) needs_lines: bool,
 }
 
@@ -156,7 +158,8 @@ impl<'a> BodyEraser<'a> {
         bodies.extract_if(.., is_its).collect()
     }
 
-    /// Deletes all versions of these bodies, unless they may be another outbox's or another database's.
+    /// Deletes all versions of these bodies, unless they may be another outbox's or another
+    /// database's.
     pub(super) async fn delete(&mut self, bodies: Vec<FoundBody<'_>>, findings: &mut Findings) {
         let (taken, skipped): (Vec<_>, Vec<_>) =
             bodies.into_iter().partition(|body| self.job.takes(body.place, body.whose));

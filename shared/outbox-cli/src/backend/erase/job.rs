@@ -50,7 +50,8 @@ impl ErasureJob<'_> {
         }
     }
 
-    /// Whether the request covers this owner. A folder with an earlier name may have a new tenant, so the operator must type it.
+    /// Whether the request covers this owner. A folder with an earlier name may have a new tenant,
+    /// so the operator must type it.
     pub(super) fn wants(&self, place: &Archive, whose: Whose) -> bool {
         let is_asked_for = || {
             let address = place.location().to_string();

@@ -1,4 +1,5 @@
-//! The locations in S3 that an erasure searches. It changes only the confirmed ones, because a copy of a database lists the original's too.
+//! The locations in S3 that an erasure searches. It changes only the confirmed ones, because a copy
+//! of a database lists the original's too.
 
 use std::ops::Deref;
 

@@ -1,4 +1,5 @@
-//! The rounds: the same messages through the statements alone and through the whole relay, in turns.
+//! The rounds: the same messages through the statements alone and through the whole relay, in
+//! turns.
 
 use std::time::{Duration, Instant};
 

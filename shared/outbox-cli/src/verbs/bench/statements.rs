@@ -1,4 +1,5 @@
-//! The database alone: the statements of a claim and a mark, one after another, on one connection at a time.
+//! The database alone: the statements of a claim and a mark, one after another, on one connection
+//! at a time.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;

@@ -1,4 +1,5 @@
-//! Divides a file's messages into transactions. Each ends with a line, so that `--from-line` can continue after it.
+//! Divides a file's messages into transactions. Each ends with a line, so that `--from-line` can
+//! continue after it.
 
 use std::io::BufRead;
 use std::mem;
@@ -12,8 +13,8 @@ use super::reader::{BadLine, FileItem, FileReader};
 /// A transaction ends with the line that reaches this many messages, or [`CHUNK_BYTES`].
 const TRANSACTION_MESSAGES: usize = 1_000;
 
-/// A line with more messages or bytes than this gets its own transaction of several chunks. Any other transaction is one chunk,
-/// so that its groups are known before it locks them.
+/// A line with more messages or bytes than this gets its own transaction of several chunks. Any
+/// other transaction is one chunk, so that its groups are known before it locks them.
 const CHUNK_MESSAGES: usize = 2 * TRANSACTION_MESSAGES;
 const CHUNK_BYTES: u64 = 4 << 20;
 
@@ -34,7 +35,8 @@ pub(super) struct Chunk {
 /// The chunks of a file. After a bad line there are no more.
 pub(super) struct Chunks<R> {
     reader: FileReader<R>,
-    /// Complete lines that don't fill a transaction yet. Another thread may take them while this one waits for input.
+    /// Complete lines that don't fill a transaction yet. Another thread may take them while this
+    /// one waits for input.
     lines: Arc<Mutex<Chunk>>,
     /// The messages since the last line end.
     line: Chunk,

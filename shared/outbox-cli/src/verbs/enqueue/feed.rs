@@ -64,7 +64,8 @@ impl Feed {
             if let Ok(delivery) = timeout(PIPE_WAIT, self.receive()).await {
                 return delivery;
             }
-            // The reader sends a chunk before it adds later lines. So under the lock, an empty channel means that these come next.
+            // The reader sends a chunk before it adds later lines. So under the lock, an empty
+            // channel means that these come next.
             let mut lines = lock(&lines);
             if self.chunks.is_empty() && !lines.messages.is_empty() {
                 self.is_slow = true;
@@ -73,7 +74,8 @@ impl Feed {
         }
     }
 
-    /// The next chunk of an unfinished transaction. It comes from disk, so it doesn't wait for a pipe.
+    /// The next chunk of an unfinished transaction. It comes from disk, so it doesn't wait for a
+    /// pipe.
     pub(super) async fn more(&mut self) -> Result<Chunk, Failure> {
         self.receive().await?.ok_or_else(reader_stopped)
     }
@@ -113,7 +115,8 @@ fn send_all(
     Ok(())
 }
 
-/// Collects the chunks of a long line in a temporary file, and returns them once the line has ended.
+/// Collects the chunks of a long line in a temporary file, and returns them once the line has
+/// ended.
 fn spool(
     mut chunk: Chunk,
     rest: &mut impl Iterator<Item = Result<Chunk, BadLine>>,

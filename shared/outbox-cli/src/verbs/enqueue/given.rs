@@ -1,5 +1,5 @@
-//! An object of a file: a message as `outbox.enqueue` takes it, a row of a view or an archive, or an answer of `outbox show`
-//! with several.
+//! An object of a file: a message as `outbox.enqueue` takes it, a row of a view or an archive, or
+//! an answer of `outbox show` with several.
 
 mod budget;
 mod fields;

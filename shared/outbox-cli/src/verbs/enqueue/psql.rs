@@ -1,6 +1,8 @@
-//! Recognises what psql does to JSON: `\copy` doubles backslashes or writes CSV, and a query prints a table.
+//! Recognises what psql does to JSON: `\copy` doubles backslashes or writes CSV, and a query prints
+//! a table.
 //!
-//! Doubled backslashes can leave valid JSON with another meaning: a line feed `\n` becomes a backslash and an n.
+//! Doubled backslashes can leave valid JSON with another meaning: a line feed `\n` becomes a
+//! backslash and an n.
 
 /// The export that leaves JSON as it is.
 const EXPORT: &str =

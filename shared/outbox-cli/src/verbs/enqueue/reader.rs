@@ -126,7 +126,8 @@ impl<R: BufRead> FileReader<R> {
         Ok(())
     }
 
-    /// Reads what stands between objects, up to the end of a line. Returns `None` where an object begins.
+    /// Reads what stands between objects, up to the end of a line. Returns `None` where an object
+    /// begins.
     fn skip_gap(&mut self) -> Result<Option<FileItem>, BadLine> {
         use Nesting::{ArrayStart, Comma, Object, Outside, Unknown};
         if !std::mem::replace(&mut self.is_in_gap, true) {
@@ -142,7 +143,8 @@ impl<R: BufRead> FileReader<R> {
                 };
             };
             self.nesting = match (byte, self.nesting) {
-                // A byte order mark stands where files were joined, a record separator in a JSON sequence.
+                // A byte order mark stands where files were joined, a record separator in a JSON
+                // sequence.
                 (b' ' | b'\t' | b'\n' | 0x1e | 0xef | 0xbb | 0xbf, nesting) => nesting,
                 (b',' | b'[' | b']', Unknown) => Unknown,
                 (b'[', Outside) => ArrayStart,
@@ -180,7 +182,8 @@ impl<R: BufRead> FileReader<R> {
         format.map_or(Ok(()), |problem| Err(self.bad(&problem)))
     }
 
-    /// Reads one object. The parser takes byte after byte, so that it names the first that is wrong.
+    /// Reads one object. The parser takes byte after byte, so that it names the first that is
+    /// wrong.
     fn read_object(&mut self) -> Result<Vec<FileMessage>, BadLine> {
         self.cursor.begin(MAX_OBJECT_BYTES);
         let (line, column) = (self.cursor.line, self.cursor.column);
@@ -239,7 +242,8 @@ impl<R: BufRead> FileReader<R> {
         BadLine { line: line + error.line() as u64 - 1, problem }
     }
 
-    /// Refuses a valid object whose backslashes COPY has probably doubled, and warns if nothing rules that out.
+    /// Refuses a valid object whose backslashes COPY has probably doubled, and warns if nothing
+    /// rules that out.
     fn check_backslashes(
         &mut self,
         line: u64,
@@ -266,7 +270,8 @@ impl<R: BufRead> FileReader<R> {
         Ok(())
     }
 
-    /// Rewrites times in UTC, because the database would read them by its own time zone and date style.
+    /// Rewrites times in UTC, because the database would read them by its own time zone and date
+    /// style.
     fn settle_times(&mut self, line: u64, written: &mut FileMessage) -> Result<(), BadLine> {
         let in_utc =
             |time: &str| Some(humantime::format_rfc3339_micros(read_time(time)?).to_string());
@@ -347,7 +352,8 @@ impl<R: BufRead> Read for ObjectText<'_, R> {
     }
 }
 
-/// Whether any database reads this time alike: it names its zone (`Europe/Berlin`, `CET`), or is the zero time of Go and .NET.
+/// Whether any database reads this time alike: it names its zone (`Europe/Berlin`, `CET`), or is
+/// the zero time of Go and .NET.
 fn is_clear_to_postgres(time: &str) -> bool {
     let names_zone = |(local, zone): (&str, &str)| {
         (3..=64).contains(&zone.len())

@@ -17,7 +17,8 @@ pub(crate) struct InputFile {
     pub(crate) n_bytes: Option<u64>,
 }
 
-/// Opens the file, or standard input for `-`. It blocks until a pipe has its first bytes. `progress` counts the bytes read.
+/// Opens the file, or standard input for `-`. It blocks until a pipe has its first bytes.
+/// `progress` counts the bytes read.
 pub(crate) fn open(path: &Path, progress: &ProgressBar) -> Result<InputFile, Failure> {
     let cannot_open = |error| Failure::usage(format!("cannot open {}: {error}", path.display()));
     let cannot_read = |error| Failure::problem(format!("cannot read {}: {error}", path.display()));

@@ -29,7 +29,8 @@ pub(super) struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    /// Writes the transaction that begins with this chunk. `enqueued` is right afterwards, also after a failure.
+    /// Writes the transaction that begins with this chunk. `enqueued` is right afterwards, also
+    /// after a failure.
     pub(super) async fn write(
         &self,
         client: &mut Client,
@@ -42,7 +43,8 @@ impl Writer<'_> {
         let mut after = enqueued.clone();
         let inserted = self.insert_all(client, chunk, feed, &mut after);
         let Some(inserted) = self.stop.run_until_cancelled(inserted).await else {
-            // The server would go on waiting for a lock, and hold this transaction's locks meanwhile.
+            // The server would go on waiting for a lock, and hold this transaction's locks
+            // meanwhile.
             cancel().await;
             return Err(stopped());
         };
@@ -108,7 +110,8 @@ impl Writer<'_> {
         let before = producer.enqueued_before(transaction, messages).await;
         // A message that comes twice in the chunk is there the second time.
         let mut ids: HashSet<i64> = before.map_err(failed)?.into_iter().collect();
-        // All are sent at once and answered in order. Only the first error counts, because it fails the rest.
+        // All are sent at once and answered in order. Only the first error counts, because it fails
+        // the rest.
         let inserts =
             chunk.messages.iter().map(async |(_, FileMessage { message, headers, .. })| {
                 match headers {
@@ -134,7 +137,8 @@ impl Writer<'_> {
         }
         producer.backdate(transaction, times).await.map_err(failed)?;
 
-        // Such a line is another event and not a retry, so it is lost unless it gets its own message id.
+        // Such a line is another event and not a retry, so it is lost unless it gets its own
+        // message id.
         let other_types = producer.other_types(transaction, &repeated).await.map_err(failed)?;
         for (line, _) in repeated_lines.iter().zip(other_types).filter(|(_, is_other)| *is_other) {
             let problem = "not enqueued: its message_id already names a message of another type";

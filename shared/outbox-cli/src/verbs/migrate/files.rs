@@ -1,6 +1,7 @@
 //! `outbox migrate --print-sql --into FOLDER`: numbered files among a team's own migrations.
 //!
-//! A name has the folder's number and then the outbox's version, so that the next release knows where to continue.
+//! A name has the folder's number and then the outbox's version, so that the next release knows
+//! where to continue.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -27,9 +28,11 @@ pub(super) struct MigrationScript {
 pub(super) struct MigrationFolder {
     path: PathBuf,
     layout: Layout,
-    /// Ends the names of files for a schema that is not called `outbox`, so that one folder can serve several.
+    /// Ends the names of files for a schema that is not called `outbox`, so that one folder can
+    /// serve several.
     suffix: String,
-    /// The names of the files and folders in it, at any depth, because Flyway searches subfolders too.
+    /// The names of the files and folders in it, at any depth, because Flyway searches subfolders
+    /// too.
     names: Vec<String>,
 }
 

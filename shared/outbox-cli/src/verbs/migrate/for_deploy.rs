@@ -1,4 +1,5 @@
-//! `outbox migrate --check --for-deploy`: what would stop the admin function's migration, if it used this login.
+//! `outbox migrate --check --for-deploy`: what would stop the admin function's migration, if it
+//! used this login.
 //!
 //! The deploy command runs it before it creates anything. Pending migrations are no obstacle.
 

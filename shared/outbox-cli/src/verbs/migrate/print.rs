@@ -23,7 +23,8 @@ pub(super) fn run(args: &MigrateArgs, output: Output) -> Result<Exit, Failure> {
         .as_deref()
         .map(|path| MigrationFolder::read(path, args.layout, &schema))
         .transpose()?;
-    // The folder's files count even if --from names an older version, so that a repeated command writes nothing twice.
+    // The folder's files count even if --from names an older version, so that a repeated command
+    // writes nothing twice.
     let from = args.from.max(folder.as_ref().and_then(MigrationFolder::outbox_version));
     if let Some(from) = from.filter(|&from| from > SCHEMA_VERSION) {
         return Err(Failure::usage(format!(

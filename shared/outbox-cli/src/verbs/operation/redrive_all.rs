@@ -1,4 +1,5 @@
-//! `outbox redrive --all-sources`: counts in every source, asks once, and divides the rate among the sources.
+//! `outbox redrive --all-sources`: counts in every source, asks once, and divides the rate among
+//! the sources.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -111,8 +112,8 @@ fn selected(previews: &Summary<Preview>) -> String {
     table(&["selected", "messages"], sums.into_iter().map(|(name, n)| vec![name, n.to_string()]))
 }
 
-/// `--rate` holds for all sources together, because they may share a target. Each gets one message a second, and a part of the
-/// rest in proportion to its matches.
+/// `--rate` holds for all sources together, because they may share a target. Each gets one message
+/// a second, and a part of the rest in proportion to its matches.
 struct SharedRate {
     rest: i64,
     n_matched: i64,

@@ -1,4 +1,5 @@
-//! `outbox resume --all-sources`. It shows who made each pause and why, because a source may be paused for a reason of its own.
+//! `outbox resume --all-sources`. It shows who made each pause and why, because a source may be
+//! paused for a reason of its own.
 
 use std::collections::BTreeMap;
 

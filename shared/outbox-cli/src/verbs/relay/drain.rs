@@ -1,4 +1,5 @@
-//! `outbox relay --until-drained`: runs until nothing is left to send, or until only a person can help what is left.
+//! `outbox relay --until-drained`: runs until nothing is left to send, or until only a person can
+//! help what is left.
 //!
 //! ```text
 //!   run the engine until it finds nothing to claim
@@ -101,7 +102,8 @@ pub(crate) async fn drain(
                 if is_checked {
                     break 'runs (left, true);
                 }
-                // The list starts at the bookmark, so it counts only after a check against the table.
+                // The list starts at the bookmark, so it counts only after a check against the
+                // table.
                 let check = store.check_table().await;
                 let check = check.map_err(|error| with_totals(context.failure(error), &sum))?;
                 is_checked = check.n_missed == 0;
@@ -140,8 +142,8 @@ async fn wait(pause: Duration, stop: &CancellationToken) {
     _ = tokio::time::timeout(pause, stop.cancelled()).await;
 }
 
-/// How long until something that is left may be sent. `None` if a person must act, or if it takes longer than the `max_wait` that is
-/// left.
+/// How long until something that is left may be sent. `None` if a person must act, or if it takes
+/// longer than the `max_wait` that is left.
 fn next_chance(left: &[NotSent], max_wait: Duration) -> Option<Duration> {
     let chance = |of: &NotSent| {
         let next = Duration::try_from_secs_f64(of.next_seconds?).ok()?;

@@ -14,7 +14,8 @@ pub(super) struct StatusLine<'a> {
     notes: Vec<&'a Problem>,
 }
 
-/// A line for each destination that has messages or problems. Other problems, and notes on cut lists, go on a line for `*`.
+/// A line for each destination that has messages or problems. Other problems, and notes on cut
+/// lists, go on a line for `*`.
 pub(super) fn of(status: &Status) -> Vec<StatusLine<'_>> {
     let rows = status.destinations.iter().cloned();
     let mut lines =

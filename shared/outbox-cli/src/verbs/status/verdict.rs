@@ -1,4 +1,5 @@
-//! The top of the status screen: each cause in the order of its rank, with its symptoms and advice beneath.
+//! The top of the status screen: each cause in the order of its rank, with its symptoms and advice
+//! beneath.
 
 use outbox_ops::{Problem, ProblemSeverity, Status, advice_for_any};
 

@@ -18,7 +18,8 @@ use super::stack::{Stack, missing};
 
 const SUBJECT: &str = "alarms";
 
-/// The ends of their names. Another stack's name may begin with this one's, so the prefix alone doesn't identify them.
+/// The ends of their names. Another stack's name may begin with this one's, so the prefix alone
+/// doesn't identify them.
 const IN_EVERY_STACK: [&str; 10] = [
     "backlog-age",
     "breaker-open",
@@ -47,7 +48,8 @@ pub(super) struct StackParts {
     pub(super) has_wakes: bool,
 }
 
-/// How long a metric can take to reach `CloudWatch` and be evaluated, beyond the alarm's own periods.
+/// How long a metric can take to reach `CloudWatch` and be evaluated, beyond the alarm's own
+/// periods.
 const DELAY_SECONDS: f64 = 600.0;
 
 /// `working_seconds` is how long ago the relay first ran.

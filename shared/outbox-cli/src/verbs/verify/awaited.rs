@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use outbox_publish::stack::StackQueues;
 
-/// The probes of this command. One of them at a time reads the queue for all, because a receive hides the others' messages.
+/// The probes of this command. One of them at a time reads the queue for all, because a receive
+/// hides the others' messages.
 #[derive(Default)]
 pub(super) struct AwaitedProbes {
     /// By payload: when the queue accepted it.

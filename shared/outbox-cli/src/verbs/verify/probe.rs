@@ -78,7 +78,8 @@ pub(super) async fn send(stack: &Stack, admin: &Backend, is_woken: bool) -> (Fin
     (finding, Some(latency_ms))
 }
 
-/// The timer may have sent the probe, so its arrival doesn't show that wakes work. A run is recorded only at its end.
+/// The timer may have sent the probe, so its arrival doesn't show that wakes work. A run is
+/// recorded only at its end.
 async fn was_woken_since(stack: &Stack, admin: &Backend, began: Instant) -> bool {
     let deadline = Instant::now() + Trigger::Wake.timeout();
     while Instant::now() < deadline {
@@ -150,7 +151,8 @@ async fn why_not(stack: &Stack, admin: &Backend, probe: &Probe) -> String {
         };
         return format!("Sending it failed with {code}. Check that {need}, and see {log}");
     }
-    // The first command ends a pause or closes a breaker. If nothing holds the probe back, the log says more than `status`.
+    // The first command ends a pause or closes a breaker. If nothing holds the probe back, the log
+    // says more than `status`.
     let is_cure =
         |next: &String| message.status == "pending" && *next != Command::new("status").to_string();
     let cure = message.next.into_iter().find(is_cure).unwrap_or(log);
@@ -160,7 +162,8 @@ async fn why_not(stack: &Stack, admin: &Backend, probe: &Probe) -> String {
     )
 }
 
-/// A probe that stayed would ring the alarm for old messages. Returns whether it is gone from the backlog.
+/// A probe that stayed would ring the alarm for old messages. Returns whether it is gone from the
+/// backlog.
 async fn discard(admin: &Backend, probe: &Probe) -> bool {
     let discard = Operation {
         ids: Some(vec![probe.id]),

@@ -62,7 +62,8 @@ impl StackSchedule {
         Some(count.parse::<f64>().ok()? * seconds)
     }
 
-    /// The longest gap between the ends of two runs. Scheduler is exact to a minute, and a run takes a while.
+    /// The longest gap between the ends of two runs. Scheduler is exact to a minute, and a run
+    /// takes a while.
     pub(super) fn longest_gap_seconds(&self) -> Option<f64> {
         Some(self.interval_seconds()? + self.window_seconds + 150.0)
     }

@@ -14,7 +14,8 @@ const PATIENCE: Duration = Duration::from_secs(80);
 /// A run that lingers is recorded a minute after its start.
 const LINGER: Duration = Duration::from_secs(65);
 
-/// The recorded runs. If the relay's schedule fires every minute and has no recent run, this waits for the next.
+/// The recorded runs. If the relay's schedule fires every minute and has no recent run, this waits
+/// for the next.
 pub(super) async fn wait_for_run(stack: &Stack, admin: &Backend) -> Result<TimerRuns, Failure> {
     let schedule = stack.relay_schedule.as_ref().ok().and_then(Option::as_ref);
     let schedule = schedule.filter(|it| it.fires_every_minute());

@@ -1,4 +1,5 @@
-//! How many requests a destination gets at once. The limit rises while the destination keeps up, and falls when it throttles.
+//! How many requests a destination gets at once. The limit rises while the destination keeps up,
+//! and falls when it throttles.
 //!
 //! `OUTBOX_CONCURRENCY` applies as well, so the lower of the two counts.
 
@@ -6,7 +7,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The limit starts here, and never falls below it. The SDK's waits between retries slow this many requests down enough.
+/// The limit starts here, and never falls below it. The SDK's waits between retries slow this many
+/// requests down enough.
 pub(super) const LOWEST: usize = 16;
 
 /// The limit rises by one for this many accepted requests, which is a quarter in each round trip.
@@ -15,7 +17,8 @@ const ACCEPTED_FOR_A_STEP: usize = 4;
 /// Once the destination has throttled, each step also needs this much time without throttling.
 const TIME_FOR_A_STEP: Duration = Duration::from_millis(500);
 
-/// After too many requests, throttling can last this long. The SDK retries for up to three seconds, and the quota must refill.
+/// After too many requests, throttling can last this long. The SDK retries for up to three seconds,
+/// and the quota must refill.
 const TIME_TO_RECOVER: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
@@ -37,7 +40,8 @@ impl RequestLimit {
         self.is_tested.then_some(Self { is_tested: false, ..self })
     }
 
-    /// Counts an accepted request. A limit that is mostly unused doesn't rise, because nothing has tested it.
+    /// Counts an accepted request. A limit that is mostly unused doesn't rise, because nothing has
+    /// tested it.
     pub(super) fn raise(&mut self, n_in_flight: usize, now: Instant) {
         let is_used = n_in_flight * 2 >= self.get();
         self.is_tested |= is_used;

@@ -12,8 +12,8 @@ use crate::{Finding, Severity};
 use properties::{compare, is_there};
 use refusal::{inspection_denied, is_denied, permissions, refused, unanswered};
 
-/// Compares a destination's settings with its target's attributes (`inspected`) and the test request's
-/// result (`send_check`).
+/// Compares a destination's settings with its target's attributes (`inspected`) and the test
+/// request's result (`send_check`).
 pub(super) fn judge(
     destination: &Destination,
     inspected: &Result<Inspection, Failure>,

@@ -116,7 +116,8 @@ fn explanation(code: &str, message: &Message) -> String {
     format!(". It means that {meaning}. What to do: {advice}")
 }
 
-/// The problems of the status that hold this message up. Lesser causes count only if it `is_free` to go.
+/// The problems of the status that hold this message up. Lesser causes count only if it `is_free`
+/// to go.
 fn causes(message: &Message, status: &Status, is_free: bool) -> Vec<String> {
     let concerns_it =
         |it: &&Problem| it.destination.as_ref().is_none_or(|name| *name == message.destination);

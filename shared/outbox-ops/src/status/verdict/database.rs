@@ -11,7 +11,8 @@ use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
 use crate::words::age_in_words;
 
-/// An outbox is vacuumed every few minutes. A transaction that holds that back for an hour lets the table grow.
+/// An outbox is vacuumed every few minutes. A transaction that holds that back for an hour lets the
+/// table grow.
 pub const TRANSACTION_LIMIT_SECONDS: f64 = 3_600.0;
 
 /// An unused replication slot is a problem once it holds vacuum back by this many transactions.
@@ -62,7 +63,8 @@ fn rights_missing(facts: &Facts) -> Option<Problem> {
     )
 }
 
-/// Only what hides messages, pauses or runs from a relay or an operator. `outbox doctor` reports the rest.
+/// Only what hides messages, pauses or runs from a relay or an operator. `outbox doctor` reports
+/// the rest.
 fn row_security(hidden: &[HiddenRows]) -> Option<Problem> {
     let matters = |of: &&HiddenRows| {
         ["message", "destination", "run"].contains(&&*of.table) && (of.is_login || !of.is_owner)

@@ -1,4 +1,5 @@
-//! Dead messages. Those of a destination are one problem, together with the groups that they hold. Expired ones are another.
+//! Dead messages. Those of a destination are one problem, together with the groups that they hold.
+//! Expired ones are another.
 
 use std::cmp::Reverse;
 
@@ -33,7 +34,8 @@ pub(super) fn problems(of: &DestinationStatus, facts: &Facts) -> impl Iterator<I
     dead.into_iter().chain((n_expired > 0).then(|| self::expired(of, n_expired)))
 }
 
-/// Whether counting stopped before the last dead message. It then reads one row more than it reports.
+/// Whether counting stopped before the last dead message. It then reads one row more than it
+/// reports.
 fn is_cut(of: &DestinationStatus) -> bool {
     of.dead_letters.iter().map(|count| count.messages).sum::<i64>() > of.backlog.dead
 }
@@ -124,7 +126,8 @@ fn holding(dead: Problem, of: &DestinationStatus, facts: &Facts) -> Problem {
     problem
 }
 
-/// Expired messages are expected losses, unless there are so many that they may hide other dead messages.
+/// Expired messages are expected losses, unless there are so many that they may hide other dead
+/// messages.
 fn expired(of: &DestinationStatus, n_expired: i64) -> Problem {
     let name = &of.backlog.destination;
     let n_expired = n_expired.min(of.backlog.dead);

@@ -55,7 +55,8 @@ fn has_pause(name: &str, facts: &Facts) -> bool {
     facts.pause_of(name).or_else(|| facts.pause_of(ALL_DESTINATIONS)).is_some()
 }
 
-/// The problem of a destination that no relay knows. It ends with the next deploy, unless the name is mistyped.
+/// The problem of a destination that no relay knows. It ends with the next deploy, unless the name
+/// is mistyped.
 pub fn unknown_destination(of: &DestinationStatus) -> Problem {
     let Backlog { destination: name, due, retrying, scheduled, claimed, .. } = &of.backlog;
     let n_waiting = due + retrying + scheduled + claimed;

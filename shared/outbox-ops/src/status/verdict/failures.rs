@@ -1,5 +1,5 @@
-//! Waiting messages that have failed. A failure that needs a person is a problem at once, long before a breaker opens or a
-//! message is overdue. Any other is a note until then.
+//! Waiting messages that have failed. A failure that needs a person is a problem at once, long
+//! before a breaker opens or a message is overdue. Any other is a note until then.
 
 use outbox_store::DestinationStatus;
 
@@ -103,7 +103,8 @@ pub(super) fn note(facts: &Facts) -> Option<Problem> {
     Some(Problem::note(Code::Retrying, text).advise(show(first_id)))
 }
 
-/// Each destination and code, with the first message. An open breaker or a missing setting is the better explanation.
+/// Each destination and code, with the first message. An open breaker or a missing setting is the
+/// better explanation.
 fn unexplained(facts: &Facts) -> impl Iterator<Item = (&DestinationStatus, &str, i64)> {
     let tried = facts.destinations.iter().filter(|of| {
         let name = &of.backlog.destination;

@@ -1,7 +1,7 @@
 //! Finds the cause of overdue messages at destinations that are not stopped as a whole.
 //!
-//! A dead or scheduled message explains those behind it. If no relay can work, that explains all others. An age becomes a
-//! problem of its own only if nothing explains it.
+//! A dead or scheduled message explains those behind it. If no relay can work, that explains all
+//! others. An age becomes a problem of its own only if nothing explains it.
 
 use outbox_advice::Command;
 use outbox_store::DestinationStatus;
@@ -67,7 +67,8 @@ pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
     problems
 }
 
-/// The cause that keeps every relay from working. If it is the database, the relay's trouble is one of its symptoms.
+/// The cause that keeps every relay from working. If it is the database, the relay's trouble is one
+/// of its symptoms.
 fn stops_everything(facts: &Facts, has_overdue: bool) -> Option<Problem> {
     let relay = runs::relay_is_down(facts, has_overdue);
     let Some(database) = database::stops_relays(facts) else { return relay };

@@ -18,7 +18,8 @@ pub(super) fn problems(facts: &Facts, limit: f64) -> impl Iterator<Item = Proble
     long.map(blocked).chain(ids_cached(facts))
 }
 
-/// Producers with a timeout give up and try again, so none of them waits long. The blocker's age shows that case.
+/// Producers with a timeout give up and try again, so none of them waits long. The blocker's age
+/// shows that case.
 fn is_long(of: &BlockedProducers, limit: f64) -> bool {
     exceeds(of.waited_seconds.max(of.open_seconds.unwrap_or_default()), limit)
 }

@@ -10,8 +10,8 @@ use crate::status::problem::{Problem, ProblemSeverity};
 /// If more destinations than this have the same cause, only the worst keeps its rank.
 const MOST_ALIKE: usize = 2;
 
-/// Sorts by severity, code and the number of messages. The repeats of a frequent cause then move behind all other causes, so
-/// that they bury none. What is deliberate stays last.
+/// Sorts by severity, code and the number of messages. The repeats of a frequent cause then move
+/// behind all other causes, so that they bury none. What is deliberate stays last.
 pub(super) fn ranked(mut problems: Vec<Problem>, facts: &Facts) -> Vec<Problem> {
     let backlogs = facts.destinations.iter().map(|of| &of.backlog);
     let sizes: HashMap<_, _> = backlogs

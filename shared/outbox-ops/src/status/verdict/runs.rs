@@ -24,7 +24,8 @@ pub(super) fn send_now() -> String {
     format!("send the backlog now, with the relay's settings: {}", drain())
 }
 
-/// The problem of a relay that does not run, or whose last run failed. `has_overdue` is whether a message needs one.
+/// The problem of a relay that does not run, or whose last run failed. `has_overdue` is whether a
+/// message needs one.
 pub(super) fn relay_is_down(facts: &Facts, has_overdue: bool) -> Option<Problem> {
     let not_running = |text: String| {
         Problem::new(Critical, Code::RelayNotRunning, "No relay is running", text)
@@ -51,7 +52,8 @@ pub(super) fn relay_is_down(facts: &Facts, has_overdue: bool) -> Option<Problem>
     Some(Problem::new(Critical, Code::RelayFailed, "Relay's last run failed", text).advise(next))
 }
 
-/// The problem of messages that fell due after the last run, which is usual with a slow timer and no wake.
+/// The problem of messages that fell due after the last run, which is usual with a slow timer and
+/// no wake.
 pub(super) fn waiting_for_run(last: &LastRun, waiting: &Waiting<'_>) -> Problem {
     let age = age_in_words(last.ended_seconds_ago);
     let timer = last.interval_seconds().map(age_in_words);

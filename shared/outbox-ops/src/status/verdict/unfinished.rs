@@ -10,7 +10,8 @@ use crate::status::problem::ProblemSeverity::Warning;
 use crate::status::unfinished::{StoppedOperation, Unfinished, UnfinishedErasure};
 use crate::words::age_in_words;
 
-/// A short erasure shouldn't make the outbox unhealthy. A long one can't be told from one that has stopped.
+/// A short erasure shouldn't make the outbox unhealthy. A long one can't be told from one that has
+/// stopped.
 const ERASURE_LIMIT_SECONDS: f64 = 60.0;
 
 impl Unfinished {
@@ -62,7 +63,8 @@ fn erasure(erasure: &UnfinishedErasure) -> Problem {
     ))
 }
 
-/// Only a note, because the operator may have stopped it on purpose. Dead or overdue messages are problems of their own.
+/// Only a note, because the operator may have stopped it on purpose. Dead or overdue messages are
+/// problems of their own.
 fn operation(operation: &StoppedOperation) -> Problem {
     let StoppedOperation { id, is_discard, selection, actor, idle_seconds } = operation;
     let verb = if *is_discard { "discard" } else { "redrive" };
@@ -73,8 +75,8 @@ fn operation(operation: &StoppedOperation) -> Problem {
         .advise(format!("if it stopped by accident, run it again{command}"))
 }
 
-/// Returns `None` for a selection by ids, which may be thousands, or by age, which means other messages by now.
-/// The same goes for a group whose name was erased.
+/// Returns `None` for a selection by ids, which may be thousands, or by age, which means other
+/// messages by now. The same goes for a group whose name was erased.
 fn same_command(verb: &'static str, selection: &Value) -> Option<Command> {
     let mut command = Command::new(verb);
     if ["destination", "code", "message_group"].iter().all(|key| selection[key].is_null()) {

@@ -66,7 +66,8 @@ fn is_suspect(of: &Backlog, unrecorded: &[String]) -> bool {
     of.due + of.scheduled > 0 && !is_tried && unrecorded.contains(&of.destination)
 }
 
-/// Long runs follow one another without a gap. A relay in its first run has only recorded its targets.
+/// Long runs follow one another without a gap. A relay in its first run has only recorded its
+/// targets.
 fn is_relay_running(last_run: Option<&LastRun>, targets: &[KnownDestination]) -> bool {
     let has_just_started = |target: &KnownDestination| {
         let ago = target.seen_seconds_ago;

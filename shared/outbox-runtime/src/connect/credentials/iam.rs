@@ -78,7 +78,8 @@ impl Credentials for Iam {
     }
 }
 
-/// The region in the name of an RDS endpoint. China has both orders, and a global database's endpoint names no region.
+/// The region in the name of an RDS endpoint. China has both orders, and a global database's
+/// endpoint names no region.
 fn region_of(host: &str) -> Option<Region> {
     let host = host.to_ascii_lowercase();
     let labels: Vec<&str> = host.trim_end_matches('.').trim_end_matches(".cn").split('.').collect();

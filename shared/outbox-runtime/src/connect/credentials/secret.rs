@@ -1,4 +1,5 @@
-//! A secret of AWS Secrets Manager: fetched at the first connection, and once more when the server refuses it.
+//! A secret of AWS Secrets Manager: fetched at the first connection, and once more when the server
+//! refuses it.
 //!
 //! A rotation changes the password, and with alternating users also the user. Open connections keep
 //! working. The next one is refused, and then finds the new login in the secret.

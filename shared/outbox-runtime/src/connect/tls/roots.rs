@@ -1,4 +1,5 @@
-//! The authorities that are built in: those of RDS and Aurora, and Amazon's own, which sign RDS Proxy.
+//! The authorities that are built in: those of RDS and Aurora, and Amazon's own, which sign RDS
+//! Proxy.
 //!
 //! The public authorities are trusted only on request, because any of a hundred companies could
 //! then sign for the database. `roots/README.md` says where the files come from and how to refresh

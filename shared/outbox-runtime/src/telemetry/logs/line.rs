@@ -1,4 +1,5 @@
-//! One log line, with the invocation and the source that it belongs to. In JSON it is flat, with the names of Lambda's own runtimes.
+//! One log line, with the invocation and the source that it belongs to. In JSON it is flat, with
+//! the names of Lambda's own runtimes.
 
 use std::fmt;
 

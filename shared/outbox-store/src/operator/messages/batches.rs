@@ -1,5 +1,5 @@
-//! Cuts a redrive or a discard into batches. Each batch is one transaction with its own audit row, so no transaction is
-//! long, and the audit is right wherever the operation stops.
+//! Cuts a redrive or a discard into batches. Each batch is one transaction with its own audit row,
+//! so no transaction is long, and the audit is right wherever the operation stops.
 //!
 //! ```text
 //! begin: the database's time ──▶ next batch: find, lock nothing ──▶ redrive.sql or discard.sql: lock, recheck, change
@@ -7,8 +7,9 @@
 //!                                      └────────────────── until nothing is left ──────────────┘
 //! ```
 //!
-//! Messages that die after the beginning are left alone, so a redrive ends even if its messages die again.
-//! [`Progress`] carries the beginning and the position from one step to the next, so this also holds across processes.
+//! Messages that die after the beginning are left alone, so a redrive ends even if its messages die
+//! again. [`Progress`] carries the beginning and the position from one step to the next, so this
+//! also holds across processes.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -26,20 +27,24 @@ use crate::time_limits::TimeLimits;
 /// The most messages in one transaction, which is about 0.2 s of work for the server.
 const BATCH_SIZE: usize = 5_000;
 
-/// Pending messages to find at once. Each search reads all scheduled and retrying messages without a group, so it is large.
+/// Pending messages to find at once. Each search reads all scheduled and retrying messages without
+/// a group, so it is large.
 const PENDING_AT_ONCE: usize = 50_000;
 
 /// A step starts no further search after this time, so that its caller can show progress.
 const STEP: Duration = Duration::from_secs(2);
 
-/// Extends a redrive or a discard to pending messages or another destination. The default does neither.
+/// Extends a redrive or a discard to pending messages or another destination. The default does
+/// neither.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Reach {
-    /// Pending messages instead of dead ones: those that no relay has tried to send since they were enqueued or redriven.
+    /// Pending messages instead of dead ones: those that no relay has tried to send since they were
+    /// enqueued or redriven.
     pub pending: bool,
-    /// With `pending`: also those that a relay has tried, once their lease is over. Their destination may have them.
+    /// With `pending`: also those that a relay has tried, once their lease is over. Their
+    /// destination may have them.
     pub tried: bool,
     /// For a redrive: the destination to move them to.
     pub to: Option<String>,
@@ -55,8 +60,9 @@ pub struct Done {
     pub operation: Uuid,
     /// Messages that it changed.
     pub n_messages: u64,
-    /// Messages that match but were left alone. A dead one was locked by another transaction, so a repeat takes it. A pending
-    /// one may also have been attempted, or wait behind such a message in its group. `None` if they could not be counted.
+    /// Messages that match but were left alone. A dead one was locked by another transaction, so a
+    /// repeat takes it. A pending one may also have been attempted, or wait behind such a message
+    /// in its group. `None` if they could not be counted.
     pub n_skipped: Option<u64>,
 }
 
@@ -69,8 +75,8 @@ pub struct Interrupted {
     pub operation: Uuid,
     /// Messages that it had changed before the failed batch.
     pub n_messages: u64,
-    /// Why it stopped. After [`Error::Timeout`] or a lost connection, the last batch may have committed.
-    /// [`Error::OutOfTime`] means that there was no time for another batch.
+    /// Why it stopped. After [`Error::Timeout`] or a lost connection, the last batch may have
+    /// committed. [`Error::OutOfTime`] means that there was no time for another batch.
     pub source: Error,
 }
 
@@ -87,7 +93,8 @@ pub struct Progress {
     pub(crate) began_us: i64,
     /// The last message of the last finished batch.
     after: SortKey,
-    /// Messages changed in the destination of `after`. Destinations are handled one after the other.
+    /// Messages changed in the destination of `after`. Destinations are handled one after the
+    /// other.
     n_of_destination: i64,
 }
 
@@ -105,7 +112,8 @@ impl Default for Progress {
 }
 
 impl Progress {
-    /// How many messages of the batch's destination were changed before it. A rate applies per destination.
+    /// How many messages of the batch's destination were changed before it. A rate applies per
+    /// destination.
     pub(crate) fn n_before(&self, batch: &IdBatch) -> i64 {
         if self.after.destination == batch.destination { self.n_of_destination } else { 0 }
     }
@@ -217,7 +225,8 @@ impl<'a> Batches<'a> {
             found.truncate(n_most);
             self.waiting = cut(found);
         }
-        // The next step continues after a batch that changed nothing. A new operation would repeat it.
+        // The next step continues after a batch that changed nothing. A new operation would repeat
+        // it.
         let has_advanced =
             self.has_worked && (self.step_until.is_some() || self.progress.n_messages > 0);
         self.has_worked = true;
@@ -245,7 +254,8 @@ impl<'a> Batches<'a> {
         Ok((store.next_dead(selection, self.deaths(), after, BATCH_SIZE + 1).await?, BATCH_SIZE))
     }
 
-    /// Counts the skipped messages. That reads the whole selection and may time out, which does not fail the operation.
+    /// Counts the skipped messages. That reads the whole selection and may time out, which does not
+    /// fail the operation.
     pub(crate) async fn end(&mut self, store: &Store) {
         let n_left = async {
             Ok(if self.reach.pending {

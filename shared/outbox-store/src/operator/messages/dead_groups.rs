@@ -1,4 +1,5 @@
-//! Dead letters by destination and code, at a limited cost. `dead.rs` counts a selection exactly, however large it is.
+//! Dead letters by destination and code, at a limited cost. `dead.rs` counts a selection exactly,
+//! however large it is.
 
 use tokio_postgres::Row;
 
@@ -9,8 +10,8 @@ use crate::statement::{FromRows, sql};
 use crate::store::Store;
 
 impl Store {
-    /// Counts dead messages by destination and code, largest count first. Also returns whether the counts are only lower
-    /// bounds, which can happen above [`COUNTED_ROWS`] messages.
+    /// Counts dead messages by destination and code, largest count first. Also returns whether the
+    /// counts are only lower bounds, which can happen above [`COUNTED_ROWS`] messages.
     pub async fn dead_groups(
         &self,
         destination: Option<&str>,

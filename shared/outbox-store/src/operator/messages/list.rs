@@ -180,7 +180,8 @@ impl Store {
         Listing::new(self, filter.clone()).list().await.map(ListedRows::into_released)
     }
 
-    /// Like [`Store::list`], but ends early after about 300 ms, and no statement reads more than [`COUNTED_ROWS`] messages.
+    /// Like [`Store::list`], but ends early after about 300 ms, and no statement reads more than
+    /// [`COUNTED_ROWS`] messages.
     pub async fn search(&self, filter: &Filter) -> Result<Listed, Error> {
         Listing::new(self, filter.clone()).search().await.map(ListedRows::into_released)
     }
@@ -199,7 +200,8 @@ impl Store {
     }
 }
 
-/// The work of [`Store::list`] and [`Store::search`]. [`Filter`] is released and can't grow, so a new filter becomes a field here.
+/// The work of [`Store::list`] and [`Store::search`]. [`Filter`] is released and can't grow, so a
+/// new filter becomes a field here.
 #[doc(hidden)]
 pub struct Listing<'a> {
     pub store: &'a Store,

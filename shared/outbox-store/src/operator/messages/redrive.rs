@@ -1,6 +1,8 @@
-//! Redrive: makes dead messages pending again (`redrive.sql`), or moves messages to another destination (`reroute.sql`).
+//! Redrive: makes dead messages pending again (`redrive.sql`), or moves messages to another
+//! destination (`reroute.sql`).
 //!
-//! Both statements are beside this file. They get a batch of ids at a time, and check each row again under its lock.
+//! Both statements are beside this file. They get a batch of ids at a time, and check each row
+//! again under its lock.
 
 use std::num::NonZeroU32;
 
@@ -19,8 +21,8 @@ pub struct Redrive {
     /// How many messages of each destination become due per second. With `None`, all are due at
     /// once.
     pub rate: Option<NonZeroU32>,
-    /// Whether each message gets a new message id. Consumers then treat it as new, even if they got a copy before. The audit
-    /// keeps both ids.
+    /// Whether each message gets a new message id. Consumers then treat it as new, even if they got
+    /// a copy before. The audit keeps both ids.
     pub new_dedup_id: bool,
     /// Who requested it.
     pub actor: String,
@@ -66,8 +68,8 @@ impl Store {
         Ok(())
     }
 
-    /// Returns how many messages it changed, and how many the new destination already has. A dead message with a new
-    /// destination is moved and then redriven, in one transaction.
+    /// Returns how many messages it changed, and how many the new destination already has. A dead
+    /// message with a new destination is moved and then redriven, in one transaction.
     async fn redrive_batch(
         &self,
         redrive: &Redrive,

@@ -1,4 +1,5 @@
-//! Activity: what relays and purges did lately, from their reports in `outbox.run`. It reads no message.
+//! Activity: what relays and purges did lately, from their reports in `outbox.run`. It reads no
+//! message.
 //!
 //! Times are in milliseconds since 1970, by the database's clock.
 
@@ -25,7 +26,8 @@ pub struct Activity {
     pub last_trouble_ms: Option<i64>,
     /// Start of the first relay run in these steps.
     pub recorded_since_ms: Option<i64>,
-    /// Whether a run may have left out the destination that was asked for. Never set for the sums of all.
+    /// Whether a run may have left out the destination that was asked for. Never set for the sums
+    /// of all.
     pub is_partial: bool,
 }
 
@@ -71,7 +73,8 @@ impl Store {
         })
     }
 
-    /// The steps and the runs of [`Store::activity`]. With a destination, the steps count only its messages.
+    /// The steps and the runs of [`Store::activity`]. With a destination, the steps count only its
+    /// messages.
     #[doc(hidden)]
     pub async fn activity_rows(
         &self,

@@ -29,7 +29,8 @@ pub struct Backlog {
     pub paused: bool,
     /// Whether its breaker is open, so that relays only send it a trial request now and then.
     pub breaker_open: bool,
-    /// Message groups that wait behind a dead message, because the destination is set to `on_dead: hold`.
+    /// Message groups that wait behind a dead message, because the destination is set to
+    /// `on_dead: hold`.
     pub held_groups: i64,
     /// Messages in those groups. They also count as due, retrying or scheduled.
     pub held: i64,

@@ -31,7 +31,8 @@ pub struct DestinationStatus {
     /// too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub age_is_bounded: bool,
-    /// How long ago the oldest unfinished message was enqueued, scheduled ones included, in seconds.
+    /// How long ago the oldest unfinished message was enqueued, scheduled ones included, in
+    /// seconds.
     #[serde(skip)]
     pub oldest_waiting_seconds: f64,
     /// One of the groups that a dead message holds.
@@ -157,7 +158,8 @@ pub struct SlotHorizon {
 
 /// The size of `outbox.message`, by the server's statistics.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, FromRow!)]
-#[cfg_attr(feature = "_typescript", derive(ts_rs::TS), ts(rename = "TableStorage"))] // Browsers have a Storage.
+// Browsers have a Storage.
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS), ts(rename = "TableStorage"))]
 pub struct Storage {
     /// The estimated number of rows.
     pub live_rows: i64,
@@ -189,7 +191,8 @@ impl Store {
         Ok(self.destination_status_and_unknown(counted_rows).await?.0)
     }
 
-    /// Like [`Store::destination_status`]. Also names the destinations with due messages that no recent relay has in its settings.
+    /// Like [`Store::destination_status`]. Also names the destinations with due messages that no
+    /// recent relay has in its settings.
     pub async fn destination_status_and_unknown(
         &self,
         counted_rows: u32,

@@ -1,6 +1,8 @@
-//! Removes the comments from a definition, because some migration tools remove them before they install it.
+//! Removes the comments from a definition, because some migration tools remove them before they
+//! install it.
 
-/// Postgres prints a function's body between two of these. The body is code, and any other dollar quote is a string.
+/// Postgres prints a function's body between two of these. The body is code, and any other dollar
+/// quote is a string.
 const BODY_QUOTE: &str = "$function$";
 
 /// The SQL with a space in place of each comment. Strings and quoted names stay as they are.
@@ -16,7 +18,8 @@ pub(super) fn strip(sql: &str) -> String {
     code
 }
 
-/// The length of the comment, string, word or character at the start. `None` if it lasts to the end.
+/// The length of the comment, string, word or character at the start. `None` if it lasts to the
+/// end.
 fn token_length(sql: &str) -> Option<usize> {
     match sql.as_bytes() {
         [b'-', b'-', ..] => sql.find(['\n', '\r']),

@@ -1,6 +1,7 @@
 //! What each difference means, and how to repair it.
 //!
-//! `outbox migrate` recreates what holds no data, if it can do so without keeping producers waiting. The rest is left to a person.
+//! `outbox migrate` recreates what holds no data, if it can do so without keeping producers
+//! waiting. The rest is left to a person.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,8 @@ use crate::schema::script::{LOCK_TABLES, RESTORE_LATE_BELOW};
 const RESTORE: &str =
     "Restore it from a backup, or create it as `outbox migrate --print-sql` shows it";
 
-/// For a change that locks no table that producers use. It gives up soon, because other statements queue behind its wait.
+/// For a change that locks no table that producers use. It gives up soon, because other statements
+/// queue behind its wait.
 pub(crate) const WAIT_BRIEFLY: &str = "SET LOCAL lock_timeout = '3s';";
 
 /// A missing object. `lacking.sql` judges missing grants, because a schema may be closed on
@@ -99,7 +101,8 @@ pub(super) fn out_of_order(found: &CatalogObject, schema: &Schema) -> Option<Dif
     })
 }
 
-/// Views and some functions run with their owner's rights, and only an object's owner can upgrade it.
+/// Views and some functions run with their owner's rights, and only an object's owner can upgrade
+/// it.
 pub(super) fn wrong_owner(found: &CatalogObject, schema: &Schema) -> Option<Difference> {
     let wrong = found.wrong_owner.as_ref()?;
     let right = found.right_owner.as_ref()?;
@@ -114,7 +117,8 @@ pub(super) fn wrong_owner(found: &CatalogObject, schema: &Schema) -> Option<Diff
     Some(Difference { subject: "owners", ..difference(found, &what, true, cure) })
 }
 
-/// A default on one of our columns that should have none. On `dispatched_at` it would keep every message from being sent.
+/// A default on one of our columns that should have none. On `dispatched_at` it would keep every
+/// message from being sent.
 pub(super) fn extra_default(found: &CatalogObject, schema: &Schema) -> Difference {
     let table = table_of(found, schema);
     let column = column(&found.name);
@@ -188,11 +192,13 @@ const fn word(kind: ObjectKind) -> &'static str {
     }
 }
 
-/// The rights are repaired afterwards. Until then, a new function with its owner's rights must not be open to everybody.
+/// The rights are repaired afterwards. Until then, a new function with its owner's rights must not
+/// be open to everybody.
 fn create_function(function: &CatalogObject, schema: &Schema) -> Cure {
     let object = format!("FUNCTION {}", qualified(&function.name, schema));
     let mut statements = vec![
-        "SET LOCAL check_function_bodies = off".to_owned(), // It may call one that is recreated later.
+        // It may call one that is recreated later.
+        "SET LOCAL check_function_bodies = off".to_owned(),
         function.definition.clone(),
     ];
     if function.definition.contains("SECURITY DEFINER") {

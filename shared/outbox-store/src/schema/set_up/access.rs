@@ -1,4 +1,5 @@
-//! Rights on the database, for a login that migrates but is no superuser, such as the master of RDS.
+//! Rights on the database, for a login that migrates but is no superuser, such as the master of
+//! RDS.
 
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Row};
@@ -81,8 +82,9 @@ pub(super) fn refusal(facts: &Row) -> String {
     )
 }
 
-/// Without the right to grant, `GRANT` only warns. So it then runs as the database's owner. A master may join the roles that it
-/// has created, and leaves again in the same transaction. No other session ever sees it as a member.
+/// Without the right to grant, `GRANT` only warns. So it then runs as the database's owner. A
+/// master may join the roles that it has created, and leaves again in the same transaction. No
+/// other session ever sees it as a member.
 fn with_right_to_grant(grant: &str, facts: &Row) -> String {
     let [owner, login, role]: [&str; 3] =
         ["owner", "session_login", "session_role"].map(|it| facts.get(it));
@@ -107,14 +109,16 @@ async fn exists(client: &Client, schema: &Schema) -> Result<bool, Error> {
     Ok(client.query_one(sql, &[&schema.quoted()]).await?.get(0))
 }
 
-/// Makes this session act as the schema's owner until `RESET ROLE`, if that is another role and this login may. Returns that role.
+/// Makes this session act as the schema's owner until `RESET ROLE`, if that is another role and
+/// this login may. Returns that role.
 pub async fn become_owner(client: &Client, schema: &Schema) -> Result<Option<String>, Error> {
     let facts = client.query_one(include_str!("owner.sql"), &[&schema.name()]).await?;
     if !facts.get::<_, bool>("lacks_owner") || facts.get("is_superuser") {
         return Ok(None);
     }
     let [owner, login]: [&str; 2] = ["owner", "session_login"].map(|it| facts.get(it));
-    // As above, the membership ends before the transaction does. A session keeps its role, but a parallel worker may check it again.
+    // As above, the membership ends before the transaction does. A session keeps its role, but a
+    // parallel worker may check it again.
     let switch = if facts.get("may_become_owner") {
         format!("SET ROLE {owner}")
     } else {
@@ -135,7 +139,8 @@ pub async fn become_owner(client: &Client, schema: &Schema) -> Result<Option<Str
     }
 }
 
-/// After a migration was forbidden, names what this session lacks, the statement that gives it, and who must run that.
+/// After a migration was forbidden, names what this session lacks, the statement that gives it, and
+/// who must run that.
 pub async fn missing_access(client: &Client, schema: &Schema) -> Result<Option<String>, Error> {
     let facts = client.query_one(include_str!("owner.sql"), &[&schema.name()]).await?;
     let login: &str = facts.get("login");

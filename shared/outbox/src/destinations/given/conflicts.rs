@@ -1,5 +1,5 @@
-//! Options that don't fit the target or each other. The rules are in `conflicts.json`, which the deploy command, the CDK
-//! construct and the Terraform module follow too.
+//! Options that don't fit the target or each other. The rules are in `conflicts.json`, which the
+//! deploy command, the CDK construct and the Terraform module follow too.
 
 use std::sync::LazyLock;
 
@@ -16,7 +16,8 @@ use crate::target::{Target, TargetError};
 struct Conflict {
     /// The option that is refused, if it is given.
     option: String,
-    /// The values that must all be present: of options, or of the target's `bus`, `topic` and `fifo`.
+    /// The values that must all be present: of options, or of the target's `bus`, `topic` and
+    /// `fifo`.
     when: Map<String, Value>,
     /// Completes "the target is".
     problem: String,

@@ -1,4 +1,5 @@
-//! Why an entry can't be read. Unlike serde's errors, these name the key. They show no value, which may be a secret gone astray.
+//! Why an entry can't be read. Unlike serde's errors, these name the key. They show no value, which
+//! may be a secret gone astray.
 
 use std::collections::BTreeSet;
 

@@ -247,7 +247,8 @@ impl Responder {
     }
 }
 
-/// Its id in the history. The source is taken from the body, because what the relay says about it is under test.
+/// Its id in the history. The source is taken from the body, because what the relay says about it
+/// is under test.
 fn id_of(entry: &Received) -> String {
     let source = entry.body.strip_prefix(FROM_SOURCE).and_then(|rest| rest.split('"').next());
     qualified(source.unwrap_or_default(), entry.message_id())

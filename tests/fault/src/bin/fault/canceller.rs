@@ -48,7 +48,8 @@ async fn cancel_while_connected(world: &World, rng: &mut Rng) -> anyhow::Result<
     Ok(())
 }
 
-/// The transaction stays open for a while, so that claims meet its locks. Its booking shows the checker whether it committed.
+/// The transaction stays open for a while, so that claims meet its locks. Its booking shows the
+/// checker whether it committed.
 async fn cancel_in_transaction(
     world: &World,
     rng: &mut Rng,

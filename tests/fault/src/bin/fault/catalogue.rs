@@ -1,4 +1,5 @@
-//! Changes the catalogue while the relays run: sources are added, removed, and taken off the list for a while by mistake.
+//! Changes the catalogue while the relays run: sources are added, removed, and taken off the list
+//! for a while by mistake.
 //!
 //! The history records these changes as faults, but none of them can explain a duplicate.
 

@@ -1,4 +1,5 @@
-//! The campaign's own Postgres: it is killed and started again, becomes read-only, and runs out of connections.
+//! The campaign's own Postgres: it is killed and started again, becomes read-only, and runs out of
+//! connections.
 
 use std::path::PathBuf;
 use std::process::Stdio;

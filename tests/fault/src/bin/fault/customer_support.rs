@@ -1,4 +1,5 @@
-//! Customer support: replays and erases messages that were just sent, while the purge deletes them and faults hit the commands.
+//! Customer support: replays and erases messages that were just sent, while the purge deletes them
+//! and faults hit the commands.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -58,7 +59,8 @@ pub(crate) async fn replay_and_erase(world: Arc<World>) {
                 true
             }
         };
-        // Each phase needs a replay and an erasure that succeed, so the first two turns repeat until they do.
+        // Each phase needs a replay and an erasure that succeed, so the first two turns repeat
+        // until they do.
         if is_done || turn >= 2 {
             turn += 1;
         }

@@ -55,7 +55,8 @@ enum Relay {
     Function(Function),
 }
 
-/// Tries every kind in random order, again and again until the load stops. Returns figures for the summary.
+/// Tries every kind in random order, again and again until the load stops. Returns figures for the
+/// summary.
 pub(crate) async fn run(mut rng: Rng, stop_load: CancellationToken) -> anyhow::Result<Value> {
     let mut trials = Trials::start().await?;
     let snapshot = trials.cluster.superuser().await?;
@@ -100,7 +101,8 @@ impl Trials {
         rng: &mut Rng,
         stop_load: &CancellationToken,
     ) -> anyhow::Result<()> {
-        // A relay checks the table in its first run. Let that pass, so that the damage must be found by a later check.
+        // A relay checks the table in its first run. Let that pass, so that the damage must be
+        // found by a later check.
         self.move_bookmark().await?;
         let relay = self.start_relay(rng.bool()).await;
         self.sql("SELECT outbox.enqueue('orders', 'first', '1')").await?;
@@ -111,7 +113,8 @@ impl Trials {
 
         self.operate("pause").await?;
         self.sql("SELECT pg_advisory_lock(fault.bookmark_lock())").await?;
-        // A late commit makes queries read the messages after it again, which undoes several kinds of damage.
+        // A late commit makes queries read the messages after it again, which undoes several kinds
+        // of damage.
         let has_late_commit = kind == "transactions_forgotten" || rng.u8(..4) == 0;
         self.enqueue_everywhere(has_late_commit).await?;
         ensure!(self.hidden_now().await?.is_empty(), "the bookmark hid messages before the damage");

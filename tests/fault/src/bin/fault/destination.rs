@@ -1,4 +1,5 @@
-//! The destinations of a campaign: queues, topics and buses, FIFO and not, with and without message groups.
+//! The destinations of a campaign: queues, topics and buses, FIFO and not, with and without message
+//! groups.
 
 use std::sync::Arc;
 

@@ -1,6 +1,8 @@
-//! Loses the doorbell's rings, and freezes and kills a sleeping relay. Every message must still go out, once and in order.
+//! Loses the doorbell's rings, and freezes and kills a sleeping relay. Every message must still go
+//! out, once and in order.
 //!
-//! The main campaign's relays are too busy to sleep. So these trials run beside it, with a server, a relay and an endpoint of their own.
+//! The main campaign's relays are too busy to sleep. So these trials run beside it, with a server,
+//! a relay and an endpoint of their own.
 
 use anyhow::ensure;
 use outbox_store::Schema;

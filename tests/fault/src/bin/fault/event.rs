@@ -1,4 +1,5 @@
-//! Takes the payload and attributes out of a bus's events, so that the checker judges them like any other message.
+//! Takes the payload and attributes out of a bus's events, so that the checker judges them like any
+//! other message.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -13,7 +14,8 @@ struct Detail {
     data: Box<RawValue>,
 }
 
-/// The request with its events unwrapped. An event that can't be read has no message id, which the checker reports.
+/// The request with its events unwrapped. An event that can't be read has no message id, which the
+/// checker reports.
 pub(crate) fn as_enqueued(request: &Request) -> Cow<'_, Request> {
     let mut request = Cow::Borrowed(request);
     if request.protocol == Protocol::Cbor {

@@ -100,8 +100,8 @@ struct Args {
     /// Run only a phase with sources. Without this, a campaign has one from 200 seconds on.
     #[arg(long, conflicts_with = "stack")]
     sources: bool,
-    /// Also try switchovers, refused sessions, staging copies and freezes, which takes over a minute.
-    /// Without this, a campaign does from 120 seconds on.
+    /// Also try switchovers, refused sessions, staging copies and freezes, which takes over a
+    /// minute. Without this, a campaign does from 120 seconds on.
     #[arg(long)]
     trials: bool,
     /// The service that receives the messages.

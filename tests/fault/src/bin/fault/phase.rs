@@ -3,7 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-/// From this length on, a campaign also has a phase with sources. The other phase is then still long enough for every kind of fault.
+/// From this length on, a campaign also has a phase with sources. The other phase is then still
+/// long enough for every kind of fault.
 pub(crate) const SECONDS_FOR_BOTH: u64 = 200;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

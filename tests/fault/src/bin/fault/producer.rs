@@ -21,12 +21,14 @@ use crate::world::World;
 /// One message in this many is a poison message, which the endpoint rejects permanently.
 const POISON_ONE_IN: u32 = 1000;
 
-/// One transaction with a group in this many is an import: many messages for one of the first groups.
+/// One transaction with a group in this many is an import: many messages for one of the first
+/// groups.
 const IMPORT_ONE_IN: u32 = 150;
 const LARGEST_IMPORT: u32 = 200;
 const IMPORTING_GROUPS: u32 = 7;
 
-/// A producer repeats a transaction in up to this many sources, with the same message ids and groups.
+/// A producer repeats a transaction in up to this many sources, with the same message ids and
+/// groups.
 const MAX_SOURCES: usize = 3;
 
 /// What a producer does.
@@ -34,7 +36,8 @@ const MAX_SOURCES: usize = 3;
 pub(crate) enum Work {
     /// Transactions of every kind, for all destinations without commit order.
     Mixed,
-    /// Transactions for this destination that lock nothing and stay open for a random time, so that they overlap.
+    /// Transactions for this destination that lock nothing and stay open for a random time, so that
+    /// they overlap.
     Racing(&'static Destination),
 }
 
@@ -114,7 +117,8 @@ pub(crate) async fn produce(world: Arc<World>, number: u32, work: Work) {
     }
 }
 
-/// Enqueues in a transaction that stays open for that time, or until the load stops. Returns whether it committed.
+/// Enqueues in a transaction that stays open for that time, or until the load stops. Returns
+/// whether it committed.
 ///
 /// It takes no lock that other producers wait for, so they go on and their messages get higher ids.
 pub(crate) async fn commit_late(
@@ -313,7 +317,8 @@ async fn insert(client: &Client, outbox: &Outbox, plan: &Plan) -> Result<(), Err
 }
 
 impl Plan {
-    /// Names the source in each payload. So the endpoint knows whose message it has, whatever the relay says.
+    /// Names the source in each payload. So the endpoint knows whose message it has, whatever the
+    /// relay says.
     fn signed_by(mut self, Outbox { source, .. }: &Outbox) -> Self {
         if !source.is_empty() {
             for draft in &mut self.messages {

@@ -1,7 +1,7 @@
 //! Periods in which the database admits no new session, while the open ones keep working.
 //!
-//! The main campaign's relays are killed too often to keep a connection. So these trials run beside it, with
-//! a server of their own. A service and a function each have an outbox there.
+//! The main campaign's relays are killed too often to keep a connection. So these trials run beside
+//! it, with a server of their own. A service and a function each have an outbox there.
 
 use std::sync::Arc;
 use std::time::Duration;

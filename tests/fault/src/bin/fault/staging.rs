@@ -1,7 +1,9 @@
-//! Staging copies of an outbox that has an archive and large bodies. An operator purges and erases on them, with an AWS login that
-//! also reaches the original's bucket. The checker compares that bucket before and after each command.
+//! Staging copies of an outbox that has an archive and large bodies. An operator purges and erases
+//! on them, with an AWS login that also reaches the original's bucket. The checker compares that
+//! bucket before and after each command.
 //!
-//! The commands may refuse, so their exit codes don't count. The trial runs beside a phase, with servers of its own and `LocalStack`'s S3.
+//! The commands may refuse, so their exit codes don't count. The trial runs beside a phase, with
+//! servers of its own and `LocalStack`'s S3.
 
 use std::sync::Arc;
 
@@ -78,7 +80,8 @@ async fn operate_on_copy(
         copy.must(&["migrate"]).await?;
     }
     for (stage, customer) in CUSTOMERS.into_iter().enumerate() {
-        // At first the copy is untouched. Then its own relay has run, and at last its own deployed purge too.
+        // At first the copy is untouched. Then its own relay has run, and at last its own deployed
+        // purge too.
         if stage > 0 {
             copy.enqueue().await?;
             copy.must(&["relay", "--until-drained"]).await?;

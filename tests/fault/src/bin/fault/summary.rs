@@ -54,7 +54,8 @@ const BOOKMARK_VIOLATIONS: [&str; 6] = [
     "reordered_after_damage",
 ];
 
-/// How often the bookmark was started and ended in the phase with one outbox, and in the phase with sources.
+/// How often the bookmark was started and ended in the phase with one outbox, and in the phase with
+/// sources.
 pub(crate) const BOOKMARKS: [&str; 2] = ["bookmark", "bookmarks_of_sources"];
 const ENOUGH_BOOKMARKS: u64 = 3;
 
@@ -201,7 +202,8 @@ impl Summary {
         Ok(())
     }
 
-    /// Rings must have been lost, and a sleeping relay frozen and killed, without harm to a message.
+    /// Rings must have been lost, and a sleeping relay frozen and killed, without harm to a
+    /// message.
     pub(crate) fn ensure_doorbell(&self) -> anyhow::Result<()> {
         let tried = self.0.get("doorbell").context("the doorbell had no trials")?;
         ensure!(tried["failed"].is_null(), "a trial of the doorbell failed");

@@ -1,7 +1,9 @@
-//! Switchovers behind one host name: a standby is promoted, and the name moves to it. Open connections stay where they are.
+//! Switchovers behind one host name: a standby is promoted, and the name moves to it. Open
+//! connections stay where they are.
 //!
-//! Only an idle relay can be left behind, and the main campaign's relays are never idle. So these trials run beside it, with servers of their
-//! own. A service and a function each have an outbox there, so that neither can do the other's work.
+//! Only an idle relay can be left behind, and the main campaign's relays are never idle. So these
+//! trials run beside it, with servers of their own. A service and a function each have an outbox
+//! there, so that neither can do the other's work.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};

@@ -1,4 +1,5 @@
-//! The rules that depend on the destination: where order holds, commit order, and how full a request must be.
+//! The rules that depend on the destination: where order holds, commit order, and how full a
+//! request must be.
 
 use super::*;
 
@@ -24,7 +25,8 @@ fn held_standard(destination: &mut Destination) {
     destination.holds_group = true;
 }
 
-/// Replaces what the endpoint saw with these requests, each as its entries and the refused ones. They arrive in order.
+/// Replaces what the endpoint saw with these requests, each as its entries and the refused ones.
+/// They arrive in order.
 fn send(history: &mut History, requests: &[(&[&str], &[&str])]) {
     history.requests.clear();
     history.receipts.clear();
@@ -89,7 +91,8 @@ fn batch_groups_allows_no_other_change_of_order() {
 
 #[test]
 fn with_commit_order_a_message_comes_after_all_that_committed_before_it() {
-    // Both transactions lock nothing and are open at once. The messages arrive in the order of their enqueueing.
+    // Both transactions lock nothing and are open at once. The messages arrive in the order of
+    // their enqueueing.
     let judge = |has_commit_order: bool, first_committed_at: i64| {
         let mut history = valid_history();
         orders(&mut history).has_commit_order = has_commit_order;

@@ -1,4 +1,5 @@
-//! What one tenant's outbox should hold. It shares no code with the product, and knows nothing of ids or keys.
+//! What one tenant's outbox should hold. It shares no code with the product, and knows nothing of
+//! ids or keys.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! What producers, relays and operators do for a tenant. Each method does it to the real outbox and to the model.
+//! What producers, relays and operators do for a tenant. Each method does it to the real outbox and
+//! to the model.
 
 use std::collections::BTreeSet;
 

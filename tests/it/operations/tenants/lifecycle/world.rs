@@ -1,4 +1,5 @@
-//! The tenants with their databases, their bucket and their queues, and the program that serves them.
+//! The tenants with their databases, their bucket and their queues, and the program that serves
+//! them.
 
 use std::collections::BTreeSet;
 

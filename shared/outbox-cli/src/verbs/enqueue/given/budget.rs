@@ -1,11 +1,13 @@
-//! Stops reading a field at its limit, so that an oversized one is refused early and never held in memory.
+//! Stops reading a field at its limit, so that an oversized one is refused early and never held in
+//! memory.
 
 use std::cell::Cell;
 use std::io::{self, ErrorKind};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Limit {
-    /// The highest limit that a destination can have. Escapes count as one byte, and whitespace doesn't count.
+    /// The highest limit that a destination can have. Escapes count as one byte, and whitespace
+    /// doesn't count.
     Payload,
     /// For the text of any other field. Headers may have 1 MiB, and escapes make them longer.
     Field,
@@ -20,7 +22,8 @@ impl Limit {
     }
 }
 
-/// Counts the bytes of the current field. The parser sets the limit, and its input reports each byte.
+/// Counts the bytes of the current field. The parser sets the limit, and its input reports each
+/// byte.
 #[derive(Default)]
 pub(in crate::verbs::enqueue) struct Budget {
     limit: Cell<Option<Limit>>,

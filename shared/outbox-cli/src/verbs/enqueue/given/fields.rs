@@ -104,7 +104,8 @@ impl<'de, 'a, A: MapAccess<'de>> ProducerFields<'a, A> {
                     self.lacks_headers = !self.value::<Vec<IgnoredAny>>(&name)?.is_empty();
                 }
                 "id" => {
-                    // An export has the row's number here. Anything else was meant to identify the message.
+                    // An export has the row's number here. Anything else was meant to identify the
+                    // message.
                     let id = self.raw(&name)?;
                     if !is_number(&id) && id.get() != "null" {
                         return Err(A::Error::custom(

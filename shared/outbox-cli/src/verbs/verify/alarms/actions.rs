@@ -1,4 +1,5 @@
-//! What `CloudWatch` knows about the alarms' actions: whether they are muted, and how the last one ended.
+//! What `CloudWatch` knows about the alarms' actions: whether they are muted, and how the last one
+//! ended.
 
 use aws_sdk_cloudwatch::Client;
 use aws_sdk_cloudwatch::types::{
@@ -51,7 +52,8 @@ async fn has_active_rule(client: &Client, alarm: Option<String>) -> Result<bool,
     Ok(first.map_err(|error| aws_failure("cloudwatch:ListAlarmMuteRules", &error))?.is_some())
 }
 
-/// The latest actions of each alarm. An alarm also notifies when it first turns OK, so a new stack soon has some.
+/// The latest actions of each alarm. An alarm also notifies when it first turns OK, so a new stack
+/// soon has some.
 pub(super) struct AlarmHistory(Result<Vec<AlarmHistoryItem>, String>);
 
 impl AlarmHistory {
@@ -80,13 +82,15 @@ impl AlarmHistory {
         calls.max_by_key(|(time, _)| *time).map(|(_, data)| data)
     }
 
-    /// Whether these alarms may never have called that target. Older alarms may have done so before the history begins.
+    /// Whether these alarms may never have called that target. Older alarms may have done so before
+    /// the history begins.
     pub(super) fn is_untried(&self, target: &str, alarms: &[&MetricAlarm]) -> bool {
         self.last_call(target).is_none()
             && alarms.iter().all(|it| age_seconds(it) < HISTORY_SECONDS)
     }
 
-    /// Whether the last call of that target failed. A success proves nothing, because a policy may have changed since.
+    /// Whether the last call of that target failed. A success proves nothing, because a policy may
+    /// have changed since.
     pub(super) fn obstacle(&self, target: &str) -> Option<Obstacle> {
         if let Err(cause) = &self.0 {
             return Some(Obstacle::Possible(cause.clone()));

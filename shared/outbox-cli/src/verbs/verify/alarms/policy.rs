@@ -1,7 +1,7 @@
 //! Whether the policy of a topic, queue or function admits an AWS service.
 //!
-//! IAM's simulator can't act as a service. A key or operator that isn't known here makes the answer unknown, unless the rest of the
-//! policy settles it.
+//! IAM's simulator can't act as a service. A key or operator that isn't known here makes the answer
+//! unknown, unless the rest of the policy settles it.
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,5 @@
-//! Whether a topic has a subscriber that is confirmed, wants an alarm's notification, and admits SNS.
+//! Whether a topic has a subscriber that is confirmed, wants an alarm's notification, and admits
+//! SNS.
 
 use std::time::Duration;
 
@@ -86,7 +87,8 @@ fn check_filter(receiver: &Receiver, alarm: &MetricAlarm) -> Option<Obstacle> {
     }
 }
 
-/// A mailbox or URL has shown that it is reachable by confirming. Other endpoints are subscribed without a test.
+/// A mailbox or URL has shown that it is reachable by confirming. Other endpoints are subscribed
+/// without a test.
 async fn check_endpoint(stack: &Stack, topic: &str, receiver: &Receiver) -> Option<Obstacle> {
     let name = &receiver.name;
     if name.starts_with("email") || name.starts_with("http") {
@@ -115,8 +117,8 @@ async fn check_endpoint(stack: &Stack, topic: &str, receiver: &Receiver) -> Opti
     }
 }
 
-/// SQS may call a queue missing if it is only forbidden: in a look-up by name, and in another account. So the URL is made from
-/// that of the stack's own queue.
+/// SQS may call a queue missing if it is only forbidden: in a look-up by name, and in another
+/// account. So the URL is made from that of the stack's own queue.
 async fn queue_access(stack: &Stack, arn: &str) -> Described<AccessRules> {
     let own_url = stack.probe_queue.clone()?.unwrap_or_default();
     let (account_url, _) = own_url.rsplit_once('/').unwrap_or_default();

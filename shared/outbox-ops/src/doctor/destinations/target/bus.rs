@@ -1,4 +1,5 @@
-//! The findings for a Classic bus. Sending can't be tested: a request names its bus only inside an event.
+//! The findings for a Classic bus. Sending can't be tested: a request names its bus only inside an
+//! event.
 
 use outbox::{Destination, Failure};
 use outbox_publish::Inspection;

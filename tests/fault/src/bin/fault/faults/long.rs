@@ -31,7 +31,8 @@ impl Long {
         }
     }
 
-    /// Repeats this fault until the load stops. The pauses are long, so that there are times without any of the three.
+    /// Repeats this fault until the load stops. The pauses are long, so that there are times
+    /// without any of the three.
     pub(super) async fn repeat(self, world: Arc<World>) {
         let mut rng = world.rng(self.name());
         let mut pause = Duration::from_secs(rng.u64(2..10));

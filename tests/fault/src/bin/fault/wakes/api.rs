@@ -1,4 +1,5 @@
-//! The relay function's `AWS_ENDPOINT_URL`. `SendMessage` goes to the wake queue, and all else to the slot's proxy.
+//! The relay function's `AWS_ENDPOINT_URL`. `SendMessage` goes to the wake queue, and all else to
+//! the slot's proxy.
 //!
 //! Each incoming connection gets its own connection to the proxy, and closes with it. So the
 //! proxy's faults still reach the relay.
