@@ -56,14 +56,14 @@ fn text(page: &Page, width: usize, colour: Colour) -> String {
 /// Returns a line for each message, and whether the terminal is too narrow for the names. They then
 /// go below the line, uncut, so that they can be copied.
 fn table(messages: &[Item], width: usize) -> (String, bool) {
-    let with = |columns: &[Column]| {
+    let table_of = |columns: &[Column]| {
         let header: Vec<_> = columns.iter().map(|(heading, _)| *heading).collect();
         let row = |item| columns.iter().map(|(_, cell)| cell(item)).collect();
         text_table(&header, messages.iter().map(row))
     };
-    let whole = with(&[FIRST_COLUMNS, NAME_COLUMNS, LAST_COLUMNS].concat());
+    let whole = table_of(&[FIRST_COLUMNS, NAME_COLUMNS, LAST_COLUMNS].concat());
     let is_narrow = whole.lines().any(|line| line.chars().count() > width);
-    (if is_narrow { with(&[FIRST_COLUMNS, LAST_COLUMNS].concat()) } else { whole }, is_narrow)
+    (if is_narrow { table_of(&[FIRST_COLUMNS, LAST_COLUMNS].concat()) } else { whole }, is_narrow)
 }
 
 /// `order.placed.v1 to orders, group customer-7`
