@@ -167,7 +167,7 @@ async fn the_span_of_a_failed_request_has_the_error_code_and_an_error_status() {
 }
 
 #[tokio::test]
-async fn a_collector_that_fails_or_hangs_loses_spans_but_fails_no_run() {
+async fn a_run_succeeds_but_loses_spans_if_the_collector_fails_or_hangs() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     for behaviour in [Behaviour::Refuses, Behaviour::Hangs] {

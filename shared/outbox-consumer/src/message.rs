@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_notification_of_sns_is_unwrapped() {
+    fn an_sns_notification_is_unwrapped() {
         let attributes = json!({
             "message_id": { "Type": "String", "Value": ID }, "n": { "Type": "Number", "Value": "7" },
         });
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pointer_in_a_notification_of_sns_is_found() {
+    fn an_s3_pointer_in_an_sns_notification_is_found() {
         let body = r#"["software.amazon.payloadoffloading.PayloadS3Pointer",{"s3BucketName":"b","s3Key":"k/1"}]"#;
         let notification = |size: &str| {
             let attributes = json!({

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_extra_relay_starts_for_each_further_threshold_and_never_more_than_allowed() {
+    fn one_extra_relay_starts_per_multiple_of_the_backlog_threshold_up_to_the_limit() {
         let settings = FanOut { threshold: 1_000, max_helpers: 3 };
         let n_relays =
             [0, 1_000, 1_001, 2_000, 2_001, 3_500, 9_000, u64::MAX].map(|n| n_needed(n, settings));

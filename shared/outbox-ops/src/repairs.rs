@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_rights_are_counted_by_role_and_lost_ids_come_with_their_statements() {
+    fn missing_privileges_are_counted_by_role_and_lagging_sequences_get_repair_sql() {
         assert_eq!(lost_rights(&Repairs::default()), None);
         assert_eq!(lost_ids(&Repairs::default()), None);
         let rights = [EVERYBODY, "outbox_relay", "outbox_relay"].map(|of| repair(of, "GRANT"));

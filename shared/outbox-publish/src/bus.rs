@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failed_lookup_stops_a_known_bus_only_if_it_is_gone() {
+    fn after_one_successful_bus_lookup_only_resource_not_found_stops_sending() {
         let codes = ["ResourceNotFound", "AccessDenied", "Throttling"];
         assert_eq!(codes.map(|code| stops_sending(code, true)), [true, false, false]);
         assert_eq!(codes.map(|code| stops_sending(code, false)), [true, false, true]);

@@ -200,7 +200,7 @@ async fn a_finished_replay_is_repeated_only_with_the_again_flag_or_a_day_later()
 }
 
 #[tokio::test]
-async fn the_rate_spaces_the_copies_by_the_databases_clock() {
+async fn a_replay_schedules_its_copies_at_the_given_rate_using_the_database_clock() {
     let db = Database::fresh().await;
     sent(&db, 21).await;
     reply(&db, "replay --yes --reason bug --ids new --since 1day --rate 20", 0).await;

@@ -219,7 +219,7 @@ async fn dispatched(relay: &Function, db: &Database) -> Value {
 
 /// A changed password gives SQLSTATE 28P01, and a role with NOLOGIN gives 28000.
 #[tokio::test]
-async fn rotating_the_password_or_user_fails_no_run_of_a_warm_function() {
+async fn a_warm_function_keeps_working_after_its_password_or_user_is_rotated() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let (first, second) = (db.url_as("outbox_relay").await, db.url_as("outbox_relay").await);

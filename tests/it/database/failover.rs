@@ -33,7 +33,7 @@ fn relay_to(db: &Database, endpoint: &Endpoint) -> Relay<AwsPublisher> {
 
 /// Both pooled connections still answer pings, because the old server is up.
 #[tokio::test]
-async fn a_failover_fails_no_run_of_a_warm_function() {
+async fn a_warm_function_keeps_working_after_a_failover() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let mut command = set_up("relay", &db.url(), &endpoint);

@@ -408,7 +408,7 @@ fn only_the_admin_function_may_read_the_migration_secret() {
 }
 
 #[test]
-fn receivers_may_be_read_only_on_request_and_only_for_the_kinds_of_target_in_use() {
+fn iam_allows_reading_receivers_only_with_check_receivers_and_for_target_types_in_use() {
     let topic = "arn:aws:sns:us-east-1:000000000000:events";
     let bus = "arn:aws:events:eu-west-1:000000000000:event-bus/shop";
     let reads = [

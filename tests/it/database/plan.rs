@@ -261,7 +261,7 @@ async fn each_statement_uses_the_indexes_that_its_file_names() {
 }
 
 #[test]
-fn every_statement_whose_file_names_indexes_is_explained_here() {
+fn the_plan_test_covers_every_sql_file_that_lists_indexes() {
     let explained: Vec<_> =
         guarded().into_iter().chain(unguarded()).map(|(name, _)| name).collect();
     for query in statement::all() {

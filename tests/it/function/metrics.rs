@@ -108,7 +108,7 @@ async fn every_relay_run_writes_metrics_even_when_idle() {
 }
 
 #[tokio::test]
-async fn an_overtaken_message_is_logged_and_counted_and_a_run_without_one_writes_no_such_metric() {
+async fn an_overtaken_message_is_logged_and_its_metric_appears_only_in_that_run() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let orders = json!({ "target": endpoint.queue_url("orders.fifo"), "batch_groups": true });
@@ -158,7 +158,7 @@ async fn a_backlog_of_expired_messages_is_counted_as_dead_and_logged_in_few_line
 }
 
 #[tokio::test]
-async fn a_pause_takes_a_failing_destination_out_of_the_metrics_for_incidents() {
+async fn a_paused_destination_is_left_out_of_the_unpaused_age_and_breaker_metrics() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = relay(&db.url(), &endpoint, &[]).await;
@@ -301,7 +301,7 @@ async fn a_purge_that_times_out_counts_as_a_failed_run() {
     let db = Database::fresh().await;
     let mut command = program("purge");
     command.env("OUTBOX_DATABASE_URL", db.url());
-    // Three of the five seconds are for the reply.
+    // The purge reserves three of the invocation's five seconds for its reply.
     command.env("OUTBOX_DEADLINE_MARGIN_MS", "12000");
     let purge = Function::start(command).await;
     let mut other = db.connect().await;

@@ -113,7 +113,7 @@ async fn a_line_has_every_column_and_the_payload_byte_for_byte() {
 }
 
 #[tokio::test]
-async fn a_line_records_its_payload_size_if_doubled_backslashes_would_go_unnoticed() {
+async fn an_archive_line_has_payload_bytes_if_that_is_needed_to_detect_doubled_backslashes() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     db.run(
@@ -179,7 +179,7 @@ async fn fails_then_succeeds(answers: &[Answer], code: &str, is_stored: bool) {
     with_enough_time(Duration::from_secs(1), test).await;
 }
 
-/// The time limit applies only to a `timeout`.
+/// `time` limits the purge only if the expected `code` is `timeout`.
 async fn fails_within(time: Duration, answers: &[Answer], code: &str, is_stored: bool) -> Limit {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();

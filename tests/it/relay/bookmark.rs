@@ -155,7 +155,7 @@ async fn a_message_that_another_trigger_makes_due_is_found() {
 }
 
 #[tokio::test]
-async fn a_change_is_recorded_as_late_exactly_if_a_bound_depends_on_its_column() {
+async fn an_update_adds_a_late_message_row_only_if_it_affects_the_bookmark() {
     let db = undisturbed_database().await;
     db.insert(1, "'orders'", "'g'").await;
     db.run("SELECT setval('outbox.late_below', 100)").await;
@@ -233,7 +233,7 @@ async fn messages_are_found_after_the_bookmark_was_invalidated_and_a_new_one_is_
          ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_inserted_late",
         "ALTER SEQUENCE outbox.late_below RESTART; {old}",
         "{old}; TRUNCATE outbox.late_message",
-        // As a replicated row.
+        // Rewrite the bookmark row, as replication would.
         "{old}; DELETE FROM outbox.late_message; UPDATE outbox.relay_bookmark SET moved_at = moved_at",
         "{old}; DELETE FROM outbox.late_message; DELETE FROM outbox.relay_bookmark",
     ] {
@@ -266,7 +266,7 @@ async fn row_security_that_hides_messages_from_the_owner_keeps_the_bookmark_wher
 }
 
 #[tokio::test]
-async fn a_destination_with_too_many_groups_to_list_gets_its_list_back_once_they_are_sent() {
+async fn the_bookmark_lists_a_destinations_groups_again_once_few_enough_remain() {
     let db = undisturbed_database().await;
     let store = db.store();
     db.insert(5_000, "'paused'", "'g' || i").await;
@@ -289,7 +289,7 @@ async fn a_destination_with_too_many_groups_to_list_gets_its_list_back_once_they
 }
 
 #[tokio::test]
-async fn a_message_imported_with_a_high_id_leaves_the_bounds_tight() {
+async fn the_scan_starts_at_an_imported_high_id_if_no_earlier_message_is_pending() {
     let db = undisturbed_database().await;
     traffic_passes(&db, &db.store()).await;
     db.run("INSERT INTO outbox.message (id, destination, message_type, payload) VALUES (9000000, 'orders', 't', '{}')")
@@ -324,7 +324,7 @@ async fn the_bookmark_is_written_only_when_that_saves_work() {
 }
 
 #[tokio::test]
-async fn the_messages_of_a_transaction_older_than_the_bookmark_leave_no_bound_behind_once_sent() {
+async fn an_old_transactions_messages_stop_holding_back_the_bookmark_once_sent() {
     let db = undisturbed_database().await;
     let store = db.store();
     let long = db.connect().await;

@@ -1,5 +1,5 @@
 //! The doorbell (`LISTEN`/`NOTIFY`) on a real server: when producers ring, when a relay may sleep,
-//! and where it is disabled.
+//! and where it is disabled. To *ring* is to send a `NOTIFY`, and to *sleep* is to wait for one.
 
 mod relays;
 
@@ -74,7 +74,7 @@ async fn producers_ring_only_while_a_relay_sleeps() {
 }
 
 #[tokio::test]
-async fn a_big_insert_rings_once_for_each_destination_and_kind_and_never_names_a_group() {
+async fn a_bulk_insert_notifies_once_for_grouped_and_once_for_ungrouped_messages() {
     let db = Database::fresh().await;
     let mut listener = armed_listener(&db).await;
     db.insert(1_000, "'orders'", "CASE WHEN i > 1 THEN 'customer-' || i END").await;
@@ -98,7 +98,7 @@ async fn a_replicated_row_and_a_redrive_ring_too() {
 }
 
 #[tokio::test]
-async fn a_relay_cannot_sleep_while_a_producer_that_will_not_ring_is_open() {
+async fn a_relay_keeps_polling_during_a_transaction_that_will_not_notify_it() {
     let db = Database::fresh().await;
     let listener = open(&db.url()).await.unwrap();
     let producer = open_producer(&db).await;
@@ -109,7 +109,7 @@ async fn a_relay_cannot_sleep_while_a_producer_that_will_not_ring_is_open() {
 }
 
 #[tokio::test]
-async fn one_producer_rings_at_a_time_and_the_relay_knows_of_the_silent_ones() {
+async fn only_one_producer_notifies_at_a_time_and_the_others_keep_the_relay_polling() {
     let db = Database::fresh().await;
     let mut listener = armed_listener(&db).await;
     let (first, second) = (open_producer(&db).await, open_producer(&db).await);

@@ -113,7 +113,7 @@ async fn messages_expire_behind_a_pause_an_open_breaker_and_a_held_group() {
 }
 
 #[tokio::test]
-async fn a_retry_keeps_the_age_and_its_group_continues_when_it_expires() {
+async fn a_retrying_message_expires_on_time_and_unblocks_its_group() {
     let scene = Scene::new().await;
     scene.db.insert(1, "'orders'", "'g'").await;
     scene.db.time_passes(8 * HOUR).await;
@@ -130,7 +130,7 @@ async fn a_retry_keeps_the_age_and_its_group_continues_when_it_expires() {
 }
 
 #[tokio::test]
-async fn a_redrive_restarts_the_age_even_if_it_leaves_the_old_time_in_the_row() {
+async fn a_redrive_restarts_the_expiry_clock_even_if_first_due_at_is_not_reset() {
     let scene = Scene::new().await;
     scene.db.pending(1).await;
     scene.db.time_passes(11 * HOUR).await;

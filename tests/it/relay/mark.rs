@@ -173,7 +173,7 @@ async fn marks_lock_rows_in_order_of_their_ids() {
 
 /// Otherwise the next claim could make the message dead for an attempt that was never made.
 #[tokio::test]
-async fn a_released_message_does_not_count_as_sent_alone_even_if_isolate_arrives_late() {
+async fn releasing_a_message_clears_was_alone_and_a_late_isolate_does_not_set_it_again() {
     let db = Database::fresh().await;
     let store = db.store();
     let id = db.pending(1).await[0];

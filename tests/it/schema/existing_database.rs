@@ -25,7 +25,8 @@ async fn the_everyday_commands_work_after_an_upgrade_from_version_19() {
     upgrade_from(19).await;
 }
 
-/// The event trigger gives the upgrade's tables row security, and no policy.
+/// An event trigger enables row security on each table that the upgrade creates, but adds no
+/// policy.
 async fn upgrade_from(version: i32) {
     let team = Team::new().await;
     team.sql("owner", &upgrade_sql(&Schema::default(), 0, version)).await;

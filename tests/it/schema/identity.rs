@@ -159,7 +159,7 @@ async fn a_usual_visit_reads_the_version_and_the_identity_in_one_round_trip() {
     let relay = fleet.function("relay", "outbox_relay").await;
     proxy.record();
     for n_messages in [0, 1] {
-        // A visit that stalls for seconds checks again.
+        // Retry, because a visit that stalls for seconds checks the version a second time.
         let visit = async || {
             enqueue(&fleet.db, "acme", n_messages).await;
             let n_earlier = proxy.steps().len();

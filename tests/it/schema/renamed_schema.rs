@@ -72,7 +72,7 @@ async fn assert_guarded(copy: fn(&str) -> String) {
 }
 
 #[tokio::test]
-async fn the_original_works_beside_a_copy_whose_name_is_part_of_its_own() {
+async fn a_schema_works_if_a_copys_name_is_a_substring_of_its_name() {
     let db = renamed_and_installed_again().await;
     db.run(
         "ALTER SCHEMA sandbox RENAME TO me;

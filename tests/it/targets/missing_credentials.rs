@@ -111,7 +111,7 @@ pub(crate) fn with_aws_profile(mut command: Command, profile: &str) -> Command {
 }
 
 #[tokio::test]
-async fn without_credentials_the_relay_refuses_to_start_and_relay_and_doctor_say_how_to_sign_in() {
+async fn without_credentials_the_relay_exits_with_the_same_sign_in_advice_as_doctor() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(3).await;

@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_overrun_is_paid_back_and_an_unused_quota_is_lost() {
+    fn cpu_time_over_the_quota_carries_over_to_later_periods_but_unused_quota_does_not() {
         let (start, quota) = (Instant::now(), Duration::from_millis(3));
         let mut budget = Budget { quota, limit: quota, refill_at: start + PERIOD };
         assert!(!budget.allows(3 * quota, start + 2 * PERIOD));

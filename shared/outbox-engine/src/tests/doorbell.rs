@@ -113,7 +113,7 @@ async fn a_message_committed_without_a_ring_is_sent_before_the_run_sleeps() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_flood_of_rings_costs_no_more_queries_than_traffic() {
+async fn a_flood_of_notifications_causes_a_limited_number_of_scans() {
     let (rig, doorbell) = lingering(12);
     run_while(&rig, async {
         for _ in 0..10_000 {
@@ -160,7 +160,7 @@ async fn a_message_for_tomorrow_causes_no_further_poll_but_still_needs_a_wake() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_session_stays_while_no_successor_can_be_opened() {
+async fn the_listen_session_is_kept_if_a_replacement_cannot_be_opened() {
     let (rig, doorbell) = lingering(100);
     let waits = run_while(&rig, async {
         doorbell.state().refuses_sessions = true;

@@ -46,7 +46,7 @@ async fn without_a_doorbell_polls_are_faster_for_five_seconds_after_a_claim() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_gap_follows_a_small_round_and_is_shorter_for_a_busy_run_with_a_doorbell() {
+async fn a_run_pauses_after_a_small_claim_but_more_briefly_if_busy_and_listening() {
     let stale = Situation { leftovers: Leftovers::New, ..POLLING };
     let muted = Situation { doorbell: DoorbellMode::Listening, has_rung: true, ..stale };
     assert_eq!(after_claim(30).next(stale, at(5)), Next::Scan(at(40)));
@@ -65,13 +65,13 @@ async fn a_poll_waits_for_a_mark_and_does_not_speed_up_while_a_queue_is_full() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_ring_is_answered_at_once_but_never_delays_a_poll() {
+async fn a_notification_starts_a_claim_at_once_unless_a_poll_is_due() {
     assert_eq!(after_claim(1).next(RUNG, at(1)), Next::Answer);
     assert_eq!(after_claim(1).next(RUNG, at(200)), Next::Scan(at(200)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn answering_rings_delays_no_poll_while_a_producer_may_commit_without_ringing() {
+async fn notifications_do_not_postpone_the_poll_while_the_doorbell_is_not_armed() {
     for sending in [Sending::BackedUp, Sending::Requests] {
         let rung = Situation { doorbell: DoorbellMode::Listening, sending, ..RUNG };
         let mut pace = after_claim(1);
@@ -82,7 +82,7 @@ async fn answering_rings_delays_no_poll_while_a_producer_may_commit_without_ring
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sleeping_run_scans_after_its_marks_only_for_groups() {
+async fn a_run_waiting_for_notifications_scans_early_only_if_groups_may_have_more_messages() {
     for (leftovers, ms) in [(Leftovers::New, 200), (Leftovers::InGroups, 40)] {
         assert_eq!(
             after_claim(1).next(Situation { leftovers, ..ASLEEP }, at(5)),

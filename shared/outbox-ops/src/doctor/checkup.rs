@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn advice_on_too_many_rights_is_for_the_role_that_is_checked() {
+    fn advice_on_excess_privileges_names_the_role_being_checked() {
         let fact =
             |aspect: &str| Fact { aspect: aspect.into(), name: "x".into(), value: "y".into() };
         for (role, grant) in [

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn an_archive_that_is_not_confirmed_must_be_given() {
+    fn a_purge_requires_the_archive_setting_if_the_recorded_archive_is_unconfirmed() {
         let mut copy = recorded();
         copy.confirmed.archives = vec!["s3://staging/acme".to_owned()];
         let choose = |given| PurgeTerms::choose(&given, &copy, Some(PurgeHistory::default()), None);
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn each_setting_that_is_not_given_follows_the_deployed_purge() {
+    fn omitted_settings_default_to_those_of_the_deployed_purge() {
         for (given, source, hours, folder) in [
             (given(None, None), Some("acme"), 2, Some("s3://old/acme")),
             (given(None, None), Some("renamed"), 2, Some("s3://old/renamed")),
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_current_record_it_asks_for_each_missing_setting() {
+    fn a_purge_requires_explicit_settings_if_the_recorded_ones_are_missing_or_stale() {
         let none = PurgeHistory::default();
         for (identity, history) in [
             (Identity { id: Uuid::from_u128(2), ..recorded() }, Some(none)),

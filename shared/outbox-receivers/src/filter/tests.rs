@@ -99,7 +99,7 @@ fn null_and_an_empty_string_satisfy_exists_only_on_a_bus() {
 }
 
 #[test]
-fn a_miss_names_each_field_and_no_value() {
+fn a_filter_mismatch_lists_the_fields_without_their_values() {
     let filter = r#"{"a":{"b":["x"]},"c":["x"],"d":[{"exists":false}]}"#;
     assert_eq!(
         judge(Place::Event, filter, r#"{"c":"secret","d":"secret"}"#),

@@ -106,7 +106,7 @@ fn a_body_is_stored_under_its_content_type_if_that_is_short_printable_ascii() {
 }
 
 #[test]
-fn a_header_named_like_a_pointers_attribute_is_a_defect_only_with_a_claim_check() {
+fn s3_pointer_attribute_names_are_refused_as_headers_only_with_a_claim_check() {
     for name in RESERVED_ATTRIBUTES {
         let headers = format!("{{\"{name}\": 1}}");
         for above in [0, usize::MAX] {
@@ -148,7 +148,7 @@ fn a_key_is_derived_from_the_row_and_has_only_safe_characters() {
 }
 
 #[test]
-fn a_message_is_ready_when_its_body_is_stored_and_its_group_waits_for_it() {
+fn a_large_message_and_the_rest_of_its_group_wait_for_its_s3_upload() {
     let small = destination(usize::MAX);
     let large = destination(0);
     let entry = |id, group: Option<&str>, destination| {

@@ -38,7 +38,7 @@ async fn pages_beside_blocked(destination: &str) -> Vec<u64> {
     db.insert(10_000, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i % 500 + 1 END").await;
     let mut pages = Vec::new();
     for (name, arguments) in statements() {
-        // The first run of a statement in a session also reads the catalogue.
+        // The first run of a statement in a session also reads `pg_catalog`.
         let session = db.connect().await;
         statement::prepare(&session, name).await;
         session.batch_execute(queries::BEGIN_GUARDED).await.unwrap();

@@ -15,7 +15,7 @@ fn damage(change: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_check_finds_the_messages_behind_each_wrong_bound() {
+async fn the_table_check_finds_messages_that_a_corrupt_bookmark_hides() {
     let db = undisturbed_database().await;
     let store = db.store_as(&db.url_as("outbox_admin").await);
     db.run(ONE_OF_EACH_KIND).await;

@@ -112,7 +112,7 @@ async fn a_new_connection_notices_that_its_first_poll_is_slow() {
 }
 
 #[tokio::test]
-async fn a_visit_that_finds_no_bookmark_sends_every_kind_of_message_without_the_function_bounds() {
+async fn without_a_bookmark_a_visit_sends_all_messages_and_never_calls_outbox_bounds() {
     let db = Database::fresh().await;
     db.insert(6, "'orders'", "CASE WHEN i > 3 THEN 'g' || i % 2 END").await;
     db.run("UPDATE outbox.message SET available_at = now() WHERE id = 1").await;

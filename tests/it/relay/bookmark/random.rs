@@ -46,7 +46,7 @@ fn write(random: &mut Rng, step: i64) -> String {
 }
 
 #[tokio::test]
-async fn no_order_of_writes_commits_and_moves_hides_a_message() {
+async fn random_writes_commits_and_bookmark_moves_never_hide_a_message() {
     let db = slow_database().await;
     let store = db.store();
     let sessions = [db.connect().await, db.connect().await, db.connect().await];
@@ -60,7 +60,7 @@ async fn no_order_of_writes_commits_and_moves_hides_a_message() {
             4 => random.choice(["COMMIT", "ROLLBACK"]).unwrap().to_owned(),
             5 if step % 5 == 0 => {
                 store.drop_bookmark().await.unwrap();
-                // As a move does once scans are quick.
+                // Reset `late_below`, as `move_bookmark` does when scans are fast again.
                 db.run("SELECT setval('outbox.late_below', 0)").await;
                 String::new()
             }

@@ -65,7 +65,7 @@ async fn a_plain_insert_wakes_the_service_which_claims_without_a_scan() {
 }
 
 #[tokio::test]
-async fn a_message_that_rings_while_its_group_is_in_flight_is_sent_afterwards() {
+async fn a_message_enqueued_while_its_group_is_in_flight_is_sent_afterwards() {
     let (db, endpoint, gate) = (Database::fresh().await, Endpoint::start(), Gate::closed());
     let (proxy, url) = recording_proxy(&db).await;
     let _relay = Process::start(service(&url, &endpoint));
@@ -84,7 +84,7 @@ async fn a_message_that_rings_while_its_group_is_in_flight_is_sent_afterwards() 
 }
 
 #[tokio::test]
-async fn a_silent_producers_message_is_sent_once_it_has_committed() {
+async fn a_message_is_sent_after_its_commit_even_if_its_producer_skipped_the_notify() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let _relay = Process::start(service(&db.url(), &endpoint));
     sleepers_reach(&db, 1).await;

@@ -1,4 +1,4 @@
-//! Sources that a query lists.
+//! The catalogue: a SQL query in `OUTBOX_SOURCES` that returns the list of sources.
 
 use serde_json::Value;
 use tokio::process::Command;
@@ -54,8 +54,8 @@ async fn a_wrong_password_exits_3_or_fails_the_invocation(scene: &Scene) {
     scene.start(command).await.gives_up(3, "database_sign_in").await;
 }
 
-check!(a_bad_row_is_counted_apart_from_a_source_that_fails: service_with_many, function_with_many);
-async fn a_bad_row_is_counted_apart_from_a_source_that_fails(scene: &Scene) {
+check!(invalid_catalogue_rows_and_failing_sources_have_separate_metrics: service_with_many, function_with_many);
+async fn invalid_catalogue_rows_and_failing_sources_have_separate_metrics(scene: &Scene) {
     let command = with_catalogue(scene).await;
     scene.db.run("INSERT INTO tenant VALUES ('unfinished', NULL), ('unmigrated', 'new')").await;
     let host = serving(scene, command).await;

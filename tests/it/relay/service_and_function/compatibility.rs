@@ -73,8 +73,8 @@ async fn a_wake_for_part_of_a_sweep_is_served_unless_it_has_expired(scene: &Scen
     assert_eq!(scene.endpoint.bodies(), ["\"acme\""]);
 }
 
-check!(a_single_outbox_makes_no_further_query_or_connection: service_with_one, function_with_one);
-async fn a_single_outbox_makes_no_further_query_or_connection(scene: &Scene) {
+check!(an_idle_single_outbox_stays_within_its_query_and_connection_budget: service_with_one, function_with_one);
+async fn an_idle_single_outbox_stays_within_its_query_and_connection_budget(scene: &Scene) {
     let count = |name: &str| scene.proxy.steps().iter().filter(|step| *step == name).count();
     // Only the first use of an outbox records its identity.
     scene.db.store().adopt().await.unwrap();

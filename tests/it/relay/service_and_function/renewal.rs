@@ -10,7 +10,7 @@ use super::scene::Scene;
 use crate::cli::outbox;
 use crate::function::{MINUTE, SESSIONS, set_up};
 
-/// A relay that has sent a message, with a login that limits apply to.
+/// A relay that has sent a message. Its login is not a superuser, so connection limits apply.
 struct Running {
     host: Host,
     clock: ClockShift,
@@ -88,8 +88,8 @@ async fn at_the_logins_connection_limit_one_connection_closes_to_make_room(scene
     host.stop_without_failures().await;
 }
 
-check!(the_last_connection_stays_and_serves_claims_and_marks: service_with_one, function_with_one);
-async fn the_last_connection_stays_and_serves_claims_and_marks(scene: &Scene) {
+check!(if_renewal_fails_the_relay_keeps_sending_on_its_last_connection: service_with_one, function_with_one);
+async fn if_renewal_fails_the_relay_keeps_sending_on_its_last_connection(scene: &Scene) {
     let Running { host, clock, login } = running(scene).await;
     two_sessions(scene, &host).await;
     scene.db.run(&format!("ALTER ROLE {login} CONNECTION LIMIT 0")).await;
@@ -127,8 +127,10 @@ async fn the_first_run_after_a_freeze_follows_a_switchover(scene: &Scene) {
     assert_eq!(green.count("dispatched").await, 1);
 }
 
-check!(connections_that_go_silent_in_a_short_freeze_fail_no_run: function_with_one);
-async fn connections_that_go_silent_in_a_short_freeze_fail_no_run(scene: &Scene) {
+check!(a_run_succeeds_if_its_connections_stopped_responding_during_a_short_lambda_freeze: function_with_one);
+async fn a_run_succeeds_if_its_connections_stopped_responding_during_a_short_lambda_freeze(
+    scene: &Scene,
+) {
     let Running { host, clock, .. } = running(scene).await;
     sends(scene, &host, 100).await; // Only a busy connection sends its ping with the scan.
     scene.proxy.silence();
@@ -138,8 +140,10 @@ async fn connections_that_go_silent_in_a_short_freeze_fail_no_run(scene: &Scene)
     scene.db.run(&format!("SELECT pg_terminate_backend(pid) {SESSIONS}")).await;
 }
 
-check!(status_reports_a_failed_renewal_and_the_alarm_follows: function_with_one);
-async fn status_reports_a_failed_renewal_and_the_alarm_follows(scene: &Scene) {
+check!(a_failed_renewal_shows_in_status_and_fails_the_invocation_five_minutes_later: function_with_one);
+async fn a_failed_renewal_shows_in_status_and_fails_the_invocation_five_minutes_later(
+    scene: &Scene,
+) {
     let Running { host, clock, login } = running(scene).await;
     let run = async || host.function().invoke(&json!({}), 10 * MINUTE).await;
     let status = async || outbox(&scene.db.url(), &["status", "--output", "json"]).await;
@@ -160,8 +164,10 @@ async fn status_reports_a_failed_renewal_and_the_alarm_follows(scene: &Scene) {
     assert_eq!(status().await.code, Some(0));
 }
 
-check!(a_sign_in_that_is_too_late_for_its_run_sends_a_wake: function_with_one);
-async fn a_sign_in_that_is_too_late_for_its_run_sends_a_wake(scene: &Scene) {
+check!(a_function_wakes_itself_if_its_new_connection_opens_after_the_run_has_ended: function_with_one);
+async fn a_function_wakes_itself_if_its_new_connection_opens_after_the_run_has_ended(
+    scene: &Scene,
+) {
     let (green, wakes, clock) = tokio::join!(scene.twin(), Queue::standard(), ClockShift::build());
     let mut command = scene.command_with_wakes(&wakes);
     clock.shift(&mut command, 0);

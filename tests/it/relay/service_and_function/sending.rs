@@ -89,8 +89,8 @@ async fn the_limit_on_requests_holds_for_the_whole_process(scene: &Scene) {
     assert!(shortest >= ANSWER_AFTER, "three requests within {shortest:?}");
 }
 
-check!(a_pause_holds_only_its_own_messages_and_fails_no_run);
-async fn a_pause_holds_only_its_own_messages_and_fails_no_run(scene: &Scene) {
+check!(runs_succeed_during_a_pause_and_send_the_messages_that_are_not_paused);
+async fn runs_succeed_during_a_pause_and_send_the_messages_that_are_not_paused(scene: &Scene) {
     let operate = async |verb: &str| {
         let ended = outbox(&scene.db.url(), &[verb, "orders", "--reason", "new target"]).await;
         assert_eq!(ended.code, Some(0), "{}", ended.output);

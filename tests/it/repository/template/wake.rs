@@ -38,7 +38,7 @@ fn a_wake_that_keeps_failing_triggers_the_failure_queue_alarm() {
 }
 
 #[test]
-fn the_wake_waiting_alarm_fires_after_the_longest_delay_and_can_last_an_hour() {
+fn the_wake_alarm_threshold_is_above_15_minutes_and_wakes_are_kept_an_hour_longer() {
     let template = template();
     let queue = &resources(&template, "AWS::SQS::Queue")["WakeQueue"];
     let alarm = &resources(&template, "AWS::CloudWatch::Alarm")["WakeWaitingAlarm"];

@@ -45,7 +45,7 @@ async fn an_insert_of_the_routers_columns_enqueues_in_the_same_transaction() {
 /// Quarkus defaults to `remove-after-insert`, and Hibernate fails unless the DELETE reports one
 /// row.
 #[tokio::test]
-async fn quarkus_inserts_and_deletes_and_the_message_stays_with_its_trace() {
+async fn a_message_and_its_trace_survive_the_delete_that_quarkus_runs_after_inserting() {
     let db = QUARKUS.switched().await;
     let mut client = db.connect().await;
     let id = Uuid::new_v4();

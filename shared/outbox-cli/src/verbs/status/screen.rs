@@ -231,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_capped_count_is_marked_except_for_zero_dead_messages() {
+    fn a_capped_count_gets_a_plus_sign_unless_it_is_a_dead_count_of_zero() {
         let cells = |dead, is_bounded| row("o".into(), [7, 0, 0, 1], (dead, None), is_bounded, 5.0);
         assert_eq!(cells(0, true), ["o", "7+", "0+", "0+", "1+", "0", "5 s"]);
         assert_eq!(cells(9, true)[5], "9+");

@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_check_that_no_producer_can_use_is_a_note_until_somebody_decides() {
+    fn a_claim_check_without_an_explicit_enqueue_size_limit_gets_a_note() {
         let checked = destination(Some("s3://my-bucket/outbox"));
         let finding = judge_producers(&checked, None, None, "outbox").unwrap();
         assert_eq!(finding.severity, Note);

@@ -400,7 +400,7 @@ prop_compose! {
 
 proptest! {
     #[test]
-    fn it_is_never_healthy_while_a_message_is_due_for_longer_than_the_limit(
+    fn status_is_never_healthy_while_a_message_is_overdue(
         facts in any_facts(),
         limit in 1.0..1e6_f64,
     ) {

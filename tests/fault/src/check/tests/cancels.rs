@@ -1,4 +1,4 @@
-//! Cancels of the message `b`.
+//! The violations that the checker reports when a producer cancels a message, here `b`.
 
 use super::*;
 use crate::history::Cancel;
@@ -17,7 +17,7 @@ fn deleted_unsent(history: &mut History) {
 }
 
 #[test]
-fn only_a_committed_cancel_excuses_a_message_that_was_deleted_unsent() {
+fn a_message_deleted_unsent_is_a_violation_unless_its_cancel_committed() {
     let after = |outcome, is_committed| {
         violations(|history| {
             deleted_unsent(history);

@@ -120,7 +120,7 @@ async fn a_lost_connection_or_a_replica_ends_the_batch_and_is_not_used_again() {
 }
 
 #[tokio::test]
-async fn the_inbox_ids_are_those_of_the_shared_cases() {
+async fn both_drivers_derive_the_expected_inbox_id_from_message_id_and_source() {
     let db = set_up("outbox").await;
     for case in cases::list("inbox_ids") {
         let mut record = record(FIRST);
@@ -150,7 +150,7 @@ async fn a_handler_that_outlasts_the_deadline_is_rolled_back() {
 }
 
 #[tokio::test]
-async fn an_inbox_works_in_another_schema_and_reports_everything_without_a_database() {
+async fn an_inbox_works_in_another_schema_and_tries_no_message_once_its_pool_is_closed() {
     let db = set_up("other").await;
     let inbox = Inbox::new(db.sqlx.clone(), "mail").in_schema(&Schema::new("other").unwrap());
     let consume = || inbox.consume(event(&[FIRST, FIRST].map(record)), in_a_minute(), on_sqlx);

@@ -42,7 +42,7 @@ fn ranked(facts: &Facts) -> Vec<Problem> {
 }
 
 #[test]
-fn a_cause_that_stops_everything_takes_the_ages_as_its_symptoms() {
+fn overdue_messages_are_listed_as_symptoms_of_a_problem_that_stops_all_sending() {
     type Stop = fn(&mut Facts);
     let stops: [(Stop, &str); 5] = [
         (|f| f.last_runs.relay = Some(ran(900.0)), "relay_not_running"),
