@@ -11,6 +11,7 @@ import { DataSource } from "typeorm";
 import { createDatabase } from "./support/database.js";
 import { clientNamed, type Request, randomRequest, runRequests, setQueryTimeout } from "./support/faults.js";
 import { libraries, olderLibraries } from "./support/libraries.js";
+import { countingProxy } from "./support/network.js";
 
 const { SEED, ROUNDS = 8 } = process.env;
 const seeds = SEED ? [Number(SEED)] : Array.from({ length: Number(ROUNDS) }, (_, seed) => seed);
@@ -108,6 +109,24 @@ for (const name of ["pg", "Prisma", "Kysely", "knex", "TypeORM"]) {
     assert.equal(await outbox.transaction(async () => "next"), "next");
   });
 }
+
+test("postgres.js 3: a connection works again after it was reset during a savepoint's rollback", { timeout: 60_000 }, async (t) => {
+  const proxy = await countingProxy(database.applicationUrl, (data, client) => data.includes("rollback to") && client.resetAndDestroy());
+  const library = await ({ ...libraries, ...olderLibraries }["postgres.js 3"] ?? assert.fail())(proxy.url, false, 1);
+  t.after(() => library.close().finally(proxy.close));
+  const outbox = library.createOutbox();
+  const failing = outbox.transaction((tx) => library.savepoint(tx, () => Promise.reject(new Error("declined"))).catch(() => {}));
+  await assert.rejects(failing);
+  const rows = await outbox.transaction(async (tx) => library.byHand.bind(null, tx)`SELECT ${"next"} AS text`);
+  assert.equal(JSON.stringify(rows), '[{"text":"next"}]');
+});
+
+test("postgres.js: a caught ECONNRESET of another service undoes only its savepoint", async (t) => {
+  const library = await (libraries["postgres.js"] ?? assert.fail())(database.applicationUrl, false, 1);
+  t.after(() => library.close());
+  const callApi = () => Promise.reject(Object.assign(new Error("socket hang up"), { code: "ECONNRESET" }));
+  assert.equal(await library.createOutbox().transaction((tx) => library.savepoint(tx, callApi).catch(() => "caught")), "caught");
+});
 
 test("pg: a single Client commits again after a BEGIN that timed out", async (t) => {
   const client = new pg.Client({ connectionString: database.applicationUrl, application_name: "single" });

@@ -27,7 +27,10 @@ export function inSavepoint<Tx, T>(library: Library<Tx>, scope: Scope, work: Wor
     } catch (error) {
       savepoint.undo();
       const undoing = run("ROLLBACK TO SAVEPOINT outbox_client").then(release);
-      await undoing.catch((failure) => outer.fail(failure));
+      await undoing.catch((failure) => {
+        outer.fail(failure);
+        outer.noteError(failure);
+      });
       throw error;
     }
   });

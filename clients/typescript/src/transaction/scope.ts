@@ -74,6 +74,8 @@ export class Scope {
   readonly #statements = new Set<Promise<unknown>>();
   #finishing: Promise<unknown> | undefined;
   #fault: { error: unknown } | undefined;
+  /** The error with which the work ended. It may come from another service than the database. */
+  #workError: unknown;
   #interrupt: ((error: unknown) => void) | undefined;
   /** The savepoint that is open in this scope. */
   #savepoint: Scope | undefined;
@@ -112,7 +114,11 @@ export class Scope {
   /** After a client's timeout, nobody knows whether the statement runs, and Postgres has not aborted the transaction. */
   noteError(error: unknown): void {
     if (isClientTimeout(error)) this.fail(error);
-    // postgres.js 3 would accept another statement for the broken socket, and later confuse its answer with another request's.
+    this.#abortIfSocketBroke(error);
+  }
+
+  /** postgres.js 3 would accept another statement for the broken socket, and later confuse its answer with another request's. */
+  #abortIfSocketBroke(error: unknown): void {
     if (BROKEN_SOCKET.includes(sqlState(error)) && !this.transaction.library.traits?.queuesStatements) this.root.abort(error);
   }
 
@@ -143,6 +149,7 @@ export class Scope {
           .catch(reject);
       });
     } catch (error) {
+      this.#workError = error;
       this.undo();
       await Promise.all([this.savepoints, ...this.#statements]);
       throw error;
@@ -227,7 +234,9 @@ export class Scope {
         run(savepoint).then(resolve, reject);
       });
     } catch (error) {
-      if (savepoint.state !== "undone") this.noteError(error); // The library's SAVEPOINT or RELEASE has failed.
+      // Besides the work, the library's SAVEPOINT or RELEASE can fail, or else its ROLLBACK TO.
+      if (savepoint.state !== "undone") this.noteError(error);
+      else if (error !== savepoint.#workError) this.#abortIfSocketBroke(error);
       savepoint.undo();
       throw error;
     } finally {

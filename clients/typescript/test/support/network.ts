@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { type AddressInfo, connect, createServer, type Server } from "node:net";
+import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 
 /** Listens on a free port of the loopback, and returns it. */
 export async function listen(server: Server): Promise<number> {
@@ -12,14 +12,14 @@ export function withPort(url: string, port: number): string {
 }
 
 /** A proxy for Postgres that counts the completed statements, and how often a client starts to write after the server has answered. */
-export async function countingProxy(databaseUrl: string, onSent?: (data: Buffer) => void) {
+export async function countingProxy(databaseUrl: string, onSent?: (data: Buffer, client: Socket) => void) {
   const { hostname, port } = new URL(databaseUrl);
   const counter = { roundTrips: 0, statements: 0 };
   const server = createServer({ noDelay: true }, (client) => {
     const database = connect({ host: hostname, port: Number(port || 5432), noDelay: true });
     let isAnswered = true;
     client.on("data", (data) => {
-      onSent?.(data);
+      onSent?.(data, client);
       if (isAnswered) counter.roundTrips++;
       isAnswered = false;
     });
@@ -34,6 +34,7 @@ export async function countingProxy(databaseUrl: string, onSent?: (data: Buffer)
       }
     });
     for (const socket of [client, database]) socket.on("error", () => {});
+    client.on("close", () => database.end());
     client.pipe(database).pipe(client);
   });
   return { url: withPort(databaseUrl, await listen(server)), counter, close: () => server.close() };
