@@ -1,4 +1,6 @@
 //! A command that an operator can copy into a shell.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use std::fmt::{self, Display};
 
@@ -89,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_gets_the_source_once_and_its_values_stay() {
+    fn adding_the_source_option_leaves_a_commands_arguments_unchanged() {
         let resume = Command::new("resume").arg("my outbox status").option("group", "-x").reason();
         let rest = "resume 'my outbox status' --group='-x' --reason \"...\"";
         let named = scope::about_source("a", || resume.to_string());
@@ -98,14 +100,14 @@ mod tests {
     }
 
     #[test]
-    fn a_fixed_text_keeps_a_command_that_takes_no_source() {
+    fn the_source_option_is_added_to_migrate_in_a_text_but_not_to_migrate_print_sql() {
         let text = "`outbox migrate` or `outbox migrate --print-sql`";
         let filled = scope::about_source("a", || Command::new("migrate").fill_in_backticks(text));
         assert_eq!(filled, "`outbox --source a migrate` or `outbox migrate --print-sql`");
     }
 
     #[tokio::test]
-    async fn only_a_command_that_the_admin_function_runs_goes_through_it() {
+    async fn the_via_option_is_added_only_to_commands_that_the_admin_function_can_run() {
         let suggest = async { ["migrate", "relay"].map(|verb| Command::new(verb).to_string()) };
         assert_eq!(
             scope::through(Some("shop-admin".to_owned()), scope::of_source("a", suggest)).await,
@@ -114,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn concurrent_visits_each_name_their_own_source() {
+    async fn concurrent_tasks_each_suggest_commands_for_their_own_source() {
         let suggest = async || {
             tokio::task::yield_now().await;
             Command::new("status").to_string()

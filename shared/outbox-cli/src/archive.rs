@@ -1,5 +1,7 @@
 //! The archive, as a replay and an erasure read it. They run here, because only this program has
 //! the operator's access to S3.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 mod merge;
 
@@ -160,13 +162,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_month_of_another_sources_archive_is_not_the_folder_of_a_source_with_that_number() {
+    fn the_archive_folder_for_month_11_is_not_mistaken_for_a_source_named_11() {
         assert!(!is_own("s3://shop/globex/dispatched/2026/11", Some("11")));
         assert!(is_own("s3://shop/11/dispatched/2026/11", Some("11")));
     }
 
     #[test]
-    fn an_address_leads_only_to_the_sources_own_folder() {
+    fn an_s3_address_always_resolves_to_the_sources_own_folder() {
         for (given, own) in [
             ("s3://acme", "s3://acme/acme"),
             ("s3://shop/old", "s3://shop/old/acme"),

@@ -6,6 +6,9 @@
 //! {"source": "acme", "n_failures": 2}                  another try after a failed visit
 //! {"sweep": {"sources": ["acme"], "until_ms": 1}}      a slice of the timer's sweep
 //! ```
+//!
+//! A *wake* is an SQS message that starts the relay. A *source* is one of many outboxes that a
+//! relay serves.
 
 use std::collections::BTreeMap;
 

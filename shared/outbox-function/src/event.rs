@@ -99,8 +99,9 @@ impl<'de> Deserialize<'de> for RelayEvent {
 mod tests {
     use super::*;
 
+    /// Any other JSON is accepted as an ordinary event.
     #[test]
-    fn any_event_is_accepted_and_only_outbox_helper_marks_an_extra_relay() {
+    fn only_an_event_with_the_outbox_helper_field_runs_as_an_extra_relay() {
         let is_extra_relay = |text: &str| {
             serde_json::from_str::<RelayEvent>(text).expect("any event").is_extra_relay
         };

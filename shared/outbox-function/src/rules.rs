@@ -1,4 +1,6 @@
 //! The decisions about wakes. They use no clock, queue or database.
+//!
+//! A *wake* is an SQS message that starts the relay.
 
 use outbox::FailureClass;
 use outbox_publish::CODES;
@@ -111,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delayed_wake_is_early_from_a_second_to_a_day_before_its_time() {
+    fn a_delayed_wake_counts_as_early_if_it_is_due_in_one_second_to_one_day() {
         for wait_ms in [CLOCK_ERROR_MS, LONGEST_WAIT_MS] {
             let wake = delayed(NOW_MS + wait_ms, 7);
             let early = Wakes { early: vec![wake], ..Wakes::default() };
@@ -125,14 +127,14 @@ mod tests {
     }
 
     #[test]
-    fn of_several_due_wakes_the_latest_counts_as_arrived() {
+    fn the_wake_planned_for_the_latest_time_is_kept_if_several_are_due() {
         let latest = delayed(NOW_MS, 9);
         let wakes = [own(delayed(NOW_MS, 7)), own(latest), own(delayed(NOW_MS, 8))];
         assert_eq!(Wakes::sort(&wakes, NOW_MS, 0).arrived, Some(latest));
     }
 
     #[test]
-    fn only_a_delayed_wake_that_sends_nothing_counts_as_futile() {
+    fn the_futile_count_rises_only_when_a_delayed_wake_finds_nothing_to_send() {
         let arrived = |n_futile| Some(DelayedWake { n_futile, ..DelayedWake::default() });
         assert_eq!(n_futile(None, false), 0);
         assert_eq!(n_futile(arrived(2), false), 3);

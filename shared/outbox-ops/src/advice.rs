@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_failure_that_may_have_passed_gets_a_plain_redrive() {
+    fn a_plain_redrive_is_suggested_only_for_errors_that_may_be_transient() {
         for (code, cure) in [
             ("InternalError", DeadCure::Redrive),
             ("timeout", DeadCure::Redrive),
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn placeholders_replace_any_name() {
+    fn generic_advice_replaces_destination_and_group_names_with_placeholders() {
         for name in ["g7", "customer 7", "o'hara --group x", "-x", "a\\", "it's \u{1b}\\", ""] {
             assert_eq!(
                 advice_for_any(&format!("it's held: {}", resume_group("orders", name))),

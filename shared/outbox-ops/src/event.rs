@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn the_examples_are_requests() {
+    fn every_example_event_parses_as_a_request() {
         for example in EXAMPLES {
             assert!(read(example).request.is_ok(), "{example}");
         }
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn the_operator_is_read_beside_the_request_and_must_be_a_name() {
+    fn the_operator_field_of_an_event_must_be_a_valid_name() {
         let event = read(r#"{"command": "status", "operator": " ada "}"#);
         assert_eq!(event.request.unwrap(), Request::Status(StatusOptions::default()));
         assert_eq!(event.operator.as_deref(), Some("ada"));
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_verb_of_the_command_line_is_refused_by_name() {
+    fn a_cli_only_command_is_refused_with_an_error_that_names_it() {
         for verb in COMMAND_LINE_ONLY {
             let text = refusal(&json!({ "command": verb }).to_string());
             assert!(text.contains(verb) && text.contains("command line"), "{text}");
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn the_event_of_via_is_read_back_even_with_a_long_name() {
+    fn an_event_for_the_via_option_round_trips_with_a_long_operator_name_truncated() {
         let request = Request::Audit { after: Some(7) };
         let event = read(&Event::via(&request, &"a".repeat(200)).to_string());
         assert!(event.is_via);
@@ -257,8 +257,9 @@ mod tests {
         assert_eq!(event.operator.unwrap().len(), MAX_OPERATOR_CHARS);
     }
 
+    /// The flag puts the error into the envelope that `outbox --via` expects.
     #[test]
-    fn a_refused_event_of_via_still_gets_an_envelope() {
+    fn an_invalid_event_keeps_its_via_flag() {
         assert!(read(r#"{"command": "stats", "via": true}"#).is_via);
     }
 }

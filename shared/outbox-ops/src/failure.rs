@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_earlier_steps_are_reported_once() {
+    fn the_progress_of_a_failed_redrive_is_added_to_its_error_only_once() {
         let mut progress = Progress::default();
         let failure = Failure::problem("it failed");
         assert_eq!(Action::Redrive.failed_after(&progress, failure.clone()), failure);

@@ -518,7 +518,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_lasts_unless_waiting_may_end_it() {
+    fn error_codes_are_classified_as_lasting_or_transient() {
         let lasting = "NonExistentQueue NotFound ResourceNotFound AccessDenied AuthorizationError KMS.Disabled connect_failed \
                        http_403 http_301 NotAuthorizedForDetailType S3.NoSuchBucket S3.AccessDenied S3.KMS.NotFound S3.no_credentials";
         let passing = "InternalError timeout Throttling KMSThrottling http_429 http_503 http_408 Nonesuch no_outcome \

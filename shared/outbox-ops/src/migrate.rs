@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_schema_with_something_left_is_not_called_up_to_date() {
+    fn an_unfinished_or_unrepaired_schema_is_not_reported_as_up_to_date() {
         let done = |unfinished, unrepaired| {
             let applied = vec![];
             let repaired = vec![];

@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_is_resumed_at_its_destination_and_with_a_reason() {
+    fn resuming_a_group_requires_a_destination_and_a_reason() {
         let resume = |destination: Option<&str>, group: &str, reason: &str| {
             Resume {
                 destination: destination.map(str::to_owned),

@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dry_run_only_reads_and_has_no_steps() {
+    fn a_dry_run_is_a_single_read_only_request() {
         for verb in ["redrive", "discard"] {
             let mut dry_run = read(json!({"command": verb, "dry_run": true})).unwrap();
             assert_eq!(dry_run.effect(), Effect::Reads);

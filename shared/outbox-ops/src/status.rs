@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_message_an_old_due_one_a_held_group_or_an_open_breaker_is_not_healthy() {
+    fn status_is_unhealthy_with_dead_or_overdue_messages_held_groups_or_open_breakers() {
         let with = |change: fn(&mut DestinationStatus)| {
             let mut of = destination("a");
             of.backlog.due = 3;

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_connection_counts_only_for_its_server_and_fades() {
+    fn a_slow_connection_temporarily_raises_the_time_limit_for_its_server_only() {
         let mut times = ConnectTimes::default();
         times.add("busy", Duration::from_millis(400), UNIX_EPOCH);
         times.add("busy", Duration::from_millis(5), UNIX_EPOCH);

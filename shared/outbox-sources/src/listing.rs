@@ -1,4 +1,6 @@
 //! The sources at one moment. A wrong entry fails only its own source.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -259,8 +261,9 @@ mod tests {
         listing(rows.split(' ').map(entry).collect()).broken.into_keys().collect()
     }
 
+    /// The other rows are still accepted.
     #[test]
-    fn an_incomplete_row_fails_alone_and_never_gets_the_main_outbox() {
+    fn an_incomplete_source_row_is_refused_instead_of_defaulting_to_the_main_outbox() {
         for rows in [
             "new,localhost,,",
             "new,localhost,shop,",

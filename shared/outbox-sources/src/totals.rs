@@ -1,5 +1,7 @@
 //! Adds up the relay's visits, so that the number of metrics and log lines doesn't grow with the
 //! sources.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, Instant};
@@ -183,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_sum_is_drained_only_if_the_latest_visit_to_each_source_was() {
+    fn the_totals_report_drained_only_if_the_latest_visit_to_each_source_drained_it() {
         let mut totals = Totals::default();
         for (source, drained, are_all_drained) in
             [("a", false, false), ("b", true, false), ("a", true, true)]

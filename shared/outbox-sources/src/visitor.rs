@@ -406,7 +406,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_visit_has_sent_if_any_message_was_dispatched_retried_or_given_up() {
+    fn dispatched_retried_and_dead_messages_count_as_sent_but_released_ones_do_not() {
         for (counts, has_sent) in [
             (RunReport { dispatched: 1, ..RunReport::default() }, true),
             (RunReport { retried: 1, ..RunReport::default() }, true),

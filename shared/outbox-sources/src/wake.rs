@@ -1,5 +1,8 @@
 //! The body of a wake that names its source: `{"source":"acme"}`. The name only selects among the
 //! configured sources.
+//!
+//! A *wake* is an SQS message that starts the relay. A *source* is one of many outboxes that a
+//! relay serves.
 
 use outbox_runtime::settings::SourceEntry;
 use serde::Deserialize;

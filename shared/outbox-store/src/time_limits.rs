@@ -60,8 +60,9 @@ pub(crate) async fn within<T>(
 mod tests {
     use super::*;
 
+    /// None starts in the margin before the deadline, and all end before its last quarter.
     #[test]
-    fn no_batch_starts_in_the_margin_and_its_last_quarter_is_left_for_the_reply() {
+    fn batches_stop_early_enough_to_leave_time_for_the_reply() {
         let deadline = Instant::now() + Duration::from_mins(1);
         let limits = TimeLimits::before(deadline, Duration::from_secs(4));
         assert_eq!(limits.start_until, deadline.checked_sub(Duration::from_secs(4)));

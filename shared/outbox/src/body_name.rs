@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn other_objects_are_not_bodies() {
+    fn an_unrelated_s3_key_does_not_parse_as_a_body_name() {
         for key in
             [String::new(), "é".repeat(40), format!("{OUTBOX}-1"), format!("{OUTBOX}-1-2.pdf")]
         {

@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn a_standard_queue_is_sent_the_group_only_when_fair() {
+    fn a_standard_queue_gets_the_group_id_only_with_the_fair_option() {
         let mut message = message(7);
         message.message_group = Some("tenant-1".into());
         let mut destination = queue("q");
@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_gets_a_valid_trace_as_a_system_attribute_that_counts_no_bytes() {
+    fn a_queue_gets_an_x_ray_header_that_does_not_count_towards_the_message_size() {
         let entry = Entry::prepare(traced(TRACEPARENT), &queue("q")).unwrap();
         let header = "Root=1-4bf92f35-77b34da6a3ce929d0e0e4736;Parent=00f067aa0ba902b7;Sampled=1";
         assert_eq!(entry.trace_header.as_deref(), Some(header));

@@ -56,7 +56,7 @@ fn a_text_that_names_an_unknown_parameter_is_refused() {
 }
 
 #[test]
-fn a_parameter_that_sets_a_setting_cannot_have_a_text_of_its_own() {
+fn a_template_parameter_for_a_setting_cannot_have_its_own_description() {
     let error = error_for("own-text", "PollMs: { Type: Number, Description: Wait. }");
     assert!(error.contains("give it `Setting: OUTBOX_POLL_MS`"), "{error}");
 }

@@ -131,8 +131,9 @@ mod tests {
 
     use super::*;
 
+    /// The other server's sources are still visited four at a time.
     #[tokio::test]
-    async fn a_silent_server_is_tried_by_its_first_visits_only_and_others_keep_their_cap() {
+    async fn an_unreachable_server_is_skipped_after_a_few_tries() {
         for n_databases in [1, 2, 100] {
             let source = |n: usize| SourceName {
                 name: format!("{}{n}", ["up", "down"][n % 2]),

@@ -1,5 +1,7 @@
 //! The console's list of sources. One survey at a time asks each source for its status, and all
 //! pages read its results from memory.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
@@ -168,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_list_is_cut_and_keeps_its_paused_source() {
+    fn a_truncated_list_of_sources_shows_the_paused_source_first() {
         let row =
             |n: usize| SurveyRow { is_paused: n == 999, ..SurveyRow::unchecked(&format!("t{n}")) };
         let survey = Survey::default();

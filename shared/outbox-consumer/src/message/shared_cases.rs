@@ -145,7 +145,7 @@ fn table() -> CaseTable {
 }
 
 #[test]
-fn each_shared_record_is_read_as_the_table_says() {
+fn each_record_in_the_shared_test_cases_gives_its_expected_message_or_error() {
     let CaseTable { message_id, routes, cases, .. } = table();
     for case in cases.iter().filter(|case| case.not_in_rust.is_none()) {
         if let Some(record) = &case.record {
@@ -174,7 +174,7 @@ fn read_batch(input: &Value, bodies: &mut Vec<String>) -> Result<(), &'static st
 }
 
 #[test]
-fn each_shared_batch_is_read_as_the_table_says() {
+fn each_batch_in_the_shared_test_cases_gives_its_expected_bodies_or_error() {
     for batch in table().batches {
         let mut bodies = Vec::new();
         let error = read_batch(&batch.input, &mut bodies).err();

@@ -1,4 +1,7 @@
 //! When a run starts, moves and checks the bookmark.
+//!
+//! The *bookmark* records where the unsent messages start, so that scans can skip older rows. The
+//! *check* looks for unsent messages that it hides. A *woken* run was not started by the timer.
 
 use outbox_store::Bookmark;
 use tokio_util::sync::CancellationToken;
@@ -37,7 +40,7 @@ async fn an_idle_run_moves_the_bookmark_only_once_a_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bookmark_far_behind_delays_no_message_and_catches_up_afterwards() {
+async fn a_lagging_bookmark_catches_up_without_delaying_messages() {
     let mut rig = rig_with(Bookmark::InUse);
     rig.policy.linger = 20 * SECOND;
     rig.store.tables().n_moves_behind = 50;
@@ -48,8 +51,9 @@ async fn a_bookmark_far_behind_delays_no_message_and_catches_up_afterwards() {
     assert_eq!(rig.store.tables().n_moves_behind, 0);
 }
 
+/// The run does not retry the move within 30 seconds.
 #[tokio::test(start_paused = true)]
-async fn a_move_that_fails_stops_no_message_and_is_not_repeated_soon() {
+async fn a_run_still_sends_messages_if_moving_the_bookmark_fails() {
     let mut rig = rig_with(Bookmark::InUse);
     rig.policy.linger = 30 * SECOND;
     rig.store.fail_always(StoreQuery::MoveBookmark, Fault::Rejected);
@@ -79,7 +83,7 @@ async fn a_run_sends_messages_hidden_by_the_bookmark_before_it_reports_drained()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_whose_check_fails_is_not_drained() {
+async fn a_run_does_not_report_drained_if_the_check_for_hidden_messages_fails() {
     let rig = rig_with(Bookmark::InUse);
     rig.store.fail_always(StoreQuery::CheckTable, Fault::Rejected);
     let finished = rig.run().await;
@@ -111,8 +115,9 @@ async fn a_table_that_is_too_large_for_one_check_is_checked_in_parts() {
     assert_eq!(rig.store.n_queries(StoreQuery::CheckPart), 12);
 }
 
+/// A run that skips the check does not report `drained`.
 #[tokio::test(start_paused = true)]
-async fn only_a_woken_run_may_skip_the_check_and_it_then_does_not_report_drained() {
+async fn only_a_woken_run_may_skip_the_check_for_hidden_messages() {
     let rig = rig_with(Bookmark::InUse);
     let engine = rig.engine(&CancellationToken::new());
     for (is_woken, n_checks, drained) in [(true, 1, true), (true, 1, false), (false, 2, true)] {

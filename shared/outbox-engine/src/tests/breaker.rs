@@ -72,7 +72,7 @@ fn a_scan_closes_the_breaker_only_if_it_started_after_the_failures_were_written(
 }
 
 #[test]
-fn failed_entries_are_to_blame_while_the_destination_is_known_to_work() {
+fn transient_failures_are_blamed_on_the_messages_if_the_destination_worked_recently() {
     let is_blamed = |breaker: &RunBreaker, n, after| {
         let mut outcomes = vec![failed(Transient); n];
         breaker.assign_blame(&mut outcomes, Instant::now() + after);

@@ -1,4 +1,6 @@
 //! How a claim is divided among destinations and groups.
+//!
+//! A *suspect* is a message whose relay crashed, so it may be a poison message.
 
 use outbox_store::{Claim, Visited};
 
@@ -42,7 +44,7 @@ fn a_claim_is_divided_in_full_requests_and_the_destinations_take_turns() {
 }
 
 #[test]
-fn a_custom_bus_gets_its_share_in_hundreds_and_starves_no_other_destination() {
+fn a_custom_bus_claims_in_hundreds_without_starving_other_destinations() {
     let mut states = scanned(&["a", "b", "c"].map(due));
     let bus = "arn:aws:events:eu-west-1:123456789012:event-busv2/a/0123456789abcdefghijklmno";
     let target = outbox::Target::parse(bus).unwrap();
@@ -73,8 +75,9 @@ fn a_claim_continues_where_the_last_one_ended_until_the_next_scan() {
     assert_eq!(states.divide(7, room()).ungrouped[0].after, 3);
 }
 
+/// A truncated claim does not show that a destination ran out.
 #[test]
-fn a_destination_that_returned_less_than_its_share_is_skipped_unless_the_claim_was_cut() {
+fn the_next_claim_skips_a_destination_that_ran_out_of_messages() {
     let mut states = scanned(&["a", "b"].map(due));
     let wanted = states.divide(20, room());
     states.claimed(&wanted, &Claim { is_cut: true, ..claim_of(1) });

@@ -1,4 +1,7 @@
 //! Whole runs with a doorbell: how long messages wait, and how many queries they cost.
+//!
+//! The *doorbell* notifies a running relay of commits, with `LISTEN`/`NOTIFY`. A run *lingers* when
+//! it waits for new messages instead of ending.
 
 use outbox_store::Ring;
 use tokio::time::sleep;
@@ -59,7 +62,7 @@ async fn at_light_load_a_message_is_claimed_at_once_with_few_extra_queries() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn under_load_the_doorbell_stays_off_and_rounds_keep_their_gap() {
+async fn under_load_a_run_claims_at_a_limited_rate_with_the_doorbell_off() {
     for (per_second, seconds) in [(100, 5), (800, 2)] {
         let (rig, doorbell) = lingering(seconds + 2);
         let waits = run_while(&rig, traffic(&rig, per_second, seconds)).await;
@@ -83,7 +86,7 @@ async fn an_empty_outbox_is_polled_a_quarter_as_often() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_ring_delays_a_message_until_the_next_poll() {
+async fn a_lost_notification_delays_a_message_until_the_next_poll_at_most() {
     let (rig, doorbell) = lingering(22);
     doorbell.state().loses_rings = true;
     let waits = run_while(&rig, traffic(&rig, 2, 20)).await;
@@ -99,7 +102,7 @@ async fn while_a_producers_transaction_is_open_the_run_polls_as_if_it_had_no_doo
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_committed_without_a_ring_is_sent_before_the_run_sleeps() {
+async fn a_message_committed_just_before_notifications_are_on_does_not_wait_for_a_poll() {
     let (mut rig, doorbell) = lingering(100);
     rig.policy.poll = 60 * SECOND;
     doorbell.state().has_open_producer = true;
@@ -129,8 +132,9 @@ async fn a_flood_of_notifications_causes_a_limited_number_of_scans() {
     );
 }
 
+/// The last session is closed when the run ends.
 #[tokio::test(start_paused = true)]
-async fn the_session_is_replaced_when_it_is_old_and_after_a_loss_and_ends_with_the_run() {
+async fn the_listen_session_is_replaced_when_it_is_old_or_lost() {
     let (rig, doorbell) = lingering(75);
     let waits = run_while(&rig, async {
         doorbell.state().session = None;
@@ -150,8 +154,9 @@ async fn a_run_that_does_not_linger_opens_no_session() {
     assert_eq!(doorbell.state().n_sessions, 0);
 }
 
+/// The run is not recorded as idle, because the message still needs a later run.
 #[tokio::test(start_paused = true)]
-async fn a_message_for_tomorrow_causes_no_further_poll_but_still_needs_a_wake() {
+async fn a_message_due_tomorrow_does_not_make_a_run_poll_more_often() {
     let (rig, _) = lingering(21);
     rig.store.tables().has_message_for_tomorrow = true;
     run_while(&rig, async {}).await;

@@ -1,4 +1,6 @@
 //! Messages that are older than their destination's `max_age`.
+//!
+//! A *suspect* is a message whose relay crashed, so it may be a poison message.
 
 use outbox::Destinations;
 

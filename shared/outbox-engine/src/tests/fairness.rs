@@ -1,4 +1,6 @@
 //! Uneven traffic: a message waits only for its own group, or for capacity that is in use.
+//!
+//! A *turn* is a short run for one of many outboxes.
 
 mod simulation;
 
@@ -84,7 +86,7 @@ async fn in_random_traffic_no_sendable_message_waits_long_while_requests_are_unu
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_quiet_group_waits_at_most_fifteen_round_trips_beside_busy_ones() {
+async fn busy_groups_delay_a_low_traffic_group_by_at_most_fifteen_round_trips() {
     for host in HOSTS {
         for n_busy in [2, 3, 7, 20] {
             let busy = (0..n_busy).map(|n| commit(n * 60, "fifo", &format!("busy{n}"), 600));
@@ -116,7 +118,7 @@ async fn a_slow_destinations_backlog_delays_no_other_destination() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_turn_serves_other_destinations_while_a_request_hangs_and_ends_with_that_request() {
+async fn a_turn_keeps_serving_other_destinations_until_its_hanging_request_times_out() {
     let rig = Rig::default();
     rig.enqueue("a", HANGS);
     let started = Instant::now();

@@ -1,4 +1,6 @@
 //! Marks that fail, as a whole or in part.
+//!
+//! A *mark* writes the result of a send to the message's row.
 
 use outbox::{Mark, RunPolicy};
 use outbox_store::{Quota, Tally, Terms, Wanted};

@@ -1,5 +1,9 @@
 //! The rule for when the next round starts, case by case. Times are milliseconds after the last
 //! scan.
+//!
+//! A *round* is a scan or a notification, and the claims that follow it. The *doorbell* notifies a
+//! running relay of commits, with `LISTEN`/`NOTIFY`. A run *lingers* when it waits for new messages
+//! instead of ending.
 
 use super::*;
 use crate::doorbell::DoorbellMode;
@@ -55,7 +59,7 @@ async fn a_run_pauses_after_a_small_claim_but_more_briefly_if_busy_and_listening
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_poll_waits_for_a_mark_and_does_not_speed_up_while_a_queue_is_full() {
+async fn the_next_poll_is_later_while_results_are_being_written_or_a_queue_is_full() {
     for (sending, ms) in [(Sending::Marks(at(10)), 510), (Sending::BackedUp, 200)] {
         assert_eq!(
             after_claim(1).next(Situation { sending, ..POLLING }, at(10)),
@@ -92,7 +96,7 @@ async fn a_run_waiting_for_notifications_scans_early_only_if_groups_may_have_mor
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sleeping_run_polls_less_often_only_while_no_message_can_become_due() {
+async fn a_run_waiting_for_notifications_polls_less_often_only_if_nothing_can_become_due() {
     let mut pace = lingering();
     pace.scanned(false, at(0));
     assert_eq!(pace.next(ASLEEP, at(0)), Next::Scan(at(200)));

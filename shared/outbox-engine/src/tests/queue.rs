@@ -1,4 +1,6 @@
 //! A destination's queue of claimed messages.
+//!
+//! A *defect* is a reason why a message can never be sent.
 
 use std::sync::Arc;
 
@@ -41,8 +43,9 @@ fn send(state: &mut DestinationState, outcome: Outcome) -> Vec<i64> {
     marks.into_iter().map(|(id, _)| id).collect()
 }
 
+/// Until then, no more messages are claimed for it either.
 #[test]
-fn a_destination_gets_three_requests_and_no_claim_until_it_has_accepted_something() {
+fn a_destination_is_limited_to_three_requests_until_it_accepts_a_message() {
     for (has_accepted, n_requests) in [(false, 3), (true, 12)] {
         let mut state = state();
         push(&mut state, (1..=500).map(|id| message(id, None)));
@@ -76,8 +79,9 @@ fn a_failure_stops_its_own_group_only() {
     assert_eq!(unsent.map(|entry| entry.message.id).collect::<Vec<_>>(), [2, 3]);
 }
 
+/// A group counts as retried if its first message is.
 #[test]
-fn retries_go_last_and_a_group_moves_with_its_first_message() {
+fn retried_messages_are_sent_after_new_ones() {
     let groups = [None, None, Some("g"), Some("g"), Some("h"), Some("h")];
     let message =
         |(id, group)| Message { has_failed: [1, 3, 6].contains(&id), ..message(id, group) };

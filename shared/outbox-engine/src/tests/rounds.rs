@@ -47,7 +47,7 @@ async fn steady_traffic_fills_requests_and_most_claims_need_no_scan() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_quiet_destination_beside_a_busy_one_waits_about_one_poll() {
+async fn a_busy_destination_delays_a_low_traffic_one_by_about_one_poll_at_most() {
     let rig = Rig::default();
     let destinations = (1..=1_000).map(|n| if n % 137 == 0 { "b" } else { "a" });
     let longest = steady_traffic(&rig, destinations).await.into_iter().max().unwrap();
@@ -55,7 +55,7 @@ async fn a_quiet_destination_beside_a_busy_one_waits_about_one_poll() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backlog_is_claimed_without_gaps() {
+async fn a_backlog_is_drained_without_pauses_between_claims() {
     let mut rig = Rig::default();
     rig.policy.batch_size = 10;
     rig.enqueue_many(1_000, GOOD);

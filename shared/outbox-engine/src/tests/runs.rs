@@ -1,4 +1,7 @@
 //! Whole runs: how they end, and what they report.
+//!
+//! A run *lingers* when it waits for new messages instead of ending. A *turn* is a short run for
+//! one of many outboxes. A *mark* writes the result of a send to the message's row.
 
 use tokio::time::sleep;
 
@@ -210,8 +213,9 @@ async fn fail_and_check(fault: Fault, failing: std::ops::Range<usize>) {
     assert_eq!(counts.claimed, n_marked + n_unmarked, "{case}");
 }
 
+/// The smaller claims don't reduce the throughput.
 #[tokio::test(start_paused = true)]
-async fn turns_in_a_backlog_claim_little_more_than_they_can_send_and_stay_as_fast() {
+async fn after_the_first_turn_a_relay_claims_at_most_twice_what_it_can_send() {
     let mut rig = Rig::default();
     rig.policy.concurrency = 4;
     rig.enqueue_many(2_000, SLOW);

@@ -60,7 +60,7 @@ async fn a_suspect_with_a_slow_response_is_dispatched_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn suspects_are_released_while_other_requests_are_in_flight() {
+async fn a_suspect_is_not_sent_until_earlier_requests_have_ended() {
     let rig = Rig::default();
     rig.enqueue("a", HANGS);
     let suspect = rig.enqueue_after_crashes("b", GOOD, 2);

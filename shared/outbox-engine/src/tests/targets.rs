@@ -1,4 +1,6 @@
 //! When a relay records its destinations' targets in the database.
+//!
+//! A run *lingers* when it waits for new messages instead of ending.
 
 use std::time::UNIX_EPOCH;
 

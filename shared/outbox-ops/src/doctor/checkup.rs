@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn every_aspect_and_setting_of_the_query_is_known_here() {
+    fn every_aspect_and_setting_in_the_checkup_query_has_an_enum_variant() {
         let checkup = outbox_store::queries::ALL.iter().find(|it| it.name == "checkup").unwrap();
         let strings = |line: &'static str| line.split('\'').skip(1).step_by(2);
         // A branch begins with its aspect, or with a CASE that chooses one. The names of privileges

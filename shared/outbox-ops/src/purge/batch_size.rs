@@ -56,14 +56,14 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_grows_while_statements_are_quick_and_no_larger_than_allowed() {
+    fn fast_statements_double_the_batch_size_up_to_its_limit() {
         assert_eq!(PurgeBatchSize::up_to(2_000).get(), 100);
         assert_eq!(sizes(2_000, &[9; 6]), [200, 400, 800, 1_600, 2_000, 2_000]);
         assert_eq!(sizes(2_000, &[9, 249, 250, 1_000]), [200, 400, 400, 400]);
     }
 
     #[test]
-    fn a_slow_statement_halves_the_next_batch_and_no_further_than_a_hundred() {
+    fn slow_statements_halve_the_batch_size_down_to_a_hundred() {
         assert_eq!(
             sizes(2_000, &[9, 9, 9, 1_001, 5_000, 5_000, 5_000]),
             [200, 400, 800, 400, 200, 100, 100]

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rate_allows_one_copy_when_it_is_due_and_more_for_saved_time() {
+    fn the_number_of_allowed_copies_grows_with_the_rate_and_the_elapsed_time() {
         let allowed = [(-0.001, 100), (0.0, 1), (0.5, 1), (0.1, 100), (0.5, 10_000)];
         assert_eq!(allowed.map(|(saved, rate)| allowance(saved, rate)), [0, 1, 1, 11, 1_000]);
         assert_eq!(admitted(&candidates(200, None, 1), &[]), (100, false));

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_tokio_postgres_error_wraps_our_connection_error_as_its_source() {
+    async fn a_connection_error_can_be_recovered_from_the_tokio_postgres_error_that_wraps_it() {
         let error = carried(Unopened::NoAnswer).await;
         let source = error.source().and_then(|source| source.downcast_ref());
         assert_eq!(source, Some(&Unopened::NoAnswer));

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_longer_than_the_timeout_expires_only_older_connections() {
+    fn a_freeze_longer_than_the_idle_timeout_expires_the_connections_opened_before_it() {
         let (idle, now, clock) = (Idle::new(Some(HOUR)), Instant::now(), SystemTime::now());
         let has_expired = |created| idle.has_expired(&Metrics { created, ..Metrics::default() });
         idle.is_stale(now, now, clock);

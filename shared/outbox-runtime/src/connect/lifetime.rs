@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_is_due_if_the_clock_was_set_back() {
+    fn connections_are_due_for_replacement_if_the_clock_was_set_back() {
         let clock = SystemTime::now();
         assert!(Generation(Some((Instant::now(), clock))).is_due(clock - SECOND));
     }

@@ -1,5 +1,7 @@
 //! The settings of the admin function's `migrate`. Like those in `wake.rs`, they are checked with
 //! `Settings` and read separately.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use outbox_store::Login;
 

@@ -1,5 +1,7 @@
 //! Whether the relay can write to a database. Only the row of a visit proves it, because a replica
 //! answers queries too.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use std::collections::HashMap;
 use std::time::Instant;
@@ -79,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_outage_counts_after_two_minutes_from_its_first_failure() {
+    fn a_database_counts_as_unwritable_two_minutes_after_its_first_failure() {
         let (mut writable, name, start) = (Writable::default(), Name::from("a"), Instant::now());
         let second = |n| start + Duration::from_secs(n);
         writable.note(&name, Evidence::Trouble, start);
@@ -93,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_only_or_removed_source_stops_counting_at_once() {
+    fn a_read_only_or_removed_source_counts_as_unwritable_at_once() {
         let (mut writable, now) = (Writable::default(), Instant::now());
         for name in ["a", "b"] {
             writable.note(&name.into(), Evidence::Wrote, now);

@@ -1,3 +1,5 @@
+//! Tests the Prometheus metrics. A *source* is one of many outboxes that a relay serves.
+
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 
 use outbox_sources::TroubledSource;
@@ -61,7 +63,7 @@ fn a_reload_keeps_the_counts_of_a_shared_destination() {
 }
 
 #[test]
-fn a_source_has_a_series_only_while_it_is_among_the_worst() {
+fn a_source_has_its_own_time_series_only_while_it_is_among_the_least_healthy() {
     let metrics = PrometheusMetrics::new();
     for source in ["acme", "globex"] {
         let worst =

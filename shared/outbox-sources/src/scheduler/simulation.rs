@@ -1,5 +1,8 @@
 //! Simulates ten thousand sources on a clock that jumps from event to event. It tracks the
 //! resources in use independently of the scheduler.
+//!
+//! A *source* is one of many outboxes that a relay serves. A *wake* is an SQS message that starts
+//! the relay.
 
 use std::collections::BTreeMap;
 
@@ -239,8 +242,9 @@ impl World {
     }
 }
 
+/// Also checks that the scheduler keeps its limits and handles every wake.
 #[test]
-fn among_slow_dead_and_flooded_sources_none_starves_no_limit_is_exceeded_and_no_wake_is_lost() {
+fn every_source_is_served_even_if_some_are_slow_down_or_flooded() {
     for (seed, postpones_slow) in [(1, false), (2, true)] {
         let mut world = World::new(seed, postpones_slow);
         world.run();

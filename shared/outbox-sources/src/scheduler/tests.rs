@@ -1,4 +1,8 @@
 //! The scheduler's rules, one by one. `simulation.rs` tests them together.
+//!
+//! A *source* is one of many outboxes that a relay serves. A *visit* serves one source, and a
+//! *sweep* visits them all. A *turn* is the part of a visit that sends messages. A *wake* is an SQS
+//! message that starts the relay.
 
 use super::*;
 
@@ -69,8 +73,9 @@ fn unreachable() -> VisitOutcome {
     VisitOutcome::NotConnected(failure("database_unreachable"))
 }
 
+/// The sweep does not visit it a second time.
 #[test]
-fn a_wake_overtakes_the_sweep_and_its_visit_counts_for_both() {
+fn a_woken_source_moves_to_the_front_of_the_sweep() {
     let mut rig = OneServer::new(1, &["a", "b", "c"]);
     assert_eq!([rig.sweep_all(), rig.wake("c", 0)], ["visit a", ""]);
     assert_eq!(
@@ -110,7 +115,7 @@ fn a_wake_that_is_skipped_or_names_a_new_source_is_retried() {
 }
 
 #[test]
-fn a_slow_sources_wakes_become_one_later_wake_until_a_visit_is_quick() {
+fn wakes_for_a_slow_source_are_merged_into_one_delayed_wake_until_a_visit_is_fast() {
     let mut rig = OneServer::new(4, &["a"]);
     rig.sweep_all();
     rig.now += 5 * SECOND;
@@ -163,8 +168,9 @@ fn a_connection_that_was_too_slow_for_a_wake_is_still_tried_by_a_sweep() {
     assert_eq!([rig.wake("a", 0), rig.sweep_all()], ["a failed, disconnect", "visit a"]);
 }
 
+/// If no other visit is running, the source fails until the next sweep.
 #[test]
-fn a_full_server_is_served_with_fewer_connections_and_tried_again_once_ours_are_closed() {
+fn a_visit_refused_by_a_full_server_is_retried_when_another_visit_ends() {
     let full = || VisitOutcome::NotConnected(failure("database_busy"));
     let mut rig = OneServer::new(2, &["a1", "a2"]);
     rig.sweep_all();
@@ -176,7 +182,7 @@ fn a_full_server_is_served_with_fewer_connections_and_tried_again_once_ours_are_
 }
 
 #[test]
-fn turns_that_hang_leave_requests_for_others() {
+fn sources_with_unfinished_turns_cannot_take_all_parallel_requests() {
     let names = ["a", "b", "c", "d"];
     let mut rig = OneServer::new(4, &names);
     rig.sweep_all();
@@ -188,7 +194,7 @@ fn turns_that_hang_leave_requests_for_others() {
 }
 
 #[test]
-fn a_backlog_gets_half_of_the_requests() {
+fn a_source_with_a_backlog_gets_half_of_the_parallel_requests() {
     let mut rig = OneServer::new(4, &["a"]);
     rig.sweep_all();
     rig.end("a", VisitOutcome::More);
@@ -207,7 +213,7 @@ fn a_database_that_was_slow_to_resume_does_not_make_its_source_slow() {
 }
 
 #[test]
-fn a_failure_is_total_only_while_every_listed_source_fails() {
+fn health_reports_a_total_failure_only_while_every_listed_source_fails() {
     let mut rig = OneServer::new(4, &["a", "b"]);
     rig.sweep_all();
     rig.end("a", VisitOutcome::Failed(failure("x")));

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_outbox_owns_a_folder_only_while_it_has_that_name() {
+    fn an_outbox_owns_the_s3_folder_of_a_source_name_only_while_it_has_that_name() {
         let mut identity = Identity::default();
         identity.apply(IdentityChange::FirstUse { had_own_folders: true }, Some("acme"), 1);
         identity.apply(IdentityChange::Update, Some("globex"), 2);

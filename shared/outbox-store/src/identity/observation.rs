@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_is_the_same_after_a_restart_or_by_another_route_but_not_in_a_snapshot() {
+    fn a_table_keeps_its_identity_after_a_restart_or_address_change_but_not_in_a_snapshot() {
         let home = seen("a", 1, false).here;
         let others = [seen("a", 2, false), seen("b", 1, false), seen("b", 2, false)];
         assert_eq!(others.map(|it| it.here.is_same_table(&home)), [true, true, false]);

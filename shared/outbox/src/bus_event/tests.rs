@@ -1,3 +1,5 @@
+//! Tests the events for an event bus. A *defect* is a reason why a message can never be sent.
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -34,7 +36,7 @@ fn source_and_detail_type_default_to_destination_and_message_type() {
 }
 
 #[test]
-fn only_the_arn_of_a_bus_is_a_bus() {
+fn only_a_valid_event_bus_arn_parses_as_a_bus() {
     for other in ["arn:aws:sns:eu-west-1:1:events", "arn:aws:sqs:eu-west-1:1:events"] {
         assert_eq!(Target::parse(other).unwrap().bus(), None);
         let error = read("orders", other, json!({"detail_type": "Changed"})).unwrap_err();
@@ -148,8 +150,9 @@ fn a_header_beyond_64_bits_becomes_a_string_with_the_same_digits() {
     assert!(body.contains(expected) && body.contains(r#""d":92233720368547758080.5"#), "{body}");
 }
 
+/// Options that resemble another kind of target don't change the kind.
 #[test]
-fn a_custom_bus_is_fifo_and_takes_a_hundred_events_also_with_options() {
+fn a_custom_bus_is_a_fifo_target_with_a_hundred_events_per_request() {
     for (arn, expected) in
         [(BUS, ("shop.fifo", true, false, 10)), (CUSTOM_BUS, ("shop", false, true, 100))]
     {

@@ -1,3 +1,5 @@
+//! Tests the `CloudEvents` envelope. A *defect* is a reason why a message can never be sent.
+
 use super::*;
 use crate::message::tests::message;
 use crate::{Destination, Entry, Envelope, Target, Timestamp};

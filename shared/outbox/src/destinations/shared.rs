@@ -1,5 +1,7 @@
 //! Destinations that many sources share. Their JSON may contain `{source}`, which stands for each
 //! source's name.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use std::sync::Arc;
 

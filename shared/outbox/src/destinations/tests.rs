@@ -77,7 +77,7 @@ fn the_claim_check_threshold_defaults_to_max_bytes() {
 }
 
 #[test]
-fn groups_are_batched_where_no_order_is_kept_or_the_option_allows_it() {
+fn groups_are_batched_if_the_destination_is_unordered_or_sets_batch_groups() {
     let queue = "arn:aws:sqs:eu-west-1:1:q";
     let fifo = "arn:aws:sqs:eu-west-1:1:q.fifo";
     for (target, options, is_batched) in [
@@ -199,8 +199,9 @@ fn errors_for_invalid_destinations_do_not_show_the_value() {
     }
 }
 
+/// Whitespace around a target is ignored.
 #[test]
-fn a_target_is_trimmed_and_a_name_is_served_with_and_without_its_spaces() {
+fn a_destination_name_with_outer_spaces_also_matches_without_them() {
     let text = r#"{" a ": " arn:aws:sns:r-1:1:t\n", "b ": "arn:aws:sns:r-2:1:t", "b": "arn:aws:sns:r-3:1:t"}"#;
     let read = Destinations::from_json(text).unwrap();
     let regions: Vec<_> = read.iter().map(|d| (&*d.name, d.target.region().unwrap())).collect();

@@ -128,7 +128,7 @@ fn a_batched_group_does_not_skip_a_message_that_does_not_fit() {
 }
 
 #[test]
-fn a_body_for_s3_starts_a_batched_groups_next_request() {
+fn a_batched_group_is_split_before_a_message_that_needs_an_s3_upload() {
     let entries =
         [(1, 10), (2, S3_THRESHOLD), (3, 10)].map(|(id, bytes)| entry(id, Some("g"), bytes));
     let mut packer = batching(1_048_576, entries);

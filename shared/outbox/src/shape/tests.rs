@@ -1,3 +1,6 @@
+//! Tests the options that change a message's format. A *defect* is a reason why a message can never
+//! be sent.
+
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
@@ -85,7 +88,7 @@ fn an_option_that_does_not_fit_the_target_is_refused_with_the_reason() {
 }
 
 #[test]
-fn naming_the_defaults_changes_nothing() {
+fn options_set_to_their_defaults_behave_like_omitted_options() {
     let named = destinations(BUS, json!({"detail": "wrapped", "ordered_groups": true}));
     assert_eq!(named.shape("orders"), destinations(BUS, json!({})).shape("orders"));
     assert!(named.orders_groups("orders"));
@@ -233,8 +236,9 @@ fn each_option_counts_towards_the_size_of_a_message_and_of_a_request() {
     }
 }
 
+/// It is still sent when a pointer replaces the body.
 #[test]
-fn an_option_can_push_a_body_to_s3_and_goes_with_the_pointer() {
+fn a_subject_or_type_attribute_counts_towards_the_s3_threshold() {
     let plain_bytes = wire(&destinations(TOPIC, json!({})), message(7)).unwrap().bytes;
     for mut options in [json!({"type_attribute": "eventType"}), json!({"subject_from": "type"})] {
         options["claim_check"] = "s3://bodies".into();

@@ -1,5 +1,7 @@
 //! The folders that a replay reads: the one that the operator named, and the others that the outbox
 //! remembers.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use outbox_archive::{Archive, StoredObject};
 use outbox_ops::Failure;
@@ -112,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_exact_address_with_the_flag_leads_to_another_sources_folder() {
+    fn reading_another_sources_folder_needs_its_exact_address_and_an_explicit_flag() {
         for (typed, flag, meant) in [
             ("s3://shop/", true, Some("s3://shop/acme")),
             ("s3://shop/dispatched/2026/12", false, Some("s3://shop/acme/dispatched/2026/12")),

@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lower_id_that_commits_late_is_reported_and_closes_its_gap() {
+    fn a_lower_id_that_commits_late_is_still_reported() {
         let mut following = Following::new(&[5], []);
         let events = following.take(vec![seen(7, "", "pending"), seen(9, "", "dispatched")]);
         assert_eq!(names(&events), [(7, "enqueued"), (9, "enqueued"), (9, "dispatched")]);
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_that_are_missing_at_the_start_may_still_come() {
+    fn ids_that_are_missing_when_the_tail_starts_are_polled_too() {
         let following = Following::new(&[9, 7, 10], []);
         assert_eq!(polled(&following), (10, vec![(8, String::new())]));
         assert_eq!(polled(&Following::new(&[], [])), (0, vec![]));

@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stack_needs_the_alarms_of_its_parts_and_of_its_release() {
+    fn the_required_alarms_depend_on_the_stacks_features_and_release() {
         for (metric, has_sources, has_wakes, absent) in [
             ("outbox.backlog.age", true, false, "sources-unvisited"),
             ("outbox.backlog.age", false, true, "wake-failures wake-waiting"),

@@ -1,4 +1,6 @@
 //! Verifies each source of a stack: the functions' access to it, and a probe through it.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use outbox_ops::{Failure, Finding, Severity};
 use serde::Serialize;

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn pending_messages_are_selected_by_id_or_destination_and_go_to_another_one() {
+    fn invalid_options_for_moving_or_discarding_pending_messages_are_refused() {
         let pending = |to: Option<&str>| Operation {
             destination: Some("ordres".into()),
             pending: true,
@@ -222,8 +222,9 @@ mod tests {
         }
     }
 
+    /// The rate must be from 1 to 10,000.
     #[test]
-    fn a_rate_and_fresh_message_ids_are_for_a_redrive_and_a_rate_has_bounds() {
+    fn only_a_redrive_accepts_a_rate_or_new_deduplication_ids() {
         for (rate, is_allowed) in
             [(-1, false), (0, false), (1, true), (10_000, true), (10_001, false)]
         {

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wait_is_a_problem_if_it_is_long_or_its_blocker_is_old() {
+    fn a_blocked_producer_is_a_problem_once_its_wait_or_its_blocker_exceeds_30_seconds() {
         for (waited_seconds, open_seconds, n_problems) in
             [(29.0, None, 0), (1.0, Some(29.0), 0), (31.0, None, 1), (1.0, Some(31.0), 1)]
         {

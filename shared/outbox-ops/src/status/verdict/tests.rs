@@ -417,8 +417,9 @@ proptest! {
     }
 }
 
+/// The advice for the first destination is not repeated for the second.
 #[test]
-fn unknown_destinations_share_their_advice_and_ten_may_not_be_all() {
+fn ten_unknown_destinations_get_a_note_that_there_may_be_more() {
     for (n, expected) in [(9, &[][..]), (10, &["more_unknown_destinations"])] {
         let names: Vec<_> = (0..n).map(|i| format!("d{i}")).collect();
         let facts = healthy_except(|facts| {

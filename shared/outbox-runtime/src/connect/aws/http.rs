@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_pool_is_not_inherited_whichever_clock_stood_still() {
+    fn after_a_freeze_a_pool_is_replaced_if_either_clock_shows_that_it_is_old() {
         let (pool, now) = thawed();
         assert!(!pool.is_stale(now));
         assert!(pool.is_stale(Moment { wall: now.wall + MAX_INHERITED_AGE, ..now }));
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_freeze_a_failing_destination_closes_no_connection_of_the_others() {
+    fn a_pool_that_was_never_frozen_is_kept_after_a_failed_request() {
         let now = Moment::now();
         let pool = Pool::new(now, MAX_INHERITED_AGE);
         pool.failed.cancel();

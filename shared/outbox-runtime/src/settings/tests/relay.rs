@@ -77,7 +77,7 @@ fn destinations_come_from_a_file_or_from_the_setting_and_not_from_both() {
 }
 
 #[test]
-fn a_process_has_as_many_parallel_requests_with_sources_as_without() {
+fn the_concurrency_limit_is_the_same_for_one_outbox_as_for_many() {
     let concurrency = |vars: &[(&str, &str)]| read(vars).unwrap().relay.policy.concurrency;
     let sources = ("OUTBOX_SOURCES", "SELECT name FROM tenant");
     assert_eq!(concurrency(&[("OUTBOX_CONCURRENCY", "")]), 64);

@@ -46,8 +46,9 @@ fn with_wake_ups_only_a_destination_with_a_backlog_gets_a_line() {
 }
 
 /// The timeouts, the linger time and the alarm's thresholds come from the template.
+/// They also leave out the lines for destinations.
 #[test]
-fn lean_metrics_report_a_duration_only_near_the_timeout_and_no_destinations() {
+fn lean_metrics_report_a_duration_only_near_the_timeout() {
     for (timeout, took, is_written) in
         [(60, 1.0, false), (60, 58.0, true), (90, 65.0, false), (90, 88.0, true), (0, 1.0, true)]
     {

@@ -319,7 +319,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_has_one_destination_and_is_bounded() {
+    fn a_batch_holds_at_most_5000_messages_of_one_destination() {
         let sort_key = |destination: &str, id| SortKey {
             destination: destination.into(),
             id,

@@ -108,8 +108,9 @@ async fn a_failure_undoes_only_its_message_and_is_logged_without_values() {
     }
 }
 
+/// The next batch gets a working connection.
 #[tokio::test]
-async fn a_lost_connection_or_a_replica_ends_the_batch_and_is_not_used_again() {
+async fn a_lost_or_read_only_connection_ends_the_batch() {
     let db = set_up("outbox").await;
     let lost = [FIRST, "SELECT pg_terminate_backend(pg_backend_pid())", LAST].map(record);
     let replica = ["SET default_transaction_read_only = on", FIRST, LAST].map(record);
@@ -150,7 +151,7 @@ async fn a_handler_that_outlasts_the_deadline_is_rolled_back() {
 }
 
 #[tokio::test]
-async fn an_inbox_works_in_another_schema_and_tries_no_message_once_its_pool_is_closed() {
+async fn an_inbox_in_another_schema_handles_messages_until_its_pool_is_closed() {
     let db = set_up("other").await;
     let inbox = Inbox::new(db.sqlx.clone(), "mail").in_schema(&Schema::new("other").unwrap());
     let consume = || inbox.consume(event(&[FIRST, FIRST].map(record)), in_a_minute(), on_sqlx);

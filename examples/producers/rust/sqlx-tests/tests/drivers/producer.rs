@@ -46,7 +46,7 @@ fn message(payload: &str) -> NewMessage {
 }
 
 #[tokio::test]
-async fn the_accepted_cases_are_stored_as_with_tokio_postgres() {
+async fn sqlx_stores_valid_messages_as_tokio_postgres_does() {
     let db = Database::with_schema("outbox").await;
     for (case, is_many) in both_ways("accepted") {
         let given = given(&case["message"]).unwrap();
@@ -59,7 +59,7 @@ async fn the_accepted_cases_are_stored_as_with_tokio_postgres() {
 }
 
 #[tokio::test]
-async fn the_refused_cases_have_the_same_error() {
+async fn sqlx_refuses_invalid_messages_with_the_same_error_as_tokio_postgres() {
     let db = Database::with_schema("outbox").await;
     for (case, is_many) in both_ways("refused") {
         let Ok(given) = given(&case["message"]) else {
@@ -74,7 +74,7 @@ async fn the_refused_cases_have_the_same_error() {
 }
 
 #[tokio::test]
-async fn the_duplicate_cases_have_the_same_outcome() {
+async fn sqlx_handles_duplicates_as_tokio_postgres_does() {
     let db = Database::with_schema("outbox").await;
     for (case, is_many) in both_ways("duplicates") {
         let first = by_sqlx(&db, &given(&case["first"]).unwrap(), is_many).await.unwrap();
@@ -108,7 +108,8 @@ async fn a_message_commits_or_rolls_back_with_its_transaction_and_savepoint() ->
 
 /// It is spawned, as in a web server, so every call's future must be `Send`.
 #[tokio::test]
-async fn every_call_works_in_another_schema_and_names_no_statement() -> anyhow::Result<()> {
+async fn every_call_works_in_another_schema_without_named_prepared_statements() -> anyhow::Result<()>
+{
     let schema = Schema::new("My-\"Schema")?;
     let (db, outbox) = (Database::with_schema(schema.name()).await, outbox::Producer::new(&schema));
     let mut tx = db.sqlx.begin().await?;
@@ -138,7 +139,7 @@ async fn every_call_works_in_another_schema_and_names_no_statement() -> anyhow::
 }
 
 #[tokio::test]
-async fn a_missing_schema_gets_the_same_advice() {
+async fn both_drivers_suggest_outbox_migrate_if_the_schema_is_missing() {
     let db = Database::with_schema("elsewhere").await;
     let given = Given { message: message("a"), bytes: None };
     let ours = by_sqlx(&db, &given, false).await.unwrap_err();

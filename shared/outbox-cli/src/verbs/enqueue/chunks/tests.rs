@@ -39,7 +39,7 @@ fn transactions(chunks: Vec<Result<Chunk, BadLine>>) -> Vec<Vec<u64>> {
 }
 
 #[test]
-fn a_transaction_ends_after_a_thousand_messages_and_at_the_end() {
+fn the_input_is_split_into_transactions_of_a_thousand_messages() {
     let transactions = transactions(chunks(&format!("{GOOD}\n").repeat(2_345)));
     let expected: [Vec<u64>; 3] =
         [(1..=1_000).collect(), (1_001..=2_000).collect(), (2_001..=2_345).collect()];
@@ -69,7 +69,7 @@ fn objects_are_read_in_whatever_layout_json_allows() {
 }
 
 #[test]
-fn a_transaction_ends_with_a_line_also_within_an_array() {
+fn a_json_array_is_split_into_transactions_only_at_line_ends() {
     let in_a_line = format!("[{}]", vec![GOOD; 2_345].join(","));
     assert_eq!(transactions(chunks(&in_a_line)), [vec![1; 2_345]]);
     let array = format!("[\n{}\n]\n", vec![GOOD; 2_345].join(",\n"));
@@ -126,7 +126,7 @@ fn lines_before_from_line_are_not_parsed() {
 }
 
 #[test]
-fn a_bad_line_is_named_with_its_column_and_nothing_follows_it() {
+fn reading_stops_at_a_bad_line_with_an_error_that_gives_its_position_and_cause() {
     for (bad, named) in [
         ("nonsense", "column 2"),
         (r#"{"destination":"d","message_type":"t"}"#, "missing field `payload`"),
@@ -214,7 +214,7 @@ fn an_oversized_key_payload_or_list_is_refused_without_being_quoted() {
 }
 
 #[test]
-fn a_line_is_ready_before_the_next_one_is_complete() {
+fn a_complete_line_is_available_while_the_next_line_is_still_incomplete() {
     let text = format!("{GOOD}\n{GOOD} {{\"dest");
     let lines = Arc::new(Mutex::new(Chunk::default()));
     Chunks::new(FileReader::new(text.as_bytes(), 1, false), lines.clone()).next();
@@ -242,7 +242,7 @@ fn backslashes_that_may_be_doubled_are_refused_if_postgres_wrote_the_line() {
 }
 
 #[test]
-fn backslashes_in_a_line_of_unknown_origin_get_one_warning_unless_they_are_clear() {
+fn ambiguous_backslashes_in_lines_of_unknown_origin_get_one_warning() {
     for (payload, n_warnings) in [
         (r#""C:\\temp""#, 1),
         (r#""C:\\Users""#, 0),

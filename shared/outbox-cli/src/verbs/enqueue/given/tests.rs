@@ -32,7 +32,7 @@ fn an_erased_row_is_refused() {
 }
 
 #[test]
-fn a_payload_given_as_json_is_its_text_digit_for_digit() {
+fn a_json_payload_is_minified_without_changing_its_numbers_or_strings() {
     for (given, payload) in [
         (r#""{\"id\": 1}""#, r#"{"id": 1}"#),
         (

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_last_call_of_a_target_counts() {
+    fn an_alarms_target_is_judged_by_its_latest_notification_only() {
         let calls = [
             (4, "repaired", "Succeeded"),
             (3, "repaired", "Failed"),

@@ -115,7 +115,7 @@ fn a_notable_attribute_adds_a_note_to_a_passing_target() {
 }
 
 #[test]
-fn a_filter_by_the_body_is_a_note_where_the_body_is_not_the_payload() {
+fn a_body_filter_gets_a_note_if_the_payload_is_wrapped_or_stored_in_s3() {
     let plain = || Destination::new("orders", Target::parse(TOPIC).unwrap());
     let source = Source::of_destination("orders");
     let event = Destination { envelope: Envelope::CloudEvents { source }, ..plain() };

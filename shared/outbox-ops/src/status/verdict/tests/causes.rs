@@ -94,7 +94,7 @@ fn throttling_explains_the_whole_backlog() {
 }
 
 #[test]
-fn many_destinations_with_one_cause_bury_no_other_cause() {
+fn a_problem_at_many_destinations_does_not_push_other_problems_down_the_list() {
     let facts = healthy_except(|f| {
         f.unknown = (0..30).map(|n| format!("d{n}")).collect();
         f.destinations = f.unknown.iter().map(|name| late(name)).collect();
@@ -111,8 +111,9 @@ fn many_destinations_with_one_cause_bury_no_other_cause() {
     assert_eq!(codes(&problems[31..]), ["paused"]);
 }
 
+/// The advice is to discard them.
 #[test]
-fn expired_messages_rank_below_other_dead_ones_and_are_discarded() {
+fn expired_messages_rank_below_other_dead_messages() {
     let mut facts = healthy();
     facts.destinations.push(with_dead("codes", &[("expired", 900), ("timeout", 1)]));
     let [dead, expired] = &ranked(&facts)[..] else { panic!() };
@@ -134,8 +135,9 @@ fn expired_messages_rank_below_other_dead_ones_and_are_discarded() {
     assert!(cut.text.contains("there may be other dead messages"), "{cut:?}");
 }
 
+/// If the destination is also paused, the advice does not suggest `outbox resume`.
 #[test]
-fn a_breaker_is_critical_once_messages_wait_and_its_advice_ends_no_pause() {
+fn an_open_breaker_becomes_critical_once_messages_are_overdue() {
     let mut facts = healthy_except(|f| f.breakers.push(open("orders")));
     assert_eq!(ranked(&facts)[0].severity, Some(Warning));
     facts.destinations.push(late("orders"));
@@ -159,7 +161,7 @@ fn a_failed_run_suggests_doctor_only_if_doctor_can_find_the_cause() {
 }
 
 #[test]
-fn a_cut_list_of_pauses_says_so() {
+fn a_truncated_list_of_pauses_gets_a_note_that_there_may_be_more() {
     let facts =
         healthy_except(|f| f.pauses = (0..MOST_STATES).map(|n| paused(&format!("d{n}"))).collect());
     assert_eq!(codes(&notes(&facts, &[])), ["more_pauses_or_breakers"]);

@@ -12,8 +12,9 @@ fn failed_with(codes: &[&str]) -> Facts {
     })
 }
 
+/// If the target or bucket is missing, the advice includes a replay of the lost messages.
 #[test]
-fn a_lasting_failure_is_a_problem_at_once_and_its_advice_covers_what_was_lost() {
+fn a_lasting_error_is_a_problem_from_the_first_failure() {
     check(vec![
         (failed_with(&["NonExistentQueue"]), &["retrying"], "outbox replay"),
         (failed_with(&["NotFound"]), &["retrying"], "outbox replay"),
@@ -25,7 +26,7 @@ fn a_lasting_failure_is_a_problem_at_once_and_its_advice_covers_what_was_lost() 
 }
 
 #[test]
-fn a_failure_that_may_pass_is_a_note_with_its_code() {
+fn a_transient_error_is_only_a_note_with_its_code() {
     let (problems, notes) = verdict(&failed_with(&["InternalError"]), OLDEST_DUE_LIMIT_SECONDS);
     assert_eq!((codes(&problems), codes(&notes)), (vec![], vec!["retrying"]));
     assert!(notes[0].text.ends_with("orders (InternalError)"), "{notes:?}");

@@ -57,7 +57,7 @@ fn a_statement_applies_by_its_principal_action_and_resource() {
 }
 
 #[test]
-fn a_condition_is_evaluated_or_unknown() {
+fn a_policy_condition_evaluates_to_true_false_or_unknown() {
     let (yes, no) = (Some(true), Some(false));
     for (operator, key, wanted, applies) in [
         ("StringEquals", "AWS:SourceOwner", json!("111122223333"), yes),
@@ -87,7 +87,7 @@ fn a_condition_is_evaluated_or_unknown() {
 }
 
 #[test]
-fn an_unknown_part_counts_only_if_the_decision_depends_on_it() {
+fn an_unknown_policy_condition_is_ignored_if_it_cannot_change_the_decision() {
     let mut unknown = json!({"Condition": {"StringEquals": {"aws:SourceOrgID": "o-1"}}});
     let grants = json!([statement("Allow", &unknown), statement("Allow", &json!({}))]);
     assert_eq!(decide(&grants), Decision::Allowed);
