@@ -108,8 +108,7 @@ async fn a_message_commits_or_rolls_back_with_its_transaction_and_savepoint() ->
 
 /// It is spawned, as in a web server, so every call's future must be `Send`.
 #[tokio::test]
-async fn every_call_works_in_another_schema_without_named_prepared_statements() -> anyhow::Result<()>
-{
+async fn calls_work_in_another_schema_without_named_prepared_statements() -> anyhow::Result<()> {
     let schema = Schema::new("My-\"Schema")?;
     let (db, outbox) = (Database::with_schema(schema.name()).await, outbox::Producer::new(&schema));
     let mut tx = db.sqlx.begin().await?;
