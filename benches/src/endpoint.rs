@@ -2,6 +2,8 @@
 //! [`REFUSED`].
 //!
 //! It does as little as it can, to leave the CPUs to the program that is measured.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use std::borrow::Cow;
 use std::convert::Infallible;

@@ -160,12 +160,12 @@ mod tests {
     }
 
     #[test]
-    fn day_is_an_alias_of_the_part_live() {
+    fn the_live_benchmark_can_also_be_selected_as_day() {
         assert_eq!(Part::from_str("day", false), Ok(Part::Live));
     }
 
     #[test]
-    fn a_quick_run_of_the_hour_stays_off_the_page() {
+    fn a_quick_run_of_the_hour_long_benchmark_is_not_published() {
         assert_eq!(section(Part::Hour, true), None);
     }
 }

@@ -30,7 +30,7 @@ fn operation_on(id: i64) -> Operation {
 }
 
 #[tokio::test]
-async fn each_reading_command_gets_its_released_reply() {
+async fn each_read_only_command_returns_the_reply_type_of_the_released_api() {
     let db = three_dead().await;
     let Reply::Status(status) = run(&db, Command::Status(StatusOptions::default())).await else {
         panic!("not a status");
@@ -57,7 +57,7 @@ async fn each_reading_command_gets_its_released_reply() {
 }
 
 #[tokio::test]
-async fn each_changing_command_gets_its_released_reply() {
+async fn each_write_command_returns_the_reply_type_of_the_released_api() {
     let db = three_dead().await;
     let redriven = run(&db, Command::Redrive(operation_on(1))).await;
     assert!(matches!(redriven, Reply::Redriven(Redriven { redriven: 1, .. })), "{redriven:?}");
@@ -73,7 +73,7 @@ async fn each_changing_command_gets_its_released_reply() {
 }
 
 #[tokio::test]
-async fn a_full_command_passes_on_its_reach_and_progress() {
+async fn a_full_command_applies_its_new_destination_and_operation_id_to_a_redrive() {
     let db = three_dead().await;
     let event =
         json!({"command": "redrive", "all": true, "to": "other", "reason": "r", "via": true});

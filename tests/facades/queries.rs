@@ -27,8 +27,9 @@ async fn an_empty_outbox_gives_empty_replies() {
     assert!(activity["recorded_since"].is_null() && activity["last_trouble_at"].is_null());
 }
 
+/// Other commands, such as `status`, are not parsed as queries.
 #[test]
-fn a_bad_query_is_refused_and_other_commands_are_left_alone() {
+fn an_invalid_query_is_a_usage_error() {
     for (request, named) in [
         (json!({"command": "activity", "hours": 0}), "1 to 168"),
         (json!({"command": "activity", "hours": 169}), "1 to 168"),

@@ -57,8 +57,9 @@ fn read<'de, T: Deserialize<'de>>(event: &'de [u8]) -> T {
     T::deserialize(&mut Deserializer::from_slice(event)).expect("reading never fails")
 }
 
+/// An event with the `helper` flag must be read as the start of an extra relay.
 #[test]
-fn any_event_is_readable_and_the_helper_flag_marks_an_extra_relay() {
+fn any_bytes_parse_as_a_function_event() {
     bolero::check!().for_each(|bytes: &[u8]| {
         let event = Dice::new(bytes).mutated(&EVENTS);
         let _: AnyEvent = read(&event);

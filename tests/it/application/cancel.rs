@@ -1,5 +1,7 @@
 //! Cancel and reschedule. They either take effect before a relay claims the message, or report that
 //! it is too late.
+//!
+//! The *bookmark* records where the unsent messages start, so that scans can skip older rows.
 
 use std::time::{Duration, SystemTime};
 
@@ -52,8 +54,9 @@ async fn a_cancelled_message_is_never_sent_and_frees_its_group() {
     assert_eq!(endpoint.bodies(), ["reset"]);
 }
 
+/// The message id can be used again after the cancel.
 #[tokio::test]
-async fn a_message_id_selects_the_message_of_one_destination_and_is_reusable_after_a_cancel() {
+async fn cancel_and_reschedule_by_message_id_affect_only_the_given_destination() {
     let db = Database::fresh().await;
     let (producer, id) = (connect_as(&db, "outbox_producer").await, Uuid::new_v4());
     let order = message("first").with_message_id(id);
@@ -100,8 +103,9 @@ async fn a_message_that_was_ever_claimed_cannot_be_changed() {
     assert_too_late(&producer, dead[0], "redriven").await;
 }
 
+/// Such a redrive clears the columns that show that the message was once claimed.
 #[tokio::test]
-async fn a_message_cannot_be_changed_after_a_released_programs_redrive_cleared_its_claim() {
+async fn a_message_redriven_by_an_older_release_cannot_be_cancelled_or_rescheduled() {
     let db = Database::fresh().await;
     let id = dead(&db, 1, "orders", "x").await[0];
     let operator = connect_as(&db, "outbox_admin").await;
@@ -175,7 +179,7 @@ async fn a_snapshot_from_before_the_claim_cannot_cancel() {
 }
 
 #[tokio::test]
-async fn a_rescheduled_message_is_found_behind_the_bookmark_at_its_new_time() {
+async fn a_rescheduled_message_is_claimed_when_due_even_if_the_bookmark_has_passed_it() {
     for group in ["NULL", "'g'"] {
         let db = undisturbed_database().await;
         let (store, producer) = (db.store(), connect_as(&db, "outbox_producer").await);

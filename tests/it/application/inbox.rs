@@ -1,4 +1,6 @@
 //! `Inbox::consume` with hand-made batches: duplicates, failures and deadlines.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -160,7 +160,7 @@ async fn a_producer_can_skip_duplicates_with_its_own_on_conflict_clause() {
 }
 
 #[tokio::test]
-async fn forwarding_under_an_incoming_id_waits_for_no_open_transaction() {
+async fn enqueueing_with_a_forwarded_message_id_does_not_wait_for_open_transactions() {
     let db = Database::fresh().await;
     let open = db.connect().await;
     open.batch_execute("BEGIN").await.unwrap();

@@ -122,7 +122,7 @@ async fn a_null_payload_is_a_not_null_violation() {
 }
 
 #[tokio::test]
-async fn a_cleanup_without_triggers_and_a_users_trigger_mix_up_no_payloads() {
+async fn payloads_stay_correct_after_a_truncate_and_with_a_user_trigger_that_deletes_rows() {
     let db = Database::fresh().await;
     db.pending(3).await;
     db.run(

@@ -119,8 +119,9 @@ async fn a_claim_check_is_suggested_whether_sqs_or_the_relay_rejects_a_large_mes
     }
 }
 
+/// A destination that only one of two relays has is not reported.
 #[tokio::test]
-async fn a_misspelt_destination_shows_before_the_run_ends_and_another_relays_does_not() {
+async fn status_reports_a_misspelt_destination_before_the_relay_run_ends() {
     let db = Database::fresh().await;
     let unknown = async || {
         let (status, _) = answer(&db, &["status"]).await;

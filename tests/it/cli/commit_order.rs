@@ -121,7 +121,7 @@ async fn files_in_opposite_orders_do_not_deadlock() {
 
 /// The file's last message is beyond what the program reads before it starts the transaction.
 #[tokio::test]
-async fn a_file_of_large_messages_does_not_deadlock_over_a_group_that_comes_late() {
+async fn a_large_file_does_not_deadlock_on_a_group_that_first_appears_at_its_end() {
     let db = ordered().await;
     let url = db.url_as("outbox_producer").await;
     let other = begun(&db, "SELECT outbox.enqueue('ledger', 't', 'p', 1)").await;

@@ -199,7 +199,7 @@ async fn reusing_a_message_id_with_another_type_gets_a_warning() {
 }
 
 #[tokio::test]
-async fn a_second_failure_does_not_send_the_user_back_to_the_first_line() {
+async fn a_failure_after_resuming_with_from_line_suggests_the_same_line_again() {
     let db = Database::fresh().await;
     let input = lines(1..=7) + "nonsense";
     let (code, answer, output) =

@@ -1,4 +1,6 @@
 //! Which retention and archive a manual `outbox purge` uses.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use std::time::Duration;
 
@@ -82,8 +84,9 @@ async fn a_manual_purge_is_refused_while_the_deployed_settings_are_unknown() {
     assert!(run_cli(&db, "purge", &[], 0).await.stdout.contains("168 h"));
 }
 
+/// After a source is renamed, a replay reads both its old and its new archive folder.
 #[tokio::test]
-async fn each_source_uses_its_own_recorded_settings_and_a_renamed_one_replays_both_folders() {
+async fn a_manual_purge_uses_the_recorded_settings_of_each_source() {
     let (db, bucket) = (tenants(&["acme", "globex"]).await, Bucket::create().await);
     let archive = bucket.archive_url();
     let before = ("OUTBOX_SOURCES", r#"[{"name": "acme", "schema": "acme"}]"#);

@@ -112,7 +112,7 @@ async fn a_member_of_pg_read_all_data_is_pointed_to_the_one_grant_that_it_needs(
 }
 
 #[tokio::test]
-async fn an_admin_that_is_set_read_only_reads_and_does_not_blame_the_database() {
+async fn a_read_only_admin_login_is_not_mistaken_for_a_read_only_database() {
     let db = troubled().await;
     let (url, name) = login(&db, "outbox_admin").await;
     db.run(&format!("ALTER ROLE {name} SET default_transaction_read_only = on")).await;
@@ -120,7 +120,7 @@ async fn an_admin_that_is_set_read_only_reads_and_does_not_blame_the_database() 
 }
 
 #[tokio::test]
-async fn the_console_of_an_admin_makes_changes() {
+async fn the_console_allows_changes_with_an_admin_login() {
     let db = Database::fresh().await;
     let console = Console::start(command(&db.url_as("outbox_admin").await, &["ui"])).await;
     assert_eq!(console.session["read_only"], false);

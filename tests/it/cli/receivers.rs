@@ -114,7 +114,7 @@ async fn a_filter_does_not_see_a_binary_header() {
 }
 
 #[tokio::test]
-async fn a_subscription_without_a_filter_does_not_hide_one_that_gets_nothing() {
+async fn doctor_reports_a_filter_that_matches_nothing_even_beside_an_unfiltered_subscription() {
     let (db, queue, audit) = tokio::join!(Database::fresh(), Queue::standard(), Queue::standard());
     let topic = filtered_topic(&queue, json!({"region": ["eu"]})).await;
     topic.deliver_to(&audit).await;

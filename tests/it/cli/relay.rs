@@ -285,7 +285,7 @@ async fn a_dead_message_is_logged_as_an_error_with_its_type() {
 }
 
 #[tokio::test]
-async fn deleting_a_queue_under_a_running_relay_kills_no_message() {
+async fn deleting_a_queue_under_a_running_relay_leaves_the_messages_pending() {
     let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
     let mut command = super::command(&db.url(), &["relay"]);
     command

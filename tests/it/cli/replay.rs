@@ -70,7 +70,7 @@ async fn relay(db: &Database) -> Vec<Received> {
 }
 
 #[tokio::test]
-async fn with_the_same_ids_a_consumer_gets_exactly_what_it_got_before() {
+async fn a_replay_with_the_same_ids_delivers_messages_identical_to_the_originals() {
     let db = Database::fresh().await;
     db.run(
         r#"INSERT INTO outbox.message (destination, message_type, payload, message_group, headers, correlation_id, created_at)

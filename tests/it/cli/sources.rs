@@ -1,4 +1,7 @@
 //! `outbox` with many outboxes: one with `--source`, or all at once.
+//!
+//! A *wake* is a small SQS message that starts a relay run. A *source* is one of many outboxes that
+//! a relay serves. The *catalogue* is the SQL query that lists the sources.
 
 mod all_sources;
 

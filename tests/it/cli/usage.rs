@@ -66,7 +66,7 @@ async fn timestamps_select_dead_messages_to_the_microsecond() {
 }
 
 #[tokio::test]
-async fn a_usual_guess_works_or_gets_a_hint() {
+async fn commonly_guessed_commands_and_flags_either_work_or_print_a_hint() {
     let db = Database::fresh().await;
     db.pending(1).await;
     db.run("UPDATE outbox.message SET dispatched_at = now()").await;

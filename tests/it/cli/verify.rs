@@ -1,5 +1,7 @@
 //! `outbox verify` checks that alarms can reach their subscribers. `infra/e2e` runs it on whole
 //! stacks.
+//!
+//! A *probe* is the test message of `outbox verify`.
 
 use outbox_tests::endpoint::ScriptedCloudWatch;
 use outbox_tests::{LambdaAnswer, Queue, ScriptedLambda, Topic, program};

@@ -1,4 +1,6 @@
 //! Verbs that make messages ready to send wake the relay.
+//!
+//! A *wake* is a small SQS message that starts a relay run.
 
 use std::io::Write;
 

@@ -12,7 +12,7 @@ use outbox_tests::Database;
 use crate::database::statement;
 
 #[tokio::test]
-async fn every_statement_has_the_parameters_and_columns_that_the_table_says() {
+async fn every_statement_has_the_parameters_and_columns_listed_in_the_query_table() {
     let db = Database::fresh().await;
     for query in statement::all() {
         let sql = query.render(&Schema::default());
@@ -41,7 +41,7 @@ fn a_claim_returns_its_columns_at_the_positions_where_the_store_reads_them() {
 }
 
 #[test]
-fn each_query_of_a_list_has_all_filters() {
+fn every_query_for_listing_messages_includes_the_shared_filters() {
     for (name, n_places) in [("list", 1), ("list_dead", 1), ("list_unfinished", 2)] {
         let sql = statement::named(name).render(&Schema::default());
         for filter in ["message_type = $3", "created_at >= timestamptz 'epoch' + $8"] {
@@ -50,8 +50,9 @@ fn each_query_of_a_list_has_all_filters() {
     }
 }
 
+/// The opening comment must repeat the call's first argument, the destinations.
 #[test]
-fn every_call_of_bounds_is_marked_with_its_destinations() {
+fn every_call_of_the_sql_function_bounds_is_wrapped_in_marker_comments() {
     let mut n_calls = 0;
     for query in statement::all() {
         let lines: Vec<_> = query.sql.lines().map(str::trim).collect();

@@ -26,7 +26,7 @@ pub(crate) async fn refused(client: &Client, sql: &str) {
 }
 
 #[tokio::test]
-async fn a_producer_enqueues_and_can_neither_read_payloads_nor_use_up_a_consumers_message() {
+async fn a_producer_can_enqueue_but_cannot_read_payloads_or_use_the_inbox() {
     let db = Database::fresh().await;
     let client = connect_as(&db, "outbox_producer").await;
     let message =

@@ -1,4 +1,6 @@
 //! The admin function.
+//!
+//! A *wake* is a small SQS message that starts a relay run.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! The cost model counts the metrics and requests that the functions really make.
+//!
+//! A *lingering* run keeps waiting for new messages instead of ending.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

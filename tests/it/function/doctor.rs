@@ -1,4 +1,7 @@
 //! `doctor` in the relay function, and the check of the wake queue.
+//!
+//! The *doorbell* tells a running relay of a commit, with `LISTEN`/`NOTIFY`. A *wake* is a small
+//! SQS message that starts a relay run. A *source* is one of many outboxes that a relay serves.
 
 use outbox_tests::endpoint::Answer;
 use outbox_tests::{
@@ -50,7 +53,7 @@ async fn the_relay_checks_its_login_and_destinations_without_a_run() {
 }
 
 #[tokio::test]
-async fn a_stack_without_a_route_to_sqs_is_healthy_unless_it_has_queues_or_wakes() {
+async fn unreachable_sqs_is_a_problem_only_with_a_queue_target_or_a_wake_queue() {
     let (db, queue, topic) = tokio::join!(Database::fresh(), Queue::standard(), Topic::standard());
     topic.deliver_to(&queue).await;
     let check = async |target: &str, wake_queue: Option<&str>, severity| {
@@ -137,7 +140,7 @@ async fn every_doctor_reports_a_wake_queue_that_it_cannot_send_to() {
 }
 
 #[tokio::test]
-async fn the_probes_destination_is_not_offered_and_takes_no_other_message() {
+async fn the_destination_reserved_for_verify_is_hidden_and_refuses_redrives_and_replays() {
     let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
     let destinations = json!({ "orders": queue.url() });
     let mut relay = command("relay", &db.url(), &destinations);

@@ -54,7 +54,7 @@ async fn a_run_with_a_backlog_starts_extra_relays_by_invoking_its_own_function()
 }
 
 #[tokio::test]
-async fn an_extra_relay_sends_messages_but_starts_no_further_relays() {
+async fn an_extra_relay_sends_messages_without_starting_more_relays() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let lambda = ScriptedLambda::start(LambdaAnswer::Accept);
     let relay = fanning_out(&db, &endpoint, &lambda).await;

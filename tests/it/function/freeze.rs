@@ -1,4 +1,6 @@
 //! Connections to AWS that die while a function is frozen.
+//!
+//! A *wake* is a small SQS message that starts a relay run.
 
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
 use outbox_tests::proxy::{Loss, Proxy};

@@ -1,4 +1,6 @@
 //! The metric lines of the functions, read from their standard output as Lambda reads them.
+//!
+//! A *wake* is a small SQS message that starts a relay run.
 
 use std::time::{Duration, UNIX_EPOCH};
 

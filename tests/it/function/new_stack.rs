@@ -1,4 +1,6 @@
 //! A new stack's schedules fire before its database is migrated.
+//!
+//! A *wake* is a small SQS message that starts a relay run.
 
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, Function};
@@ -23,8 +25,9 @@ async fn run(function: &Function) -> Result<Value, Value> {
     function.invoke(&json!({}), MINUTE).await
 }
 
+/// They are also left out of the metric `outbox.run.count`.
 #[tokio::test]
-async fn runs_before_the_migration_log_their_reason_but_neither_fail_nor_count() {
+async fn runs_before_the_first_migration_log_the_error_without_failing() {
     let db = Database::empty().await;
     let without_login = with_password(&db.url(), PASSWORD);
     for name in ["relay", "purge"] {
@@ -51,7 +54,7 @@ async fn runs_fail_once_the_stack_is_two_hours_old_or_if_its_time_is_in_the_futu
 }
 
 #[tokio::test]
-async fn a_failure_after_a_successful_run_counts_in_a_new_stack_too() {
+async fn a_new_stack_stops_tolerating_errors_after_its_first_successful_run() {
     for name in ["relay", "purge"] {
         let db = Database::fresh().await;
         let url = db.url_as(if name == "relay" { "outbox_relay" } else { "outbox_admin" }).await;
@@ -65,7 +68,7 @@ async fn a_failure_after_a_successful_run_counts_in_a_new_stack_too() {
 /// A failed run returns its wake to the queue, so the producer's message doesn't wait for the
 /// timer.
 #[tokio::test]
-async fn a_producers_wake_fails_in_a_new_stack_but_the_timers_retry_does_not() {
+async fn before_the_first_migration_a_producers_wake_fails_but_a_delayed_wake_succeeds() {
     let db = Database::empty().await;
     let (relay, _endpoint) = start("relay", &db, &db.url(), "1 minute").await;
     let wake = |body: &str| json!({ "Records": [{ "eventSource": "aws:sqs", "body": body }] });

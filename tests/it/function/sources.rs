@@ -1,4 +1,8 @@
 //! The relay and purge functions with many outboxes.
+//!
+//! A *wake* is a small SQS message that starts a relay run. A *source* is one of many outboxes that
+//! a relay serves. A *sweep* serves all outboxes in turn. A *visit* serves one source. The
+//! *catalogue* is the SQL query that lists the sources.
 
 mod slow_servers;
 
@@ -142,8 +146,9 @@ async fn a_sweep_sends_each_sources_messages_to_its_own_target_and_leaves_no_con
     n_sessions_reach_zero(&other).await;
 }
 
+/// The broken ones are down, locked, unmigrated or have an invalid name.
 #[tokio::test]
-async fn sources_that_are_down_locked_paused_unmigrated_or_wrong_stop_no_other() {
+async fn a_healthy_source_is_served_while_others_are_broken_or_paused() {
     let (db, endpoint) = (tenants(&["good", "locked", "paused"]).await, Endpoint::start());
     let url = Url::parse(&db.url()).unwrap();
     let silent = Proxy::to(format!("127.0.0.1:{}", url.port().unwrap())).await;
@@ -180,8 +185,9 @@ async fn sources_that_are_down_locked_paused_unmigrated_or_wrong_stop_no_other()
     assert!(output.lines().any(is_named), "{output}");
 }
 
+/// A wake waits for an unresponsive server for less than the connect timeout.
 #[tokio::test]
-async fn a_wake_times_out_early_on_a_silent_server_and_the_next_sweep_still_tries_it() {
+async fn a_source_that_timed_out_during_a_wake_is_tried_again_by_the_next_sweep() {
     let (db, endpoint) = (tenants(&["slow"]).await, Endpoint::start());
     let port = Url::parse(&db.url()).unwrap().port().unwrap();
     let proxy = Proxy::to(format!("127.0.0.1:{port}")).await;
@@ -228,7 +234,7 @@ async fn a_wake_visits_only_its_source_and_finds_a_new_one_without_a_restart() {
 }
 
 #[tokio::test]
-async fn a_scheduled_message_and_a_failed_visit_each_wake_their_own_source_again() {
+async fn the_relay_schedules_a_wake_for_a_source_that_failed_or_has_a_scheduled_message() {
     let (db, queue, endpoint) =
         (tenants(&["later", "locked"]).await, Queue::standard().await, Endpoint::start());
     let relay = relay(&db, &endpoint, Some(&queue)).await;
@@ -249,7 +255,7 @@ async fn a_scheduled_message_and_a_failed_visit_each_wake_their_own_source_again
 }
 
 #[tokio::test]
-async fn a_source_with_a_backlog_takes_turns_and_continues_by_its_own_wake() {
+async fn a_source_with_a_backlog_yields_to_others_and_continues_at_its_next_wake() {
     let (db, queue, endpoint) =
         (tenants(&["busy", "quiet"]).await, Queue::standard().await, Endpoint::start());
     endpoint.answer_always(|_| Answer::Accept.after(Duration::from_millis(100)));

@@ -1,4 +1,7 @@
 //! The relay function with a wake queue.
+//!
+//! A *wake* is a small SQS message that starts a relay run. A *lingering* run keeps waiting for new
+//! messages instead of ending.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -47,8 +50,9 @@ pub(super) async fn next_bodies(queue: &Queue) -> Vec<String> {
     messages.into_iter().map(|message| message.body.unwrap()).collect()
 }
 
+/// Any other wake starts a run, which doesn't linger.
 #[tokio::test]
-async fn a_wake_starts_a_run_without_lingering_unless_an_earlier_run_has_served_it() {
+async fn a_wake_is_skipped_if_an_earlier_run_has_already_served_it() {
     let (db, queue, endpoint) =
         (Database::fresh().await, Queue::standard().await, Endpoint::start());
     let relay = woken_relay(&db, &endpoint, queue.url(), "800").await;
@@ -180,7 +184,7 @@ async fn a_wake_is_redelivered_if_sending_the_next_one_fails_transiently() {
 }
 
 #[tokio::test]
-async fn an_early_wake_is_passed_on_once_however_often_its_batch_fails() {
+async fn a_wake_that_is_not_yet_due_is_requeued_once_however_often_its_batch_fails() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let (relay, sqs) = relay_with_scripted_queue(&db, &endpoint, None).await;
@@ -203,7 +207,7 @@ fn delivered(mut batch: Value, n_deliveries: u32) -> Value {
 }
 
 #[tokio::test]
-async fn an_early_wake_is_passed_on_before_its_failing_batch_goes_to_the_failure_queue() {
+async fn a_wake_that_is_not_yet_due_is_requeued_before_its_batch_goes_to_the_failure_queue() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let (relay, sqs) = relay_with_scripted_queue(&db, &endpoint, None).await;

@@ -49,7 +49,7 @@ async fn purge_deletes_dispatched_messages_past_retention_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_batch_is_bounded_and_the_next_one_continues_after_its_last_id() {
+async fn each_purge_batch_stops_at_its_size_limit_and_returns_the_id_to_continue_from() {
     let db = Database::fresh().await;
     let ids = db.pending(10).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days' WHERE id <> 3")

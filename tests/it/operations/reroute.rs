@@ -214,7 +214,7 @@ async fn only_an_operator_can_reroute_and_it_is_always_audited() {
 }
 
 #[tokio::test]
-async fn a_message_that_is_already_there_does_not_block_later_batches_of_its_group() {
+async fn a_duplicate_at_the_new_destination_does_not_block_later_batches_of_its_group() {
     let db = Database::fresh().await;
     db.insert(5_200, "'ordres'", "'g'").await;
     db.run("SELECT outbox.enqueue('orders', 't', '{}', 'g', message_id) FROM outbox.message WHERE id = 1")

@@ -1,5 +1,7 @@
 //! The bookmark never hides an unfinished message, however late it is written.
 //! `database/plan/open_snapshot.rs` tests the work that it saves.
+//!
+//! The *bookmark* records where the unsent messages start, so that scans can skip older rows.
 
 mod damaged;
 mod on_demand;
@@ -63,8 +65,7 @@ const INSERT: &str =
     "INSERT INTO outbox.message (destination, message_type, payload, message_group)";
 
 #[tokio::test]
-async fn a_long_transaction_that_enqueued_is_found_at_its_commit_and_keeps_its_place_in_the_group()
-{
+async fn messages_of_a_long_transaction_are_claimed_in_group_order_right_after_its_commit() {
     let db = undisturbed_database().await;
     let store = db.store();
     traffic_passes(&db, &store).await;
@@ -88,7 +89,7 @@ async fn a_long_transaction_that_enqueued_is_found_at_its_commit_and_keeps_its_p
 }
 
 #[tokio::test]
-async fn the_writes_of_a_long_transaction_are_found_whether_it_is_older_than_the_bookmark_or_not() {
+async fn a_long_transactions_messages_are_found_whether_it_began_before_or_after_the_bookmark() {
     for is_older in [false, true] {
         let db = undisturbed_database().await;
         let store = db.store();
@@ -155,7 +156,7 @@ async fn a_message_that_another_trigger_makes_due_is_found() {
 }
 
 #[tokio::test]
-async fn an_update_adds_a_late_message_row_only_if_it_affects_the_bookmark() {
+async fn an_update_is_noted_in_the_late_message_table_only_if_it_affects_the_bookmark() {
     let db = undisturbed_database().await;
     db.insert(1, "'orders'", "'g'").await;
     db.run("SELECT setval('outbox.late_below', 100)").await;
@@ -183,8 +184,9 @@ async fn an_update_adds_a_late_message_row_only_if_it_affects_the_bookmark() {
     }
 }
 
+/// A bookmark move and a scan each wait for the `ALTER TABLE`.
 #[tokio::test]
-async fn a_move_or_scan_that_waits_for_a_rewrite_of_late_message_misses_nothing() {
+async fn no_message_is_missed_while_the_late_message_table_is_rewritten() {
     for query in ["SELECT outbox.move_bookmark()", "SELECT FROM outbox.bounds(NULL)"] {
         let db = undisturbed_database().await;
         traffic_passes(&db, &db.store()).await;
@@ -208,8 +210,9 @@ async fn a_move_or_scan_that_waits_for_a_rewrite_of_late_message_misses_nothing(
     }
 }
 
+/// It is reset to unsent, moved to another destination, or inserted with a low id.
 #[tokio::test]
-async fn a_message_that_is_revived_moved_or_given_an_old_id_is_found() {
+async fn a_message_that_becomes_pending_behind_the_bookmark_is_still_claimed() {
     let db = undisturbed_database().await;
     let store = db.store();
     traffic_passes(&db, &store).await;
@@ -298,7 +301,7 @@ async fn the_scan_starts_at_an_imported_high_id_if_no_earlier_message_is_pending
 }
 
 #[tokio::test]
-async fn the_queries_of_status_work_on_a_store_that_has_scanned_without_a_bookmark() {
+async fn status_queries_work_after_a_scan_without_a_bookmark() {
     let db = Database::fresh().await;
     db.pending(3).await;
     let store = db.store();

@@ -310,7 +310,7 @@ async fn a_claim_respects_its_byte_limit_but_takes_at_least_one_message() {
 }
 
 #[tokio::test]
-async fn a_claim_of_groups_respects_its_byte_limit_and_leaves_no_gap() {
+async fn a_claim_cut_off_by_its_byte_limit_takes_the_first_messages_of_each_group() {
     let db = Database::fresh().await;
     let store = db.store();
     let pending = db.insert(12, "'orders'", "'g' || i % 3").await;

@@ -60,7 +60,7 @@ async fn open_producer(db: &Database) -> Client {
 }
 
 #[tokio::test]
-async fn producers_ring_only_while_a_relay_sleeps() {
+async fn producers_notify_only_while_a_relay_waits_for_notifications() {
     let db = Database::fresh().await;
     let mut listener = open(&db.url()).await.unwrap();
     db.run(ENQUEUE).await;
@@ -85,7 +85,7 @@ async fn a_bulk_insert_notifies_once_for_grouped_and_once_for_ungrouped_messages
 }
 
 #[tokio::test]
-async fn a_replicated_row_and_a_redrive_ring_too() {
+async fn a_replicated_row_and_a_redrive_also_notify_the_relay() {
     let db = Database::fresh().await;
     let mut listener = armed_listener(&db).await;
     db.run(&format!(
@@ -122,7 +122,7 @@ async fn only_one_producer_notifies_at_a_time_and_the_others_keep_the_relay_poll
 }
 
 #[tokio::test]
-async fn rolling_back_to_a_savepoint_undoes_the_ring_and_its_locks() {
+async fn rolling_back_to_a_savepoint_undoes_the_notification_and_its_locks() {
     let db = Database::fresh().await;
     let mut listener = armed_listener(&db).await;
     let producer = db.connect().await;
@@ -133,7 +133,7 @@ async fn rolling_back_to_a_savepoint_undoes_the_ring_and_its_locks() {
 }
 
 #[tokio::test]
-async fn a_destination_rings_again_after_a_rollback_and_in_the_next_transaction() {
+async fn each_transaction_notifies_once_per_destination_even_after_a_savepoint_rollback() {
     let db = Database::fresh().await;
     let mut listener = armed_listener(&db).await;
     let longer_name = ENQUEUE.replace("orders", "orders2");
@@ -155,8 +155,9 @@ async fn a_destination_rings_again_after_a_rollback_and_in_the_next_transaction(
     assert_eq!(rings_so_far(&db, &mut listener).await.len(), 500);
 }
 
+/// Rescheduling a message to an earlier time notifies the relay.
 #[tokio::test]
-async fn a_relay_may_sleep_until_a_message_is_nearly_due_or_is_brought_forward() {
+async fn a_relay_need_not_poll_until_a_scheduled_message_is_nearly_due() {
     let db = Database::fresh().await;
     let store = db.store();
     assert_eq!(store.outlook().await.unwrap(), Outlook::Idle);
@@ -181,7 +182,7 @@ async fn a_relay_may_sleep_until_a_message_is_nearly_due_or_is_brought_forward()
 }
 
 #[tokio::test]
-async fn all_relays_of_an_outbox_hear_a_ring_and_one_takes_over_from_another() {
+async fn a_second_relay_is_notified_both_before_and_after_the_first_one_stops() {
     let db = Database::fresh().await;
     let (first, mut second) = (armed_listener(&db).await, armed_listener(&db).await);
     db.run(ENQUEUE).await;
@@ -243,8 +244,9 @@ async fn the_doorbell_is_off_behind_a_pooler() {
     assert!(open(&pooler.url(&url)).await.is_none());
 }
 
+/// Claims and marks need those connections.
 #[tokio::test]
-async fn the_doorbell_leaves_a_logins_last_connections_to_claims_and_marks() {
+async fn the_doorbell_is_off_if_the_login_has_a_low_connection_limit() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_relay").await;
     let login = url::Url::parse(&url).unwrap().username().to_owned();

@@ -59,7 +59,7 @@ async fn a_destination_that_stops_answering_leaves_a_quarter_of_the_requests_to_
 }
 
 #[tokio::test]
-async fn a_quiet_group_is_sent_while_busy_groups_wait_for_their_answers() {
+async fn a_new_group_is_sent_while_busy_groups_wait_for_responses() {
     let (db, endpoint, gate) = (Database::fresh().await, Endpoint::start(), Gate::closed());
     let held = gate.clone();
     // Only a group's first request is answered.

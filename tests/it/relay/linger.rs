@@ -1,4 +1,6 @@
 //! A lingering run sends new messages, and polls cheaply while there are none.
+//!
+//! A *lingering* run keeps waiting for new messages instead of ending.
 
 use std::time::Duration;
 
@@ -53,7 +55,7 @@ async fn run_counting_transactions(db: &Database, relay: Relay<AwsPublisher>) ->
 
 /// Scans, claims and marks each cover many destinations. No query runs once per destination.
 #[tokio::test]
-async fn two_hundred_destinations_cost_no_more_transactions_than_a_few() {
+async fn the_transaction_count_stays_low_with_two_hundred_destinations() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.insert(1_000, "'d' || i % 200", "NULL").await;

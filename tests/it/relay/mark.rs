@@ -86,7 +86,7 @@ async fn a_claim_that_lost_its_lease_can_change_no_row() {
 }
 
 #[tokio::test]
-async fn a_mark_is_valid_after_the_lease_as_long_as_nobody_else_claimed() {
+async fn a_mark_after_the_lease_expired_is_valid_unless_another_relay_claimed_the_message() {
     let db = Database::fresh().await;
     let store = db.store();
     let ids = db.pending(1).await;
@@ -99,7 +99,7 @@ async fn a_mark_is_valid_after_the_lease_as_long_as_nobody_else_claimed() {
 /// A mark is retried if its response was lost. It must not count as fenced, or refund an attempt
 /// twice.
 #[tokio::test]
-async fn a_repeated_mark_counts_the_same_and_changes_nothing() {
+async fn repeating_a_mark_returns_the_same_counts_without_changing_a_row() {
     let db = Database::fresh().await;
     let store = db.store();
     let ids = db.pending(4).await;
@@ -173,7 +173,7 @@ async fn marks_lock_rows_in_order_of_their_ids() {
 
 /// Otherwise the next claim could make the message dead for an attempt that was never made.
 #[tokio::test]
-async fn releasing_a_message_clears_was_alone_and_a_late_isolate_does_not_set_it_again() {
+async fn a_released_message_no_longer_counts_as_sent_alone_even_after_a_late_isolate_call() {
     let db = Database::fresh().await;
     let store = db.store();
     let id = db.pending(1).await[0];

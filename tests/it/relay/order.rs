@@ -33,7 +33,7 @@ async fn a_group_waits_behind_its_leased_head() {
 }
 
 #[tokio::test]
-async fn a_group_waits_behind_its_retrying_head_and_no_other_does() {
+async fn a_retrying_message_blocks_only_its_own_group() {
     let db = Database::fresh().await;
     let store = db.store();
     let group = db.insert(3, "'orders'", "'g'").await;
@@ -86,7 +86,7 @@ async fn a_claim_skips_the_groups_of_an_uncommitted_claim() {
 /// A claims and commits after B's statement has begun, but before B locks. B's snapshot shows the
 /// group as free, and no row is locked any more.
 #[tokio::test]
-async fn a_claim_that_saw_a_group_free_takes_nothing_that_another_has_claimed_since() {
+async fn a_claim_with_a_stale_snapshot_skips_a_group_that_another_relay_just_claimed() {
     let db = Database::fresh().await;
     let group = db.insert(3, "'orders'", "'g'").await;
     // The policy applies only to B's role, and blocks B when it reads its first row.

@@ -63,7 +63,7 @@ async fn of_seven_successes_and_three_failures_only_the_three_are_retried() {
 }
 
 #[tokio::test]
-async fn a_success_that_lists_nothing_marks_nothing_dispatched() {
+async fn an_empty_200_response_leaves_every_message_pending() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(5).await;

@@ -1,4 +1,7 @@
 //! With `"ordered_groups": false`, a group is only a label: no message waits for another.
+//!
+//! The *bookmark* records where the unsent messages start, so that scans can skip older rows. A
+//! *wake* is a small SQS message that starts a relay run.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -98,7 +101,7 @@ async fn a_waiting_message_holds_back_its_group_only_where_groups_are_ordered() 
 }
 
 #[tokio::test]
-async fn a_message_that_fails_or_dies_stops_no_other_of_its_claim() {
+async fn a_failed_or_dead_message_does_not_block_the_rest_of_its_claim() {
     let rig = Rig::new().await;
     rig.db.insert(40, "'jobs'", "'tenant'").await;
     rig.db.set_payloads("''", "id = 1").await;
@@ -219,7 +222,7 @@ async fn all_due_messages_of_a_group_count_towards_extra_relays() {
 }
 
 #[tokio::test]
-async fn messages_behind_the_bookmark_pass_a_delayed_one() {
+async fn due_messages_overtake_a_delayed_one_even_behind_the_bookmark() {
     let rig = Rig::on(undisturbed_database().await).await;
     rig.db.insert(2, "'jobs'", "'tenant'").await;
     rig.set(DELAYED, "true").await;

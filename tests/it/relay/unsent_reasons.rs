@@ -16,8 +16,9 @@ async fn left(db: &Database, started_ago: Duration) -> BTreeMap<(String, Reason)
         .collect()
 }
 
+/// In a group, the first message decides the reason for the rest.
 #[tokio::test]
-async fn every_unsent_message_has_a_reason_and_a_groups_head_decides_for_the_rest() {
+async fn every_unsent_message_is_counted_under_the_reason_why_it_waits() {
     let db = Database::fresh().await;
     db.run(
         "INSERT INTO outbox.message (destination, message_type, payload, message_group)
@@ -65,7 +66,7 @@ async fn a_due_message_is_found_behind_any_number_of_scheduled_ones() {
 }
 
 #[tokio::test]
-async fn infinite_times_break_no_query_of_the_relay() {
+async fn the_relays_queries_work_with_infinite_timestamps() {
     let db = Database::fresh().await;
     db.insert(5, "'orders'", "CASE WHEN i > 2 THEN 'g' || i / 4 END").await;
     db.run("UPDATE outbox.message SET available_at = CASE id % 2 WHEN 0 THEN 'infinity' ELSE '-infinity' END::timestamptz").await;

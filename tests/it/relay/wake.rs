@@ -1,4 +1,7 @@
 //! When the relay schedules its next wake, and how producers wake it.
+//!
+//! A *wake* is a small SQS message that starts a relay run. A *source* is one of many outboxes that
+//! a relay serves.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -56,7 +59,7 @@ fn waker(url: &str) -> Waker {
 }
 
 #[tokio::test]
-async fn each_burst_of_commits_sends_one_wake_even_after_a_refusal() {
+async fn each_burst_of_commits_sends_one_wake_even_if_sqs_refused_the_previous_one() {
     for error_code in [None, Some("AccessDenied")] {
         let sqs = Sqs::answering(error_code).await;
         let waker = waker(&sqs.url);

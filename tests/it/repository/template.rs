@@ -1,4 +1,6 @@
 //! Static checks of `infra/template.yaml`, which need no AWS account.
+//!
+//! A *lingering* run keeps waiting for new messages instead of ending.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

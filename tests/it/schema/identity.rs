@@ -1,5 +1,7 @@
 //! An outbox's identity: its id, the source that it belongs to, and the S3 locations that hold its
 //! data.
+//!
+//! A *source* is one of many outboxes that a relay serves. A *visit* serves one source.
 
 mod copies;
 mod duplicate_sources;
@@ -129,8 +131,9 @@ async fn a_renamed_source_keeps_its_history_and_a_new_source_with_its_old_name_i
     past(&fleet.db, "acme").await.assert_has_nothing_of(&acme);
 }
 
+/// Each outbox keeps its own history.
 #[tokio::test]
-async fn two_sources_that_swap_names_wait_for_migrate_and_keep_their_own_histories() {
+async fn two_sources_that_swap_names_are_refused_until_migrate_runs() {
     let (fleet, acme) = Fleet::with_acme().await;
     add_tenant(&fleet.db, "globex").await;
     let relay = fleet.function("relay", "outbox_relay").await;

@@ -2,6 +2,8 @@
 //! an upgrade.
 //!
 //! They are written here as those releases wrote them. Don't update them when a format changes.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use outbox_tests::bucket::gzipped;
 use outbox_tests::{Bucket, Database, Process, Queue};

@@ -123,7 +123,7 @@ async fn a_dump_with_every_name_replaced_needs_no_repair() {
 }
 
 #[tokio::test]
-async fn triggers_and_views_use_their_own_tables_or_refuse() {
+async fn triggers_and_views_of_a_renamed_schema_never_use_the_originals_tables() {
     let db = renamed_and_installed_again().await;
     let session = session(&db, "public").await;
     let admin = connect_as(&db, "outbox_admin").await;

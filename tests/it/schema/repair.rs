@@ -1,4 +1,6 @@
 //! A schema that differs from a new install: what `doctor` reports, and what `migrate` repairs.
+//!
+//! The *bookmark* records where the unsent messages start, so that scans can skip older rows.
 
 use outbox_store::{Schema, migrate};
 use outbox_tests::{Database, Process};
@@ -86,7 +88,7 @@ async fn migrate_rebuilds_functions_views_and_indexes_in_a_schema_of_any_name() 
 }
 
 #[tokio::test]
-async fn a_restored_sequence_starts_without_a_bookmark() {
+async fn migrate_drops_the_bookmark_when_it_recreates_the_bookmarks_sequence() {
     let db = Database::fresh().await;
     let n_bookmarks = "SELECT count(*) FROM outbox.relay_bookmark";
     db.pending(3).await;

@@ -136,7 +136,7 @@ async fn a_replica_session_can_enqueue_and_its_rows_are_still_validated() {
 }
 
 #[tokio::test]
-async fn the_role_that_made_a_change_needs_the_audit_row_whatever_the_role_is_at_commit() {
+async fn switching_roles_before_the_commit_does_not_change_whether_an_audit_row_is_required() {
     let db = Database::fresh().await;
     db.pending(1).await;
     let client = connect_as(&db, "outbox_admin").await;

@@ -42,7 +42,7 @@ fn order(payload: &str) -> NewMessage {
 }
 
 #[tokio::test]
-async fn the_examples_rule_delivers_the_large_order_and_a_consumer_finds_its_id() {
+async fn the_example_rule_delivers_only_the_expensive_order_with_its_message_id() {
     let (db, queue) = (Database::fresh().await, Queue::standard().await);
     let template = include_str!("../../../examples/eventbridge/template.yaml");
     let (_, rule) = template.split_once("EventPattern:").unwrap();

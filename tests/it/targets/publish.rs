@@ -174,7 +174,7 @@ async fn every_duplicate_carries_the_same_ids() {
 
 /// A test of the endpoint, which crash tests rely on.
 #[tokio::test]
-async fn a_request_behind_a_gate_is_accepted_before_it_gets_a_response() {
+async fn the_mock_endpoint_can_accept_a_request_and_hold_back_the_response() {
     let endpoint = Endpoint::start();
     let gate = Gate::closed();
     let held = gate.clone();

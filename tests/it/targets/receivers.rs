@@ -155,7 +155,7 @@ async fn a_rule_must_match_and_be_enabled_and_have_a_target() {
 }
 
 #[tokio::test]
-async fn the_test_event_pattern_api_decides_a_rule_that_our_matcher_cannot() {
+async fn a_rule_that_cannot_be_evaluated_locally_is_checked_with_the_test_event_pattern_api() {
     let (setup, bus) = (Setup::new(), Bus::missing().create().await);
     // The total is 1.5, which is closer to this limit than the precision that AWS documents.
     for (name, operator) in [("a", ">"), ("b", "<")] {

@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prepared_statement_is_a_step_when_it_is_bound() {
+    fn a_prepared_statement_counts_as_a_step_at_the_bind_message_and_not_at_parse() {
         let parse = b"P\0\0\0\x1bs1\0-- \"outbox\".claim\0\0\0";
         let mut prepared = Prepared::default();
         prepared.learn(parse);

@@ -294,8 +294,9 @@ fn a_message_accepted_just_before_the_deadline_or_lease_end_may_stay_unmarked() 
     );
 }
 
+/// Duplicates that a fault already explains count towards that number.
 #[test]
-fn duplicates_that_a_fault_explains_count_against_the_reported_unmarked_messages() {
+fn a_report_of_n_unmarked_messages_explains_at_most_n_duplicates() {
     const S: i64 = 1_000_000;
     let unexplained = |n_reported: usize| {
         let mut history = valid_history();

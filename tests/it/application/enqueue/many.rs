@@ -46,8 +46,9 @@ async fn every_field_is_stored_as_by_a_single_enqueue() {
     }
 }
 
+/// A different type fails the whole call.
 #[tokio::test]
-async fn a_repeated_message_id_returns_its_first_row_and_another_type_fails_the_call() {
+async fn a_repeated_message_id_returns_the_existing_row_unless_the_message_type_differs() {
     let db = Database::fresh().await;
     let producer = connect_as(&db, "outbox_producer").await;
     let known = |n| order(&format!("known {n}")).with_message_id(Uuid::from_u128(n));

@@ -15,7 +15,7 @@ async fn enqueued(db: &Database, arguments: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_payload_may_be_json_or_jsonb_and_a_group_a_number_or_a_uuid() {
+async fn enqueue_accepts_json_payloads_and_numeric_or_uuid_groups() {
     let db = Database::fresh().await;
     let json = r#"'{"b": 1,  "a": 1.10}'"#;
     let (text, printed) = (json.trim_matches('\''), r#"{"a": 1.10, "b": 1}"#);

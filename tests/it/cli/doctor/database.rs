@@ -1,4 +1,6 @@
 //! What `outbox doctor` reports about the database and the login.
+//!
+//! The *doorbell* tells a running relay of a commit, with `LISTEN`/`NOTIFY`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

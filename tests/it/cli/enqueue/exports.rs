@@ -32,8 +32,9 @@ async fn psql(db: &Database, options: &str, command: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+/// The new messages don't count as overdue.
 #[tokio::test]
-async fn rows_of_our_tables_and_views_arrive_unchanged_and_are_not_overdue() {
+async fn exports_of_the_outbox_tables_and_views_are_enqueued_unchanged() {
     let from = with_dead(r#"'C:\temp', '{"a": "b\n"}', E'two\nlines', repeat('ü', 200)"#).await;
     let to = Database::fresh().await;
     let producer = to.url_as("outbox_producer").await;
@@ -106,7 +107,7 @@ async fn an_export_mangled_by_psql_is_refused_with_a_psql_command_that_works() {
 }
 
 #[tokio::test]
-async fn created_at_can_neither_hide_a_message_nor_send_it_early() {
+async fn an_imported_created_at_does_not_change_when_a_message_is_due() {
     let db = Database::fresh().await;
     let line = |created_at: &str, available_at: Option<&str>| {
         json!({

@@ -1,4 +1,6 @@
 //! `outbox enqueue` with input that arrives slowly through a pipe.
+//!
+//! A *wake* is a small SQS message that starts a relay run.
 
 use std::process::Stdio;
 

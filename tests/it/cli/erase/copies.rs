@@ -79,8 +79,9 @@ async fn a_restored_database_erases_in_s3_once_the_operator_names_the_locations(
     reply(&restore, "erase --yes --reason request --group bob", 1).await;
 }
 
+/// Their runs confirm the S3 locations, even if there is nothing to do.
 #[tokio::test]
-async fn even_an_idle_relay_and_purge_confirm_the_s3_locations_of_a_restored_database() {
+async fn erase_reaches_s3_from_a_restored_database_once_a_relay_and_a_purge_have_run() {
     let (db, bucket) = production().await;
     let restore = restored(&db).await;
     send(&restore, &bucket, &Queue::standard().await).await;
@@ -142,8 +143,9 @@ async fn rows_copied_into_another_outbox_do_not_confirm_s3_locations() {
     assert_eq!(n_versions_with(&bucket, SECRET).await, 2);
 }
 
+/// This holds even if both use the same bucket.
 #[tokio::test]
-async fn after_the_manuals_step_for_staging_a_copy_may_even_share_the_originals_bucket() {
+async fn a_staging_copy_prepared_as_documented_leaves_the_originals_s3_objects_alone() {
     let (db, bucket) = production().await;
     let (staging, before) = (restored(&db).await, contents(&bucket).await);
     let manual = page("docs/operating/restore.md");

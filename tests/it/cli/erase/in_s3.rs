@@ -123,8 +123,9 @@ async fn if_listing_versions_is_denied_only_an_unversioned_bucket_counts_as_eras
     }
 }
 
+/// It reports that version and exits with 1.
 #[tokio::test]
-async fn the_last_copy_of_other_customers_messages_is_reported_and_kept() {
+async fn erase_keeps_an_object_version_that_is_the_last_copy_of_other_customers_messages() {
     let bucket = Bucket::versioned().await;
     let db = archived(&bucket).await;
     expire(&bucket, true).await;

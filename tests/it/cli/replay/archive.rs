@@ -1,4 +1,6 @@
 //! `outbox replay --archive`
+//!
+//! A *probe* is the test message of `outbox verify`.
 
 use outbox_archive::ObjectBuilder;
 use outbox_tests::{Bucket, Database, Process, eventually};

@@ -1,4 +1,7 @@
 //! `outbox relay` with many outboxes.
+//!
+//! A *wake* is a small SQS message that starts a relay run. A *source* is one of many outboxes that
+//! a relay serves. A *sweep* serves all outboxes in turn.
 
 use outbox_tests::Queue;
 use outbox_tests::endpoint::Endpoint;
@@ -6,8 +9,9 @@ use outbox_tests::endpoint::Endpoint;
 use super::Service;
 use crate::function::sources::{add_tenant, enqueue, for_sources, n_sessions_reach_zero, tenants};
 
+/// The metrics don't name healthy sources.
 #[tokio::test]
-async fn the_sweeps_follow_the_catalogue_and_no_metric_names_a_healthy_source() {
+async fn the_service_notices_added_and_removed_sources_without_a_restart() {
     let (db, endpoint) = (tenants(&["acme"]).await, Endpoint::start());
     db.run("INSERT INTO public.tenant VALUES ('unmigrated', 'unmigrated')").await;
     enqueue(&db, "acme", 2).await;
@@ -30,8 +34,9 @@ async fn the_sweeps_follow_the_catalogue_and_no_metric_names_a_healthy_source() 
     assert_eq!(service.process.ended().await.code, Some(0));
 }
 
+/// It closes its connections while it is idle.
 #[tokio::test]
-async fn between_sweeps_a_wake_and_a_scheduled_message_are_served_without_an_idle_connection() {
+async fn the_service_handles_wakes_and_scheduled_messages_between_sweeps() {
     let (db, queue, endpoint) =
         (tenants(&["acme"]).await, Queue::standard().await, Endpoint::start());
     enqueue(&db, "acme", 1).await;

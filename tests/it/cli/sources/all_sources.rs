@@ -1,4 +1,7 @@
 //! `pause`, `resume` and `redrive` with `--all-sources`.
+//!
+//! A *wake* is a small SQS message that starts a relay run. A *source* is one of many outboxes that
+//! a relay serves.
 
 use outbox_tests::{Database, Queue};
 use serde_json::json;
@@ -50,8 +53,9 @@ async fn a_contradictory_or_unconfirmed_command_changes_nothing() {
     assert_eq!(db.value::<i64>(audited).await, 0);
 }
 
+/// The resume then lists the pauses that it ends, with their reasons.
 #[tokio::test]
-async fn a_pause_can_be_repeated_after_a_failure_and_a_resume_shows_whose_pauses_end() {
+async fn pausing_all_sources_can_be_repeated_after_one_source_fails() {
     const PAUSES: &str = "destination WHERE paused_at IS NOT NULL";
     let db = tenants(&["acme", "globex"]).await;
     expect_exit(operator(&db, "pause --source globex --reason unpaid"), 0).await;

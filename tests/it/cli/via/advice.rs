@@ -1,4 +1,6 @@
 //! The commands that the admin function suggests to `outbox verify`.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use std::time::Duration;
 

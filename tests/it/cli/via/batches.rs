@@ -20,8 +20,9 @@ async fn three_dead_batches() -> Database {
     db
 }
 
+/// The rate applies to each destination separately.
 #[tokio::test]
-async fn all_invocations_are_one_operation_with_one_rate_per_destination() {
+async fn a_redrive_keeps_its_operation_id_and_rate_across_invocations() {
     let db = Database::fresh().await;
     let values = "CASE WHEN i > 5002 THEN 'b' ELSE 'a' END, now(), 'refused'";
     db.fill(5_004, "destination, dead_at, dead_reason", values).await;

@@ -108,8 +108,9 @@ async fn status_and_doctor_print_the_same_in_every_format() {
     }
 }
 
+/// The audit log names the person who ran the command.
 #[tokio::test]
-async fn changing_verbs_print_and_do_the_same_and_the_audit_names_the_person() {
+async fn write_commands_behave_the_same_directly_and_through_the_admin_function() {
     for form in ["table", "json", "ndjson"] {
         let (local, remote) = tokio::join!(troubled(), troubled());
         let (_function, lambda) = admin(&remote.url_as("outbox_admin").await, &[], &[Run]).await;

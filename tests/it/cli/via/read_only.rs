@@ -1,4 +1,6 @@
 //! The admin function's alias `read-only`.
+//!
+//! A *wake* is a small SQS message that starts a relay run.
 
 use outbox_tests::LambdaAnswer::{Refuse, Run};
 use outbox_tests::{Database, Ended, Queue, ScriptedLambda};
@@ -68,7 +70,7 @@ async fn the_program_sends_no_change_to_the_alias_and_its_console_offers_none() 
 }
 
 #[tokio::test]
-async fn a_denied_read_points_to_the_alias_and_a_missing_alias_to_the_parameter() {
+async fn errors_suggest_the_read_only_alias_or_the_parameter_that_creates_it() {
     let lambda = ScriptedLambda::start(Refuse(403, "AccessDeniedException"));
     let arn = "arn:aws:lambda:us-east-1:123456789012:function:shop-admin";
     for (function, args, points) in [

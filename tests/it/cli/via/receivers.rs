@@ -1,4 +1,6 @@
 //! The admin function checks who would receive a message.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use outbox_tests::LambdaAnswer::Run;
 use outbox_tests::{Database, Queue};

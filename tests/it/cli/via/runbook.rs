@@ -154,7 +154,7 @@ async fn a_replay_fills_the_replacement_of_a_deleted_queue() {
 }
 
 #[tokio::test]
-async fn misspelt_messages_arrive_once_moved_and_the_discard_spares_them() {
+async fn messages_moved_from_a_misspelt_destination_arrive_despite_a_later_discard_there() {
     let [reroute, discard] = commands("No relay has the destination");
     let incident = Incident::new("ordres", &["g"; 2]).await;
     incident.relay(json!({})).await;

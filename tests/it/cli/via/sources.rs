@@ -1,4 +1,6 @@
 //! An admin function with many outboxes.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use outbox_tests::LambdaAnswer::Run;
 use outbox_tests::{Database, Queue, Secret, eventually};
@@ -11,8 +13,9 @@ use crate::cli::sources::{add_dead_message, expect_exit, json_of, names, next_wa
 use crate::cli::ui::Console;
 use crate::function::sources::{QUERY, tenants};
 
+/// The function closes its connections afterwards.
 #[tokio::test]
-async fn commands_reach_one_source_or_all_and_leave_no_connection() {
+async fn commands_through_the_admin_function_work_on_one_source_or_on_all() {
     let (db, queue) = (tenants(&["acme", "globex"]).await, Queue::standard().await);
     db.run("INSERT INTO public.tenant VALUES ('new', 'new'), ('not a name', 'x')").await;
     add_dead_message(&db, "globex").await;
@@ -67,8 +70,9 @@ async fn commands_reach_one_source_or_all_and_leave_no_connection() {
         .await;
 }
 
+/// A command without them needs only one invocation.
 #[tokio::test]
-async fn a_single_outbox_gets_one_request_and_refuses_a_source() {
+async fn with_a_single_outbox_the_source_options_are_refused() {
     let db = Database::fresh().await;
     let (_function, lambda) = admin(&db.url(), &[], &[Run]).await;
     super::via(&lambda, "status").await;

@@ -1,5 +1,7 @@
 //! A server whose synchronous standby is gone. Each commit waits, and neither a timeout nor a
 //! closed socket ends its session.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
 //! An open snapshot keeps the index entries of everything that was sent since. With the bookmark,
 //! no statement visits them.
+//!
+//! The *bookmark* records where the unsent messages start, so that scans can skip older rows.
 
 use outbox_store::queries;
 use outbox_tests::Database;
@@ -77,7 +79,7 @@ async fn no_statement_visits_what_was_sent_under_an_open_snapshot() {
 /// After a purge under an open snapshot, the table is large and `ANALYZE` finds almost no live
 /// rows.
 #[tokio::test]
-async fn no_mark_visits_purged_rows_when_the_statistics_count_few_rows() {
+async fn marks_do_not_scan_purged_rows_when_the_statistics_show_a_small_table() {
     let db = Database::fresh().await;
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
     let pin = db.connect().await;

@@ -1,4 +1,6 @@
 //! Messages that are scheduled for later cost live traffic only a few pages, and hide nothing.
+//!
+//! A *wake* is a small SQS message that starts a relay run.
 
 use std::collections::BTreeSet;
 
@@ -43,7 +45,7 @@ async fn no_statement_of_a_run_reads_the_scheduled_messages() {
 }
 
 #[tokio::test]
-async fn every_free_group_is_found_page_by_page_however_many_messages_are_due() {
+async fn paging_finds_every_claimable_group_however_many_messages_are_due() {
     for (n_reminders, n_due, n_groups) in [(5, 30, 30), (300, 30, 30), (300, 700, 90), (60, 700, 3)]
     {
         let db = with_reminders(n_reminders, OWN_GROUP).await;

@@ -1,5 +1,7 @@
 //! The store uses prepared statements behind a pooler that tracks them. With any pooler, it never
 //! runs another client's statement or leaks a setting.
+//!
+//! The *doorbell* tells a running relay of a commit, with `LISTEN`/`NOTIFY`.
 
 use outbox_runtime::{Program, Settings};
 use outbox_store::{Schema, Store};
@@ -106,7 +108,7 @@ async fn another_clients_statements_under_the_same_names_are_neither_run_nor_clo
 
 /// The scan has no parameters of its own, and ten with its signature.
 #[tokio::test]
-async fn a_pooler_that_stops_tracking_causes_no_wrong_statement_and_no_failure() {
+async fn queries_stay_correct_when_a_pooler_stops_tracking_prepared_statements() {
     let db = Database::fresh().await;
     let url = db.url_as("outbox_relay").await;
     for n_params in [None, Some(0), Some(10)] {

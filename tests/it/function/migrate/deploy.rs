@@ -1,4 +1,6 @@
 //! The migration that a deploy runs.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use outbox_store::SCHEMA_VERSION;
 use outbox_tests::{Database, eventually};
@@ -13,8 +15,9 @@ fn ready(n_outboxes: u32, n_changed: u32) -> Value {
     json!({ "ready": true, "outboxes": n_outboxes, "changed": n_changed })
 }
 
+/// It fails if a consumer's login is missing or the schema is damaged.
 #[tokio::test]
-async fn a_deploy_upgrades_and_grants_once_and_fails_on_any_problem() {
+async fn the_migration_in_a_deploy_is_idempotent() {
     let db = at_version(19).await;
     let consumer = user_of(&db.url_as("pg_monitor").await);
     let url = db.url_as("outbox_admin").await;

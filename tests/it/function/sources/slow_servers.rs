@@ -1,4 +1,7 @@
 //! Sources whose database, target or bucket is slow or short of connections.
+//!
+//! A *wake* is a small SQS message that starts a relay run. A *source* is one of many outboxes that
+//! a relay serves. A *sweep* serves all outboxes in turn. A *visit* serves one source.
 
 use std::time::Duration;
 
@@ -18,7 +21,7 @@ async fn proxy_of(db: &Database) -> Proxy {
 }
 
 #[tokio::test]
-async fn a_sweep_shares_its_connections_if_the_server_refuses_further_ones() {
+async fn a_sweep_visits_every_source_even_if_the_server_refuses_an_extra_connection() {
     let (db, endpoint) = (tenants(&["a", "b", "c", "d", "e", "f"]).await, Endpoint::start());
     let proxy = proxy_of(&db).await;
     db.run(&format!("UPDATE public.tenant SET port = {}", proxy.port)).await;
@@ -117,7 +120,7 @@ async fn a_wake_is_postponed_at_most_twice_while_another_instance_has_a_slow_cla
 }
 
 #[tokio::test]
-async fn a_backlog_gets_further_turns_while_a_visit_to_another_server_hangs() {
+async fn a_backlog_is_drained_while_the_connection_to_another_server_hangs() {
     let (db, endpoint) = (tenants(&["busy", "far"]).await, Endpoint::start());
     let proxy = proxy_of(&db).await;
     db.run(&format!("UPDATE public.tenant SET port = {} WHERE name = 'far'", proxy.port)).await;

@@ -30,8 +30,9 @@ async fn activity_counts_what_a_real_relay_reported() {
     assert_eq!(activity["step_seconds"], 10_080);
 }
 
+/// The counts of concurrent runs are added up.
 #[tokio::test]
-async fn a_lingering_run_is_spread_over_its_steps_and_concurrent_runs_add_up() {
+async fn the_counts_of_a_long_run_are_spread_over_the_chart_intervals_that_it_spans() {
     let (db, store) = set_up().await;
     db.run(
         "INSERT INTO outbox.run (function, run_by, started_at, ended_at, error_code, report)

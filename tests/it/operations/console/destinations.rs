@@ -66,7 +66,7 @@ async fn a_run_records_its_destinations_and_their_counts_but_doctor_does_not() {
 }
 
 #[tokio::test]
-async fn relays_with_different_settings_add_up_and_old_destinations_drop_out() {
+async fn the_list_has_the_destinations_that_any_relay_recorded_recently() {
     let (db, store) = set_up().await;
     let relay = db.store();
     assert!(relay.record_targets(&topics(0..1_500)).await.unwrap());
@@ -138,7 +138,7 @@ async fn a_run_with_too_many_destinations_keeps_the_failing_and_the_busiest() {
 }
 
 #[tokio::test]
-async fn a_busy_run_of_an_older_relay_makes_the_figures_partial() {
+async fn a_destinations_activity_is_flagged_as_partial_if_an_older_relay_sent_messages() {
     let (db, store) = set_up().await;
     for (n, is_partial) in [(0, false), (7, true)] {
         db.run(&format!(

@@ -83,7 +83,7 @@ async fn a_search_finds_messages_by_each_field() {
 }
 
 #[tokio::test]
-async fn a_slow_search_ends_early_and_continues_without_a_gap() {
+async fn a_search_that_times_out_can_be_continued_without_missing_a_message() {
     let (db, store) = set_up().await;
     db.fill(2_010, "destination", "CASE WHEN i IN (10, 11) THEN 'orders' ELSE 'events' END").await;
     // Reading this row uses up the search's time.

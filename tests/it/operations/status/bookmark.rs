@@ -1,5 +1,7 @@
 //! `outbox status` checks the message table itself, so a wrong bookmark can't make it say "nothing
 //! waits" or "healthy".
+//!
+//! The *bookmark* records where the unsent messages start, so that scans can skip older rows.
 
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, Process};

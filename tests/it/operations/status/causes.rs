@@ -115,7 +115,7 @@ async fn following_each_suggestion_removes_its_problem() {
 }
 
 #[tokio::test]
-async fn a_message_behind_a_retrying_one_points_to_it() {
+async fn status_names_the_retrying_message_that_blocks_a_group() {
     let db = Database::fresh().await;
     record_run(&db, "relay", 20, "NULL").await;
     db.insert(3, "'orders'", "'c7'").await;

@@ -50,8 +50,9 @@ async fn an_idle_relay_adds_no_row_and_status_sees_its_latest_run() {
     assert_eq!(status(&db).await.1, ["relay_not_running"]);
 }
 
+/// Runs that a wake started share a separate row.
 #[tokio::test]
-async fn each_replica_and_function_keeps_one_row_and_woken_runs_another() {
+async fn idle_runs_share_one_row_per_replica_or_function() {
     let db = Database::fresh().await;
     for instance in 1..=3 {
         for name in ["pod-a", "pod-b", "shop-relay"] {
@@ -90,7 +91,7 @@ async fn a_run_that_worked_failed_or_left_messages_keeps_its_own_row() {
 }
 
 #[tokio::test]
-async fn the_chart_shows_idle_time_as_zero_and_an_outage_as_a_gap() {
+async fn the_chart_shows_idle_time_as_zero_and_an_outage_as_missing_data() {
     let db = Database::fresh().await;
     for minutes in [5, 5, 5, 5, 20, 5, 0] {
         record(&db, "r/1", "{}").await;

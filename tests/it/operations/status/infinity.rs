@@ -9,7 +9,7 @@ use crate::cli::outbox_with_retention;
 use crate::operations::console::query;
 
 #[tokio::test]
-async fn an_infinite_time_breaks_no_view_or_command() {
+async fn views_and_commands_work_when_available_at_is_infinite() {
     for (time, expected) in [
         ("infinity", &["dead", "retrying"][..]),
         ("-infinity", &["due_too_long", "dead", "retrying"]),

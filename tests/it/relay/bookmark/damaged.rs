@@ -1,4 +1,6 @@
 //! A damaged bookmark only delays messages.
+//!
+//! The *bookmark* records where the unsent messages start, so that scans can skip older rows.
 
 use outbox_tests::endpoint::Endpoint;
 

@@ -1,4 +1,7 @@
 //! The bookmark exists only while plain scans are slow.
+//!
+//! The *bookmark* records where the unsent messages start, so that scans can skip older rows. A
+//! *source* is one of many outboxes that a relay serves. A *visit* serves one source.
 
 use outbox::RunPolicy;
 use outbox_store::{Error, SCHEMA_VERSION};
@@ -49,7 +52,7 @@ async fn the_bookmark_is_created_under_an_old_snapshot_and_dropped_once_the_inde
 }
 
 #[tokio::test]
-async fn moving_the_bookmark_as_older_relays_do_creates_none_while_scans_are_quick() {
+async fn an_older_relay_does_not_create_a_bookmark_while_scans_are_fast() {
     let db = Database::fresh().await;
     db.insert(5_000, "'d' || i % 500", "'g' || i").await;
     db.store().move_bookmark(true).await.unwrap();
@@ -64,8 +67,9 @@ async fn the_relay_works_without_the_sequence_of_the_bookmark() {
     assert!(!has_bookmark_after_a_run(&db).await);
 }
 
+/// It needs a run, because only a run checks the bookmark and drops it.
 #[tokio::test]
-async fn a_source_with_a_bookmark_is_not_idle_because_only_a_run_checks_and_drops_it() {
+async fn a_source_with_a_bookmark_does_not_count_as_idle() {
     let db = super::undisturbed_database().await;
     assert!(db.store().is_idle_source().await.unwrap());
     super::traffic_passes(&db, &db.store()).await;
@@ -87,7 +91,7 @@ async fn a_visit_refuses_an_older_or_missing_outbox_and_serves_a_newer_one() {
 }
 
 #[tokio::test]
-async fn a_needed_bookmark_is_created_and_stays_despite_many_waiting_messages() {
+async fn an_old_snapshot_leads_to_a_bookmark_even_if_many_messages_are_waiting() {
     let db = Database::fresh().await;
     let store = db.store();
     let pin = db.connect().await;
@@ -102,7 +106,7 @@ async fn a_needed_bookmark_is_created_and_stays_despite_many_waiting_messages() 
 }
 
 #[tokio::test]
-async fn a_new_connection_notices_that_its_first_poll_is_slow() {
+async fn a_source_does_not_count_as_idle_if_its_first_poll_is_slow() {
     let db = Database::fresh().await;
     let pin = db.connect().await;
     pin.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await.unwrap();

@@ -1,5 +1,7 @@
 //! Seeded histories of writes, commits, moves and drops. After every step, the bounds cover each
 //! unfinished message.
+//!
+//! The *bookmark* records where the unsent messages start, so that scans can skip older rows.
 
 use std::cell::Cell;
 

@@ -1,5 +1,8 @@
-//! The programs with a doorbell. They poll once a minute, so only a ring gets a message out while a
-//! test waits.
+//! The programs with a doorbell. They poll once a minute, so only a notification gets a message out
+//! while a test waits.
+//!
+//! The *doorbell* tells a running relay of a commit, with `LISTEN`/`NOTIFY`. A *lingering* run
+//! keeps waiting for new messages instead of ending.
 
 use std::time::Duration;
 
@@ -96,7 +99,7 @@ async fn a_message_is_sent_after_its_commit_even_if_its_producer_skipped_the_not
 }
 
 #[tokio::test]
-async fn a_frozen_relay_loses_the_doorbell_and_gets_it_back_when_it_thaws() {
+async fn a_frozen_relay_listens_for_notifications_again_after_it_resumes() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let relay = Process::start(service(&db.url(), &endpoint));
     sleepers_reach(&db, 1).await;
@@ -109,7 +112,7 @@ async fn a_frozen_relay_loses_the_doorbell_and_gets_it_back_when_it_thaws() {
 }
 
 #[tokio::test]
-async fn a_function_has_the_doorbell_while_it_lingers_unless_it_is_turned_off() {
+async fn a_lingering_function_listens_for_notifications_unless_the_doorbell_is_off() {
     with_enough_time(Duration::from_secs(1), async |linger| {
         if !Box::pin(uses_the_doorbell(linger, true)).await {
             return Limit::TooShort;

@@ -75,7 +75,7 @@ async fn a_redriven_message_is_sent_before_the_unclaimed_rest_of_its_group() {
 
 /// Leases of different claims can expire at different times.
 #[tokio::test]
-async fn an_expired_lease_behind_a_live_one_frees_nothing() {
+async fn an_expired_lease_is_not_reclaimed_while_an_earlier_message_of_the_group_is_leased() {
     let db = Database::fresh().await;
     let store = db.store();
     let group = db.insert(4, "'orders'", "'g'").await;

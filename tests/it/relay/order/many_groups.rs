@@ -102,7 +102,7 @@ async fn paging_through_groups_finds_each_once_at_any_page_size() {
 
 /// The waiting groups fill more than one page of the search.
 #[tokio::test]
-async fn a_free_group_behind_5000_that_wait_is_served_in_the_same_run() {
+async fn a_claimable_group_behind_5000_blocked_groups_is_sent_in_the_same_run() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.insert(10_000, "'orders'", "'g' || i % 5000").await;

@@ -1,4 +1,6 @@
 //! The catalogue: a SQL query in `OUTBOX_SOURCES` that returns the list of sources.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use serde_json::Value;
 use tokio::process::Command;
@@ -47,8 +49,8 @@ async fn an_unreadable_catalogue_fails_the_run_but_the_last_list_is_served(scene
     scene.drain(&host).await;
 }
 
-check!(a_wrong_password_exits_3_or_fails_the_invocation: service_with_many, function_with_many);
-async fn a_wrong_password_exits_3_or_fails_the_invocation(scene: &Scene) {
+check!(a_wrong_password_stops_the_service_with_code_3_or_fails_the_invocation: service_with_many, function_with_many);
+async fn a_wrong_password_stops_the_service_with_code_3_or_fails_the_invocation(scene: &Scene) {
     let mut command = with_catalogue(scene).await;
     command.env("OUTBOX_DATABASE_URL", with_password(scene.url.as_str(), PASSWORD));
     scene.start(command).await.gives_up(3, "database_sign_in").await;

@@ -2,6 +2,8 @@
 //! outbox.
 //!
 //! The bodies are written as commit 51b13cb sends them. Don't update them when the format changes.
+//!
+//! A *wake* is a small SQS message that starts a relay run. A *sweep* serves all outboxes in turn.
 
 use std::time::{Duration, Instant, UNIX_EPOCH};
 

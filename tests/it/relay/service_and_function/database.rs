@@ -59,8 +59,8 @@ async fn an_idle_service_is_not_ready_until_it_can_write(scene: &Scene) {
     host.service().becomes_ready().await;
 }
 
-check!(a_wrong_password_exits_3_or_fails_the_invocation);
-async fn a_wrong_password_exits_3_or_fails_the_invocation(scene: &Scene) {
+check!(a_wrong_password_stops_the_service_with_code_3_or_fails_the_invocation);
+async fn a_wrong_password_stops_the_service_with_code_3_or_fails_the_invocation(scene: &Scene) {
     let mut command = scene.command();
     command.env("OUTBOX_DATABASE_URL", with_password(scene.url.as_str(), PASSWORD));
     let host = scene.start(command).await;
@@ -69,8 +69,8 @@ async fn a_wrong_password_exits_3_or_fails_the_invocation(scene: &Scene) {
     assert!(!error.contains(PASSWORD) && !host.process().output().contains(PASSWORD));
 }
 
-check!(a_missing_schema_exits_1_or_fails_the_invocation);
-async fn a_missing_schema_exits_1_or_fails_the_invocation(scene: &Scene) {
+check!(a_missing_schema_stops_the_service_with_code_1_or_fails_the_invocation);
+async fn a_missing_schema_stops_the_service_with_code_1_or_fails_the_invocation(scene: &Scene) {
     scene.run_in_each("ALTER SCHEMA $schema RENAME TO former_$schema").await;
     let error = scene.start(scene.command()).await.gives_up(1, "schema_version").await;
     assert!(error.contains(" migrate"), "{error}");

@@ -1,4 +1,6 @@
 //! A relay keeps its connections until it has new ones.
+//!
+//! A *wake* is a small SQS message that starts a relay run.
 
 use outbox_tests::proxy::Side;
 use outbox_tests::{ClockShift, Database, Function, Queue, eventually};

@@ -1,4 +1,6 @@
 //! Sending, waiting and the limit on requests.
+//!
+//! A *wake* is a small SQS message that starts a relay run. A *sweep* serves all outboxes in turn.
 
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -28,8 +30,8 @@ async fn each_message_reaches_its_own_target_once(scene: &Scene) {
     assert_eq!(scene.count("attempts <> 1").await, 0);
 }
 
-check!(a_retry_and_a_scheduled_message_need_no_further_sweep);
-async fn a_retry_and_a_scheduled_message_need_no_further_sweep(scene: &Scene) {
+check!(retries_and_scheduled_messages_are_sent_without_waiting_for_the_next_sweep);
+async fn retries_and_scheduled_messages_are_sent_without_waiting_for_the_next_sweep(scene: &Scene) {
     let wakes = Queue::standard().await;
     scene.endpoint.answer_next([Answer::fail(["0"], "InternalError")]);
     scene.enqueue(1).await;

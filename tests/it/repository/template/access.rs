@@ -1,4 +1,6 @@
 //! The template's IAM roles and policies.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use serde_json::{Value, json};
 

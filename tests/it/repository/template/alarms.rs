@@ -1,4 +1,6 @@
 //! The template's alarms.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use outbox_runtime::METRICS;
 use serde_json::{Value, json};

@@ -1,4 +1,6 @@
 //! The functions' environment variables, and the parameters that set them.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use std::collections::BTreeMap;
 

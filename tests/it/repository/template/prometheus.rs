@@ -105,8 +105,9 @@ fn every_rule_reads_metrics_that_exist_and_has_a_test_and_a_row_in_the_manual() 
     }
 }
 
+/// Its only threshold is the template's default for `OldestDueLimitSeconds`.
 #[test]
-fn the_dashboard_shows_exactly_the_metrics_that_exist_and_the_limit_of_the_backlog() {
+fn the_dashboard_shows_exactly_the_metrics_that_the_service_exports() {
     let queries = panels().into_iter().flat_map(|it| it["targets"].as_array().unwrap().clone());
     assert_eq!(named_by(queries), service_metrics());
     let limits: Vec<Value> = panels()

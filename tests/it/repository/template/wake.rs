@@ -1,4 +1,6 @@
 //! The wake queue and its event source. `infra/cdk/test` checks combinations of parameters.
+//!
+//! A *wake* is a small SQS message that starts a relay run.
 
 use serde_json::json;
 
@@ -37,8 +39,9 @@ fn a_wake_that_keeps_failing_triggers_the_failure_queue_alarm() {
     assert_eq!(alarm["MetricName"]["Fn::If"], choice);
 }
 
+/// The threshold itself must be above 15 minutes.
 #[test]
-fn the_wake_alarm_threshold_is_above_15_minutes_and_wakes_are_kept_an_hour_longer() {
+fn wakes_stay_in_the_queue_for_over_an_hour_past_their_alarm_threshold() {
     let template = template();
     let queue = &resources(&template, "AWS::SQS::Queue")["WakeQueue"];
     let alarm = &resources(&template, "AWS::CloudWatch::Alarm")["WakeWaitingAlarm"];

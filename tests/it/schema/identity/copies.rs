@@ -1,4 +1,6 @@
 //! Clones, templates, restores and logical copies.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use outbox_store::Schema;
 use outbox_tests::Database;
@@ -80,7 +82,7 @@ async fn a_database_from_a_used_template_gets_its_own_id_automatically() {
 }
 
 #[tokio::test]
-async fn a_restore_keeps_its_history_and_can_be_renamed_after_a_visit() {
+async fn a_restored_outbox_keeps_its_history_even_if_renamed_after_its_first_relay_run() {
     let (fleet, acme) = Fleet::with_acme().await;
     let restored = Database::empty().await;
     restore(&restored, &dump(&fleet.db, &["--schema", "acme"]).await).await;

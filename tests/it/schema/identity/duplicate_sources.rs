@@ -1,4 +1,7 @@
 //! Two sources that point to the same outbox.
+//!
+//! A *source* is one of many outboxes that a relay serves. The *catalogue* is the SQL query that
+//! lists the sources.
 
 use outbox_tests::proxy::{Proxy, Way};
 use outbox_tests::{Function, Process, eventually};

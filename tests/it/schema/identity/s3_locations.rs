@@ -58,8 +58,9 @@ async fn a_read_only_database_passes_the_identity_check_but_cannot_record_an_arc
     assert!(store.record_archive(ARCHIVE).await.unwrap_err().leaves_nothing_to_write_to());
 }
 
+/// The outbox gets its own S3 keys, and its S3 locations and targets are recorded again.
 #[tokio::test]
-async fn a_warm_relay_gives_a_replaced_outbox_its_own_keys_locations_and_targets() {
+async fn a_warm_relay_treats_a_recreated_outbox_as_a_new_one() {
     let (fleet, s3) = (Fleet::unused(&[]).await, ScriptedS3::start());
     let Fleet { db, endpoint } = &fleet;
     let orders = json!({"target": endpoint.topic_arn("orders"), "claim_check": "s3://my-bucket", "claim_check_above": 0});

@@ -74,7 +74,7 @@ async fn the_view_shows_a_row_as_unprocessed_until_it_is_published() {
 }
 
 #[tokio::test]
-async fn an_old_relay_that_still_runs_is_refused_and_a_clean_up_deletes_nothing() {
+async fn the_old_relay_can_neither_update_nor_delete_messages_through_the_view() {
     for (shape, processed) in [(EF_CORE, "\"ProcessedAt\""), (SNAKE_CASE, "processed_at")] {
         let db = shape.switched().await;
         db.run(&shape.insert(1, 2)).await;

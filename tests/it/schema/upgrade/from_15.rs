@@ -196,7 +196,7 @@ async fn an_upgrade_in_a_transaction_aborts_rather_than_deadlock_with_an_enqueue
 }
 
 #[tokio::test]
-async fn the_old_finish_upgrade_has_no_effect_during_the_upgrade() {
+async fn calling_the_old_finish_upgrade_function_during_the_upgrade_has_no_effect() {
     let db = at_version(8).await;
     db.run(ENQUEUE).await;
     db.run(&upgrade_sql(&Schema::default(), 8, 15)).await;
@@ -214,7 +214,7 @@ async fn the_old_finish_upgrade_has_no_effect_during_the_upgrade() {
 }
 
 #[tokio::test]
-async fn orphaned_and_missing_payloads_harm_no_other_message() {
+async fn orphaned_and_missing_payloads_do_not_affect_other_messages() {
     let db = with_payload_table(3).await;
     db.run(
         "DELETE FROM outbox.payload WHERE id = 2;

@@ -1,5 +1,7 @@
 //! Upgrading from schema version 19. Most tests use psql, because the repairs of `outbox migrate`
 //! would hide a mistake in the migration.
+//!
+//! The *bookmark* records where the unsent messages start, so that scans can skip older rows.
 
 use outbox_store::{SCHEMA_VERSION, Schema, roles_sql, upgrade_sql};
 use outbox_tests::{Database, eventually};
@@ -79,8 +81,9 @@ async fn the_upgrade_does_not_deadlock_with_a_relay_that_holds_the_sequence() {
     assert_same_as_a_new_install(&db).await;
 }
 
+/// The owner's views stay as they were.
 #[tokio::test]
-async fn an_owner_removes_the_samples_without_a_scan_and_keeps_its_views() {
+async fn an_upgrade_by_the_owner_clears_payloads_from_pg_stats_without_a_table_scan() {
     let (db, owner) = analyzed_with_an_owner().await;
     let view = "CREATE VIEW outbox.mine WITH (security_barrier) AS SELECT destination, payload FROM outbox.message";
     run_psql(&owner, view, &[]).await.unwrap();
@@ -125,7 +128,7 @@ async fn a_superusers_upgrade_restores_a_dropped_sequence_for_the_owner() {
 }
 
 #[tokio::test]
-async fn a_login_with_direct_grants_can_still_enqueue_and_read_the_bounds() {
+async fn a_login_with_direct_grants_can_still_enqueue_and_read_the_bookmark() {
     let db = with_a_bookmark().await;
     let direct = connect_as(&db, "pg_read_all_stats").await;
     let login: String = direct.query_one("SELECT user::text", &[]).await.unwrap().get(0);

@@ -35,7 +35,7 @@ async fn an_install_or_upgrade_without_comments_is_up_to_date() {
 }
 
 #[tokio::test]
-async fn a_comment_is_a_change_only_if_it_hides_code_or_is_inside_a_string() {
+async fn the_schema_comparison_ignores_a_comment_unless_it_hides_code_or_is_inside_a_string() {
     let db = Database::fresh().await;
     let function: String =
         db.value("SELECT pg_get_functiondef('outbox.record_run'::regproc)").await;

@@ -36,14 +36,14 @@ async fn events_with(detail: &str) -> (Value, Value) {
 }
 
 #[tokio::test]
-async fn the_payload_as_the_detail_passes_the_same_rule() {
+async fn an_event_with_the_payload_as_its_detail_equals_one_that_is_put_directly() {
     let (direct, relayed) = events_with("payload").await;
     assert_eq!(relayed, direct);
     assert_eq!(relayed["detail"], DELIVERED.parse::<Value>().unwrap());
 }
 
 #[tokio::test]
-async fn a_detail_with_an_id_passes_the_same_rule_and_differs_by_one_key() {
+async fn an_event_with_an_added_message_id_differs_from_a_direct_one_by_one_key() {
     let (direct, mut relayed) = events_with("payload_with_id").await;
     let added = relayed["detail"].as_object_mut().unwrap().remove("_outbox").unwrap();
     assert_eq!(relayed, direct);
@@ -52,7 +52,7 @@ async fn a_detail_with_an_id_passes_the_same_rule_and_differs_by_one_key() {
 
 /// The local stack has no Custom Event Bus.
 #[tokio::test]
-async fn a_payload_that_cannot_hold_the_id_becomes_dead_and_a_consumer_reads_the_next() {
+async fn a_message_becomes_dead_if_its_id_cannot_be_added_to_the_payload() {
     let bus = "arn:aws:events:eu-west-1:000000000000:event-busv2/depot/0123456789abcdefghijklmno";
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let parcel = |body| message("Parcel Changed", body, &[]);

@@ -20,7 +20,7 @@ fn send(queue: &Queue, body: &str, attributes: &[(&str, &str)]) -> SendMessageFl
 }
 
 #[tokio::test]
-async fn a_delayed_body_arrives_the_same_when_it_is_due() {
+async fn a_scheduled_message_looks_the_same_as_one_sent_with_an_sqs_delay() {
     let queue = Queue::standard().await;
     send(&queue, DELIVERED, &[]).delay_seconds(1).send().await.unwrap();
     let (db, to) = (Database::fresh().await, json!(queue.url()));

@@ -21,7 +21,7 @@ fn publish(topic: &Topic, body: &str, attributes: &[(&str, &str)]) -> PublishFlu
 }
 
 #[tokio::test]
-async fn a_body_alone_passes_the_same_body_filter() {
+async fn a_relayed_message_passes_the_same_body_filter_as_a_direct_one() {
     let policy = r#"{"status": ["delivered"]}"#;
     let (topic, queue) =
         subscribed(&[("FilterPolicyScope", "MessageBody"), ("FilterPolicy", policy)]).await;
@@ -83,7 +83,7 @@ async fn a_header_becomes_the_subject_and_stays_an_attribute() {
 }
 
 #[tokio::test]
-async fn a_binary_header_arrives_as_a_tracer_sends_it() {
+async fn a_binary_header_looks_the_same_as_a_binary_attribute_that_is_sent_directly() {
     let context = r#"{"x-datadog-trace-id": "1", "name": "Zoë"}"#;
     let messages = || [message("parcel.delivered", DELIVERED, &[("_datadog", context)])];
     for (delivery, is_raw) in [(Delivery::Wrapped, "false"), (Delivery::Raw, "true")] {

@@ -54,7 +54,7 @@ async fn a_partial_failure_fails_the_entries_it_lists() {
 }
 
 #[tokio::test]
-async fn a_success_that_lists_nothing_accepts_nothing() {
+async fn an_empty_200_response_leaves_the_outcome_of_every_entry_unknown() {
     let nothing = "<PublishBatchResponse><PublishBatchResult/></PublishBatchResponse>";
     for (target, body) in [(QUEUE, "{}"), (TOPIC, nothing)] {
         let failure = failure_of_all(target, Answer::raw(200, body)).await;
@@ -113,8 +113,9 @@ async fn a_5xx_error_page_is_the_destinations_fault_and_is_not_quoted() {
     tests.join_all().await;
 }
 
+/// The same publisher succeeds once the endpoint is back.
 #[tokio::test]
-async fn a_refused_connection_is_the_destinations_fault_until_it_is_back() {
+async fn a_refused_connection_is_the_destinations_fault() {
     let endpoint = Endpoint::start();
     let publisher = AwsPublisher::new(&endpoint.sdk_config());
     let destination = destination(&endpoint.queue_url("q"));

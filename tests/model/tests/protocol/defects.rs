@@ -92,7 +92,7 @@ fn promises() -> BTreeSet<&'static str> {
 }
 
 #[test]
-fn every_defect_breaks_its_promises_and_no_others() {
+fn each_planted_defect_breaks_exactly_the_expected_promises() {
     for (mutation, description, outbox, breaks) in DEFECTS {
         assert!(broken(&outbox).is_empty(), "{description}: fails even without the defect");
         assert_eq!(

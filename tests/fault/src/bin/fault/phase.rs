@@ -1,5 +1,7 @@
 //! The phases of a campaign: one with a single outbox, and one with sources. Each has its own
 //! server, relays and history. `summary.json` counts them as `rounds`.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use std::path::{Path, PathBuf};
 
@@ -38,8 +40,9 @@ mod tests {
     use super::*;
     use crate::summary::ENOUGH_SECONDS;
 
+    /// The phase with a single outbox must still get enough time.
     #[test]
-    fn a_long_campaign_has_a_phase_with_sources_and_keeps_enough_time_for_the_other() {
+    fn only_a_long_campaign_adds_a_phase_with_many_outboxes() {
         let phase = |has_sources, seconds| Phase { has_sources, seconds };
         assert_eq!(Phase::share(120), [phase(false, 120)]);
         assert_eq!(Phase::share(300), [phase(false, 180), phase(true, 90)]);

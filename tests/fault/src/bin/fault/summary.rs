@@ -356,7 +356,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_violation_in_any_phase_stays_in_the_sum() {
+    fn the_summary_includes_the_violations_of_every_phase() {
         let mut sum = Value::Null;
         add(&mut sum, json!({"lost": 1, "stuck": 0, "examples": {"lost": ["a"]}}));
         add(&mut sum, json!({"lost": 0, "stuck": 2, "examples": {"stuck": ["b", "c"]}}));

@@ -139,7 +139,7 @@ fn two_messages_of_a_group_and_claim_must_share_a_request_where_groups_are_batch
 }
 
 #[test]
-fn ten_entries_fill_a_request_unless_the_target_is_a_bus() {
+fn a_request_with_ten_entries_counts_as_full_unless_the_target_is_a_bus() {
     let ids = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k"];
     let judge = |n_first: usize, is_bus: bool| {
         let mut history = valid_history();

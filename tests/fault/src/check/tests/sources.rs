@@ -1,4 +1,6 @@
 //! Two sources with the same message id and the same group.
+//!
+//! A *source* is one of many outboxes that a relay serves.
 
 use super::*;
 
@@ -54,7 +56,7 @@ fn sources_may_share_a_target() {
 }
 
 #[test]
-fn a_message_at_another_sources_target_is_found() {
+fn a_message_at_the_target_of_another_source_is_a_violation() {
     let astray = violations_with_sources(|it| it.receipts[0].target = "orders-globex.fifo".into());
     assert_eq!(astray, [("misrouted", 1), ("sent_as_other_source", 1)]);
 }
@@ -70,20 +72,20 @@ fn a_message_must_name_its_source_if_and_only_if_it_has_one() {
 }
 
 #[test]
-fn a_deduplication_id_without_the_source_is_altered() {
+fn a_deduplication_id_that_omits_the_source_is_a_violation() {
     let bare = violations_with_sources(|history| history.receipts[0].deduplication_id = "a".into());
     assert_eq!(bare, [("altered", 1)]);
 }
 
 #[test]
-fn a_row_that_is_marked_for_another_sources_message_is_found() {
+fn marking_a_row_with_the_broker_id_from_another_source_is_a_violation() {
     let marked =
         violations_with_sources(|it| it.journal[3].broker_message_id = "broker acme:a".into());
     assert_eq!(marked, [("marked_in_other_source", 1), ("stale_marks", 1)]);
 }
 
 #[test]
-fn a_claim_that_reaches_into_another_source_is_found() {
+fn a_claim_that_spans_two_sources_is_a_violation() {
     let claimed = violations_with_sources(|history| history.journal[2].claim_token = "acme".into());
     assert_eq!(claimed, [("marked_in_other_source", 1)]);
 }

@@ -50,7 +50,7 @@ fn readyz_must_soon_fail_on_a_read_only_database_unless_the_machine_was_suspende
 }
 
 #[test]
-fn a_message_in_the_new_database_must_arrive_within_a_minute() {
+fn after_a_switchover_a_message_in_the_new_database_must_arrive_within_a_minute() {
     let with = |it| violations(|history| history.switchovers.push(it));
     assert_eq!(with(switchover(60, true)), []);
     assert_eq!(with(switchover(61, true)), [("left_behind", 1)]);

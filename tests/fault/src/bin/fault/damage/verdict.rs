@@ -61,8 +61,9 @@ mod tests {
         judge(&enqueued, &arrivals.split(' ').map(|id| (id, "")).collect::<Vec<_>>())
     }
 
+    /// Overtaking a message that the damage has hidden is counted separately.
     #[test]
-    fn only_a_hidden_message_may_be_overtaken_and_none_may_be_lost_or_duplicated() {
+    fn the_verdict_counts_lost_duplicated_and_reordered_messages() {
         let clean = Verdict::default;
         assert_eq!(verdict("a b c"), clean());
         assert_eq!(verdict("a c b"), Verdict { hidden_and_overtaken: 1, ..clean() });
