@@ -158,7 +158,7 @@ Parameters:
     MaxLength: 63
   DatabaseAuth:
     Type: String
-    Description: Sign in with an IAM token or a Secrets Manager secret. For iam, turn on IAM database authentication, which RDS has off by default.
+    Description: Authenticate with an IAM token or a Secrets Manager secret. For iam, turn on IAM database authentication, which RDS has off by default.
     Default: iam
     AllowedValues: [iam, secret]
   DatabaseResourceId:
@@ -202,7 +202,7 @@ Parameters:
     Default: ""
   DatabaseConnectTimeoutSeconds:
     Type: Number
-    Description: Time limit for connecting, including DNS, TLS and sign-in.
+    Description: Time limit for connecting, including DNS, TLS and authentication.
     Default: 5
     MinValue: 1
     MaxValue: 50
@@ -341,7 +341,7 @@ Parameters:
     MaxValue: 60000
   Doorbell:
     Type: String
-    Description: Producers' commits wake outbox relay, or a function that lingers, over a third connection. With false it only polls.
+    Description: The service, or a function that lingers, learns of commits by LISTEN/NOTIFY, on a third connection. With false it only polls.
     Default: "true"
     AllowedValues: ["true", "false"]
   FanoutThreshold:
@@ -435,7 +435,7 @@ Parameters:
     MaxValue: 10240
   ReservedConcurrency:
     Type: String
-    Description: Maximum parallel relays. Each has two connections, or with Sources up to SourceConnections to each server. With Linger, one has a third, and 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small.
+    Description: Maximum parallel relays. With Linger, use at least 2, or nothing is sent for five seconds of every minute. Reserving fails if the account's quota is small.
     Default: ""
     AllowedPattern: "^([1-9][0-9]*)?$"
   Layers:

@@ -129,7 +129,7 @@ variable "schema" {
 }
 
 variable "database_auth" {
-  description = "Sign in with an IAM token or a Secrets Manager secret. For iam, turn on IAM database authentication, which RDS has off by default."
+  description = "Authenticate with an IAM token or a Secrets Manager secret. For iam, turn on IAM database authentication, which RDS has off by default."
   type        = string
   default     = "iam"
   nullable    = false
@@ -141,7 +141,7 @@ variable "database_auth" {
 }
 
 variable "database_resource_id" {
-  description = "For iam, the resource id (db-..., cluster-... or prx-...), not the name. Before a blue/green switch or after a restore, add the copy's id. Separate up to four with commas. The functions cannot sign in without it."
+  description = "For iam, the resource id (db-..., cluster-... or prx-...), not the name. Before a blue/green switch or after a restore, add the copy's id. Separate up to four with commas. The functions cannot authenticate without it."
   type        = string
   default     = null
 
@@ -249,7 +249,7 @@ variable "database_ca_file" {
 }
 
 variable "database_connect_timeout_seconds" {
-  description = "Time limit for connecting, including DNS, TLS and sign-in. Defaults to 5, or 40 with database_pauses."
+  description = "Time limit for connecting, including DNS, TLS and authentication. Defaults to 5, or 40 with database_pauses."
   type        = number
   default     = null
 
@@ -1027,7 +1027,7 @@ variable "poll_ms" {
 }
 
 variable "doorbell" {
-  description = "Producers' commits wake outbox relay, or a function that lingers, over a third connection. With false it only polls."
+  description = "The service, or a function that lingers, learns of commits by LISTEN/NOTIFY, on a third connection. With false it only polls."
   type        = bool
   default     = true
   nullable    = false
@@ -1223,7 +1223,7 @@ variable "purge_memory_size" {
 }
 
 variable "reserved_concurrency" {
-  description = "Maximum parallel relays. Each has two connections, or with sources up to source_connections to each server. With linger, one has a third, and 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small."
+  description = "Maximum parallel relays. With linger, use at least 2, or nothing is sent for five seconds of every minute. Reserving fails if the account's quota is small."
   type        = number
   default     = null
 

@@ -42,8 +42,8 @@ export interface OutboxRelayProps {
    */
   readonly schema?: string;
   /**
-   * Sign in with an IAM token or a Secrets Manager secret. For iam, turn on IAM database authentication, which RDS has off
-   * by default.
+   * Authenticate with an IAM token or a Secrets Manager secret. For iam, turn on IAM database authentication, which RDS has
+   * off by default.
    * @default iam
    */
   readonly databaseAuth?: 'iam' | 'secret';
@@ -81,7 +81,7 @@ export interface OutboxRelayProps {
   /** Trust only these certificate authorities. Give the path of a PEM file in a layer, such as /opt/ca.pem. */
   readonly databaseCaFile?: string;
   /**
-   * Time limit for connecting, including DNS, TLS and sign-in. Allowed: 1 to 50.
+   * Time limit for connecting, including DNS, TLS and authentication. Allowed: 1 to 50.
    * @default 5
    */
   readonly databaseConnectTimeoutSeconds?: number;
@@ -224,7 +224,8 @@ export interface OutboxRelayProps {
    */
   readonly pollMs?: number;
   /**
-   * Producers' commits wake outbox relay, or a function that lingers, over a third connection. With false it only polls.
+   * The service, or a function that lingers, learns of commits by LISTEN/NOTIFY, on a third connection. With false it only
+   * polls.
    * @default true
    */
   readonly doorbell?: boolean;
@@ -310,8 +311,8 @@ export interface OutboxRelayProps {
    */
   readonly purgeMemorySize?: number;
   /**
-   * Maximum parallel relays. Each has two connections, or with `sources` up to `sourceConnections` to each server. With
-   * `linger`, one has a third, and 1 leaves a five-second gap every minute. Reserving fails if the account's quota is small.
+   * Maximum parallel relays. With `linger`, use at least 2, or nothing is sent for five seconds of every minute. Reserving
+   * fails if the account's quota is small.
    */
   readonly reservedConcurrency?: number;
   /** Up to five layer version ARNs for all functions. */
