@@ -233,7 +233,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_time_before_1970_counts_as_1970() {
+    fn an_available_at_before_1970_counts_as_1970() {
         let time = UNIX_EPOCH - std::time::Duration::from_secs(1);
         let message = NewMessage::default().with_available_at(time);
         assert_eq!(message.available_at.unwrap(), "1970-01-01T00:00:00.000000Z");

@@ -154,7 +154,7 @@ async fn doctor_compares_events_with_a_rule_on_the_detail() {
 }
 
 #[tokio::test]
-async fn the_sample_includes_the_largest_message_of_a_type() {
+async fn doctor_finds_one_oversized_message_among_many_small_ones_of_its_type() {
     let (db, queue, topic) = tokio::join!(Database::fresh(), Queue::standard(), Topic::standard());
     topic.deliver_to(&queue).await;
     enqueue(&db, "booked", json!("x".repeat(5000)), json!({})).await;

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_that_were_freed_during_a_claim_can_wait_for_the_next_scan() {
+    fn a_postponed_search_for_free_groups_starts_after_the_next_scan_despite_a_pause() {
         let mut groups = Groups::default();
         groups.freed(Vec::new());
         groups.paused_until = Some(Instant::now() + Duration::from_hours(1));

@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_colon_before_a_word_is_escaped() {
+    fn an_sql_literal_escapes_only_colons_that_alembic_would_take_for_parameters() {
         let quoted = literal("x := '{\"id\":42}'::json; -- a: b", "$t$");
         assert_eq!(quoted, "$t$\nx := '{\"id\"$t$ || chr(58) || $t$42}'::json; -- a: b$t$");
     }

@@ -45,7 +45,7 @@ async fn a_producer_that_waits_for_the_switch_writes_through_the_view() {
 }
 
 #[tokio::test]
-async fn a_second_table_of_the_same_shape_needs_its_own_functions() {
+async fn the_setup_script_refuses_a_second_table_but_can_run_again_for_the_first() {
     for shape in [ROUTER, EF_CORE, SNAKE_CASE] {
         let db = shape.prepared().await;
         let other = shape.sql("").replace("public.", "sales.");

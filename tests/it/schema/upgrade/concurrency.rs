@@ -1,4 +1,6 @@
-//! During the migration: producers, interruptions and a second migrator.
+//! During the migration: producers, interruptions and a second migrator. The two *tools* are
+//! `outbox migrate` (the *program*) and psql with `sql/upgrade.sql`. The *printed upgrade* is the
+//! SQL that the program prints for other tools. The *index* is the one that migration 12 needs.
 
 use outbox_store::{SCHEMA_VERSION, Schema, upgrade_sql};
 use outbox_tests::{Database, eventually};

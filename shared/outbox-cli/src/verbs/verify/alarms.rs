@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_alarm_on_an_old_outbox_is_not_overdue() {
+    fn a_new_alarm_without_data_is_only_a_note_even_on_an_old_outbox() {
         let mut alarms = alarms(&StateValue::InsufficientData);
         alarms[0].alarm_configuration_updated_timestamp = Some(SystemTime::now().into());
         assert_eq!(

@@ -51,7 +51,7 @@ fn only_the_relay_needs_destinations() {
 }
 
 #[test]
-fn wrong_destinations_are_refused_in_every_program() {
+fn invalid_destinations_are_refused_even_by_the_purge() {
     for (value, named) in [("{", "line 1"), ("ssm:/outbox/destinations", "not supported yet")] {
         let vars = [REQUIRED[0], ("OUTBOX_DESTINATIONS", value)];
         let error = Settings::from_vars(Program::Purge, vars).unwrap_err();

@@ -1,5 +1,5 @@
-//! The rules for `max_age`. The messages `a` and `b` are committed at 105 and 205, and claimed
-//! at 250.
+//! How the fault tests' checker judges hand-written histories with a `max_age`. The messages `a`
+//! and `b` are committed at 105 and 205, and claimed at 250.
 
 use super::*;
 

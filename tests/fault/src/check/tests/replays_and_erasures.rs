@@ -1,4 +1,4 @@
-//! Replays and erasures of the message `b`.
+//! How the fault tests' checker judges hand-written histories with replays and erasures.
 
 use super::*;
 use crate::history::{Erasure, Replay, ReplayedRow};

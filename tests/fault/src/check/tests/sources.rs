@@ -1,4 +1,5 @@
-//! Two sources with the same message id and the same group.
+//! How the fault tests' checker judges hand-written histories with two sources that use the same
+//! message id and the same group.
 //!
 //! A *source* is one of many outboxes that a relay serves.
 

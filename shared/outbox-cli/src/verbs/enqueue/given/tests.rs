@@ -71,7 +71,7 @@ fn a_field_of_another_type_is_converted_if_unambiguous_and_otherwise_refused() {
 }
 
 #[test]
-fn an_exported_message_is_enqueued_without_its_history() {
+fn an_exported_message_is_parsed_with_its_payload_headers_message_id_and_creation_time() {
     let row = r#"{"id":7,"message_id":"6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d","destination":"d","message_group":null,
         "message_type":"t","status":"dead","attempts":3,"header_names":["a"],"headers":{"a":"b"},"payload":"p",
         "created_at":"2026-11-30T18:00:00.123456Z","waits_for":[],"next":["outbox redrive 7"]}"#;
