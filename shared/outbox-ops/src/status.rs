@@ -14,7 +14,8 @@ pub(crate) mod waits;
 
 use outbox_store::statement::sql;
 use outbox_store::{
-    ActivePause, DatabaseStatus, DeadCount, DestinationStatus, LastRuns, OpenBreaker, Store,
+    ActivePause, DatabaseStatus, DeadCount, DestinationStatus, DoorbellState, LastRuns,
+    OpenBreaker, Store,
 };
 use serde::{Deserialize, Serialize};
 
@@ -132,15 +133,20 @@ async fn gather(
     let stuck = verdict::need_explaining(&counted.destinations, options.limit_seconds());
     let has_failed =
         !states.breakers.is_empty() || counted.failures.values().any(|of| !of.is_empty());
-    let targets = if has_failed || !counted.unrecorded.is_empty() {
-        store.known_destinations().await?.destinations
-    } else {
-        Vec::new()
-    };
+    let targets =
+        if has_failed { store.known_destinations().await?.destinations } else { Vec::new() };
+    // If this lookup fails, an unrecorded destination still gets its note.
+    let is_relay_listening = !counted.unrecorded.is_empty()
+        && matches!(store.doorbell_state().await, Ok(DoorbellState::Armed));
     let last_run = last_runs.relay.as_ref();
     Ok(Facts {
         waits: Wait::of(store, &stuck).await?,
-        unknown: verdict::unknown::find(&counted, last_run, &targets, options.limit_seconds()),
+        unknown: verdict::unknown::find(
+            &counted,
+            last_run,
+            is_relay_listening,
+            options.limit_seconds(),
+        ),
         unrecorded: counted.unrecorded,
         destinations: counted.destinations,
         first_dead: counted.first_dead,

@@ -1,11 +1,11 @@
 //! `status`, `show` and `doctor` give the same cause for the same state, from the first failure on.
 
 use outbox::{Destinations, NewMessage, RunPolicy};
-use outbox_tests::{Bus, Database, Queue, Topic, relay};
+use outbox_tests::{Bus, Database, Process, Queue, Topic, eventually, relay};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::{answer, outbox};
+use super::{answer, command, outbox};
 
 /// One run of a relay, as the timer starts it.
 async fn run_once(db: &Database, orders: &Value) {
@@ -135,21 +135,22 @@ async fn status_reports_a_misspelt_destination_before_the_relay_run_ends() {
     db.time_passes(10).await;
     assert_eq!(unknown().await, ["", ""], "no relay has recorded anything");
 
-    for name in ["orders", "billing"] {
-        let settings = json!({name: "arn:aws:sqs:us-east-1:000000000000:q"}).to_string();
-        db.store().record_targets(&Destinations::from_json(&settings).unwrap()).await.unwrap();
-    }
-    assert_eq!(unknown().await, ["", "ordres"], "two relays are in their first run");
+    let settings = |name: &str| json!({name: "arn:aws:sqs:us-east-1:000000000000:q"}).to_string();
+    let of_other_relay = Destinations::from_json(&settings("billing")).unwrap();
+    db.store().record_targets(&of_other_relay).await.unwrap();
+    assert_eq!(unknown().await, ["ordres", ""], "the next relay may have new settings");
 
+    let mut service = command(&db.url(), &["relay"]);
+    service.env("OUTBOX_DESTINATIONS", settings("orders"));
+    db.run("UPDATE outbox.message SET available_at = 'infinity'").await;
+    let _service = Process::start(service);
+    let has_started =
+        async || db.value::<bool>("SELECT count(*) > 0 FROM outbox.run").await.then_some(());
+    eventually("the service's start", has_started).await;
     db.run(
-        "UPDATE outbox.destination SET target_seen_at = now() - interval '30 min';
-         SELECT outbox.record_run('relay', 'test', 0, NULL, '{}');
-         UPDATE outbox.run SET (started_at, ended_at) =
-             (SELECT at, at FROM (SELECT min(created_at) - interval '1 s' FROM outbox.message) AS first (at))",
+        "UPDATE outbox.run SET started_at = started_at - interval '1 h', ended_at = ended_at - interval '1 h';
+         UPDATE outbox.message SET available_at = NULL",
     )
     .await;
-    assert_eq!(unknown().await, ["ordres", ""], "the timer's next run may have new settings");
-
-    db.run("UPDATE outbox.run SET started_at = ended_at - interval '1 min'").await;
-    assert_eq!(unknown().await, ["", "ordres"], "a service is in a later run");
+    eventually("the problem", async || (unknown().await == ["", "ordres"]).then_some(())).await;
 }

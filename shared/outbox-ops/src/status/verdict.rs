@@ -58,8 +58,7 @@ pub(super) struct Facts {
     pub(super) first_dead: BTreeMap<String, Vec<FirstDead>>,
     /// By destination and code, the first waiting message that has failed with it.
     pub(super) failures: BTreeMap<String, BTreeMap<String, i64>>,
-    /// The destinations in the relays' settings. It is empty unless something has failed or is
-    /// unrecorded.
+    /// The destinations in the relays' settings. It is empty unless something has failed.
     pub(super) targets: Vec<KnownDestination>,
     /// What messages wait for, at the destinations that [`need_explaining`].
     pub(super) waits: Vec<Wait>,

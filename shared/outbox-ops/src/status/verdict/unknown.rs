@@ -4,7 +4,7 @@
 //! recorded fill those gaps. A missing record alone is only a note: the relay that has the
 //! destination may not have run yet, or be of an older release that records nothing.
 
-use outbox_store::{Backlog, KnownDestination, LastRun};
+use outbox_store::{Backlog, LastRun};
 
 use super::{Facts, exceeds};
 use crate::status::code::Code;
@@ -14,26 +14,22 @@ use crate::status::problem::Problem;
 /// A running relay usually claims a due message, and records its destinations, within this time.
 const GRACE_SECONDS: f64 = 5.0;
 
-/// The length of a service's run.
-const RUN_SECONDS: f64 = 60.0;
-
 /// Further notes would bury the rest of the status.
 const MOST_NOTES: usize = 10;
 
-/// The destinations that are a problem.
+/// The destinations that are a problem. A relay that listens to the doorbell has sent all it can.
 pub(in crate::status) fn find(
     counted: &Counted,
     last_run: Option<&LastRun>,
-    targets: &[KnownDestination],
+    is_relay_listening: bool,
     limit: f64,
 ) -> Vec<String> {
-    let is_running = is_relay_running(last_run, targets);
     let backlogs = counted.destinations.iter().map(|of| &of.backlog);
     let unknown = backlogs.filter(|of| {
         let age = of.oldest_due_seconds;
         let is_unreported =
             last_run.is_none_or(|run| run.ended_seconds_ago > age || names_ten(run));
-        let is_skipped = is_running && !of.paused && exceeds(age, GRACE_SECONDS);
+        let is_skipped = is_relay_listening && !of.paused && exceeds(age, GRACE_SECONDS);
         let has_waited = is_unreported && (is_skipped || exceeds(age, limit));
         counted.unknown.contains(&of.destination)
             || (has_waited && is_suspect(of, &counted.unrecorded))
@@ -64,15 +60,4 @@ pub(super) fn names_ten(run: &LastRun) -> bool {
 fn is_suspect(of: &Backlog, unrecorded: &[String]) -> bool {
     let is_tried = of.claimed + of.retrying > 0 || of.breaker_open;
     of.due + of.scheduled > 0 && !is_tried && unrecorded.contains(&of.destination)
-}
-
-/// Long runs follow one another without a gap. A relay in its first run has only recorded its
-/// targets.
-fn is_relay_running(last_run: Option<&LastRun>, targets: &[KnownDestination]) -> bool {
-    let has_just_started = |target: &KnownDestination| {
-        let ago = target.seen_seconds_ago;
-        ago < RUN_SECONDS && last_run.is_none_or(|run| run.ended_seconds_ago > ago + GRACE_SECONDS)
-    };
-    last_run.is_some_and(|run| run.ended_seconds_ago < run.duration_seconds + GRACE_SECONDS)
-        || targets.iter().any(has_just_started)
 }
