@@ -205,7 +205,7 @@ impl Erase {
             correlation_id: self.correlation_id.as_deref(),
             ..Filters::default()
         };
-        filters.check()?;
+        filters.allowing_spaces().check()?;
         let problem = match (&self.message_group, &self.correlation_id) {
             (None, None) | (Some(_), Some(_)) => "name either one group or one correlation id",
             _ if !self.dry_run && self.reason.trim().is_empty() => {

@@ -38,6 +38,18 @@ impl<'a> Filters<'a> {
         self.problem().map_or(Ok(()), |problem| Err(VerbError::Usage(problem)))
     }
 
+    /// Exempts values of only spaces from the check. Producers can enqueue those, and a verb that
+    /// takes no ids has no other way to reach their messages.
+    pub(crate) fn allowing_spaces(self) -> Self {
+        let is_checked = |text: &&str| text.is_empty() || !text.trim().is_empty();
+        Self {
+            message_type: self.message_type.filter(is_checked),
+            message_group: self.message_group.filter(is_checked),
+            correlation_id: self.correlation_id.filter(is_checked),
+            ..self
+        }
+    }
+
     pub(crate) fn is_empty(self) -> bool {
         self.given().next().is_none()
     }
@@ -76,6 +88,21 @@ impl<'a> Filters<'a> {
         ];
         all.into_iter().filter_map(|(field, text, example)| Some((field, text?, example)))
     }
+}
+
+/// Why messages can't be sent to this destination instead of their own.
+pub(crate) fn wrong_new_destination(to: &str) -> Option<String> {
+    if to == outbox_store::PROBE_DESTINATION {
+        return Some(format!(
+            "{to} is only for the probes of outbox verify, and would lose your messages"
+        ));
+    }
+    (to.trim() != to || Filters::destination(Some(to)).problem().is_some()).then(|| {
+        format!(
+            "the new destination {to:?} is not allowed; `to` takes one name of 1 to \
+             {MAX_DESTINATION_CHARS} characters, for example \"orders\""
+        )
+    })
 }
 
 /// A filter by time. Each end has the name of its field.

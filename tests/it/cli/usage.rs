@@ -76,6 +76,8 @@ async fn commonly_guessed_commands_and_flags_either_work_or_print_a_hint() {
         ("pause --destination orders --reason r", 0, "paused destination orders"),
         ("resume --destination orders --reason r", 0, "resumed destination orders"),
         ("pause a --destination b --reason r", 2, "cannot be used with"),
+        ("replay --dry-run --group=\t", 1, "no dispatched message"),
+        ("discard --dry-run --dead-before 2020-01-01", 1, "To include that day"),
         ("resend", 2, "'redrive' for dead"),
         ("list --status failed", 2, "'dead' if the relay gave up"),
         ("list orders", 2, "--destination"),

@@ -67,6 +67,9 @@ fn for_argument(typed: &str, verb: &Command) -> Option<String> {
         ("--json" | "--format" | "-o", "tail") => Some("'--output ndjson'".to_owned()),
         ("--json" | "--format" | "-o", _) => Some("'--output json'".to_owned()),
         ("--destination", "commit-order") => Some("the name alone, after on or off".to_owned()),
+        ("--status", "redrive" | "discard") => {
+            Some("'--all' for all dead messages, or '--pending' for waiting ones".to_owned())
+        }
         ("dead" | "--dead", "list" | "tail") => Some("'--status dead'".to_owned()),
         (_, "list" | "tail" | "replay") if !typed.starts_with('-') => {
             Some("a flag for each filter, such as '--destination NAME'".to_owned())

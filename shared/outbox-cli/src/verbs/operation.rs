@@ -6,13 +6,14 @@ mod summary;
 use std::io::{self, IsTerminal};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use outbox_ops::{Action, Discarded, Failure, Operation, Preview, Redriven, Request};
+use outbox_ops::{Action, Discarded, Failure, Moment, Operation, Preview, Redriven, Request};
 
 use crate::args::{self, ChangeArgs, Who};
 use crate::backend::Backend;
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain};
 use crate::prompt::{ask, can_ask};
+use crate::wake::warn;
 use summary::{OperationSummary, selected};
 
 pub(crate) async fn redrive(
@@ -55,6 +56,7 @@ fn operation(mut selected: Operation, terms: &ChangeArgs) -> Operation {
 /// Refuses wrong options, and a change that nobody can confirm.
 fn check(action: Action, operation: &Operation, is_agreed: bool) -> Result<(), Failure> {
     operation.check(action).map_err(|error| Failure::usage(error.to_string()))?;
+    warn(operation.dead_before.and_then(Moment::day_left_out).as_deref());
     if !is_agreed && !operation.dry_run && !can_ask() {
         let verb = action.name();
         return Err(Failure::usage(format!("not a terminal: pass --yes to confirm the {verb}")));

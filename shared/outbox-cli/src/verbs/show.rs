@@ -21,7 +21,7 @@ const AUDIT_IS_CUT: &str = "there may be older audit entries: see the table outb
 struct ShowReport<'a> {
     #[serde(flatten)]
     shown: &'a Shown,
-    wire: &'a [WireMessage],
+    wire: Vec<WireMessage>,
 }
 
 pub(crate) async fn run(
@@ -41,7 +41,9 @@ pub(crate) async fn run(
         return write_payload(&shown);
     }
     let wire = wire::fetch(&backend, show, &shown).await;
-    let report = ShowReport { shown: &shown, wire: &wire };
+    // The JSON has every note, so it needs no mark on the optional ones.
+    let unmarked = wire.iter().map(|it| WireMessage { is_note_optional: false, ..it.clone() });
+    let report = ShowReport { shown: &shown, wire: unmarked.collect() };
     output.show(&report, || text(&shown, &wire, width(), Colour::for_stdout()))?;
     output.note_cut(shown.audit_is_cut.then_some(AUDIT_IS_CUT));
     Ok(if shown.messages.is_empty() { Exit::Problem } else { Exit::Ok })

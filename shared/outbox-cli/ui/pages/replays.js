@@ -159,7 +159,7 @@ const COLUMNS = [
 const ACTIONS = ["Actions", (replay) => !session().read_only && actions(replay), "actions"];
 
 /** @param {Replayed} replay */
-function actions({ id, state, rate }) {
+function actions({ id, state, rate, selection }) {
   /** @type {DialogProps["onConfirm"]} */
   const goOn = ({ rate }, dialog) => ended(send("continue_replay", { id, rate: rate && Number(rate) }, UNANSWERED), dialog);
   /** @type {DialogProps["onConfirm"]} */
@@ -171,6 +171,7 @@ function actions({ id, state, rate }) {
   const continuing = html`
     <${Dialog} title="Continue replay ${id}" effect="It goes on where it stopped, and sends no message twice." verb="Continue" onConfirm=${goOn}>
       ${rateField("Messages a second", rate)}
+      <${Warnings} destination=${selection.to ?? selection.destination} />
     <//>`;
   const cancelling = html`
     <${Dialog} title="Cancel replay ${id}" effect="It can't be continued afterwards. The copies that it has queued are still sent."

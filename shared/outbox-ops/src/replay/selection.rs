@@ -7,8 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::usage;
 use crate::failure::VerbError;
-use crate::filters::{Filters, TimeRange};
-use crate::limits::MAX_DESTINATION_CHARS;
+use crate::filters::{Filters, TimeRange, wrong_new_destination};
 use crate::moment::Moment;
 use crate::walk::WalkFilter;
 
@@ -75,20 +74,12 @@ impl ReplaySelection {
                 "select the messages by `destination`, `message_type`, `message_group`, `correlation_id` or `since`",
             );
         }
-        filters.check()?;
+        filters.allowing_spaces().check()?;
         TimeRange::enqueued(self.since, self.until).check(None)?;
         if self.other_outboxes && self.archive.is_none() {
             return usage("only a replay from an archive can take other outboxes' messages");
         }
-        if self.to.as_deref() == Some(outbox_store::PROBE_DESTINATION) {
-            return usage("that destination is only for the probes of outbox verify");
-        }
-        if Filters::destination(self.to.as_deref()).problem().is_some() {
-            return usage(format!(
-                "`to` takes one name of 1 to {MAX_DESTINATION_CHARS} characters, such as orders"
-            ));
-        }
-        Ok(())
+        self.to.as_deref().and_then(wrong_new_destination).map_or(Ok(()), usage)
     }
 
     /// The times in milliseconds since 1970, once they are fixed.
@@ -117,6 +108,9 @@ impl ReplayPlan {
         let since_ms = selection.since.map(|since| since.in_ms(started_ms));
         let until_ms = selection.until.map_or(started_ms, |until| until.in_ms(started_ms));
         TimeRange::enqueued(selection.since, selection.until).check(Some(started_ms))?;
+        if since_ms.is_some_and(|since_ms| since_ms > until_ms) {
+            return usage("the start time (`since`) is ahead of the database's clock");
+        }
         selection.since = since_ms.map(Moment::At);
         selection.until = Some(Moment::At(until_ms));
         if selection.archive.is_some() {

@@ -4,8 +4,8 @@ use outbox_advice::Command;
 
 use super::Operation;
 use crate::failure::VerbError;
-use crate::filters::{Filters, TimeRange};
-use crate::limits::{MAX_DESTINATION_CHARS, MAX_RATE};
+use crate::filters::{Filters, TimeRange, wrong_new_destination};
+use crate::limits::MAX_RATE;
 use crate::messages::action::Action;
 
 /// To select more messages, use a filter.
@@ -96,18 +96,7 @@ impl Operation {
         if action == Action::Discard {
             return Some("`to` only applies to redrive".to_owned());
         }
-        if to == outbox_store::PROBE_DESTINATION {
-            return Some(format!(
-                "{to} is only for the probes of outbox verify, and would lose your messages"
-            ));
-        }
-        let is_name = (1..=MAX_DESTINATION_CHARS).contains(&to.chars().count()) && to.trim() == to;
-        (!is_name || to == outbox_store::ALL_DESTINATIONS).then(|| {
-            format!(
-                "the new destination {to:?} is not allowed; `to` takes a name of 1 to \
-                 {MAX_DESTINATION_CHARS} characters, for example \"orders\""
-            )
-        })
+        wrong_new_destination(to)
     }
 
     fn wrong_for_pending(&self, action: Action) -> Option<String> {
