@@ -74,6 +74,11 @@ impl Incident {
         assert_eq!(ended.code, Some(0), "{script}: {}", ended.output);
     }
 
+    async fn as_owner(&self, sql: &str) {
+        let owner = self.db.login_of("owner");
+        self.db.run(&format!("BEGIN; SET LOCAL ROLE \"{owner}\"; {sql} COMMIT")).await;
+    }
+
     async fn relay(&self, mut options: Value) {
         options["target"] = self.queue.url().into();
         let mut relay = command(&self.db.url_of("relay"), &["relay", "--until-drained"]);
@@ -101,21 +106,32 @@ impl Drop for Incident {
 }
 
 #[tokio::test]
-async fn a_corrected_message_arrives_with_its_id_and_ahead_of_its_waiting_group() {
-    let [save, update, redrive] = commands("Correct a dead message");
-    let incident = Incident::new("orders", &["Acme Ltd", "Acme  Ltd", "acme-ltd"]).await;
-    incident.db.run("SELECT outbox.reschedule(3, now() + interval '1 hour')").await;
-    incident.relay(json!({"on_dead": "hold"})).await;
-    assert_eq!(incident.db.count("dead").await, 2);
+async fn a_corrected_payload_arrives_under_its_id_and_the_original_is_saved() {
+    let [save, update, _, _, redrive] = commands("Correct a dead message");
+    let incident = Incident::new("orders", &["g"; 2]).await;
+    incident.relay(json!({"max_bytes": 1_024})).await;
     for id in ["1", "2"] {
-        incident.follow(&save.replace("ID", id)).await;
-        let saved =
-            std::fs::read_to_string(incident.folder.join(format!("original-{id}.json"))).unwrap();
-        assert!(saved.contains(&"1".repeat(2_000)) && saved.contains("#correct-a-dead-message"));
-        let (owner, update) = (incident.db.login_of("owner"), update.replace("ID", id));
-        incident.db.run(&format!("BEGIN; SET LOCAL ROLE \"{owner}\"; {update} COMMIT")).await;
-        incident.follow(&redrive.replace("ID", id)).await;
+        let [save, update, redrive] = [&save, &update, &redrive].map(|it| it.replace("ID", id));
+        incident.follow(&save).await;
+        incident.as_owner(&update).await;
+        incident.follow(&format!("! {save}")).await; // Repeating it must not overwrite the file.
+        let saved = std::fs::read_to_string(incident.folder.join(format!("original-{id}.json")));
+        assert!(saved.unwrap().contains(&"1".repeat(2_000)));
+        incident.follow(&redrive).await;
     }
+    incident.relay(json!({"max_bytes": 1_024})).await;
+    incident.assert_delivers(&[1, 2]).await;
+}
+
+#[tokio::test]
+async fn a_renamed_group_arrives_in_order() {
+    let [save, _, update, condition, redrive] = commands("Correct a dead message");
+    let incident = Incident::new("orders", &["Acme Ltd"; 3]).await;
+    incident.relay(json!({"on_dead": "hold"})).await;
+    incident.follow(&save.replace("ID", "1")).await;
+    incident.as_owner(&format!("{update} {condition}")).await;
+    incident.relay(json!({"on_dead": "hold"})).await;
+    incident.follow(&redrive.replace("ID", "1")).await;
     incident.assert_delivers(&[1, 2, 3]).await;
 }
 

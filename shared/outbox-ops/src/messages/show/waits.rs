@@ -20,6 +20,7 @@ pub(super) fn judge(message: &Message, status: Option<&Status>) -> (Vec<String>,
             let code = message.last_error_code.as_deref();
             let verbs = match DeadCure::of(code) {
                 DeadCure::Correct => "correct or discard",
+                DeadCure::FixFirst => "fix the cause and redrive it, or to discard",
                 _ if code.is_none_or(can_be_redriven) => "redrive or discard",
                 _ => "discard",
             };

@@ -117,7 +117,7 @@ fn holding(dead: Problem, of: &DestinationStatus, facts: &Facts) -> Problem {
         problem.message_id = Some(wait.id);
         problem.message_group = Some(group.clone());
         problem.next = Some(format!(
-            "redrive or discard the dead message (`{}` says which), or let its group \
+            "correct, redrive or discard the dead message (`{}` says which), or let its group \
              continue without it: {}",
             show(wait.id),
             resume_group(name, group)
