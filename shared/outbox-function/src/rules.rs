@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_self_test_needs_no_run() {
+    fn a_wake_that_only_tests_the_queue_starts_no_run() {
         assert_eq!(Wakes::sort(&[Wake::Own(OwnWake::SelfTest {})], NOW_MS, 0), Wakes::default());
     }
 

@@ -128,8 +128,9 @@ async fn under_repeatable_read_a_message_id_from_after_the_snapshot_is_not_dupli
     assert_eq!(db.count("pending").await, 2);
 }
 
+/// Schema versions 7 to 11 generated such ids.
 #[tokio::test]
-async fn a_message_id_of_version_8_deduplicates_like_any_other() {
+async fn a_version_8_uuid_deduplicates_like_any_other_message_id() {
     let db = Database::fresh().await;
     let id = old_id_of_row(1);
     for _ in 0..2 {

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_postponed_search_for_free_groups_starts_after_the_next_scan_despite_a_pause() {
+    fn postponing_a_group_search_to_the_next_scan_cancels_the_wait_between_searches() {
         let mut groups = Groups::default();
         groups.freed(Vec::new());
         groups.paused_until = Some(Instant::now() + Duration::from_hours(1));

@@ -130,8 +130,10 @@ fn the_next_run_finishes_an_interrupted_search_and_then_searches_all_groups() {
     assert!(next.next_group_pages(room()).0.is_empty());
 }
 
+/// The number of claims that a message has lost in a row decides whether it is a suspect, and how
+/// many such messages are sent together.
 #[test]
-fn every_number_of_lost_claims_has_exactly_one_suspect_level() {
+fn the_ranges_of_lost_claims_have_no_gap_or_overlap() {
     for lost in 0..100 {
         let levels = LEVELS.iter().filter(|(range, _)| range.contains(&lost)).count();
         assert_eq!(levels + usize::from(NOT_SUSPECT.contains(&lost)), 1, "{lost}");

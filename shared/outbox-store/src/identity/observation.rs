@@ -168,8 +168,9 @@ mod tests {
         Observation { id: Some(Uuid::max()), source: None, table, home: None, here, is_standby }
     }
 
+    /// Both differ on a server that was restored from a disk snapshot.
     #[test]
-    fn a_table_keeps_its_identity_after_a_restart_or_address_change_but_not_in_a_snapshot() {
+    fn equal_oids_mean_the_same_table_if_the_servers_address_or_start_time_matches() {
         let home = seen("a", 1, false).here;
         let others = [seen("a", 2, false), seen("b", 1, false), seen("b", 2, false)];
         assert_eq!(others.map(|it| it.here.is_same_table(&home)), [true, true, false]);

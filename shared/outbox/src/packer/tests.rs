@@ -23,6 +23,8 @@ fn ids(request: &[Entry]) -> Vec<i64> {
     request.iter().map(|entry| entry.message.id).collect()
 }
 
+/// `n_waiting` counts the messages that may still go into a request. While any S3 upload is
+/// pending, it leaves out those behind the first of each group.
 #[test]
 fn later_messages_of_groups_do_not_count_as_waiting_while_an_upload_is_pending() {
     let entries = || {

@@ -196,7 +196,7 @@ fn an_invalid_subject_is_a_defect_and_is_never_truncated() {
 }
 
 #[test]
-fn a_subject_and_a_trace_header_are_never_taken_for_each_other() {
+fn only_queues_and_buses_get_a_trace_header_and_only_topics_can_get_a_subject() {
     let traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     for (target, options, expected) in [
         (QUEUE, json!({}), (false, true)),
@@ -311,8 +311,9 @@ fn only_the_named_headers_are_binary_and_nothing_else_changes() {
     assert_eq!(Wire { attributes: Vec::new(), ..binary }, Wire { attributes: Vec::new(), ..usual });
 }
 
+/// Internally, a leading NUL marks an attribute as binary.
 #[test]
-fn a_header_cannot_make_itself_binary() {
+fn a_header_value_that_starts_with_nul_is_a_defect() {
     let message = with_headers(&json!({"a": "\0b"}));
     assert_eq!(wire(&destinations(TOPIC, json!({})), message), Err("invalid_character"));
 }

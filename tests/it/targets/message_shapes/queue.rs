@@ -52,7 +52,7 @@ async fn a_fifo_message_keeps_its_attributes_and_group_and_a_repeat_is_dropped()
 }
 
 #[tokio::test]
-async fn a_base64_envelope_keeps_its_tenant_on_a_fair_queue() {
+async fn a_message_to_a_fair_queue_keeps_its_base64_body_and_group_id() {
     let (queue, body) = (Queue::standard().await, "eyJ0YXNrIjogIndlaWdoIn0=");
     send(&queue, body, &[]).message_group_id("acme").send().await.unwrap();
     let to = json!({"target": queue.url(), "fair": true, "ordered_groups": false});
