@@ -165,6 +165,8 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
             n_sent_in_full_run: was_full.then_some(report.counts.dispatched),
             n_fitting: Some(batch_size.fitting()),
         };
+        // Messages may have arrived since the last query that succeeded.
+        report.counts.drained &= ended.is_ok();
         ended
     }
 

@@ -245,3 +245,13 @@ async fn a_run_starts_with_the_request_limit_that_the_last_one_reached() {
     }
     assert!(durations[1] < durations[0], "{durations:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_run_that_loses_the_database_does_not_report_drained() {
+    let mut rig = Rig::default();
+    rig.policy.linger = 60 * SECOND;
+    let lost_at = Instant::now() + SECOND;
+    rig.store.script(move |_| (Instant::now() >= lost_at).then_some(Fault::Unreachable));
+    let finished = rig.run().await;
+    assert!(finished.error.is_some() && !finished.report.counts.drained);
+}
