@@ -14,7 +14,7 @@ pub(super) fn judge(backlog: &[Backlog], known: &Destinations) -> Vec<Finding> {
         if n_waiting > 0 {
             let advice = format!(
                 "{} for it, but it is not in OUTBOX_DESTINATIONS. Add it, unless another relay \
-                 serves it",
+                 serves it. If it is misspelt, re-route its messages as outbox status advises",
                 messages_wait_in_words(n_waiting)
             );
             Some(Finding::problem(subject, advice))
