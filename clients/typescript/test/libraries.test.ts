@@ -199,6 +199,20 @@ test("Drizzle: a statement that fails just before the COMMIT doesn't look like a
   await assert.rejects(failing, /rolled back/);
 });
 
+test("Drizzle: a failed statement that bypasses tx doesn't look like a commit, and no listener stays behind", async (t) => {
+  const pool = new pg.Pool({ connectionString: database.applicationUrl, max: 1 });
+  t.after(() => pool.end());
+  const client = await pool.connect();
+  client.release();
+  const listeners = () => Reflect.get(client, "connection").listenerCount("errorMessage");
+  const before = listeners();
+  const logQuery = (sql: string) => sql === "commit" && client.query("SELECT 1 / 0").catch(() => {});
+  const outbox = forDrizzle(drizzleOnPg(pool, { logger: { logQuery } }));
+  const failing = outbox.transaction((tx) => outbox.enqueue(tx, messageOf()));
+  await assert.rejects(failing, /rolled back/);
+  assert.equal(listeners(), before);
+});
+
 test("Drizzle: a commit resolves although the pool is closing", async () => {
   const pool = new pg.Pool({ connectionString: database.applicationUrl });
   const outbox = forDrizzle(drizzleOnPg(pool));

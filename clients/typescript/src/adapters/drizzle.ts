@@ -1,7 +1,9 @@
+import type { EventEmitter } from "node:events";
 import { type SQLWrapper, sql } from "drizzle-orm";
 import type { Row } from "../adapter.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
-import type { Library } from "../transaction/traits.js";
+import { scopeOf } from "../transaction/lookup.js";
+import type { Library, Work } from "../transaction/traits.js";
 import { splitAtParameters, statusOf } from "./shared.js";
 
 interface DrizzleTransaction {
@@ -24,7 +26,7 @@ export function createOutbox<Tx extends DrizzleTransaction, Config>(
   const isPgClient = "escapeLiteral" in driver;
   const adapter: Library<Tx, Config> = {
     db,
-    transaction: (work, config) => db.transaction(work, config),
+    transaction: (work, config) => db.transaction((tx) => runWatchingErrors(tx, work), config),
     inTransaction: (tx) => typeof tx.rollback === "function",
     query,
     traits: {
@@ -42,6 +44,22 @@ export function createOutbox<Tx extends DrizzleTransaction, Config>(
     },
   };
   return new Outbox(adapter, options);
+}
+
+/**
+ * Drizzle discards the answer to its COMMIT, so it hides a rollback after a failed statement that bypassed `tx`. Each error on pg's
+ * connection therefore counts as a use of the transaction. If one comes after the work, the package checks the commit.
+ */
+function runWatchingErrors<Tx, T>(tx: Tx, work: Work<Tx, T>): Promise<T> {
+  const running = work(tx); // This registers the scope.
+  const transaction = scopeOf(tx)?.transaction;
+  const connection = (tx as { session?: { client?: { connection?: Partial<EventEmitter> } } }).session?.client?.connection;
+  if (transaction) {
+    const onError = () => transaction.uses++;
+    connection?.on?.("errorMessage", onError);
+    transaction.cleanUps.push(() => connection?.off?.("errorMessage", onError));
+  }
+  return running;
 }
 
 async function query(tx: DrizzleTransaction, statement: string, values: (string | null)[]): Promise<readonly Row[]> {
