@@ -230,11 +230,46 @@ for (const [code, fail] of Object.entries(failures)) {
   });
 
   test(`a caught ${code} in the outer client's batch of tx's writes commits no part of it`, async () => {
-    const failing = createOutbox(prisma).transaction((tx) => prisma.$transaction(batch(tx)).catch(() => {}));
-    await assert.rejects(failing, hasCode(code));
+    await createOutbox(prisma).transaction((tx) => assert.rejects(prisma.$transaction(batch(tx)), hasCode(code)));
     await assertStored(0);
   });
+
+  test(`a caught ${code} in a batch spares the work that runs beside it, as in Prisma alone`, async () => {
+    const outbox = createOutbox(prisma);
+    const work: Work = (tx) => {
+      const client = "$transaction" in tx ? tx : prisma;
+      const addLine = () => tx.line.create({ data: { text: randomUUID(), cart: { connect: { id: "a" } } } });
+      const enqueue = () => outbox.enqueue(tx, messageOf());
+      return Promise.all([
+        addLine().then(enqueue),
+        assert.rejects(client.$transaction([addLine(), fail(tx)]), hasCode(code)),
+        tx.cart.count().then(addLine).then(enqueue),
+        client.$transaction([addLine()]).then(enqueue),
+      ]);
+    };
+    await prisma.$transaction(work);
+    await assertStored(3);
+    await outbox.transaction(work);
+    await assertStored(6);
+  });
 }
+
+test("a request that waits for a batch survives the caught error of another", async () => {
+  await createOutbox(prisma).transaction(async (tx) => {
+    const batch = prisma.$transaction([tx.$executeRaw`SELECT pg_sleep(0.1)`]);
+    await sleep(1);
+    const missing = assert.rejects(tx.cart.delete({ where: { id: "missing" } }), hasCode("P2025"));
+    await sleep(1);
+    await Promise.all([batch, missing, tx.cart.update(ADD_LINE)]);
+  });
+  assert.equal(await prisma.line.count(), 1);
+});
+
+test("the timeout waits for a nested write in a batch", async (t) => {
+  const hasty = connect(100);
+  t.after(() => hasty.$disconnect());
+  await assertExpires(createOutbox(hasty), (tx) => hasty.$transaction([tx.cart.update(ADD_LINE), tx.cart.count()]));
+});
 
 test("a batch's findUnique sees the writes before it, and not those after it", async () => {
   const versions = await createOutbox(prisma).transaction(async (tx) => {

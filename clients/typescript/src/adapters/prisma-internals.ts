@@ -9,6 +9,7 @@ import { NotInTransactionError, OutboxError } from "../errors.js";
 import { LONGEST_MS } from "../timer.js";
 import { innermost, scopeOf } from "../transaction/lookup.js";
 import type { Work } from "../transaction/traits.js";
+import { isBatchSavepoint, joinBatch, Requests } from "./prisma-requests.js";
 
 interface Client {
   [Symbol.toStringTag]?: unknown;
@@ -25,39 +26,19 @@ interface Client {
 type Method<Argument> = (argument: Argument) => Promise<unknown>;
 type Interactive = { kind: "itx"; id: string };
 type Begin = { callback: Work<Client, unknown>; options?: { timeout?: number } };
-type Request = { action: string; model?: string; transaction?: Interactive | { kind: "batch"; lock: PromiseLike<void> } };
-
-/** The model writes of a transaction and its savepoints, including those that a wrapper makes around the work. */
-class Writes {
-  readonly #running = new Set<Promise<unknown>>();
-  areRefused = false;
-
-  note(write: Promise<unknown>): void {
-    const forget = () => this.#running.delete(write);
-    this.#running.add(write);
-    write.then(forget, forget);
-  }
-
-  /** Refuses further writes, and waits for the running ones. */
-  end(): Promise<unknown> {
-    this.areRefused = true;
-    return Promise.allSettled(this.#running);
-  }
-}
+type Request = { action: string; model?: string; args?: unknown; transaction?: Interactive | { kind: "batch"; lock: PromiseLike<void> } };
 
 /** True on the way from `outbox.transaction`, through the application's wrappers, to Prisma. */
 const isBeginning = new AsyncLocalStorage<boolean>();
 /** The `tx` of each running work, by Prisma's id of its transaction. */
 const working = new Map<string | undefined, object>();
 /** The package's transactions and their savepoints. An entry outlives its transaction, because a late branch can still use `tx`. */
-const writesIn = new WeakMap<Interactive, Writes>();
+const requestsIn = new WeakMap<Interactive, Requests>();
 /** The package's callbacks, for a wrapper whose queue loses the async context. */
 const callbacks = new WeakSet<object>();
 /** The prototypes of the wrapped classes, numbered from 1 in the order of their wrapping. */
 const wrapped = new WeakMap<Client, number>();
 let wrappedCount = 0;
-/** The latest request of each batch, by the batch's lock. */
-const lastInBatch = new WeakMap<object, Promise<unknown>>();
 
 /**
  * Runs the work in the transaction that `begin` opens. A mock, which lacks the private methods, runs as it is.
@@ -76,7 +57,7 @@ export async function guarded<Tx extends object, T>(prisma: object, work: Work<T
     mustRestart = mayRestart && wrapNumber(tx as Client) > wrappedBefore && hasPrismasTimer(tx as Client);
     if (mustRestart) return Promise.reject(new OutboxError("the outbox restarts its first transaction on a wrapped client: ignore this"));
     mayRestart = false;
-    follow(tx as Client, new Writes());
+    follow(tx as Client, new Requests());
     const id = transactionOf(tx as Client)?.id;
     if (id !== undefined) working.set(id, tx);
     return isBeginning.run(false, work, tx).finally(() => working.delete(id));
@@ -93,11 +74,6 @@ export async function guarded<Tx extends object, T>(prisma: object, work: Work<T
   return isBeginning.run(true, begin, callback);
 }
 
-/** Prisma keeps `tx.$transaction([...])` in the transaction only for an extended client. A plain one commits it separately. */
-export function separatesBatches(tx: unknown): boolean {
-  return (tx as Client)._extensions?.isEmpty?.() === true;
-}
-
 export function extendsRawQueries(tx: object): boolean {
   return (tx as Client)._extensions?.getAllQueryCallbacks?.("$none", "$queryRawUnsafe")?.length !== 0;
 }
@@ -111,15 +87,15 @@ function requireInternals(tx: Client): void {
 }
 
 /** Does nothing if the transaction is already followed. */
-function follow(tx: Client, writes: Writes): Client {
+function follow(tx: Client, requests: Requests): Client {
   const transaction = transactionOf(tx);
-  if (transaction && !writesIn.has(transaction)) writesIn.set(transaction, writes);
+  if (transaction && !requestsIn.has(transaction)) requestsIn.set(transaction, requests);
   return tx;
 }
 
 function hasPrismasTimer(tx: Client): boolean {
   const transaction = transactionOf(tx);
-  return transaction !== undefined && !writesIn.has(transaction) && Boolean(tx._engineConfig?.adapter);
+  return transaction !== undefined && !requestsIn.has(transaction) && Boolean(tx._engineConfig?.adapter);
 }
 
 /** The prototype of Prisma's own class, above any subclass. It also serves a wrapper that creates a client for each transaction. */
@@ -141,8 +117,8 @@ function wrapMethods(client: Client): void {
   wrapped.set(prototype, ++wrappedCount);
   prototype._transactionWithCallback = function (given) {
     const outer = transactionOf(this);
-    const writes = outer && writesIn.get(outer);
-    if (writes) return begin.call(this, { ...given, callback: (savepoint) => given.callback(follow(savepoint, writes)) });
+    const requests = outer && requestsIn.get(outer);
+    if (requests) return begin.call(this, { ...given, callback: (savepoint) => given.callback(follow(savepoint, requests)) });
     const isOurs = isBeginning.getStore() || callbacks.has(given.callback);
     return isOurs ? beginWithOwnTimer(this, begin.bind(this), given) : begin.call(this, given);
   };
@@ -168,22 +144,22 @@ async function beginWithOwnTimer(client: Client, begin: Method<Begin>, given: Be
   const expired = new OutboxError(`Transaction API error: this is an expired transaction. Its timeout was ${timeout} ms.`);
   let open: Client | undefined;
   const callback = (tx: Client) => {
-    const writes = new Writes();
-    open = follow(tx, writes);
+    const requests = new Requests();
+    open = follow(tx, requests);
     let timer: NodeJS.Timeout;
     return new Promise((resolve, reject) => {
       const expire = () => {
-        writes.areRefused = true;
+        requests.refusesWrites = true;
         const scope = scopeOf(working.get(transactionOf(tx)?.id));
         if (scope) scope.root.abort(expired);
         else reject(expired); // A wrapper's own code is running.
       };
       timer = setTimeout(expire, timeout).unref();
       // A wrapper that catches the timeout must not commit.
-      Promise.resolve(given.callback(tx)).then((result) => (writes.areRefused ? reject(expired) : resolve(result)), reject);
+      Promise.resolve(given.callback(tx)).then((result) => (requests.refusesWrites ? reject(expired) : resolve(result)), reject);
     }).finally(() => {
       clearTimeout(timer);
-      return writes.end();
+      return requests.end();
     });
   };
   try {
@@ -200,29 +176,28 @@ async function beginWithOwnTimer(client: Client, begin: Method<Begin>, given: Be
 function executeInScope(client: Client, execute: Method<Request>, request: Request): Promise<unknown> {
   const { action, model, transaction } = request;
   const own = transaction?.kind === "batch" ? transactionOf(client) : transaction;
-  const scope = own && scopeOf(working.get(own.id));
-  const writes = own && writesIn.get(own);
-  if (!scope && !writes) return execute(request);
+  const requests = own && requestsIn.get(own);
+  if (!own || !requests || isBatchSavepoint(request.args)) return execute(request);
 
+  const scope = scopeOf(working.get(own.id));
   const live = scope && innermost(scope).live;
-  if (transaction?.kind === "batch" && separatesBatches(client)) {
-    transaction.lock.then(); // The rest of the batch must not wait for this request.
-    // As in Prisma's own batch, the requests run in order, and an error stops and undoes all of them.
-    const previous = lastInBatch.get(transaction.lock) ?? Promise.resolve();
-    const running = previous.then(() => executeInScope(client, execute, { ...request, transaction: own }));
-    lastInBatch.set(transaction.lock, running);
-    live?.noteStatement(running.catch((error) => live.fail(error)));
-    return running;
+  const isRead = /^(find|count|aggregate|groupBy)/.test(action);
+  const hasEnded = () => requests.refusesWrites || (scope && !live?.live);
+  // Prisma keeps `tx.$transaction([...])` in the transaction only for an extended client. A plain one would commit it separately.
+  if (transaction?.kind === "batch" && client._extensions?.isEmpty?.()) {
+    const whileOpen = (send: () => Promise<unknown>) => (hasEnded() ? Promise.reject(new NotInTransactionError()) : send());
+    const target = { requests, scope: live, query: (sql: string) => client.$queryRawUnsafe(sql) };
+    return whileOpen(() => joinBatch(transaction.lock, target, () => whileOpen(() => execute({ ...request, transaction: own }))));
   }
-  if (/^(find|count|aggregate|groupBy)/.test(action)) return execute(request);
   if (transaction !== own) {
+    if (isRead) return execute(request);
     return Promise.reject(new OutboxError(`${action} would commit separately, because an extension has put it into $transaction([...])`));
   }
-  if (!model) return execute(request); // The handle notes raw SQL, so that the package's own statements don't count.
+  // The handle notes raw SQL, so that the package's own statements don't count.
+  if (isRead || !model) return requests.send(() => execute(request));
 
-  if (writes?.areRefused || (scope && !live)) return Promise.reject(new NotInTransactionError());
-  const running = execute(request);
+  if (hasEnded()) return Promise.reject(new NotInTransactionError());
+  const running = requests.send(() => execute(request));
   live?.noteStatement(running);
-  writes?.note(running);
   return running;
 }

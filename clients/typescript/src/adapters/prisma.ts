@@ -1,9 +1,8 @@
 import type { Row } from "../adapter.js";
 import { sqlState } from "../database-errors.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
-import { inSavepoint } from "../transaction/savepoint.js";
 import type { Library } from "../transaction/traits.js";
-import { extendsRawQueries, guarded, separatesBatches } from "./prisma-internals.js";
+import { extendsRawQueries, guarded } from "./prisma-internals.js";
 
 interface PrismaTransaction {
   $queryRawUnsafe(sql: string, ...values: unknown[]): PromiseLike<unknown>;
@@ -40,8 +39,6 @@ export function createOutbox<Tx extends PrismaTransaction, Options>(
       roles: { savepoint: ["$transaction"], lazy: ["$executeRaw", "$executeRawUnsafe", "$queryRaw", "$queryRawUnsafe"] },
       queuesStatements: true,
       mayRunElsewhere: extendsRawQueries,
-      // The savepoint lets a batch fail alone, as it does in Prisma, but not commit alone.
-      runBatch: (scope, batch) => (separatesBatches(scope.tx) ? inSavepoint(adapter, scope, async () => batch()) : batch()),
     },
   };
   return new Outbox(adapter, options);

@@ -87,7 +87,7 @@ function openSavepoint<Tx>(library: Library<Tx>, scope: Scope, method: Method, a
   const outer = innermost(scope).live;
   if (!outer) return Promise.reject(new NotInTransactionError());
   const place = args.findIndex((argument) => typeof argument === "function");
-  if (place < 0) return library.traits?.runBatch ? library.traits.runBatch(outer, () => method(...args)) : method(...args);
+  if (place < 0) return method(...args);
 
   const work = (tx: Tx) => {
     const result = (args[place] as Method)(tx) as Partial<PromiseLike<unknown>> | undefined;

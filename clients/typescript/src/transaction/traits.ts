@@ -17,8 +17,6 @@ export interface Traits<Tx, Options> extends StatementTraits {
   mayRunElsewhere?(tx: Tx): boolean;
   /** Reports all statements and their errors to the scope, for a library in which they can bypass `tx`. */
   watch?(tx: Tx, scope: Scope): void;
-  /** Runs a call of a "savepoint" method that has statements in place of a callback. */
-  runBatch?(scope: Scope, batch: () => unknown): unknown;
   /** Calls back once the transaction has committed, although the package didn't begin it. */
   afterCommit?(tx: Tx, callback: () => void): void;
   /** A framework that passes its transaction to the application through the async context. */
