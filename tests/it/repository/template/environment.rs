@@ -54,12 +54,13 @@ fn settings_read_by(function: &str) -> Vec<String> {
     };
     let sections = sections().into_iter().filter(|(section, _)| is_for(section));
     let of_relay = match function {
-        // It wakes the relay when a command makes messages due.
-        "AdminFunction" => Some("OUTBOX_WAKE_QUEUE_URL"),
-        "PurgeFunction" => Some("OUTBOX_STACK_CREATED_AT"),
-        _ => None,
+        // It wakes the relay when a command makes messages due, and its doctor reports the
+        // doorbell.
+        "AdminFunction" => vec!["OUTBOX_WAKE_QUEUE_URL", "OUTBOX_DOORBELL"],
+        "PurgeFunction" => vec!["OUTBOX_STACK_CREATED_AT"],
+        _ => Vec::new(),
     };
-    sections.flat_map(|(_, names)| names).chain(of_relay.map(str::to_owned)).collect()
+    sections.flat_map(|(_, names)| names).chain(of_relay.into_iter().map(str::to_owned)).collect()
 }
 
 fn setting(name: &str) -> &'static Setting {
