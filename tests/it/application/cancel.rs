@@ -117,7 +117,7 @@ async fn a_message_redriven_by_an_older_release_cannot_be_cancelled_or_reschedul
 }
 
 #[tokio::test]
-async fn a_call_that_waits_while_its_message_is_replaced_changes_the_new_one() {
+async fn cancel_and_reschedule_apply_to_the_new_message_if_it_is_replaced_while_they_wait() {
     let id = Uuid::new_v4();
     let enqueue = format!("SELECT outbox.enqueue('orders', 't', 'p', message_id => '{id}')");
     for (call, expected) in [

@@ -88,7 +88,7 @@ async fn an_insert_that_repeats_an_id_obeys_its_on_conflict_clause() {
 }
 
 #[tokio::test]
-async fn returning_and_an_update_from_the_old_value_see_the_payload() {
+async fn the_payload_can_be_read_in_a_returning_clause_and_in_an_update() {
     let db = Database::fresh().await;
     let payload = incompressible(700);
     let insert = format!("{INSERT}) VALUES ('orders', 't', '{payload}') RETURNING payload");

@@ -46,7 +46,7 @@ async fn the_output_of_settings_equals_env_example() {
 }
 
 #[tokio::test]
-async fn the_manual_has_a_page_for_the_program_and_for_each_verb() {
+async fn there_is_a_man_page_for_the_program_and_for_each_verb() {
     let dir = std::env::temp_dir().join(format!("outbox-man-{}", uuid::Uuid::new_v4()));
     let ended = outbox(&["man", "--dir", dir.to_str().unwrap()]).await;
     assert_eq!(ended.code, Some(0), "{}", ended.output);
@@ -67,7 +67,7 @@ async fn the_manual_has_a_page_for_the_program_and_for_each_verb() {
 }
 
 #[tokio::test]
-async fn the_version_names_the_commit_and_the_manual_does_not() {
+async fn the_version_names_the_git_commit_but_the_man_page_does_not() {
     let version = outbox(&["--version"]).await.stdout;
     let commit = version.trim().strip_prefix(concat!("outbox ", env!("CARGO_PKG_VERSION"), " "));
     let commit = commit.unwrap_or_else(|| panic!("{version}"));

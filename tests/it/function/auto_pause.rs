@@ -52,7 +52,8 @@ async fn a_frozen_function_loses_its_connections_and_its_next_run_succeeds() {
     assert!(!output.contains("WARN") && !output.contains("ERROR"), "{output}");
 }
 
-/// `outbox enqueue` waits for its input on a single connection, which nothing would reopen.
+/// A connection outside a pool must not time out, because nothing would reopen it. `outbox enqueue`
+/// uses one while it waits for input.
 #[tokio::test]
 async fn the_idle_timeout_keeps_the_urls_options_and_applies_only_to_pools() {
     let db = Database::fresh().await;
@@ -75,7 +76,7 @@ async fn a_pooler_still_works_and_its_sessions_get_no_idle_timeout() {
 }
 
 #[tokio::test]
-async fn a_run_waits_while_the_database_refuses_hangs_up_and_starts() {
+async fn a_run_retries_refused_and_dropped_connections_until_the_database_has_resumed() {
     let (db, endpoint, port) =
         (Database::fresh().await, Endpoint::start(), UnreachablePort::refuses());
     let relay = relay(&port.url(&db.url()), &endpoint, &[IDLE, DEBUG]).await;

@@ -49,7 +49,7 @@ async fn each_log_line_has_the_request_id_and_the_cold_start_flag() {
 }
 
 #[tokio::test]
-async fn metrics_ignore_the_log_level_and_a_lambda_filter_that_drops_them_is_reported() {
+async fn metrics_are_written_at_any_log_level_and_an_error_is_logged_if_lambda_drops_them() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     for (settings, is_logged) in [

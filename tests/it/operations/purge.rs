@@ -298,8 +298,8 @@ async fn a_statement_that_runs_past_the_deadline_is_abandoned_without_an_error()
     .await;
 }
 
-/// A batch doubles only after a statement of less than 250 ms, so a busy machine may need several
-/// purges to show that.
+/// The test also expects the batch size to double. That happens only if a batch takes less than
+/// 250 ms, so a busy machine may need several tries.
 #[tokio::test]
 async fn progress_is_reported_after_each_batch() {
     let db = Database::fresh().await;

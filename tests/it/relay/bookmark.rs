@@ -119,7 +119,7 @@ async fn a_long_transactions_messages_are_found_whether_it_began_before_or_after
 }
 
 #[tokio::test]
-async fn with_too_many_unfinished_messages_to_list_the_bookmark_is_built_in_steps() {
+async fn the_bookmark_is_built_in_steps_if_there_are_too_many_unfinished_messages_to_list() {
     let db = undisturbed_database().await;
     let function: String =
         db.value("SELECT pg_get_functiondef('outbox.unfinished_ids'::regproc)").await;
@@ -210,7 +210,8 @@ async fn no_message_is_missed_while_the_late_message_table_is_rewritten() {
     }
 }
 
-/// It is reset to unsent, moved to another destination, or inserted with a low id.
+/// The test resets a message to unsent, moves one to another destination, and inserts one with a
+/// low id.
 #[tokio::test]
 async fn a_message_that_becomes_pending_behind_the_bookmark_is_still_claimed() {
     let db = undisturbed_database().await;

@@ -270,7 +270,7 @@ async fn the_configured_schema_is_used_whatever_the_search_path() {
 }
 
 #[tokio::test]
-async fn a_claim_after_an_id_skips_a_late_commit_and_a_claim_from_the_start_finds_it() {
+async fn a_late_commit_behind_the_cursor_is_skipped_until_a_claim_starts_from_the_beginning() {
     let db = Database::fresh().await;
     let store = db.store();
     let mut other = db.connect().await;
@@ -332,7 +332,7 @@ async fn a_claim_cut_off_by_its_byte_limit_takes_the_first_messages_of_each_grou
     assert!(claimed[3..].iter().all(|id| pending[3..6].contains(id)), "{claimed:?}");
 }
 
-/// A retry is claimed together with fresh messages, but only those decide where the next claim
+/// A claim takes both retries and fresh messages. Only the fresh ones decide where the next claim
 /// starts.
 #[tokio::test]
 async fn a_retried_message_does_not_advance_the_claims_cursor() {
@@ -359,7 +359,7 @@ async fn ids_beyond_32_bits_are_claimed() {
 }
 
 #[tokio::test]
-async fn due_lists_each_destination_with_the_age_of_its_oldest_due_message() {
+async fn the_due_query_lists_each_destination_with_the_age_of_its_oldest_due_message() {
     let db = Database::fresh().await;
     let store = db.store();
     assert!(store.due().await.unwrap().is_empty());

@@ -171,7 +171,9 @@ async fn marks_lock_rows_in_order_of_their_ids() {
     assert_eq!((first.unwrap().dispatched, second.unwrap().dispatched), (5, 5));
 }
 
-/// Otherwise the next claim could make the message dead for an attempt that was never made.
+/// `isolate` records that a suspected poison message is about to be sent alone. If that record
+/// outlived a release, the next claim could make the message dead for an attempt that was never
+/// made.
 #[tokio::test]
 async fn a_released_message_no_longer_counts_as_sent_alone_even_after_a_late_isolate_call() {
     let db = Database::fresh().await;

@@ -158,7 +158,7 @@ async fn two_relays_send_every_kind_of_message_once() {
 }
 
 #[tokio::test]
-async fn sending_and_the_reported_wait_reasons_follow_a_change_of_the_option() {
+async fn switching_ordered_groups_changes_what_is_sent_and_the_reported_reason_for_waiting() {
     let mut rig = Rig::new().await;
     let operator = rig.db.store();
     rig.db.insert(2, "'jobs'", "'tenant'").await;

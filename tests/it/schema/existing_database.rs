@@ -30,7 +30,7 @@ async fn the_everyday_commands_work_after_an_upgrade_from_version_19() {
 async fn upgrade_from(version: i32) {
     let team = Team::new().await;
     team.sql("owner", &upgrade_sql(&Schema::default(), 0, version)).await;
-    // A release's own install leaves the default privileges on all of its tables.
+    // Installing an old release kept the default privileges, so `backup` could read every table.
     let backup = team.db.login_of("backup");
     let as_installed = format!("GRANT SELECT ON ALL TABLES IN SCHEMA outbox TO {backup}");
     team.sql("owner", &format!("{as_installed}; TRUNCATE public.trusted_role")).await;

@@ -14,7 +14,7 @@ use crate::schema::upgrade::{at_version, client_program};
 const RELEASED: (usize, &str) = (21, "de3464bba51d1f3153b3e96ac6548954");
 
 #[test]
-fn the_copies_of_the_source_files_are_current() {
+fn the_sql_that_make_schema_copies_between_files_is_up_to_date() {
     let newest = migrations(&Schema::default()).pop().unwrap().name;
     for path in ["sql/schema.sql", "sql/upgrade/check.sql", &format!("sql/migrations/{newest}.sql")]
     {
@@ -43,7 +43,7 @@ async fn a_new_install_is_the_same_as_a_replay_of_every_migration() {
 }
 
 #[tokio::test]
-async fn a_second_install_does_nothing_and_one_over_an_older_outbox_is_refused() {
+async fn installing_twice_does_nothing_and_installing_over_an_older_outbox_is_refused() {
     let (db, install) = (Database::fresh().await, install_sql(&Schema::default()));
     assert_eq!(db.value::<i32>("SELECT outbox.schema_version()").await, SCHEMA_VERSION);
     db.pending(1).await;

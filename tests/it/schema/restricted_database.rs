@@ -155,7 +155,7 @@ async fn switching_roles_before_the_commit_does_not_change_whether_an_audit_row_
 }
 
 #[tokio::test]
-async fn relay_status_and_doctor_fail_while_row_security_hides_messages() {
+async fn the_commands_relay_status_and_doctor_fail_while_row_security_hides_messages() {
     let to_both = "ON outbox.message TO outbox_relay, outbox_admin";
     for policies in [
         String::new(),

@@ -101,7 +101,7 @@ async fn a_traceparent_is_sent_unchanged_and_a_queue_also_gets_it_as_an_x_ray_he
 
 /// Like AWS, the endpoint refuses FIFO entries without ids or with a delay.
 #[tokio::test]
-async fn a_fifo_target_is_sent_group_and_deduplication_id_and_no_delay() {
+async fn a_fifo_entry_has_a_group_id_and_a_deduplication_id_but_no_delay() {
     let endpoint = Endpoint::start();
     let publisher = AwsPublisher::new(&endpoint.sdk_config());
     for target in [endpoint.queue_url("q.fifo"), endpoint.topic_arn("t.fifo")] {

@@ -44,7 +44,7 @@ fn a_claim_is_divided_in_full_requests_and_the_destinations_take_turns() {
 }
 
 #[test]
-fn a_custom_bus_claims_in_hundreds_without_starving_other_destinations() {
+fn a_custom_bus_gets_its_quota_in_steps_of_100_without_starving_other_destinations() {
     let mut states = scanned(&["a", "b", "c"].map(due));
     let bus = "arn:aws:events:eu-west-1:123456789012:event-busv2/a/0123456789abcdefghijklmno";
     let target = outbox::Target::parse(bus).unwrap();
@@ -55,7 +55,7 @@ fn a_custom_bus_claims_in_hundreds_without_starving_other_destinations() {
 }
 
 #[test]
-fn a_share_is_split_between_messages_with_and_without_groups() {
+fn a_destinations_quota_is_split_between_messages_with_and_without_groups() {
     let mut states = scanned(&[DueDestination { has_groups: true, ..due("a") }, due("b")]);
     let (from, limit) = states.next_group_pages(room());
     states.found_groups(&from, limit, page(&["g", "h", "i"], Some(0)));
@@ -75,7 +75,8 @@ fn a_claim_continues_where_the_last_one_ended_until_the_next_scan() {
     assert_eq!(states.divide(7, room()).ungrouped[0].after, 3);
 }
 
-/// A truncated claim does not show that a destination ran out.
+/// If the byte limit cut the claim short, the destination may have more messages and is not
+/// skipped.
 #[test]
 fn the_next_claim_skips_a_destination_that_ran_out_of_messages() {
     let mut states = scanned(&["a", "b"].map(due));
@@ -98,7 +99,7 @@ fn an_open_breaker_allows_one_message_when_a_trial_is_due() {
 }
 
 #[test]
-fn a_search_goes_page_by_page_and_pauses_if_it_found_nothing() {
+fn the_search_for_claimable_groups_goes_page_by_page_and_pauses_if_it_finds_none() {
     let mut groups = Groups::at(String::new());
     let now = Instant::now();
     assert_eq!(groups.next_page(), "");

@@ -61,7 +61,7 @@ fn random_traffic(rng: &mut Rng) -> Vec<Commit> {
 
 /// Set `FAIRNESS_SEEDS=1000` to try more seeds.
 #[tokio::test(start_paused = true)]
-async fn in_random_traffic_no_sendable_message_waits_long_while_requests_are_unused() {
+async fn in_random_traffic_no_sendable_message_waits_long_while_the_relay_has_spare_capacity() {
     let n_seeds = std::env::var("FAIRNESS_SEEDS").map_or(16, |it| it.parse().unwrap());
     let mut too_long = Vec::new();
     for (seed, host) in (0..n_seeds).zip(HOSTS.into_iter().cycle()) {

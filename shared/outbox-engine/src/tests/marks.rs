@@ -75,7 +75,7 @@ async fn after_a_refused_mark_the_unsent_messages_are_released_and_counted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn releases_that_were_written_before_the_failure_count_once() {
+async fn released_messages_are_counted_once_when_a_locked_row_fails_the_mark() {
     let rig = Rig::default();
     rig.enqueue_many(3, GOOD);
     lock(&rig, 1);

@@ -79,7 +79,8 @@ async fn a_restored_database_erases_in_s3_once_the_operator_names_the_locations(
     reply(&restore, "erase --yes --reason request --group bob", 1).await;
 }
 
-/// Their runs confirm the S3 locations, even if there is nothing to do.
+/// A relay run and a purge confirm that the S3 locations belong to this database, even if they have
+/// nothing to do.
 #[tokio::test]
 async fn erase_reaches_s3_from_a_restored_database_once_a_relay_and_a_purge_have_run() {
     let (db, bucket) = production().await;

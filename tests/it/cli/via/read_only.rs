@@ -55,7 +55,7 @@ async fn reads_through_the_alias_succeed_and_send_no_wake() {
 }
 
 #[tokio::test]
-async fn the_program_sends_no_change_to_the_alias_and_its_console_offers_none() {
+async fn the_cli_and_the_console_refuse_changes_without_invoking_the_read_only_alias() {
     let db = Database::fresh().await;
     let (_function, lambda) = admin(&db.url(), &[], &[Run]).await;
     let ended = as_reader(&lambda, "pause --reason r").await;

@@ -1,5 +1,6 @@
-//! The cures of `docs/operations.md` that delete or resend messages. Each runs the page's own
-//! commands in a shell, through the admin function, and with only the logins that the page names.
+//! The procedures in `docs/operations.md` that delete or resend messages. Each test runs the page's
+//! own commands in a shell, through the admin function, and with only the logins that the page
+//! names.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -55,7 +56,7 @@ impl Incident {
         Self { db, queue, lambda, _admin: function, folder, ids }
     }
 
-    /// Runs a line of the page in its set-up, and confirms it.
+    /// Runs a command from the page through the admin function. Adds `--yes` if it would prompt.
     async fn follow(&self, line: &str) {
         let asks = ["redrive", "discard", "replay"].iter().any(|verb| line.contains(verb));
         let yes = if asks { "--yes" } else { "" };

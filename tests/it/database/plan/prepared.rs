@@ -1,4 +1,5 @@
-//! A session prepares the statements of a round. Their plans stay good however the table grows.
+//! A session prepares the statements that the relay repeats, such as claims and marks. Their plans
+//! stay good however the table grows.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -60,7 +61,7 @@ async fn a_prepared_statement_uses_the_right_indexes_whatever_the_table_held_whe
     }
 }
 
-/// The statements of a round by name, as a store sends them once its scan has found no bookmark.
+/// The scan and claim statements that a store prepares when there is no bookmark, by name.
 async fn statements_without_a_bookmark(db: &Database) -> BTreeMap<String, String> {
     let settings =
         Settings::from_vars(Program::Purge, [("OUTBOX_DATABASE_URL", db.url().as_str())]);

@@ -1,4 +1,5 @@
-//! Messages that are scheduled for later cost live traffic only a few pages, and hide nothing.
+//! Messages that are scheduled for later add only a few page reads to the relay's queries, and
+//! never hide a due message.
 //!
 //! A *wake* is a small SQS message that starts a relay run.
 

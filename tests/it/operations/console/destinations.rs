@@ -117,7 +117,7 @@ async fn recording_skips_a_locked_destination_and_keeps_a_pause() {
 }
 
 #[tokio::test]
-async fn a_run_with_too_many_destinations_keeps_the_failing_and_the_busiest() {
+async fn a_run_with_too_many_destinations_records_counts_for_the_failing_and_busiest_ones() {
     let name = |n: u64| format!("{n:\u{1f4e6}>128}");
     let figures = |n| Figures { published: n, failed: u64::from(n == 1), waiting_seconds: None };
     let all = (1..=1_000).map(|n| (name(n), figures(n))).collect();

@@ -1,5 +1,5 @@
-//! Seeded histories of writes, commits, moves and drops. After every step, the bounds cover each
-//! unfinished message.
+//! Random sequences of writes, commits, and moves or drops of the bookmark. After every step,
+//! `outbox.bounds` must cover each unfinished message.
 //!
 //! The *bookmark* records where the unsent messages start, so that scans can skip older rows.
 

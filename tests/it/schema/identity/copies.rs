@@ -13,7 +13,7 @@ async fn restore(db: &Database, dump: &str) {
 }
 
 #[tokio::test]
-async fn a_clone_drops_the_originals_s3_locations_and_replays_even_if_every_name_was_replaced() {
+async fn a_clone_with_all_names_replaced_inherits_no_s3_location_or_running_replay() {
     let (fleet, acme) = Fleet::with_acme().await;
     let db = &fleet.db;
     db.run("INSERT INTO acme.replay VALUES (1, '{}', '{}', 1, 0)").await;
@@ -31,7 +31,7 @@ async fn a_clone_drops_the_originals_s3_locations_and_replays_even_if_every_name
 }
 
 #[tokio::test]
-async fn a_copied_schema_beside_its_original_is_detected_without_sources_and_without_a_write() {
+async fn a_schema_copied_within_a_database_is_detected_by_a_reader_with_no_sources_set() {
     let db = Database::fresh().await;
     let id = db.store().record_archive(ARCHIVE).await.unwrap();
     let dumped = dump(&db, &["--schema", "outbox"]).await;

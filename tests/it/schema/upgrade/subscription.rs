@@ -66,8 +66,8 @@ impl Pair {
         eventually(condition, holds).await;
     }
 
-    /// Enqueues a payload that TOAST stores, marks its message, and waits until the subscriber has
-    /// both.
+    /// Enqueues a message large enough for TOAST and marks it as dispatched. Waits until the
+    /// subscriber has the payload and the mark.
     async fn assert_replicates(&self, mark: &str) {
         self.sql(
             "pub",

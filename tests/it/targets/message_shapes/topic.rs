@@ -60,7 +60,7 @@ async fn the_type_and_headers_pass_the_same_attribute_filter() {
 }
 
 #[tokio::test]
-async fn a_base64_body_has_its_type_as_the_subject() {
+async fn the_message_type_can_be_the_subject_of_a_message_with_a_base64_body() {
     let (topic, queue) = subscribed(&[]).await;
     let (subject, body) = ("depot.v1.ParcelDelivered", "CgVub3J0aBAq");
     publish(&topic, body, &[]).subject(subject).send().await.unwrap();

@@ -1,4 +1,5 @@
-//! Health checks, switchovers and staging copies. The message `b` is committed at 205.
+//! How the fault tests' checker judges health checks, switchovers and staging copies. In the test
+//! history, the message `b` is committed at 205 microseconds.
 
 use super::*;
 use crate::history::{HealthCheck, Listing, Span, Switchover};

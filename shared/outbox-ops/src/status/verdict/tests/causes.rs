@@ -66,7 +66,7 @@ fn overdue_messages_are_listed_as_symptoms_of_a_problem_that_stops_all_sending()
 }
 
 #[test]
-fn a_cause_in_one_group_does_not_explain_the_other_messages() {
+fn a_blocked_group_and_other_overdue_messages_are_separate_problems() {
     for (reasons, expected) in [
         (&[BehindScheduled][..], &["behind_scheduled"][..]),
         (&[BehindScheduled, Due], &["due_too_long", "behind_scheduled"]),
