@@ -108,10 +108,11 @@ impl Drop for Incident {
 
 #[tokio::test]
 async fn a_corrected_payload_arrives_under_its_id_and_the_original_is_saved() {
-    let [save, update, _, _, redrive] = commands("Correct a dead message");
+    let [save, update, _, _, redrive, _] = commands("Correct a dead message");
     let incident = Incident::new("orders", &["g"; 2]).await;
     incident.relay(json!({"max_bytes": 1_024})).await;
-    for id in ["1", "2"] {
+    for (id, message_id) in ["1", "2"].into_iter().zip(&incident.ids) {
+        let update = update.replace("MESSAGE_ID", message_id);
         let [save, update, redrive] = [&save, &update, &redrive].map(|it| it.replace("ID", id));
         incident.follow(&save).await;
         incident.as_owner(&update).await;
@@ -124,16 +125,30 @@ async fn a_corrected_payload_arrives_under_its_id_and_the_original_is_saved() {
     incident.assert_delivers(&[1, 2]).await;
 }
 
+/// Row ids repeat between outboxes, and step 2 uses another connection than step 1.
 #[tokio::test]
-async fn a_renamed_group_arrives_in_order() {
-    let [save, _, update, condition, redrive] = commands("Correct a dead message");
-    let incident = Incident::new("orders", &["Acme Ltd"; 3]).await;
-    incident.relay(json!({"on_dead": "hold"})).await;
-    incident.follow(&save.replace("ID", "1")).await;
-    incident.as_owner(&format!("{update} {condition}")).await;
-    incident.relay(json!({"on_dead": "hold"})).await;
-    incident.follow(&redrive.replace("ID", "1")).await;
-    incident.assert_delivers(&[1, 2, 3]).await;
+async fn a_correction_that_was_meant_for_another_outbox_changes_nothing() {
+    let [_, update, _, _, _, _] = commands("Correct a dead message");
+    let incident = Incident::new("orders", &["g"]).await;
+    incident.relay(json!({"max_bytes": 1_024})).await;
+    let update = update.replace("MESSAGE_ID", &Uuid::new_v4().to_string()).replace("ID", "1");
+    incident.as_owner(&update).await;
+    let payload: String = incident.db.value("SELECT payload FROM outbox.message").await;
+    assert_eq!(payload, "1".repeat(2_000));
+}
+
+#[tokio::test]
+async fn a_renamed_group_arrives_in_order_whether_one_or_all_of_its_messages_were_dead() {
+    let [save, _, update, condition, _, redrive] = commands("Correct a dead message");
+    for on_dead in ["hold", "continue"] {
+        let incident = Incident::new("orders", &["Acme Ltd"; 3]).await;
+        incident.relay(json!({"on_dead": on_dead})).await;
+        incident.follow(&save.replace("ID", "1")).await;
+        incident.as_owner(&format!("{update} {condition}")).await;
+        incident.relay(json!({"on_dead": on_dead})).await;
+        incident.follow(&redrive).await;
+        incident.assert_delivers(&[1, 2, 3]).await;
+    }
 }
 
 #[tokio::test]
