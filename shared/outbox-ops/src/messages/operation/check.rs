@@ -60,9 +60,10 @@ impl Operation {
             ));
         }
         // A plain INSERT can misname a destination as `*`, and such messages must stay movable.
+        let is_literal = self.pending || self.to.is_some();
         let destination = filters
             .destination
-            .filter(|&name| !self.pending || name != outbox_store::ALL_DESTINATIONS);
+            .filter(|&name| !is_literal || name != outbox_store::ALL_DESTINATIONS);
         Filters { destination, ..filters }.problem()
     }
 
@@ -130,6 +131,14 @@ mod tests {
 
     fn age(text: &str) -> Moment {
         text.parse().unwrap()
+    }
+
+    #[test]
+    fn dead_messages_of_a_destination_that_is_named_with_an_asterisk_can_be_moved() {
+        let wildcard = || Operation { destination: Some("*".into()), ..operation() };
+        assert!(wildcard().check(Action::Redrive).is_err());
+        let moved = Operation { to: Some("orders".into()), ..wildcard() };
+        assert!(moved.check(Action::Redrive).is_ok());
     }
 
     #[test]
