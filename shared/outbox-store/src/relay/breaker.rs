@@ -37,10 +37,10 @@ impl Store {
             .map(|failed| i32::try_from(failed.n_requests).unwrap_or(i32::MAX))
             .collect();
         let codes: Vec<&str> = failed.iter().map(|failed| failed.code.as_str()).collect();
-        let probes: Vec<_> =
+        let trials: Vec<_> =
             failed.iter().map(|failed| failed.probe.map(ClaimToken::as_uuid)).collect();
         let to_open = i64::from(FAILURES_TO_OPEN);
-        self.guarded(sql!("requests_failed.sql", names, n_requests, codes, probes, to_open)).await
+        self.guarded(sql!("requests_failed.sql", names, n_requests, codes, trials, to_open)).await
     }
 
     /// Releases the trials of destinations for which this claim got no message, so that any relay

@@ -152,11 +152,11 @@ impl Store {
         let token = ClaimToken::new(Uuid::new_v4());
         let uuid = token.as_uuid();
         let lease_ms = milliseconds(terms.lease);
-        let WantedArrays { of_groups, groups, n_of_groups, probes } = WantedArrays::from(wanted);
+        let WantedArrays { of_groups, groups, n_of_groups, trials } = WantedArrays::from(wanted);
         let (unordered, ungrouped): (Quotas<'_>, Quotas<'_>) =
             wanted.ungrouped.iter().partition(|it| self.unordered.contains(&it.destination));
         let trial_ms = milliseconds(TRIAL_LEASE);
-        let trial = sql!("probe.sql", uuid, probes, trial_ms);
+        let trial = sql!("probe.sql", uuid, trials, trial_ms);
         let (fewest_lost, most_lost) = lost_claims.into_inner();
         let common = params![uuid, terms.claimed_by, lease_ms, fewest_lost, most_lost];
         // The statements share the bytes.
@@ -170,7 +170,7 @@ impl Store {
         let of_unordered = [common, &unordered.params(), last].concat();
         // A statement runs only if something is requested of it.
         let mut statements: Vec<Statement<'_>> = Vec::with_capacity(4);
-        if !probes.is_empty() {
+        if !trials.is_empty() {
             statements.push(trial);
         }
         if !ungrouped.is_empty() {
@@ -188,7 +188,7 @@ impl Store {
         // first.
         let leased_until = Instant::now() + terms.lease;
         let answers = self.prepared_all(&statements, IfAbandoned::Cancel).await?;
-        let is_trial = usize::from(!probes.is_empty());
+        let is_trial = usize::from(!trials.is_empty());
         let (granted, claimed) = answers.split_at(is_trial);
         let ungrouped_rows = claimed.first().filter(|_| !ungrouped.is_empty());
         let unordered_rows = claimed.last().filter(|_| !unordered.is_empty());
@@ -235,7 +235,7 @@ struct WantedArrays<'a> {
     of_groups: Vec<&'a str>,
     groups: Vec<&'a str>,
     n_of_groups: Vec<i32>,
-    probes: Vec<&'a str>,
+    trials: Vec<&'a str>,
 }
 
 impl<'a> From<&'a Wanted> for WantedArrays<'a> {
@@ -243,13 +243,13 @@ impl<'a> From<&'a Wanted> for WantedArrays<'a> {
         let number = |n: u32| i32::try_from(n).unwrap_or(i32::MAX);
         let Wanted { groups, probes, .. } = wanted;
         // All relays lock the destinations' rows in the same order, so that they can't deadlock.
-        let mut probes: Vec<&str> = probes.iter().map(String::as_str).collect();
-        probes.sort_unstable();
+        let mut trials: Vec<&str> = probes.iter().map(String::as_str).collect();
+        trials.sort_unstable();
         Self {
             of_groups: groups.iter().map(|quota| quota.destination.as_str()).collect(),
             groups: groups.iter().map(|quota| quota.message_group.as_str()).collect(),
             n_of_groups: groups.iter().map(|quota| number(quota.n_messages)).collect(),
-            probes,
+            trials,
         }
     }
 }
