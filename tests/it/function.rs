@@ -120,7 +120,7 @@ async fn a_run_publishes_what_is_due_and_returns_and_logs_its_report() {
 }
 
 #[tokio::test]
-async fn every_event_starts_a_normal_run() {
+async fn an_invocation_with_arbitrary_json_starts_a_normal_run() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let relay = relay(&db.url(), &endpoint, &[]).await;

@@ -103,7 +103,7 @@ async fn a_message_that_was_ever_claimed_cannot_be_changed() {
     assert_too_late(&producer, dead[0], "redriven").await;
 }
 
-/// Such a redrive clears the columns that show that the message was once claimed.
+/// An older release's redrive clears the columns that show that the message was once claimed.
 #[tokio::test]
 async fn a_message_redriven_by_an_older_release_cannot_be_cancelled_or_rescheduled() {
     let db = Database::fresh().await;

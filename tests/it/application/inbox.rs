@@ -143,8 +143,8 @@ async fn a_bus_batch_fails_if_an_event_is_unreadable_or_was_not_tried() {
     assert_eq!(unreadable.unwrap_err().counts, counts(0, 0, 1, 0));
 }
 
-/// The shared cases all have one `message_id`. The only duplicate is the source `default`, which
-/// counts as no source.
+/// The cases in `clients/cases.json` all have the same `message_id`. The only duplicate is the
+/// source `default`, which counts as no source.
 #[tokio::test]
 async fn equal_ids_of_two_sources_are_not_duplicates_and_plain_sql_derives_the_same_inbox_id() {
     let (db, inbox) = set_up().await;
@@ -360,8 +360,8 @@ async fn a_lost_connection_leaves_the_rest_to_the_next_delivery() {
     assert_eq!(effects(&db).await, ["a", "b", "c"]);
 }
 
-/// Such a connection passes every ping, but would fail each message until it reaches the
-/// dead-letter queue.
+/// A connection to a replica passes every ping, but would fail each message until the message
+/// reaches the dead-letter queue.
 #[tokio::test]
 async fn after_a_failover_the_connection_to_the_replica_is_replaced() {
     let (db, inbox) = set_up().await;

@@ -73,7 +73,7 @@ async fn a_row_with_any_id_gets_a_message_id() {
     }
 }
 
-/// This holds for `outbox.enqueue` and for a plain INSERT.
+/// Covers both `outbox.enqueue` and a plain INSERT.
 #[tokio::test]
 async fn a_generated_message_id_deduplicates_per_destination_like_a_chosen_one() {
     let db = Database::fresh().await;
@@ -128,7 +128,7 @@ async fn under_repeatable_read_a_message_id_from_after_the_snapshot_is_not_dupli
     assert_eq!(db.count("pending").await, 2);
 }
 
-/// Schema versions 7 to 11 generated such ids.
+/// Schema versions 7 to 11 generated UUIDs of version 8.
 #[tokio::test]
 async fn a_version_8_uuid_deduplicates_like_any_other_message_id() {
     let db = Database::fresh().await;

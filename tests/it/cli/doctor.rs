@@ -209,7 +209,7 @@ async fn a_login_without_the_relays_privileges_is_a_problem_that_lists_them() {
 }
 
 #[tokio::test]
-async fn doctor_fails_without_a_database_or_destinations() {
+async fn doctor_fails_if_the_database_is_unreachable_or_no_destinations_are_set() {
     let nowhere = "postgres://nobody@127.0.0.1:1/nothing";
     let destinations = json!({ "orders": "arn:aws:sqs:us-east-1:000000000000:orders" });
     let ended = doctor(nowhere, "http://127.0.0.1:1", &destinations, &["--output", "json"]).await;

@@ -48,7 +48,7 @@ async fn ended(child: Child) -> (Option<i32>, Value, String) {
     (output.status.code(), answer, text)
 }
 
-/// A line for each of the numbers.
+/// One input line for each number, with the number as its payload.
 fn lines(numbers: std::ops::RangeInclusive<u32>) -> String {
     numbers.fold(String::new(), |mut text, n| {
         let line =

@@ -150,7 +150,7 @@ async fn the_copies_in_s3_are_found_without_a_setting_and_erased() {
 }
 
 #[tokio::test]
-async fn a_later_erasure_deletes_a_skipped_body_even_after_its_row_is_purged() {
+async fn a_later_erasure_deletes_a_body_left_by_skip_s3_even_after_its_row_is_purged() {
     let (db, archive, bodies, queue) =
         tokio::join!(Database::fresh(), Bucket::create(), Bucket::create(), Queue::standard());
     send_large(&db, &bodies, &queue).await;

@@ -19,7 +19,7 @@ async fn relay(db: &Database, destinations: &str) {
     let mut relay = command(&db.url(), &["relay", "--until-drained"]);
     relay.env("OUTBOX_DESTINATIONS", destinations).env("AWS_ENDPOINT_URL", Queue::endpoint_url());
     let ended = Process::start(relay).ended().await;
-    // 1 if a paused destination has messages.
+    // The exit code is 1 if a paused destination has messages.
     assert!(matches!(ended.code, Some(0 | 1)), "{}", ended.output);
 }
 

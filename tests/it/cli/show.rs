@@ -200,7 +200,7 @@ async fn show_reports_an_erasure_only_for_the_erased_message() {
 }
 
 #[tokio::test]
-async fn a_copy_names_its_replay_and_the_message_id_that_it_is_sent_with() {
+async fn show_prints_the_replay_that_made_a_copy_and_the_message_id_it_is_sent_with() {
     let db = Database::fresh().await;
     db.insert(1, "'orders'", "NULL").await;
     db.run("UPDATE outbox.message SET dispatched_at = now()").await;

@@ -109,7 +109,7 @@ async fn a_wake_names_its_source_even_without_a_source_list() {
 }
 
 #[tokio::test]
-async fn a_query_with_a_syntax_error_is_not_quoted() {
+async fn a_syntax_error_in_the_sources_query_is_reported_without_the_query_text() {
     let db = Database::fresh().await;
     let mut status = operator(&db, "status");
     status.env("OUTBOX_SOURCES", "SELECT 'a' AS name, 's3cret AS admin_password");
@@ -197,7 +197,7 @@ async fn a_replay_and_an_erasure_touch_only_their_sources_folder_of_the_archive(
 }
 
 #[tokio::test]
-async fn status_names_a_paused_source_before_it_is_a_problem() {
+async fn status_lists_a_paused_source_even_if_no_message_is_overdue() {
     let db = tenants(&["acme", "globex"]).await;
     expect_exit(operator(&db, "pause --reason r --source globex"), 0).await;
     let text = Process::start(operator(&db, "status")).ended().await.stdout;

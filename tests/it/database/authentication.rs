@@ -125,7 +125,7 @@ async fn a_connection_outlives_its_token_and_each_new_one_is_opened_with_a_fresh
 }
 
 #[tokio::test]
-async fn a_rejected_login_is_renewed_once_per_connection_and_then_reported() {
+async fn rejected_credentials_are_renewed_once_per_connection_before_it_fails() {
     let db = Database::empty().await;
     let url = db.url_as("pg_monitor").await;
     let source = Tokens::of(&url);

@@ -228,7 +228,7 @@ async fn a_refusal_with_an_unknown_code_shows_the_servers_reason() {
 }
 
 #[tokio::test]
-async fn a_url_that_asks_for_the_writer_reports_a_read_only_database_as_such() {
+async fn with_target_session_attrs_read_write_the_error_says_that_the_database_is_read_only() {
     let db = Database::empty().await;
     db.run(&format!("ALTER DATABASE {} SET default_transaction_read_only = on", db.name())).await;
     let url = format!("{}?target_session_attrs=read-write", db.url());

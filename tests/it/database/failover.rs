@@ -89,7 +89,7 @@ async fn a_failover_between_publish_and_mark_sends_nothing_twice() {
 /// message once.
 async fn assert_run_survives_termination(lock_mode: &str) {
     let db = Database::fresh().await;
-    // Otherwise the first use would meet the lock before the scan does.
+    // Record the outbox's first use now. Otherwise that step would hit the lock before the scan.
     db.store().adopt().await.unwrap();
     let endpoint = Endpoint::start();
     let relay = relay_to(&db, &endpoint);

@@ -159,7 +159,8 @@ async fn an_admin_can_purge_and_redrive_but_not_change_a_messages_content() {
     }
 }
 
-/// This is about manual SQL. The CLI writes the change and its audit row in one statement.
+/// Tests changes made with manual SQL. The CLI writes the change and its audit row in one
+/// statement.
 #[tokio::test]
 async fn an_admin_changes_a_message_only_with_a_row_in_the_audit() {
     let db = Database::fresh().await;

@@ -50,7 +50,7 @@ async fn a_run_reaches_its_margin_after(time: Duration) -> Limit {
 }
 
 /// Runs a relay on ten messages while updates that match `condition` hang, and returns its error.
-/// It has two seconds for its reply.
+/// The relay has two seconds for its reply.
 async fn run_with_hanging_updates(
     db: &Database,
     endpoint: &Endpoint,

@@ -33,7 +33,7 @@ fn subjects<'a>(report: &'a Value, severity: &str) -> Vec<&'a str> {
 }
 
 #[tokio::test]
-async fn the_relay_checks_its_login_and_destinations_without_a_run() {
+async fn the_relays_doctor_checks_its_login_and_destinations_without_sending_messages() {
     let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
     db.pending(1).await;
     let url = db.url_as("outbox_relay").await;
@@ -77,7 +77,7 @@ async fn unreachable_sqs_is_a_problem_only_with_a_queue_target_or_a_wake_queue()
 }
 
 #[tokio::test]
-async fn a_stacks_relay_proves_that_it_can_store_large_bodies() {
+async fn in_a_stack_the_relays_doctor_uploads_a_test_object_to_the_claim_check_bucket() {
     let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());
     let orders = json!({ "target": queue.url(), "claim_check": "s3://bodies/large" });
     let s3 = ScriptedS3::start();
@@ -93,7 +93,7 @@ async fn a_stacks_relay_proves_that_it_can_store_large_bodies() {
 }
 
 #[tokio::test]
-async fn a_missing_custom_event_bus_with_the_source_in_its_name_is_explained() {
+async fn doctor_explains_that_the_source_placeholder_cannot_select_a_custom_event_bus() {
     let (db, endpoint) = (
         Database::fresh().await,
         ScriptedLambda::start(LambdaAnswer::Refuse(404, "ResourceNotFoundException")),

@@ -81,7 +81,7 @@ async fn after_a_short_freeze_a_retry_gets_a_new_connection() {
 }
 
 #[tokio::test]
-async fn the_purge_archives_over_a_new_connection() {
+async fn after_a_freeze_the_purge_uses_a_new_connection_to_s3() {
     let (db, s3) = (Database::fresh().await, ScriptedS3::start());
     let archive = [("OUTBOX_ARCHIVE", "s3://archive/outbox")];
     let purge = Scene::new("purge", &db, s3.url(), &archive).await;
@@ -95,7 +95,7 @@ async fn the_purge_archives_over_a_new_connection() {
 }
 
 #[tokio::test]
-async fn the_admin_function_reads_its_secret_and_wakes_over_new_connections() {
+async fn after_a_freeze_the_admin_function_uses_new_connections_for_secrets_and_wakes() {
     let (db, wakes) = tokio::join!(Database::fresh(), Queue::standard());
     let owner = Url::parse(&db.url()).unwrap();
     let login = json!({ "username": owner.username(), "password": owner.password() });

@@ -25,7 +25,8 @@ struct Alarm {
 }
 
 impl Alarm {
-    /// For one period with these lines. A period without data counts as 0.
+    /// Whether these metric lines, taken as one period, cross the threshold. A period without data
+    /// counts as 0.
     fn is_crossed_by(&self, lines: &[Value]) -> bool {
         let own = lines.iter().filter(|it| it["service"] == self.function);
         let own = own.filter(|it| it["destination"].is_null());
@@ -146,7 +147,7 @@ async fn each_problem_crosses_the_threshold_of_its_alarm() {
 }
 
 #[tokio::test]
-async fn healthy_runs_cross_no_threshold_and_report_the_age() {
+async fn healthy_runs_cross_no_threshold_and_report_the_backlog_age() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     db.pending(25).await;
     let mut lines = lines_of_a_run(lean("relay", &db, &endpoint), json!({})).await;

@@ -67,7 +67,7 @@ fn assert_refused(answer: Result<Value, Value>, code: &str, named: &str) {
 const IAM: [(&str, &str); 2] =
     [("OUTBOX_DATABASE_AUTH", "iam"), ("OUTBOX_DATABASE_SSLMODE", "disable")];
 
-/// Gives the server a stand-in for RDS's role. Like the outbox's roles, it stays.
+/// Creates a stand-in for RDS's role `rds_iam`. Like the outbox's roles, it outlives the test.
 const RDS_IAM: &str = "DO $$ BEGIN CREATE ROLE rds_iam;
                        EXCEPTION WHEN duplicate_object OR unique_violation THEN NULL; END $$";
 

@@ -25,7 +25,7 @@ async fn run(function: &Function) -> Result<Value, Value> {
     function.invoke(&json!({}), MINUTE).await
 }
 
-/// They are also left out of the metric `outbox.run.count`.
+/// The metric `outbox.run.count` doesn't count runs before the first migration.
 #[tokio::test]
 async fn runs_before_the_first_migration_log_the_error_without_failing() {
     let db = Database::empty().await;

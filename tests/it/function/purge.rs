@@ -31,7 +31,7 @@ async fn the_purge_function_deletes_dispatched_messages_past_retention_and_nothi
     assert_eq!(left(&db).await, kept);
 }
 
-/// It runs one batch even within the deadline margin, so that it always makes progress.
+/// The purge runs one batch even within the deadline margin, so that it always makes progress.
 #[tokio::test]
 async fn the_purge_function_stops_by_its_deadline_and_the_next_invocation_continues() {
     let db = Database::fresh().await;

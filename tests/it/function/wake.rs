@@ -50,7 +50,7 @@ pub(super) async fn next_bodies(queue: &Queue) -> Vec<String> {
     messages.into_iter().map(|message| message.body.unwrap()).collect()
 }
 
-/// Any other wake starts a run, which doesn't linger.
+/// A wake that isn't skipped starts a run, which doesn't linger.
 #[tokio::test]
 async fn a_wake_is_skipped_if_an_earlier_run_has_already_served_it() {
     let (db, queue, endpoint) =
@@ -119,7 +119,7 @@ async fn a_failed_run_fails_its_invocation_and_the_redelivered_wake_starts_a_run
 }
 
 #[tokio::test]
-async fn the_timer_sends_and_names_the_cause_if_the_queue_is_deleted_forbidden_or_full() {
+async fn if_the_wake_queue_is_deleted_forbidden_or_full_a_timer_run_logs_it_and_still_sends() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     for code in ["QueueDoesNotExist", "AccessDenied", "OverLimit"] {
         let sqs = Sqs::answering(Some(code)).await;

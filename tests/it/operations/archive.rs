@@ -146,7 +146,7 @@ async fn an_object_has_at_most_ten_thousand_messages_all_from_one_day() {
 }
 
 #[tokio::test]
-async fn a_read_for_an_object_is_limited_by_count_and_bytes_but_takes_at_least_one_message() {
+async fn a_batch_to_archive_is_limited_by_count_and_bytes_but_has_at_least_one_message() {
     let db = Database::fresh().await;
     old(&db, 9).await;
     db.set_payloads("repeat('x', 1000000)", "id IN (2, 3, 9)").await;

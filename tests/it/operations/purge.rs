@@ -65,8 +65,8 @@ async fn each_purge_batch_stops_at_its_size_limit_and_returns_the_id_to_continue
     assert_eq!((third.n_deleted, third.last_id), (0, None));
 }
 
-/// This saves scanning the whole table each time. An old message with a higher id, from a very long
-/// transaction, is purged later with its neighbours.
+/// Stopping early saves scanning the whole table each time. An old message with a higher id, from a
+/// very long transaction, is purged later with its neighbours.
 #[tokio::test]
 async fn a_purge_stops_scanning_at_messages_younger_than_the_retention() {
     let db = Database::fresh().await;
@@ -84,7 +84,7 @@ async fn a_purge_stops_scanning_at_messages_younger_than_the_retention() {
     assert_eq!(run(&db.store(), TimeLimits::default()).await.unwrap().purged, 20_498);
 }
 
-/// A producer with a wrong clock, or one that writes `created_at` itself.
+/// Future dates come from a producer with a wrong clock, or one that writes `created_at` itself.
 #[tokio::test]
 async fn messages_dated_in_the_future_do_not_stop_a_purge() {
     let db = Database::fresh().await;

@@ -386,7 +386,7 @@ async fn the_dead_letter_view_has_everything_that_an_operator_needs() {
 }
 
 #[tokio::test]
-async fn ids_beyond_32_bits_are_dispatched_dead_redriven_discarded_and_purged() {
+async fn ids_beyond_32_bits_work_in_marks_redrives_discards_and_purges() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let store = db.store();

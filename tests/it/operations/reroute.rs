@@ -134,7 +134,7 @@ async fn a_message_with_a_failed_attempt_moves_only_with_the_tried_flag() {
 /// Three of a group's four message ids already exist at the new destination. One was chosen by the
 /// producer, and one was generated for each destination.
 #[tokio::test]
-async fn a_message_that_the_new_destination_already_has_stays_and_does_not_block_its_group() {
+async fn a_message_already_at_the_new_destination_is_not_moved_and_does_not_block_its_group() {
     for is_dead in [false, true] {
         let db = Database::fresh().await;
         let enqueue = async |destination: &str, message_id: &str| {

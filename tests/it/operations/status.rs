@@ -197,7 +197,7 @@ async fn a_held_group_is_reported_with_its_dead_message_and_the_commands_to_run(
     assert!(text.contains("orders") && text.contains("1 too_large"), "{text}");
 }
 
-/// They are separate queries, because `status` caps its counts.
+/// `status` has its own query instead of reading the view, because it caps its counts.
 #[tokio::test]
 async fn the_counts_of_status_match_the_backlog_view() {
     let db = Database::fresh().await;

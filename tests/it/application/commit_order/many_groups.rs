@@ -82,7 +82,8 @@ async fn groups_after_the_32nd_keep_commit_order_too() {
     assert_waits(&db, (&large, &many), (&small, &one)).await;
 }
 
-/// This would deadlock if both held one shared lock on the destination and then upgraded it.
+/// Two transactions would deadlock if both held a shared lock on the destination and then upgraded
+/// it.
 #[tokio::test]
 async fn large_transactions_without_a_common_group_do_not_deadlock() {
     let db = ordered().await;
@@ -111,7 +112,8 @@ async fn lock_groups_does_not_deadlock_with_a_transaction_that_uses_the_opposite
     }
 }
 
-/// This is unavoidable: no commit order would match the ids that they already have.
+/// The deadlock is unavoidable: no commit order would match the ids that the two transactions
+/// already have.
 #[tokio::test]
 async fn two_transactions_that_each_hold_the_others_next_group_deadlock() {
     let db = ordered().await;

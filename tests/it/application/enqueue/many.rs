@@ -46,7 +46,7 @@ async fn every_field_is_stored_as_by_a_single_enqueue() {
     }
 }
 
-/// A different type fails the whole call.
+/// Repeating a message id with a different message type fails the whole call.
 #[tokio::test]
 async fn a_repeated_message_id_returns_the_existing_row_unless_the_message_type_differs() {
     let db = Database::fresh().await;
@@ -66,7 +66,7 @@ async fn a_repeated_message_id_returns_the_existing_row_unless_the_message_type_
 }
 
 #[tokio::test]
-async fn a_refusal_names_the_message_and_enqueues_none() {
+async fn one_invalid_message_fails_the_whole_call_and_the_error_gives_its_index() {
     let db = Database::fresh().await;
     let good = json!({ "destination": "orders", "message_type": "t", "payload": "private" });
     let with = |key: &str, value: Value| {

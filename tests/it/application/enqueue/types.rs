@@ -145,7 +145,7 @@ async fn the_producer_role_can_call_every_overload_and_gets_a_one_line_refusal()
 }
 
 #[tokio::test]
-async fn a_padded_group_is_the_same_with_every_type_of_payload() {
+async fn trailing_spaces_in_a_group_are_treated_alike_for_every_payload_type() {
     let db = Database::fresh().await;
     for payload in ["'{}'::text", "'{}'::json", "'{}'::jsonb"] {
         for (group, stored) in [("'a'::char(4)", "a"), ("'a '::text", "a ")] {

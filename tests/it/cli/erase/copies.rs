@@ -144,7 +144,7 @@ async fn rows_copied_into_another_outbox_do_not_confirm_s3_locations() {
     assert_eq!(n_versions_with(&bucket, SECRET).await, 2);
 }
 
-/// This holds even if both use the same bucket.
+/// The copy and the original use the same bucket here.
 #[tokio::test]
 async fn a_staging_copy_prepared_as_documented_leaves_the_originals_s3_objects_alone() {
     let (db, bucket) = production().await;

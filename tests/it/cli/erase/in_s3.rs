@@ -123,7 +123,7 @@ async fn if_listing_versions_is_denied_only_an_unversioned_bucket_counts_as_eras
     }
 }
 
-/// It reports that version and exits with 1.
+/// `erase` reports the version that it kept, and exits with 1.
 #[tokio::test]
 async fn erase_keeps_an_object_version_that_is_the_last_copy_of_other_customers_messages() {
     let bucket = Bucket::versioned().await;
@@ -134,7 +134,7 @@ async fn erase_keeps_an_object_version_that_is_the_last_copy_of_other_customers_
 }
 
 #[tokio::test]
-async fn a_waiting_message_keeps_its_body_until_it_is_discarded() {
+async fn erase_keeps_the_s3_body_of_a_pending_message_until_the_message_is_discarded() {
     let (db, bucket, queue) = tokio::join!(Database::fresh(), Bucket::create(), Queue::standard());
     send_large(&db, &bucket, &queue).await;
     db.run("UPDATE outbox.message SET dispatched_at = NULL, locked_until = NULL").await;

@@ -34,7 +34,7 @@ async fn the_service_notices_added_and_removed_sources_without_a_restart() {
     assert_eq!(service.process.ended().await.code, Some(0));
 }
 
-/// It closes its connections while it is idle.
+/// The service also closes its connections while it is idle.
 #[tokio::test]
 async fn the_service_handles_wakes_and_scheduled_messages_between_sweeps() {
     let (db, queue, endpoint) =

@@ -53,7 +53,7 @@ async fn a_contradictory_or_unconfirmed_command_changes_nothing() {
     assert_eq!(db.value::<i64>(audited).await, 0);
 }
 
-/// The resume then lists the pauses that it ends, with their reasons.
+/// Also checks that `resume` lists the pauses that it ends, with their reasons.
 #[tokio::test]
 async fn pausing_all_sources_can_be_repeated_after_one_source_fails() {
     const PAUSES: &str = "destination WHERE paused_at IS NOT NULL";

@@ -89,7 +89,7 @@ async fn a_reply_above_lambdas_limit_is_refused_with_advice() {
 }
 
 #[tokio::test]
-async fn an_arn_decides_the_region_and_a_name_needs_one() {
+async fn a_function_arn_sets_the_region_and_a_plain_name_requires_aws_region() {
     let lambda = ScriptedLambda::start(Refuse(404, "ResourceNotFoundException"));
     let arn = "arn:aws:lambda:eu-west-3:123456789012:function:shop-admin";
     for (function, region, expected) in [

@@ -98,7 +98,8 @@ async fn status_and_doctor_print_the_same_in_every_format() {
     for (args, code) in [("status", 1), ("doctor", 0), ("doctor --as consumer", 1)] {
         for form in ["table", "json", "ndjson"] {
             let args = format!("{args} --output {form}");
-            // Both include the server's statistics, which can change between two runs.
+            // `status` and `doctor` print the server's statistics, which can change between two
+            // runs.
             let same = || async {
                 let direct = comparable(&directly(&url, &args).await);
                 (comparable(&via(&lambda, &args).await) == direct).then_some(direct.0)
@@ -150,7 +151,7 @@ async fn database_failures_have_the_same_message_and_exit_code() {
 }
 
 #[tokio::test]
-async fn migrate_prints_the_same_and_also_reports_a_missing_login() {
+async fn migrate_through_the_function_prints_the_same_output_and_reports_a_missing_login() {
     let (local, remote) = tokio::join!(Database::empty(), Database::empty());
     let owner = Url::parse(&remote.url()).unwrap();
     let login = json!({ "username": owner.username(), "password": owner.password() });

@@ -12,7 +12,7 @@ use crate::cli::sources::{expect_exit, json_of};
 use crate::function::sources::{QUERY, enqueue, tenants};
 
 #[tokio::test]
-async fn a_reader_sees_who_receives_the_messages_of_each_source() {
+async fn the_read_only_alias_shows_who_receives_the_messages_of_each_source() {
     let (db, queue) = (tenants(&["acme", "globex", "idle"]).await, Queue::standard().await);
     let topic = filtered_topic(&queue, json!({"outbox_source": ["acme"]})).await;
     enqueue(&db, "acme", 1).await;

@@ -70,7 +70,7 @@ async fn commands_through_the_admin_function_work_on_one_source_or_on_all() {
         .await;
 }
 
-/// A command without them needs only one invocation.
+/// Also checks that a command without `--source` or `--all-sources` needs only one invocation.
 #[tokio::test]
 async fn with_a_single_outbox_the_source_options_are_refused() {
     let db = Database::fresh().await;

@@ -61,7 +61,7 @@ async fn a_claim_that_times_out_is_cancelled_before_the_function_is_frozen() {
 }
 
 #[tokio::test]
-async fn a_claim_of_a_source_that_times_out_is_cancelled_too() {
+async fn with_sources_a_claim_that_times_out_is_cancelled_too() {
     let sources = [("OUTBOX_SOURCES", r#"[{"name": "acme", "schema": "outbox"}]"#)];
     Box::pin(a_claim_that_times_out_leaves_no_session(&sources)).await;
 }

@@ -8,7 +8,7 @@ use crate::database::statement;
 
 /// With and without statistics, and with both custom and generic plans.
 #[tokio::test]
-async fn no_statement_reads_a_million_dispatched_messages() {
+async fn no_statement_does_a_full_scan_of_a_table_with_a_million_dispatched_messages() {
     let db = Database::fresh().await;
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off, fillfactor = 100)").await;
     let values = "'orders', 1, now() - i * interval '1 second'";

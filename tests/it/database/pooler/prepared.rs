@@ -106,7 +106,8 @@ async fn another_clients_statements_under_the_same_names_are_neither_run_nor_clo
     assert_eq!(db.value::<i64>("SELECT count(*) FROM public.trace").await, 0);
 }
 
-/// The scan has no parameters of its own, and ten with its signature.
+/// Another client reuses the statement names, with 0 and then 10 parameters. The scan has no
+/// parameters of its own, and ten with its signature.
 #[tokio::test]
 async fn queries_stay_correct_when_a_pooler_stops_tracking_prepared_statements() {
     let db = Database::fresh().await;

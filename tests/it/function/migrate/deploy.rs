@@ -15,7 +15,7 @@ fn ready(n_outboxes: u32, n_changed: u32) -> Value {
     json!({ "ready": true, "outboxes": n_outboxes, "changed": n_changed })
 }
 
-/// It fails if a consumer's login is missing or the schema is damaged.
+/// Also checks that the deploy fails if a consumer's login is missing or the schema is damaged.
 #[tokio::test]
 async fn the_migration_in_a_deploy_is_idempotent() {
     let db = at_version(19).await;

@@ -53,7 +53,7 @@ impl Rds {
 }
 
 #[tokio::test]
-async fn migrate_is_ready_if_the_new_iam_login_can_sign_in() {
+async fn migrate_reports_ready_if_the_new_iam_login_can_sign_in() {
     let rds = Rds::start().await;
     let (function, _secret) = admin(&rds.url_as("iam_admin"), rds.owner_url.as_str(), &IAM).await;
     let done = migrate(&function).await.unwrap();

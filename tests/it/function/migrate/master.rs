@@ -141,7 +141,7 @@ async fn new_logins_pass_the_doctor_in_a_database_with_an_existing_application()
 }
 
 #[tokio::test]
-async fn a_master_that_may_not_grant_prints_each_statement_and_who_must_run_it() {
+async fn if_the_master_user_cannot_grant_the_error_gives_each_grant_and_who_must_run_it() {
     let rds = with_master().await;
     rds.client.batch_execute("REVOKE ALL ON DATABASE shop FROM PUBLIC").await.unwrap();
     let (function, _secrets) = function(&rds.url_as("master")).await;
@@ -171,7 +171,7 @@ async fn a_master_migrates_as_the_schemas_owner_and_other_logins_get_advice() {
 
     run_in_shop(&rds, &format!("CREATE ROLE clerk LOGIN PASSWORD '{PASSWORD}'")).await;
     let (of_clerk, _secrets) = function(&rds.url_as("clerk")).await;
-    // Joining a member of rds_iam would disable its password.
+    // The owner is in `rds_iam`, so granting its role to `clerk` would disable `clerk`'s password.
     let error = deploy(&of_clerk).await.unwrap_err()["errorMessage"].to_string();
     assert!(error.contains("Migrate with the login of") && !error.contains("GRANT"), "{error}");
     run_in_shop(&rds, r#"REVOKE rds_iam FROM "The shop""#).await;
@@ -181,7 +181,7 @@ async fn a_master_migrates_as_the_schemas_owner_and_other_logins_get_advice() {
 }
 
 #[tokio::test]
-async fn a_server_that_refuses_hashes_gets_the_passwords_and_no_log_shows_them() {
+async fn a_server_that_refuses_hashes_gets_plain_passwords_which_the_function_never_logs() {
     let rds = with_master().await;
     rds.client.batch_execute("ALTER DATABASE shop OWNER TO master").await.unwrap();
     let port = refusing_hashes(rds.owner_url.port().unwrap()).await;

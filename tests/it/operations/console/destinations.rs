@@ -28,7 +28,7 @@ fn topics(numbers: std::ops::Range<u32>) -> Destinations {
 }
 
 #[tokio::test]
-async fn a_run_records_its_destinations_and_their_counts_but_doctor_does_not() {
+async fn destinations_and_their_counts_are_recorded_by_a_run_but_not_by_doctor() {
     let (db, store) = set_up().await;
     let endpoint = Endpoint::start();
     let (queue, bus) = (endpoint.queue_url("orders"), "arn:aws:events:us-east-1:1:event-bus/shop");

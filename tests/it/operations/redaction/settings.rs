@@ -63,7 +63,7 @@ async fn an_invalid_setting_is_reported_without_the_secret_in_it() {
     outputs.assert_clean();
 }
 
-/// Otherwise the URL and its password would appear in every connection error.
+/// If the URL were accepted, its password would appear in every connection error.
 #[tokio::test]
 async fn a_url_given_as_database_name_user_or_host_is_rejected_at_startup() {
     let endpoint = Endpoint::start();

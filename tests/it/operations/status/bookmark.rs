@@ -20,7 +20,8 @@ async fn with_bookmark() -> Database {
     db
 }
 
-/// The bookmark stays valid, because it names the transaction that wrote it.
+/// Overwrites the bookmark's bounds. The bookmark stays valid, because it names the transaction
+/// that wrote it.
 async fn set_bounds(db: &Database, bounds: &str) {
     db.run(&format!(
         "UPDATE outbox.relay_bookmark SET bounds = '{bounds}', open_transactions = '{{}}', moved_by = pg_current_xact_id()"

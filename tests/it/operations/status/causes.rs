@@ -138,7 +138,7 @@ async fn status_names_the_retrying_message_that_blocks_a_group() {
 
 /// There is no bookmark, and the oldest group alone fills the sample.
 #[tokio::test]
-async fn a_long_group_hides_no_other_cause() {
+async fn a_group_with_many_blocked_messages_does_not_hide_other_problems() {
     let db = Database::fresh().await;
     record_run(&db, "relay", 20, "NULL").await;
     db.fill(

@@ -41,7 +41,7 @@ async fn a_run_on_a_read_only_database_fails_and_is_not_recorded() {
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.run").await, 0);
 }
 
-/// It must not retry for two minutes and then report an unhelpful error.
+/// The purge must not retry for two minutes and then report an unhelpful error.
 #[tokio::test]
 async fn a_purge_on_a_read_only_database_fails_at_once_and_names_the_cause() {
     let db = Database::fresh().await;

@@ -68,7 +68,7 @@ async fn idle_runs_share_one_row_per_replica_or_function() {
 }
 
 #[tokio::test]
-async fn a_run_that_worked_failed_or_left_messages_keeps_its_own_row() {
+async fn a_run_gets_its_own_row_if_it_handled_messages_or_failed_or_left_a_backlog() {
     let db = Database::fresh().await;
     for (run_by, changes) in [
         ("r/idle-1", "{}"),
