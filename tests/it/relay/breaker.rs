@@ -211,7 +211,7 @@ async fn an_accepted_request_resets_the_shared_count_of_consecutive_failures() {
 }
 
 #[tokio::test]
-async fn a_failing_entry_among_good_ones_opens_no_breaker() {
+async fn failed_entries_do_not_open_the_breaker_if_each_request_has_an_accepted_one() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     endpoint.answer_always(|request| {

@@ -36,7 +36,7 @@ fn sizes(requests: &[Request]) -> Vec<usize> {
 }
 
 #[tokio::test]
-async fn a_group_fills_its_requests_unless_its_destination_keeps_its_order() {
+async fn messages_of_a_group_are_batched_unless_the_destination_needs_strict_order() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let (queue, topic) = (endpoint.queue_url("orders"), endpoint.topic_arn("orders"));

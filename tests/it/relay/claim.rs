@@ -325,8 +325,8 @@ async fn a_claim_cut_off_by_its_byte_limit_takes_the_first_messages_of_each_grou
         let claim = store.claim(&wanted, 0..=i32::MAX, Terms { max_bytes, ..TERMS }).await.unwrap();
         (ids(&claim.messages), claim.is_cut)
     };
-    // It takes the first message of all three groups, and the second of two. The order in the
-    // request decides which two.
+    // The claim takes the first message of all three groups, and the second message of two groups.
+    // The order in the request decides which two.
     let (claimed, is_cut) = within(5_500).await;
     assert_eq!((claimed.len(), &claimed[..3], is_cut), (5, &pending[..3], true));
     assert!(claimed[3..].iter().all(|id| pending[3..6].contains(id)), "{claimed:?}");

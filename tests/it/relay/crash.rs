@@ -223,7 +223,7 @@ async fn n_failed(db: &Database) -> i64 {
 }
 
 #[tokio::test]
-async fn a_relay_that_loses_its_sessions_after_sending_marks_on_new_ones() {
+async fn a_relay_that_loses_its_sessions_after_a_send_reconnects_and_marks_the_messages() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let (function, gate) = about_to_be_accepted(&db, &endpoint).await;

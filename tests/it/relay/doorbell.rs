@@ -26,7 +26,7 @@ async fn open(url: &str) -> Option<Listener> {
     store_with(url, Schema::default(), &[]).open_doorbell().await.unwrap()
 }
 
-/// An armed listener with the relay's privileges.
+/// A listener with the relay's privileges. It is *armed*: producers notify it when they commit.
 async fn armed_listener(db: &Database) -> Listener {
     let listener = open(&db.url_as("outbox_relay").await).await.unwrap();
     assert!(listener.arm().await.unwrap());
@@ -257,7 +257,7 @@ async fn the_doorbell_is_off_if_the_login_has_a_low_connection_limit() {
 }
 
 #[tokio::test]
-async fn a_database_that_denies_the_doorbells_functions_still_takes_enqueues_and_redrives() {
+async fn enqueue_and_redrive_work_without_the_privilege_to_call_the_doorbells_functions() {
     let denied = [
         ("pg_try_advisory_xact_lock_shared(integer, integer)", false),
         ("pg_try_advisory_xact_lock(integer, integer)", false),
@@ -299,7 +299,7 @@ async fn the_doorbell_is_off_where_transactions_can_be_prepared() {
     client.batch_execute("COMMIT PREPARED 'p'").await.unwrap();
 }
 
-/// The sessions that keep this database's producers ringing.
+/// The relay sessions that hold the lock which makes this database's producers send `NOTIFY`.
 const SLEEPERS: &str = "FROM pg_locks WHERE locktype = 'advisory' AND classid = 715200001 AND mode = 'ExclusiveLock'
                         AND database = (SELECT oid FROM pg_database WHERE datname = current_database())";
 

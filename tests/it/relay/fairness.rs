@@ -39,7 +39,7 @@ async fn an_older_backlog_starves_neither_other_destinations_nor_its_own_groups(
 }
 
 #[tokio::test]
-async fn a_destination_that_stops_answering_leaves_a_quarter_of_the_requests_to_others() {
+async fn a_hanging_destination_takes_at_most_three_quarters_of_the_parallel_requests() {
     let (db, endpoint, gate) = (Database::fresh().await, Endpoint::start(), Gate::closed());
     db.insert(2_000, "'d0'", "NULL").await;
     db.insert(1, "'d1'", "NULL").await;

@@ -132,7 +132,7 @@ async fn one_group_has_several_requests_in_flight() {
 }
 
 #[tokio::test]
-async fn a_quiet_group_does_not_wait_for_the_backlog_of_another() {
+async fn a_low_traffic_group_does_not_wait_for_the_backlog_of_another() {
     let rig = Rig::new().await;
     rig.db.insert(1_000, "'jobs'", "'noisy'").await;
     rig.db.insert(1, "'jobs'", "'quiet'").await;

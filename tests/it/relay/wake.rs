@@ -125,7 +125,7 @@ async fn the_next_wake_comes_when_a_message_can_be_claimed() {
     let set = |change: &str| format!("UPDATE outbox.message SET {change}");
     let state = |columns: &str| format!("INSERT INTO outbox.destination {columns}");
     let hold = "dead_at = now(), dead_reason = 'refused', holds_group = message_group IS NOT NULL WHERE id = 1";
-    // Hours until the wake for two messages: without a group, and in one.
+    // Each case has the hours until the wake: for two ungrouped messages, and for a group of two.
     for (change, ungrouped, grouped) in [
         (set("attempts = 0"), Some(0), Some(0)),
         (set("dispatched_at = now()"), None, None),

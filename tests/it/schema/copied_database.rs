@@ -102,7 +102,7 @@ async fn migrate_repairs_only_the_privileges_that_were_changed() {
 }
 
 #[tokio::test]
-async fn the_migrations_grant_all_privileges_and_leave_no_security_definer_public() {
+async fn migrations_grant_each_needed_privilege_and_revoke_security_definers_from_public() {
     let db = Database::empty().await;
     for migration in migrations(&Schema::default()) {
         db.run(&migration.sql).await;

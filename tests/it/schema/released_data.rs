@@ -1,7 +1,7 @@
 //! The rows, archives and large bodies of each release can be replayed and completely erased after
 //! an upgrade.
 //!
-//! They are written here as those releases wrote them. Don't update them when a format changes.
+//! The tests write this data as those releases did. Don't update it when a format changes.
 //!
 //! A *source* is one of many outboxes that a relay serves.
 

@@ -25,7 +25,7 @@ async fn no_public_function_of_a_renamed_schema_reaches_the_new_outbox_under_its
     assert_guarded(|dump| format!("{RENAME} {dump}")).await;
 }
 
-/// The replacement misses `"acme".` in the functions' bodies.
+/// The dump is edited to replace the schema's name, but `"acme".` stays in the functions' bodies.
 #[tokio::test]
 async fn no_public_function_of_an_edited_dump_reaches_the_original() {
     assert_guarded(|dump| dump.replace("acme", "sandbox").replace("\"sandbox\".", "\"acme\"."))
@@ -86,7 +86,7 @@ async fn a_schema_works_if_a_copys_name_is_a_substring_of_its_name() {
 }
 
 #[tokio::test]
-async fn a_rename_alone_stops_every_function_until_the_install_runs_again() {
+async fn after_a_schema_rename_every_function_fails_until_the_install_runs_again() {
     let db = installed().await;
     let calls = public_calls(&db).await;
     db.run(&format!("SELECT acme.enqueue('orders', 't', 'kept'); {RENAME}")).await;
@@ -152,7 +152,7 @@ async fn triggers_and_views_of_a_renamed_schema_never_use_the_originals_tables()
 }
 
 #[tokio::test]
-async fn every_command_fails_and_suggests_migrate_which_repairs_the_schema() {
+async fn commands_on_a_renamed_schema_fail_and_suggest_migrate_which_repairs_it() {
     let db = renamed_and_installed_again().await;
     let run = async |args: &str| {
         let mut command = command(&db.url(), &args.split(' ').collect::<Vec<_>>());

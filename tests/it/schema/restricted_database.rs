@@ -155,7 +155,7 @@ async fn switching_roles_before_the_commit_does_not_change_whether_an_audit_row_
 }
 
 #[tokio::test]
-async fn the_commands_relay_status_and_doctor_fail_while_row_security_hides_messages() {
+async fn hiding_messages_with_row_security_makes_the_relay_and_status_and_doctor_fail() {
     let to_both = "ON outbox.message TO outbox_relay, outbox_admin";
     for policies in [
         String::new(),
@@ -187,7 +187,7 @@ async fn the_commands_relay_status_and_doctor_fail_while_row_security_hides_mess
 }
 
 #[tokio::test]
-async fn a_relay_or_a_producer_without_a_policy_is_reported_although_the_operators_have_one() {
+async fn a_missing_row_security_policy_is_reported_for_relays_and_producers_too() {
     let db = Database::fresh().await;
     let (both, producer) =
         (db.url_as("outbox_relay, outbox_admin").await, db.url_as("outbox_producer").await);

@@ -135,7 +135,7 @@ async fn an_empty_batch_makes_no_request() {
     assert_eq!(endpoint.calls(), 0);
 }
 
-/// It is signed for the target's region, not the client's.
+/// The request is signed for the target's region, not the client's.
 #[tokio::test]
 async fn a_request_goes_to_the_region_of_its_target() {
     let endpoint = Endpoint::start();

@@ -1,6 +1,6 @@
-//! Gives a process a share of one core, as Lambda does, by stopping and continuing it.
+//! Limits a process to a fraction of one core, as Lambda does, by stopping and continuing it.
 //!
-//! It follows the kernel's CPU bandwidth control, which would need root: the process has a quota
+//! This imitates the kernel's CPU bandwidth control, which would need root. The process has a quota
 //! for each period, can't save it up, and pays back an overrun.
 
 use std::fs::File;

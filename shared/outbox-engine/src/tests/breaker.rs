@@ -38,7 +38,7 @@ fn three_failures_open_the_breaker_and_an_accepted_trial_closes_it() {
 }
 
 #[test]
-fn an_accepted_entry_or_a_messages_own_failure_resets_the_count() {
+fn an_accepted_entry_or_a_failure_caused_by_the_message_resets_the_failure_count() {
     for outcome in [accepted(), failed(Permanent)] {
         let mut breaker = failed_times(2);
         answer(&mut breaker, outcome);
@@ -137,7 +137,7 @@ fn light_traffic_does_not_raise_the_limit() {
 }
 
 #[test]
-fn a_retry_or_a_throttled_entry_halves_the_requests_and_they_recover_slowly() {
+fn a_retry_or_a_throttled_entry_halves_the_request_limit_which_recovers_slowly() {
     let mut busy = Busy::after_accepting(1_000, 64);
     busy.breaker.request_retried(busy.now);
     assert_eq!(busy.answer(100, &[accepted()]), 32);
@@ -170,7 +170,7 @@ fn lasting_throttling_and_other_failures_still_open_the_breaker() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_sends_64_requests_at_once_unless_they_are_large_for_its_memory() {
+async fn a_run_sends_64_requests_at_once_unless_it_has_too_little_memory_for_them() {
     for (claim_bytes, expected) in [(16 << 20, 64), (10_000, 16)] {
         let mut rig = rig::Rig::default();
         rig.policy.claim_bytes = claim_bytes;

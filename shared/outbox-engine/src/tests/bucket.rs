@@ -50,7 +50,7 @@ fn an_old_outage_or_a_clock_set_back_delays_nothing() {
 }
 
 #[test]
-fn messages_refused_during_a_pause_wait_longest() {
+fn an_upload_refused_during_a_pause_gets_the_longest_retry_delay() {
     let backoff = Backoff::default();
     assert!(RefusedDuringPause(denied()).retry_delay(&backoff) >= backoff.max / 10);
     for permit in [Granted, RefusedDuringTrial(denied())] {

@@ -62,7 +62,7 @@ async fn at_light_load_a_message_is_claimed_at_once_with_few_extra_queries() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn under_load_a_run_claims_at_a_limited_rate_with_the_doorbell_off() {
+async fn under_load_a_run_turns_notifications_off_and_claims_at_a_limited_rate() {
     for (per_second, seconds) in [(100, 5), (800, 2)] {
         let (rig, doorbell) = lingering(seconds + 2);
         let waits = run_while(&rig, traffic(&rig, per_second, seconds)).await;
@@ -79,7 +79,7 @@ async fn under_load_a_run_claims_at_a_limited_rate_with_the_doorbell_off() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_empty_outbox_is_polled_a_quarter_as_often() {
+async fn with_a_doorbell_an_empty_outbox_is_polled_a_quarter_as_often() {
     let (rig, _) = lingering(21);
     run_while(&rig, async {}).await;
     assert!((24..=26).contains(&rig.store.n_queries(StoreQuery::Scan)));

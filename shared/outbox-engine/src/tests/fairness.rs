@@ -136,7 +136,7 @@ async fn a_turn_keeps_serving_other_destinations_until_its_hanging_request_times
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backlog_in_a_thousand_groups_drains_almost_as_fast_as_one_without() {
+async fn a_backlog_in_a_thousand_groups_drains_almost_as_fast_as_an_ungrouped_one() {
     let drain =
         |commits| Simulation::run(Host::Polling, RunPolicy::default(), commits, 20 * SECOND);
     let plain = drain(vec![Commit { group: None, ..commit(0, "slow-standard", "", 20_000) }]).await;

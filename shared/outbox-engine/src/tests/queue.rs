@@ -43,7 +43,7 @@ fn send(state: &mut DestinationState, outcome: Outcome) -> Vec<i64> {
     marks.into_iter().map(|(id, _)| id).collect()
 }
 
-/// Until then, no more messages are claimed for it either.
+/// Until the destination accepts a message, the relay also claims no more messages for it.
 #[test]
 fn a_destination_is_limited_to_three_requests_until_it_accepts_a_message() {
     for (has_accepted, n_requests) in [(false, 3), (true, 12)] {

@@ -89,7 +89,7 @@ async fn no_query_that_hangs_keeps_a_run_past_its_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_that_starts_within_the_margin_claims_nothing() {
+async fn a_run_that_starts_within_the_deadline_margin_claims_nothing() {
     let rig = Rig::default();
     rig.enqueue("a", GOOD);
     let run = rig.run_until(Some(Instant::now() + rig.policy.deadline_margin)).await.unwrap();

@@ -210,7 +210,7 @@ async fn a_response_without_an_error_code_is_classified_by_its_http_status() {
 /// A proxy may reject one body, or have a lower size limit than the queue. The other messages must
 /// still be sent.
 #[tokio::test]
-async fn a_bad_request_without_a_code_is_sent_again_one_by_one() {
+async fn a_bad_request_response_without_a_code_causes_each_entry_to_be_resent_alone() {
     let refusal = |status| StubReply::Http(status, "<html>".to_owned());
     let accepted =
         || StubReply::Http(200, r#"{"Successful":[{"Id":"0","MessageId":"b"}]}"#.to_owned());
@@ -252,7 +252,7 @@ async fn a_request_without_a_response_times_out_with_an_unknown_outcome() {
 
 /// Here each message is too large even when it is sent alone.
 #[tokio::test]
-async fn a_refused_request_is_sent_again_one_by_one_and_at_most_once() {
+async fn each_entry_of_a_refused_request_is_resent_alone_and_at_most_once() {
     for (status, body) in [(413, "<html>"), (400, r#"{"__type": "BatchRequestTooLong"}"#)] {
         let stub = sqs(status, body);
         let outcomes = publish(&stub, QUEUE, 10).await;
@@ -300,7 +300,7 @@ async fn a_refused_request_with_one_entry_is_not_resent() {
     assert_eq!(stub.calls(), 1);
 }
 
-/// Otherwise the error may be the destination's fault.
+/// If no message is accepted, the error may be the destination's fault.
 #[tokio::test]
 async fn an_unknown_error_is_blamed_on_a_message_only_if_others_are_accepted() {
     let refusal = || StubReply::Http(400, r#"{"__type": "SomethingNew"}"#.to_owned());
@@ -329,7 +329,7 @@ async fn a_malformed_batch_is_not_blamed_on_its_messages() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_region_or_a_provider_nothing_is_sent_and_the_relay_is_blamed() {
+async fn without_a_region_or_credentials_provider_nothing_is_sent_and_the_relay_is_blamed() {
     let stub = sqs(200, "{}");
     let without_region = stub.sdk_config().into_builder().region(None).build();
     for (config, target, code) in [

@@ -154,7 +154,7 @@ fn only_an_empty_policy_matches_a_body_that_is_not_a_json_object() {
 }
 
 #[test]
-fn test_event_pattern_is_sent_only_the_fields_that_the_pattern_names() {
+fn the_test_event_pattern_api_gets_only_the_fields_that_the_pattern_names() {
     let parts = parts(r#"{"detail":{"a":[{"b":1,"c":"secret"},"secret"],"d":{"secret":1},"e":2}}"#);
     let event = |pattern| ReceiverFilter::new(Place::Event, pattern).test_event(&parts);
     let sent: Value = event(r#"{"detail":{"a.b":[1],"d":[1]}}"#).unwrap().parse().unwrap();

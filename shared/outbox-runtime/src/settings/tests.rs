@@ -197,7 +197,7 @@ fn the_wake_and_probe_queues_must_be_urls_of_standard_queues() {
 }
 
 #[test]
-fn a_database_that_pauses_gets_longer_to_connect_unless_a_limit_is_set() {
+fn the_default_connect_timeout_is_longer_for_a_database_that_pauses() {
     let seconds = |vars: &[(&str, &str)]| read(vars).unwrap().database.connect_timeout.as_secs();
     let idle = (table::DATABASE_IDLE.name, "60");
     let limit = (table::CONNECT_TIMEOUT.name, "7");

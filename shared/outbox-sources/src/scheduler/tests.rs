@@ -73,7 +73,7 @@ fn unreachable() -> VisitOutcome {
     VisitOutcome::NotConnected(failure("database_unreachable"))
 }
 
-/// The sweep does not visit it a second time.
+/// The sweep does not visit the woken source a second time.
 #[test]
 fn a_woken_source_moves_to_the_front_of_the_sweep() {
     let mut rig = OneServer::new(1, &["a", "b", "c"]);
@@ -107,7 +107,7 @@ fn a_failed_wake_is_retried_with_backoff_and_then_left_to_the_sweeps() {
 }
 
 #[test]
-fn a_wake_that_is_skipped_or_names_a_new_source_is_retried() {
+fn a_wake_is_retried_if_its_visit_is_skipped_or_its_source_is_not_listed_yet() {
     let mut rig = OneServer::new(4, &["a"]);
     rig.wake("a", 0);
     assert_eq!(rig.end("a", VisitOutcome::Skipped), "wake a in 1s, disconnect");
@@ -161,7 +161,7 @@ fn databases_that_refuse_at_once_fail_only_their_own_sources() {
 }
 
 #[test]
-fn a_connection_that_was_too_slow_for_a_wake_is_still_tried_by_a_sweep() {
+fn a_sweep_still_visits_a_source_after_a_wake_gave_up_connecting_to_it() {
     let mut rig = OneServer::new(4, &["a"]);
     rig.wake("a", 0);
     rig.end("a", VisitOutcome::GaveUpConnecting(failure("database_unreachable")));
@@ -203,7 +203,7 @@ fn a_source_with_a_backlog_gets_half_of_the_parallel_requests() {
 }
 
 #[test]
-fn a_database_that_was_slow_to_resume_does_not_make_its_source_slow() {
+fn a_source_does_not_count_as_slow_just_because_its_database_was_slow_to_resume() {
     let mut rig = OneServer::new(4, &["a"]);
     rig.sweep_all();
     rig.now += 15 * SECOND;

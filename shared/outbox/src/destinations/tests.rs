@@ -2,7 +2,7 @@ use super::*;
 use crate::destination::OnDead;
 
 #[test]
-fn a_destination_is_a_target_or_an_object_with_limits() {
+fn a_destination_is_written_as_a_target_string_or_as_an_object_with_options() {
     let destinations = Destinations::from_json(
         r#"{"orders": "arn:aws:sqs:eu-west-1:1:orders",
             "events": {"target": "arn:aws:sns:eu-west-1:1:events", "max_bytes": 2048, "fair": true,

@@ -125,7 +125,7 @@ fn the_added_outbox_key_has_the_source_and_the_headers() {
 }
 
 #[test]
-fn only_an_object_can_be_the_whole_detail() {
+fn a_payload_that_is_sent_as_the_whole_event_detail_must_be_a_json_object() {
     let base64 = with_headers(&json!({"content_transfer_encoding": "base64"}));
     for detail in ["payload", "payload_with_id"] {
         let to = destinations(BUS, json!({ "detail": detail }));
@@ -213,7 +213,7 @@ fn only_queues_and_buses_get_a_trace_header_and_only_topics_can_get_a_subject() 
 #[test]
 fn each_option_counts_towards_the_size_of_a_message_and_of_a_request() {
     let type_bytes = "order.placed.v1".len();
-    // Source, detail type, and the byte by which a request stays below the limit.
+    // Source, detail type, and one more byte because a request must be smaller than the limit.
     let event_bytes = "orders".len() + type_bytes + 1;
     for (target, mut options, other_bytes) in [
         (QUEUE, json!({"type_attribute": "eventType"}), 0),
@@ -236,7 +236,7 @@ fn each_option_counts_towards_the_size_of_a_message_and_of_a_request() {
     }
 }
 
-/// It is still sent when a pointer replaces the body.
+/// The subject or type attribute is still sent when an S3 pointer replaces the body.
 #[test]
 fn a_subject_or_type_attribute_counts_towards_the_s3_threshold() {
     let plain_bytes = wire(&destinations(TOPIC, json!({})), message(7)).unwrap().bytes;

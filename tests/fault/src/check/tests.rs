@@ -206,7 +206,7 @@ fn messages_of_one_transaction_must_arrive_in_insert_order() {
 }
 
 #[test]
-fn a_message_that_was_dead_may_be_late_unless_it_holds_its_group() {
+fn a_redriven_message_may_arrive_out_of_order_unless_it_held_its_group() {
     let redriven = |holds_group: bool| {
         violations(|history| {
             history.destinations.get_mut("orders").unwrap().holds_group = holds_group;
@@ -294,7 +294,7 @@ fn a_message_accepted_just_before_the_deadline_or_lease_end_may_stay_unmarked() 
     );
 }
 
-/// Duplicates that a fault already explains count towards that number.
+/// Duplicates that a fault already explains count towards the reported number.
 #[test]
 fn a_report_of_n_unmarked_messages_explains_at_most_n_duplicates() {
     const S: i64 = 1_000_000;

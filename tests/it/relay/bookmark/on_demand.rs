@@ -67,7 +67,7 @@ async fn the_relay_works_without_the_sequence_of_the_bookmark() {
     assert!(!has_bookmark_after_a_run(&db).await);
 }
 
-/// It needs a run, because only a run checks the bookmark and drops it.
+/// A source with a bookmark needs a run, because only a run checks the bookmark and drops it.
 #[tokio::test]
 async fn a_source_with_a_bookmark_does_not_count_as_idle() {
     let db = super::undisturbed_database().await;

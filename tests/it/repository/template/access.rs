@@ -262,7 +262,7 @@ fn only_the_stacks_own_schedules_start_runs() {
 }
 
 #[test]
-fn the_migrations_handler_may_invoke_only_the_admin_function_and_read_no_secret() {
+fn the_migration_handler_may_invoke_only_the_admin_function_and_cannot_read_secrets() {
     let role = &resources(&template(), "AWS::IAM::Role")["MigrationRole"];
     let granted = statements(&role["Policies"][0]["PolicyDocument"])
         .map(|statement| json!([statement["Action"], statement["Resource"]]));

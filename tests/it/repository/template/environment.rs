@@ -54,8 +54,8 @@ fn settings_read_by(function: &str) -> Vec<String> {
     };
     let sections = sections().into_iter().filter(|(section, _)| is_for(section));
     let of_relay = match function {
-        // It wakes the relay when a command makes messages due, and its doctor reports the
-        // doorbell.
+        // The admin function wakes the relay when a command makes messages due. Its `doctor`
+        // reports the doorbell setting.
         "AdminFunction" => vec!["OUTBOX_WAKE_QUEUE_URL", "OUTBOX_DOORBELL"],
         "PurgeFunction" => vec!["OUTBOX_STACK_CREATED_AT"],
         _ => Vec::new(),
@@ -86,7 +86,8 @@ fn a_stack_with_one_outbox_has_no_setting_for_sources() {
     }
 }
 
-/// An existing stack may have no room for them in Lambda's 4 KB. A file's path is short.
+/// In an existing stack, the destinations may not fit into Lambda's 4 KB of environment variables.
+/// The path of a destinations file is short.
 #[test]
 fn the_admin_function_gets_the_destinations_only_if_it_checks_them() {
     let variables = &functions(&template())["AdminFunction"]["Environment"]["Variables"];

@@ -73,7 +73,7 @@ fn every_alarm_has_a_rule_with_the_same_limit_and_period() {
         let comparison = match alarm["ComparisonOperator"].as_str().unwrap() {
             "GreaterThanThreshold" => format!(") > {limit}"),
             "GreaterThanOrEqualToThreshold" => format!(") >= {limit}"),
-            // No run in that time.
+            // This alarm fires if there was no run for that many seconds.
             _ => format!(") > {seconds}"),
         };
         let expression = rule["expr"].as_str().unwrap();
@@ -105,7 +105,7 @@ fn every_rule_reads_metrics_that_exist_and_has_a_test_and_a_row_in_the_manual() 
     }
 }
 
-/// Its only threshold is the template's default for `OldestDueLimitSeconds`.
+/// The dashboard's only threshold is the template's default for `OldestDueLimitSeconds`.
 #[test]
 fn the_dashboard_shows_exactly_the_metrics_that_the_service_exports() {
     let queries = panels().into_iter().flat_map(|it| it["targets"].as_array().unwrap().clone());

@@ -22,7 +22,7 @@ fn wakes_start_at_most_two_relays_for_one_outbox_without_waiting_for_a_batch() {
 
 /// AWS refuses a shorter visibility timeout, but the emulators don't.
 #[test]
-fn a_failed_wake_returns_after_the_function_timeout() {
+fn a_failed_wake_is_redelivered_after_the_function_timeout() {
     let template = template();
     let queue = &resources(&template, "AWS::SQS::Queue")["WakeQueue"];
     assert_eq!(queue["VisibilityTimeout"], functions(&template)["RelayFunction"]["Timeout"]);

@@ -51,7 +51,7 @@ async fn a_schema_copied_within_a_database_is_detected_by_a_reader_with_no_sourc
 }
 
 #[tokio::test]
-async fn a_dump_restored_after_its_original_was_renamed_is_a_copy() {
+async fn a_dump_restored_after_its_original_was_renamed_is_treated_as_a_possible_copy() {
     let (fleet, acme) = Fleet::with_acme().await;
     let db = &fleet.db;
     let dumped = dump(db, &["--schema", "acme"]).await;

@@ -22,7 +22,7 @@ async fn record_as_released(db: &Database, bucket: &str) {
 }
 
 #[tokio::test]
-async fn locations_recorded_by_released_programs_are_kept_from_before_and_after_the_upgrade() {
+async fn locations_that_older_releases_record_before_or_after_the_upgrade_are_kept() {
     let db = Database::empty().await;
     for (from, to, bucket) in [(0, 19, "before"), (19, SCHEMA_VERSION, "later")] {
         run_psql(&db.url(), &upgrade_sql(&Schema::default(), from, to), &[]).await.unwrap();

@@ -121,7 +121,7 @@ async fn a_multi_row_insert_keeps_its_order_and_supports_returning() {
 
 /// jsonb doesn't preserve the original text, and didn't in the old table either.
 #[tokio::test]
-async fn a_text_is_kept_byte_for_byte_and_jsonb_as_postgres_prints_it() {
+async fn a_text_payload_is_kept_byte_for_byte_and_a_jsonb_one_as_postgres_prints_it() {
     let written = "{\"b\": 1.10, \"a\":1E+2,\t\"a\" : \"é\u{1F980}\"}\n ";
     for (of_type, kept) in [
         ("text", written),

@@ -40,7 +40,7 @@ async fn the_view_the_import_and_the_switch_back_work_after_the_upgrade() {
 }
 
 #[tokio::test]
-async fn a_view_that_is_in_use_is_named_and_the_upgrade_can_be_repeated() {
+async fn an_upgrade_blocked_by_a_locked_view_names_it_and_can_be_repeated() {
     let db = switched_at_version_8().await;
     // This locks the view, but not the message table behind it.
     db.run("BEGIN; COMMENT ON VIEW outbox_messages IS 'in use'").await;

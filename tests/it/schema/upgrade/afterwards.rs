@@ -11,7 +11,7 @@ use crate::function::set_up;
 use crate::schema::install_file::assert_same_as_a_new_install;
 
 #[tokio::test]
-async fn a_stored_version_8_uuid_still_deduplicates_after_the_upgrade() {
+async fn a_stored_uuid_v8_still_deduplicates_after_the_upgrade() {
     let db = in_use().await;
     let id: uuid::Uuid = db.value("SELECT message_id FROM outbox.message").await;
     assert_eq!(id.get_version_num(), 8);

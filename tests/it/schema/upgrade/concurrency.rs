@@ -81,7 +81,7 @@ async fn concurrent_migrators_apply_each_migration_once() {
 }
 
 #[tokio::test]
-async fn migration_12_alone_refuses_a_large_table() {
+async fn migration_12_refuses_a_large_table_if_it_is_run_without_the_upgrade_script() {
     let db = at_version(11).await;
     grow_beyond(&db, 16).await;
     let file = "migrations/V12__payloads_apart.sql";

@@ -85,7 +85,7 @@ async fn concurrent_upgrades_move_each_payload_once() {
 }
 
 #[tokio::test]
-async fn an_interrupted_upgrade_keeps_its_progress_fails_the_check_and_can_resume() {
+async fn an_interrupted_upgrade_is_reported_by_migrate_check_and_resumes_where_it_stopped() {
     let db = with_payload_table(1_500).await;
     let before = checksum(&db).await;
     let mut other = db.connect().await;

@@ -119,7 +119,7 @@ async fn an_index_on_the_headers_is_not_rebuilt_and_doctor_notes_the_remaining_s
 }
 
 #[tokio::test]
-async fn a_superusers_upgrade_restores_a_dropped_sequence_for_the_owner() {
+async fn a_superusers_upgrade_recreates_a_dropped_sequence_and_gives_it_to_the_owner() {
     let (db, _) = analyzed_with_an_owner().await;
     db.run("DROP SEQUENCE outbox.late_below CASCADE").await;
     Tool::Psql.upgrade(&db).await.unwrap();

@@ -15,7 +15,7 @@ fn stripped(sql: &str, comment: &str) -> String {
 }
 
 #[tokio::test]
-async fn an_install_or_upgrade_without_comments_is_up_to_date() {
+async fn the_schema_is_up_to_date_after_an_install_or_upgrade_with_comments_stripped() {
     let schema = Schema::default();
     // Released migrations have options such as `--from` in their hints. Later SQL spells those
     // `E'-\-from'`.

@@ -36,7 +36,7 @@ fn sizes(endpoint: &Endpoint) -> Vec<usize> {
 }
 
 #[tokio::test]
-async fn an_event_has_its_group_id_and_time_and_a_consumer_reads_it() {
+async fn an_event_has_its_group_and_deduplication_id_and_time_and_a_consumer_can_read_it() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     db.enqueue(of_group("customer-1", 1)).await;
     db.run("UPDATE outbox.message SET created_at = to_timestamp(1700000000.25)").await;

@@ -60,7 +60,7 @@ async fn a_message_of_more_than_eight_headers_to_a_queue_is_dead_at_once() {
 
 /// The type is sent as an attribute, which allows text that a subject doesn't.
 #[tokio::test]
-async fn a_type_that_is_not_a_valid_subject_is_published_without_a_subject() {
+async fn a_message_whose_type_is_not_a_valid_subject_is_published_without_a_subject() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let long = "t".repeat(150);

@@ -219,7 +219,8 @@ async fn one_invalid_entry_is_refused_alone_and_nine_are_accepted() {
     }
 }
 
-/// Guarantee 5: SNS uses the same error code for a topic in another region as for a bad message.
+/// SNS uses the same error code for a topic in another region as for a bad message. The wrong
+/// region must not make messages dead (guarantee 5).
 #[tokio::test]
 async fn a_refused_topic_arn_is_the_destinations_fault() {
     let answer = Answer::error(400, "InvalidParameter", "Invalid parameter: TopicArn");

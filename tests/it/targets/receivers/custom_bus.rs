@@ -41,7 +41,7 @@ async fn an_event_must_match_every_filter_of_a_subscriber() {
 }
 
 #[tokio::test]
-async fn a_message_is_reported_as_reaching_no_subscriber_only_if_all_could_be_read() {
+async fn a_message_is_reported_as_reaching_nobody_only_if_every_subscriber_could_be_read() {
     let (endpoint, arn) = start();
     let reach = async || check_order(&endpoint.sdk_config(), &arn).await.reach();
     assert_eq!(reach().await, Audience::CantTell, "DescribeSubscriber is denied");

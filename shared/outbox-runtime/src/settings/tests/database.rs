@@ -62,7 +62,7 @@ fn verified_tls_is_the_default_unless_the_host_is_local() {
 }
 
 #[test]
-fn sslmode_is_taken_from_the_url_and_the_setting_wins() {
+fn sslmode_is_taken_from_the_url_unless_the_setting_overrides_it() {
     let read = |mode: &str, url: &str| {
         let url = format!("postgres://u:p@{url}");
         let vars = [("OUTBOX_DATABASE_URL", &*url), ("OUTBOX_DATABASE_SSLMODE", mode)];

@@ -88,7 +88,7 @@ fn url(url: &str) -> Result<String, String> {
 }
 
 #[test]
-fn a_url_of_another_library_names_the_same_database() {
+fn urls_in_the_formats_of_other_libraries_give_the_same_connection_settings() {
     let plain = url("postgres://u:p@db:6432/shop").unwrap();
     for other in [
         "postgresql://u:p@db:6432/shop?schema=public&pgbouncer=true&connection_limit=1&pool_timeout=20",
@@ -131,7 +131,7 @@ fn an_unsupported_or_conflicting_url_option_is_refused_by_name() {
 }
 
 #[test]
-fn a_destinations_file_may_have_a_bom_or_be_utf_16_but_have_no_comments() {
+fn a_destinations_file_may_have_a_bom_or_be_utf_16_but_comments_are_refused() {
     let path = std::env::temp_dir().join(format!("saved-{}.json", std::process::id()));
     let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
     let text = REQUIRED[1].1.replace('{', "{\r\n  ");

@@ -46,7 +46,7 @@ fn with_wake_ups_only_a_destination_with_a_backlog_gets_a_line() {
 }
 
 /// The timeouts, the linger time and the alarm's thresholds come from the template.
-/// They also leave out the lines for destinations.
+/// Lean metrics also leave out the lines for destinations.
 #[test]
 fn lean_metrics_report_a_duration_only_near_the_timeout() {
     for (timeout, took, is_written) in

@@ -12,7 +12,7 @@ pub(crate) const SECONDS_FOR_BOTH: u64 = 200;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Phase {
     pub(crate) has_sources: bool,
-    /// How long producers produce and faults happen, unless a number of messages ends it.
+    /// How long producers run and faults are injected, unless a message limit ends the phase.
     pub(crate) seconds: u64,
 }
 

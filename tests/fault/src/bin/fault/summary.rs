@@ -67,7 +67,7 @@ const ENOUGH_KINDS: u64 = 14;
 pub(crate) struct Summary(pub(crate) Map<String, Value>);
 
 impl Summary {
-    /// `counted` is what the phases counted themselves, and `of` the folder with their histories.
+    /// `counted` has the phases' own counts. `of` is the folder with their histories.
     pub(crate) fn new(
         seed: u64,
         took: Duration,
@@ -108,7 +108,7 @@ impl Summary {
         }
         sum["relays"] = json!(n_relays.into_iter().min().context("there is no history")?);
         let kinds = sum["faults_by_kind"].as_object().into_iter().flat_map(Map::keys);
-        // Changes of the catalogue must not make up for other kinds.
+        // Don't count catalogue changes, or they could hide a missing kind of fault.
         let n_kinds = kinds.filter(|kind| !catalogue::CHANGES.contains(&kind.as_str())).count();
         sum["fault_kinds"] = json!(n_kinds);
         figures.extend(serde_json::from_value::<Map<_, _>>(sum)?);
@@ -202,8 +202,8 @@ impl Summary {
         Ok(())
     }
 
-    /// Rings must have been lost, and a sleeping relay frozen and killed, without harm to a
-    /// message.
+    /// The campaign must have lost notifications, and frozen and killed a relay that was waiting
+    /// for one. No message may have been harmed.
     pub(crate) fn ensure_doorbell(&self) -> anyhow::Result<()> {
         let tried = self.0.get("doorbell").context("the doorbell had no trials")?;
         ensure!(tried["failed"].is_null(), "a trial of the doorbell failed");

@@ -123,7 +123,7 @@ fn two_messages_of_a_group_may_not_share_a_request_where_order_is_kept() {
 }
 
 #[test]
-fn two_messages_of_a_group_and_claim_must_share_a_request_where_groups_are_batched() {
+fn two_messages_of_a_batched_group_must_share_a_request_if_claimed_together() {
     let apart = |kind: fn(&mut Destination), second_token: Option<&str>| {
         violations(|history| {
             kind(orders(history));

@@ -96,7 +96,7 @@ fn a_syntax_error_between_objects_is_reported() {
 }
 
 #[test]
-fn a_time_without_an_offset_is_in_utc_and_one_with_two_meanings_is_refused() {
+fn a_time_without_an_offset_is_in_utc_and_an_ambiguous_date_is_refused() {
     let read = |time: &str| {
         let text = GOOD.replace('}', &format!(r#","available_at":"{time}"}}"#));
         let chunk = chunks(&text).pop().unwrap();

@@ -141,7 +141,7 @@ fn a_body_filter_gets_a_note_if_the_payload_is_wrapped_or_stored_in_s3() {
 }
 
 #[test]
-fn queues_without_raw_delivery_and_queues_that_share_a_body_in_s3_are_notes() {
+fn queues_get_a_note_if_they_lack_raw_delivery_or_read_the_same_body_from_s3() {
     let plain = Destination::new("orders", Target::parse(TOPIC).unwrap());
     let claim_check = Some(ClaimCheck::parse("s3://my-bucket", 262_144).unwrap());
     let checked = Destination { claim_check, ..plain.clone() };

@@ -111,7 +111,7 @@ fn a_problem_at_many_destinations_does_not_push_other_problems_down_the_list() {
     assert_eq!(codes(&problems[31..]), ["paused"]);
 }
 
-/// The advice is to discard them.
+/// The advice is to discard the expired messages.
 #[test]
 fn expired_messages_rank_below_other_dead_messages() {
     let mut facts = healthy();
