@@ -145,8 +145,10 @@ async fn unknown_destinations_share_one_label_and_a_configured_name_is_escaped()
     assert!(!metrics.contains("invented"), "{metrics}");
 }
 
+/// `/readyz` fails until the relay first reaches the database, and still passes just after it loses
+/// the connection.
 #[tokio::test]
-async fn without_its_database_a_relay_is_alive_counts_failures_and_shows_no_backlog() {
+async fn without_its_database_a_relay_is_alive_counts_failures_and_omits_the_backlog_age() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let url = db.url_as("outbox_relay").await;
     let login = Url::parse(&url).unwrap().username().to_owned();

@@ -49,8 +49,9 @@ pub(super) async fn next_wake(queue: &Queue) -> Value {
     serde_json::from_str(receive.send().await.unwrap().messages()[0].body().unwrap()).unwrap()
 }
 
+/// It must not fall back to the default outbox in the catalogue's database.
 #[tokio::test]
-async fn a_verb_for_one_outbox_is_refused_without_a_source_and_leaves_the_catalogue_alone() {
+async fn a_command_for_one_outbox_is_refused_if_its_source_is_missing_or_unknown() {
     let db = tenants(&["acme"]).await;
     for args in [
         "pause --reason r",

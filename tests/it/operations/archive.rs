@@ -112,8 +112,10 @@ async fn a_line_has_every_column_and_the_payload_byte_for_byte() {
     assert_eq!(line, expected);
 }
 
+/// The size is in the field `payload_bytes`. With it, `outbox enqueue` detects an export that has
+/// doubled every backslash, as `COPY` does.
 #[tokio::test]
-async fn an_archive_line_has_payload_bytes_if_that_is_needed_to_detect_doubled_backslashes() {
+async fn a_line_states_its_payload_size_only_if_doubled_backslashes_could_go_unnoticed() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     db.run(

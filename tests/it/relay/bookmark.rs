@@ -155,6 +155,8 @@ async fn a_message_that_another_trigger_makes_due_is_found() {
     );
 }
 
+/// `outbox.late_message` lists the messages that were inserted or changed behind the bookmark, so
+/// that scans still find them.
 #[tokio::test]
 async fn an_update_is_noted_in_the_late_message_table_only_if_it_affects_the_bookmark() {
     let db = undisturbed_database().await;
@@ -253,7 +255,7 @@ async fn messages_are_found_after_the_bookmark_was_invalidated_and_a_new_one_is_
 }
 
 #[tokio::test]
-async fn row_security_that_hides_messages_from_the_owner_keeps_the_bookmark_where_it_is() {
+async fn no_bookmark_is_written_if_row_security_hides_messages_from_the_owner() {
     let db = undisturbed_database().await;
     db.run(
         "ALTER FUNCTION outbox.prepare_bookmark SECURITY INVOKER;
@@ -269,6 +271,8 @@ async fn row_security_that_hides_messages_from_the_owner_keeps_the_bookmark_wher
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.relay_bookmark").await, 0);
 }
 
+/// The bookmark stores a start id for each group. If a destination has too many groups, it stores
+/// one id for all of them instead.
 #[tokio::test]
 async fn the_bookmark_lists_a_destinations_groups_again_once_few_enough_remain() {
     let db = undisturbed_database().await;
@@ -313,7 +317,7 @@ async fn status_queries_work_after_a_scan_without_a_bookmark() {
 }
 
 #[tokio::test]
-async fn the_bookmark_is_written_only_when_that_saves_work() {
+async fn the_bookmark_is_rewritten_only_after_enough_new_messages() {
     let db = undisturbed_database().await;
     let store = db.store_as(&db.url_as("outbox_relay").await);
     traffic_passes(&db, &store).await;

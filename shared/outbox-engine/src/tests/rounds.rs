@@ -37,7 +37,7 @@ async fn a_run_for_one_message_scans_twice_and_does_not_wait() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn steady_traffic_fills_requests_and_most_claims_need_no_scan() {
+async fn under_steady_traffic_a_run_claims_in_batches_and_most_claims_need_no_scan() {
     let rig = Rig::default();
     let waits = steady_traffic(&rig, std::iter::repeat_n("a", 1_000)).await;
     assert!(waits.iter().all(|&wait| wait < 50 * MILLISECOND));

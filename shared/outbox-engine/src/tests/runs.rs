@@ -160,7 +160,7 @@ async fn the_schema_version_is_checked_again_only_after_a_failed_run() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_that_never_reached_the_database_does_not_wait_for_it_again() {
+async fn a_run_whose_first_query_cannot_reach_the_database_makes_no_further_query() {
     let rig = Rig::default();
     rig.store.script(|_| Some(Fault::Unreachable));
     assert!(rig.run().await.error.is_some());

@@ -32,7 +32,7 @@ fn slow_scans_are_spaced_out_up_to_four_seconds() {
 }
 
 #[test]
-fn before_its_first_success_a_run_retries_only_a_lost_connection_and_only_once() {
+fn before_its_first_success_a_run_retries_a_timeout_once_and_a_missing_outbox_never() {
     let now = Instant::now();
     let mut retries = Retries::default();
     assert!(retries.failed(timeout(), now).is_ok() && retries.failed(timeout(), now).is_err());

@@ -1,5 +1,7 @@
 //! Tests the checker. Each test breaks a promise in a valid history, and expects exactly that
 //! violation.
+//!
+//! A duplicate is *explained* if a fault or a timeout accounts for it. Any other is a violation.
 
 mod cancels;
 mod expiry;
@@ -132,6 +134,8 @@ fn a_message_whose_payload_is_missing_is_lost_even_if_it_arrived() {
     assert_eq!(violations(|history| history.table[1] = row("b", "no_payload")), [("lost", 1)]);
 }
 
+/// Each producer transaction also inserts a business row. If that row is missing, the transaction
+/// did not commit, and its message must not arrive.
 #[test]
 fn the_business_row_decides_whether_an_unconfirmed_commit_happened() {
     let unknown = |history: &mut History| {
@@ -256,8 +260,10 @@ fn a_fault_explains_a_duplicate_only_if_it_hit_a_sender_between_the_arrivals() {
     assert_eq!(copied(true, Some(("stalled", "relay_2", 400, 700)), again), 0);
 }
 
+/// The target accepted the message just before the deadline or the end of the lease, or the relay
+/// logged that its marks timed out.
 #[test]
-fn a_message_accepted_just_before_the_deadline_or_lease_end_may_stay_unmarked() {
+fn a_duplicate_is_explained_if_the_relay_had_no_time_to_mark_the_first_send() {
     const S: i64 = 1_000_000;
     let unexplained_with = |deadline, lease_ended, warnings: &[(i64, &str)]| {
         let mut history = valid_history();
@@ -359,7 +365,7 @@ fn a_fault_that_began_long_after_the_acceptance_explains_no_duplicate() {
     assert_eq!((unexplained(2 * S), unexplained(5 * S)), (0, 1));
 }
 
-/// This happens on a slow machine without any fault.
+/// On a slow machine, such a timeout happens without any injected fault.
 #[test]
 fn a_timeout_explains_a_duplicate_only_near_the_deadline_or_lease_end() {
     const S: i64 = 1_000_000;

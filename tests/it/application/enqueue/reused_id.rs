@@ -76,7 +76,7 @@ async fn sql_and_rust_derive_the_same_message_ids_as_the_other_libraries() {
 }
 
 #[tokio::test]
-async fn a_derived_id_depends_on_neither_time_zone_nor_padding_and_needs_a_key() {
+async fn message_id_for_ignores_the_time_zone_and_char_padding_and_refuses_a_null_key() {
     let db = Database::fresh().await;
     let id_for = async |key: &str| {
         db.value::<String>(&format!("SELECT outbox.message_id_for('t', {key})::text")).await

@@ -61,8 +61,10 @@ async fn follow_advice(rds: &Rds, function: &Function) -> Vec<String> {
     errors
 }
 
+/// The application's login owns the database. Afterwards, that role has no more members than
+/// before.
 #[tokio::test]
-async fn a_master_migrates_an_applications_closed_database_without_keeping_its_role() {
+async fn a_master_migrates_a_database_closed_to_public_and_does_not_keep_the_owners_role() {
     let rds = with_master().await;
     let closed = r#"ALTER DATABASE shop OWNER TO "The shop"; REVOKE ALL ON DATABASE shop FROM PUBLIC;
                     GRANT rds_iam TO "The shop""#;

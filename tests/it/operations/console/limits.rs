@@ -5,7 +5,7 @@ use outbox_store::{COUNTED_ROWS, WantedContent};
 use super::set_up;
 
 #[tokio::test]
-async fn with_very_many_held_groups_status_caps_its_count_and_flags_it() {
+async fn with_very_many_held_groups_status_reports_a_lower_bound_for_the_held_messages() {
     let (db, store) = set_up().await;
     let columns = "destination, message_group, dead_at, dead_reason, holds_group";
     db.fill(12_000, columns, "'queue-' || i % 100, i, now(), 'refused', true").await;
@@ -19,7 +19,7 @@ async fn with_very_many_held_groups_status_caps_its_count_and_flags_it() {
 }
 
 #[tokio::test]
-async fn show_finds_a_message_in_the_audit_behind_megabytes_of_details() {
+async fn show_finds_the_audit_entry_of_a_message_even_if_the_entry_is_megabytes_long() {
     let (db, store) = set_up().await;
     db.pending(1).await;
     let gone = uuid::Uuid::new_v4();

@@ -136,7 +136,8 @@ async fn status_names_the_retrying_message_that_blocks_a_group() {
     assert!(follow(&db, retrying).await.contains("AWS failed temporarily"));
 }
 
-/// There is no bookmark, and the oldest group alone fills the sample.
+/// `status` examines only a sample of the waiting messages, and the oldest group alone would fill
+/// it. There is no bookmark.
 #[tokio::test]
 async fn a_group_with_many_blocked_messages_does_not_hide_other_problems() {
     let db = Database::fresh().await;
@@ -215,8 +216,10 @@ async fn with_an_hourly_timer_an_unknown_destination_is_named_before_a_run_has_s
     assert!(status(&db).await.1.is_empty(), "an older relay may still send it");
 }
 
+/// Every line has message counts, even for a destination without messages. A problem of the whole
+/// relay is on the line of `*`.
 #[tokio::test]
-async fn as_ndjson_every_problem_is_on_a_line_that_has_counts() {
+async fn ndjson_status_lists_each_problem_on_the_line_of_its_destination() {
     let db = with_seven_problems().await;
     db.run(
         "UPDATE outbox.destination SET name = 'idle' WHERE name = 'warehouse';

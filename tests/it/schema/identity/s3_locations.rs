@@ -48,8 +48,9 @@ async fn programs_that_start_concurrently_agree_on_one_id() {
     assert!(identity.archives == [ARCHIVE] && identity.created_ms.is_some(), "{identity:?}");
 }
 
+/// `Store::adopt` normally records the outbox's id on first use. Here it succeeds without writing.
 #[tokio::test]
-async fn a_read_only_database_passes_the_identity_check_but_cannot_record_an_archive() {
+async fn on_a_read_only_database_adopt_assigns_no_id_and_recording_an_archive_fails() {
     let db = Database::fresh().await;
     db.run(&format!("ALTER DATABASE {} SET default_transaction_read_only = on", db.name())).await;
     let store = db.store();

@@ -55,6 +55,7 @@ async fn the_setup_script_refuses_a_second_table_but_can_run_again_for_the_first
     }
 }
 
+/// A *route* is a row of `migrate_in.route`. It sets the destination for the old table's rows.
 #[tokio::test]
 async fn a_table_without_any_route_is_not_switched() {
     let db = EF_CORE.prepared().await;
@@ -123,8 +124,9 @@ async fn the_view_has_the_types_of_the_table() {
     }
 }
 
+/// The relay would send its messages before the operator has checked it with `outbox doctor`.
 #[tokio::test]
-async fn the_switch_warns_of_a_destination_that_would_send_before_doctor_has_checked_it() {
+async fn the_switch_warns_about_each_destination_that_is_not_paused() {
     let db = SNAKE_CASE.prepared().await;
     db.run("INSERT INTO outbox.destination (name, paused_at, paused_by) VALUES ('orders', now(), 'ada')")
         .await;

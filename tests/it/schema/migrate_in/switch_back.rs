@@ -94,8 +94,10 @@ async fn a_row_comes_back_as_it_was_written() {
     }
 }
 
+/// If the outbox generated the `message_id`, the message can't have come from the old table. The
+/// test covers today's ids and the version 8 UUIDs of older schemas.
 #[tokio::test]
-async fn a_message_with_a_generated_id_is_not_in_the_view_and_does_not_go_back() {
+async fn a_message_with_a_generated_message_id_is_not_in_the_view_and_is_not_moved_back() {
     for shape in ALL {
         let db = shape.switched().await;
         db.run(

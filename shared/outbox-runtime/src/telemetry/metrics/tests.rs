@@ -38,17 +38,17 @@ fn ages(destinations: &[DestinationMetrics]) -> Vec<(String, f64)> {
 }
 
 #[test]
-fn with_wake_ups_only_a_destination_with_a_backlog_gets_a_line() {
+fn with_a_wake_queue_only_a_destination_with_a_backlog_gets_a_line() {
     let metrics = FunctionMetrics { selection: Selection::WithoutZeros, ..metrics() };
     let (lines, _) =
         metrics.destination_lines(&[destination("idle", 0.0), destination("late", 7.0)]);
     assert!(lines.len() == 1 && lines[0].contains("late"), "{lines:?}");
 }
 
-/// The timeouts, the linger time and the alarm's thresholds come from the template.
-/// Lean metrics also leave out the lines for destinations.
+/// The cases copy the template's timeouts, linger time and alarm thresholds. Lean metrics also
+/// leave out the lines for destinations.
 #[test]
-fn lean_metrics_report_a_duration_only_near_the_timeout() {
+fn lean_metrics_report_a_runs_duration_only_near_the_functions_timeout() {
     for (timeout, took, is_written) in
         [(60, 1.0, false), (60, 58.0, true), (90, 65.0, false), (90, 88.0, true), (0, 1.0, true)]
     {
@@ -147,7 +147,7 @@ fn with_metrics_off_there_are_no_lines() {
 
 /// `CloudWatch` drops the whole line if it exceeds either limit.
 #[test]
-fn a_line_of_all_metrics_stays_within_the_limits() {
+fn there_are_at_most_100_metrics_and_no_name_is_longer_than_255_bytes() {
     assert!(ALL.len() <= 100);
     assert!(ALL.iter().all(|metric| metric.name.len() <= 255));
 }

@@ -222,8 +222,10 @@ fn a_complete_line_is_available_while_the_next_line_is_still_incomplete() {
     assert_eq!((lines.messages.len(), lines.lines_read), (1, 1));
 }
 
+/// `COPY` doubles every backslash. The line is accepted with `--keep-backslashes`, or if another
+/// line shows that `COPY` didn't write the file.
 #[test]
-fn backslashes_that_may_be_doubled_are_refused_if_postgres_wrote_the_line() {
+fn a_line_that_looks_like_a_postgres_export_with_doubled_backslashes_is_refused() {
     for line in [
         r#"{"destination" : "d", "message_type" : "t", "payload" : "a\\nb"}"#,
         r#"{"payload": "a\\nb", "destination": "d", "message_type": "t"}"#,
@@ -241,8 +243,9 @@ fn backslashes_that_may_be_doubled_are_refused_if_postgres_wrote_the_line() {
     }
 }
 
+/// These lines don't look like a Postgres export, so they are accepted.
 #[test]
-fn ambiguous_backslashes_in_lines_of_unknown_origin_get_one_warning() {
+fn other_lines_whose_backslashes_may_have_been_doubled_get_one_warning() {
     for (payload, n_warnings) in [
         (r#""C:\\temp""#, 1),
         (r#""C:\\Users""#, 0),
@@ -257,8 +260,10 @@ fn ambiguous_backslashes_in_lines_of_unknown_origin_get_one_warning() {
     }
 }
 
+/// `payload_bytes` is the size of the original payload. `--keep-backslashes` accepts the line
+/// anyway.
 #[test]
-fn a_stated_size_shows_whether_backslashes_were_doubled() {
+fn a_line_is_refused_if_its_payload_bytes_field_shows_that_backslashes_were_doubled() {
     for payload in ["two\nlines", r"C:\temp", "\u{1}"] {
         let row = serde_json::json!({
             "destination": "d", "message_type": "t", "payload": payload, "payload_bytes": payload.len(),

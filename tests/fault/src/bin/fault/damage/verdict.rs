@@ -61,7 +61,8 @@ mod tests {
         judge(&enqueued, &arrivals.split(' ').map(|id| (id, "")).collect::<Vec<_>>())
     }
 
-    /// Overtaking a message that the damage has hidden is counted separately.
+    /// A damaged bookmark can hide a message from the relay. If a later message overtakes a hidden
+    /// one, that is counted separately.
     #[test]
     fn the_verdict_counts_lost_duplicated_and_reordered_messages() {
         let clean = Verdict::default;
