@@ -72,6 +72,7 @@ async fn each_write_command_returns_the_reply_type_of_the_released_api() {
     assert_eq!(json!(run(&db, Command::Resume(resume)).await), json!({"resumed": true}));
 }
 
+/// A `FullCommand` is a `Command` with the options that `Command` has no field for.
 #[tokio::test]
 async fn a_full_command_applies_its_new_destination_and_operation_id_to_a_redrive() {
     let db = three_dead().await;

@@ -201,7 +201,7 @@ async fn a_rescheduled_message_is_claimed_when_due_even_if_the_bookmark_has_pass
 }
 
 #[tokio::test]
-async fn an_infinite_time_is_refused() {
+async fn rescheduling_a_message_to_infinity_is_refused() {
     let db = Database::fresh().await;
     db.pending(1).await;
     let error =

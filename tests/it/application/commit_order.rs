@@ -152,6 +152,7 @@ async fn an_explicit_id_is_kept() {
     assert_eq!(id_of(&db.client, &upsert(own)).await, own, "the session's last generated id");
 }
 
+/// A *replica session* has `session_replication_role = replica`, which turns triggers off.
 #[tokio::test]
 async fn a_replica_session_does_not_wait_for_its_group() {
     let db = ordered().await;

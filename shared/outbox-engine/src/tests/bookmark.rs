@@ -20,6 +20,7 @@ fn n_moves(rig: &Rig) -> usize {
     rig.store.n_queries(StoreQuery::MoveBookmark)
 }
 
+/// A scan that has to read past many finished messages reports `Bookmark::Wanted`.
 #[tokio::test(start_paused = true)]
 async fn a_run_whose_scan_is_slow_starts_the_bookmark_before_it_claims() {
     let rig = rig_with(Bookmark::Wanted);

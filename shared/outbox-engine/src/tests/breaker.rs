@@ -130,7 +130,7 @@ fn parallel_requests_rise_from_16_and_never_pass_the_setting() {
 }
 
 #[test]
-fn light_traffic_does_not_raise_the_limit() {
+fn light_traffic_does_not_raise_the_limit_on_parallel_requests() {
     let mut busy = Busy::after_accepting(1_000, 2);
     busy.setting = 64;
     assert_eq!(busy.answer(1, &[accepted()]), 16);

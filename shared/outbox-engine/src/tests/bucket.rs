@@ -42,7 +42,7 @@ fn three_failures_in_a_row_pause_uploads_and_then_one_body_is_tried() {
 }
 
 #[test]
-fn an_old_outage_or_a_clock_set_back_delays_nothing() {
+fn uploads_resume_at_once_if_the_outage_is_old_or_the_clock_was_set_back() {
     let (mut bucket, now) = after(&[false; 3]);
     assert_eq!(bucket.start(now + 300 * SECOND), Granted);
     let (mut bucket, now) = after(&[false; 3]);

@@ -16,6 +16,7 @@ fn rig_with(max_age: &str) -> Rig {
     rig
 }
 
+/// The queue is the relay's own queue of claimed messages, not an SQS queue.
 #[tokio::test(start_paused = true)]
 async fn a_message_that_expires_in_the_queue_is_not_sent_and_a_younger_one_is() {
     let mut rig = rig_with("10s");

@@ -74,6 +74,7 @@ async fn a_notification_starts_a_claim_at_once_unless_a_poll_is_due() {
     assert_eq!(after_claim(1).next(RUNG, at(200)), Next::Scan(at(200)));
 }
 
+/// Until the doorbell is *armed*, a producer may commit without notifying the relay.
 #[tokio::test(start_paused = true)]
 async fn notifications_do_not_postpone_the_poll_while_the_doorbell_is_not_armed() {
     for sending in [Sending::BackedUp, Sending::Requests] {

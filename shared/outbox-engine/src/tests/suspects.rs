@@ -7,6 +7,7 @@ use super::rig::{CALL_LIMIT, GOOD, HANGS, POISON, Rig, SLOW, SLOW_POISON};
 use super::*;
 use crate::Error;
 
+/// *Isolation* means sending a suspect alone, so that a crash can be blamed on it.
 #[tokio::test(start_paused = true)]
 async fn a_suspect_is_released_for_the_next_run_if_its_isolation_cannot_be_recorded() {
     for fault in [Fault::Refused, Fault::AnswerLost, Fault::Hangs] {

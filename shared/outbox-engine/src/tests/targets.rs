@@ -39,7 +39,7 @@ async fn a_run_succeeds_although_its_targets_can_not_be_recorded() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lingering_run_records_its_targets_before_it_ends() {
+async fn a_lingering_run_records_its_targets_within_its_first_seconds() {
     let mut rig = Rig::default();
     rig.policy.linger = 60 * SECOND;
     assert!(tokio::time::timeout(3 * SECOND, rig.run()).await.is_err());

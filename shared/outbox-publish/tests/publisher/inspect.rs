@@ -150,7 +150,7 @@ async fn check_send_permission(stub: &Stub, target: &str) -> Result<(), Failure>
 }
 
 #[tokio::test]
-async fn the_permission_check_sends_nothing_and_fails_as_a_message_would() {
+async fn the_permission_check_sends_an_empty_batch_and_fails_as_a_message_would() {
     let json = |code: &str| (400, format!(r#"{{"__type": "{code}"}}"#));
     let xml = |status, code: &str| {
         (status, format!("<ErrorResponse><Error><Code>{code}</Code></Error></ErrorResponse>"))

@@ -23,7 +23,7 @@ fn satisfies(place: Place, condition: &str, value: &str) -> Option<bool> {
 }
 
 #[test]
-fn operators_follow_the_documentation() {
+fn filter_operators_match_values_as_aws_documents() {
     for (condition, value, expected) in [
         (r#""5""#, "5", Some(false)),
         ("1", "true", Some(false)),

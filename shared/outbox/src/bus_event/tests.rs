@@ -133,14 +133,14 @@ fn tracestate_is_left_out_of_an_event_that_it_would_make_too_large() {
 }
 
 #[test]
-fn the_time_counts_as_fourteen_bytes() {
+fn an_events_timestamp_adds_fourteen_bytes_to_its_size() {
     let created_at = Some(crate::Timestamp::from_unix_micros(0));
     let with_time = prepare(Message { created_at, ..message(1) }).unwrap();
     assert_eq!(with_time.bytes, prepare(message(1)).unwrap().bytes + 14);
 }
 
 #[test]
-fn a_header_beyond_64_bits_becomes_a_string_with_the_same_digits() {
+fn an_integer_header_beyond_64_bits_becomes_a_string_with_the_same_digits() {
     let headers = r#"{"a": 9223372036854775807, "b": 9223372036854775808, "c": -9223372036854775809,
                       "d": 92233720368547758080.5}"#;
     let entry = prepare(Message { headers: headers.into(), ..message(1) }).unwrap();
@@ -186,7 +186,7 @@ fn a_malformed_arn_of_a_custom_bus_is_refused_with_the_cause() {
 }
 
 #[test]
-fn a_custom_bus_refuses_large_bodies_and_envelopes_by_name() {
+fn the_options_claim_check_and_envelope_are_refused_by_name_for_a_custom_bus() {
     for (option, value) in [("claim_check", "s3://bucket/outbox"), ("envelope", "cloudevents")] {
         let error = read("orders", CUSTOM_BUS, json!({ option: value })).unwrap_err();
         assert!(error.split_once("allowed: ").unwrap().0.contains(option), "{error}");

@@ -161,7 +161,7 @@ fn the_type_attribute_is_sent_once_and_never_replaces_a_header() {
 }
 
 #[test]
-fn the_type_attribute_takes_the_place_of_one_header() {
+fn the_type_attribute_counts_towards_the_limit_of_ten_attributes() {
     let to = destinations(TOPIC, json!({"type_attribute": "eventType"}));
     let with = |n_headers: usize| {
         let headers: BTreeMap<_, _> = (0..n_headers).map(|n| (format!("h{n}"), n)).collect();
@@ -272,7 +272,7 @@ fn an_unordered_group_is_not_held_back_by_a_defect_or_a_request_in_flight() {
 }
 
 #[test]
-fn the_wire_form_of_an_event_has_its_names_and_time_but_no_attributes() {
+fn an_event_is_sent_with_its_source_detail_type_and_time_but_no_attributes() {
     let to = destinations(BUS, json!({"source": "shop"}));
     let time = Some(Timestamp::from_unix_micros(1));
     let sent = wire(&to, Message { created_at: time, ..message(7) }).unwrap();

@@ -37,6 +37,7 @@ async fn assert_waits(db: &Database, waiter: (&Client, &str), holder: (&Client, 
     assert!(later > earlier);
 }
 
+/// It locks the destination and the first 32 groups, and takes one lock for all other groups.
 #[tokio::test]
 async fn a_transaction_with_fifty_thousand_groups_holds_34_locks() {
     let db = ordered().await;
@@ -57,7 +58,7 @@ async fn many_messages_in_32_groups_block_no_other_group() {
 }
 
 #[tokio::test]
-async fn a_large_transaction_blocks_no_other_destination_and_no_message_without_a_group() {
+async fn a_transaction_with_40_groups_blocks_no_other_destination_and_no_ungrouped_message() {
     let db = ordered().await;
     for large in [enqueue(1, 40), lock_groups(1, 40)] {
         let open = begun(&db, &large).await;

@@ -42,6 +42,7 @@ fn claim_again(history: &mut History) {
     history.journal.insert(1, change("a", 260, ChangeKind::Claimed, "relay_1"));
 }
 
+/// Groups are *held* if the destination has `on_dead: hold`.
 #[test]
 fn order_is_checked_on_fifo_targets_and_where_groups_are_held() {
     let swapped = |kind: fn(&mut Destination)| {

@@ -58,6 +58,7 @@ fn after_a_switchover_a_message_in_the_new_database_must_arrive_within_a_minute(
     assert_eq!(with(switchover(1, false)), [("left_behind", 1)]);
 }
 
+/// A *staging copy* is a copy of the database, and the objects are the original's files in S3.
 #[test]
 fn a_staging_copy_may_not_add_change_or_delete_the_originals_objects() {
     let listing = |objects: &str| Listing {
