@@ -251,7 +251,7 @@ async fn pause_and_resume(queue_url: &str) -> usize {
 }
 
 #[tokio::test]
-async fn the_admin_function_wakes_the_relay_after_a_change_and_counts_a_failed_wake() {
+async fn the_admin_function_wakes_the_relay_after_a_resume_and_counts_a_failed_wake() {
     let queue = Queue::standard().await;
     assert_eq!(pause_and_resume(queue.url()).await, 0);
     assert_eq!(n_wakes(&queue).await, 1);

@@ -139,6 +139,7 @@ async fn every_doctor_reports_a_wake_queue_that_it_cannot_send_to() {
     assert_eq!(db.count("pending").await, 1);
 }
 
+/// `outbox verify` sends its test messages to the destination `_outbox_verify`.
 #[tokio::test]
 async fn the_destination_reserved_for_verify_is_hidden_and_refuses_redrives_and_replays() {
     let (db, queue) = tokio::join!(Database::fresh(), Queue::standard());

@@ -272,7 +272,7 @@ async fn metric_lines_stay_valid_with_many_oddly_named_destinations() {
 }
 
 #[tokio::test]
-async fn each_purge_and_each_command_writes_its_metrics() {
+async fn each_purge_and_each_admin_command_writes_its_metrics() {
     let db = Database::fresh().await;
     db.pending(3).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;

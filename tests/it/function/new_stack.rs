@@ -43,7 +43,7 @@ async fn runs_before_the_first_migration_log_the_error_without_failing() {
 }
 
 #[tokio::test]
-async fn runs_fail_once_the_stack_is_two_hours_old_or_if_its_time_is_in_the_future() {
+async fn runs_without_a_schema_fail_if_the_stack_is_two_hours_old_or_dated_in_the_future() {
     let db = Database::empty().await;
     for name in ["relay", "purge"] {
         for age in ["121 minutes", "-1 day"] {

@@ -89,6 +89,7 @@ async fn a_scheduled_message_a_retry_and_an_expired_lease_go_out_without_the_tim
     assert_eq!(db.value::<i32>("SELECT attempts::int FROM outbox.message WHERE id = 1").await, 2);
 }
 
+/// `doctor` sends a *test wake* to check that it can write to the wake queue.
 #[tokio::test]
 async fn a_test_wake_and_a_wake_that_is_not_due_yet_open_no_connection() {
     let (db, queue, endpoint) =
@@ -220,7 +221,7 @@ async fn a_wake_that_is_not_yet_due_is_requeued_before_its_batch_goes_to_the_fai
 }
 
 #[tokio::test]
-async fn a_wake_is_no_longer_redelivered_if_sends_keep_failing() {
+async fn a_wake_is_no_longer_redelivered_if_sending_the_next_wake_keeps_failing() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(1).await;

@@ -83,6 +83,8 @@ async fn pending_messages_go_to_another_destination_with_their_ids_times_and_ord
 
 /// Messages 1 to 3 are in one group, and 4 has none. A relay claims 1, its lease expires, and its
 /// mark comes too late.
+///
+/// The flag `tried` also selects messages that a relay has attempted to send.
 #[tokio::test]
 async fn a_claimed_message_and_its_group_move_only_after_the_lease_and_with_the_tried_flag() {
     let db = Database::fresh().await;
@@ -110,6 +112,7 @@ async fn a_claimed_message_and_its_group_move_only_after_the_lease_and_with_the_
     assert_eq!(ids(&claim(&store, &[quota("orders", 9)]).await), all);
 }
 
+/// The flag `tried` also selects messages that a relay has attempted to send.
 #[tokio::test]
 async fn a_message_with_a_failed_attempt_moves_only_with_the_tried_flag() {
     let db = Database::fresh().await;

@@ -140,7 +140,7 @@ async fn scheduled_messages_are_no_problem_however_long_they_wait() {
 }
 
 #[tokio::test]
-async fn an_overdue_message_is_a_problem_and_the_limit_is_configurable() {
+async fn an_overdue_message_is_a_problem_and_the_age_limit_is_configurable() {
     let db = Database::fresh().await;
     record_run(&db, "relay", 20, "NULL").await;
     db.pending(1).await;

@@ -109,7 +109,7 @@ async fn a_request_that_fails_as_a_whole_keeps_its_group_in_order() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_refused_for_one_message_is_resent_in_order() {
+async fn if_one_message_gets_a_request_refused_it_is_dead_and_the_rest_are_sent_in_order() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let ids = db.insert(12, "'orders'", "'g'").await;

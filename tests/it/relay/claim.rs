@@ -233,6 +233,7 @@ async fn a_message_is_claimed_only_once_it_is_due() {
     assert_eq!(ids(&claim(&store, &[quota("orders", 9)]).await), ids_of[..1]);
 }
 
+/// A *fresh* message has no `available_at`, because it was never scheduled or retried.
 #[tokio::test]
 async fn fresh_and_retrying_messages_take_turns() {
     let db = Database::fresh().await;
@@ -269,6 +270,7 @@ async fn the_configured_schema_is_used_whatever_the_search_path() {
     assert_eq!(ids(&claim(&store, &[quota("orders", 9)]).await), [id, of_jsonb]);
 }
 
+/// The *cursor* is `Quota::after`, the id after which a claim looks for new messages.
 #[tokio::test]
 async fn a_late_commit_behind_the_cursor_is_skipped_until_a_claim_starts_from_the_beginning() {
     let db = Database::fresh().await;

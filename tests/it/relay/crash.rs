@@ -58,7 +58,7 @@ async fn assert_resent_after_the_lease(db: &Database, endpoint: &Endpoint) {
 }
 
 #[tokio::test]
-async fn a_process_killed_between_accept_and_mark_sends_the_batch_again_after_its_lease() {
+async fn another_relay_resends_the_batch_of_a_process_killed_between_accept_and_mark() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(10).await;
@@ -70,7 +70,7 @@ async fn a_process_killed_between_accept_and_mark_sends_the_batch_again_after_it
 }
 
 #[tokio::test]
-async fn a_function_killed_between_accept_and_mark_sends_the_batch_again_after_its_lease() {
+async fn another_relay_resends_the_batch_of_a_function_killed_between_accept_and_mark() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(10).await;

@@ -22,6 +22,7 @@ const RETRY: Mark = Mark::Retry {
     detail: String::new(),
 };
 
+/// A group's *head* is its first unfinished message.
 #[tokio::test]
 async fn a_group_waits_behind_its_leased_head() {
     let db = Database::fresh().await;

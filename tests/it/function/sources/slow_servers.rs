@@ -40,7 +40,7 @@ async fn a_sweep_visits_every_source_even_if_the_server_refuses_an_extra_connect
 }
 
 #[tokio::test]
-async fn a_wake_waits_longer_for_a_server_that_has_answered_slowly() {
+async fn a_wake_waits_longer_for_a_database_server_that_was_slow_to_connect_before() {
     let (db, endpoint) = (tenants(&["busy", "other"]).await, Endpoint::start());
     let proxy = proxy_of(&db).await;
     db.run(&format!("UPDATE public.tenant SET port = {} WHERE name = 'busy'", proxy.port)).await;
@@ -65,6 +65,7 @@ async fn a_wake_waits_longer_for_a_server_that_has_answered_slowly() {
     assert_eq!(n_left_by(&woken).await, 0);
 }
 
+/// A *turn* is the limited time in which a visit sends messages.
 #[tokio::test]
 async fn an_upload_that_takes_longer_than_a_turn_is_finished_and_its_message_is_sent() {
     let (db, endpoint, s3) = (tenants(&["acme"]).await, Endpoint::start(), ScriptedS3::start());

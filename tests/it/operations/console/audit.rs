@@ -23,7 +23,7 @@ async fn pages(n: i64, operation: &str) -> Vec<Vec<Value>> {
 }
 
 #[tokio::test]
-async fn the_rows_of_one_operation_are_one_entry_without_details() {
+async fn the_audit_shows_one_entry_per_operation_and_omits_the_details_column() {
     let (db, store) = set_up().await;
     db.fill(9, "destination, dead_at, dead_reason", "'queue-' || i % 3, now(), 'refused'").await;
     for request in [

@@ -102,7 +102,7 @@ async fn the_claim_check_location_stays_recorded_after_its_option_is_removed() {
 }
 
 #[tokio::test]
-async fn recording_skips_a_locked_destination_and_keeps_a_pause() {
+async fn recording_targets_skips_a_locked_destination_and_keeps_its_pause() {
     let (db, store) = set_up().await;
     db.run(
         "INSERT INTO outbox.destination (name, paused_at, paused_by) VALUES ('d0000', now(), 'me')",
@@ -137,6 +137,7 @@ async fn a_run_with_too_many_destinations_records_counts_for_the_failing_and_bus
     }
 }
 
+/// A relay of an older version records no counts per destination.
 #[tokio::test]
 async fn a_destinations_activity_is_flagged_as_partial_if_an_older_relay_sent_messages() {
     let (db, store) = set_up().await;

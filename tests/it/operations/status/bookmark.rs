@@ -44,7 +44,7 @@ async fn status_and_doctor_say(db: &Database, words: &str) {
 }
 
 #[tokio::test]
-async fn hidden_messages_are_reported_and_the_suggested_relay_sends_them() {
+async fn messages_that_the_bookmark_hides_are_reported_and_the_suggested_command_sends_them() {
     let (db, endpoint) = (with_bookmark().await, Endpoint::start());
     assert!(status(&db).await.1.is_empty());
     set_bounds(&db, "{}").await;
@@ -71,7 +71,7 @@ async fn an_unreadable_bookmark_is_reported_and_the_suggested_sql_repairs_it() {
 }
 
 #[tokio::test]
-async fn after_a_check_that_timed_out_status_shows_the_rest_and_is_not_healthy() {
+async fn if_the_bookmark_check_times_out_status_still_counts_messages_and_is_not_healthy() {
     let db = Database::fresh().await;
     db.run(
         "CREATE FUNCTION time_out() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RAISE query_canceled; END';

@@ -61,7 +61,7 @@ async fn status_names_the_session_that_blocks_a_producer_and_its_advice_ends_the
 }
 
 #[tokio::test]
-async fn each_lock_of_commit_order_is_found_and_an_applications_own_lock_is_not() {
+async fn only_a_wait_for_a_commit_order_lock_counts_as_a_blocked_producer() {
     let db = with_commit_order().await;
     let store = db.store_as(&db.url_as("outbox_admin").await);
     let holder = db.connect().await;

@@ -16,6 +16,7 @@ fn damage(change: &str) -> String {
     format!("UPDATE outbox.relay_bookmark SET moved_by = pg_current_xact_id(), {change}")
 }
 
+/// The *table check* (`Store::check_table`) compares the bookmark with the message table.
 #[tokio::test]
 async fn the_table_check_finds_messages_that_a_corrupt_bookmark_hides() {
     let db = undisturbed_database().await;

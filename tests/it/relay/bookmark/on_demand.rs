@@ -51,6 +51,7 @@ async fn the_bookmark_is_created_under_an_old_snapshot_and_dropped_once_the_inde
     }
 }
 
+/// A relay of an older version calls `outbox.move_bookmark` without checking that scans are slow.
 #[tokio::test]
 async fn an_older_relay_does_not_create_a_bookmark_while_scans_are_fast() {
     let db = Database::fresh().await;
@@ -77,7 +78,7 @@ async fn a_source_with_a_bookmark_does_not_count_as_idle() {
 }
 
 #[tokio::test]
-async fn a_visit_refuses_an_older_or_missing_outbox_and_serves_a_newer_one() {
+async fn a_visits_idle_check_fails_on_an_older_or_missing_schema_and_accepts_a_newer_one() {
     let db = Database::fresh().await;
     let store = db.store();
     let set =
@@ -106,7 +107,7 @@ async fn an_old_snapshot_leads_to_a_bookmark_even_if_many_messages_are_waiting()
 }
 
 #[tokio::test]
-async fn a_source_does_not_count_as_idle_if_its_first_poll_is_slow() {
+async fn a_source_does_not_count_as_idle_if_an_old_snapshot_slows_its_scans() {
     let db = Database::fresh().await;
     let pin = db.connect().await;
     pin.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await.unwrap();

@@ -54,7 +54,7 @@ async fn a_dead_message_holds_only_its_own_group_until_it_is_redriven() {
 
 /// The group has continued without its dead message, so later messages are already in flight.
 #[tokio::test]
-async fn a_redriven_message_is_sent_before_the_unclaimed_rest_of_its_group() {
+async fn a_redriven_message_is_claimed_before_the_unclaimed_rest_of_its_group() {
     let db = Database::fresh().await;
     let store = db.store();
     let group = db.insert(5, "'orders'", "'g'").await;
