@@ -1,6 +1,7 @@
 //! `Inbox::consume` with hand-made batches: duplicates, failures and deadlines.
 //!
 //! A *source* is one of many outboxes that a relay serves.
+//! A message is *reported* if the response lists it as a batch item failure, for redelivery.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};

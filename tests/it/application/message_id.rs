@@ -160,6 +160,7 @@ async fn a_producer_can_skip_duplicates_with_its_own_on_conflict_clause() {
     }
 }
 
+/// A *forwarded* id is one that the producer copies from another message.
 #[tokio::test]
 async fn enqueueing_with_a_forwarded_message_id_does_not_wait_for_open_transactions() {
     let db = Database::fresh().await;

@@ -85,7 +85,7 @@ async fn a_login_without_privileges_on_the_schema_inserts_through_a_view() {
 }
 
 #[tokio::test]
-async fn enqueue_refuses_the_same_messages_in_the_same_words_as_version_19() {
+async fn enqueue_refuses_the_same_messages_in_the_same_words_as_schema_version_19() {
     let (db, earlier) = tokio::join!(Database::fresh(), at_version(19));
     for db in [&db, &earlier] {
         db.run("INSERT INTO outbox.destination (name, max_bytes) VALUES ('x', 1024)").await;

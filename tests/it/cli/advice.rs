@@ -92,7 +92,7 @@ async fn status_doctor_and_show_report_a_missing_relay_in_the_same_words() {
 }
 
 #[tokio::test]
-async fn show_says_that_no_relay_has_the_destination() {
+async fn status_and_show_report_a_destination_that_no_relay_has_in_its_settings() {
     let (db, queue) = (Database::fresh().await, Queue::standard().await);
     db.enqueue([NewMessage::new("ordres", "t", "{}")]).await;
     run_once(&db, &json!(queue.url())).await;
@@ -102,6 +102,7 @@ async fn show_says_that_no_relay_has_the_destination() {
     }
 }
 
+/// With a *claim check*, the relay stores a large body in S3 and sends a pointer to it.
 #[tokio::test]
 async fn a_claim_check_is_suggested_whether_sqs_or_the_relay_rejects_a_large_message() {
     let queue = Queue::of_at_most(1_024).await;

@@ -225,7 +225,7 @@ async fn a_login_that_cannot_create_a_schema_is_shown_a_grant_that_works() {
 }
 
 #[tokio::test]
-async fn a_read_only_database_is_reported_at_once() {
+async fn a_bench_on_a_read_only_database_fails_and_names_the_postgres_setting() {
     let db = Database::fresh().await;
     let name: String = db.value("SELECT current_database()::text").await;
     db.run(&format!("ALTER DATABASE {name} SET default_transaction_read_only = on")).await;

@@ -102,7 +102,7 @@ fn lines(messages: impl IntoIterator<Item = (&'static str, u32)>, n_bytes: usize
 
 /// Each file starts with a group that the other needs last, and both are held up in the middle.
 #[tokio::test]
-async fn files_in_opposite_orders_do_not_deadlock() {
+async fn enqueueing_two_files_with_their_groups_in_opposite_order_does_not_deadlock() {
     for last in [3, 200] {
         let db = ordered().await;
         let url = db.url_as("outbox_producer").await;
@@ -136,7 +136,7 @@ async fn a_large_file_does_not_deadlock_on_a_group_that_first_appears_at_its_end
 }
 
 #[tokio::test]
-async fn a_group_that_postgres_cannot_read_is_reported_with_its_line() {
+async fn enqueue_reports_the_line_of_a_group_that_contains_a_nul_character() {
     let db = ordered().await;
     let file = lines([("orders", 1), ("orders", 2)], 1).replace(r#""2""#, r#""\u0000""#);
     let (code, output) = enqueue(&db.url(), &file, &[]).await;

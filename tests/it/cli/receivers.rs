@@ -135,7 +135,7 @@ async fn doctor_reports_a_filter_that_matches_nothing_even_beside_an_unfiltered_
 }
 
 #[tokio::test]
-async fn doctor_compares_events_with_a_rule_on_the_detail() {
+async fn doctor_checks_messages_against_an_eventbridge_rule_that_filters_on_the_detail_field() {
     let (db, queue) = (Database::fresh().await, Queue::standard().await);
     let bus = Bus::missing().create().await;
     bus.deliver_to(&queue, r#"{"detail": {"state": ["paid"]}}"#).await;

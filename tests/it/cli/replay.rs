@@ -210,8 +210,9 @@ async fn a_replay_schedules_its_copies_at_the_given_rate_using_the_database_cloc
     assert_eq!((n_copies(&db).await, db.value::<i64>(too_early).await), (21, 0));
 }
 
+/// The slow pace keeps a new message of the group from waiting behind the whole replay.
 #[tokio::test]
-async fn a_live_message_is_not_queued_behind_the_rest_of_its_groups_replay() {
+async fn a_replay_adds_only_ten_copies_every_two_seconds_to_a_stalled_group_and_can_be_cancelled() {
     let db = Database::fresh().await;
     sent(&db, 1_000).await;
     db.run("UPDATE outbox.message SET message_group = 'g'").await;

@@ -75,7 +75,7 @@ async fn the_reply_has_fields_for_whether_a_redrive_helps_and_which_message_is_a
 }
 
 #[tokio::test]
-async fn a_lost_payload_is_explained_and_its_message_can_be_redriven() {
+async fn show_explains_an_empty_payload_as_a_partial_restore_and_suggests_a_redrive() {
     let db = Database::fresh().await;
     db.pending(1).await;
     db.run("UPDATE outbox.message SET payload = '', dead_at = now(), dead_reason = 'defect', last_error_code = 'empty_payload'")

@@ -122,7 +122,7 @@ async fn the_topics_policy_must_allow_every_alarm_to_publish() {
 }
 
 #[tokio::test]
-async fn a_kms_key_on_the_topic_or_its_queue_is_a_note_or_a_problem() {
+async fn an_aws_managed_kms_key_on_the_topic_or_queue_is_a_problem_and_a_customer_key_is_a_note() {
     let (stack, pager) = Stack::with_pager().await;
     stack.set_topic("KmsMasterKeyId", "alias/ours").await;
     stack.assert_finds(TOPIC, "note", "alias/ours").await;

@@ -148,7 +148,7 @@ async fn a_connection_closed_by_the_server_is_replaced_without_an_error_or_a_war
 }
 
 #[tokio::test]
-async fn the_pool_closes_a_dropped_connection_cleanly() {
+async fn a_connection_removed_from_the_pool_is_closed_cleanly() {
     let db = Database::empty().await;
     let pool = pool(&database(&db.url(), &[])).unwrap();
     pool.get().await.unwrap().query_one("SELECT 1", &[]).await.unwrap();

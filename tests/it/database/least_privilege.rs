@@ -286,7 +286,7 @@ async fn the_purge_archives_and_deletes_and_can_do_nothing_else() {
 }
 
 #[tokio::test]
-async fn the_admin_function_redrives_and_can_do_nothing_else() {
+async fn the_admin_function_runs_operator_commands_and_can_do_nothing_else() {
     let db = Database::fresh().await;
     let recorder = Recorder::before(&Queue::endpoint_url()).await;
     let url = db.url_as("outbox_admin").await;

@@ -81,7 +81,7 @@ fn no_statement_has_a_call_for_which_rds_proxy_pins_the_connection() {
 }
 
 #[test]
-fn every_statement_file_is_in_the_table() {
+fn every_statement_file_is_listed_in_the_query_table() {
     let shared = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared");
     let mut folders = vec![shared.join("outbox-store/src"), shared.join("outbox-ops/src")];
     let mut n_statements = 0;

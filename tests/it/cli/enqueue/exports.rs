@@ -126,6 +126,7 @@ async fn an_imported_created_at_does_not_change_when_a_message_is_due() {
     assert_eq!(db.value::<Value>(times).await, json!([[true, null], [true, null], [false, true]]));
 }
 
+/// The SQL function `outbox.backdate` gives imported messages their original `created_at`.
 #[tokio::test]
 async fn backdate_ignores_the_messages_of_other_transactions_and_infinite_times() {
     let db = Database::fresh().await;

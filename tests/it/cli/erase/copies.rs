@@ -93,7 +93,7 @@ async fn erase_reaches_s3_from_a_restored_database_once_a_relay_and_a_purge_have
 }
 
 #[tokio::test]
-async fn a_manual_purge_confirms_the_archive_that_it_is_given() {
+async fn erase_reaches_the_archive_from_a_restored_database_once_a_manual_purge_has_used_it() {
     let (db, bucket) = production().await;
     let restore = restored(&db).await;
     purge(&restore, &bucket).await;
@@ -134,7 +134,7 @@ async fn a_copy_does_not_inherit_an_s3_location_from_the_originals_unfinished_er
 }
 
 #[tokio::test]
-async fn rows_copied_into_another_outbox_do_not_confirm_s3_locations() {
+async fn erase_in_an_outbox_with_copied_rows_leaves_s3_alone_and_asks_for_the_locations() {
     let (db, bucket) = production().await;
     let copy = Database::fresh().await;
     let rows = dump(&db, &["--data-only", "--exclude-table", "outbox.place"]).await;

@@ -17,6 +17,7 @@ async fn n_unfinished(db: &Database) -> usize {
     statement::run(db, "unfinished_erasures", "").await.len()
 }
 
+/// The *key* is the group or correlation id that selects the messages to erase.
 #[tokio::test]
 async fn the_erased_key_is_gone_from_a_dump_and_from_planner_statistics() {
     let key = r#"(lovelace+1)\"é@example.com"#;
@@ -45,7 +46,7 @@ async fn the_erased_key_is_gone_from_a_dump_and_from_planner_statistics() {
 }
 
 #[tokio::test]
-async fn audit_reasons_that_contain_the_key_only_by_coincidence_are_unchanged() {
+async fn audit_reasons_that_contain_the_erased_groups_name_only_by_coincidence_are_unchanged() {
     let db = Database::fresh().await;
     db.run("INSERT INTO outbox.audit (actor, action, n_messages, reason) VALUES ('me', 'discard', 1, 'ticket 7 of customer-70')").await;
     for key in ["7", "customer-7"] {
@@ -54,6 +55,7 @@ async fn audit_reasons_that_contain_the_key_only_by_coincidence_are_unchanged() 
     assert_eq!(tables_with(&db, "ticket 7 of customer-70").await, ["audit"]);
 }
 
+/// A group is *held* while a dead message blocks its later messages.
 #[tokio::test]
 async fn a_held_group_stays_held_and_the_erasure_is_unfinished_until_the_hold_ends() {
     let db = Database::fresh().await;

@@ -208,7 +208,7 @@ async fn the_archived_messages_and_bodies_of_other_destinations_are_noted_and_ke
 }
 
 #[tokio::test]
-async fn a_missing_bucket_is_reported_until_the_owner_deletes_its_record() {
+async fn a_missing_bucket_is_reported_until_its_recorded_location_is_deleted_from_the_database() {
     let bucket = Bucket::create().await;
     let db = archived(&bucket).await;
     drop(bucket);

@@ -63,7 +63,7 @@ pub(super) fn touched(plan: &str) -> u64 {
 }
 
 #[tokio::test]
-async fn no_statement_reads_the_messages_behind_a_retrying_head() {
+async fn no_statement_reads_the_rest_of_a_group_whose_first_message_waits_for_a_retry() {
     // The indexes have the same depth in both cases.
     let without = pages_beside_blocked("elsewhere").await;
     let with = pages_beside_blocked("orders").await;

@@ -149,7 +149,7 @@ async fn the_settings_of_prepared_statements_affect_no_other_statement() {
 }
 
 #[tokio::test]
-async fn a_new_connection_prepares_statements_at_once_only_if_the_last_one_was_used_often() {
+async fn a_new_connection_prepares_statements_at_once_only_if_the_previous_connection_was_busy() {
     let db = Database::fresh().await;
     let settings =
         Settings::from_vars(Program::Purge, [("OUTBOX_DATABASE_URL", db.url().as_str())]);

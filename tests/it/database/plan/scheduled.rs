@@ -73,7 +73,7 @@ async fn paging_finds_every_claimable_group_however_many_messages_are_due() {
 }
 
 #[tokio::test]
-async fn an_upgrade_keeps_the_group_search_working_for_a_role_with_custom_grants() {
+async fn an_upgrade_grants_the_function_due_groups_to_a_role_that_could_call_group_heads() {
     let db = crate::schema::upgrade::at_version(21).await;
     db.run("GRANT EXECUTE ON FUNCTION outbox.group_heads TO pg_monitor").await;
     outbox_store::migrate(&mut db.connect().await, &outbox_store::Schema::default()).await.unwrap();
@@ -83,7 +83,7 @@ async fn an_upgrade_keeps_the_group_search_working_for_a_role_with_custom_grants
 }
 
 #[tokio::test]
-async fn the_next_wake_is_for_the_first_reminder_or_an_earlier_retry() {
+async fn the_next_wake_is_for_the_first_scheduled_message_or_an_earlier_retry() {
     for group in [OWN_GROUP, "NULL"] {
         let db = with_reminders(6_000, group).await;
         db.insert(1, "'orders'", "'stuck'").await;
