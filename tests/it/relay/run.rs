@@ -76,7 +76,7 @@ async fn an_empty_200_response_leaves_every_message_pending() {
 /// The endpoint accepts the message but omits it from the response, so it is resent. Consumers
 /// recognise the duplicate by its ids.
 #[tokio::test]
-async fn each_attempt_carries_the_ids_of_the_first() {
+async fn a_resent_message_keeps_its_message_id_and_deduplication_id() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.pending(1).await;

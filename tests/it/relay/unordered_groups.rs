@@ -200,7 +200,7 @@ async fn the_next_wake_is_for_the_earliest_message_wherever_it_is_in_its_group()
 }
 
 #[tokio::test]
-async fn the_relay_polls_if_there_are_too_many_retries_to_find_the_earliest() {
+async fn the_next_wake_comes_within_a_minute_if_there_are_too_many_retries_to_search() {
     let rig = Rig::new().await;
     let values = "'jobs', 'tenant', now() + interval '1 hour'";
     rig.db.fill(5_001, "destination, message_group, available_at", values).await;

@@ -163,7 +163,8 @@ async fn a_sequence_behind_its_rows_is_reported_and_migrate_advances_it() {
     }
 }
 
-/// Every `status` makes this check, and JIT would cost it a quarter of a second.
+/// Every `status` checks whether a sequence is behind its table's ids, and JIT would add a quarter
+/// of a second.
 #[tokio::test]
 async fn the_sequence_check_runs_without_jit() {
     let db = Database::fresh().await;
@@ -239,7 +240,7 @@ async fn a_schema_restricted_to_one_login_stays_restricted_after_migrate() {
 }
 
 #[tokio::test]
-async fn the_upgrade_does_not_open_a_closed_schema_to_all_consumers() {
+async fn the_upgrade_does_not_grant_consumers_usage_on_a_schema_restricted_to_one_login() {
     let db = at_version_8().await;
     let login = Url::parse(&db.url_as("outbox_producer").await).unwrap().username().to_owned();
     db.run("REVOKE USAGE ON SCHEMA outbox FROM outbox_producer, outbox_relay, outbox_admin").await;

@@ -72,7 +72,7 @@ async fn assert_guarded(copy: fn(&str) -> String) {
 }
 
 #[tokio::test]
-async fn a_schema_works_if_a_copys_name_is_a_substring_of_its_name() {
+async fn the_original_schema_works_even_if_its_name_contains_the_name_of_a_copy() {
     let db = renamed_and_installed_again().await;
     db.run(
         "ALTER SCHEMA sandbox RENAME TO me;

@@ -84,7 +84,7 @@ async fn an_event_has_the_time_when_its_message_was_enqueued() {
 }
 
 #[tokio::test]
-async fn an_event_has_the_configured_names_and_the_producers_trace() {
+async fn an_event_has_the_configured_source_and_detail_type_and_the_producers_trace() {
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     let traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     db.enqueue([NewMessage { traceparent: Some(traceparent.into()), ..order("{}") }]).await;

@@ -139,7 +139,7 @@ async fn subscriptions_on_the_second_page_are_read() {
 }
 
 #[tokio::test]
-async fn a_rule_must_match_and_be_enabled_and_have_a_target() {
+async fn a_rule_that_is_disabled_has_no_target_or_does_not_match_is_listed_with_the_reason() {
     let (setup, bus) = (Setup::new(), Bus::missing().create().await);
     let ours = json!({"source": ["orders"], "detail-type": ["order.placed"]});
     setup.add_rule(&bus, "a", &ours, RuleState::Disabled).await;

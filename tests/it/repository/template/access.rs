@@ -54,7 +54,8 @@ fn assert_writes_only_under_prefix(role: &str, condition: &str, parameter: &str)
     assert!(!prefix.contains(['*', '?', '$']), "{pattern}");
 }
 
-/// The parameter only grants the permission. Each destination sets where its large bodies go.
+/// The parameter `ClaimCheckLocation` only grants the permission to write to S3. Each destination
+/// sets where its large bodies go.
 #[test]
 fn the_relay_may_write_only_under_the_claim_check_prefix() {
     assert_writes_only_under_prefix("RelayRole", "HasClaimCheck", "ClaimCheckLocation");
@@ -244,7 +245,7 @@ fn text(value: &Value) -> &str {
 }
 
 #[test]
-fn only_the_stacks_own_schedules_start_runs() {
+fn only_the_stacks_schedules_the_relay_and_the_migration_handler_may_invoke_functions() {
     let template = template();
     let roles = resources(&template, "AWS::IAM::Role");
     let trust = &roles["SchedulerRole"]["AssumeRolePolicyDocument"]["Statement"][0];

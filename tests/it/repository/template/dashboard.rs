@@ -61,7 +61,8 @@ fn every_graph_shows_a_real_metric_and_every_metric_has_a_graph() {
     assert_eq!(drawn, all);
 }
 
-/// With lean metrics, most of the dashboard's panels would be empty.
+/// With *lean* metrics, the functions report only what the alarms need, so most of the dashboard's
+/// panels would be empty.
 #[test]
 fn a_stack_with_lean_metrics_has_no_dashboard() {
     let template = template();

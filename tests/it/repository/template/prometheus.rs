@@ -54,7 +54,7 @@ fn by_default(template: &Value, value: &Value) -> u64 {
 }
 
 #[test]
-fn every_alarm_has_a_rule_with_the_same_limit_and_period() {
+fn every_alarm_that_applies_to_the_service_has_a_rule_with_the_same_threshold_and_period() {
     let template = template();
     let rules = rules();
     let mut by_alarm: BTreeMap<&str, &Value> =

@@ -30,6 +30,7 @@ async fn a_clone_with_all_names_replaced_inherits_no_s3_location_or_running_repl
     }
 }
 
+/// The *reader* is `Store::identity`, called on a store that belongs to no source.
 #[tokio::test]
 async fn a_schema_copied_within_a_database_is_detected_by_a_reader_with_no_sources_set() {
     let db = Database::fresh().await;
@@ -64,6 +65,7 @@ async fn a_dump_restored_after_its_original_was_renamed_is_treated_as_a_possible
     past(db, "acme").await.assert_is_unsure_copy_of(&acme);
 }
 
+/// The *template* is the database that `CREATE DATABASE` copies, and its outbox already has an id.
 #[tokio::test]
 async fn a_database_from_a_used_template_gets_its_own_id_automatically() {
     let (mut fleet, acme) = Fleet::with_acme().await;

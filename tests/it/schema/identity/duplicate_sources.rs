@@ -88,7 +88,7 @@ async fn a_tenant_cannot_take_over_the_default_outbox_through_a_second_address()
 }
 
 #[tokio::test]
-async fn an_outbox_keeps_its_source_while_that_source_cannot_be_reached() {
+async fn a_second_source_is_refused_while_the_outboxs_recorded_source_is_unreachable() {
     let (fleet, _) = Fleet::with_acme().await;
     let proxy = fleet.proxy().await;
     proxy.way(Way::Closed);

@@ -15,6 +15,7 @@ const MAPPED: &str =
     "SELECT format('%s|%s|%s|%s|%s|%s|%s', message_id, destination, message_group, message_type,
                       traceparent, tracestate, headers) FROM outbox.message";
 
+/// The *router* is Debezium's outbox event router, which reads these five columns by default.
 #[tokio::test]
 async fn an_insert_of_the_routers_columns_enqueues_in_the_same_transaction() {
     let db = ROUTER.switched().await;

@@ -118,6 +118,7 @@ async fn an_unsendable_row_is_refused_with_the_name_of_its_column() {
     assert_eq!(db.count("pending").await, 0);
 }
 
+/// A *route* is a row of `migrate_in.route`, which maps a type to a destination and a group.
 #[tokio::test]
 async fn a_type_uses_its_own_route_or_else_the_wildcard_route() {
     let db = SNAKE_CASE.switched().await;

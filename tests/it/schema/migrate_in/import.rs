@@ -237,6 +237,7 @@ async fn an_import_before_the_switch_or_with_invalid_arguments_is_refused() {
     assert_eq!(error.column(), Some("since"));
 }
 
+/// The switch to the view reserves ids for the backlog, so that it sorts before newer messages.
 #[tokio::test]
 async fn the_import_stops_if_there_are_more_rows_than_reserved_ids() {
     let db = EF_CORE.prepared().await;

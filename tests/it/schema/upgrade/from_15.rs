@@ -142,6 +142,7 @@ async fn the_databases_default_timeouts_do_not_abort_the_upgrade() {
     assert_eq!(db.value::<i64>(IN_THEIR_ROWS).await, 11);
 }
 
+/// Forced row security or a `REPEATABLE READ` snapshot could hide rows from the upgrade.
 #[tokio::test]
 async fn an_upgrade_that_might_not_see_every_payload_changes_nothing() {
     let db = with_payload_table(3).await;

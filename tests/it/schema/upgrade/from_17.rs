@@ -34,7 +34,7 @@ async fn a_login_with_direct_grants_can_still_enqueue_and_only_the_producer_role
 }
 
 #[tokio::test]
-async fn the_upgrade_speeds_up_autovacuum_unless_the_owner_has_set_its_limit() {
+async fn the_upgrade_raises_the_autovacuum_cost_limit_unless_the_owner_has_set_one() {
     let limit = "SELECT option_value FROM pg_class, pg_options_to_table(reloptions)
                  WHERE oid = 'outbox.message'::regclass AND option_name = 'autovacuum_vacuum_cost_limit'";
     let (untouched, tuned) = (at_version(17).await, at_version(17).await);

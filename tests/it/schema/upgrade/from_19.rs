@@ -98,6 +98,7 @@ async fn an_upgrade_by_the_owner_clears_payloads_from_pg_stats_without_a_table_s
     assert_no_difference(&db).await;
 }
 
+/// The *samples* are the header values that `ANALYZE` has copied into `pg_stats`.
 #[tokio::test]
 async fn an_index_on_the_headers_is_not_rebuilt_and_doctor_notes_the_remaining_samples() {
     let (db, owner) = analyzed_with_an_owner().await;

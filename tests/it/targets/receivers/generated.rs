@@ -218,17 +218,17 @@ async fn compare_on_topic(place: Place, scope: &str) {
 }
 
 #[tokio::test]
-async fn attribute_policies_match_what_the_emulator_delivers() {
+async fn predictions_for_attribute_policies_match_what_the_emulator_delivers() {
     compare_on_topic(Place::Attribute, "MessageAttributes").await;
 }
 
 #[tokio::test]
-async fn body_policies_match_what_the_emulator_delivers() {
+async fn predictions_for_body_policies_match_what_the_emulator_delivers() {
     compare_on_topic(Place::Body, "MessageBody").await;
 }
 
 #[tokio::test]
-async fn event_patterns_match_what_the_emulator_delivers() {
+async fn predictions_for_event_patterns_match_what_the_emulator_delivers() {
     let (setup, bus) = (Setup::new(), Bus::missing().create().await);
     let mut sample = Sample::generate(Place::Event).await;
     for (pattern, queue) in &mut sample.filters {

@@ -35,6 +35,7 @@ fn count_acyclic_states(outbox: &Outbox) -> Result<usize, World> {
     }
 }
 
+/// A *history* is a sequence of the model's steps, starting from the initial state.
 #[test]
 fn each_history_ends() {
     let faults = Faults { redrives: 0, ends: 0, ..Faults::EACH_ONCE };
