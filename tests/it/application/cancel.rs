@@ -211,7 +211,7 @@ async fn rescheduling_a_message_to_infinity_is_refused() {
 }
 
 #[tokio::test]
-async fn only_a_producer_that_sees_a_message_can_change_it() {
+async fn only_a_producer_may_cancel_or_reschedule_and_row_level_security_applies() {
     let db = Database::fresh().await;
     db.insert(2, "CASE WHEN i = 1 THEN 'mine' ELSE 'theirs' END", "NULL").await;
     for role in ["outbox_consumer", "outbox_relay", "outbox_admin"] {

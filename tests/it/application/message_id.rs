@@ -63,7 +63,7 @@ async fn generated_message_ids_start_with_the_time_and_sort_by_it() {
 }
 
 #[tokio::test]
-async fn a_row_with_any_id_gets_a_message_id() {
+async fn a_row_gets_a_message_id_even_if_its_row_id_is_zero_negative_or_the_maximum() {
     let db = Database::fresh().await;
     for id in [i64::MAX, 0, -1, i64::MIN] {
         db.run(&format!("{INSERT}, id) VALUES ('orders', 'a.v1', '', {id})")).await;
@@ -99,9 +99,10 @@ async fn a_generated_message_id_deduplicates_per_destination_like_a_chosen_one()
     }
 }
 
-/// The row with that message id exists, but the older snapshot can't see it.
+/// The transaction's snapshot can't see the first message. `outbox.enqueue` fails with a
+/// serialization failure, and a plain INSERT with a unique violation.
 #[tokio::test]
-async fn under_repeatable_read_a_message_id_from_after_the_snapshot_is_not_duplicated() {
+async fn under_repeatable_read_reusing_a_message_id_committed_after_the_snapshot_fails() {
     let db = Database::fresh().await;
     let older = db.connect().await;
     for (again, code) in [

@@ -132,7 +132,7 @@ async fn every_field_of_a_line_reaches_its_column() {
 }
 
 #[tokio::test]
-async fn after_the_database_rejects_a_line_the_suggested_from_line_resumes_the_file() {
+async fn after_the_database_rejects_a_line_the_error_gives_the_option_that_resumes_the_file() {
     let db = Database::fresh().await;
     let bad = lines(1_300..=1_300).replace("\"orders\"", "\"\"");
     let input = [lines(1..=1_299), bad, lines(1_301..=1_400)].concat();
@@ -199,7 +199,7 @@ async fn reusing_a_message_id_with_another_type_gets_a_warning() {
 }
 
 #[tokio::test]
-async fn a_failure_after_resuming_with_from_line_suggests_the_same_line_again() {
+async fn if_a_resumed_file_fails_before_any_commit_the_error_suggests_the_same_start_line() {
     let db = Database::fresh().await;
     let input = lines(1..=7) + "nonsense";
     let (code, answer, output) =
@@ -209,7 +209,7 @@ async fn a_failure_after_resuming_with_from_line_suggests_the_same_line_again() 
 }
 
 #[tokio::test]
-async fn from_line_warns_if_it_is_more_than_one_line_past_the_end() {
+async fn the_from_line_option_warns_if_it_is_more_than_one_line_past_the_end() {
     let db = Database::fresh().await;
     for (from_line, warns) in [("3", false), ("4", true)] {
         let (code, output) = enqueue(&db.url(), &lines(1..=2), &["--from-line", from_line]).await;

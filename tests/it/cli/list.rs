@@ -1,4 +1,4 @@
-//! `outbox list`
+//! `outbox list`, and the warnings of `show` and `tail` when their output is incomplete.
 
 use outbox_tests::{Database, Process, eventually};
 use serde_json::{Value, json};
@@ -163,7 +163,7 @@ async fn a_list_suggests_the_next_page_in_every_format_only_if_it_is_truncated()
 }
 
 #[tokio::test]
-async fn a_truncated_audit_log_is_flagged_in_every_format() {
+async fn show_says_in_every_format_if_it_omits_older_audit_entries() {
     let db = Database::fresh().await;
     db.pending(1).await;
     for (n_more, is_cut) in [(19, false), (2, true)] {

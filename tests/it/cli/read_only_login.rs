@@ -111,8 +111,10 @@ async fn a_member_of_pg_read_all_data_is_pointed_to_the_one_grant_that_it_needs(
     assert_only_reads(&db, &url).await;
 }
 
+/// The login has `default_transaction_read_only` set. `status` must not report that as a problem of
+/// the database.
 #[tokio::test]
-async fn a_read_only_admin_login_is_not_mistaken_for_a_read_only_database() {
+async fn an_admin_login_that_is_set_to_read_only_can_run_the_reading_commands_but_not_write() {
     let db = troubled().await;
     let (url, name) = login(&db, "outbox_admin").await;
     db.run(&format!("ALTER ROLE {name} SET default_transaction_read_only = on")).await;

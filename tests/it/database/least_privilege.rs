@@ -407,6 +407,9 @@ fn only_the_admin_function_may_read_the_migration_secret() {
     }
 }
 
+/// *Receivers* are a topic's subscriptions, and a bus's rules and subscribers. With the template
+/// parameter `CheckReceivers`, the relay and admin functions may read them: in SNS if the stack has
+/// topics, and in `EventBridge` if it has buses. The purge function never may.
 #[test]
 fn iam_allows_reading_receivers_only_with_check_receivers_and_for_target_types_in_use() {
     let topic = "arn:aws:sns:us-east-1:000000000000:events";

@@ -24,7 +24,9 @@ async fn run(name: &str, settings: &[(&str, String)], event: Value) -> Value {
     Function::start(command).await.invoke(&event, 2 * MINUTE).await.unwrap()
 }
 
-/// Cargo gives these tests the same environment as every build in the checkout.
+/// By default, the TLS library aws-lc gathers entropy from CPU jitter, which slows every cold
+/// start. `.cargo/config.toml` turns that off for every build in the checkout, including this
+/// test's.
 #[test]
 fn the_functions_are_built_without_jitter_entropy() {
     assert_eq!(option_env!("AWS_LC_SYS_NO_JITTER_ENTROPY"), Some("1"));

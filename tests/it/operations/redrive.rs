@@ -337,7 +337,7 @@ async fn an_interrupted_redrive_keeps_its_progress_and_can_be_repeated_for_the_r
 }
 
 #[tokio::test]
-async fn the_dead_letter_view_has_everything_that_an_operator_needs() {
+async fn the_dead_letter_view_shows_the_message_and_its_error_and_omits_only_the_listed_columns() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let message = NewMessage::new("orders", "order.placed.v1", r#"{"id":42}"#)
@@ -414,7 +414,7 @@ async fn ids_beyond_32_bits_work_in_marks_redrives_discards_and_purges() {
 }
 
 #[tokio::test]
-async fn the_backlog_counts_each_message_once() {
+async fn the_backlog_counts_each_message_as_one_of_due_scheduled_claimed_or_dead() {
     let db = Database::fresh().await;
     let store = db.store();
     assert!(store.backlog().await.unwrap().is_empty());

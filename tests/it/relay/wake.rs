@@ -73,7 +73,7 @@ async fn each_burst_of_commits_sends_one_wake_even_if_sqs_refused_the_previous_o
 }
 
 #[tokio::test]
-async fn a_wake_queue_that_never_responds_blocks_no_producer() {
+async fn flush_returns_and_wake_now_times_out_if_the_wake_queue_never_responds() {
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let waker = waker(&format!("http://{}", silent.local_addr().unwrap()));
     waker.wake();
@@ -81,8 +81,9 @@ async fn a_wake_queue_that_never_responds_blocks_no_producer() {
     assert_eq!(sent.unwrap_err().code(), "timeout");
 }
 
+/// Each of a thousand sources is woken three times, and the last `Waker` is dropped at once.
 #[tokio::test]
-async fn a_thousand_sources_get_one_wake_each_in_batches_after_the_last_waker_is_dropped() {
+async fn wakes_for_many_sources_are_sent_in_batches_even_if_the_waker_is_dropped() {
     let endpoint = Endpoint::start();
     let waker = Waker::new(&endpoint.sdk_config(), endpoint.queue_url("wake"));
     for n in 0..3_000 {

@@ -1,5 +1,8 @@
-//! Install, upgrade and the everyday commands on the database of `tests/lived_in.sql`, each with
-//! its own login.
+//! Installing and upgrading in a database that a team has used for years (`tests/lived_in.sql`). It
+//! has default privileges and row security, and each job has its own login.
+//!
+//! The *everyday commands* take messages from enqueue to purge. They include `relay`, `pause`,
+//! `redrive`, `replay`, `erase`, `status` and `doctor`.
 
 use outbox_store::{Schema, upgrade_sql};
 use outbox_tests::endpoint::Endpoint;

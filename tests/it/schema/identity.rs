@@ -118,6 +118,7 @@ async fn past(db: &Database, schema: &str) -> Past {
     }
 }
 
+/// The *history* is the outbox's id and the S3 locations of its archives.
 #[tokio::test]
 async fn a_renamed_source_keeps_its_history_and_a_new_source_with_its_old_name_inherits_none() {
     let (fleet, acme) = Fleet::with_acme().await;
@@ -154,8 +155,10 @@ async fn two_sources_that_swap_names_are_refused_until_migrate_runs() {
     assert_eq!([past(&fleet.db, "acme").await, past(&fleet.db, "globex").await], [acme, globex]);
 }
 
+/// The outbox's identity is already recorded. The relay runs `check_version` once, and none of the
+/// separate queries that read or record an identity.
 #[tokio::test]
-async fn a_usual_visit_reads_the_version_and_the_identity_in_one_round_trip() {
+async fn a_visit_to_a_known_outbox_checks_its_schema_version_and_identity_in_one_query() {
     let (fleet, _) = Fleet::with_acme().await;
     let proxy = fleet.proxy().await;
     fleet.db.run(&format!("UPDATE public.tenant SET port = {}", proxy.port)).await;

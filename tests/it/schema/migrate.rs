@@ -103,7 +103,7 @@ async fn a_failed_migration_reports_the_servers_error() {
 }
 
 #[tokio::test]
-async fn a_program_refuses_a_database_without_outbox_or_of_another_version() {
+async fn a_program_refuses_a_database_with_no_outbox_or_a_schema_that_is_too_new() {
     let db = Database::empty().await;
     let error = db.store().check_version().await.unwrap_err();
     assert_eq!(error.code(), "schema_version");

@@ -20,14 +20,16 @@ const RENAME: &str = "ALTER SCHEMA acme RENAME TO sandbox;";
 /// The public functions that use no other object.
 const SELF_CONTAINED: [&str; 2] = ["message_id_for", "finish_upgrade"];
 
+/// `acme` is renamed to `sandbox`, and a new `acme` is restored from a dump. Calls in `sandbox`
+/// must fail until `migrate` repairs it, and never use the new `acme`.
 #[tokio::test]
-async fn no_public_function_of_a_renamed_schema_reaches_the_new_outbox_under_its_old_name() {
+async fn public_functions_of_a_renamed_schema_fail_instead_of_using_a_schema_with_the_old_name() {
     assert_guarded(|dump| format!("{RENAME} {dump}")).await;
 }
 
 /// The dump is edited to replace the schema's name, but `"acme".` stays in the functions' bodies.
 #[tokio::test]
-async fn no_public_function_of_an_edited_dump_reaches_the_original() {
+async fn public_functions_restored_from_an_edited_dump_fail_instead_of_using_the_original() {
     assert_guarded(|dump| dump.replace("acme", "sandbox").replace("\"sandbox\".", "\"acme\"."))
         .await;
 }

@@ -110,7 +110,7 @@ async fn the_python_cloudevents_sdk_parses_what_the_relay_sends() {
 }
 
 #[tokio::test]
-async fn an_event_has_the_attributes_of_a_raw_message_except_for_its_content_type() {
+async fn the_envelope_changes_no_sqs_message_attribute_except_the_content_type() {
     let queue = Queue::fifo().await;
     let (_db, received) = published(&queue, &[full_message()]).await;
     let got = &received[0];

@@ -25,6 +25,8 @@ fn changes(breaker: &mut RunBreaker) -> (bool, u32) {
     (!recovered.is_empty(), failed.iter().map(|it| it.n_requests).sum())
 }
 
+/// A *trial* is a request that an open breaker allows, to find out whether the destination works
+/// again.
 #[test]
 fn three_failures_open_the_breaker_and_an_accepted_trial_closes_it() {
     assert!(failed_times(2).allows(false));
@@ -57,6 +59,8 @@ fn an_earlier_success_does_not_close_a_breaker_that_another_relay_opened() {
     assert!(!breaker.allows(false) && !breaker.has_changes());
 }
 
+/// The run has opened its breaker, and a scan finds it closed in the database. That is out of date
+/// unless the scan started after the run wrote its failures there.
 #[test]
 fn a_scan_closes_the_breaker_only_if_it_started_after_the_failures_were_written() {
     let mut breaker = failed_times(3);
@@ -146,6 +150,8 @@ fn a_retry_or_a_throttled_entry_halves_the_request_limit_which_recovers_slowly()
     assert_eq!(busy.answer(25_000, &[accepted()]), 64);
 }
 
+/// With 64 requests in flight, the relay may have caused the throttling itself. It drops to one
+/// request at a time instead, and returns to 16 once a request is accepted.
 #[test]
 fn throttling_after_many_parallel_requests_does_not_open_the_breaker() {
     let mut busy = Busy::after_accepting(1_000, 64);

@@ -42,15 +42,18 @@ fn three_failures_in_a_row_pause_uploads_and_then_one_body_is_tried() {
 }
 
 #[test]
-fn uploads_resume_at_once_if_the_outage_is_old_or_the_clock_was_set_back() {
+fn uploads_resume_without_a_trial_five_minutes_after_a_failure_or_if_the_clock_goes_back() {
     let (mut bucket, now) = after(&[false; 3]);
     assert_eq!(bucket.start(now + 300 * SECOND), Granted);
     let (mut bucket, now) = after(&[false; 3]);
     assert_eq!(bucket.start(now - SECOND), Granted);
 }
 
+/// While uploads are paused, the relay doesn't try them. Such a message waits at least a tenth of
+/// the maximum backoff. One that was tried, or that only waited for a trial, is retried within
+/// seconds.
 #[test]
-fn an_upload_refused_during_a_pause_gets_the_longest_retry_delay() {
+fn a_message_whose_upload_is_skipped_during_a_pause_gets_a_long_retry_delay() {
     let backoff = Backoff::default();
     assert!(RefusedDuringPause(denied()).retry_delay(&backoff) >= backoff.max / 10);
     for permit in [Granted, RefusedDuringTrial(denied())] {

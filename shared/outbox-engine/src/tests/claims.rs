@@ -33,8 +33,9 @@ fn shares(states: &mut RunDestinations, n_messages: u32) -> Vec<String> {
     quotas.iter().map(|it| format!("{}{}", it.destination, it.n_messages)).collect()
 }
 
+/// A destination's *quota* is its part of a claim. Ten messages fill one request to the target.
 #[test]
-fn a_claim_is_divided_in_full_requests_and_the_destinations_take_turns() {
+fn destinations_take_turns_to_get_their_quota_of_a_claim_in_steps_of_ten_messages() {
     let mut states = scanned(&["a", "b", "c"].map(due));
     assert_eq!(shares(&mut states, 500), ["a170", "b170", "c160"]);
     assert_eq!(shares(&mut states, 20), ["c10", "a10"]);
@@ -87,6 +88,8 @@ fn the_next_claim_skips_a_destination_that_ran_out_of_messages() {
     assert_eq!(shares(&mut states, 20), ["a20"]);
 }
 
+/// A *trial* sends one message to find out whether the destination works again. Until it is due,
+/// nothing is claimed.
 #[test]
 fn an_open_breaker_allows_one_message_when_a_trial_is_due() {
     let with = |breaker| scanned(&[DueDestination { breaker, ..due("a") }]);
@@ -131,10 +134,11 @@ fn the_next_run_finishes_an_interrupted_search_and_then_searches_all_groups() {
     assert!(next.next_group_pages(room()).0.is_empty());
 }
 
-/// The number of claims that a message has lost in a row decides whether it is a suspect, and how
-/// many such messages are sent together.
+/// A claim is *lost* if its relay never marks the message. The number of claims lost in a row
+/// decides whether a message is a suspect. It also picks one of `LEVELS`, which sets how many
+/// suspects are sent together.
 #[test]
-fn the_ranges_of_lost_claims_have_no_gap_or_overlap() {
+fn each_number_of_lost_claims_is_either_not_suspect_or_in_exactly_one_level() {
     for lost in 0..100 {
         let levels = LEVELS.iter().filter(|(range, _)| range.contains(&lost)).count();
         assert_eq!(levels + usize::from(NOT_SUSPECT.contains(&lost)), 1, "{lost}");

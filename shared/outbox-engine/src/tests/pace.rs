@@ -49,8 +49,9 @@ async fn without_a_doorbell_polls_are_faster_for_five_seconds_after_a_claim() {
     }
 }
 
+/// The wait is shorter if the run is busy and listens to the doorbell.
 #[tokio::test(start_paused = true)]
-async fn a_run_pauses_after_a_small_claim_but_more_briefly_if_busy_and_listening() {
+async fn the_next_scan_waits_after_a_small_claim_but_not_after_a_large_one() {
     let stale = Situation { leftovers: Leftovers::New, ..POLLING };
     let muted = Situation { doorbell: DoorbellMode::Listening, has_rung: true, ..stale };
     assert_eq!(after_claim(30).next(stale, at(5)), Next::Scan(at(40)));
@@ -108,8 +109,10 @@ async fn a_run_waiting_for_notifications_polls_less_often_only_if_nothing_can_be
     assert_eq!(pace.next(ASLEEP, at(150)), Next::Scan(at(250)));
 }
 
+/// A leaky bucket measures the load. Claimed messages fill it, and it drains over time. The run is
+/// *busy* from when the bucket is full until it is empty again.
 #[tokio::test(start_paused = true)]
-async fn a_run_is_busy_from_when_its_leaky_bucket_fills_until_it_is_empty() {
+async fn a_run_becomes_busy_after_enough_claimed_messages_and_stays_so_until_the_load_drains() {
     assert!(!after_claim(16).is_busy(at(0)));
     let mut pace = after_claim(20);
     pace.claimed(1, MANY, at(400));

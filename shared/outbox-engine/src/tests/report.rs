@@ -7,8 +7,10 @@ fn due(oldest_due_seconds: f64) -> DueDestination {
     DueDestination { oldest_due_seconds, ..super::due("orders") }
 }
 
+/// The counts are of dispatched, retried, dead, fenced and released messages. The report also lists
+/// the destinations that have due messages but are not in the settings.
 #[test]
-fn a_report_adds_up_tallies_and_has_the_age_of_the_oldest_due_message() {
+fn a_run_report_adds_up_message_counts_and_has_the_age_of_the_oldest_due_message() {
     let mut report = FullReport::default();
     let tally = Tally { dispatched: 1, retried: 2, dead: 3, fenced: 4, released: 5 };
     report.add(tally);

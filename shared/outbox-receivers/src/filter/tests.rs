@@ -1,5 +1,8 @@
-//! The cases that the emulator gets wrong or can't show. `tests/it/targets/receivers/generated.rs`
-//! compares the rest with it.
+//! Whether a message matches an SNS filter policy or an `EventBridge` event pattern. The result is
+//! *unknown* ("can't tell") where AWS's documentation leaves a case open.
+//!
+//! These are the cases that the AWS emulator gets wrong or can't show.
+//! `tests/it/targets/receivers/generated.rs` compares the others with the emulator.
 
 use serde_json::json;
 
@@ -119,7 +122,7 @@ fn an_unknown_operator_matters_only_if_the_other_conditions_do_not_decide() {
 }
 
 #[test]
-fn undocumented_and_unreadable_cases_have_an_unknown_result() {
+fn the_result_is_unknown_if_input_is_invalid_or_too_complex_or_aws_documents_no_result() {
     let many_choices: Value =
         (0..40).map(|n| (n.to_string(), json!({"$or": [{"a": [1]}, {"b": [1]}]}))).collect();
     let deep = format!(r#"{{"a":1,"b":{}{}}}"#, "[".repeat(200), "]".repeat(200));

@@ -31,8 +31,10 @@ fn failing(oldest_due_seconds: f64, paused: bool) -> DueDestination {
     }
 }
 
+/// Two sources share a destination, and one has paused it. The `unpaused` metrics must still show
+/// the other source's backlog and open breaker.
 #[test]
-fn a_paused_source_does_not_hide_another_source_of_the_same_destination() {
+fn paused_and_unpaused_sources_of_one_destination_have_separate_metrics() {
     let metrics = PrometheusMetrics::new();
     metrics.configured(&shared_destinations());
     let names = [

@@ -53,7 +53,8 @@ async fn doctor_checks_that_the_bucket_exists_and_that_enqueue_and_send_limits_a
     assert!(!severities(&found, "destination plain").contains(&"problem"), "{found:?}");
 }
 
-/// A redrive of a dead-letter queue restarts its messages' retention.
+/// Consumers may need a body for 56 days: 14 each in the queue and its dead-letter queue, and both
+/// again after a redrive. So a lifecycle rule of 29 days is too short.
 #[tokio::test]
 async fn a_bucket_that_deletes_bodies_too_early_or_never_is_a_note() {
     let (db, queue, bucket) =
@@ -147,10 +148,11 @@ async fn a_subscription_that_filters_on_the_body_is_a_note_if_there_is_an_envelo
     );
 }
 
-/// AWS's extended clients don't find a pointer inside an SNS notification, and the Java client
-/// deletes the body that all queues share.
+/// Both break AWS's extended clients, which fetch large bodies from S3. Without raw delivery, they
+/// don't find the S3 pointer inside the SNS notification. With several queues, the Java client
+/// deletes the body while the other queues still need it.
 #[tokio::test]
-async fn queues_behind_a_topic_without_raw_delivery_or_with_a_shared_body_are_notes() {
+async fn doctor_notes_subscriptions_without_raw_delivery_and_queues_that_share_an_s3_body() {
     let db = Database::fresh().await;
     let topic = Topic::standard().await;
     let (raw, wrapped) = (Queue::standard().await, Queue::standard().await);

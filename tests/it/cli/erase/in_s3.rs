@@ -149,8 +149,11 @@ async fn erase_keeps_the_s3_body_of_a_pending_message_until_the_message_is_disca
     );
 }
 
+/// A body's S3 key normally ends in *tags* that say whose it is. Without them, `erase` looks up the
+/// body's message in the table or the archive. If it is in neither, `erase` keeps the body and
+/// reports it.
 #[tokio::test]
-async fn an_untagged_body_is_matched_by_its_row_or_the_archive_or_else_reported() {
+async fn a_body_without_tags_is_erased_only_if_its_message_is_found_and_matches() {
     let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
     let (message_id, place) = (Uuid::max(), bucket.archive_url());
     db.run(&format!(
@@ -199,7 +202,7 @@ async fn an_s3_location_given_as_an_option_is_remembered_until_the_erasure_succe
 }
 
 #[tokio::test]
-async fn the_archived_messages_and_bodies_of_other_destinations_are_noted_and_kept() {
+async fn erasing_one_destination_keeps_the_s3_objects_of_others_and_says_so() {
     let bucket = Bucket::create().await;
     let db = archived(&bucket).await;
     let erased = reply(&db, &format!("{ERASE} --destination other"), 0).await;

@@ -1,4 +1,5 @@
-//! The commands that the admin function suggests to `outbox verify`.
+//! The commands that the admin function suggests in its replies to `doctor` and `status`. A caller
+//! such as `outbox verify` sets `suggest_via` in the request to choose their `--via` option.
 //!
 //! A *source* is one of many outboxes that a relay serves.
 

@@ -1,5 +1,5 @@
-//! An open snapshot keeps the index entries of everything that was sent since. With the bookmark,
-//! no statement visits them.
+//! While a long transaction is open, vacuum can't remove the index entries of sent messages. The
+//! relay's queries must still read few pages.
 //!
 //! The *bookmark* records where the unsent messages start, so that scans can skip older rows.
 
@@ -38,7 +38,7 @@ fn statements() -> [(&'static str, String); 10] {
 /// The long transaction has enqueued, too. The oldest messages are stuck: a held group, a retry and
 /// a scheduled message.
 #[tokio::test]
-async fn no_statement_visits_what_was_sent_under_an_open_snapshot() {
+async fn with_the_bookmark_queries_skip_the_messages_sent_during_a_long_transaction() {
     let db = undisturbed_database().await;
     let store = db.store();
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;

@@ -103,6 +103,9 @@ async fn a_direct_connection_prepares_a_claim_once_and_again_if_the_session_lose
     assert_eq!(claim(&store, &[quota("orders", 1)]).await.len(), 1);
 }
 
+/// Prepared statements run with Postgres settings such as `plan_cache_mode = force_generic_plan`. A
+/// store leaves them set on the session only if it owns its pool, and resets them before it runs a
+/// query such as `check_takes_writes`.
 #[tokio::test]
 async fn the_settings_of_prepared_statements_affect_no_other_statement() {
     let db = Database::fresh().await;
@@ -164,8 +167,10 @@ async fn a_new_connection_prepares_statements_at_once_only_if_the_previous_conne
     }
 }
 
+/// The table is locked until preparing the claim's statement times out. The claim may fail or
+/// succeed, but the leased rows must be exactly those that it returns.
 #[tokio::test]
-async fn a_claim_returns_what_it_leased_even_if_preparing_it_timed_out() {
+async fn a_lock_timeout_while_preparing_a_claim_leaves_no_row_leased_but_not_returned() {
     let db = Database::fresh().await;
     let settings =
         Settings::from_vars(Program::Purge, [("OUTBOX_DATABASE_URL", db.url().as_str())]).unwrap();

@@ -132,7 +132,7 @@ async fn the_check_before_a_deploy_suggests_a_fix_exactly_if_the_migration_would
 }
 
 #[tokio::test]
-async fn new_logins_pass_the_doctor_in_a_database_with_an_existing_application() {
+async fn doctor_reports_healthy_after_a_deploy_into_a_database_with_an_existing_application() {
     let rds = with_master().await;
     run_in_shop(&rds, include_str!("../../../lived_in.sql")).await;
     run_in_shop(&rds, &format!("ALTER ROLE shop_owner PASSWORD '{PASSWORD}'")).await;
@@ -158,8 +158,10 @@ async fn if_the_master_user_cannot_grant_the_error_gives_each_grant_and_who_must
     assert_refused(deploy(&function).await, "not_ready", cure);
 }
 
+/// The application's login owns the schema. The master user takes that role only for the migration.
+/// Any other login fails, and the error says which login to use or which `GRANT` to run.
 #[tokio::test]
-async fn a_master_migrates_as_the_schemas_owner_and_other_logins_get_advice() {
+async fn the_master_user_can_migrate_another_roles_schema_and_other_logins_fail_with_a_fix() {
     let rds = with_master().await;
     let owned = r#"CREATE SCHEMA outbox AUTHORIZATION "The shop"; GRANT rds_iam TO "The shop""#;
     run_in_shop(&rds, owned).await;
@@ -182,6 +184,8 @@ async fn a_master_migrates_as_the_schemas_owner_and_other_logins_get_advice() {
     assert!(errors.len() == 1 && errors[0].ends_with(cure), "{errors:#?}");
 }
 
+/// The migration creates logins with hashed passwords, which Neon refuses. It then sends the
+/// passwords as plain text.
 #[tokio::test]
 async fn a_server_that_refuses_hashes_gets_plain_passwords_which_the_function_never_logs() {
     let rds = with_master().await;

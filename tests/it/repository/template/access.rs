@@ -205,10 +205,12 @@ fn function_code_is_denied_the_permissions_for_attaching_to_subnets() {
     }
 }
 
-/// The KMS guide says that service names have the same suffix in China, but that is untested.
-/// Secrets, queues and topics may be in another region than the stack.
+/// The condition `kms:ViaService` limits a KMS key to calls made through the listed services. A
+/// name that ends in `amazonaws.com` must also be listed with `AWS::URLSuffix`, in case China needs
+/// it. Only S3 is limited to the stack's region, because secrets, queues and topics may be
+/// elsewhere.
 #[test]
-fn kms_via_service_lists_both_domain_suffixes_and_pins_the_region_only_for_s3() {
+fn kms_conditions_name_services_with_both_domain_suffixes_and_fix_the_region_only_for_s3() {
     let template = template();
     let mut policies: Vec<Value> = resources(&template, "AWS::IAM::Role")
         .into_values()
@@ -244,8 +246,9 @@ fn text(value: &Value) -> &str {
     value.as_str().or_else(|| value["Fn::Sub"].as_str()).unwrap()
 }
 
+/// Only this stack's schedules may assume the scheduler's role.
 #[test]
-fn only_the_stacks_schedules_the_relay_and_the_migration_handler_may_invoke_functions() {
+fn only_the_scheduler_relay_and_migration_roles_may_invoke_functions() {
     let template = template();
     let roles = resources(&template, "AWS::IAM::Role");
     let trust = &roles["SchedulerRole"]["AssumeRolePolicyDocument"]["Statement"][0];

@@ -1,6 +1,7 @@
-//! Every alarm of the template is also in each other place that needs it.
+//! Every alarm of the SAM template must be named in several other files.
 //!
-//! The failure is the to-do list for a new alarm. Other checks compare the definitions.
+//! If you add an alarm, this test fails and lists the files to update. It only looks for names.
+//! Other checks compare the alarms' definitions.
 
 use super::alarms::{metric_of, name_of};
 use super::prometheus::ONLY_ON_LAMBDA;
@@ -10,8 +11,10 @@ use crate::repository::markdown::page;
 /// A file, what it needs for an alarm, and the text that shows that it has it.
 type Place = (&'static str, &'static str, String);
 
+/// An alarm on one of our own metrics also needs a test that fires it. An alarm that isn't specific
+/// to Lambda also needs a Prometheus rule.
 #[test]
-fn every_alarm_is_in_every_place_that_needs_it() {
+fn every_alarm_is_named_in_the_dashboard_terraform_cdk_outbox_verify_and_the_manual() {
     let mut missing = Vec::new();
     for (id, alarm) in resources(&template(), "AWS::CloudWatch::Alarm") {
         let name = name_of(&alarm);

@@ -1,4 +1,5 @@
-//! The switch, which replaces the old table with a view while producers keep writing.
+//! Moving from another outbox library. The *switch* replaces that library's table with a view that
+//! enqueues into this outbox, while producers keep writing.
 
 use outbox_tests::{Database, eventually};
 
@@ -109,9 +110,10 @@ async fn a_missing_or_mistyped_column_is_named_and_the_table_is_not_switched() {
     }
 }
 
-/// The view may have more columns than the table: it always has the router's optional ones.
+/// The view may have more columns than the table. It always has the optional columns of Debezium's
+/// outbox event router.
 #[tokio::test]
-async fn the_view_has_the_types_of_the_table() {
+async fn the_view_has_every_column_of_the_old_table_with_the_same_type() {
     for shape in ALL {
         let db = shape.switched().await;
         let differing = format!(
@@ -124,7 +126,8 @@ async fn the_view_has_the_types_of_the_table() {
     }
 }
 
-/// The relay would send its messages before the operator has checked it with `outbox doctor`.
+/// Without a pause, the relay sends a destination's messages before the operator has checked the
+/// destination with `outbox doctor`.
 #[tokio::test]
 async fn the_switch_warns_about_each_destination_that_is_not_paused() {
     let db = SNAKE_CASE.prepared().await;

@@ -68,8 +68,8 @@ async fn the_program_keeps_an_index_that_psql_has_built() {
     assert_eq!(db.value::<u32>("SELECT 'outbox.message_identity_idx'::regclass::oid").await, built);
 }
 
-/// The index build waits for every older statement, so a migrator must not wait for its turn in one
-/// transaction.
+/// Each tool runs twice, all at the same time. The index build waits for all older transactions, so
+/// it would deadlock if a waiting migrator kept one open.
 #[tokio::test]
 async fn concurrent_migrators_apply_each_migration_once() {
     let db = in_use().await;
@@ -90,8 +90,9 @@ async fn migration_12_refuses_a_large_table_if_it_is_run_without_the_upgrade_scr
     assert_eq!(db.value::<i32>("SELECT outbox.schema_version()").await, 11);
 }
 
+/// The printed SQL runs in a transaction. Its error has the `CREATE INDEX` statement to run first.
 #[tokio::test]
-async fn the_printed_upgrade_of_a_large_table_asks_for_its_index_and_then_uses_it() {
+async fn the_printed_upgrade_of_a_large_table_fails_until_the_index_is_built_by_hand() {
     let db = in_use().await;
     grow_beyond(&db, 100).await;
     let error = Tool::PrintedInTransaction.upgrade(&db).await.unwrap_err();

@@ -58,9 +58,10 @@ async fn a_message_of_more_than_eight_headers_to_a_queue_is_dead_at_once() {
     assert_eq!(endpoint.calls(), 1);
 }
 
-/// The type is sent as an attribute, which allows text that a subject doesn't.
+/// Without `subject_from`, the type is only sent as an attribute. So it may have text that SNS
+/// would refuse as a subject.
 #[tokio::test]
-async fn a_message_whose_type_is_not_a_valid_subject_is_published_without_a_subject() {
+async fn by_default_a_topic_gets_no_subject_so_a_long_or_non_ascii_type_is_published() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     let long = "t".repeat(150);

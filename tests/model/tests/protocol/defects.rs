@@ -1,5 +1,7 @@
 //! Plants defects in the protocol, to show that the model can find bugs. Each defect must break
 //! exactly the expected promises.
+//!
+//! A *promise* is a delivery guarantee that the model checks, such as order within a group.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,8 @@
-//! Explores every state of small scenarios. No history may break a promise, and all coverage
-//! properties must be reached.
+//! Model-checks claims and marks in small scenarios, with faults such as crashes and timeouts.
+//!
+//! A *promise* is a delivery guarantee that must hold in every state, such as order within a
+//! group. `src/model.rs` lists them. Each scenario must also reach the states in
+//! `src/coverage.rs`, so that it can't pass because nothing happens.
 
 use outbox_model::{Faults, Outbox};
 use stateright::{Checker, Model};

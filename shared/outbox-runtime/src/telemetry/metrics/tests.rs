@@ -1,3 +1,5 @@
+//! The functions' metrics. A *line* is a JSON log line in `CloudWatch`'s embedded metric format.
+
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::time::{Duration, UNIX_EPOCH};
@@ -45,8 +47,8 @@ fn with_a_wake_queue_only_a_destination_with_a_backlog_gets_a_line() {
     assert!(lines.len() == 1 && lines[0].contains("late"), "{lines:?}");
 }
 
-/// The cases copy the template's timeouts, linger time and alarm thresholds. Lean metrics also
-/// leave out the lines for destinations.
+/// *Lean* metrics are a reduced set, which also has no lines for destinations. The cases use the
+/// SAM template's timeouts and usual run times.
 #[test]
 fn lean_metrics_report_a_runs_duration_only_near_the_functions_timeout() {
     for (timeout, took, is_written) in

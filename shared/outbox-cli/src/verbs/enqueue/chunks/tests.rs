@@ -1,4 +1,5 @@
-//! The reader and the chunks, tested together.
+//! How `outbox enqueue` parses its JSON input and splits it into transactions. A *chunk* is a batch
+//! of parsed messages. A transaction has one or more chunks.
 
 use std::io::{self, Read};
 
@@ -120,7 +121,7 @@ fn an_empty_file_is_an_empty_transaction() {
 }
 
 #[test]
-fn lines_before_from_line_are_not_parsed() {
+fn the_from_line_option_skips_earlier_lines_without_parsing_them() {
     let text = format!("nonsense\n{GOOD}\n{GOOD}");
     assert_eq!(transactions(from_line(&text, 3).collect()), [[3]]);
 }
