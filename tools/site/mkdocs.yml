@@ -73,7 +73,7 @@ nav:
           - Upgrade: deploying/upgrade.md
           - Uninstall: deploying/uninstall.md
       - Operating:
-          - Admin console: operating/console.md
+          - Web console: operating/console.md
           - Replay messages: operating/replay.md
           - Purge and archive: operating/archive.md
           - Erase personal data: operating/erasure.md

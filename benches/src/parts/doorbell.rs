@@ -37,7 +37,7 @@ struct Round {
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let n_rounds = bench.size(5, 1);
     let head = ["relay", "commits a second, off", "on", "99th percentile in ms, off", "on"];
-    let mut results = Results::new("What the doorbell costs producers", &head);
+    let mut results = Results::new("What the doorbell (`NOTIFY`) costs producers", &head);
     results.about = format!(
         "{PRODUCERS} producers commit as fast as they can, in bursts of {} ms that follow {} s of silence. Each write to disk is slowed \
          by 10 ms. The relay runs with the doorbell off and on.",
