@@ -1,5 +1,8 @@
 //! How the publisher classifies responses: each entry is accepted, or fails with a class and a
 //! scope.
+//!
+//! The *class* says what went wrong. For example, *the destination's fault* means that the target
+//! is down, missing or not permitted. The *scope* is one entry or the whole request.
 
 use outbox::{Failure, FailureClass, Outcome, Scope};
 use outbox_publish::{AwsPublisher, Publish};
