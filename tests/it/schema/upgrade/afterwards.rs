@@ -10,7 +10,7 @@ use crate::database::roles::{connect_as, refused};
 use crate::function::set_up;
 use crate::schema::install_file::assert_same_as_a_new_install;
 
-/// Schema version 8 generated a UUIDv8 for a message that was enqueued without a message id.
+/// Schema version 8 generated a `UUIDv8` for a message that was enqueued without a message id.
 #[tokio::test]
 async fn a_stored_uuid_v8_still_deduplicates_after_the_upgrade() {
     let db = in_use().await;
