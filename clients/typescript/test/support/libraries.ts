@@ -165,7 +165,9 @@ export const libraries: Record<string, Connect> = {
   Prisma: async (url, _isPooled, max) => onPrisma(url, max),
 
   async "Drizzle on pg"(url, _isPooled, max = 10) {
-    const db = drizzleOnPg(pool(url, max));
+    // Drizzle never releases a connection whose BEGIN has timed out. So a request must not inherit the last one's `query_timeout`.
+    const clearTimeLimit = (client: object) => Object.assign(Reflect.get(client, "connectionParameters"), { query_timeout: false });
+    const db = drizzleOnPg(pool(url, max).on("acquire", clearTimeLimit));
     type Tx = Parameters<Parameters<typeof db.transaction>[0]>[0];
     return library({
       createOutbox: (options, tx?: Tx) => forDrizzle(tx ?? db, options),
