@@ -7,10 +7,13 @@ interface DriverError {
   code?: unknown;
   message?: string;
   errno?: unknown;
+  severity?: unknown;
   cause?: DriverError;
   original?: DriverError;
   meta?: DriverError & { driverAdapterError?: { cause?: { originalCode?: string; originalMessage?: string } } };
 }
+
+const BROKEN_SOCKET: unknown[] = ["ECONNRESET", "EPIPE", "ETIMEDOUT"];
 
 /** Returns the error to throw. Any that is not about the outbox, such as a deadlock, stays the driver's own. */
 export function translate(error: unknown, schema: string): unknown {
@@ -49,10 +52,16 @@ export function isClientTimeout(error: unknown): boolean {
   return /Query read timeout$|^Defined query timeout/.test(unwrap(error ?? {}).message ?? "");
 }
 
+/** The socket has broken, or Postgres has said that it is ending the session. */
+export function isConnectionLost(error: unknown): boolean {
+  const { code, severity } = unwrap(error ?? {});
+  return BROKEN_SOCKET.includes(code) || severity === "FATAL";
+}
+
 function unwrap(error: DriverError): DriverError {
   const prisma = error.meta?.driverAdapterError?.cause;
   if (prisma) return { code: prisma.originalCode, message: prisma.originalMessage ?? "" };
   // Prisma before version 7 uses `meta`, Drizzle uses `cause`, and Sequelize uses `original`.
-  const { code, errno, message = "" } = error.meta ?? error.cause ?? error.original ?? error;
-  return { code: typeof errno === "string" ? errno : code, message }; // Bun has the SQLSTATE in `errno`.
+  const { code, errno, severity, message = "" } = error.meta ?? error.cause ?? error.original ?? error;
+  return { code: typeof errno === "string" ? errno : code, severity, message }; // Bun has the SQLSTATE in `errno`.
 }

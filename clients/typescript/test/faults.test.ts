@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { after, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
+import { NotInTransactionError } from "outbox-relay-client";
 import { createOutbox as forPg } from "outbox-relay-client/pg";
 import { createOutbox as forTypeorm } from "outbox-relay-client/typeorm";
 import pg from "pg";
@@ -15,6 +16,8 @@ import { countingProxy } from "./support/network.js";
 
 const { SEED, ROUNDS = 8 } = process.env;
 const seeds = SEED ? [Number(SEED)] : Array.from({ length: Number(ROUNDS) }, (_, seed) => seed);
+/** A round takes under a second. Without a limit, a hang would fail the file and not name the library. */
+const TIMEOUT_MS = 30_000 * seeds.length;
 const HARMLESS: Request = { hasTimeLimit: false, steps: [{ order: "write first", block: "none", delay: "none", fault: "none" }] };
 
 const database = await createDatabase();
@@ -44,7 +47,7 @@ async function timeOut(applicationName: string, transaction: () => Promise<unkno
 
 describe("requests that meet locks, timeouts and killed connections, on a pool of two", { concurrency: 3 }, () => {
   for (const [name, connect] of Object.entries({ ...libraries, ...olderLibraries })) {
-    test(`${name}: each line is stored with its message, and no transaction stays open`, async (t) => {
+    test(`${name}: each line is stored with its message, and no transaction stays open`, { timeout: TIMEOUT_MS }, async (t) => {
       const library = await connect(`${database.applicationUrl}?application_name=${encodeURIComponent(name)}`, false, 2);
       t.after(() => library.close());
       const total = { lines: 0, failures: 0 };
@@ -120,6 +123,25 @@ test("postgres.js 3: a connection works again after it was reset during a savepo
   const rows = await outbox.transaction(async (tx) => library.byHand.bind(null, tx)`SELECT ${"next"} AS text`);
   assert.equal(JSON.stringify(rows), '[{"text":"next"}]');
 });
+
+for (const name of ["postgres.js", "postgres.js 3", "Drizzle on postgres.js"]) {
+  test(`${name}: work that catches the end of its session sends no further statement`, { timeout: 60_000 }, async (t) => {
+    const library = await (libraries[name] ?? assert.fail())(database.applicationUrl, false, 1);
+    t.after(() => library.close());
+    const outbox = library.createOutbox();
+    let further: Promise<unknown> | undefined;
+    const failing = outbox.transaction(async (tx) => {
+      const sql = library.byHand.bind(null, tx);
+      const goOn = async () => sql`SELECT ${"further"}`;
+      further = Promise.resolve(sql`SELECT pg_terminate_backend(pg_backend_pid())`).then(() => assert.fail(), goOn);
+      await further;
+    });
+    await assert.rejects(failing);
+    await assert.rejects(further ?? assert.fail(), NotInTransactionError);
+    const rows = await outbox.transaction(async (tx) => library.byHand.bind(null, tx)`SELECT ${"next"} AS text`);
+    assert.equal(JSON.stringify(rows), '[{"text":"next"}]');
+  });
+}
 
 test("postgres.js: a caught ECONNRESET of another service undoes only its savepoint", async (t) => {
   const library = await (libraries["postgres.js"] ?? assert.fail())(database.applicationUrl, false, 1);

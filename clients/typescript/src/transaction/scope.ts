@@ -1,13 +1,12 @@
 // The life of a transaction or savepoint: whether it still takes calls, and what it must wait for before it ends.
 
-import { isClientTimeout, sqlState } from "../database-errors.js";
+import { isClientTimeout, isConnectionLost } from "../database-errors.js";
 import { NotInTransactionError, OutboxError } from "../errors.js";
 import { Call, watchUnhandled } from "./forgotten-calls.js";
 import type { Role, StatementTraits } from "./roles.js";
 
 /** A transaction gives up after this many checks, if work that nobody awaits has used it during each. */
 const MOST_CHECKS = 100;
-const BROKEN_SOCKET: unknown[] = ["ECONNRESET", "EPIPE", "ETIMEDOUT"];
 
 export type BegunBy = "package" | "test" | "application";
 
@@ -114,12 +113,12 @@ export class Scope {
   /** After a client's timeout, nobody knows whether the statement runs, and Postgres has not aborted the transaction. */
   noteError(error: unknown): void {
     if (isClientTimeout(error)) this.fail(error);
-    this.#abortIfSocketBroke(error);
+    this.#abortIfConnectionLost(error);
   }
 
-  /** postgres.js 3 would accept another statement for the broken socket, and later confuse its answer with another request's. */
-  #abortIfSocketBroke(error: unknown): void {
-    if (BROKEN_SOCKET.includes(sqlState(error)) && !this.transaction.library.traits?.queuesStatements) this.root.abort(error);
+  /** postgres.js 3 would accept another statement for the lost connection, and later confuse its answer with another request's. */
+  #abortIfConnectionLost(error: unknown): void {
+    if (isConnectionLost(error) && !this.transaction.library.traits?.queuesStatements) this.root.abort(error);
   }
 
   noteStatement(running?: Promise<unknown>): void {
@@ -236,7 +235,7 @@ export class Scope {
     } catch (error) {
       // Besides the work, the library's SAVEPOINT or RELEASE can fail, or else its ROLLBACK TO.
       if (savepoint.state !== "undone") this.noteError(error);
-      else if (error !== savepoint.#workError) this.#abortIfSocketBroke(error);
+      else if (error !== savepoint.#workError) this.#abortIfConnectionLost(error);
       savepoint.undo();
       throw error;
     } finally {

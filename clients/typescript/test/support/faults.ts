@@ -12,6 +12,8 @@ import { seeded } from "./programs.js";
 const TIMEOUT_MS = 15;
 /** Long enough for a statement to time out, and then its ROLLBACK. */
 const DELAY_MS = 5 * TIMEOUT_MS;
+/** A statement without an answer after this time was dropped by its library. */
+const DROPPED_AFTER_MS = 3000;
 
 const ORDERS = ["write first", "enqueue first", "together"] as const;
 const BLOCKS = ["none", "none", "savepoint", "caught savepoint", "caught"] as const;
@@ -119,7 +121,11 @@ export async function runRequests(database: Database, library: Library, name: st
   const run = ({ steps, hasTimeLimit }: Request) =>
     outbox.transaction((tx) => watch(runSteps(tx, steps)), hasTimeLimit ? library.timeLimit?.(DELAY_MS) : undefined);
   const outcomes = await Promise.allSettled(requests.map(run));
-  while (unfinished.length > 0) await unfinished.pop();
+  // Every caller has its answer, but work that was given up may still try to write.
+  const finishWork = async () => {
+    while (unfinished.length > 0) await unfinished.pop();
+  };
+  await (library.dropsStatements ? Promise.race([finishWork(), sleep(DROPPED_AFTER_MS)]) : finishWork());
   return {
     reported: outcomes.flatMap((outcome) => (outcome.status === "fulfilled" ? outcome.value : [])),
     failures: outcomes.filter(({ status }) => status === "rejected").length,

@@ -34,6 +34,8 @@ export interface Library<Tx = unknown, Options = unknown> {
   savepoint(tx: Tx, work: Work<Tx>): Promise<unknown>;
   /** The library has no call for a savepoint. */
   lacksSavepoints?: boolean;
+  /** After a lost connection, the library may never answer a statement that it has queued. */
+  dropsStatements?: boolean;
   /** The package sees the commit of the library's own transactions. */
   reportsCommits?: boolean;
   /** Another object for the same transaction. */
@@ -160,7 +162,10 @@ export const libraries: Record<string, Connect> = {
 
   "postgres.js": async (url, isPooled, max) => onPostgresJs(postgresJs(url, isPooled, max)),
 
-  "postgres.js 3": async (url, isPooled, max = 10) => onPostgresJs(postgres3(url, { prepare: !isPooled, max }) as unknown as postgres.Sql),
+  async "postgres.js 3"(url, isPooled, max = 10) {
+    const sql = postgres3(url, { prepare: !isPooled, max }) as unknown as postgres.Sql;
+    return { ...onPostgresJs(sql), dropsStatements: true };
+  },
 
   Prisma: async (url, _isPooled, max) => onPrisma(url, max),
 
