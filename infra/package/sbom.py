@@ -26,7 +26,7 @@ def sboms(functions, target):
             elif (ROOT / name).exists():
                 shutil.copy(ROOT / name, folder)
         describe(folder, target)
-        return {function: pruned(folder, function, target) for function in functions}
+        return {function: pruned(folder, function, crates(function, functions, target)) for function in functions}
 
 
 def describe(folder, target):
@@ -37,11 +37,10 @@ def describe(folder, target):
     subprocess.run(command, cwd=folder, env=environment, check=True)
 
 
-def pruned(folder, function, target):
+def pruned(folder, function, shipped):
     [path] = Path(folder).glob(f"*/{function}/*_bin.cdx.json")
     text = path.read_text().replace(f"file://{folder}", "file:///outbox")
     document = json.loads(text)
-    shipped = crates(function, target)
     components = [part for part in document["components"] if (part["name"], part["version"]) in shipped]
     known = {(part["name"], part["version"]) for part in components}
     missing = {crate for crate in shipped - known if crate[0] != function}
@@ -56,13 +55,35 @@ def pruned(folder, function, target):
     return json.dumps({**document, "components": components, "dependencies": dependencies}, indent=1) + "\n"
 
 
-def crates(function, target):
-    """Name and version of each crate that the function is built of, with those that only help to build it."""
-    command = ["cargo", "tree", "--locked", "--package", function, "--target", target]
-    command += ["--edges", "normal,build", "--prefix", "none", "--format", "{p}"]
+def crates(function, functions, target):
+    """Name and version of each crate that the function is built of, with those that only help to build it.
+
+    The functions are built together, so a library can have a dependency that another function asked for, and may call it.
+    The features of our own crates only add items, which the linker drops from a function that doesn't ask for them.
+    """
+    together = dependencies(functions, target)
+    found = set(dependencies([function], target))
+    libraries = [crate for crate in found if not crate[0].startswith("outbox")]
+    while libraries:
+        added = together[libraries.pop()] - found
+        found |= added
+        libraries += added
+    return found
+
+
+def dependencies(packages, target):
+    """Each crate in a build of these packages -> the crates that it depends on."""
+    command = ["cargo", "tree", "--locked", *(f"--package={package}" for package in packages), "--target", target]
+    command += ["--edges", "normal,build", "--prefix", "depth", "--format", " {p}"]
     tree = subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout
-    pairs = [line.split()[:2] for line in tree.splitlines() if line]
-    return {(name, version.removeprefix("v")) for name, version in pairs}
+    graph, path = {}, []
+    for depth, name, version, *_ in (line.split() for line in tree.splitlines() if line):
+        crate = (name, version.removeprefix("v"))
+        path[int(depth) :] = [crate]
+        graph.setdefault(crate, set())
+        if len(path) > 1:
+            graph[path[-2]].add(crate)
+    return graph
 
 
 if __name__ == "__main__":

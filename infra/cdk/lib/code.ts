@@ -52,10 +52,11 @@ function built(scope: Construct, name: FunctionName, source: string, architectur
   return new Asset(scope, 'Code', { path: manifest, assetHashType: AssetHashType.OUTPUT, bundling });
 }
 
-/** Each package by itself: built together, they would share the features of each other's dependencies. */
+/** With all packages selected, the three builds give the AWS SDK the same features, and so compile it only once. */
 function build(name: FunctionName, source: string, architecture: Architecture, folder: string): true {
   const compiler = architecture === 'arm64' ? '--arm64' : '--x86-64';
-  const args = ['lambda', 'build', '--profile', 'lambda', compiler, '--package', name];
+  const packages = FUNCTIONS.flatMap((each) => ['--package', each]);
+  const args = ['lambda', 'build', '--profile', 'lambda', compiler, ...packages, '--bin', name];
   const run = spawnSync('cargo', [...args, '--lambda-dir', folder, '--flatten', name], {
     cwd: source,
     // What cargo prints belongs to standard error: the CDK writes templates to standard output.

@@ -151,7 +151,7 @@ fn the_core_crate_has_only_pure_dependencies() {
     );
 }
 
-/// The dependency tree of a package that is built alone, as for a release.
+/// The dependency tree of a package that is built alone.
 fn tree(package: &str) -> String {
     tree_of(&["--package", package])
 }
