@@ -195,18 +195,17 @@ e2e-upgrade: build ## Compile the last release, and upgrade its stack on an emul
 	@infra/e2e/run upgrade
 
 ##@ Measure (contributing/benchmarks.md has the options)
-.PHONY: bench bench-hour bench-clients bench-peers bench-baseline
+.PHONY: bench bench-hour bench-clients bench-peers bench-zip bench-baseline
 
 BENCH_BUILD := cargo build --release --package outbox-benches --package outbox-admin --package relay --package purge --package admin --bins
 BENCH := $(WITH_POSTGRES) "$(TARGET_DIR)/release/bench" --page docs/concepts/performance.md $(if $(QUICK),--quick)
 
-# The part `lambda` measures the relay with the profile of its zip.
-LAMBDA_BUILD := $(if $(findstring lambda,$(or $(ONLY),lambda)),cargo build --profile lambda --package relay,true)
+# The part `lambda` measures the program in the relay's zip.
+NEEDS_ZIP := $(findstring lambda,$(or $(ONLY),lambda))
 
 # If one part fails, the others have still changed the page, so the overview and the prices are updated anyway.
-bench: $(if $(QUICK)$(ONLY),,bench-peers) $(if $(BASELINE),bench-baseline) ## Measure the relay and its peers (QUICK=1, ONLY=lambda,live)
+bench: $(if $(QUICK)$(ONLY),,bench-peers) bench-zip $(if $(BASELINE),bench-baseline) ## Measure the relay and its peers (QUICK=1, ONLY=lambda,live)
 	@$(BENCH_BUILD)
-	@$(LAMBDA_BUILD)
 	@$(BENCH) $(if $(ONLY),--only $(ONLY)) $(if $(BASELINE),--baseline target/baseline/$(BASELINE)) || status=$$?; \
 		benches/overview.py && infra/cost/cost.py && exit $${status:-0}
 
@@ -220,10 +219,13 @@ bench-clients: up ## Compare the packages for Python and TypeScript with plain S
 bench-peers: ## Install the peers (needs apt-get, and Node 22 or micromamba)
 	@benches/peers/install
 
-# A commit without a .cargo/config.toml would inherit ours.
-bench-baseline: target/baseline/$(BASELINE)/Cargo.toml
+bench-zip:
+	@$(if $(NEEDS_ZIP),ARCH=$$(uname -m) infra/package/package --zips-only)
+
+# A commit without a .cargo/config.toml would inherit ours. bench-zip has installed cargo-lambda.
+bench-baseline: target/baseline/$(BASELINE)/Cargo.toml bench-zip
 	@cd $(<D); export CARGO_TARGET_DIR=target; [[ -e .cargo/config.toml ]] || export AWS_LC_SYS_NO_JITTER_ENTROPY=0; \
-		$(BENCH_BUILD); $(LAMBDA_BUILD)
+		$(BENCH_BUILD); $(if $(NEEDS_ZIP),PATH=$(CURDIR)/.local/package/bin:$$PATH cargo lambda build --profile lambda --package relay)
 
 target/baseline/%/Cargo.toml:
 	@mkdir -p $(@D)

@@ -56,9 +56,9 @@ impl Programs {
         Ok(command)
     }
 
-    /// The relay function, built with the profile of its zip.
+    /// The program in the relay function's zip.
     pub(crate) fn shipped_relay(&self) -> anyhow::Result<Command> {
-        self.command("../lambda/relay")
+        self.command("../lambda/relay/bootstrap")
     }
 
     /// Runs a command of `outbox` to its end.

@@ -97,9 +97,9 @@ async fn measure(bench: &Bench, stacks: &[Stack<'_>]) -> anyhow::Result<Vec<Colu
 fn table(columns: &[Column]) -> Results {
     let mut results = Results::new("The function in a model of Lambda", &[""]);
     results.head.extend(SIZES_MB.map(|it| format!("{} MB", count(it.into()))));
-    "The relay function has the build profile of its zip, and runs under Lambda's limits on a local \
-     machine. Latency is the time from the start of an enqueue until the queue has the message. \
-     Messages have 300 bytes and no group."
+    "The program from the relay function's zip runs under Lambda's limits on a local machine. \
+     Latency is the time from the start of an enqueue until the queue has the message. Messages \
+     have 300 bytes and no group."
         .clone_into(&mut results.about);
     for (name, label) in ROWS {
         let cell = |column: &Column| match column[name] {
