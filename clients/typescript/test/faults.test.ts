@@ -11,7 +11,7 @@ import pg from "pg";
 import { DataSource } from "typeorm";
 import { createDatabase } from "./support/database.js";
 import { clientNamed, type Request, randomRequest, runRequests, setQueryTimeout } from "./support/faults.js";
-import { libraries, olderLibraries } from "./support/libraries.js";
+import { type Library, libraries, olderLibraries } from "./support/libraries.js";
 import { countingProxy } from "./support/network.js";
 
 const { SEED, ROUNDS = 8 } = process.env;
@@ -124,24 +124,44 @@ test("postgres.js 3: a connection works again after it was reset during a savepo
   assert.equal(JSON.stringify(rows), '[{"text":"next"}]');
 });
 
+const LOSSES: Record<string, (library: Library, tx: unknown) => PromiseLike<unknown>> = {
+  "Postgres has ended the session": (library, tx) => library.byHand.bind(null, tx)`SELECT pg_terminate_backend(pg_backend_pid())`,
+  "a proxy has closed the connection": (library, tx) => library.byHand.bind(null, tx)`SELECT pg_sleep(1), 'close'`,
+};
+
 for (const name of ["postgres.js", "postgres.js 3", "Drizzle on postgres.js"]) {
-  test(`${name}: work that catches the end of its session sends no further statement`, { timeout: 60_000 }, async (t) => {
-    const library = await (libraries[name] ?? assert.fail())(database.applicationUrl, false, 1);
-    t.after(() => library.close());
-    const outbox = library.createOutbox();
-    let further: Promise<unknown> | undefined;
-    const failing = outbox.transaction(async (tx) => {
-      const sql = library.byHand.bind(null, tx);
-      const goOn = async () => sql`SELECT ${"further"}`;
-      further = Promise.resolve(sql`SELECT pg_terminate_backend(pg_backend_pid())`).then(() => assert.fail(), goOn);
-      await further;
+  for (const [loss, loseConnection] of Object.entries(LOSSES)) {
+    test(`${name}: a further statement is refused after ${loss}`, { timeout: 60_000 }, async (t) => {
+      const proxy = await countingProxy(database.applicationUrl, (data, client) => data.includes("'close'") && client.destroy());
+      const library = await (libraries[name] ?? assert.fail())(proxy.url, false, 1);
+      t.after(() => library.close().finally(proxy.close));
+      const outbox = library.createOutbox();
+      let further: Promise<unknown> | undefined;
+      const failing = outbox.transaction((tx) => {
+        const goOn = async () => library.byHand.bind(null, tx)`SELECT ${"further"}`;
+        further = Promise.resolve(loseConnection(library, tx)).then(() => assert.fail(), goOn);
+        return further;
+      });
+      await assert.rejects(failing);
+      await assert.rejects(further ?? assert.fail(), NotInTransactionError);
+      const rows = await outbox.transaction(async (tx) => library.byHand.bind(null, tx)`SELECT ${"next"} AS text`);
+      assert.equal(JSON.stringify(rows), '[{"text":"next"}]');
     });
-    await assert.rejects(failing);
-    await assert.rejects(further ?? assert.fail(), NotInTransactionError);
-    const rows = await outbox.transaction(async (tx) => library.byHand.bind(null, tx)`SELECT ${"next"} AS text`);
-    assert.equal(JSON.stringify(rows), '[{"text":"next"}]');
-  });
+  }
 }
+
+test("postgres.js: in the application's own transaction, the outbox reports why Postgres ended the session", async (t) => {
+  const library = await (libraries["postgres.js"] ?? assert.fail())(database.applicationUrl, false, 1);
+  t.after(() => library.close());
+  const endSession = async (tx: unknown) => library.byHand.bind(null, tx)`SELECT pg_terminate_backend(pg_backend_pid())`;
+  let joined: Promise<unknown> | undefined;
+  const own = library.ownTransaction((tx) => {
+    joined = library.createOutbox({}, tx).transaction(endSession);
+    return joined;
+  });
+  await assert.rejects(own);
+  await assert.rejects(joined ?? assert.fail(), { code: "57P01" });
+});
 
 test("postgres.js: a caught ECONNRESET of another service undoes only its savepoint", async (t) => {
   const library = await (libraries["postgres.js"] ?? assert.fail())(database.applicationUrl, false, 1);

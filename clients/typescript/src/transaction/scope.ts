@@ -196,14 +196,14 @@ export class Scope {
   }
 
   /** Refuses further calls. An open savepoint ends at once, or its RELEASE would later reach the connection's next user. */
-  undo(): void {
+  undo(reason?: unknown): void {
     this.state = "undone";
-    this.#savepoint?.abort(new NotInTransactionError());
+    this.#savepoint?.abort(reason ?? new NotInTransactionError());
   }
 
   /** Rolls back without waiting for the work. */
   abort(error: unknown): void {
-    this.undo();
+    this.undo(error);
     this.#interrupt?.(error);
   }
 

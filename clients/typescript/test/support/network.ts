@@ -35,6 +35,7 @@ export async function countingProxy(databaseUrl: string, onSent?: (data: Buffer,
     });
     for (const socket of [client, database]) socket.on("error", () => {});
     client.on("close", () => database.end());
+    database.on("close", () => client.end());
     client.pipe(database).pipe(client);
   });
   return { url: withPort(databaseUrl, await listen(server)), counter, close: () => server.close() };
