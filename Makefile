@@ -112,7 +112,7 @@ check-console: setup up build ## Lint the console, and test it in Chromium (UPDA
 	@$(WITH_SERVERS) tests/browser/check
 
 ##@ Check the code and the manual
-.PHONY: lint check-scripts check-site check-deny audit check-semver check-released check-all-released check-macos
+.PHONY: lint check-scripts check-site check-deny audit check-semver check-released check-all-released check-alone check-macos
 
 lint: ## Run rustfmt, clippy and rustdoc, with warnings as errors
 	@cargo fmt --all --check
@@ -142,6 +142,9 @@ check-released: ## Compile the last release's tests and examples against today's
 
 check-all-released: ## Do that for every release
 	@infra/check/released --all
+
+check-alone: ## Check that each function compiles without the others, as in sam build
+	@for function in relay purge admin; do cargo check --locked --package $$function; done
 
 check-macos: ## Check that the program outbox compiles for macOS (needs micromamba)
 	@infra/check/macos

@@ -95,6 +95,8 @@ jobs:
           sudo apt-get update
           sudo apt-get install --yes qemu-user libc6-arm64-cross libgcc-s1-arm64-cross
           make check-zips ZIPS=target/release-files
+      - name: Compile each function alone
+        run: make check-alone
       - name: Try the packages
         run: make check-release ONLY="wheel archive cdk"
       # A release page keeps neither folders nor file modes, so `deploy` and compose.yaml come only in the archive of the whole folder.
