@@ -24,6 +24,8 @@ Json = dict[str, Any]
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 REGION = "eu-west-1"
 DENIALS = {"ec2": "UnauthorizedOperation", "sns": "AuthorizationError", "rds": "AccessDenied", "cloudformation": "AccessDenied"}
+# moto imports a service when it is first called. On a busy machine, that can take longer than botocore's usual minute.
+ANSWER_SECONDS = 900
 SESSION = boto3.Session("none", "none", region_name=REGION)
 send: Any = vars(BaseClient)["_make_api_call"]
 new_client: Any = SESSION.client
@@ -49,7 +51,8 @@ def endpoint_url() -> str:
 @cache
 def client(service: str, region: str = REGION) -> Any:
     """Loading botocore's models takes longer than a test, so all tests share their clients."""
-    return new_client(service, region, endpoint_url=endpoint_url(), config=Config(proxies={}, retries={"total_max_attempts": 1}))
+    config = Config(proxies={}, read_timeout=ANSWER_SECONDS, retries={"total_max_attempts": 1})
+    return new_client(service, region, endpoint_url=endpoint_url(), config=config)
 
 
 def translated(value: Any, words: dict[str, str]) -> Any:
