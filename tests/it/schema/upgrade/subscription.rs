@@ -9,6 +9,9 @@ use super::{ENQUEUE, run_psql};
 use crate::cli::command;
 use crate::database::connect::server::{Authority, Server};
 
+const ALL_TABLES_ARE_COPIED: &str =
+    "SELECT bool_and(srsubstate IN ('r', 's')) FROM pg_subscription_rel";
+
 /// Two databases, `pub` and `sub`, with an outbox each.
 struct Pair(Server);
 
@@ -40,7 +43,7 @@ impl Pair {
             &format!("CREATE SUBSCRIPTION copy CONNECTION '{publisher}' PUBLICATION everything WITH (create_slot = false)"),
         )
         .await;
-        pair.wait_for("SELECT bool_and(srsubstate IN ('r', 's')) FROM pg_subscription_rel").await;
+        pair.wait_for(ALL_TABLES_ARE_COPIED).await;
         pair
     }
 
@@ -64,6 +67,14 @@ impl Pair {
     async fn wait_for(&self, condition: &str) {
         let holds = async || (self.sql("sub", condition).await == "t\n").then_some(());
         eventually(condition, holds).await;
+    }
+
+    /// Subscribes to the publisher's new tables, and waits until they are copied. A copy locks its
+    /// table and then waits for every open transaction of the publisher's server. Both databases
+    /// are on that server, so a copy and a migration could wait for each other.
+    async fn refresh_subscription(&self) {
+        self.sql("sub", "ALTER SUBSCRIPTION copy REFRESH PUBLICATION").await;
+        self.wait_for(ALL_TABLES_ARE_COPIED).await;
     }
 
     /// Enqueues a message large enough for TOAST and marks it as dispatched. Waits until the
@@ -104,7 +115,7 @@ async fn upgrade_both(version: i32, applied: &str) {
         let ended = Process::start(migrate).ended().await;
         assert_eq!(ended.code, Some(0), "{}", ended.output);
     }
-    pair.sql("sub", "ALTER SUBSCRIPTION copy REFRESH PUBLICATION").await;
+    pair.refresh_subscription().await;
     let id = pair.sql("pub", "SELECT id FROM outbox.identity").await;
     pair.wait_for(&format!("SELECT id = '{}' FROM outbox.identity", id.trim())).await;
 }
@@ -140,7 +151,7 @@ async fn a_subscriber_of_version_15_waits_for_its_publisher_and_loses_no_payload
     }
     pair.assert_replicates("between").await;
 
-    pair.sql("sub", "ALTER SUBSCRIPTION copy REFRESH PUBLICATION").await;
+    pair.refresh_subscription().await;
     let ended = pair.migrate("sub", &[]).await;
     assert!(ended.stdout.contains("applied V16"), "{}", ended.output);
     pair.assert_replicates("after").await;
