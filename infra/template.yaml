@@ -1431,7 +1431,7 @@ Resources:
       ServiceTimeout: 1000
       AdminFunction: !Ref AdminFunction
       # A template can't read the hash of a function's code. A test keeps this line current.
-      Code: release 0.6.0, schema 22
+      Code: release 0.7.0, schema 22
       Settings:
         - !Ref DatabaseHost
         - !Ref DatabasePort

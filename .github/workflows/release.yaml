@@ -1,4 +1,4 @@
-# Builds a release from a tag such as v0.6.0, tries it, waits for CI, and publishes it on the repository's release page.
+# Builds a release from a tag such as v0.7.0, tries it, waits for CI, and publishes it on the repository's release page.
 # A run that you start by hand does all but the publishing.
 name: Release
 
