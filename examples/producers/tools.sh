@@ -12,7 +12,7 @@ debian_packages=(
     libjackson2-{core,databind,annotations}-java
     golang-github-jackc-{pgx-v4,pgconn,pgio,pgpassfile,pgproto3-v2,pgservicefile,pgtype,chunkreader-v2}-dev
     golang-github-google-uuid-dev golang-golang-x-{crypto,text}-dev
-    golang-github-aws-{aws-sdk-go-v2,smithy-go}-dev shellcheck
+    golang-github-aws-{aws-sdk-go-v2,smithy-go}-dev
 )
 jars=$(printf "$debian/usr/share/java/%s.jar:" \
     postgresql spring3-{jdbc,transaction,core,beans} commons-logging jackson-{core,databind,annotations})
@@ -23,12 +23,14 @@ aws_jars() {
 
 install_tools() {
     command -v npm >/dev/null || fail "npm is not installed. Install Node 20.19 or newer."
-    [[ -x $target/debug/outbox ]] || fail "$target/debug/outbox is not there." "Build it: cargo build --workspace --all-targets"
+    take_lock
+    mkdir -p "$built"
     ensure_programs
     ensure_debian_libraries
     cat python/requirements.txt check-requirements.txt >"$state/producers-requirements.txt"
     ensure_venv producers "$state/producers" "$state/producers-requirements.txt"
     ensure_node_modules
+    exec 9>&-
 }
 
 ensure_programs() {
@@ -95,12 +97,10 @@ ensure_node_modules() {
 
 # What is built already costs a few seconds.
 build() {
-    mkdir -p "$built"
     built_by cargo build_rust
     built_by tsc build_typescript
     built_by javac build_java
     built_by go build_go
-    built_by linters lint
 }
 
 # built_by COMPILER FUNCTION
@@ -111,7 +111,10 @@ built_by() {
 }
 
 lint() {
-    "$debian/usr/bin/shellcheck" rust.sh wake.sh
+    built_by tsc build_typescript
+    built_by javac build_java
+    built_by go build_go
+    lint_rust
 }
 
 # Prisma fetches an engine for migrations even to generate the client, which uses none, unless it is told where one is.
