@@ -26,7 +26,7 @@ help:
 	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  make %-24s %s\n", $$1, $$2 }' Makefile
 
 ##@ Start here
-.PHONY: demo quick test check down
+.PHONY: demo quick test check check-all down
 
 # The servers install while the programs compile. --examples gives dependencies the features of make test, which reuses them.
 demo: ## Show the relay at work on this machine (UI=1 ends in the console)
@@ -47,13 +47,16 @@ endif
 check: cargo-nextest lint ## Check the Rust code: formatting, lints, layering and generated files
 	@cargo nextest run --workspace --no-tests fail layering generated_files
 
+check-all: ## Run the full set of checks that a release waits for (over an hour)
+	@.ci/run full
+
 down: ## Stop the local servers (CLEAN=1 removes their data, CLEAN=all also the tools)
 	@infra/local/down
 
 ##@ Set up (other targets do this for you)
 .PHONY: up build setup cargo-nextest
 
-up: ## Start Postgres and LocalStack (PG_VERSION=14..18, STACK=docker)
+up: ## Start Postgres and LocalStack (PG_VERSION=14..19, STACK=docker)
 	@infra/local/up
 
 # The targets share this build. A narrower one would give the dependencies other features, and compile them again.
@@ -112,16 +115,29 @@ check-console: setup up build ## Lint the console, and test it in Chromium (UPDA
 	@$(WITH_SERVERS) tests/browser/check
 
 ##@ Check the code and the manual
-.PHONY: lint check-scripts check-site check-deny audit check-semver check-released check-all-released check-alone check-macos
+.PHONY: lint lint-examples check-scripts check-types check-site check-deny audit
+.PHONY: check-semver check-released check-all-released check-alone check-macos
 
 lint: ## Run rustfmt, clippy and rustdoc, with warnings as errors
 	@cargo fmt --all --check
 	@cargo clippy --workspace --all-targets -- --deny warnings
 	@cargo clippy --workspace $(OTEL) --bin relay --test otel -- --deny warnings
+	@cargo clippy --package outbox-producer --package outbox-consumer --features sqlx -- --deny warnings
 	@RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --document-private-items
+
+lint-examples: ## Lint and type-check the examples of each language
+	@examples/producers/check lint
+	@examples/testing/check lint
+	@examples/migrations/check lint
 
 check-scripts: ## Lint the shell, Python, JavaScript and TypeScript files added after 0.1.0
 	@infra/check/scripts
+
+check-types: ## Lint and type-check the console, the CDK construct, the Terraform module and make e2e
+	@tests/browser/check lint
+	@infra/cdk/check lint
+	@infra/terraform/check lint
+	@infra/e2e/run lint
 
 check-site: ## Check the manual's links and navigation
 	@tools/site/site check
@@ -164,8 +180,8 @@ check-typescript-lowest: up ## Test the TypeScript package with the lowest suppo
 examples: up build ## Run the example producers and tests of each language
 	@$(WITH_SERVERS) examples/producers/check; PATH=$$(realpath "$(TARGET_DIR)/debug"):$$PATH examples/testing/check
 
-check-consumers: up ## Test the example consumers in Python and TypeScript, and their template
-	@$(WITH_SERVERS) examples/consumer/check
+check-consumers: up build ## Test the example consumers and their template
+	@$(WITH_SERVERS) $(WITH_POSTGRES) examples/consumer/check
 
 check-migrations: up build ## Install and upgrade the schema with psql, Alembic, Django and Drizzle
 	@$(WITH_SERVERS) examples/migrations/check
@@ -177,10 +193,13 @@ check-rust-guide: up build ## Follow the Rust guide outside the checkout, with t
 	@$(WITH_SERVERS) examples/guides/check-rust
 
 ##@ Check the deployments (without an AWS account)
-.PHONY: check-infra check-cdk check-terraform check-local e2e e2e-upgrade
+.PHONY: check-infra check-deploy check-cdk check-terraform check-local e2e e2e-upgrade
 
-check-infra: ## Lint the template, and test the deploy command
+check-infra: ## Lint the template
 	@infra/check/check-infra
+
+check-deploy: up build ## Test the deploy command
+	@$(WITH_SERVERS) infra/check/deploy
 
 check-cdk: ## Compare the CDK construct with the template (UPDATE=1 after a template change)
 	@infra/cdk/check

@@ -30,12 +30,13 @@ step() {
     return "$status"
 }
 
-# side_by_side LANE...: runs each function in a process group of its own, until all have passed or one has failed.
+# side_by_side "LANE..."...: runs each argument in a process group of its own, until all have passed or one has failed.
+# The lanes of one argument run in turn.
 side_by_side() {
-    local lane
+    local sequence lane
     set -m
-    for lane in "$@"; do
-        "$lane" &
+    for sequence in "$@"; do
+        for lane in $sequence; do "$lane"; done &
         lanes+=($!)
     done
     set +m
@@ -43,7 +44,7 @@ side_by_side() {
     stop_lanes
 }
 
-# Lowers the priority of the calling lane, so that it hardly slows the others.
+# Lowers the priority of the lanes that follow it, so that they hardly slow the others.
 in_spare_time() {
     local lane=$BASHPID
     renice --priority "$(($(nice) + 10))" --pid "$lane" >/dev/null

@@ -1,4 +1,4 @@
-# Checks pull requests and the main branch. The release workflow calls it too.
+# Checks pull requests and the main branch. The full run calls it too.
 name: CI
 
 on:
@@ -14,67 +14,40 @@ concurrency:
   group: ci-${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
-defaults:
-  run:
-    shell: bash
-
-env:
-  AWS_EC2_METADATA_DISABLED: "true"
-  CARGO_INCREMENTAL: "0"
-  CARGO_PROFILE_DEV_DEBUG: "false"
-  DEBIAN_FRONTEND: noninteractive
-
 jobs:
   tests:
-    name: Tests on Postgres ${{ matrix.postgres }}
+    name: Postgres ${{ matrix.postgres }}
     strategy:
       fail-fast: false
       matrix:
-        postgres: [14, 18] # The oldest and the newest supported version.
-    runs-on: ubuntu-24.04
-    container:
-      image: rust:1.95.0-bookworm
-      options: --init --shm-size 1g
-    timeout-minutes: 90
-    env:
-      PG_VERSION: ${{ matrix.postgres }}
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      # make up could get the server from npm, but the tests also need psql and pg_dump of the same version.
-      - name: Install Postgres
-        run: |
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          apt-get update
-          apt-get install --yes python3-venv postgresql-common
-          /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
-          apt-get install --yes "postgresql-$PG_VERSION"
-      - run: make test
-      - run: make fault
+        postgres: ["14", "19"] # The oldest and the newest supported version.
+    uses: ./.github/workflows/lane.yaml
+    with:
+      lane: tests
+      postgres: ${{ matrix.postgres }}
 
   checks:
-    name: All checks
+    strategy:
+      fail-fast: false
+      matrix:
+        lane: [rust, scripts, packages, deploy, example_lints]
+    uses: ./.github/workflows/lane.yaml
+    with:
+      lane: ${{ matrix.lane }}
+
+  oldest-rust:
     runs-on: ubuntu-24.04
-    container:
-      image: rust:1.95.0-bookworm # The examples use Debian 12's libraries for Java and Go.
-      options: --init --shm-size 1g
-    timeout-minutes: 120
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # Some checks compare with the released commits.
           persist-credentials: false
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 20
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-      - name: Install Python and Rust's linters
+      - name: Install the Rust that Cargo.toml promises
         run: |
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          apt-get update
-          apt-get install --yes python3-dev python3-venv
-          rustup component add clippy rustfmt
-      - run: .ci/run
+          version=$(sed -n 's/^rust-version = "\([^"]*\)".*/\1/p' Cargo.toml)
+          rustup toolchain install "$version" --profile minimal
+          rustup default "$version"
+      - uses: Swatinem/rust-cache@v2
+        with:
+          save-if: ${{ github.ref == 'refs/heads/main' }}
+      - run: cargo build --locked --workspace --features relay/otel,outbox-producer/sqlx,outbox-consumer/sqlx

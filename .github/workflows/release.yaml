@@ -1,4 +1,4 @@
-# Builds a release from a tag such as v0.7.0, tries it, waits for CI, and publishes it on the repository's release page.
+# Builds a release from a tag such as v0.7.0, tries it, waits for the full run, and publishes it on the repository's release page.
 # A run that you start by hand does all but the publishing.
 name: Release
 
@@ -19,8 +19,8 @@ env:
   AWS_EC2_METADATA_DISABLED: "true"
 
 jobs:
-  ci:
-    uses: ./.github/workflows/ci.yaml
+  checks:
+    uses: ./.github/workflows/full.yaml
 
   macos:
     strategy:
@@ -118,7 +118,7 @@ jobs:
   # Only this job may write, and it runs none of the code that was built.
   publish:
     if: github.event_name == 'push'
-    needs: [ci, linux]
+    needs: [checks, linux]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:

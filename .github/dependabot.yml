@@ -1,0 +1,54 @@
+# Each month, one pull request per ecosystem has the minor updates and patches. A major update comes alone.
+# The benchmark's peers and the lowest supported versions stay pinned.
+version: 2
+updates:
+  - package-ecosystem: cargo
+    directories: [/, /examples/producers/rust]
+    schedule:
+      interval: monthly
+    groups:
+      rust:
+        update-types: [minor, patch]
+
+  - package-ecosystem: npm
+    directories:
+      - /clients/typescript
+      - /clients/typescript/test
+      - /examples/*/typescript
+      - /examples/migrations/drizzle
+      - /infra/cdk
+      - /infra/check
+      - /tests/browser
+    versioning-strategy: increase-if-necessary
+    schedule:
+      interval: monthly
+    groups:
+      node:
+        update-types: [minor, patch]
+
+  - package-ecosystem: pip
+    directories:
+      - /clients/python
+      - /examples/consumer/python
+      - /examples/migrations
+      - /examples/producers
+      - /examples/service/tests
+      - /infra/*
+      - /tools/site
+    exclude-paths:
+      - "**/lowest-requirements.txt"
+      - "**/localstack-requirements.txt" # LocalStack's free edition has ended.
+    versioning-strategy: increase-if-necessary
+    schedule:
+      interval: monthly
+    groups:
+      python:
+        update-types: [minor, patch]
+
+  - package-ecosystem: github-actions
+    directory: /
+    schedule:
+      interval: monthly
+    groups:
+      actions:
+        patterns: ["*"]

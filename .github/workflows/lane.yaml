@@ -1,0 +1,61 @@
+# Runs one lane of .ci/run as a job. The lane installs its own tools.
+name: Lane
+
+on:
+  workflow_call:
+    inputs:
+      lane:
+        description: A function of .ci/run
+        type: string
+        required: true
+      postgres:
+        description: The major version of Postgres
+        type: string
+        default: "15"
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  run:
+    name: ${{ inputs.lane }}
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1.95.0-bookworm # The examples use Debian 12's libraries for Java and Go.
+      options: --init --shm-size 1g
+    timeout-minutes: 90
+    env:
+      AWS_EC2_METADATA_DISABLED: "true"
+      DEBIAN_FRONTEND: noninteractive
+      LANE: ${{ inputs.lane }}
+      PG_VERSION: ${{ inputs.postgres }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # Some checks compare with the released commits.
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      # make up could get the server from npm, but the tests also need psql and pg_dump of the same version.
+      - name: Install Postgres, Python and Rust's linters
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          apt-get update
+          apt-get install --yes postgresql-common python3-dev python3-venv zstd
+          /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
+          apt-get install --yes "postgresql-$PG_VERSION"
+          rustup component add clippy rustfmt
+      - uses: Swatinem/rust-cache@v2
+        with:
+          shared-key: ${{ inputs.lane }}
+          save-if: ${{ github.ref == 'refs/heads/main' }}
+          workspaces: ${{ inputs.lane == 'example_lints' && 'examples/producers/rust -> ../../../target/examples' || '.' }}
+      - run: .ci/run "$LANE"
