@@ -685,6 +685,7 @@ Conditions:
   HasLeanMetrics: !Equals [!Ref Metrics, lean]
   HasDashboard: !And [!Equals [!Ref Dashboard, "on"], !Equals [!Ref Metrics, all]]
   HasNamePrefix: !Not [!Equals [!Ref NamePrefix, ""]]
+  LogsDetails: !Or [!Equals [!Ref LogLevel, debug], !Equals [!Ref LogLevel, trace]]
   HasRolePath: !Not [!Equals [!Ref RolePath, /]]
   HasCodeSigning: !Not [!Equals [!Ref CodeSigningConfigArn, ""]]
 
@@ -704,7 +705,7 @@ Globals:
     LoggingConfig:
       LogFormat: JSON
       # At WARN, Lambda would drop the metric lines, which have no level. To log less, set LogLevel.
-      ApplicationLogLevel: INFO
+      ApplicationLogLevel: !If [LogsDetails, TRACE, INFO]
     # No retries: the next scheduled run does the work of a failed one.
     EventInvokeConfig:
       MaximumRetryAttempts: 0
@@ -1431,7 +1432,7 @@ Resources:
       ServiceTimeout: 1000
       AdminFunction: !Ref AdminFunction
       # A template can't read the hash of a function's code. A test keeps this line current.
-      Code: release 0.7.0, schema 22
+      Code: release 0.7.0, schema 23
       Settings:
         - !Ref DatabaseHost
         - !Ref DatabasePort

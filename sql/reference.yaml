@@ -4,7 +4,7 @@
 Public: [
   message, destination, inbox, audit, run, backlog, dead_letter, message_status,
   enqueue, enqueue_strict, enqueue_many, message_id_for, cancel, reschedule, lock_groups, lock_destination, receive,
-  enqueued_in_transaction, schema_version,
+  receive_for, purge_inbox, enqueued_in_transaction, schema_version,
 ]
 Kept: [message_with_payload, payload, finish_upgrade, ids_of]
 
@@ -34,6 +34,7 @@ Definers:
   oldest_transaction: Postgres hides other logins' sessions. This shows operators the oldest transaction that the owner can see, without its query.
   order_message: Producers may not read `outbox.destination`, or draw a new id from the sequence.
   prepare_bookmark: The relay may not set `outbox.late_below`. This takes the value from the message ids.
+  purge_inbox: Consumers may not read or delete rows of the inbox. This deletes only expired ones, and takes no arguments.
   record_identity: No role may write `outbox.identity`. This changes it only if it is still as the caller read it.
   record_place: No role may write `outbox.place`, because an erasure relies on it. This only adds or confirms an S3 location.
   record_purge: No role may write `outbox.identity`. This changes only the purge's settings.

@@ -63,7 +63,9 @@ DECLARE
         [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]],
         [21, "column", ["place.stamp"]],
         [21, "trigger", ["message.message_counted", "message.message_marked"]],
-        [22, "function", ["due_groups"]]
+        [22, "function", ["due_groups"]],
+        [23, "column", ["inbox.expires_at"]],
+        [23, "function", ["do_purge_inbox", "do_receive_for", "purge_inbox", "receive_for"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN
@@ -74,16 +76,16 @@ END IF;
 IF NOT is_new THEN
     BEGIN
         found_version := outbox.schema_version();
-        IF found_version >= 22 THEN
+        IF found_version >= 23 THEN
             RETURN;
         END IF;
     EXCEPTION WHEN SQLSTATE 'OB003' THEN -- The schema was renamed or copied.
         found_version := outbox.installed_version();
-        IF found_version > 22 THEN
+        IF found_version > 23 THEN
             RAISE;
         END IF;
     END;
-    IF found_version < 22 THEN
+    IF found_version < 23 THEN
         RAISE object_not_in_prerequisite_state USING
             MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', found_version),
             HINT = format(E'`outbox migrate -\-print-sql -\-from %s` prints the upgrade.', found_version);
@@ -131,6 +133,12 @@ BEGIN
         UNION
         SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
         FROM coming JOIN pg_catalog.pg_attribute AS a ON (a.attrelid, a.attname, 'column') = (relation, part, kind)
+        UNION
+        -- An application may have added this column for its own cleanup. The one from subscriber.sql has our comment.
+        SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
+        FROM pg_catalog.pg_attribute AS a
+        WHERE found_version BETWEEN 1 AND 22 AND (a.attrelid, a.attname) = (to_regclass('outbox.inbox'), 'expires_at')
+          AND col_description(a.attrelid, a.attnum) IS DISTINCT FROM 'When the row may be purged. NULL means never.'
         UNION
         -- Migration 16 drops this table, in which earlier releases kept their history.
         SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, 0
@@ -331,12 +339,14 @@ CREATE TABLE outbox.inbox (
     consumer    text NOT NULL,
     message_id  uuid NOT NULL,
     received_at timestamptz NOT NULL DEFAULT now(),
+    expires_at  timestamptz,
     PRIMARY KEY (consumer, message_id)
 );
-COMMENT ON TABLE outbox.inbox IS 'Messages that a consumer has taken, so that a copy has no second effect. It grows: delete rows older than any copy can be.';
+COMMENT ON TABLE outbox.inbox IS 'Messages that a consumer has taken, so that a copy has no second effect. A row without expires_at stays until you delete it.';
 COMMENT ON COLUMN outbox.inbox.consumer IS 'Name of the consumer: each takes a message once.';
 COMMENT ON COLUMN outbox.inbox.message_id IS 'The message''s identity, from its attribute message_id.';
 COMMENT ON COLUMN outbox.inbox.received_at IS 'When it was taken (start of the consumer''s transaction).';
+COMMENT ON COLUMN outbox.inbox.expires_at IS 'When the row may be purged. NULL means never.';
 
 CREATE TABLE outbox.audit (
     id         bigint GENERATED ALWAYS AS IDENTITY,
@@ -593,7 +603,7 @@ END IF;
 --
 -- Both checks are IMMUTABLE, so they run only while a statement is planned. Postgres discards all plans when a schema is created or renamed.
 
-CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 22;
+CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 23;
 COMMENT ON FUNCTION outbox.installed_version IS 'Part of outbox.schema_version. It also works in a schema that was renamed or copied.';
 
 CREATE OR REPLACE FUNCTION outbox.check_schema(neighbour regprocedure DEFAULT 'outbox.installed_version()') RETURNS text
@@ -1315,6 +1325,66 @@ COMMENT ON FUNCTION outbox.do_receive IS 'Part of outbox.receive: all but the ch
 CREATE OR REPLACE FUNCTION outbox.receive(consumer text, message_id uuid) RETURNS boolean
 LANGUAGE sql
 RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_receive(consumer, message_id) END;
+
+CREATE OR REPLACE FUNCTION outbox.do_receive_for(consumer text, message_id uuid, keep interval, guard boolean) RETURNS boolean
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    IF keep <= interval '0' THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'keep must be longer than zero, or NULL to keep the row forever';
+    END IF;
+
+    INSERT INTO outbox.inbox (consumer, message_id, expires_at)
+    VALUES (do_receive_for.consumer, do_receive_for.message_id, now() + keep)
+    ON CONFLICT DO NOTHING;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+
+    -- Postgres runs a held cursor at the commit, and this one fails. So a handler cannot commit the row with half of its work.
+    IF guard THEN
+        EXECUTE 'DECLARE outbox_inbox CURSOR WITH HOLD FOR SELECT pg_catalog.current_setting(''a handler of the inbox must not commit'')';
+    END IF;
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.do_receive_for IS 'Part of outbox.receive_for: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.receive_for(consumer text, message_id uuid, keep interval, guard boolean DEFAULT false) RETURNS boolean
+LANGUAGE sql
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_receive_for(consumer, message_id, keep, guard) END;
+COMMENT ON FUNCTION outbox.receive_for IS 'Like outbox.receive, but outbox.purge_inbox may delete the row after that interval. NULL keeps it forever. With guard, a result of true makes any commit fail until you run CLOSE outbox_inbox.';
+
+-- Picking pages at random needs neither an index nor a stored position. A call reads about 3,500 rows. So with one call for 100 new
+-- rows, deletes keep up with inserts once 3% of the rows have expired, however large the table is.
+CREATE OR REPLACE FUNCTION outbox.do_purge_inbox() RETURNS integer
+LANGUAGE plpgsql SET lock_timeout = '100ms' SET enable_seqscan = off SET enable_tidscan = on SET jit = off
+AS $function$
+DECLARE
+    step_pages CONSTANT integer := 32;
+    pages      CONSTANT bigint := pg_relation_size('outbox.inbox') / current_setting('block_size')::integer;
+    steps      CONSTANT bigint := greatest((pages + step_pages - 1) / step_pages, 1);
+    -- Unlike random(), this ignores a seed that the application has set.
+    first_page CONSTANT bigint := mod(abs(uuid_hash(gen_random_uuid())::bigint), steps) * step_pages;
+    from_row   CONSTANT tid := format('(%s,0)', first_page)::tid;
+    until_row  CONSTANT tid := format('(%s,0)', first_page + step_pages)::tid;
+    deleted    integer;
+BEGIN
+    DELETE FROM outbox.inbox
+    WHERE expires_at <= now()
+      AND ctid = ANY (ARRAY(SELECT ctid FROM outbox.inbox
+                            WHERE ctid >= from_row AND ctid < until_row AND expires_at <= now()
+                            FOR UPDATE SKIP LOCKED));
+    GET DIAGNOSTICS deleted = ROW_COUNT;
+    RETURN deleted;
+END
+$function$;
+COMMENT ON FUNCTION outbox.do_purge_inbox IS 'Part of outbox.purge_inbox: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.purge_inbox() RETURNS integer
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_purge_inbox() END;
+COMMENT ON FUNCTION outbox.purge_inbox IS 'Deletes the expired rows in a small, random part of the inbox, and returns their number. Call it once per 100 messages, in a READ COMMITTED transaction of its own.';
 -- end sql/schema/receive.sql
 
 -- begin sql/schema/triggers.sql
@@ -3720,9 +3790,10 @@ GRANT EXECUTE ON FUNCTION
     outbox.do_cancel, outbox.do_reschedule
     TO outbox_producer;
 
--- A consumer records what it has handled.
+-- A consumer records what it has handled. It can delete only expired rows, through purge_inbox.
+REVOKE EXECUTE ON FUNCTION outbox.receive_for, outbox.do_receive_for, outbox.purge_inbox, outbox.do_purge_inbox FROM PUBLIC;
 GRANT INSERT ON outbox.inbox TO outbox_consumer;
-GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive TO outbox_consumer;
+GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive, outbox.receive_for, outbox.do_receive_for, outbox.purge_inbox TO outbox_consumer;
 -- Only a new install gets the last sentence. Without it, `outbox migrate` restores the right that producers had in version 8.
 COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes a message, false for a copy. Call it in the transaction of the effect. Not for producers.';
 

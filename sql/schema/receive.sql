@@ -16,3 +16,63 @@ COMMENT ON FUNCTION outbox.do_receive IS 'Part of outbox.receive: all but the ch
 CREATE OR REPLACE FUNCTION outbox.receive(consumer text, message_id uuid) RETURNS boolean
 LANGUAGE sql
 RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_receive(consumer, message_id) END;
+
+CREATE OR REPLACE FUNCTION outbox.do_receive_for(consumer text, message_id uuid, keep interval, guard boolean) RETURNS boolean
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    IF keep <= interval '0' THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'keep must be longer than zero, or NULL to keep the row forever';
+    END IF;
+
+    INSERT INTO outbox.inbox (consumer, message_id, expires_at)
+    VALUES (do_receive_for.consumer, do_receive_for.message_id, now() + keep)
+    ON CONFLICT DO NOTHING;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+
+    -- Postgres runs a held cursor at the commit, and this one fails. So a handler cannot commit the row with half of its work.
+    IF guard THEN
+        EXECUTE 'DECLARE outbox_inbox CURSOR WITH HOLD FOR SELECT pg_catalog.current_setting(''a handler of the inbox must not commit'')';
+    END IF;
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.do_receive_for IS 'Part of outbox.receive_for: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.receive_for(consumer text, message_id uuid, keep interval, guard boolean DEFAULT false) RETURNS boolean
+LANGUAGE sql
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_receive_for(consumer, message_id, keep, guard) END;
+COMMENT ON FUNCTION outbox.receive_for IS 'Like outbox.receive, but outbox.purge_inbox may delete the row after that interval. NULL keeps it forever. With guard, a result of true makes any commit fail until you run CLOSE outbox_inbox.';
+
+-- Picking pages at random needs neither an index nor a stored position. A call reads about 3,500 rows. So with one call for 100 new
+-- rows, deletes keep up with inserts once 3% of the rows have expired, however large the table is.
+CREATE OR REPLACE FUNCTION outbox.do_purge_inbox() RETURNS integer
+LANGUAGE plpgsql SET lock_timeout = '100ms' SET enable_seqscan = off SET enable_tidscan = on SET jit = off
+AS $function$
+DECLARE
+    step_pages CONSTANT integer := 32;
+    pages      CONSTANT bigint := pg_relation_size('outbox.inbox') / current_setting('block_size')::integer;
+    steps      CONSTANT bigint := greatest((pages + step_pages - 1) / step_pages, 1);
+    -- Unlike random(), this ignores a seed that the application has set.
+    first_page CONSTANT bigint := mod(abs(uuid_hash(gen_random_uuid())::bigint), steps) * step_pages;
+    from_row   CONSTANT tid := format('(%s,0)', first_page)::tid;
+    until_row  CONSTANT tid := format('(%s,0)', first_page + step_pages)::tid;
+    deleted    integer;
+BEGIN
+    DELETE FROM outbox.inbox
+    WHERE expires_at <= now()
+      AND ctid = ANY (ARRAY(SELECT ctid FROM outbox.inbox
+                            WHERE ctid >= from_row AND ctid < until_row AND expires_at <= now()
+                            FOR UPDATE SKIP LOCKED));
+    GET DIAGNOSTICS deleted = ROW_COUNT;
+    RETURN deleted;
+END
+$function$;
+COMMENT ON FUNCTION outbox.do_purge_inbox IS 'Part of outbox.purge_inbox: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.purge_inbox() RETURNS integer
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_purge_inbox() END;
+COMMENT ON FUNCTION outbox.purge_inbox IS 'Deletes the expired rows in a small, random part of the inbox, and returns their number. Call it once per 100 messages, in a READ COMMITTED transaction of its own.';

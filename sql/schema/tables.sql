@@ -144,12 +144,14 @@ CREATE TABLE outbox.inbox (
     consumer    text NOT NULL,
     message_id  uuid NOT NULL,
     received_at timestamptz NOT NULL DEFAULT now(),
+    expires_at  timestamptz,
     PRIMARY KEY (consumer, message_id)
 );
-COMMENT ON TABLE outbox.inbox IS 'Messages that a consumer has taken, so that a copy has no second effect. It grows: delete rows older than any copy can be.';
+COMMENT ON TABLE outbox.inbox IS 'Messages that a consumer has taken, so that a copy has no second effect. A row without expires_at stays until you delete it.';
 COMMENT ON COLUMN outbox.inbox.consumer IS 'Name of the consumer: each takes a message once.';
 COMMENT ON COLUMN outbox.inbox.message_id IS 'The message''s identity, from its attribute message_id.';
 COMMENT ON COLUMN outbox.inbox.received_at IS 'When it was taken (start of the consumer''s transaction).';
+COMMENT ON COLUMN outbox.inbox.expires_at IS 'When the row may be purged. NULL means never.';
 
 CREATE TABLE outbox.audit (
     id         bigint GENERATED ALWAYS AS IDENTITY,

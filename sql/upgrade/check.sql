@@ -57,7 +57,9 @@ DECLARE
         [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]],
         [21, "column", ["place.stamp"]],
         [21, "trigger", ["message.message_counted", "message.message_marked"]],
-        [22, "function", ["due_groups"]]
+        [22, "function", ["due_groups"]],
+        [23, "column", ["inbox.expires_at"]],
+        [23, "function", ["do_purge_inbox", "do_receive_for", "purge_inbox", "receive_for"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN
@@ -107,6 +109,12 @@ BEGIN
         UNION
         SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
         FROM coming JOIN pg_catalog.pg_attribute AS a ON (a.attrelid, a.attname, 'column') = (relation, part, kind)
+        UNION
+        -- An application may have added this column for its own cleanup. The one from subscriber.sql has our comment.
+        SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
+        FROM pg_catalog.pg_attribute AS a
+        WHERE found_version BETWEEN 1 AND 22 AND (a.attrelid, a.attname) = (to_regclass('outbox.inbox'), 'expires_at')
+          AND col_description(a.attrelid, a.attnum) IS DISTINCT FROM 'When the row may be purged. NULL means never.'
         UNION
         -- Migration 16 drops this table, in which earlier releases kept their history.
         SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, 0

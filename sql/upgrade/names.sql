@@ -51,5 +51,7 @@
         [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]],
         [21, "column", ["place.stamp"]],
         [21, "trigger", ["message.message_counted", "message.message_marked"]],
-        [22, "function", ["due_groups"]]
+        [22, "function", ["due_groups"]],
+        [23, "column", ["inbox.expires_at"]],
+        [23, "function", ["do_purge_inbox", "do_receive_for", "purge_inbox", "receive_for"]]
     ]';

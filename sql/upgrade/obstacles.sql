@@ -35,6 +35,12 @@ BEGIN
         SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
         FROM coming JOIN pg_catalog.pg_attribute AS a ON (a.attrelid, a.attname, 'column') = (relation, part, kind)
         UNION
+        -- An application may have added this column for its own cleanup. The one from subscriber.sql has our comment.
+        SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
+        FROM pg_catalog.pg_attribute AS a
+        WHERE found_version BETWEEN 1 AND 22 AND (a.attrelid, a.attname) = (to_regclass('outbox.inbox'), 'expires_at')
+          AND col_description(a.attrelid, a.attnum) IS DISTINCT FROM 'When the row may be purged. NULL means never.'
+        UNION
         -- Migration 16 drops this table, in which earlier releases kept their history.
         SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, 0
         FROM pg_catalog.pg_attribute AS a

@@ -23,7 +23,7 @@ BEGIN
             SELECT c.oid, a.attname, a.attacl, c.relname || '.' || a.attname IN (SELECT name FROM added_columns) AS is_added
             FROM pg_catalog.pg_class AS c
             JOIN pg_catalog.pg_attribute AS a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
-            WHERE c.relnamespace = outbox_schema AND c.relname IN ('message', 'destination')
+            WHERE c.relnamespace = outbox_schema AND c.relname IN ('message', 'destination', 'inbox')
         ), column_readers AS (
             SELECT c.oid, a.grantee
             FROM columns AS c CROSS JOIN aclexplode(c.attacl) AS a

@@ -29,3 +29,6 @@ CREATE TABLE IF NOT EXISTS outbox.archive_upload (
     expires_at timestamptz NOT NULL,
     PRIMARY KEY (id)
 );
+ALTER TABLE outbox.inbox ADD COLUMN IF NOT EXISTS expires_at timestamptz;
+-- obstacles.sql recognises the column by this comment.
+COMMENT ON COLUMN outbox.inbox.expires_at IS 'When the row may be purged. NULL means never.';

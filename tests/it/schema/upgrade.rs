@@ -3,7 +3,7 @@
 use std::process::Stdio;
 
 use outbox_store::{SCHEMA_VERSION, Schema, bring_up_to_date, migrations, upgrade_sql};
-use outbox_tests::{Database, Ended, Process, postgres_bin};
+use outbox_tests::{Database, Ended, Process, postgres};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
@@ -14,6 +14,7 @@ mod from_15;
 mod from_16;
 mod from_17;
 mod from_19;
+mod from_22;
 mod obstacles;
 mod stripped_comments;
 mod subscription;
@@ -101,10 +102,8 @@ pub(crate) async fn dump(db: &Database, options: &[&str]) -> String {
     String::from_utf8(dump.stdout).unwrap()
 }
 
-/// Some builds of Postgres have only the server. Their client programs come from the `PATH`.
 pub(crate) fn client_program(name: &str) -> Command {
-    let beside_the_server = postgres_bin().join(name);
-    Command::new(if beside_the_server.exists() { beside_the_server } else { name.into() })
+    Command::new(postgres::program(name))
 }
 
 async fn version(db: &Database) -> i32 {

@@ -9,7 +9,7 @@ use tokio_postgres::GenericClient;
 use crate::statement::{FromRows, Statement};
 
 /// The number of the latest migration.
-pub const SCHEMA_VERSION: i32 = 22;
+pub const SCHEMA_VERSION: i32 = 23;
 
 /// The schema that holds the outbox; `outbox` unless configured.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,7 +42,8 @@ impl Schema {
 
     /// A statement's file for this schema. Only its first comment is kept, which names it in
     /// `pg_stat_activity`.
-    pub(crate) fn statement(&self, file: &str) -> String {
+    #[doc(hidden)]
+    pub fn statement(&self, file: &str) -> String {
         outbox_producer::sql::statement(file, &self.0)
     }
 

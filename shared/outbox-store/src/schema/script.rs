@@ -42,6 +42,7 @@ pub(crate) const FILES: &[(&str, &str)] = &[
     migration!("V20__release_0_4"),
     migration!("V21__release_0_5"),
     migration!("V22__release_0_6"),
+    migration!("V23__release_0_7"),
 ];
 
 /// From this migration on, a file is one `DO` statement that takes its own locks.
@@ -55,6 +56,9 @@ pub(crate) const NEEDS_INDEX: i32 = 12;
 
 /// This migration needs `USE_OWN_PAYLOADS` beforehand.
 pub(crate) const MOVES_PAYLOADS: i32 = 16;
+
+/// This migration locks the inbox. A script must do so before an earlier one locks the messages.
+const LOCKS_INBOX: i32 = 23;
 
 pub(crate) const CHECK_NAMES: &str = script!("upgrade/check");
 pub(crate) const USE_OWN_PAYLOADS: &str = script!("upgrade/own_payloads");
@@ -102,6 +106,11 @@ pub fn upgrade_sql(schema: &Schema, from: i32, to: i32) -> String {
     }
     let mut steps: Vec<_> =
         pending.iter().map(|(number, file)| step(schema, *number, file)).collect();
+    if from < LOCKS_INBOX && LOCKS_INBOX <= to {
+        let lock = schema.render(script!("upgrade/lock_inbox"));
+        steps
+            .insert(0, format!("IF 0 < version AND version < {LOCKS_INBOX} THEN\n{lock}END IF;\n"));
+    }
     if from < to && to == SCHEMA_VERSION {
         steps.insert(0, schema.render(CHECK_NAMES));
     }
