@@ -15,13 +15,14 @@ npm_releases=(
     [16]=16.14.0-beta.17
     [17]=17.10.0-beta.17
     [18]=18.4.0-beta.17
+    [19]=19.0.0-beta.20
 )
 
 # Sets postgres_bin, postgres_major, postgres_version and postgres_origin.
 find_postgres() {
     local wanted=${PG_VERSION:-}
     if [[ -n $wanted && ! ($wanted =~ ^[1-9][0-9]$ && -n ${npm_releases[$wanted]:-}) ]]; then
-        fail "PG_VERSION=$wanted: it takes a major version, 14 to 18."
+        fail "PG_VERSION=$wanted: it takes a major version, 14 to 19."
     fi
     ! find_on_machine "$wanted" || return 0
     if [[ -z $wanted ]] && ! installed_from_npm "$npm_default_major" && install_with_apt; then
