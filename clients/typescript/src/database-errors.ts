@@ -17,7 +17,7 @@ const BROKEN_SOCKET: unknown[] = ["ECONNRESET", "EPIPE", "ETIMEDOUT"];
 
 /** Returns the error to throw. Any that is not about the outbox, such as a deadlock, stays the driver's own. */
 export function translate(error: unknown, schema: string): unknown {
-  const { code, message = "" } = unwrap(error ?? {});
+  const { code, message = "" } = postgresError(error);
   // Some libraries put the statement before Postgres's message, or its hint after it.
   const [refusal, column] = /not (?:enqueued|rescheduled): (?:messages\[\d+\]\.)?(\w+).*/.exec(message) ?? [];
   const field = column?.replace(/_(\w)/g, (_, letter: string) => letter.toUpperCase());
@@ -44,21 +44,25 @@ export function translate(error: unknown, schema: string): unknown {
 }
 
 export function sqlState(error: unknown): unknown {
-  return unwrap(error ?? {}).code;
+  return postgresError(error).code;
 }
 
 /** pg's `query_timeout` or knex's `timeout`. The library has stopped waiting, but the statement may still run, or may never be sent. */
 export function isClientTimeout(error: unknown): boolean {
-  return /Query read timeout$|^Defined query timeout/.test(unwrap(error ?? {}).message ?? "");
+  return /Query read timeout$|^Defined query timeout/.test(postgresError(error).message ?? "");
 }
 
 /** The socket has broken, or Postgres has said that it is ending the session. */
 export function isConnectionLost(error: unknown): boolean {
-  const { code, severity } = unwrap(error ?? {});
-  return BROKEN_SOCKET.includes(code) || severity === "FATAL";
+  return isSocketBroken(error) || postgresError(error).severity === "FATAL";
 }
 
-function unwrap(error: DriverError): DriverError {
+export function isSocketBroken(error: unknown): boolean {
+  return BROKEN_SOCKET.includes(sqlState(error));
+}
+
+export function postgresError(thrown: unknown): DriverError {
+  const error: DriverError = thrown ?? {};
   const prisma = error.meta?.driverAdapterError?.cause;
   if (prisma) return { code: prisma.originalCode, message: prisma.originalMessage ?? "" };
   // Prisma before version 7 uses `meta`, Drizzle uses `cause`, and Sequelize uses `original`.

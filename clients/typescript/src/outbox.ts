@@ -8,6 +8,7 @@ import { cancel, enqueue, enqueueMany, type MessageRef, receive, reschedule } fr
 import { activeTrace } from "./trace.js";
 import { transact } from "./transaction/begin.js";
 import { call, type Run } from "./transaction/call.js";
+import { requireAwait } from "./transaction/unread-answer.js";
 import { type Logger, Waker, warn } from "./waker.js";
 
 export interface OutboxOptions {
@@ -19,7 +20,7 @@ export interface OutboxOptions {
   wakeQueueUrl?: string | undefined;
   /** The `SQSClient` for wakes. The default is a new one for the queue's region. */
   sqs?: AwsClient | undefined;
-  /** Gets the warnings about wakes. The default is `console`. */
+  /** Gets the warnings about wakes, and the log of an `Inbox`. The default is `console`. */
   logger?: Logger | undefined;
 }
 
@@ -29,7 +30,7 @@ const OPTIONS: string[] = ["schema", "source", "wakeQueueUrl", "sqs", "logger"] 
 export class Outbox<Tx, Options = never, Events = unknown> {
   readonly adapter: Adapter<Tx, Options>;
   readonly schema: string;
-  readonly #logger: Logger;
+  readonly logger: Logger;
   #waker: Waker | undefined;
   /** Undefined if the source's name is invalid. */
   #wakeBody: string | undefined;
@@ -45,7 +46,7 @@ export class Outbox<Tx, Options = never, Events = unknown> {
     if (unknown !== undefined) throw new TypeError(`the option ${unknown} is unknown; allowed: ${OPTIONS.join(", ")}`);
     this.adapter = adapter;
     this.schema = schemaName(options.schema);
-    this.#logger = logger;
+    this.logger = logger;
     this.#waker = wakeQueueUrl ? Waker.shared(wakeQueueUrl, sqs, logger) : undefined;
     this.#wakeBody = source === "" ? "wake" : wakeBody(source);
   }
@@ -56,7 +57,7 @@ export class Outbox<Tx, Options = never, Events = unknown> {
    */
   forSource(source: Source, { schema = this.schema }: Pick<OutboxOptions, "schema"> = {}): Outbox<Tx, Options, Events> {
     // A tenant's null is refused like an empty name. It must not select the default schema.
-    const outbox = new Outbox<Tx, Options, Events>(this.adapter, { schema: schema ?? "", wakeQueueUrl: "", logger: this.#logger });
+    const outbox = new Outbox<Tx, Options, Events>(this.adapter, { schema: schema ?? "", wakeQueueUrl: "", logger: this.logger });
     outbox.#waker = this.#waker;
     outbox.#wakeBody = wakeBody(source);
     outbox.#warned = this.#warned;
@@ -105,11 +106,17 @@ export class Outbox<Tx, Options = never, Events = unknown> {
 
   /**
    * For consumers: true the first time that this consumer receives this message. Do the work in the same transaction.
-   * Pass what `readMessage` returned, or its `inboxId`.
+   * Pass what `readMessage` returned, or its `inboxId`. Unless you must own the transaction, use `Inbox`.
    */
   receive(tx: Tx, consumer: string, message: Pick<ReceivedMessage, "inboxId"> | string): Promise<boolean> {
     const messageId = typeof message === "string" ? message : message?.inboxId;
-    return this.#call(tx, async (run) => (await run(receive(consumer, messageId))) === "true");
+    return requireAwait(this.adapter, tx, (onFirst) =>
+      this.#call(tx, async (run) => {
+        const isFirst = (await run(receive(consumer, messageId))) === "true";
+        if (isFirst) onFirst();
+        return isFirst;
+      }),
+    );
   }
 
   /** Wakes the relay after a commit that `transaction` didn't make. Returns at once, and never throws. */
@@ -137,7 +144,7 @@ export class Outbox<Tx, Options = never, Events = unknown> {
     return call(this.adapter, this.schema, tx, body, (afterCommit) => {
       if (!this.#waker || afterCommit(this.#wake) || this.#warned.ofLostWake) return;
       this.#warned.ofLostWake = true;
-      warn(this.#logger, "can't see the commit of a transaction that you or your framework began: call outbox.wake() after that commit");
+      warn(this.logger, "can't see the commit of a transaction that you or your framework began: call outbox.wake() after that commit");
     });
   }
 }

@@ -17,6 +17,10 @@ type Send = (bodies: string[]) => Promise<void>;
 
 export interface Logger {
   warn(message: string): void;
+  /** Gets an inbox's failures. The default is `warn`. */
+  error?(message: string): void;
+  /** Gets an inbox's counts for each batch. */
+  info?(message: string): void;
 }
 
 export function warn(logger: Logger, message: string): void {

@@ -2,6 +2,8 @@
 
 import { randomUUID } from "node:crypto";
 import { parseArgs } from "node:util";
+import { Inbox, readMessage } from "outbox-relay-client";
+import { sqsRecord } from "outbox-relay-client/testing";
 import { createDatabase, type Database } from "./support/database.js";
 import { type Library, libraries } from "./support/libraries.js";
 
@@ -81,6 +83,20 @@ async function measure(library: Library, database: Database) {
   await medians(WARM_UP, transactions);
   const whole = await medians(CALLS, transactions);
 
+  // A first delivery that writes one row.
+  const inbox = new Inbox(outbox, "billing");
+  let record = {};
+  const nextRecord = async () => (record = sqsRecord(messageOf(0)));
+  const deliveries = {
+    handle: () => inbox.handle(record, insert),
+    async receive() {
+      const message = await readMessage(record);
+      await outbox.transaction(async (tx) => (await outbox.receive(tx, "billing", message)) && insert(tx));
+    },
+  };
+  await medians(WARM_UP, deliveries, nextRecord);
+  const delivery = await medians(CALLS, deliveries, nextRecord);
+
   const messages = Array.from({ length: MANY }, (_, n) => messageOf(n));
   const ways = {
     atOnce: () => outbox.transaction((tx) => outbox.enqueueMany(tx, messages)),
@@ -97,6 +113,8 @@ async function measure(library: Library, database: Database) {
     call_vs_shortest_sql: rounded(call.ours / call.shortestSql),
     transaction_microseconds: Math.round(whole.ours * 1000),
     transaction_vs_by_hand: rounded(whole.ours / whole.byHand),
+    handle_microseconds: Math.round(delivery.handle * 1000),
+    handle_vs_receive: rounded(delivery.handle / delivery.receive),
     at_once_milliseconds: Math.round(many.atOnce),
     many_vs_one_by_one: rounded(many.oneByOne / many.atOnce),
   };
@@ -117,6 +135,7 @@ for (const [name, connect] of Object.entries(libraries)) {
 const worst = {
   call_vs_by_hand: Math.max(...Object.values(results).map((result) => result.call_vs_by_hand)),
   transaction_vs_by_hand: Math.max(...Object.values(results).map((result) => result.transaction_vs_by_hand)),
+  handle_vs_receive: Math.max(...Object.values(results).map((result) => result.handle_vs_receive)),
   many_vs_one_by_one: Math.min(...Object.values(results).map((result) => result.many_vs_one_by_one)),
 };
 console.log(JSON.stringify({ ...worst, libraries: results }, null, 2));

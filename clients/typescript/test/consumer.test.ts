@@ -8,12 +8,13 @@ import { EventBridge } from "@aws-sdk/client-eventbridge";
 import { S3 } from "@aws-sdk/client-s3";
 import { SNS } from "@aws-sdk/client-sns";
 import type { SQSRecord } from "aws-lambda";
-import { type Message, type ReadOptions, readMessage } from "outbox-relay-client";
+import { Inbox, type Message, type ReadOptions, readMessage } from "outbox-relay-client";
 import { createOutbox } from "outbox-relay-client/pg";
 import { Relay } from "outbox-relay-client/testing";
 import { Consumer } from "sqs-consumer";
 import { createQueue, endpoint, sqs } from "./support/aws.js";
 import { cases, messageOf } from "./support/cases.js";
+import { recordingLogger } from "./support/consumer.js";
 import { createDatabase } from "./support/database.js";
 
 type Queue = Awaited<ReturnType<typeof createQueue>>;
@@ -28,7 +29,7 @@ const ALL = [EXACT_JSON, { payload: '"a JSON string"' }, { payload: " [1]\n" }, 
 
 const database = await createDatabase();
 after(() => database.drop());
-const outbox = createOutbox(database.owner);
+const outbox = createOutbox(database.owner, { logger: recordingLogger() });
 
 async function deliver(destination: string | object, messages: Message[]): Promise<void> {
   await outbox.transaction((tx) => outbox.enqueueMany(tx, messages));
@@ -183,10 +184,8 @@ test("a body that is missing, already parsed or not base64 is unreadable", async
 
 test("with Powertools, a copy is skipped and an unreadable record fails alone", async () => {
   const handled: unknown[] = [];
-  const handle = async (record: SQSRecord) => {
-    const message = await readMessage(record);
-    if (await outbox.transaction((tx) => outbox.receive(tx, "powertools", message))) handled.push(message.json());
-  };
+  const inbox = new Inbox(outbox, "powertools");
+  const handle = (record: SQSRecord) => inbox.handle(record, async (_, message) => handled.push(message.json()));
   const unreadable = lambdaRecord("{}");
   const Records = [lambdaRecord("1", { message_id: ID }), unreadable, lambdaRecord("1", { message_id: ID })];
   const response = await processPartialResponse({ Records }, handle, new BatchProcessor(EventType.SQS));
@@ -194,7 +193,7 @@ test("with Powertools, a copy is skipped and an unreadable record fails alone", 
   assert.deepEqual(handled, [1]);
 });
 
-test("sqs-consumer's messages are read", async (t) => {
+test("sqs-consumer's messages are handled", async (t) => {
   const queue = await createQueue(t);
   await deliver(queue.url, [messageOf(SIMPLE_JSON)]);
   const payload = await new Promise((resolve, reject) => {
@@ -204,7 +203,9 @@ test("sqs-consumer's messages are read", async (t) => {
       messageAttributeNames: ["All"],
       async handleMessage(record) {
         consumer.stop();
-        resolve((await readMessage(record)).json());
+        let received: unknown;
+        await new Inbox(outbox, "worker").handle(record, async (_, message) => (received = message.json()));
+        resolve(received);
         return undefined;
       },
     });

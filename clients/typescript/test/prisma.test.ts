@@ -181,6 +181,12 @@ for (const end of ["commit", "rollback", "timeout"]) {
   });
 }
 
+test("a late write has Prisma's error code", async () => {
+  const [tx = assert.fail()] = await createOutbox(prisma).transaction(async (open) => [open]);
+  await assert.rejects(tx.cart.update(ADD_LINE), { code: "P2028" });
+  await assert.rejects(tx.$executeRaw`UPDATE cart SET version = 1`, { code: "P2028" });
+});
+
 test("a Prisma that lacks a private method is refused before the work", async (t) => {
   for (const name of ["_transactionWithCallback", "_executeRequest"]) {
     const client = connect(600_000);

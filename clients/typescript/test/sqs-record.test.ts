@@ -75,6 +75,16 @@ for (const fifo of [false, true]) {
   });
 }
 
+test("a plain message makes the same record as an enqueued one", async () => {
+  const more = [{ payload: Buffer.from("a,b"), contentType: "text/csv" }, { payload: Buffer.from("\x01"), contentType: "text/csv" }];
+  const plain = [...MESSAGES, ...more].map((fields) => ({ ...fields, messageId: randomUUID() }));
+  const contentsOf = (message: Parameters<typeof sqsRecord>[0]) => {
+    const { body, messageAttributes, attributes } = sqsRecord(message, { fifo: true });
+    return [body, messageAttributes, FROM_THE_RELAY.map((name) => attributes[name])];
+  };
+  assert.deepEqual(plain.map(messageOf).map(contentsOf), (await enqueue(...plain)).map(contentsOf));
+});
+
 test("Powertools handles two copies of a message", async () => {
   const [message = assert.fail()] = await enqueue({ payload: BYTES });
   const Records: SQSRecord[] = [sqsRecord(message), sqsRecord(message)];

@@ -4,6 +4,7 @@ import type { Row } from "../adapter.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
 import { scopeOf } from "../transaction/lookup.js";
 import type { Library, Work } from "../transaction/traits.js";
+import { discardConnectionOf, surviveDisconnects } from "./pg-pool.js";
 import { splitAtParameters, statusOf } from "./shared.js";
 
 interface DrizzleTransaction {
@@ -26,7 +27,7 @@ export function createOutbox<Tx extends DrizzleTransaction, Config>(
   const isPgClient = "escapeLiteral" in driver;
   const adapter: Library<Tx, Config> = {
     db,
-    transaction: (work, config) => db.transaction((tx) => runWatchingErrors(tx, work), config),
+    transaction: (work, config) => transaction(db, work, config),
     inTransaction: (tx) => typeof tx.rollback === "function",
     query,
     traits: {
@@ -41,9 +42,24 @@ export function createOutbox<Tx extends DrizzleTransaction, Config>(
       onlyConnection: isPgClient ? driver : undefined,
       // The transaction has no connection of its own with a single client, or with a pool that Drizzle takes for one.
       mayRunElsewhere: (tx) => (tx as { session?: { client?: object } }).session?.client === driver && statusOf(driver) !== "T",
+      surviveDisconnects: () => surviveDisconnects(driver),
     },
   };
   return new Outbox(adapter, options);
+}
+
+async function transaction<Tx, Config, T>(db: DrizzleDatabase<Tx, Config>, work: Work<Tx, T>, config?: Config): Promise<T> {
+  let hasBegun = false;
+  try {
+    return await db.transaction((tx) => {
+      hasBegun = true;
+      return runWatchingErrors(tx, work);
+    }, config);
+  } catch (error) {
+    // Drizzle never releases a connection whose BEGIN has failed, so each failover would shrink the pool.
+    if (!hasBegun) discardConnectionOf(Object(error).cause ?? error);
+    throw error;
+  }
 }
 
 /**

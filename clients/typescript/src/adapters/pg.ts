@@ -3,6 +3,7 @@ import { OutboxError } from "../errors.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
 import { LONGEST_MS } from "../timer.js";
 import type { Library } from "../transaction/traits.js";
+import { surviveDisconnects } from "./pg-pool.js";
 import { statusOf } from "./shared.js";
 
 const ISOLATION_LEVELS = ["read committed", "repeatable read", "serializable"] as const;
@@ -28,6 +29,7 @@ export function createOutbox(db: Pool | ClientBase, options?: OutboxOptions): Ou
       closesStuckConnection: isPool,
       onlyConnection: isPool ? undefined : db,
       mayRunElsewhere: (client) => !isPool && statusOf(client) !== "T",
+      surviveDisconnects: () => surviveDisconnects(db),
     },
   };
   return new Outbox(adapter, options);

@@ -28,6 +28,9 @@ type Interactive = { kind: "itx"; id: string };
 type Begin = { callback: Work<Client, unknown>; options?: { timeout?: number } };
 type Request = { action: string; model?: string; args?: unknown; transaction?: Interactive | { kind: "batch"; lock: PromiseLike<void> } };
 
+/** Prisma's code for a query in a transaction that has ended. */
+export const CODE_WHEN_ENDED = "P2028";
+
 /** True on the way from `outbox.transaction`, through the application's wrappers, to Prisma. */
 const isBeginning = new AsyncLocalStorage<boolean>();
 /** The `tx` of each running work, by Prisma's id of its transaction. */
@@ -41,7 +44,7 @@ const wrapped = new WeakMap<Client, number>();
 let wrappedCount = 0;
 
 /**
- * Runs the work in the transaction that `begin` opens. A mock, which lacks the private methods, runs as it is.
+ * Runs the work in the transaction that `begin` opens.
  *
  * If a wrapper hides its client, only the first `tx` leads to the class. By then Prisma's own timer is running, and nothing can stop it.
  * So that transaction is rolled back before the work starts, and another one takes its place.
@@ -185,7 +188,7 @@ function executeInScope(client: Client, execute: Method<Request>, request: Reque
   const hasEnded = () => requests.refusesWrites || (scope && !live?.live);
   // Prisma keeps `tx.$transaction([...])` in the transaction only for an extended client. A plain one would commit it separately.
   if (transaction?.kind === "batch" && client._extensions?.isEmpty?.()) {
-    const whileOpen = (send: () => Promise<unknown>) => (hasEnded() ? Promise.reject(new NotInTransactionError()) : send());
+    const whileOpen = (send: () => Promise<unknown>) => (hasEnded() ? refuseLateWrite() : send());
     const target = { requests, scope: live, query: (sql: string) => client.$queryRawUnsafe(sql) };
     return whileOpen(() => joinBatch(transaction.lock, target, () => whileOpen(() => execute({ ...request, transaction: own }))));
   }
@@ -196,8 +199,12 @@ function executeInScope(client: Client, execute: Method<Request>, request: Reque
   // The handle notes raw SQL, so that the package's own statements don't count.
   if (isRead || !model) return requests.send(() => execute(request));
 
-  if (hasEnded()) return Promise.reject(new NotInTransactionError());
+  if (hasEnded()) return refuseLateWrite();
   const running = requests.send(() => execute(request));
   live?.noteStatement(running);
   return running;
+}
+
+function refuseLateWrite(): Promise<never> {
+  return Promise.reject(Object.assign(new NotInTransactionError(), { code: CODE_WHEN_ENDED }));
 }

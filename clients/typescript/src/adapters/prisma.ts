@@ -2,7 +2,7 @@ import type { Row } from "../adapter.js";
 import { sqlState } from "../database-errors.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
 import type { Library } from "../transaction/traits.js";
-import { extendsRawQueries, guarded } from "./prisma-internals.js";
+import { CODE_WHEN_ENDED, extendsRawQueries, guarded } from "./prisma-internals.js";
 
 interface PrismaTransaction {
   $queryRawUnsafe(sql: string, ...values: unknown[]): PromiseLike<unknown>;
@@ -38,7 +38,10 @@ export function createOutbox<Tx extends PrismaTransaction, Options>(
     traits: {
       roles: { savepoint: ["$transaction"], lazy: ["$executeRaw", "$executeRawUnsafe", "$queryRaw", "$queryRawUnsafe"] },
       queuesStatements: true,
+      codeWhenEnded: CODE_WHEN_ENDED,
       mayRunElsewhere: extendsRawQueries,
+      isModel: (property) => typeof Object(property).findMany === "function",
+      timeLimit: (ms) => ({ maxWait: ms, timeout: ms }),
     },
   };
   return new Outbox(adapter, options);

@@ -64,14 +64,23 @@ const subscriber: EntitySubscriberInterface = {
     if (query.startsWith("ROLLBACK TO SAVEPOINT typeorm_")) (queryRunner as QueryRunner & { transactionDepth: number }).transactionDepth--;
   },
   afterTransactionCommit({ queryRunner }) {
-    if (queryRunner.isTransactionActive) return;
+    if (queryRunner.isTransactionActive) return rollBackAfterHandler(queryRunner);
     for (const callback of listeners.get(queryRunner)?.onCommit ?? []) callback();
     listeners.delete(queryRunner);
+    return undefined;
   },
   afterTransactionRollback({ queryRunner }) {
-    if (!queryRunner.isTransactionActive) listeners.delete(queryRunner);
+    if (queryRunner.isTransactionActive) return rollBackAfterHandler(queryRunner);
+    listeners.delete(queryRunner);
+    return undefined;
   },
 };
+
+/** If a handler leaves a savepoint open, TypeORM ends only that. The connection's next user would then commit the inbox row. */
+function rollBackAfterHandler(runner: QueryRunner): Promise<void> | undefined {
+  const scope = listeners.get(runner)?.scope;
+  return scope?.transaction.rules && scope.state !== "open" && !scope.savepoints ? runner.rollbackTransaction() : undefined;
+}
 
 /** It is called before each use, because `initialize` replaces the list of subscribers. */
 function subscribeTo(db: DataSource | EntityManager): DataSource {

@@ -16,7 +16,7 @@ export async function fetchBody(pointer: string, size: string, bucket: string | 
   if (key === undefined || typeof place?.s3BucketName !== "string" || !/^\d{1,19}$/.test(size)) {
     throw new UnreadableMessageError("malformed_pointer", "the message has ExtendedPayloadSize, but its body is not an S3 pointer");
   }
-  if (!bucket) throw new UnreadableMessageError("body_in_s3", "the message's body is in S3: pass the option bucket to readMessage");
+  if (!bucket) throw new UnreadableMessageError("body_in_s3", "the message's body is in S3: pass the option bucket to Inbox or readMessage");
   if (place.s3BucketName !== bucket) throw new UnreadableMessageError("body_in_s3", `the body is in another bucket than ${bucket}`);
 
   const sdk = await loadS3();

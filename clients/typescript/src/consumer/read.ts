@@ -76,11 +76,15 @@ export async function readMessage(record: object, { bucket, s3 }: ReadOptions = 
  * unreadable event. Let every error end the function, or the batch counts as delivered.
  */
 export async function* readEvents(event: object): AsyncIterable<ReceivedMessage> {
+  for (const each of busEventsIn(event)) yield await readMessage(each);
+}
+
+export function busEventsIn(event: object): object[] {
   const events: object[] = Array.isArray(event) ? event : [event];
   if (!events.every((it) => isBusEvent(asObject(it) ?? {}))) {
     throw new TypeError("expected EventBridge events: check the function's trigger, and that the subscriber's transformer is RAW");
   }
-  for (const each of events) yield await readMessage(each);
+  return events;
 }
 
 function decode(text: string, encoding: "base64" | "utf8"): Buffer {

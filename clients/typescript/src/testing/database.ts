@@ -53,7 +53,7 @@ export async function clear<Tx, Options, Events = unknown>(outbox: Outbox<Tx, Op
   await run(outbox, STATEMENTS.clear, tx ?? transactionAround(outbox.adapter));
 }
 
-/** Runs a test in a transaction, and always rolls it back. */
+/** Runs a test in a transaction, and always rolls it back. An `Inbox` handles its messages in savepoints of it. */
 export async function withRollback<Tx, Options, Events = unknown>(
   outbox: Outbox<Tx, Options, Events>,
   test: (tx: Tx) => Promise<unknown>,
@@ -61,8 +61,10 @@ export async function withRollback<Tx, Options, Events = unknown>(
   requireOutbox(outbox);
   const rollback = new Error("rolled back at the end of the test");
   await transact(outbox.adapter, "test", async (tx) => {
+    const scope = scopeOf(tx);
+    if (scope) scope.isInTest = true;
     await test(tx);
-    await scopeOf(tx)?.finish(); // A failed call that lacks an await fails the test.
+    await scope?.finish(); // A failed call that lacks an await fails the test.
     throw rollback;
   }).catch((error) => {
     if (error !== rollback) throw error;

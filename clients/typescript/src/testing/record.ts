@@ -1,13 +1,14 @@
-// Turns an enqueued message into the record that Lambda gives a consumer. docs/reference/limits.md has the relay's rules for attributes.
+// Turns a message into the record that Lambda gives a consumer. docs/reference/limits.md has the relay's rules for attributes.
 
 import { createHash, randomUUID } from "node:crypto";
+import { parseTraceparent } from "../trace.js";
 import type { EnqueuedMessage } from "./enqueued-message.js";
+import { asEnqueued, type PlainMessage } from "./plain-message.js";
 
 const MOST_ATTRIBUTES = 10;
 const REGION = "us-east-1";
 const ACCOUNT = "000000000000";
 const FIFO_GROUP = /^[!-~]{1,128}$/;
-const TRACEPARENT = /^(?!ff)([0-9a-f]{2})-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
 
 /** Assignable to `SQSRecord` of aws-lambda. */
 export interface SqsRecord {
@@ -33,11 +34,15 @@ export interface SqsRecord {
 
 /**
  * Returns the message as one of the `Records` of Lambda's SQS event. Each call makes a new copy, with its own SQS id.
+ * It takes an enqueued message, or a plain one such as `{ messageType, payload }`. Without a `messageId`, that gets a new one.
  *
  * A standard queue doesn't deliver the message group. Pass `{ fifo: true }` if the destination is a FIFO queue.
  */
-export function sqsRecord(message: EnqueuedMessage, { fifo = false }: { fifo?: boolean | undefined } = {}): SqsRecord {
-  if (!Buffer.isBuffer(message?.body)) throw new TypeError("sqsRecord takes one message, such as the awaited result of assertEnqueued");
+export function sqsRecord(given: EnqueuedMessage | PlainMessage, { fifo = false }: { fifo?: boolean | undefined } = {}): SqsRecord {
+  if (typeof given?.messageType !== "string") {
+    throw new TypeError("sqsRecord takes one message: { messageType, payload }, or the awaited result of assertEnqueued");
+  }
+  const message = "body" in given && Buffer.isBuffer(given.body) ? given : asEnqueued(given);
   const body = message.body.toString(message.headers.content_transfer_encoding === "base64" ? "base64" : "utf8");
   const now = String(Date.now());
   return {
@@ -92,7 +97,8 @@ function fifoAttributes({ id, messageId, messageGroup }: EnqueuedMessage): Parti
 }
 
 function traceHeader(traceparent: string): { AWSTraceHeader?: string } {
-  const [, version, trace, span, flags, rest] = TRACEPARENT.exec(traceparent) ?? [];
-  if (!trace || !flags || (version === "00" && rest)) return {};
-  return { AWSTraceHeader: `Root=1-${trace.slice(0, 8)}-${trace.slice(8)};Parent=${span};Sampled=${Number.parseInt(flags, 16) & 1}` };
+  const parent = parseTraceparent(traceparent);
+  if (!parent) return {};
+  const { traceId, spanId, traceFlags } = parent;
+  return { AWSTraceHeader: `Root=1-${traceId.slice(0, 8)}-${traceId.slice(8)};Parent=${spanId};Sampled=${traceFlags & 1}` };
 }

@@ -1,12 +1,14 @@
 // Runs a transaction of the package, and resolves only if Postgres has committed it.
 
-import { OutboxError } from "../errors.js";
+import { OutboxError, SetupError } from "../errors.js";
 import { confirmCanCommit, confirmCommitted } from "./confirm.js";
 import { enter } from "./handle.js";
-import { register, scopeOf, scopesAround } from "./lookup.js";
+import { isDeepMock, register, scopeOf, scopesAround } from "./lookup.js";
 import { inSavepoint, join } from "./savepoint.js";
 import { type BegunBy, Scope, Transaction } from "./scope.js";
 import type { Library, Work } from "./traits.js";
+
+const MOCKED = "the client runs no transaction: if it is a mock, use a test database, or stub the methods of the outbox or inbox";
 
 /** The single connections on which a transaction of ours is beginning, open or ending. */
 const busy = new WeakSet<object>();
@@ -15,6 +17,7 @@ export async function transact<Tx, Options, T>(library: Library<Tx, Options>, be
   const client = library.db as Tx;
   const connection = library.traits?.onlyConnection;
 
+  if (isDeepMock(client)) throw new SetupError(MOCKED);
   const scope = scopeOf(client);
   const open = scope?.transaction;
   const isTaken = open ? open.library.db === client && open.begunBy === "package" : connection && busy.has(connection);
@@ -57,7 +60,8 @@ async function commit<Tx, T>(library: Library<Tx>, begunBy: BegunBy, work: Work<
     const ended = Promise.resolve(begin(body)).finally(() => scope?.close());
     ended.then(resolve, reject);
   });
-  if (scope?.state !== "kept") throw new OutboxError("the transaction was rolled back before its work had ended");
+  if (!scope) throw new SetupError(MOCKED);
+  if (scope.state !== "kept") throw new OutboxError("the transaction was rolled back before its work had ended");
   for (const wake of scope.transaction.wakes) wake();
   if (scope.transaction.uses > scope.usesByWork) await confirmCommitted(library, scope.transaction);
   return result;

@@ -19,7 +19,7 @@ type OnDue = (afterCommit: (wake: () => void) => boolean) => void;
 const known = new WeakMap<object, Transaction>();
 
 /** `body` must be an async function that awaits nothing before `run`, so that calls reach Postgres in the order they were made. */
-export function call<Tx, T>(library: Library<Tx>, schema: string, given: Tx, body: (run: Run) => Promise<T>, onDue: OnDue): Promise<T> {
+export function call<Tx, T>(library: Library<Tx>, schema: string, given: Tx, body: (run: Run) => Promise<T>, onDue?: OnDue): Promise<T> {
   const meant = scopeOf(given) ?? abandonedScope(library);
   const scope = meant?.live;
   const tx = (meant ? scope?.tx : given) as Tx | undefined;
@@ -32,7 +32,7 @@ export function call<Tx, T>(library: Library<Tx>, schema: string, given: Tx, bod
   const result = body(async (statement) => {
     try {
       const answer = await runInTransaction(library, tx, transaction, { ...statement, sql: render(statement.sql, schema) });
-      if (statement.needsWake?.test(answer)) onDue((wake) => afterCommit(library, tx, scope, wake));
+      if (statement.needsWake?.test(answer)) onDue?.((wake) => afterCommit(library, tx, scope, wake));
       return answer as never;
     } catch (error) {
       // Postgres has seen no error, but a commit could keep an inbox row whose work was never done.

@@ -66,11 +66,16 @@ export async function confirmCanCommit<Tx>(library: Library<Tx>, tx: Tx, transac
 /**
  * After a commit during which `tx` was still in use: throws if Postgres rolled back instead, because such a statement failed.
  * Without an answer, the check before the commit stands. Otherwise a closing or busy pool would make real commits look failed.
+ * A handler of the inbox needs the answer, because a wrong failure only causes a duplicate.
  */
-export async function confirmCommitted<Tx>(library: Library<Tx>, { id }: Transaction): Promise<void> {
+export async function confirmCommitted<Tx>(library: Library<Tx>, { id, rules }: Transaction): Promise<void> {
   if (id === undefined || !library.traits) return;
-  const status = until(deadline(STATUS_TIMEOUT_MS), queryText(library, library.db as Tx, STATEMENTS.status, [id]));
-  if ((await status.catch(() => "unknown")) === "aborted") {
+  const asking = until(deadline(STATUS_TIMEOUT_MS), queryText(library, library.db as Tx, STATEMENTS.status, [id]));
+  const status = await asking.catch(() => "unknown");
+  if (rules && status !== "committed") {
+    throw new OutboxError("the commit is unconfirmed, because the handler left work running or a savepoint open: add the missing await");
+  }
+  if (status === "aborted") {
     throw new OutboxError("the transaction was rolled back, because a statement failed after its work had ended: add the missing await");
   }
 }

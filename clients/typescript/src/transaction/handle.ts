@@ -76,16 +76,22 @@ function handleFor<Tx>(library: Library<Tx>, scope: Scope, object: object): obje
       }
     }
   };
-  return intercept(object, onCall, (name) => {
+  const onCheckedCall: typeof onCall = (name, method, args) => {
+    const rules = scope.transaction.activeRules;
+    return rules ? rules.checkCall(scope, name, args, () => onCall(name, method, args)) : onCall(name, method, args);
+  };
+  return intercept(object, onCheckedCall, (name) => {
     scope.transaction.uses++;
     if (scope.root.state === "undone" && scope.transaction.roleOf(String(name)) === "read") throw new NotInTransactionError();
-    return name === SCOPE ? scope : undefined;
+    if (name === SCOPE) return scope;
+    const rules = scope.transaction.activeRules;
+    return rules && library.traits?.isModel?.(Reflect.get(object, name)) ? rules.followModel(Reflect.get(object, name)) : undefined;
   });
 }
 
 function openSavepoint<Tx>(library: Library<Tx>, scope: Scope, method: Method, args: unknown[]): unknown {
   const outer = innermost(scope).live;
-  if (!outer) return Promise.reject(new NotInTransactionError());
+  if (!outer) return Promise.reject(scope.transaction.refusal());
   const place = args.findIndex((argument) => typeof argument === "function");
   if (place < 0) return method(...args);
 

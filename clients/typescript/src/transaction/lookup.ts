@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import type { Scope } from "./scope.js";
 
 /** The property in which a handle has its scope. It can be read through a framework's proxy, and by the package's other module format. */
-export const SCOPE = Symbol.for("outbox-relay-client.scope.2");
+export const SCOPE = Symbol.for("outbox-relay-client.scope.3");
 
 interface Registry {
   /** The scopes whose work has started the running code. The innermost is last. */
@@ -38,10 +38,17 @@ export function innermost(scope: Scope): Scope {
   return scopesAround().findLast((inner) => inner.isWithin(scope) && !inner.isRolledBackByHand) ?? scope;
 }
 
+/** Such a mock has every property, but no real scope. */
+export function isDeepMock(client: unknown): boolean {
+  const found = Object(client)[SCOPE];
+  return Boolean(found) && typeof found.state !== "string";
+}
+
 /** The scope may have ended. It is undefined if the package knows nothing of this transaction. */
 export function scopeOf(tx: unknown): Scope | undefined {
   const ofHandle = (tx as { [SCOPE]?: Scope } | undefined)?.[SCOPE];
-  if (ofHandle) return innermost(ofHandle);
+  // A mocked client has every property.
+  if (typeof ofHandle?.state === "string") return innermost(ofHandle);
   // A library can reuse its object, so the caller's context decides between an earlier transaction and the current one.
   const current = byObject.get(tx);
   return scopesAround().findLast((scope) => scope.tx === tx && (current || scope.root.live)) ?? current;

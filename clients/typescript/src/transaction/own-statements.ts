@@ -49,7 +49,7 @@ export function guardLazy(scope: Scope, query: Promise<unknown>): unknown {
   return intercept(query, (name, method, args) => {
     if (!hasStarted && (name === "then" || name === "catch" || name === "finally")) {
       const live = innermost(scope).live;
-      if (!live) return Reflect.apply(Promise.prototype[name], refuse([]), args);
+      if (!live) return Reflect.apply(Promise.prototype[name], Promise.reject(scope.transaction.refusal()), args);
       hasStarted = true;
       live.noteStatement(query);
     }
@@ -58,7 +58,7 @@ export function guardLazy(scope: Scope, query: Promise<unknown>): unknown {
 }
 
 /** The queries of postgres.js are promises too, but have more methods. */
-function isPlainPromise(value: unknown): value is Promise<unknown> {
+export function isPlainPromise(value: unknown): value is Promise<unknown> {
   return types.isPromise(value) && !("execute" in value);
 }
 

@@ -22,4 +22,6 @@ export interface StatementTraits {
   roles?: Partial<Record<Role, string[]>>;
   /** The library takes a statement while the one before it is still running. */
   queuesStatements?: boolean;
+  /** The `code` of the library's own error for a statement in a transaction that has ended. */
+  codeWhenEnded?: string;
 }

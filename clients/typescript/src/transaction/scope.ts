@@ -10,6 +10,15 @@ const MOST_CHECKS = 100;
 
 export type BegunBy = "package" | "test" | "application";
 
+/** Checks what an inbox's handler does in its scope. The checks throw. */
+export interface Rules {
+  readonly scope: Scope;
+  checkSql(sql: string): void;
+  /** Wraps the call of a method on the handle of `scope`. */
+  checkCall(scope: Scope, name: string, args: unknown[], call: () => unknown): unknown;
+  followModel(model: object): object;
+}
+
 /** What a transaction shares with its savepoints. */
 export class Transaction {
   /** Postgres's id of the transaction, once it is known. */
@@ -20,6 +29,8 @@ export class Transaction {
   isKnownOpen = false;
   /** The library has given up the connection. */
   hasEnded = false;
+  /** One of its statements has found the connection closed. */
+  hasLostConnection = false;
   /** To be called after the commit. */
   readonly wakes = new Set<() => void>();
   /** To be called at the end, whatever the outcome. */
@@ -30,11 +41,23 @@ export class Transaction {
   lastFailure: unknown;
   /** Rejects the caller's promise now. The rollback follows in the background. */
   giveUp: ((error: unknown) => void) | undefined;
+  /** Those of its latest handler. A test's transaction can have several, one after the other. */
+  rules: Rules | undefined;
 
   constructor(
-    readonly library: { db: unknown; traits?: StatementTraits },
+    readonly library: { db: unknown; traits?: StatementTraits & { watch?: unknown } },
     readonly begunBy: BegunBy,
   ) {}
+
+  get activeRules(): Rules | undefined {
+    return this.rules?.scope.state === "open" ? this.rules : undefined;
+  }
+
+  /** The error for a late statement of the application's. */
+  refusal(): NotInTransactionError {
+    const code = this.library.traits?.codeWhenEnded;
+    return Object.assign(new NotInTransactionError(), code && { code });
+  }
 
   roleOf(method: string): Role | undefined {
     const roles = this.library.traits?.roles ?? {};
@@ -43,6 +66,7 @@ export class Transaction {
 
   /** Notes a statement that the library has reported. The package's own checks and the COMMIT are no use of the transaction. */
   observe(sql: string): void {
+    this.activeRules?.checkSql(sql);
     this.isKnownOpen &&= !mayEnd(sql);
     if (!/^COMMIT|pg_current_xact_id|pg_xact_status|outbox_client_probe/.test(sql)) this.uses++;
   }
@@ -67,6 +91,10 @@ export class Scope {
   check: (() => Promise<void>) | undefined;
   /** The transaction's count of uses when the work ended. */
   usesByWork = 0;
+  /** It is the scope of `withRollback`, or a savepoint in that. */
+  isInTest: boolean;
+  /** Called when all work has ended. If one returns an error, the scope rolls back. */
+  readonly objections: (() => Error | undefined)[] = [];
   /** The outbox's calls that are running or have failed. */
   readonly #calls = new Set<Call<unknown>>();
   /** The statements that are running, those of calls too. These promises never reject. */
@@ -86,7 +114,9 @@ export class Scope {
   constructor(
     readonly transaction: Transaction,
     readonly parent?: Scope,
-  ) {}
+  ) {
+    this.isInTest = parent?.isInTest ?? false;
+  }
 
   /** The scope that takes this one's calls now, if any. The work of a released savepoint goes on in its parent. */
   get live(): Scope | undefined {
@@ -118,7 +148,9 @@ export class Scope {
 
   /** postgres.js 3 would accept another statement for the lost connection, and later confuse its answer with another request's. */
   #abortIfConnectionLost(error: unknown): void {
-    if (isConnectionLost(error) && !this.transaction.library.traits?.queuesStatements) this.root.abort(error);
+    if (!isConnectionLost(error)) return;
+    this.transaction.hasLostConnection = true;
+    if (!this.transaction.library.traits?.queuesStatements) this.root.abort(error);
   }
 
   noteStatement(running?: Promise<unknown>): void {
@@ -184,9 +216,17 @@ export class Scope {
       if (this.#fault) throw this.#fault.error;
       // A check can overtake a statement that has only just started, so every use is followed by two checks.
       const isInUse = this.transaction.uses !== uses;
-      if (this.state === "open" && !isInUse && !wasInUse) this.state = "kept";
+      if (this.state === "open" && !isInUse && !wasInUse) this.#keep();
       wasInUse = isInUse;
     }
+  }
+
+  #keep(): void {
+    for (const objection of this.objections) {
+      const error = objection();
+      if (error) throw error;
+    }
+    this.state = "kept";
   }
 
   /** The calls that are running or have failed unnoticed, the running statements, and the savepoints. */

@@ -19,6 +19,12 @@ export interface Traits<Tx, Options> extends StatementTraits {
   watch?(tx: Tx, scope: Scope): void;
   /** Calls back once the transaction has committed, although the package didn't begin it. */
   afterCommit?(tx: Tx, callback: () => void): void;
+  /** Whether this property of `tx` has lazy queries as its methods. */
+  isModel?(property: unknown): boolean;
+  /** The options that replace the library's own time limits for a transaction. */
+  timeLimit?(ms: number): object;
+  /** Keeps a lost connection from ending the process, where the library leaves that to the application. */
+  surviveDisconnects?(): void;
   /** A framework that passes its transaction to the application through the async context. */
   framework?(): Framework<Tx, Options> | undefined;
 }

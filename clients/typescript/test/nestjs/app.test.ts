@@ -9,10 +9,11 @@ import { TypeOrmModule } from "@nestjs/typeorm";
 import { ClsPluginTransactional, TransactionHost } from "@nestjs-cls/transactional";
 import { TransactionalAdapterTypeOrm } from "@nestjs-cls/transactional-adapter-typeorm";
 import { ClsModule } from "nestjs-cls";
-import { NotInTransactionError, Outbox } from "outbox-relay-client";
-import { assertEnqueued, clear, enqueued, withRollback } from "outbox-relay-client/testing";
+import { Inbox, NotInTransactionError, Outbox } from "outbox-relay-client";
+import { assertEnqueued, clear, enqueued, sqsRecord, withRollback } from "outbox-relay-client/testing";
 import { DataSource, type EntityManager } from "typeorm";
 import { addTransactionalDataSource, initializeTransactionalContext, runInTransaction, StorageDriver } from "typeorm-transactional";
+import { clsInboxProvider } from "./cls-inbox.provider.js";
 import { OrdersService as ClsOrdersService } from "./cls-orders.service.js";
 import { Outbox1798329600000 } from "./migrations/1798329600000-Outbox.js";
 import { Order } from "./order.entity.js";
@@ -47,6 +48,13 @@ async function start(t: TestContext, service: Type, module: DynamicModule) {
   return { app, db, outbox, counts };
 }
 
+async function deliverThreeTimes(inbox: Inbox<EntityManager>, place: () => Promise<unknown>) {
+  const record = sqsRecord(message);
+  const ignoreAnError = (manager: EntityManager) => place().then(() => manager.query("SELECT 1 / 0").catch(() => {}));
+  await assert.rejects(inbox.handle(record, ignoreAnError), /rolled back/);
+  assert.deepEqual([await inbox.handle(record, place), await inbox.handle(record, place)], ["handled", "duplicate"]);
+}
+
 test("nestjs-cls commits the order and its message together, and then wakes", async (t) => {
   const plugin = new ClsPluginTransactional({ adapter: new TransactionalAdapterTypeOrm({ dataSourceToken: DataSource }) });
   const { app, outbox, counts } = await start(t, ClsOrdersService, ClsModule.forRoot({ plugins: [plugin] }));
@@ -60,6 +68,9 @@ test("nestjs-cls commits the order and its message together, and then wakes", as
   await assert.rejects(outbox.enqueue(host.tx, message), NotInTransactionError);
   await assertEnqueued(app.get(Outbox), { messageType: "order.placed.v1", payload: { id: 1, customer: "Zoë" } });
   assert.deepEqual(await counts(), { orders: 1, messages: 1, wakes: 1 });
+
+  await deliverThreeTimes(clsInboxProvider.useFactory(outbox, host), place);
+  assert.deepEqual(await counts(), { orders: 2, messages: 2, wakes: 2 });
 });
 
 test("typeorm-transactional does too, and never commits separately from outbox.transaction", async (t) => {
@@ -96,4 +107,9 @@ test("typeorm-transactional does too, and never commits separately from outbox.t
   await assertEnqueued(outbox, { payload: { customer: "Zoë" } });
   await outbox.transaction(place);
   assert.deepEqual(await counts(), { orders: 2, messages: 2, wakes: 2 });
+
+  const inbox = new Inbox(outbox, "billing");
+  await deliverThreeTimes(inbox, place);
+  await assert.rejects(runInTransaction(() => inbox.handle(sqsRecord(message), place)), /outermost/);
+  assert.deepEqual(await counts(), { orders: 3, messages: 3, wakes: 3 });
 });

@@ -90,7 +90,8 @@ function onPostgresJs(sql: postgres.Sql): Library {
 }
 
 function onKysely({ CamelCasePlugin, Kysely, PostgresDialect, sql: kyselySql }: typeof kysely, url: string, max?: number): Library {
-  const dialect = new PostgresDialect({ pool: pool(url, max) });
+  // Kysely leaves this listener to the application, and hides its pool from the package.
+  const dialect = new PostgresDialect({ pool: pool(url, max).on("connect", (client) => client.on("error", () => {})) });
   const db = new Kysely<object>({ dialect, plugins: [new CamelCasePlugin()] });
   return library({
     createOutbox: (options, tx?: kysely.Transaction<object>) => forKysely(tx ?? db, options),

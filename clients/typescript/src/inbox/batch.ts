@@ -1,0 +1,74 @@
+// A batch's progress: which record is next, and what is reported. The rules are those of shared/outbox-consumer/src/batch.rs.
+
+import { asObject, asString } from "../consumer/json.js";
+import { OutboxError } from "../errors.js";
+
+/** How many messages of a batch ended in each way. They add up to the batch. */
+export interface Counts {
+  /** First deliveries whose effect was committed. */
+  handled: number;
+  /** Duplicates, which were skipped. */
+  copies: number;
+  failed: number;
+  /** An earlier message of their group failed, time ran out, or the database was unavailable. */
+  notTried: number;
+}
+
+/** The messages that SQS must deliver again. Lambda reads it only if the trigger has `ReportBatchItemFailures`. */
+export interface BatchResponse {
+  batchItemFailures: { itemIdentifier: string }[];
+}
+
+/** Some events were not handled. Let it end the function, so that the bus delivers the batch again. */
+export class BatchFailedError extends OutboxError {
+  override name = "BatchFailedError";
+
+  constructor(readonly counts: Counts) {
+    super(`the batch must be delivered again (${counts.failed} failed, ${counts.notTried} not tried)`);
+  }
+}
+
+export interface Outcome {
+  count: keyof Counts;
+  endsBatch?: boolean;
+}
+
+/** Names the group whose order a record must keep, if any. */
+export type GroupOf = (record: object) => string | undefined;
+
+/** Only the groups of a FIFO queue have an order. */
+export const groupInQueue: GroupOf = (record) => {
+  const { eventSourceARN, attributes } = asObject(record) ?? {};
+  const group = asString(asObject(attributes)?.MessageGroupId);
+  return group !== undefined && asString(eventSourceARN)?.endsWith(".fifo") ? `${eventSourceARN} ${group}` : undefined;
+};
+
+/** Events don't name their groups, so one failure holds them all. */
+export const groupOnBus: GroupOf = () => "all";
+
+/** A failed record without an id could not be reported, and Lambda would delete it. */
+export function sqsRecordsIn(event: unknown): { messageId: string }[] {
+  const records = asObject(event)?.Records;
+  if (Array.isArray(records) && records.every((record) => typeof record?.messageId === "string")) return records;
+  throw new TypeError(`not an SQS event: expected "Records", each with a "messageId"; check the function's trigger`);
+}
+
+/** Tries the records one after the other. `unfinished` are those that must come again. */
+export async function runBatch<Item extends object>(records: Item[], groupOf: GroupOf, attempt: (record: Item) => Promise<Outcome>) {
+  const counts: Counts = { handled: 0, copies: 0, failed: 0, notTried: 0 };
+  const unfinished: Item[] = [];
+  const heldGroups = new Set<string | undefined>();
+  let hasEnded = false;
+
+  for (const record of records) {
+    const group = groupOf(record);
+    const outcome: Outcome = hasEnded || heldGroups.has(group) ? { count: "notTried" } : await attempt(record);
+    counts[outcome.count]++;
+    if (outcome.count === "handled" || outcome.count === "copies") continue;
+
+    unfinished.push(record);
+    if (group !== undefined) heldGroups.add(group);
+    if (outcome.endsBatch) hasEnded = true;
+  }
+  return { counts, unfinished };
+}

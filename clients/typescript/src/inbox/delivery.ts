@@ -1,0 +1,163 @@
+// One message in a transaction of its own.
+//
+//   BEGIN -> check the server -> receive -> true:  handler -> check -> COMMIT
+//                                           false: COMMIT, with nothing written
+
+import { types } from "node:util";
+import { isSocketBroken } from "../database-errors.js";
+import { OutboxError } from "../errors.js";
+import { STATEMENTS } from "../generated/statements.js";
+import { queryText } from "../result.js";
+import type { Statement } from "../statements.js";
+import { transact } from "../transaction/begin.js";
+import { commitBlocker } from "../transaction/block-commit.js";
+import { call } from "../transaction/call.js";
+import { HandlerRules, MUST_NOT_END } from "../transaction/handler-rules.js";
+import { isDeepMock, scopeOf, scopesAround } from "../transaction/lookup.js";
+import { inSavepoint } from "../transaction/savepoint.js";
+import type { Scope } from "../transaction/scope.js";
+import type { Library } from "../transaction/traits.js";
+import { isDisconnected, OutOfTimeError, ReadOnlyError } from "./failure.js";
+import { asTimeout, type TimeLeft, within } from "./time-limit.js";
+
+/** After a failover, all connections of a pool are stale. The libraries' pools have ten by default. */
+const MOST_RECONNECTS = 10;
+/** How long to wait for the rollback after the deadline. Lambda may freeze the process once it has the response. */
+const ROLLBACK_MS = 100;
+
+export type Result = "handled" | "duplicate";
+
+interface Plan<Tx, Options> {
+  library: Library<Tx, Options>;
+  schema: string;
+  options: Options | undefined;
+  receive: Statement;
+  timeLeft: TimeLeft;
+  /** An earlier message of its batch has reached the database, so no connection is stale from waiting. */
+  wasConnected: boolean;
+  handler(tx: Tx): unknown;
+}
+
+/** The transaction of `withRollback`, if the caller is in one. */
+export function testScope<Tx>(library: Library<Tx>): Scope | undefined {
+  const scope = openScope(library);
+  const handler = scope?.transaction.rules?.scope;
+  return scope?.isInTest && !(handler && scope.isWithin(handler)) ? scope : undefined;
+}
+
+function openScope<Tx>(library: Library<Tx>): Scope | undefined {
+  const around = scopesAround().findLast((scope) => scope.live && scope.transaction.library.db === library.db);
+  return (around ?? scopeOf(library.db))?.live;
+}
+
+/** In an outer transaction, the message would be acknowledged before the commit. */
+function refuseOuterTransaction<Tx>(library: Library<Tx>): void {
+  if (!openScope(library) && !library.inTransaction(library.traits?.framework?.()?.current ?? (library.db as Tx))) return;
+  throw new OutboxError(
+    "the inbox must begin the outermost transaction, but one is open: call it outside your transaction, or in withRollback for a test. " +
+      "To handle messages in parallel, use a pool",
+  );
+}
+
+export class Delivery<Tx, Options> {
+  /** While this is true, a failure says nothing about the message. */
+  isConnecting = false;
+  readonly #plan: Plan<Tx, Options>;
+  #scope: Scope | undefined;
+  #isOutOfTime = false;
+  #foundReadOnly = false;
+
+  constructor(plan: Plan<Tx, Options>) {
+    this.#plan = plan;
+  }
+
+  /** Whether the next messages would fail for the same reason. */
+  endsBatch(error: unknown): boolean {
+    return !this.#scope || this.#isOutOfTime || this.#scope.transaction.hasLostConnection || isDisconnected(error);
+  }
+
+  async run(): Promise<Result> {
+    const { library, timeLeft } = this.#plan;
+    const test = testScope(library);
+    const running = test ? inSavepoint(library, test, (tx) => this.#receiveAndHandle(tx)) : this.#commit();
+    try {
+      return await within(timeLeft(), running);
+    } catch (error) {
+      if (error instanceof OutOfTimeError) {
+        this.#isOutOfTime = true;
+        if (this.#scope?.state === "open") this.#scope.abort(error);
+        await within(ROLLBACK_MS, running).catch(() => {});
+      }
+      throw error;
+    }
+  }
+
+  async #commit(): Promise<Result> {
+    const { library } = this.#plan;
+    if (!isDeepMock(library.db)) refuseOuterTransaction(library); // A mock gets its own error below.
+    this.isConnecting = !this.#plan.wasConnected;
+
+    for (let reconnects = 0; ; reconnects++) {
+      try {
+        return await this.#transact();
+      } catch (error) {
+        const isStale = this.isConnecting && (isDisconnected(error) || isSocketBroken(error));
+        if (!isStale || this.#isOutOfTime || library.traits?.onlyConnection || reconnects === MOST_RECONNECTS) throw error;
+      }
+    }
+  }
+
+  async #transact(): Promise<Result> {
+    const { library, options, timeLeft } = this.#plan;
+    const limit = timeLeft() === Infinity ? undefined : library.traits?.timeLimit?.(asTimeout(timeLeft() + ROLLBACK_MS));
+    const work = async (tx: Tx) => {
+      await this.#checkServer(scopeOf(tx) as Scope);
+      return this.#receiveAndHandle(tx);
+    };
+
+    this.#foundReadOnly = false;
+    const result = await transact(library, "package", work, limit ? ({ ...limit, ...options } as Options) : options).catch((error) => {
+      throw this.#foundReadOnly ? new ReadOnlyError() : error; // The library only knows that its connection has ended.
+    });
+    if (result === "handled" || result === "duplicate") return result;
+    throw new OutboxError("the commit is unconfirmed: the client's transaction must return its callback's result, and pass on its errors");
+  }
+
+  /** The server gets the deadline too. Otherwise an abandoned statement would keep the inbox row locked for every further delivery. */
+  async #checkServer(scope: Scope): Promise<void> {
+    const { library, timeLeft } = this.#plan;
+    const query = (sql: string, values?: string[]) => scope.track(queryText(library, scope.tx as Tx, sql, values));
+
+    // A duplicate that waits for a lock must leave time for the other messages.
+    const left = timeLeft();
+    const limits = [left + ROLLBACK_MS / 2, left / 2, left + ROLLBACK_MS].map((ms) => String(asTimeout(ms)));
+    const readOnly = await (left === Infinity ? query(STATEMENTS.read_only) : query(STATEMENTS.limit_time, limits));
+    if (readOnly !== "on") return;
+
+    this.#foundReadOnly = true;
+    if (!library.traits?.onlyConnection) await query(STATEMENTS.disconnect);
+    throw new ReadOnlyError();
+  }
+
+  async #receiveAndHandle(tx: Tx): Promise<Result> {
+    const { library, schema, receive, handler } = this.#plan;
+    if (this.#isOutOfTime) throw new OutOfTimeError();
+    const scope = scopeOf(tx) as Scope;
+    this.#scope = scope;
+    this.isConnecting = false;
+    if ((await call(library, schema, tx, async (run) => run(receive))) === "false") return "duplicate";
+
+    scope.transaction.rules = new HandlerRules(scope);
+    // The rules see neither an own adapter's statements, nor those that reach a single connection through the outer client.
+    const blocker = !library.traits || library.traits.onlyConnection ? commitBlocker(library, scope.tx as Tx, MUST_NOT_END) : undefined;
+    await blocker?.block();
+    if (!scope.live) throw new OutOfTimeError();
+
+    const returned = await handler(tx);
+    if (types.isGeneratorObject(returned)) throw new OutboxError("the handler is a generator, so it never ran: pass an async function");
+    if (Array.isArray(returned)) await Promise.all(returned);
+
+    if (scope.live) await blocker?.allow();
+    return "handled";
+  }
+}

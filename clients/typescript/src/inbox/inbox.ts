@@ -1,0 +1,176 @@
+import { asObject, asString } from "../consumer/json.js";
+import { busEventsIn, type ReadOptions, type ReceivedMessage, readMessage } from "../consumer/read.js";
+import { isBusEvent } from "../consumer/transport.js";
+import type { Outbox } from "../outbox.js";
+import { receive } from "../statements.js";
+import { inTraceOf } from "../trace.js";
+import type { Library } from "../transaction/traits.js";
+import { BatchFailedError, type BatchResponse, type Counts, type GroupOf, groupInQueue, groupOnBus, type Outcome, runBatch, sqsRecordsIn } from "./batch.js";
+import { Cleaner } from "./cleaner.js";
+import { Delivery, type Result, testScope } from "./delivery.js";
+import { describe } from "./failure.js";
+import { countDown, type TimeLeft, within } from "./time-limit.js";
+
+/** Writes a message's effect through `tx`. It returns to commit, and throws to roll back. */
+export type Handler<Tx> = (tx: Tx, message: ReceivedMessage) => PromiseLike<unknown>;
+
+/** Lambda's context. Without one, there is no deadline. */
+type Context = { getRemainingTimeInMillis(): number } | undefined;
+
+export interface InboxOptions<Options = never> extends ReadOptions {
+  /** For how long a duplicate is recognised. The default is 70. With `null`, the rows never expire. */
+  keepDays?: number | null | undefined;
+  /** This long before Lambda's deadline, the running handler is rolled back and no other starts. The default is 2000. */
+  marginMs?: number | undefined;
+  /** Your library's options for each message's transaction, as in `outbox.transaction`. */
+  transaction?: Options | undefined;
+  /** Gets each failure, for an error tracker. The log leaves out an error's text, because it may quote the payload. */
+  onError?: ((error: unknown, record: object) => unknown) | undefined;
+}
+
+const OPTIONS: string[] = ["keepDays", "marginMs", "transaction", "onError", "bucket", "s3"] satisfies (keyof InboxOptions)[];
+const FLUSH_MS = 2000;
+
+type Attempt = Outcome & ({ result: Result } | { error: unknown });
+
+/** Makes each message take effect once. Create one for each consumer, at startup. Its login needs the role `outbox_consumer`. */
+export class Inbox<Tx, Options = never> {
+  readonly #outbox: Pick<Outbox<Tx, Options>, "adapter" | "schema" | "logger" | "flush">;
+  readonly #consumer: string;
+  readonly #options: InboxOptions<Options> & { keepDays: number | null; marginMs: number };
+  readonly #cleaner: Cleaner<Tx> | undefined;
+
+  /** Each `consumer` name handles a message once. So give each effect its own name, and never change it. */
+  // biome-ignore lint/suspicious/noExplicitAny: The types of the outbox's events don't matter here.
+  constructor(outbox: Outbox<Tx, Options, any>, consumer: string, options: InboxOptions<Options> = {}) {
+    const { keepDays = 70, marginMs = 2000 } = options;
+    const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
+    if (typeof outbox?.enqueue !== "function") throw new TypeError("the first argument must be the outbox that createOutbox returned");
+    if (typeof consumer !== "string" || consumer === "") throw new TypeError('the inbox needs a consumer name, such as "billing"');
+    if (unknown !== undefined) throw new TypeError(`the option ${unknown} is unknown; allowed: ${OPTIONS.join(", ")}`);
+    if (keepDays !== null && !(Number.isFinite(keepDays) && keepDays > 0)) throw new RangeError("keepDays must be above 0, or null");
+    if (!(Number.isFinite(marginMs) && marginMs >= 0)) throw new RangeError("marginMs must be 0 or more");
+
+    this.#outbox = outbox;
+    this.#consumer = consumer;
+    this.#options = { ...options, keepDays, marginMs };
+    this.#cleaner = keepDays === null ? undefined : new Cleaner(outbox.adapter, outbox.schema);
+    (outbox.adapter as Library<Tx>).traits?.surviveDisconnects?.();
+  }
+
+  /**
+   * Handles one record, or a result of `readMessage`. It resolves only if the handler's work is committed, now or earlier, so
+   * acknowledge the message then. Otherwise it logs the failure and rejects.
+   */
+  async handle(record: object, handler: Handler<Tx>): Promise<"handled" | "duplicate"> {
+    requireFunction(handler);
+    const timeLeft = countDown(Infinity);
+    const attempt = await this.#attempt(record, handler, timeLeft);
+    if ("error" in attempt) throw attempt.error;
+
+    if (attempt.result === "handled") await this.#clean(1, timeLeft);
+    return attempt.result;
+  }
+
+  /**
+   * Handles Lambda's SQS event, one record after the other. Return the result to Lambda. It lists the failed records, the rest of
+   * their FIFO groups, and the rest of the batch once time has run out or the database is gone.
+   */
+  async consume(event: { Records: object[] }, context: Context, handler: Handler<Tx>): Promise<BatchResponse> {
+    const { unfinished } = await this.#consume(sqsRecordsIn(event), groupInQueue, context, handler);
+    return { batchItemFailures: unfinished.map(({ messageId }) => ({ itemIdentifier: messageId })) };
+  }
+
+  /** Handles what an event bus gives to Lambda: one event, or an array. It stops at the first failure, and throws `BatchFailedError`. */
+  async consumeEvents(event: object, context: Context, handler: Handler<Tx>): Promise<Counts> {
+    const { counts, unfinished } = await this.#consume(busEventsIn(event), groupOnBus, context, handler);
+    if (unfinished.length > 0) throw new BatchFailedError(counts);
+    return counts;
+  }
+
+  async #consume<Item extends object>(records: Item[], groupOf: GroupOf, context: Context, handler: Handler<Tx>) {
+    requireFunction(handler);
+    const { marginMs } = this.#options;
+    const timeLeft = countDown((context?.getRemainingTimeInMillis?.() ?? Infinity) - marginMs);
+    if (timeLeft() <= 0) this.#log("warn", "no time for any message: raise the function's timeout, or lower marginMs");
+
+    const session = { wasConnected: false };
+    const batch = await runBatch(records, groupOf, async (record) =>
+      timeLeft() > 0 ? this.#attempt(record, handler, timeLeft, session) : { count: "notTried" },
+    );
+    const { notTried, ...counts } = batch.counts;
+    this.#log("info", "batch consumed", { received: records.length, ...counts, not_tried: notTried });
+
+    await this.#clean(counts.handled, timeLeft);
+    await this.#outbox.flush(Math.min(FLUSH_MS, timeLeft() + marginMs / 2));
+    return batch;
+  }
+
+  async #attempt(record: object, handler: Handler<Tx>, timeLeft: TimeLeft, session = { wasConnected: false }): Promise<Attempt> {
+    let delivery: Delivery<Tx, Options> | undefined;
+    try {
+      // A fetch from S3 that hangs gets half of the time, so that its neighbours don't follow it to the dead-letter queue.
+      const message = isRead(record) ? record : await within(timeLeft() / 2, readMessage(record, this.#options));
+      delivery = new Delivery({
+        library: this.#outbox.adapter,
+        schema: this.#outbox.schema,
+        options: this.#options.transaction,
+        receive: receive(this.#consumer, message.inboxId, this.#options.keepDays),
+        timeLeft,
+        wasConnected: session.wasConnected,
+        handler: (tx) => inTraceOf(message, this.#consumer, async () => handler(tx, message)),
+      });
+      session.wasConnected = true; // Otherwise the batch ends here.
+      const result = await delivery.run();
+      return { result, count: result === "handled" ? "handled" : "copies" };
+    } catch (error) {
+      const line = delivery?.isConnecting ? "no connection to the database" : "message failed";
+      this.#log("error", line, { ...describe(error), ...identify(record) });
+      await this.#callOnError(error, record, timeLeft);
+
+      return { error, count: delivery?.isConnecting ? "notTried" : "failed", endsBatch: delivery?.endsBatch(error) };
+    }
+  }
+
+  async #callOnError(error: unknown, record: object, timeLeft: TimeLeft): Promise<void> {
+    try {
+      await within(timeLeft() + this.#options.marginMs / 2, Promise.resolve(this.#options.onError?.(error, record)));
+    } catch (failure) {
+      this.#log("warn", "onError failed", describe(failure));
+    }
+  }
+
+  async #clean(handled: number, timeLeft: TimeLeft): Promise<void> {
+    if (handled === 0 || testScope(this.#outbox.adapter)) return;
+    await this.#cleaner?.after(handled, timeLeft).catch((error) => this.#log("warn", "could not clean the inbox", describe(error)));
+  }
+
+  #log(level: "info" | "warn" | "error", message: string, fields: object = {}): void {
+    const { logger } = this.#outbox;
+    try {
+      const write = level === "info" ? logger.info : (logger[level] ?? logger.warn);
+      write?.call(logger, JSON.stringify({ message, consumer: this.#consumer, ...fields }));
+    } catch {
+      // A broken logger must not change a message's outcome.
+    }
+  }
+}
+
+function requireFunction(handler: unknown): void {
+  if (typeof handler !== "function") throw new TypeError("the last argument must be the handler, such as async (tx, message) => ...");
+}
+
+function isRead(record: object): record is ReceivedMessage {
+  return typeof asObject(record)?.json === "function" && "inboxId" in record;
+}
+
+/** The fields by which to find a record in its queue. In an event's detail alone, every key is the payload's. */
+function identify(record: object): Record<string, string | undefined> {
+  const fields = asObject(record) ?? {};
+  if (isBusEvent(fields)) return { "messaging.message.id": "detail-type" in fields ? asString(fields.id) : undefined };
+  return {
+    "messaging.message.id": asString(fields.messageId ?? fields.MessageId ?? asObject(fields.Sns)?.MessageId),
+    queue: asString(fields.eventSourceARN),
+    receive_count: asString(asObject(fields.attributes ?? fields.Attributes)?.ApproximateReceiveCount),
+  };
+}

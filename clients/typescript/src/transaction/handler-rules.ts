@@ -1,0 +1,95 @@
+// The stricter rules for an inbox's handler. A broken rule fails the message, even if the handler catches the error.
+//
+// - It must not end its transaction. COMMIT would record the message with half of its work, and writes after ROLLBACK would repeat.
+// - It must run each write that it builds. Most libraries send nothing without an await, and the message would have no effect.
+
+import { OutboxError } from "../errors.js";
+import { isPlainPromise } from "./own-statements.js";
+import { intercept, type Method } from "./proxy.js";
+import type { Rules, Scope } from "./scope.js";
+import { endsTransaction, sqlOf } from "./sql-text.js";
+
+export const MUST_NOT_END = "a handler must not end its transaction: return to commit, throw to roll back, or use a savepoint";
+const NEVER_RAN = "the handler built a write but never ran it: add the missing await or execute(), or build it only if it is needed";
+
+const WRITING_METHOD = /^(create(Many|$)|insert|upsert|update|delete|del$|softDelete|merge|increment|decrement|\$executeRaw)/;
+const WRITING_SQL = /^\s*(insert|update|delete|merge|call)\s/i;
+const RUNNING_METHOD = /^(then|catch|finally|execute|prepare|forEach|cursor|stream|asCallback)/;
+
+/** A lazy query, with all builders that are derived from it. */
+interface Query {
+  sql: string;
+  isWrite: boolean;
+  hasRun: boolean;
+}
+
+export class HandlerRules implements Rules {
+  readonly #unusedWrites = new Set<Query>();
+
+  constructor(readonly scope: Scope) {
+    scope.objections.push(() => (this.#unusedWrites.size > 0 ? new OutboxError(NEVER_RAN) : undefined));
+  }
+
+  checkSql(sql: string): void {
+    if (endsTransaction(sql)) this.#refuse();
+  }
+
+  checkCall(scope: Scope, name: string, args: unknown[], call: () => unknown): unknown {
+    const role = scope.transaction.roleOf(name);
+    if (name === "release" || (scope === this.scope && (role === "commit" || role === "rollback"))) this.#refuse();
+
+    // In the libraries that report their SQL, the first argument may be a table or a row.
+    const isReported = scope.transaction.library.traits?.watch !== undefined;
+    if (role === "query" && !isReported) this.checkSql(sqlOf(args[0]));
+    if (role !== "builder" && role !== "lazy") return call();
+
+    const takesSql = isReported ? name === "raw" : !/^(insert|update|delete|merge|file)/.test(name);
+    return this.#start(name, takesSql ? sqlOf(args[0]) : "", call());
+  }
+
+  followModel(model: object): object {
+    return intercept(model, (name, method, args) => {
+      const result = method(...args);
+      return isLazy(result) ? this.#start(name, "", result) : result;
+    });
+  }
+
+  #start(method: string, sql: string, builder: unknown): unknown {
+    if (typeof builder !== "object" || builder === null || Object.isFrozen(builder) || isPlainPromise(builder)) return builder;
+    const query = { sql, isWrite: WRITING_SQL.test(sql), hasRun: false };
+    this.#noteBuilt(query, method);
+    return this.#follow(query, builder);
+  }
+
+  #follow(query: Query, builder: object): object {
+    const onCall = (name: string, method: Method, args: unknown[]) => {
+      if (RUNNING_METHOD.test(name)) {
+        this.checkSql(query.sql); // Until now it could have been a fragment, such as the END of a CASE.
+        query.hasRun = true;
+      }
+      const next = method(...args);
+      if (query.hasRun || !isLazy(next)) return next;
+      this.#noteBuilt(query, name);
+      return next === builder ? next : this.#follow(query, next);
+    };
+    // A library reads a query that becomes part of another, so any read is a use. But `await` alone doesn't run a builder of Kysely.
+    return intercept(builder, onCall, (name) => {
+      if (name !== "then" || "then" in builder) this.#unusedWrites.delete(query);
+    });
+  }
+
+  #noteBuilt(query: Query, method: string): void {
+    query.isWrite ||= WRITING_METHOD.test(method);
+    if (query.isWrite) this.#unusedWrites.add(query);
+  }
+
+  #refuse(): never {
+    const error = new OutboxError(MUST_NOT_END);
+    this.scope.fail(error);
+    throw error;
+  }
+}
+
+function isLazy(value: unknown): value is object {
+  return typeof value === "object" && value !== null && !isPlainPromise(value) && ("execute" in value || "then" in value);
+}

@@ -1,0 +1,213 @@
+// Handlers with the usual mistakes, and correct ones that look like them.
+
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { after, describe, test } from "node:test";
+import { inspect } from "node:util";
+import type { NodePgDatabase } from "drizzle-orm/node-postgres";
+import { pgTable, text } from "drizzle-orm/pg-core";
+import type { Knex } from "knex";
+import type { Kysely } from "kysely";
+import { Inbox, Outbox } from "outbox-relay-client";
+import { createOutbox } from "outbox-relay-client/pg";
+import { withRollback } from "outbox-relay-client/testing";
+import pg from "pg";
+import type { Sql } from "postgres";
+import type { EntityManager } from "typeorm";
+import type { Prisma } from "./generated/client.js";
+import { buildersOf } from "./support/builders.js";
+import { contextWith, createConsumerDatabase, recordingLogger, recordOf, swallow } from "./support/consumer.js";
+import { libraries } from "./support/libraries.js";
+import { countingProxy } from "./support/network.js";
+import { startPgBouncer } from "./support/pgbouncer.js";
+
+const database = await createConsumerDatabase();
+const pooler = await startPgBouncer(database.applicationUrl);
+after(() => {
+  pooler.stop();
+  return database.drop();
+});
+
+const decline = () => Promise.reject(new Error("declined"));
+const note = pgTable("note", { text: text("text") });
+const ROW = { text: "; commit" };
+const NEVER_RAN = /never ran it/;
+const ENDS = /must not end its transaction/;
+
+/** By the first word of a library's name. Each correct handler adds ROW. */
+type Handlers<Tx = never> = { wrong: [RegExp, (tx: Tx) => unknown][]; correct: ((tx: Tx) => unknown)[] };
+const HANDLERS: Record<string, Handlers> = {
+  pg: {
+    wrong: [
+      [ENDS, (tx) => tx.query({ text: "SELECT ';'; /* done */ End" })],
+      [ENDS, (tx) => tx.release()],
+    ],
+    correct: [(tx) => tx.query("SAVEPOINT s; ROLLBACK WORK TO s; DO $$ BEGIN NULL; END $$; INSERT INTO note VALUES ('; commit') --; end")],
+  } satisfies Handlers<pg.PoolClient>,
+  postgres: {
+    wrong: [
+      [NEVER_RAN, (tx) => void tx`INSERT INTO note ${tx(ROW)}`],
+      [ENDS, (tx) => tx.unsafe("commit")],
+    ],
+    correct: [
+      (tx) => tx`WITH added AS (${tx`INSERT INTO note ${tx(ROW)}`}) SELECT CASE WHEN true THEN 1 ${tx`END`} AS ${tx("commit")}`,
+      (tx) => [tx`INSERT INTO note ${tx(ROW)}`],
+    ],
+  } satisfies Handlers<Sql>,
+  Prisma: {
+    wrong: [
+      [NEVER_RAN, (tx) => void tx.note.create({ data: ROW })],
+      [NEVER_RAN, (tx) => void tx.$executeRaw`DELETE FROM note`],
+      [ENDS, (tx) => tx.$executeRawUnsafe("COMMIT")],
+    ],
+    correct: [
+      (tx) => Promise.all([tx.note.create({ data: ROW }), tx.note.count({ where: { text: { equals: tx.note.fields.text } } })]),
+      (tx) => tx.$transaction([tx.note.create({ data: ROW })]),
+    ],
+  } satisfies Handlers<Prisma.TransactionClient>,
+  Drizzle: {
+    wrong: [
+      [NEVER_RAN, (tx) => void tx.insert(note).values(ROW).onConflictDoNothing()],
+      [NEVER_RAN, (tx) => tx.transaction(async (inner) => void inner.delete(note))],
+    ],
+    correct: [
+      (tx) => {
+        const added = tx.$with("added").as(tx.insert(note).values(ROW).returning());
+        return tx.with(added).select().from(added);
+      },
+    ],
+  } satisfies Handlers<NodePgDatabase>,
+  Kysely: {
+    wrong: [[NEVER_RAN, async (tx) => await tx.insertInto("note").values(ROW)]],
+    correct: [
+      (tx) => tx.executeQuery(tx.insertInto("note").values(ROW).compile()),
+      (tx) => tx.with("added", () => tx.insertInto("note").values(ROW).returningAll()).selectFrom("added").selectAll().execute(),
+    ],
+  } satisfies Handlers<Kysely<{ note: { text: string } }>>,
+  knex: {
+    wrong: [
+      [NEVER_RAN, (tx) => void tx("note").insert(ROW)],
+      [ENDS, (tx) => tx.commit()],
+      [ENDS, (tx) => tx.schema.raw("COMMIT")],
+    ],
+    correct: [
+      (tx) => tx.with("added", tx("note").insert(ROW, "text")).from("added"),
+      (tx) => tx("note").modify((query) => query.insert(ROW)),
+    ],
+  } satisfies Handlers<Knex.Transaction>,
+  TypeORM: {
+    wrong: [
+      [NEVER_RAN, (tx) => tx.createQueryBuilder().insert().into("note").values(ROW)],
+      [ENDS, (tx) => tx.queryRunner?.commitTransaction()],
+      [/savepoint open/, (tx) => tx.queryRunner?.startTransaction()],
+      [/declined/, (tx) => tx.queryRunner?.startTransaction().then(decline)],
+    ],
+    correct: [(tx) => tx.createQueryBuilder().insert().into("note").values(ROW).execute()],
+  } satisfies Handlers<EntityManager>,
+};
+
+for (const [name, connect] of Object.entries(libraries)) {
+  const { wrong, correct } = HANDLERS[name.split(/\W/)[0] ?? ""] ?? assert.fail();
+
+  describe(name, () => {
+    test("a mistake fails the message, and the next delivery has the whole effect", async (t) => {
+      const { inbox, write } = await database.consumer(t, connect);
+      const record = recordOf();
+      for (const [error, mistake] of wrong) {
+        await assert.rejects(inbox.handle(record, (tx) => write(tx, "half").then(() => mistake(tx as never))), error, String(mistake));
+      }
+      assert.equal(await inbox.handle(record, (tx) => write(tx, "whole")), "handled");
+      assert.deepEqual(await database.effects(), ["whole"]);
+    });
+
+    test("correct handlers pass, also through PgBouncer", async (t) => {
+      const { inbox, sql, log } = await database.consumer(t, connect, { url: pooler.url, isPooled: true });
+      const { add, clear } = buildersOf(name);
+      const usual = [(tx: never) => add(tx, ROW.text), (tx: never) => sql(tx)`INSERT INTO note VALUES (${ROW.text}) RETURNING text`];
+      for (const handler of [...correct, ...usual]) {
+        await inbox.consume({ Records: [recordOf()] }, contextWith(600_000), async (tx) => {
+          await clear(tx as never, "");
+          return handler(tx as never);
+        });
+        assert.deepEqual(await database.column("DELETE FROM note RETURNING text"), [ROW.text], `${handler}: ${inspect(log)}`);
+      }
+      assert.deepEqual(log.filter(({ message }) => message !== "batch consumed"), []);
+    });
+
+    test("an outer transaction is refused, except a test's", async (t) => {
+      const { library, outbox, inbox, write, sql } = await database.consumer(t, connect);
+      const record = recordOf();
+      const handle = (through = inbox) => through.handle(record, (tx) => write(tx, "a"));
+      const outboxOn = (tx: unknown) => library.createOutbox({ logger: recordingLogger() }, tx);
+      await assert.rejects(outbox.transaction(() => handle()), /outermost/);
+      await assert.rejects(library.ownTransaction((tx) => handle(new Inbox(outboxOn(tx), "billing"))), /outermost/);
+
+      await withRollback(outbox, async (outer) => {
+        await assert.rejects(inbox.handle(record, (tx) => swallow(() => sql(tx)`SELECT 1 / 0`)));
+        await assert.rejects(inbox.handle(record, (tx) => sql(tx)`COMMIT`), ENDS);
+        await assert.rejects(inbox.handle(record, () => handle()), /outermost/);
+        assert.deepEqual(await Promise.all([handle(), handle()]), ["handled", "duplicate"]);
+        assert.equal(await handle(new Inbox(outboxOn(outer), "mail")), "handled");
+      });
+      await library.ownTransaction(async (ofTestTool) => {
+        const inner = outboxOn(ofTestTool);
+        await withRollback(inner, async () => assert.equal(await handle(new Inbox(inner, "billing")), "handled"));
+      });
+      assert.deepEqual([await database.effects(), await handle()], [[], "handled"]);
+    });
+
+    test("a connection that has become read-only or dead is replaced before the handler runs", async (t) => {
+      let isDead = false;
+      const proxy = await countingProxy(database.applicationUrl, (_, client) => {
+        if (isDead) client.resetAndDestroy();
+        isDead = false;
+      });
+      t.after(proxy.close);
+      const { inbox, sql, write } = await database.consumer(t, connect, { url: proxy.url });
+      await inbox.handle(recordOf(), (tx) => sql(tx)`SET default_transaction_read_only = on`);
+      await inbox.handle(recordOf(), (tx) => write(tx, "a"));
+      isDead = true;
+      await inbox.handle(recordOf(), (tx) => write(tx, "b"));
+      assert.deepEqual(await database.effects(), ["a", "b"]);
+    });
+
+    test("a receive without await commits no duplicate, whoever began the transaction", async (t) => {
+      const { library, outbox, write } = await database.consumer(t, connect);
+      for (const transaction of [outbox.transaction.bind(outbox), library.ownTransaction]) {
+        const id = randomUUID();
+        const careless = async (tx: unknown) => {
+          if (!outbox.receive(tx, "billing", id)) return;
+          for (const text of ["a", "b", "c", "d"]) await write(tx, text);
+        };
+        await transaction(careless);
+        await assert.rejects(transaction(careless), (error) => /add the missing await/.test(inspect(error)));
+
+        await transaction(async (tx) => {
+          const answer = outbox.receive(tx, "billing", id);
+          await write(tx, "late");
+          assert.equal(await answer, false);
+        });
+        assert.deepEqual(await database.column("DELETE FROM effect RETURNING text"), ["a", "b", "c", "d", "late"]);
+      }
+    });
+  });
+}
+
+test("Postgres refuses a handler's COMMIT on a single client, and with an own adapter", async (t) => {
+  const client = new pg.Client(database.applicationUrl);
+  await client.connect();
+  t.after(() => client.end());
+  const logger = recordingLogger();
+  const single = createOutbox(client, { logger });
+  const { db, transaction, inTransaction, query } = single.adapter;
+
+  for (const outbox of [single, new Outbox({ db, transaction, inTransaction, query }, { logger })]) {
+    await database.reset();
+    const inbox = new Inbox(outbox, "billing");
+    const record = recordOf();
+    await assert.rejects(inbox.handle(record, () => client.query("INSERT INTO effect VALUES ('half'); COMMIT")), ENDS);
+    await assert.rejects(inbox.handle(record, () => client.query("ROLLBACK")), /rolled back/);
+    await inbox.handle(record, () => client.query("INSERT INTO effect VALUES ('whole')"));
+    assert.deepEqual(await database.effects(), ["whole"]);
+  }
+});

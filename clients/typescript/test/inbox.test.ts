@@ -1,0 +1,138 @@
+// What the inbox does around a message: logs, cleaning, traces and wakes.
+
+import assert from "node:assert/strict";
+import { createServer } from "node:net";
+import { after, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { context, SpanKind, type SpanOptions, trace } from "@opentelemetry/api";
+import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
+import { PrismaPg } from "@prisma/adapter-pg";
+import { Inbox, readMessage } from "outbox-relay-client";
+import { createOutbox as forPrisma } from "outbox-relay-client/prisma";
+import { sqsRecord } from "outbox-relay-client/testing";
+import { PrismaClient } from "./generated/client.js";
+import { messageOf } from "./support/cases.js";
+import { contextWith, createConsumerDatabase, recordingLogger, recordOf } from "./support/consumer.js";
+import { libraries } from "./support/libraries.js";
+import { listen, withPort } from "./support/network.js";
+
+const database = await createConsumerDatabase();
+after(() => database.drop());
+
+const pg = libraries.pg ?? assert.fail();
+const nothing = async () => {};
+const consumers = () => database.column("SELECT consumer AS text FROM outbox.inbox");
+const ONE_MICROSECOND = 1 / 86_400e6;
+
+for (const [name, connect] of Object.entries(libraries)) {
+  test(`${name}: each failure is logged without its payload, and onError gets the error`, async (t) => {
+    const errors: unknown[] = [];
+    const { inbox, sql, log } = await database.consumer(t, connect, { onError: (error) => errors.push(error) });
+    const payload = "s3cret\n    at s3cret (s3cret.js:1:1)\n";
+    const record = recordOf(payload);
+    await assert.rejects(inbox.handle(record, (tx) => sql(tx)`SELECT ${payload}::text::int`));
+    await assert.rejects(inbox.handle(record, () => Promise.reject(new RangeError(payload))));
+    await assert.rejects(inbox.handle(record, () => Promise.reject(payload)));
+    await assert.rejects(inbox.handle({ ...record, messageAttributes: {} }, nothing));
+
+    assert.deepEqual(log.map((line) => line["error.type"]), ["22P02", "handler", "handler", "no_message_id"]);
+    assert(log.every((line) => line.message === "message failed" && line["messaging.message.id"] === record.messageId));
+    assert.match(`${log[1]?.["exception.type"]} ${log[1]?.["exception.stacktrace"]}`, /RangeError.*inbox\.test/);
+    assert.doesNotMatch(JSON.stringify(log), /s3cret/);
+    assert.deepEqual([errors.length, errors[2]], [4, payload]);
+  });
+
+  test(`${name}: the inbox stays small if each process handles one message`, async (t) => {
+    const { outbox, inbox, log } = await database.consumer(t, connect);
+    await inbox.handle(recordOf(), nothing);
+    await new Inbox(outbox, "forever", { keepDays: null }).handle(recordOf(), nothing);
+    for (let n = 0; n < 3; n++) await new Inbox(outbox, "brief", { keepDays: ONE_MICROSECOND }).handle(recordOf(), nothing);
+    assert.deepEqual([await consumers(), log], [["billing", "forever"], []]);
+  });
+}
+
+test("the inbox stays small in a long-running process", async (t) => {
+  const { inbox } = await database.consumer(t, pg, { keepDays: ONE_MICROSECOND });
+  for (let batch = 0; batch < 8; batch++) {
+    await inbox.consume({ Records: Array.from({ length: 30 }, () => recordOf()) }, undefined, nothing);
+    assert((await consumers()).length <= 100);
+  }
+});
+
+test("a row is kept for 70 days, and a failure to clean is only a warning", async (t) => {
+  await database.owner.query("REVOKE EXECUTE ON FUNCTION outbox.purge_inbox FROM outbox_consumer");
+  t.after(() => database.owner.query("GRANT EXECUTE ON FUNCTION outbox.purge_inbox TO outbox_consumer"));
+  const { inbox, log } = await database.consumer(t, pg);
+  const record = recordOf();
+  assert.deepEqual([await inbox.handle(record, nothing), await inbox.handle(await readMessage(record), nothing)], ["handled", "duplicate"]);
+  assert.deepEqual(log.map(({ message }) => message), ["could not clean the inbox"]);
+  const days = "SELECT round(extract(epoch FROM expires_at - now()) / 86400)::text AS text FROM outbox.inbox";
+  assert.deepEqual(await database.column(days), ["70"]);
+});
+
+test("without a database, no message is tried, even if onError fails", async (t) => {
+  const server = createServer((socket) => socket.destroy());
+  t.after(() => server.close());
+  const url = withPort(database.applicationUrl, await listen(server));
+  const { inbox, log } = await database.consumer(t, pg, { url, onError: () => Promise.reject(new Error("broken")) });
+  const response = await inbox.consume({ Records: [recordOf(), recordOf()] }, undefined, nothing);
+  assert.deepEqual(log.map(({ message }) => message), ["no connection to the database", "onError failed", "batch consumed"]);
+  assert.deepEqual([response.batchItemFailures.length, log[2]?.not_tried], [2, 2]);
+});
+
+test("Lambda's deadline replaces Prisma's default timeout, but not the inbox's own", async (t) => {
+  const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: database.applicationUrl }), transactionOptions: { timeout: 20 } });
+  t.after(() => prisma.$disconnect());
+  for (const [transaction, failures] of [[{}, 0], [{ timeout: 20 }, 1]] as const) {
+    const inbox = new Inbox(forPrisma(prisma, { logger: recordingLogger() }), "billing", { transaction });
+    const response = await inbox.consume({ Records: [recordOf()] }, contextWith(600_000), () => sleep(60));
+    assert.equal(response.batchItemFailures.length, failures);
+  }
+});
+
+test("consume waits for the wake of a follow-up message", async (t) => {
+  const { library } = await database.consumer(t, pg);
+  let wakes = 0;
+  const sqs = { send: () => sleep(100).then(() => wakes++) };
+  const outbox = library.createOutbox({ logger: recordingLogger(), wakeQueueUrl: "http://127.0.0.1/unused", sqs });
+  await import("@aws-sdk/client-sqs");
+  await new Inbox(outbox, "billing").consume({ Records: [recordOf()] }, undefined, (tx) => outbox.enqueue(tx, messageOf()));
+  assert.equal(wakes, 1);
+});
+
+test("the handler and its follow-up message are in the message's trace", async (t) => {
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
+  t.after(() => [context.disable(), trace.disable()]);
+  const { inbox, outbox } = await database.consumer(t, pg);
+  const parentOf = (spanId: string) => `00-4bf92f3577b34da6a3ce929d0e0e4736-${spanId}-01`;
+  async function traceOfFollowUp() {
+    const record = sqsRecord(messageOf({ traceparent: parentOf("00f067aa0ba902b7"), tracestate: "a=1,b=2" }));
+    await inbox.handle(record, (tx) => {
+      assert.equal(trace.getActiveSpan()?.setAttribute("n", 1).spanContext().traceState?.set("c", "3").get("b"), "2");
+      return outbox.enqueue(tx, messageOf());
+    });
+    return database.column("DELETE FROM outbox.message RETURNING traceparent || ' ' || tracestate AS text");
+  }
+  assert.deepEqual(await traceOfFollowUp(), [`${parentOf("00f067aa0ba902b7")} a=1,b=2`]);
+
+  const ended: unknown[] = [];
+  function startSpan(name: string, { kind }: SpanOptions = {}, parent = context.active()) {
+    const span = trace.wrapSpanContext({ ...(trace.getSpanContext(parent) ?? assert.fail()), spanId: "1111111111111111" });
+    return Object.assign(span, { end: () => ended.push(name, kind) });
+  }
+  trace.setGlobalTracerProvider({ getTracer: () => ({ startSpan, startActiveSpan: () => assert.fail() }) });
+  assert.deepEqual(await traceOfFollowUp(), [`${parentOf("1111111111111111")} a=1,b=2`]);
+  assert.deepEqual(ended, ["process billing", SpanKind.CONSUMER]);
+});
+
+test("wrong arguments are refused", async (t) => {
+  const { outbox, inbox } = await database.consumer(t, pg);
+  assert.throws(() => new Inbox(database.owner as never, "billing"), /createOutbox/);
+  assert.throws(() => new Inbox(outbox, ""), /consumer name/);
+  assert.throws(() => new Inbox(outbox, "billing", { keepDays: 0 }), /keepDays/);
+  assert.throws(() => new Inbox(outbox, "billing", { keep: 7 } as never), /keep is unknown/);
+  await assert.rejects(inbox.consume({ Records: [{ Sns: {} }] }, undefined, nothing), /not an SQS event/);
+  await assert.rejects(inbox.consumeEvents({ Records: [] }, undefined, nothing), /expected EventBridge events/);
+  await assert.rejects(inbox.consume({ Records: [] }, nothing as never, undefined as never), /must be the handler/);
+  await assert.rejects(inbox.handle(recordOf(), async function* () {} as never), /generator/);
+});
