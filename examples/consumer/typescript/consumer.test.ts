@@ -28,12 +28,12 @@ const way = createServer((connection) => {
 await once(way.listen(0, "127.0.0.1"), "listening");
 url.port = String((way.address() as AddressInfo).port);
 process.env.DATABASE_URL = url.href;
-const { close, handler } = await import("./consumer.js");
+const { handler, pool } = await import("./consumer.js");
 
 beforeEach(() => database.query("TRUNCATE revenue"));
 after(async () => {
   await database.end();
-  await close();
+  await pool.end();
   way.close();
 });
 
@@ -50,7 +50,7 @@ function record(sqsId: string, body: string, messageId = randomUUID() as string,
 }
 
 async function reported(...records: SQSRecord[]): Promise<string[]> {
-  const answer = await handler({ Records: records }, {} as Context);
+  const answer = await handler({ Records: records }, { getRemainingTimeInMillis: () => 60_000 } as Context);
   return answer.batchItemFailures.map((failure) => failure.itemIdentifier);
 }
 
