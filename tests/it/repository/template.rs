@@ -221,7 +221,8 @@ fn each_function_logs_to_a_group_of_its_own_with_a_retention() {
         assert_eq!(group["RetentionInDays"], json!({ "Ref": "LogRetentionDays" }), "{id}");
         let logging = json!({
             "LogFormat": "JSON",
-            "ApplicationLogLevel": "INFO", // A higher level would drop the metric lines.
+            // A higher level would drop the metric lines.
+            "ApplicationLogLevel": { "Fn::If": ["LogsDetails", "TRACE", "INFO"] },
             "LogGroup": { "Ref": format!("{name}LogGroup") },
         });
         assert_eq!(function["LoggingConfig"], logging, "{id}");

@@ -8,6 +8,22 @@
       logs_are_kept_for_a_while_only: FAIL
       functions_log_to_a_group_of_the_template: FAIL
       functions_drop_no_metrics: FAIL
+- name: A level that drops metrics under a condition is found.
+  input:
+    Resources:
+      Function:
+        Type: AWS::Lambda::Function
+        Properties: { LoggingConfig: { LogFormat: JSON, ApplicationLogLevel: { "Fn::If": [Quiet, WARN, INFO] } } }
+  expectations:
+    rules:
+      functions_drop_no_metrics: FAIL
+- name: A function without a level is found.
+  input:
+    Resources:
+      Function: { Type: AWS::Lambda::Function, Properties: { LoggingConfig: { LogFormat: JSON } } }
+  expectations:
+    rules:
+      functions_drop_no_metrics: FAIL
 - name: A retention, a group and INFO pass.
   input:
     Resources:

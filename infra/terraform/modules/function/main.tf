@@ -34,10 +34,11 @@ resource "aws_lambda_function" "this" {
     variables = { for name, value in var.environment : name => value if value != null }
   }
 
+  # At WARN, Lambda would drop the metric lines.
   logging_config {
     log_group             = aws_cloudwatch_log_group.this.name
     log_format            = "JSON"
-    application_log_level = "INFO" # At WARN, Lambda would drop the metric lines.
+    application_log_level = contains(["debug", "trace"], var.environment["OUTBOX_LOG_LEVEL"]) ? "TRACE" : "INFO"
   }
 
   tracing_config {
