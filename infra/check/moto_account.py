@@ -81,6 +81,7 @@ class Account:
         self.events: list[Json] = []
         self.migration_error = ""
         self.resource_error = ""
+        self.validation_errors: dict[str, str] = {}
         # Each layer's zip, by its ARN.
         self.layers: dict[str, str] = {}
         self.denied: set[str] = set()
@@ -256,12 +257,15 @@ class Account:
                 return {"TemplateBody": self.templates[name]}
             case "DescribeStackEvents":
                 return {"StackEvents": [event for event in reversed(self.events) if event["StackId"] == name]}
+            case "DescribeEvents":
+                errors = self.validation_errors.items()
+                return {"OperationEvents": [{"LogicalResourceId": resource, "ValidationStatusReason": text} for resource, text in errors]}
             case "CreateStack" | "UpdateStack":
                 assert (name in self.stacks) == (operation == "UpdateStack")
                 if self.stacks.get(name, {}).get("StackStatus", "").endswith("_FAILED") and not request.get("DisableRollback"):
                     raise refusal(operation, "ValidationError", "This stack is currently in a non-terminal state")
                 self.deploy(name, request)
-                return {"StackId": name}
+                return {"StackId": name, "OperationId": str(len(self.requests))}
         return None
 
     def add_event(self, stack: str, resource: str, status: str, **more: str) -> None:
@@ -280,7 +284,8 @@ class Account:
             if name in self.stacks:
                 self.stacks[name]["StackStatus"] = "UPDATE_ROLLBACK_COMPLETE"
             return
-        self.templates[name] = template or self.read(request["TemplateURL"].split("/", 3)[3])
+        if not request.get("UsePreviousTemplate"):
+            self.templates[name] = template or self.read(request["TemplateURL"].split("/", 3)[3])
         state = {"StackStatus": "UPDATE_COMPLETE" if name in self.stacks else "CREATE_COMPLETE", "CreationTime": NOW, "Outputs": outputs}
         if self.resource_error and not template:
             assert request["DisableRollback"] and "OnFailure" not in request

@@ -10,7 +10,7 @@ from botocore.exceptions import NoCredentialsError
 from moto_account import NOW
 from outbox_deploy import clone
 from test_deploy import INFRA, TEMPLATE
-from test_deploy_database import AGREED, FOUR, SET, Case
+from test_deploy_database import AGREED, FOUR, SET, VERSION, Case
 
 PACKAGE = """
 echo "package $ARCH $*" >>builds
@@ -25,15 +25,15 @@ class Clone(Case):
         self.enterContext(patch.object(clone, "ROOT", self.folder))
         self.enterContext(patch.dict(os.environ, CARGO_TARGET_DIR=""))
         (self.folder / "template.yaml").write_text(TEMPLATE)
-        (self.folder / "Cargo.toml").write_text('[workspace.package]\nversion = "7.0.0"\nrust-version = "1.94.1"')
+        (self.folder / "Cargo.toml").write_text('[workspace.package]\nrust-version = "1.94.1"')
         (self.folder / "source").write_text("first")
         (self.folder / "builds").touch()
         for target in clone.TARGETS.values():
             (self.folder / "lib/rustlib" / target).mkdir(parents=True)
-        program = f'[ "$1" != --version ] || exec /bin/echo outbox 7.0.0\n{self.outbox.read_text()}'
+        program = self.outbox.read_text()
         self.built = self.script("target/debug/outbox", program)
         self.script("compiled", program)
-        self.script("outbox", "echo outbox 0.5.0")
+        self.script("outbox", program.replace(VERSION, "0.5.0"))
         self.script("cargo", 'echo "cargo $*" >>builds; /bin/cp compiled target/debug/outbox')
         self.script("infra/package/package", PACKAGE)
         self.script("cc", "")
@@ -73,6 +73,8 @@ class Clone(Case):
     def test_a_failed_build_changes_nothing(self) -> None:
         self.script("infra/package/package", "exit 1")
         self.stops(AGREED, "could not be built")
+        with patch.object(sys, "platform", "darwin"):
+            self.assertIn("rustup update", str(clone.build_failure("the functions")))
 
     def test_a_script_needs_consent_only_for_other_code(self) -> None:
         self.deploys()

@@ -20,8 +20,9 @@ from moto_account import HOST, MASTER, NOW, SESSION, Account, Json, arn, client,
 from outbox_deploy import command_line
 from outbox_deploy.environment import evaluate
 from outbox_deploy.template import FUNCTIONS, expanded, template_defaults
-from test_deploy import EXAMPLE, QUEUE, TEMPLATE, as_sam_reads
+from test_deploy import EXAMPLE, INFRA, QUEUE, TEMPLATE, as_sam_reads
 
+VERSION = tomllib.loads((INFRA.parent / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 FOUR = f"--database shop-db --destination orders={QUEUE} --producer shop --alarm-email ops@example.com"
 AGREED = f"{FOUR} --yes --change-network"
 SET = "--parameter-overrides"
@@ -30,9 +31,10 @@ BY_HAND = (
     " SubnetIds=subnet-appa,subnet-appb SecurityGroupIds=sg-app"
 )
 
-# It refuses a setting or a destinations file with the word "wrong". infra/e2e runs the real program.
+# It refuses a setting or a destinations file with the word "wrong". test_deploy_stand_ins compares it with the real program.
 OUTBOX = """#!/bin/sh
 cd "FOLDER"
+[ "$1" != --version ] || exec /bin/echo "outbox VERSION (0123abc)"
 if [ "$1" = settings ]; then
     name=$(/usr/bin/env | /bin/sed -n 's/^\\(OUTBOX_[A-Z_]*\\)=.*wrong.*/\\1/p')
     ! /bin/grep -qs wrong "$OUTBOX_DESTINATIONS_FILE" || name=OUTBOX_DESTINATIONS_FILE
@@ -41,7 +43,7 @@ if [ "$1" = settings ]; then
 fi
 echo "$AWS_REGION $*$OUTBOX_VIA" >verified
 test ! -e fails
-"""
+""".replace("VERSION", VERSION)
 
 
 class Case(unittest.TestCase):
@@ -107,6 +109,10 @@ class Case(unittest.TestCase):
     def has(self, **expected: str) -> None:
         self.assertEqual({name: self.parameters()[name] for name in expected}, expected)
 
+    def as_written_by_hand(self) -> str:
+        """The present file, with an empty record of saved values."""
+        return re.sub(r'\w+ = "saved \w+"\n', "", self.config.read_text())
+
     def layer(self, name: str, content: str) -> str:
         layer, path = arn("lambda", f"layer:files:{len(self.aws.layers) + 1}"), self.folder / f"layer{len(self.aws.layers)}.zip"
         with zipfile.ZipFile(path, "w") as archive:
@@ -158,7 +164,7 @@ class Deploying(Case):
 
     def test_blue_and_green_are_listed_beside_the_ids_that_were_added(self) -> None:
         self.deploys()
-        older = self.config.read_text()
+        older = self.as_written_by_hand()
         self.deploys(f"{AGREED} {SET} DatabaseResourceId=db-MINE MemorySize=512")
         self.config.write_text(older)
         # moto refuses a blue/green deployment with a managed password.
@@ -333,7 +339,7 @@ class Saving(Case):
 
     def test_an_older_file_removes_no_destination_unasked(self) -> None:
         self.deploys()
-        older = self.config.read_text()
+        older = self.as_written_by_hand()
         self.deploys(f"{AGREED} --destination invoices={arn('sqs', 'invoices')}")
         self.config.write_text(older)
         self.stops(AGREED, f"{self.config} lacks the destination invoices")
@@ -362,7 +368,7 @@ class Saving(Case):
         self.deploys()
         again = "--database shop-db --yes"
         self.deploys(f"{again} {SET} Destinations= DestinationsFile=/opt/d.json Layers={self.layer('d.json', '{}')}")
-        older = self.config.read_text()
+        older = self.as_written_by_hand()
         self.deploys(f"{again} {SET} QueueArns={QUEUE},{arn('sqs', 'invoices')}")
         self.config.write_text(older)
         self.stops(again, f"QueueArns in {self.config} lacks {arn('sqs', 'invoices')}")

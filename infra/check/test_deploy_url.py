@@ -11,7 +11,7 @@ import ssl
 from pathlib import Path
 from unittest.mock import patch
 
-from moto_account import arn
+from moto_account import Account, arn
 from test_deploy import INFRA, QUEUE
 from test_deploy_database import SET, Case
 
@@ -108,7 +108,7 @@ class Urls(Case):
         self.deploys(first)
         self.stops(second, "is set up for the project abcdef")
         relay, admin = (self.aws.add_secret(role, json.dumps({"username": f"{role}.second"})) for role in ("relay", "admin"))
-        older = self.config.read_text()
+        older = self.as_written_by_hand()
         self.deploys(f"{second} {SET} RelaySecretArn={relay} AdminSecretArn={admin}")
         self.changes_nothing(second)
         with patch.object(self.aws, "denied", {"GetSecretValue"}):
@@ -127,6 +127,23 @@ class Urls(Case):
         os.environ["PGPASSWORD"] = "rotated"
         self.deploys(ON_NEON)
         self.assertEqual((self.aws.writes, self.aws.secret("OwnerSecret")["password"]), (["PutSecretValue"], "rotated"))
+
+    def test_another_machine_keeps_a_default_that_was_chosen(self) -> None:
+        for line, name, value in [(ON_NEON, "DatabaseTrust", "rds"), (f"{ON_SUPABASE} {self.with_ca}", "MigrationSessionPooler", "false")]:
+            self.aws = Account()
+            for options in (f"{SET} {name}={value}", ""):
+                self.deploys(f"{line} {options}")
+                self.has(**{name: value})
+                self.config.unlink()
+
+    def test_keeping_the_code_needs_neither_the_password_nor_the_program(self) -> None:
+        self.deploys(ON_NEON)
+        del os.environ["OUTBOX_DATABASE_PASSWORD"]
+        self.outbox.unlink()
+        self.stops(f"{ON_NEON.replace('neondb', 'other')} --keep-code", "is set up for the DatabaseName neondb")
+        self.assertTrue(self.run_command(f"{ON_NEON} --keep-code {SET} MemorySize=512")[0])
+        self.assertIn("Not checked: the connection", self.run_command(f"{ON_NEON} --keep-code --producer web")[1])
+        self.has(MemorySize="512", ProducerDatabaseUsers="shop,web")
 
     def test_a_terminal_asks_for_the_password(self) -> None:
         del os.environ["OUTBOX_DATABASE_PASSWORD"]

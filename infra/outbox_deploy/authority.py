@@ -17,6 +17,28 @@ MAX_BYTES = 1_000_000
 CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 # A certificate that is not in PEM starts like this, as Windows exports it.
 DER_START = b"\x30\x82"
+# The regions in shared/outbox-runtime/roots/rds.pem. A test compares them.
+BUILT_IN = """
+af-south-1 ap-east-1 ap-northeast-1 ap-northeast-2 ap-northeast-3 ap-south-1 ap-south-2 ap-southeast-1 ap-southeast-2 ap-southeast-3
+ap-southeast-4 ca-central-1 eu-central-1 eu-central-2 eu-north-1 eu-south-1 eu-south-2 eu-west-1 eu-west-2 eu-west-3 me-central-1
+me-south-1 sa-east-1 us-east-1 us-east-2 us-west-1 us-west-2
+""".split()
+# In China, "rds" comes before the region.
+RDS_HOST = re.compile(r"\.([a-z-]+-\d+)\.rds\.amazonaws\.|\.rds\.([a-z-]+-\d+)\.amazonaws\.")
+BUNDLES = "https://docs.aws.amazon.com/AmazonRDS/latest/UserGuide/UsingWithRDS.SSL.html"
+
+
+def check_region(plan: Plan) -> None:
+    """A proxy has a certificate of Amazon's public authorities, but the migration bypasses it."""
+    if plan["DatabaseCaFile"]:
+        return
+    for host in (plan["DatabaseHost"], plan["MigrationDatabaseHost"] if plan["MigrateInDeploy"] == "true" else ""):
+        found = RDS_HOST.search(host)
+        if found and ".proxy-" not in host and (region := found[1] or found[2]) not in BUILT_IN:
+            cure = f"Download {region}-bundle.pem from {BUNDLES}\nThen pass --ca-file {region}-bundle.pem"
+            if plan.is_behind_proxy:
+                cure += "\nFor the proxy, first add Amazon's root authorities to that file: https://www.amazontrust.com/repository/"
+            plan.stop(f"The functions have no built-in certificate authority for RDS in {region}", cure)
 
 
 def read(path: Path) -> str:

@@ -55,10 +55,11 @@ class Aws:
             action = f"{service}:{error.operation_name}"
             code, message = error.response["Error"].get("Code"), error.response["Error"].get("Message", "")
             if code in DENIED:
-                raise Denied(f"you may not call {action}") from None
+                # The missing permission may be another one, such as iam:PassRole.
+                raise Denied(f"AWS denied {action}: {message.rstrip('.')}" if message else f"you may not call {action}") from None
             # SQS doesn't always say which it is.
             if "or you do not have access" in message:
-                raise Denied(f"it doesn't exist, or you may not call {action}") from None
+                raise Denied(f"it doesn't exist, or you may not call {action}: {message.rstrip('.')}") from None
             if code in MISSING or (operation == "describe_stacks" and "does not exist" in message):
                 raise Missing(f"{action} failed: {message}") from None
             raise Error(f"{action} failed with {code}: {message}") from None

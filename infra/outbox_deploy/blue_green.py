@@ -15,8 +15,8 @@ def look_up(plan: Plan, blue: Database) -> None:
                 if plan.would_migrate():
                     plan.stop(
                         f"{blue.name} has an open blue/green deployment, and a migration would break its logical replication",
-                        "Switch over first. To add the green database's id before that, deploy the release that you run now,\n"
-                        "with --parameter-overrides MigrateInDeploy=false. Set that to true again afterwards",
+                        "Switch over first. To add the green database's id before that, pass\n"
+                        "--keep-code --parameter-overrides MigrateInDeploy=false. Set that to true again afterwards",
                     )
                 add_green(plan, describe(plan.aws, blue.kind, deployment["Target"]) if deployment.get("Target") else [])
     if len(split(plan["DatabaseResourceId"])) > MAX_RESOURCE_IDS:

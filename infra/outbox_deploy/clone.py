@@ -10,10 +10,13 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from .common import HERE, Error, read_text
+from .release import Release, of_version_line
 
 ROOT = HERE.parent
 TARGETS = {"arm64": "aarch64-unknown-linux-gnu", "x86_64": "x86_64-unknown-linux-gnu"}
 RUSTUP = "Install Rust with rustup (https://rustup.rs)"
+# https://github.com/rust-lang/rust/issues/157750
+ON_MACOS = "If rustc can't find a crate, run rustup update: macOS 27 refuses to load the macros that Rust before 1.98 builds"
 
 
 def missing_tools(architecture: str) -> list[str]:
@@ -43,18 +46,21 @@ def missing_of_rust(architecture: str) -> list[str]:
     return missing
 
 
-def built_outbox() -> str | None:
-    """The newest build of this version. Another version would misjudge the settings."""
+def built_outbox(release: Release) -> str | None:
+    """The newest build of that release. Another release would misjudge the settings."""
     places = [built("debug/outbox"), built("release/outbox"), shutil.which("outbox")]
-    fitting = [str(path) for path in places if path and output_of(path, "--version") == f"outbox {manifest('version')}"]
-    return max(fitting, key=os.path.getmtime, default=None)
+    return max((str(path) for path in places if is_outbox_of(release, path)), key=os.path.getmtime, default=None)
+
+
+def is_outbox_of(release: Release, program: str | Path | None) -> bool:
+    return bool(program and release.numbers and of_version_line(output_of(program, "--version")) == release)
 
 
 def build_outbox() -> str:
     print("Building the program outbox, which checks the plan. This debug build takes a few minutes, once.", flush=True)
     command = ["cargo", "build", "--locked", "--package", "outbox-admin", "--bin", "outbox", "--target-dir", built("")]
     if subprocess.call(command, cwd=ROOT):
-        raise Error("nothing was changed, because the program outbox could not be built")
+        raise build_failure("the program outbox")
     return str(built("debug/outbox"))
 
 
@@ -65,8 +71,13 @@ def build_functions(architecture: str) -> Path:
     path = os.pathsep.join([*os.get_exec_path(), str(Path(sys.executable).parent)])
     settings = {"ARCH": architecture, "VENV_PYTHON": sys.executable, "PATH": path, "CARGO_TARGET_DIR": str(built(""))}
     if subprocess.call([ROOT / "infra/package/package", "--zips-only"], env=os.environ | settings):
-        raise Error("nothing was changed, because the functions could not be built")
+        raise build_failure("the functions")
     return built("deploy")
+
+
+def build_failure(subject: str) -> Error:
+    hint = f". {ON_MACOS}" if sys.platform == "darwin" else ""
+    return Error(f"nothing was changed, because {subject} could not be built{hint}")
 
 
 def built(name: str) -> Path:

@@ -23,7 +23,10 @@ DESCRIPTION = """Deploys the outbox relay.
 
 This looks up the database and its network, checks them, and shows a plan with
 its price. If you agree, it deploys, migrates and verifies, and saves the
-parameters in samconfig.toml. Later runs need only --database.
+parameters in samconfig.toml. Later runs need only --database and what changes.
+They also deploy this folder's release, unless you add --keep-code:
+
+  deploy --database shop-db --keep-code --parameter-overrides MemorySize=512
 
 A URL is for Postgres with a public address, such as Neon's or Supabase's. Leave
 its password out: the command asks for it, or reads OUTBOX_DATABASE_PASSWORD.
@@ -51,7 +54,7 @@ def main() -> None:
 
 
 def stop_for_packages(arguments: argparse.Namespace) -> NoReturn:
-    if not is_release(template := read_text(HERE / "template.yaml")):
+    if not is_release(template := read_text(HERE / "template.yaml")) and not arguments.keep_code:
         values = template_defaults(template) | read_words(arguments.parameter_overrides)
         section("Missing on this machine", clone.missing_tools(values["Architecture"]))
     uv = "uv" if shutil.which("uv") else "Install uv (https://docs.astral.sh/uv/), which"
@@ -75,6 +78,7 @@ def read_arguments(words: list[str]) -> tuple[argparse.Namespace, list[str]]:
         add("--consumer", action="append", default=[], metavar="LOGIN", help="an existing login that may use the inbox; repeatable"),
         add("--alarm-email", type=address, metavar="ADDRESS", help="who gets the alarms"),
         add("--ca-file", type=Path, metavar="FILE", help="the database's own certificate authority"),
+        add("--keep-code", action="store_true", help="change only parameters: keep the stack's code and template, and build nothing"),
         add("--yes", action="store_true", help="don't ask before deploying"),
         add("--change-network", action="store_true", help="don't ask before adding the plan's security group rules and VPC endpoints"),
         add("--decline", choices=["endpoints", "rules"], action="append", default=[], help="go on without adding these; repeatable"),

@@ -30,6 +30,11 @@ class Database:
     def major_version(self) -> int:
         return int(self.details["EngineVersion"].partition(".")[0])
 
+    @property
+    def is_express(self) -> bool:
+        """Aurora's express configuration has no VPC, and a certificate of a public authority."""
+        return self.details.get("VPCNetworkingEnabled") is False
+
 
 def describe(aws: Aws, kind: str, name: str = "") -> list[Database]:
     title = f"DB{kind.title()}"
@@ -91,6 +96,14 @@ def find(aws: Aws, name: str) -> Database:
         others = [other.name for kind in kinds for other in describe(aws, kind) if "postgres" in other.details["Engine"]]
     hint = f", or choose one of these: {', '.join(others[:20])}" if others else ""
     raise Error(f"account {aws.account} has no database {name} in {aws.region}. Check --region and --profile{hint}")
+
+
+def identify(plan: Plan, name: str) -> None:
+    """Only makes sure that the stack is this database's."""
+    with plan.checking(f"whether the stack serves {name}"):
+        check_host(plan, find(plan.aws, name))
+        return
+    check_name(plan, name)
 
 
 def look_up(plan: Plan, name: str) -> Database | None:
@@ -162,8 +175,7 @@ def take_values(plan: Plan, database: Database) -> None:
         plan.stop(f"RDS doesn't know which database in {database.name} your application uses", f"Pass {overrides('DatabaseName')}")
     if plan["DatabaseHost"] == database.host and database.port not in ("", plan["DatabasePort"]) and "DatabasePort" not in plan.by_hand:
         plan.stop(f"{database.name} listens on port {database.port}, not {plan['DatabasePort']}", f"Pass {overrides('DatabasePort')}")
-    # Aurora's express configuration has no VPC, and a certificate of a public authority.
-    if database.details.get("VPCNetworkingEnabled") is False:
+    if database.is_express:
         plan.parameters.setdefault("SubnetIds", "")
         plan.fill("DatabaseTrust", "public")
     if plan["MigrateInDeploy"] == "true":
@@ -173,7 +185,7 @@ def take_values(plan: Plan, database: Database) -> None:
 def take_master(plan: Plan, database: Database) -> None:
     master = database.details.get("MasterUserSecret", {})
     plan.fill("MigrationSecretArn", master.get("SecretArn", ""))
-    if not plan["MigrationSecretArn"] and database.details.get("VPCNetworkingEnabled") is False:
+    if not plan["MigrationSecretArn"] and database.is_express:
         plan.stop(f"The master of {database.name} signs in only with IAM, and the migration needs a password", f"Instead, {BY_HAND}")
     elif not plan["MigrationSecretArn"]:
         plan.stop(

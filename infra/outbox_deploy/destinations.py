@@ -4,6 +4,7 @@ import fnmatch
 import json
 import re
 import sys
+from collections.abc import Container
 from typing import Any
 
 from .common import Error
@@ -27,8 +28,11 @@ PARTITIONS = {
 }
 
 
-def grants(parameters: dict[str, str], region: str | None) -> dict[str, str]:
-    """Adds the targets to the three lists of ARNs. The template can't, because CloudFormation doesn't parse JSON."""
+def grants(parameters: dict[str, str], region: str | None, accepted: Container[str] = ()) -> dict[str, str]:
+    """Adds the targets to the three lists of ARNs. The template can't, because CloudFormation doesn't parse JSON.
+
+    The options of the `accepted` destinations are not checked, because they may be those of a newer release.
+    """
     if not parameters.get("Destinations"):
         if parameters.get("DestinationsFile") and not any(parameters.get(name) for name in GRANTS.values()):
             print("deploy: with DestinationsFile, list the targets in QueueArns, TopicArns or EventBusArns", file=sys.stderr)
@@ -37,7 +41,8 @@ def grants(parameters: dict[str, str], region: str | None) -> dict[str, str]:
     destinations = read_destinations(parameters["Destinations"])
     check_repeats(parameters["Destinations"])
     for name, destination in destinations.items():
-        check_destination(name, destination)
+        if name not in accepted:
+            check_destination(name, destination)
         # Only a warning, because the stack may have kept an earlier value.
         if destination.get("claim_check") and not parameters.get("ClaimCheckLocation"):
             print(f"deploy: destination {name!r} has claim_check. Set ClaimCheckLocation, or the relay can't upload", file=sys.stderr)

@@ -88,6 +88,8 @@ class Endpoint:
             SecurityGroupIds=[{"Ref": "EndpointGroup"}],
         )
         action = f"add an endpoint in {ids(places)}, which all of {vpc.id} will then use for {self.service}"
+        if self.service == "secretsmanager" and plan["DatabaseAuth"] == "iam" and not plan["SourceSecretPrefix"]:
+            action += "\nThe stack needs it only to migrate. To save its price, migrate yourself (docs/deploying/deploy-by-hand.md)"
         if has_callers:
             action += "\nDecline it if a policy of yours expects aws:SourceIp or another endpoint, or a connected VPC provides one"
         plan.change_network(f"{self.service.title()}Endpoint", endpoint, self.cause, action)

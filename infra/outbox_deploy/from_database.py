@@ -1,50 +1,28 @@
 """From a database's name or URL to a verified stack: look up, check, show, ask, deploy, verify."""
 
 import argparse
-import json
 import os
 import re
+import shutil
 import sys
 import tempfile
-from contextlib import suppress
 from pathlib import Path
 
 from botocore.exceptions import BotoCoreError, NoCredentialsError
 
-from . import (
-    alarms,
-    authority,
-    blue_green,
-    clone,
-    database,
-    layers,
-    logins,
-    network,
-    offer,
-    outdated,
-    programs,
-    proxy,
-    public_database,
-    quota,
-    setup,
-    summary,
-    targets,
-)
-from .aws import Aws, Denied
-from .common import HERE, Error, merge, read_text, split
+from . import checks, clone, keep_code, offer, origins, outdated, precedence, programs, setup, summary, targets
+from .aws import Aws
+from .common import HERE, Error, read_text
 from .config import read_words
-from .destinations import grants, target_arns
-from .environment import broken_rules, size_problem
-from .outbox import Failed
+from .destinations import target_arns
 from .outbox import find as find_outbox
 from .parameters import check_parameters
 from .plan import PLACE, Plan
-from .saved import Saved, add_options, kept
-from .settings import problems
+from .saved import Saved
 from .stack import BEFORE_MIGRATION, UNFINISHED, Stack
 from .template import is_release, template_defaults, value_problem
 from .terminal import agrees, section
-from .url import Url
+from .verification import verify
 
 BUILD = "Build the functions with cargo-lambda, before anything changes. On two cores, the first build can take half an hour"
 
@@ -73,34 +51,49 @@ class Deployment:
     def run(self) -> None:
         self.saved.require_writable()
         plan = start(self.arguments, self.saved, self.template)
-        self.architecture = plan["Architecture"]
         try:
-            permissions = settle_parameters(plan, self.arguments, self.saved.path)
-            outbox = self.outbox()
-            look_up(plan, self.arguments, outbox)
+            precedence.settle(plan)
+            precedence.add_options(plan.parameters, self.arguments)
+            self.architecture = plan["Architecture"]
+            self.choose_code(plan)
+            settle_parameters(plan, self.arguments)
+            outbox = self.outbox(plan)
+            checks.run(plan, self.arguments, outbox)
+            if plan.obstacles:
+                summary.show_obstacles(plan)
+                raise Error("nothing was changed. Remove the obstacles above, then run this command again")
         except Error as error:
-            raise Error(f"{error}{outdated.hint(plan, self.saved.path)}") from None
-        if not self.bucket(plan):
+            raise Error(f"{error}{outdated.hint(plan)}") from None
+        if not (plan.keeps_code or self.bucket(plan)):
             plan.setup.add("Code", setup.bucket())
             plan.additions.append("a private bucket for the functions' code")
 
         summary.show_findings(plan)
-        values = plan.values | permissions
-        code = None if self.builds_after_consent(plan, values) else self.code(plan)
+        builds_later = self.builds_after_consent(plan)
+        code = None if builds_later else self.code(plan)
         steps = [line for line, _ in plan.tasks]
-        steps += [] if code and self.is_current(plan, values, code) else summary.stack_steps(plan, values)
+        steps += summary.stack_steps(plan) if builds_later or not self.is_current(plan, code) else []
         if steps or plan.setup.added:
-            summary.show_changes(plan, [] if code else [BUILD], steps)
+            summary.show_changes(plan, [BUILD] if builds_later else [], steps)
             self.require_tools()
             if declined := get_consent(plan, self.arguments):
                 self.arguments.decline.append(declined)
                 return self.run()
         else:
             print("\nNothing to change.")
-        self.carry_out(plan, permissions, code or self.code(plan))
+
+        self.carry_out(plan, code or self.code(plan))
         verify(plan, outbox, self.arguments.alarm_email)
 
-    def carry_out(self, plan: Plan, permissions: dict[str, str], code: programs.Code) -> None:
+    def choose_code(self, plan: Plan) -> None:
+        arguments = self.arguments
+        if plan.may_ask and not arguments.keep_code and keep_code.would_do(plan, arguments.setup):
+            # A release folder with the stack's template has nothing to build, and the same release.
+            arguments.keep_code = (self.is_clone or plan.has_new_template()) and keep_code.offer(plan, self.is_clone)
+        if arguments.keep_code:
+            keep_code.begin(plan)
+
+    def carry_out(self, plan: Plan, code: programs.Code | None) -> None:
         # An answer or a build can take long.
         for stack in (plan.setup.stack, plan.stack):
             stack.require_unchanged()
@@ -108,37 +101,57 @@ class Deployment:
         plan.parameters |= {parameter: plan.setup.stack.outputs[name] for parameter, name in plan.pending.items()}
         for _, task in plan.tasks:
             task()
-        if not self.is_current(plan, plan.values | permissions, code):
-            deploy_stack(plan, plan.values | permissions, code, self.bucket(plan))
+
+        if not self.is_current(plan, code):
+            if code:
+                deploy_stack(plan, plan.wanted, code, self.bucket(plan))
+            else:
+                plan.stack.deploy(plan.wanted, UsePreviousTemplate=True)
+
         # Only now, or a misspelt login that failed the deploy would fail the next one too.
         settings = {"stack_name": plan.stack.name, "region": plan.aws.region, "profile": plan.aws.profile}
-        self.saved.save({name: value for name, value in settings.items() if value}, plan.parameters)
+        self.saved.save({name: value for name, value in settings.items() if value}, plan.parameters, plan.origins, plan.aws.account)
 
     def bucket(self, plan: Plan) -> str:
         return self.saved.settings.get("s3_bucket") or plan.setup.stack.outputs.get("Code", "")
 
-    def is_current(self, plan: Plan, values: dict[str, str], code: programs.Code) -> bool:
-        return plan.stack.has(code.template(self.bucket(plan)), values)
+    def is_current(self, plan: Plan, code: programs.Code | None) -> bool:
+        return plan.stack.has(code.template(self.bucket(plan)) if code else plan.stack.template, plan.wanted)
 
-    def builds_after_consent(self, plan: Plan, values: dict[str, str]) -> bool:
+    @property
+    def builds(self) -> bool:
+        return self.is_clone and not self.arguments.keep_code
+
+    def builds_after_consent(self, plan: Plan) -> bool:
         """A script needs no --yes if nothing changes. If only the code may have, just a build can show that."""
-        return self.is_clone and (plan.may_ask or plan.stack.live_parameters != values or plan.has_new_template())
+        return self.builds and (plan.may_ask or plan.stack.live_parameters != plan.wanted or plan.has_new_template())
 
-    def code(self, plan: Plan) -> programs.Code:
+    def code(self, plan: Plan) -> programs.Code | None:
+        """None if the stack keeps its own."""
+        if plan.keeps_code:
+            return None
         self.require_tools()
         folder = clone.build_functions(self.architecture) if self.is_clone else HERE
         return programs.Code(self.template, folder, self.architecture, self.saved.settings.get("s3_prefix") or plan.stack.name)
 
-    def outbox(self) -> str:
-        if program := clone.built_outbox() if self.is_clone else find_outbox(self.folder):
+    def outbox(self, plan: Plan) -> str | None:
+        """The program of the release that the stack will run. Only --keep-code can do without it."""
+        if plan.keeps_code:
+            release = plan.stack.release
+            places = [clone.built_outbox(release)] if self.is_clone else [find_outbox(self.folder), shutil.which("outbox")]
+            return next((program for program in places if clone.is_outbox_of(release, program)), None)
+
+        if program := clone.built_outbox(plan.release) if self.is_clone else find_outbox(self.folder):
             return program
+        if plan.stack.is_live:
+            print(f"{keep_code.HINT}.")
         if not self.is_clone:
             raise Error("the program outbox, which verifies the stack, is not on the PATH. Install it first (docs/start/install.md)")
         self.require_tools()
         return clone.build_outbox()
 
     def missing_tools(self) -> list[str]:
-        return clone.missing_tools(self.architecture) if self.is_clone else []
+        return clone.missing_tools(self.architecture) if self.builds else []
 
     def require_tools(self) -> None:
         if self.missing_tools():
@@ -169,7 +182,7 @@ def deploy_stack(plan: Plan, values: dict[str, str], code: programs.Code, bucket
 
 
 def start(arguments: argparse.Namespace, saved: Saved, template: str) -> Plan:
-    """The command line wins over the file, and the file over the deployed stack."""
+    """Signs in, and reads both stacks."""
     settings, defaults = saved.settings, template_defaults(template)
     name = arguments.stack_name or settings.get("stack_name", "outbox")
     if not re.fullmatch(r"[A-Za-z][A-Za-z0-9-]*", name):
@@ -185,32 +198,28 @@ def start(arguments: argparse.Namespace, saved: Saved, template: str) -> Plan:
     if stack.found and not {"DatabaseHost", "RelayEnabled"} <= stack.parameters.keys():
         raise Error(f"the stack {name} exists, and wasn't made from this template. Choose another --stack-name")
 
-    deployed = kept(stack.live_parameters, saved.parameters | by_hand, defaults, aws.region)
-    parameters = {"Architecture": defaults["Architecture"], "MigrateInDeploy": "true"} | deployed | saved.parameters | by_hand
-    # Someone may have added an id for a switch-over, and an older file must not take it away.
-    if "DatabaseResourceId" in deployed.keys() - by_hand.keys():
-        parameters["DatabaseResourceId"] = merge(deployed["DatabaseResourceId"], split(parameters["DatabaseResourceId"]))
-    plan = Plan(aws, stack, setup.Setup(prerequisites), template, defaults, by_hand, saved.parameters, parameters)
+    known = origins.read(saved.record(), saved.parameters, aws.account)
+    plan = Plan(aws, stack, setup.Setup(prerequisites), template, defaults, by_hand, saved.path, saved.parameters, known)
     plan.declined, plan.may_ask = set(arguments.decline), sys.stdin.isatty() and not arguments.yes
     return plan
 
 
-def settle_parameters(plan: Plan, arguments: argparse.Namespace, path: Path) -> dict[str, str]:
-    """Applies the options, and makes the checks that need no look-up. Returns the relay's permissions to send."""
-    add_options(plan.parameters, arguments)
+def settle_parameters(plan: Plan, arguments: argparse.Namespace) -> None:
+    """Applies the setup, and makes the checks that need no look-up."""
+    precedence.turn_migration_on(plan)
     # Sources has its own checks, with better advice than its pattern.
     for parameter, value in plan.parameters.items():
-        if parameter != "Sources" and (expected := value_problem(parameter, value)):
+        if parameter != "Sources" and plan.concerns(parameter) and (expected := value_problem(parameter, value)):
             raise Error(f"{parameter} must be {expected}")
-    outdated.check_destinations(plan, path)
-    outdated.check_permissions(plan, path)
+    outdated.check_destinations(plan)
+    outdated.check_permissions(plan)
+
     if arguments.setup:
         plan.parameters |= offer.parameters_for(plan, arguments.setup)
     check_parameters(plan.parameters, plan.defaults, plan.stack.name)
-    outdated.check_place(plan)
     if plan.stack.is_live and not arguments.stack_name:
         confirm_move(plan)
-    return grants(plan.parameters, plan.aws.region)
+    plan.permissions = targets.permissions(plan)
 
 
 def confirm_move(plan: Plan) -> None:
@@ -226,59 +235,6 @@ def confirm_move(plan: Plan) -> None:
             f"this would move the stack {name} {move}. For a second stack, pass --stack-name and --config-env. "
             f"To move this one, add --stack-name {name}"
         )
-
-
-def look_up(plan: Plan, arguments: argparse.Namespace, outbox: str) -> None:
-    url = arguments.database if isinstance(arguments.database, Url) else None
-    ca_file = arguments.ca_file or (url and url.ca_file)
-    certificates = authority.look_up(plan, Path(ca_file).expanduser()) if ca_file else ""
-    if not ca_file:
-        layers.require_ca_file(plan)
-    found = through = None
-    if url:
-        public_database.look_up(plan, url, certificates, outbox)
-    else:
-        found = database.look_up(plan, arguments.database)
-    plan.facts.append(("Outbox", f"schema {plan['Schema']} in {plan['DatabaseHost']}:{plan['DatabasePort']}/{plan['DatabaseName']}"))
-    logins.look_up(plan)
-    if found:
-        through = proxy.look_up(plan, found)
-        blue_green.look_up(plan, found)
-    targets.look_up(plan)
-    # The database decides the recommendation, and the setup decides which endpoints are needed.
-    if not arguments.setup and offer.is_open(plan):
-        arguments.setup = offer.ask(plan)
-        plan.parameters |= offer.parameters_for(plan, arguments.setup)
-    offer.describe(plan, arguments.setup)
-    network.look_up(plan, found, through)
-    alarms.look_up(plan, arguments.alarm_email)
-    quota.check(plan)
-    if problem := size_problem(plan.values, plan.stack.name, plan.aws.region):
-        plan.stop(*problem)
-    # An obstacle may leave a value empty, and the rules would report that a second time.
-    if not plan.obstacles:
-        for advice in broken_rules(plan.values):
-            plan.stop("The parameters don't fit together", advice)
-    check_settings(plan, outbox)
-    if not plan["ProducerDatabaseUsers"]:
-        plan.notes.append("This deploy lets no login enqueue. Pass --producer LOGIN, or grant outbox_producer yourself")
-    if plan.obstacles:
-        summary.show_obstacles(plan)
-        raise Error("nothing was changed. Remove the obstacles above, then run this command again")
-
-
-def check_settings(plan: Plan, outbox: str) -> None:
-    destinations_file = layers.destinations_file(plan)
-    # The program outbox reports a file that is not valid.
-    with suppress(ValueError, TypeError):
-        plan.n_destinations_in_file = len(json.loads(destinations_file or b""))
-    if plan.obstacles:
-        return
-    try:
-        for problem in problems(outbox, plan.values, plan.stack.name, plan.aws.region, destinations_file):
-            plan.stop(*problem)
-    except Failed as failed:
-        plan.notes.append(f"Not checked: whether the functions accept their settings, because {failed}")
 
 
 def get_consent(plan: Plan, arguments: argparse.Namespace) -> str | None:
@@ -299,22 +255,3 @@ def get_consent(plan: Plan, arguments: argparse.Namespace) -> str | None:
     if "--yes" in questions and not agrees(questions["--yes"]):
         raise Error("nothing was changed")
     return None
-
-
-def verify(plan: Plan, outbox: str, address: str | None) -> None:
-    """outbox verify accepts any confirmed subscriber, so the given address is checked here."""
-    problems = []
-    try:
-        if sys.stdin.isatty() and not alarms.is_confirmed(plan, address):
-            alarms.wait(plan, address)
-        if not alarms.is_confirmed(plan, address):
-            problems.append(f"Alarms don't reach {address or 'anyone'} yet. Open the link in AWS's mail, or request another in SNS")
-    except Denied as denied:
-        if address:
-            problems.append(f"It is unknown whether {address} has confirmed the alarms, because {denied}. Get that permission")
-    if not programs.verify(outbox, plan.aws, plan.prefix):
-        problems.append("Fix the problems that outbox verify has reported")
-    if problems:
-        raise Error(f"the stack {plan.stack.name} is deployed, but not verified. {'. '.join(problems)}. Then run this command again")
-    limit = "" if plan.can_probe else " No test message was sent, because the functions have no route to SQS."
-    print(f"\nThe stack {plan.stack.name} is deployed and verified.{limit}")

@@ -18,7 +18,8 @@ def look_up(plan: Plan, database: Database | None, proxy: Peer | None) -> None:
         plan.facts.append(("Network", "no VPC"))
         if proxy or (database and database.details.get("PubliclyAccessible") is False):
             plan.stop(f"{plan['DatabaseHost']} is private, but SubnetIds is empty", f"Pass {overrides('SubnetIds')}")
-        plan.notes.append("The functions have no fixed address, so the database must admit connections from anywhere")
+        if plan.changes("SubnetIds", "DatabaseHost"):
+            plan.notes.append("The functions have no fixed address, so the database must admit connections from anywhere")
         return
     home, subnets = Peer("the database", "", [], [], int(plan["DatabasePort"])), []
     with plan.checking("the database's VPC and its security group"):
@@ -44,10 +45,12 @@ def look_up(plan: Plan, database: Database | None, proxy: Peer | None) -> None:
         paths.reach_public_database(home.port)
     elif not proxy or plan["MigrationSecretArn"]:
         paths.admit(home)
-    for service, region in services(plan):
+
+    needed = services(plan.values, plan.aws.region)
+    for service, region in needed:
         with plan.checking(f"the route to {service}"):
             paths.reach(service, region)
-    if ("sqs", plan.aws.region) not in services(plan):
+    if ("sqs", plan.aws.region) not in needed:
         with plan.checking("the route to sqs, for the test message"):
             paths.check_probe()
 
@@ -112,7 +115,7 @@ def choose_subnets(plan: Plan, peer: Peer) -> list[Json]:
 
 
 def check_subnets(plan: Plan, subnets: list[Json]) -> None:
-    if len({subnet["AvailabilityZone"] for subnet in subnets}) < ZONES:
+    if len({subnet["AvailabilityZone"] for subnet in subnets}) < ZONES and plan.changes("SubnetIds"):
         plan.notes.append("The subnets are in one zone, so the relay stops if that zone fails")
     if plan["Ipv6DualStack"] == "on" and (only_ipv4 := [subnet for subnet in subnets if not has_ipv6(subnet)]):
         cure = "Give them an IPv6 range, or pass --parameter-overrides Ipv6DualStack=off"
@@ -130,18 +133,22 @@ def function_groups(plan: Plan, vpc_id: str | None) -> list[str]:
     return split(plan["SecurityGroupIds"])
 
 
-def services(plan: Plan) -> list[tuple[str, str]]:
-    """The endpoints that the functions call, each with its region."""
-    secrets = ["MigrationSecretArn", *(["RelaySecretArn", "AdminSecretArn"] if plan["DatabaseAuth"] == "secret" else [])]
-    arns = [arn for name in (*GRANTS.values(), *secrets) for arn in split(plan[name]) if arn.count(":") >= 5]
+def gains_service(plan: Plan) -> bool:
+    return not set(services(plan.values, plan.aws.region)) <= set(services(plan.deployed, plan.aws.region))
+
+
+def services(values: dict[str, str], home: str) -> list[tuple[str, str]]:
+    """The endpoints that the functions call, each with its region. `home` is the stack's region."""
+    secrets = ["MigrationSecretArn", *(["RelaySecretArn", "AdminSecretArn"] if values["DatabaseAuth"] == "secret" else [])]
+    arns = [arn for name in (*GRANTS.values(), *secrets) for arn in split(values[name]) if arn.count(":") >= 5]
     needed = set()
-    for arn in [*arns, *target_arns(plan["Destinations"], plan.aws.region).values()]:
+    for arn in [*arns, *target_arns(values["Destinations"], home).values()]:
         service, region = arn.split(":")[2:4]
-        needed.add(("eventsv2" if ":event-busv2/" in arn else service, plan.aws.region if "*" in region else region))
+        needed.add(("eventsv2" if ":event-busv2/" in arn else service, home if "*" in region else region))
     optional = {
-        "sqs": plan["WakeUp"] == "true",
-        "s3": plan["ArchiveLocation"] or plan["ClaimCheckLocation"],
-        "lambda": int(plan["FanoutThreshold"]),
-        "secretsmanager": plan["SourceSecretPrefix"],
+        "sqs": values["WakeUp"] == "true",
+        "s3": values["ArchiveLocation"] or values["ClaimCheckLocation"],
+        "lambda": int(values["FanoutThreshold"]),
+        "secretsmanager": values["SourceSecretPrefix"],
     }
-    return sorted(needed | {(service, plan.aws.region) for service, is_used in optional.items() if is_used})
+    return sorted(needed | {(service, home) for service, is_used in optional.items() if is_used})

@@ -19,7 +19,7 @@ def chosen_mb(plan: Plan) -> int:
     """A stack's size counts as chosen, unless it is the default and the stack's file shows that nobody asked for it."""
     deployed = plan.stack.live_parameters.get("MemorySize", "0")
     is_default = deployed == plan.defaults["MemorySize"] and name_of(plan.deployed, plan.defaults) != "fast"
-    is_unasked = is_default and "DatabaseHost" in plan.from_file and "MemorySize" not in plan.from_file
+    is_unasked = is_default and "DatabaseHost" in plan.in_file and "MemorySize" not in plan.in_file
     return max(int(plan.parameters.get("MemorySize", 0)), 0 if is_unasked else int(deployed))
 
 
@@ -74,8 +74,11 @@ def describe(plan: Plan, asked_for: str | None) -> None:
     model = StackModel(plan.values)
     title = name or (f"{asked_for}, with your changes" if asked_for else "none named (see --setup)")
     plan.facts.append(("Setup", f"{title}. {speed(plan, model)}"))
-    plan.notes += limits(model) if asked_for else []
-    plan.notes += price.of_database(plan, model)
+    if plan.changes(*TIMING, "DatabaseHost"):
+        plan.notes += price.of_database(plan, model)
+    if asked_for and plan.changes(*TIMING, "MemorySize"):
+        plan.notes += limits(model)
+
     wants_dashboard = plan.by_hand.get("Dashboard") == "on" or (plan.stack.is_live and StackModel(plan.deployed).has_dashboard)
     if wants_dashboard and plan["Dashboard"] == "on" and not model.has_dashboard:
         plan.notes.append(

@@ -1,16 +1,18 @@
 """What the look-ups have found, and what a deploy would do."""
 
-import json
 import re
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from .aws import Aws, Denied
 from .common import Json
+from .origins import Origin
+from .release import Release, of_template
 from .setup import Setup
 from .stack import Stack
-from .template import expanded
+from .template import migration_parameters
 
 # These say which outbox a stack serves.
 PLACE = ("DatabaseHost", "DatabaseName", "Schema")
@@ -25,16 +27,21 @@ class Plan:
     defaults: dict[str, str]
     # From --parameter-overrides. No look-up replaces these.
     by_hand: dict[str, str]
-    # From samconfig.toml.
-    from_file: dict[str, str]
+    # samconfig.toml, its parameters, and who wrote each.
+    path: Path
+    in_file: dict[str, str]
+    origins: dict[str, Origin]
     # What will be saved.
-    parameters: dict[str, str]
+    parameters: dict[str, str] = field(default_factory=dict)
+    # The lists of ARNs that the relay may send to, including the targets of Destinations.
+    permissions: dict[str, str] = field(default_factory=dict)
     # Parameters whose value will be a new resource of the setup stack, with that resource's name.
     pending: dict[str, str] = field(default_factory=dict)
     # The kinds of changes to the network that the user doesn't want.
     declined: set[str] = field(default_factory=set)
     # In a terminal, and without --yes.
     may_ask: bool = False
+    keeps_code: bool = False
     can_probe: bool = True
     is_database_public: bool = False
     is_behind_proxy: bool = False
@@ -63,11 +70,39 @@ class Plan:
         return self.defaults | self.stack.live_parameters
 
     @property
+    def wanted(self) -> dict[str, str]:
+        """What CloudFormation gets."""
+        values = self.values | self.permissions
+        return {name: values[name] for name in self.stack.parameters} if self.keeps_code else values
+
+    @property
+    def from_file(self) -> dict[str, str]:
+        """The file's values that apply. The saved ones only serve to create the stack again."""
+        return {name: value for name, value in self.in_file.items() if not self.stack.is_live or self.origins[name] != Origin.SAVED}
+
+    @property
+    def release(self) -> Release:
+        return of_template(self.template)
+
+    @property
+    def without_outbox(self) -> str:
+        return f"this machine lacks the program outbox of {self.stack.release}"
+
+    @property
     def prefix(self) -> str:
         return self["NamePrefix"] or self.stack.name
 
     def __getitem__(self, name: str) -> str:
         return self.values[name]
+
+    def changes(self, *names: str) -> bool:
+        """For a new stack, everything is a change."""
+        values, deployed = self.values | self.permissions, self.deployed
+        return not self.stack.is_live or any(values[name] != deployed.get(name) for name in names)
+
+    def concerns(self, *names: str) -> bool:
+        """Whether to check these parameters."""
+        return not self.keeps_code or self.changes(*names)
 
     def fill(self, name: str, value: str) -> None:
         """Sets a parameter that has no value yet."""
@@ -93,15 +128,12 @@ class Plan:
         """The resource Migration runs for a new template, and when a parameter that it names changes."""
         if self["MigrateInDeploy"] != "true":
             return False
-        named = set(re.findall(r"\w+", json.dumps(expanded()["Resources"]["Migration"]))) & self.defaults.keys()
-        if any(self.stack.parameters.get(name) != self[name] for name in named | {"MigrateInDeploy"}):
-            return True
-        return self.has_new_template()
+        return self.changes(*migration_parameters()) or self.has_new_template()
 
     def has_new_template(self) -> bool:
         """Apart from the functions' code."""
         deployed, new = (re.sub("CodeUri: .*", "", text).strip() for text in (self.stack.template, self.template))
-        return deployed != new
+        return not self.keeps_code and deployed != new
 
     def stop(self, cause: str, cure: str) -> None:
         if (cause, cure) not in self.obstacles:

@@ -2,26 +2,39 @@
 
 import math
 
+from .common import Json
 from .cost_model import HOUR, MONTH, PRICES, USUAL_RATE, StackModel, interval
 from .plan import Plan
 from .providers import is_supabase
 
 
 def show(plan: Plan) -> None:
-    resources = plan.setup.resources.values()
-    model = StackModel(
-        plan.values,
-        n_secrets=sum(one["Type"] == "AWS::SecretsManager::Secret" for one in resources),
-        n_endpoint_zones=sum(len(one["Properties"].get("SubnetIds", [])) for one in resources if one["Type"] == "AWS::EC2::VPCEndpoint"),
-        n_destinations=plan.n_destinations_in_file,
-    )
-    print(f"\nPrice: about ${model.month(0):.2f} a month while idle, and {model.in_dollars(USUAL_RATE)} at {USUAL_RATE} messages a second")
+    model = model_of(plan, plan.values, list(plan.setup.resources.values()))
+    total = f"Price: about ${model.month(0):.2f} a month while idle, and {model.in_dollars(USUAL_RATE)} at {USUAL_RATE} messages a second"
+    if plan.stack.is_live:
+        old = model_of(plan, plan.deployed, [one for name, one in plan.setup.resources.items() if name not in plan.setup.added])
+        before, after = (f"{one.in_dollars(0)} and {one.in_dollars(USUAL_RATE)}" for one in (old, model))
+        # The destinations in an earlier file are not counted.
+        comparison = "" if plan.changes("DestinationsFile", "Layers") else ", as before" if before == after else f". Before: {before}"
+        print(f"\n{total}{comparison}\n")
+        return
+
+    print(f"\n{total}")
     for name, dollars in model.parts(0).items():
         if dollars:
             print(f"  {f'${dollars:.2f}':>7}  {name}")
     print(f"  These are the prices of {PRICES['region']} on {PRICES['read_on']}, without free tiers (docs/concepts/cost.md).")
     print(f"  Assumed: {'; '.join(assumptions(plan, model))}.")
     print(f"  Not included: {'; '.join(left_out(plan))}.\n")
+
+
+def model_of(plan: Plan, values: dict[str, str], resources: list[Json]) -> StackModel:
+    return StackModel(
+        values,
+        n_secrets=sum(one["Type"] == "AWS::SecretsManager::Secret" for one in resources),
+        n_endpoint_zones=sum(len(one["Properties"].get("SubnetIds", [])) for one in resources if one["Type"] == "AWS::EC2::VPCEndpoint"),
+        n_destinations=plan.n_destinations_in_file,
+    )
 
 
 def assumptions(plan: Plan, model: StackModel) -> list[str]:

@@ -41,7 +41,7 @@ def login_suffix(url: Url) -> str:
 
 
 def check(plan: Plan, url: Url) -> None:
-    if (region := REGION.search(url.host)) and region[1] != plan.aws.region:
+    if (region := REGION.search(url.host)) and region[1] != plan.aws.region and plan.changes("DatabaseHost"):
         plan.notes.append(f"The database is in {region[1]}, so the relay would be faster there than in {plan.aws.region}")
     if is_neon(url.host):
         plan.pausing_provider = "Neon"
@@ -51,7 +51,8 @@ def check(plan: Plan, url: Url) -> None:
         cure = "Download the certificate in the dashboard, under Database Settings and SSL Configuration. Then pass --ca-file FILE"
         plan.stop("Supabase has its own certificate authority", cure)
     if url.host.endswith(SUPABASE_POOLER):
-        plan.fill("MigrationSessionPooler", "true")
+        if plan.changes("DatabaseHost", "DatabasePort", "MigrateInDeploy"):
+            plan.fill("MigrationSessionPooler", "true")
         if not login_suffix(url):
             plan.stop("Supabase's pooler needs the project in the user's name", f"Write the user as {url.user}.PROJECT_REF")
 

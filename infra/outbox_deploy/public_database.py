@@ -11,23 +11,33 @@ from .plan import Plan, overrides
 from .url import Url
 
 
-def look_up(plan: Plan, given: Url, authority: str, outbox: str) -> None:
+def identify(plan: Plan, given: Url) -> Url:
+    """Makes sure that the stack is this database's. Returns the URL to connect to."""
     url = providers.with_sessions(given)
     take_place(plan, given, url)
-    plan.parameters.setdefault("SubnetIds", "")
-    plan.parameters.setdefault("DatabaseAuth", plan.stack.live_parameters.get("DatabaseAuth", "secret"))
-    if not plan["DatabaseCaFile"]:
-        plan.fill("DatabaseTrust", "public")
     plan.login_suffix = providers.login_suffix(url)
     if plan.login_suffix:
         check_project(plan)
+    return url
+
+
+def look_up(plan: Plan, given: Url, authority: str, outbox: str | None) -> None:
+    url = identify(plan, given)
+    plan.parameters.setdefault("SubnetIds", "")
+    plan.parameters.setdefault("DatabaseAuth", plan.stack.live_parameters.get("DatabaseAuth", "secret"))
+    if not plan["DatabaseCaFile"] and plan.changes("DatabaseHost", "DatabaseCaFile"):
+        plan.fill("DatabaseTrust", "public")
     providers.check(plan, url)
     providers.set_session_pooler(plan, url)
     check_address(plan)
+
     # After an obstacle, the trial would only report it a second time.
     if plan.obstacles:
         return
-    if plan["DatabaseCaFile"] and not authority:
+    if not outbox:
+        plan.notes.append(f"Not checked: the connection and the logins, because {plan.without_outbox}. The stored password stays")
+        plan.require(*(["MigrationSecretArn"] if plan["MigrateInDeploy"] == "true" else []))
+    elif plan["DatabaseCaFile"] and not authority:
         skip_trial(plan, url)
     elif login := owner.look_up(plan, url.user):
         trial.run(plan, outbox, login, authority)

@@ -6,6 +6,7 @@ from .plan import Plan
 MIN_UNRESERVED = 100
 # The purge, the admin function, and the function that calls it during a deploy.
 OTHER_FUNCTIONS = 3
+PARAMETERS = ("ReservedConcurrency", "Linger", "WakeUp", "MaxHelpers", "FanoutThreshold", "Sources", "SourceConcurrency")
 RAISE = "raise Lambda's \"Concurrent executions\" in Service Quotas"
 
 
@@ -22,7 +23,7 @@ def check(plan: Plan) -> None:
         elif (needed := relays(plan) + OTHER_FUNCTIONS) > unreserved + own:
             cause = f"The stack may run {needed} functions at once, but Lambda's quota leaves {unreserved + own}"
             plan.stop(cause, f"Lower {'SourceConcurrency' if plan['Sources'] else 'MaxHelpers if you use extra relays'}, or {RAISE}")
-        elif unreserved < MIN_UNRESERVED:
+        elif unreserved < MIN_UNRESERVED and plan.changes(*PARAMETERS):
             plan.notes.append(f"This account runs only {unreserved} functions at once. If others need them, {RAISE}")
 
 

@@ -1,7 +1,6 @@
-"""The parameters that a run starts from, and saving them in samconfig.toml."""
+"""Reads samconfig.toml, and saves the parameters in it."""
 
 import argparse
-import json
 import os
 import shlex
 from typing import Any
@@ -10,14 +9,17 @@ import tomlkit
 from tomlkit.exceptions import TOMLKitError
 from tomlkit.items import InlineTable
 
-from .common import Error, Json, check_names, merge, read_text, split
+from . import origins
+from .common import Error, Json, check_names, read_text
 from .config import PLACEHOLDER, default_path, deploy_settings, read_overrides, resembles
-from .destinations import GRANTS, read_destinations, target_arns
+from .origins import Origin
 
 # Ignoring one of these settings of SAM would deploy with less protection than the file asks for.
 ONLY_FOR_SAM = ["signing_profiles", "kms_key_id", "notification_arns", "no_execute_changeset", "disable_rollback", "template_file"]
 TEXTS = ["stack_name", "region", "profile", "role_arn", "s3_bucket", "s3_prefix"]
 FOR_SAM = {"capabilities": "CAPABILITY_IAM", "confirm_changeset": True, "resolve_s3": True}
+RECORD = "origins"
+ABOUT_RECORD = "A saved value yields to the stack. To make it win, edit the value, or delete its line here."
 
 
 class Saved:
@@ -68,14 +70,21 @@ class Saved:
         if not os.access(self.path if self.path.exists() else self.path.parent, os.W_OK):
             raise Error(f"can't write {self.path}. Choose another place with --config-file")
 
-    def save(self, settings: dict[str, str], parameters: dict[str, str]) -> None:
+    def record(self) -> dict[str, str] | None:
+        record = self.document.unwrap().get(self.environment, {}).get(RECORD)
+        if not isinstance(record, dict | None):
+            raise Error(f"{self.environment}.{RECORD} in {self.path} must be a table. Delete it")
+        return record
+
+    def save(self, settings: dict[str, str], parameters: dict[str, str], known: dict[str, Origin], account: str) -> None:
         """Keeps the file's comments and its other environments."""
-        shared, own = self.table("global"), self.table("deploy")
+        shared, own = self.table("global", "parameters"), self.table("deploy", "parameters")
         for name, value in settings.items():
             if self.settings.get(name) != value:
                 (own if name in own else shared)[name] = value
         if not own:
             own.update(FOR_SAM)
+
         if parameters != self.written:
             if not isinstance(own.get("parameter_overrides"), dict):
                 own.pop("parameter_overrides", None)
@@ -86,36 +95,28 @@ class Saved:
             for name, value in parameters.items():
                 if name not in table or self.written[name] != value:
                     table[name] = tomlkit.string(value, literal='"' in value and "'" not in value and value.isprintable())
+
+        now = {name: known[name] if self.parameters.get(name) == value else Origin.SAVED for name, value in parameters.items()}
+        # A file without the record already says that all are unknown.
+        if set(now.values()) != {Origin.UNKNOWN}:
+            self.write_record(origins.record(now, parameters, account))
         if (text := tomlkit.dumps(self.document)) != self.text:
             self.path.write_text(text, encoding="utf-8")
             print(f"Saved the parameters in {self.path}.")
 
-    def table(self, command: str) -> Any:
+    def write_record(self, record: dict[str, str]) -> None:
+        old, table = self.record(), self.table(RECORD)
+        if old is None and not isinstance(table, InlineTable):
+            table.add(tomlkit.comment(ABOUT_RECORD))
+        for name in table.keys() - record.keys():
+            del table[name]
+        table.update({name: entry for name, entry in record.items() if table.get(name) != entry})
+
+    def table(self, *path: str) -> Any:
         table: Any = self.document
-        for name in (self.environment, command, "parameters"):
+        for name in (self.environment, *path):
             if name not in table:
                 is_inline = isinstance(table, InlineTable)
-                table[name] = tomlkit.inline_table() if is_inline else tomlkit.table(is_super_table=name != "parameters")
+                table[name] = tomlkit.inline_table() if is_inline else tomlkit.table(is_super_table=name != path[-1])
             table = table[name]
         return table
-
-
-def kept(deployed: dict[str, str], given: dict[str, str], defaults: dict[str, str], region: str) -> dict[str, str]:
-    """A stack's own choices. Permissions that came from Destinations are left out, so that they go when their destination goes."""
-    derived = [] if given.get("DestinationsFile") else target_arns(deployed.get("Destinations", ""), region).values()
-    extra = {name: ",".join(arn for arn in split(deployed.get(name, "")) if arn not in derived) for name in GRANTS.values()}
-    # Defaults that a look-up must not replace. An empty SubnetIds means no VPC.
-    chosen = {name: deployed[name] for name in ("SubnetIds", "DatabasePort") if name in deployed}
-    return {name: value for name, value in (deployed | extra).items() if value != defaults.get(name, value)} | chosen
-
-
-def add_options(parameters: dict[str, str], arguments: argparse.Namespace) -> None:
-    """The options add to what is there. A known destination keeps its settings."""
-    for name, logins in (("ProducerDatabaseUsers", arguments.producer), ("ConsumerDatabaseUsers", arguments.consumer)):
-        if logins:
-            parameters[name] = merge(parameters.get(name, ""), split(",".join(logins)))
-    known = read_destinations(parameters["Destinations"]) if parameters.get("Destinations") else {}
-    wanted = known | {name: known.get(name, {}) | {"target": target} for name, target in arguments.destination}
-    if wanted != known:
-        short = {name: entry["target"] if list(entry) == ["target"] else entry for name, entry in wanted.items()}
-        parameters["Destinations"] = json.dumps(short, ensure_ascii=False)

@@ -1,12 +1,16 @@
 """One CloudFormation stack: reading it, and deploying it."""
 
 import json
+import re
 import time
 from functools import cached_property
+
+from botocore.exceptions import BotoCoreError
 
 from .aws import Aws, Denied, Missing
 from .common import Error, Json
 from .progress import Progress
+from .release import Release, of_template
 
 POLL_SECONDS = 3
 DEPLOYED = {"CREATE_COMPLETE", "UPDATE_COMPLETE"}
@@ -70,6 +74,15 @@ class Stack:
         # boto3 parses a template in JSON.
         return body if isinstance(body, str) else json.dumps(body)
 
+    @property
+    def release(self) -> Release:
+        return of_template(self.template)
+
+    @property
+    def is_from_this_command(self) -> bool:
+        """Its code has the names of programs.Code. SAM's uploads have no extension."""
+        return self.is_live and bool(re.search(r"/[0-9a-f]{32}\.zip", self.template))
+
     def require_unchanged(self) -> None:
         now = self.describe(self.name)
         if any(now.get(field) != self.found.get(field) for field in ("StackId", "StackStatus", "LastUpdatedTime")):
@@ -91,14 +104,15 @@ class Stack:
             cure = "Wait until that has ended"
         else:
             cure = "Finish its rollback in CloudFormation"
-        raise Error(f"the stack {self.name} is {status}. {cure}, then run this command again")
+        reason = f" ({self.found['StackStatusReason']})" if self.found.get("StackStatusReason") else ""
+        raise Error(f"the stack {self.name} is {status}{reason}. {cure}, then run this command again")
 
     def has(self, template: str, parameters: dict[str, str]) -> bool:
         if not self.is_live or self.tags != self.old_tags or self.role not in (None, self.found.get("RoleARN")):
             return False
         return self.parameters == parameters and self.template.strip() == template.strip()
 
-    def deploy(self, parameters: dict[str, str], *, rolls_back: bool = True, **template: str) -> None:
+    def deploy(self, parameters: dict[str, str], *, rolls_back: bool = True, **template: str | bool) -> None:
         request: Json = {
             "StackName": self.name,
             "Parameters": [{"ParameterKey": name, "ParameterValue": value} for name, value in parameters.items()],
@@ -112,16 +126,17 @@ class Stack:
         if not self.found:
             # A first attempt that was only rolled back would block the next one.
             request |= {"OnFailure": "DELETE"} if rolls_back else {}
-            self.finish(self.aws.call("cloudformation", "create_stack", **request)["StackId"], [])
+            self.finish(self.aws.call("cloudformation", "create_stack", **request), [])
             return
         earlier = self.events(self.name)
         try:
             started = self.aws.call("cloudformation", "update_stack", **request)
         except Error as error:
             if "No updates are to be performed" in str(error) and not self.is_half_created:
+                print("CloudFormation skipped the update, because it changes no resource. The stack keeps its parameters.")
                 return
             raise
-        self.finish(started["StackId"], earlier)
+        self.finish(started, earlier)
 
     def events(self, stack: str) -> list[Json]:
         """The latest events, oldest first. They only show progress, so the deploy works without them."""
@@ -131,16 +146,38 @@ class Stack:
             return []
         return reply.get("StackEvents", [])[::-1]
 
-    def finish(self, stack_id: str, earlier: list[Json]) -> None:
+    def finish(self, started: Json, earlier: list[Json]) -> None:
         progress = Progress(self.name, earlier)
-        status = self.wait(stack_id, progress)
+        status = self.wait(started["StackId"], progress)
         # Forgets the cached template.
         vars(self).pop("template", None)
-        if status not in DEPLOYED:
-            cause = progress.failures[0] if progress.failures else "Its events in CloudFormation say why"
-            if any("Replacement type updates" in failure for failure in progress.failures):
-                cause += ". CloudFormation can't replace a resource of a half-created stack, so delete the stack first"
-            raise Error(f"the stack {self.name} failed to deploy, and is now {status}. {cause}")
+        if status in DEPLOYED:
+            return
+
+        cause = next(iter(progress.failures), self.found.get("StackStatusReason") or "Its events in CloudFormation say why")
+        if any("Replacement type updates" in failure for failure in progress.failures):
+            cause += ". CloudFormation can't replace a resource of a half-created stack, so delete the stack first"
+        more = [reason for reason in self.reasons(started) if reason not in progress.failures]
+        raise Error("\n  ".join([f"the stack {self.name} failed to deploy, and is now {status}. {cause}", *more]))
+
+    def reasons(self, started: Json) -> list[str]:
+        """The stack's events only count the errors of CloudFormation's validation. The operation's events name them."""
+        if not hasattr(self.aws.client("cloudformation"), "describe_events"):
+            return ["A newer boto3 could also read CloudFormation's validation errors"]
+        operation = {"OperationId": started["OperationId"]} if "OperationId" in started else {}
+        try:
+            request: Json = {"StackName": started["StackId"], "Filters": {"FailedEvents": True}, **operation}
+            events = self.aws.call("cloudformation", "describe_events", **request).get("OperationEvents", [])
+        except (Error, BotoCoreError) as error:
+            return [f"Any validation errors could not be read, because {error}"]
+
+        reasons = []
+        for event in events:
+            reason = event.get("ValidationStatusReason") or event.get("HookStatusReason") or event.get("ResourceStatusReason")
+            if reason and not reason.endswith(" cancelled"):
+                place = f" (at {event['ValidationPath']})" if event.get("ValidationPath") else ""
+                reasons.append(f"{event.get('LogicalResourceId', self.name)}: {reason}{place}")
+        return list(dict.fromkeys(reasons))
 
     def wait(self, stack_id: str, progress: Progress) -> str:
         """Returns the stack's last status."""

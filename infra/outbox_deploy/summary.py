@@ -1,10 +1,14 @@
 """Prints the plan."""
 
-from . import price
+from . import changes, keep_code, outdated, price
 from .common import split
-from .destinations import target_arns
+from .destinations import GRANTS, target_arns
 from .plan import PLACE, Plan
+from .template import migration_parameters
 from .terminal import section
+
+# An update shows only these facts. Its changes are in its steps.
+FACTS_OF_UPDATE = ("Outbox", "Database", "Blue/green", "Setup")
 
 
 def show_obstacles(plan: Plan) -> None:
@@ -16,43 +20,96 @@ def show_obstacles(plan: Plan) -> None:
 def show_findings(plan: Plan) -> None:
     print()
     for label, fact in plan.facts:
-        print(f"  {label:<13}{fact}")
+        if label in FACTS_OF_UPDATE or not plan.stack.is_live:
+            print(f"  {label:<13}{fact}")
     section("Notes", plan.notes)
 
 
-def stack_steps(plan: Plan, values: dict[str, str]) -> list[str]:
+def stack_steps(plan: Plan) -> list[str]:
+    name = plan.stack.name
     if plan.stack.is_live:
-        lines = [f"Update the stack {plan.stack.name}, with the code and the template of this release"]
-        if values == plan.stack.parameters and not plan.has_new_template():
-            lines = [f"Update the stack {plan.stack.name}, if its code, tags or role have changed"]
-        for name, value in values.items():
-            if value != (old := plan.stack.parameters.get(name, plan.defaults[name])):
-                lines.append(f"{name}: {old or '(empty)'} -> {'(new)' if name in plan.pending else value or '(empty)'}")
-        before, after = (target_arns(one.get("Destinations", ""), plan.aws.region) for one in (plan.stack.parameters, values))
-        lines += [f"REMOVE the destination {name}, whose messages will then wait" for name in before if after and name not in after]
-        if any(plan.deployed[name] != values[name] for name in PLACE):
-            lines.append("MOVE the relay. If that is another outbox, the old one's messages will wait. A second stack needs --stack-name")
-        if plan.deployed["WakeUp"] == "true" != values["WakeUp"]:
-            lines.append("REMOVE the wake queue. Producers that still send wakes will log warnings")
+        lines = [update_title(plan), *parameter_changes(plan), *warnings(plan)]
     elif plan.stack.found:
-        lines = [f"Finish the stack {plan.stack.name}, which an earlier run has created"]
+        lines = [f"Finish the stack {name}, which an earlier run has created, with {plan.release}"]
     else:
-        lines = [f"Create the stack {plan.stack.name}: the functions with their roles, schedules, queues and alarms"]
+        lines = [f"Create the stack {name} with {plan.release}: the functions with their roles, schedules, queues and alarms"]
+    return ["\n".join(step) for step in (lines, migration(plan)) if step]
+
+
+def update_title(plan: Plan) -> str:
+    name, old, new = plan.stack.name, plan.stack.release, plan.release
+    if plan.keeps_code:
+        return f"Update the stack {name}. It keeps its code and template, of {old}"
+    if old != new:
+        return f"{'DOWNGRADE' if new < old else 'Upgrade'} the stack {name} from {old} to {new}"
+    return f"Update the stack {name} from its build of {old} to this folder's code and template, also of {new}"
+
+
+def parameter_changes(plan: Plan) -> list[str]:
+    before, after, from_file = plan.deployed, plan.wanted, outdated.differences(plan)
+    old_targets, new_targets = (set(target_arns(values["Destinations"], plan.aws.region).values()) for values in (before, after))
+    lines = []
+    for name, value in after.items():
+        # The destinations' own lines already show these targets.
+        follows_targets = name in GRANTS.values() and set(split(before[name])) ^ set(split(value)) <= old_targets ^ new_targets
+        if value == before[name] or (follows_targets and plan["Destinations"]):
+            continue
+        of_file = changes.of_parameter(name, before[name], plan.from_file[name]) if name in from_file else []
+        for line in changes.of_parameter(name, before[name], "(new)" if name in plan.pending else value):
+            if line in of_file:
+                line += f" (from {plan.path.name})"
+            # An option has added to the file's value.
+            elif any(other.partition(":")[0] == line.partition(":")[0] for other in of_file):
+                line += f" (partly from {plan.path.name})"
+            lines.append(line)
+
+    stack = plan.stack
+    lines += [f"Set the tag {name} to {value}" for name, value in stack.tags.items() if stack.old_tags.get(name) != value]
+    if stack.role not in (None, stack.found.get("RoleARN")):
+        lines.append(f"Let CloudFormation use the role {stack.role}")
+    return lines
+
+
+def warnings(plan: Plan) -> list[str]:
+    lines = []
+    if lost := sorted(plan.stack.parameters.keys() - plan.wanted.keys()):
+        lines.append(f"REMOVE the parameters that {plan.release} doesn't have: {', '.join(lost)}")
+    if plan.changes(*PLACE):
+        lines.append("MOVE the relay. If that is another outbox, the old one's messages will wait. A second stack needs --stack-name")
+    if plan.deployed["WakeUp"] == "true" != plan["WakeUp"]:
+        lines.append("REMOVE the wake queue. Producers that still send wakes will log warnings")
+    if not plan.keeps_code and keep_code.would_do(plan, None):
+        lines.append(keep_code.HINT)
+    return lines
+
+
+def migration(plan: Plan) -> list[str]:
     if plan["MigrateInDeploy"] != "true":
-        return ["\n".join(lines), "Leave the migration to you, because MigrateInDeploy is false"]
+        is_due = plan.changes(*migration_parameters()) or plan.has_new_template()
+        return ["Leave the migration to you, because MigrateInDeploy is false"] if is_due else []
     if not plan.would_migrate():
-        return ["\n".join(lines)]
+        return []
+
     schema = "each source's schema" if plan["Sources"] else f"the schema {plan['Schema']}"
-    migration = [f"In the database, create or upgrade {schema}, its roles and the functions' logins"]
-    migration.append(f"sign in with {'the new secret' if 'MigrationSecretArn' in plan.pending else plan['MigrationSecretArn']}")
-    migration.append("where needed, grant it CONNECT and CREATE on the database, and the functions' logins CONNECT")
-    migration.append("if another role owns the database or the schema, act as that role where needed")
-    migration.append("let the admin function read that secret from now on, for upgrades")
-    migration += [f"let {login} enqueue" for login in split(plan["ProducerDatabaseUsers"])]
-    migration += [f"let {login} use the inbox" for login in split(plan["ConsumerDatabaseUsers"])]
-    if not plan.has_checked_rights:
-        migration += untried(plan)
-    return ["\n".join(lines), "\n".join(migration)]
+    is_first = plan.changes("MigrateInDeploy", "MigrationSecretArn", *PLACE)
+    grants = [
+        f"let {login} {right}"
+        for name, right in (("ProducerDatabaseUsers", "enqueue"), ("ConsumerDatabaseUsers", "use the inbox"))
+        for login in split(plan[name])
+        if is_first or login not in split(plan.deployed[name])
+    ]
+    if not is_first:
+        may_upgrade = plan.changes("Sources") or (plan.has_new_template() and plan.release >= plan.stack.release)
+        return [f"In the database, {'upgrade' if may_upgrade else 'check'} {schema}, and set up the logins", *grants]
+    return [
+        f"In the database, create or upgrade {schema}, its roles and the functions' logins",
+        f"sign in with {'the new secret' if 'MigrationSecretArn' in plan.pending else plan['MigrationSecretArn']}",
+        "where needed, grant it CONNECT and CREATE on the database, and the functions' logins CONNECT",
+        "if another role owns the database or the schema, act as that role where needed",
+        "let the admin function read that secret from now on, for upgrades",
+        *grants,
+        *([] if plan.has_checked_rights else untried(plan)),
+    ]
 
 
 def untried(plan: Plan) -> list[str]:

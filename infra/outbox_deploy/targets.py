@@ -3,12 +3,26 @@
 import json
 
 from .aws import Aws, Missing
-from .common import Json, merge
-from .destinations import GRANTS, target_arns
+from .common import Json, merge, split
+from .destinations import GRANTS, grants, read_destinations, target_arns
 from .plan import Plan
 
 # What the relay assumes without max_bytes. Terraform's queues take less, and a topic can be set to take more.
 DEFAULT_MAX_BYTES = {"sqs": 1_048_576, "sns": 262_144}
+
+
+def unconcerned(plan: Plan) -> list[str]:
+    """The destinations that --keep-code leaves as they are, unchecked."""
+    if not (plan.keeps_code and plan.deployed["Destinations"] and plan["Destinations"]):
+        return []
+    before, after = read_destinations(plan.deployed["Destinations"]), read_destinations(plan["Destinations"])
+    return [name for name in after if after[name] == before.get(name)]
+
+
+def permissions(plan: Plan) -> dict[str, str]:
+    """A list keeps the stack's order if it has the same ARNs."""
+    lists, deployed = grants(plan.parameters, plan.aws.region, unconcerned(plan)), plan.deployed
+    return {name: deployed[name] if set(split(arns)) == set(split(deployed[name])) else arns for name, arns in lists.items()}
 
 
 def look_up(plan: Plan) -> None:
@@ -18,7 +32,11 @@ def look_up(plan: Plan) -> None:
         plan.stop("The relay may not send to the targets in DestinationsFile", "List them in QueueArns, TopicArns or EventBusArns")
     if not (plan["Destinations"] or plan["DestinationsFile"]):
         plan.stop("The relay has no destination", "Pass --destination NAME=ARN, with a queue, a topic or an event bus")
+
+    skipped = unconcerned(plan)
     for name, arn in target_arns(plan["Destinations"], plan.aws.region).items():
+        if name in skipped:
+            continue
         plan.facts.append(("Destination", f"{name}: {arn}"))
         _, _, service, region, account, _ = arn.split(":", 5)
         if service != "sqs" and not plan.stack.is_live:

@@ -25,6 +25,12 @@ def expanded() -> Json:
     return json.loads(read_text(in_clone if in_clone.exists() else HERE / "template.json"))
 
 
+def migration_parameters() -> set[str]:
+    """The migration runs when one of these changes."""
+    named = re.findall(r"\w+", json.dumps(expanded()["Resources"]["Migration"]))
+    return {"MigrateInDeploy", *named} & expanded()["Parameters"].keys()
+
+
 def value_problem(name: str, value: str) -> str | None:
     """Says what CloudFormation would require of this value."""
     rules = expanded()["Parameters"].get(name, {})
