@@ -37,10 +37,13 @@ export function reschedule(message: MessageRef, availableAt: Date): Statement {
   return { sql, values, expected: /^(rescheduled|too_late|not_found)$/, needsWake: /rescheduled/ };
 }
 
-export function receive(consumer: string, messageId: string, keepDays: number | null = null): Statement {
-  const values = [text("consumer", consumer), uuid("messageId", messageId)];
-  if (keepDays !== null) values.push(String(keepDays));
-  return { sql: keepDays === null ? STATEMENTS.receive : STATEMENTS.receive_for, values, expected: /^(true|false)$/ };
+export function receive(consumer: string, messageId: string): Statement {
+  return { sql: STATEMENTS.receive, values: [text("consumer", consumer), uuid("messageId", messageId)], expected: /^(true|false)$/ };
+}
+
+export function receiveFor(consumer: string, messageId: string, keepDays: number | null): Statement {
+  const { values, expected } = receive(consumer, messageId);
+  return { sql: STATEMENTS.receive_for, values: [...values, keepDays?.toString() ?? null], expected };
 }
 
 function identify(message: MessageRef): string[] {

@@ -3,7 +3,9 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, test } from "node:test";
+import { Inbox } from "outbox-relay-client";
 import { messageOf } from "./support/cases.js";
+import { recordOf } from "./support/consumer.js";
 import { createDatabase } from "./support/database.js";
 import { libraries } from "./support/libraries.js";
 import { countingProxy } from "./support/network.js";
@@ -41,6 +43,11 @@ for (const [name, connect] of Object.entries(libraries)) {
       assert.equal(await statements(inOrder), expected);
       if (calls.length === 2) assert.equal(await statements((tx) => Promise.all(calls.map((call) => call(tx)))), expected);
     }
+
+    const inbox = new Inbox(outbox, "revenue", { keepDays: null });
+    proxy.counter.statements = 0;
+    await inbox.handle(recordOf(), write);
+    assert.equal(proxy.counter.statements, ["BEGIN", "the server's check", "receive", "write", "the check", "COMMIT"].length);
     assert.deepEqual(warnings, []);
   });
 

@@ -48,6 +48,7 @@ const HANDLERS: Record<string, Handlers> = {
     wrong: [
       [NEVER_RAN, (tx) => void tx`INSERT INTO note ${tx(ROW)}`],
       [ENDS, (tx) => tx.unsafe("commit")],
+      [/must not commit/, (tx) => tx`${tx.unsafe("commit")}`],
     ],
     correct: [
       (tx) => tx`WITH added AS (${tx`INSERT INTO note ${tx(ROW)}`}) SELECT CASE WHEN true THEN 1 ${tx`END`} AS ${tx("commit")}`,
@@ -205,8 +206,8 @@ test("Postgres refuses a handler's COMMIT on a single client, and with an own ad
     await database.reset();
     const inbox = new Inbox(outbox, "billing");
     const record = recordOf();
-    await assert.rejects(inbox.handle(record, () => client.query("INSERT INTO effect VALUES ('half'); COMMIT")), ENDS);
-    await assert.rejects(inbox.handle(record, () => client.query("ROLLBACK")), /rolled back/);
+    await assert.rejects(inbox.handle(record, () => client.query("INSERT INTO effect VALUES ('half'); COMMIT")), /must not commit/);
+    await assert.rejects(inbox.handle(record, () => client.query("ROLLBACK")), /ended its transaction/);
     await inbox.handle(record, () => client.query("INSERT INTO effect VALUES ('whole')"));
     assert.deepEqual(await database.effects(), ["whole"]);
   }

@@ -10,9 +10,9 @@ import { STATEMENTS } from "../generated/statements.js";
 import { queryText } from "../result.js";
 import type { Statement } from "../statements.js";
 import { transact } from "../transaction/begin.js";
-import { commitBlocker } from "../transaction/block-commit.js";
 import { call } from "../transaction/call.js";
-import { HandlerRules, MUST_NOT_END } from "../transaction/handler-rules.js";
+import { endHandler } from "../transaction/confirm.js";
+import { HandlerRules } from "../transaction/handler-rules.js";
 import { isDeepMock, scopeOf, scopesAround } from "../transaction/lookup.js";
 import { inSavepoint } from "../transaction/savepoint.js";
 import type { Scope } from "../transaction/scope.js";
@@ -148,16 +148,17 @@ export class Delivery<Tx, Options> {
     if ((await call(library, schema, tx, async (run) => run(receive))) === "false") return "duplicate";
 
     scope.transaction.rules = new HandlerRules(scope);
-    // The rules see neither an own adapter's statements, nor those that reach a single connection through the outer client.
-    const blocker = !library.traits || library.traits.onlyConnection ? commitBlocker(library, scope.tx as Tx, MUST_NOT_END) : undefined;
-    await blocker?.block();
+    // This takes the place of the first check. More follow only if the handler has left work running.
+    const usualCheck = scope.check;
+    scope.check = () => {
+      scope.check = usualCheck;
+      return endHandler(library, scope.tx as Tx, scope.transaction);
+    };
     if (!scope.live) throw new OutOfTimeError();
 
     const returned = await handler(tx);
     if (types.isGeneratorObject(returned)) throw new OutboxError("the handler is a generator, so it never ran: pass an async function");
     if (Array.isArray(returned)) await Promise.all(returned);
-
-    if (scope.live) await blocker?.allow();
     return "handled";
   }
 }

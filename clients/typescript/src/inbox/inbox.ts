@@ -2,7 +2,7 @@ import { asObject, asString } from "../consumer/json.js";
 import { busEventsIn, type ReadOptions, type ReceivedMessage, readMessage } from "../consumer/read.js";
 import { isBusEvent } from "../consumer/transport.js";
 import type { Outbox } from "../outbox.js";
-import { receive } from "../statements.js";
+import { receiveFor } from "../statements.js";
 import { inTraceOf } from "../trace.js";
 import type { Library } from "../transaction/traits.js";
 import { BatchFailedError, type BatchResponse, type Counts, type GroupOf, groupInQueue, groupOnBus, type Outcome, runBatch, sqsRecordsIn } from "./batch.js";
@@ -115,7 +115,7 @@ export class Inbox<Tx, Options = never> {
         library: this.#outbox.adapter,
         schema: this.#outbox.schema,
         options: this.#options.transaction,
-        receive: receive(this.#consumer, message.inboxId, this.#options.keepDays),
+        receive: receiveFor(this.#consumer, message.inboxId, this.#options.keepDays),
         timeLeft,
         wasConnected: session.wasConnected,
         handler: (tx) => inTraceOf(message, this.#consumer, async () => handler(tx, message)),

@@ -50,17 +50,26 @@ async function runWithoutId<Tx>(library: Library<Tx>, tx: Tx, transaction: Trans
 
 /** Before a commit: throws if Postgres has aborted the transaction, or if the application has rolled it back with SQL. */
 export async function confirmCanCommit<Tx>(library: Library<Tx>, tx: Tx, transaction: Transaction): Promise<void> {
-  // A lost connection or a timeout stays the library's own error.
-  const explain = (state: string, message: string) => (error: unknown) => {
-    throw sqlState(error) === state ? new OutboxError(message, { cause: transaction.lastFailure ?? error }) : error;
-  };
-  const current = await queryText(library, tx, STATEMENTS.current_id).catch(explain("25P02", ABORTED));
+  const current = await queryText(library, tx, STATEMENTS.current_id).catch(explain(transaction, "25P02", ABORTED));
   if (current !== "none") transaction.id ??= current;
   if (transaction.id === undefined) {
-    if (!transaction.isKnownOpen) await library.query(tx, "SAVEPOINT outbox_client_probe", []).catch(explain("25P01", ENDED_BY_SQL));
+    if (transaction.isKnownOpen) return;
+    await library.query(tx, "SAVEPOINT outbox_client_probe", []).catch(explain(transaction, "25P01", ENDED_BY_SQL));
   } else if (transaction.id !== current && (await queryText(library, tx, STATEMENTS.status, [transaction.id])) !== "committed") {
     throw new OutboxError("the transaction was rolled back before its work had ended");
   }
+}
+
+/** The same check for a handler of the inbox. It also allows the commit. */
+export async function endHandler<Tx>(library: Library<Tx>, tx: Tx, transaction: Transaction): Promise<void> {
+  await library.query(tx, STATEMENTS.end_handler, []).catch(explain(transaction, "25P02", ABORTED)).catch(explain(transaction, "34000", ENDED_BY_SQL));
+}
+
+/** Replaces the error with this SQLSTATE. A lost connection or a timeout stays the library's own error. */
+function explain(transaction: Transaction, state: string, message: string): (error: unknown) => never {
+  return (error) => {
+    throw sqlState(error) === state ? new OutboxError(message, { cause: transaction.lastFailure ?? error }) : error;
+  };
 }
 
 /**

@@ -1,6 +1,6 @@
 // The stricter rules for an inbox's handler. A broken rule fails the message, even if the handler catches the error.
 //
-// - It must not end its transaction. COMMIT would record the message with half of its work, and writes after ROLLBACK would repeat.
+// - It must not end its transaction. Postgres refuses its COMMIT anyway, but its later writes would commit by themselves.
 // - It must run each write that it builds. Most libraries send nothing without an await, and the message would have no effect.
 
 import { OutboxError } from "../errors.js";
@@ -9,7 +9,7 @@ import { intercept, type Method } from "./proxy.js";
 import type { Rules, Scope } from "./scope.js";
 import { endsTransaction, sqlOf } from "./sql-text.js";
 
-export const MUST_NOT_END = "a handler must not end its transaction: return to commit, throw to roll back, or use a savepoint";
+const MUST_NOT_END = "a handler must not end its transaction: return to commit, throw to roll back, or use a savepoint";
 const NEVER_RAN = "the handler built a write but never ran it: add the missing await or execute(), or build it only if it is needed";
 
 const WRITING_METHOD = /^(create(Many|$)|insert|upsert|update|delete|del$|softDelete|merge|increment|decrement|\$executeRaw)/;

@@ -68,7 +68,7 @@ export class Transaction {
   observe(sql: string): void {
     this.activeRules?.checkSql(sql);
     this.isKnownOpen &&= !mayEnd(sql);
-    if (!/^COMMIT|pg_current_xact_id|pg_xact_status|outbox_client_probe/.test(sql)) this.uses++;
+    if (!/^COMMIT|^CLOSE outbox_inbox|pg_current_xact_id|pg_xact_status|outbox_client_probe/.test(sql)) this.uses++;
   }
 }
 

@@ -1,7 +1,8 @@
 // `if (!outbox.receive(...)) return` lacks its await, compiles, and handles every duplicate. Such a transaction must not commit.
 
+import { randomBytes } from "node:crypto";
 import { OutboxError } from "../errors.js";
-import { commitBlocker } from "./block-commit.js";
+import { STATEMENTS } from "../generated/statements.js";
 import { scopeOf } from "./lookup.js";
 import type { Library } from "./traits.js";
 
@@ -49,7 +50,7 @@ export function requireAwait<Tx>(library: Library<Tx>, tx: Tx, receive: (onFirst
     for (let turn = 0; turn < TURNS_TO_AWAIT && !isSafe(); turn++) await undefined;
     if (isSafe() || !library.inTransaction(tx)) return;
     // This can't wait for the answer, because the application's COMMIT could come first.
-    blocker = commitBlocker(library, tx, NOT_AWAITED);
+    blocker = commitBlocker(library, tx);
     await blocker.block();
   }
 
@@ -57,4 +58,11 @@ export function requireAwait<Tx>(library: Library<Tx>, tx: Tx, receive: (onFirst
   if (scope) scope.live?.objections.push(() => (isSafe() ? undefined : new OutboxError(NOT_AWAITED)));
   else blockOwnTransaction().catch(() => {}); // The call fails for the same reason.
   return answer;
+}
+
+/** Lets Postgres refuse a COMMIT that the package can't see. `allow` never rejects: if it fails, so does the commit. */
+function commitBlocker<Tx>(library: Library<Tx>, tx: Tx) {
+  const name = `outbox_client_${randomBytes(8).toString("hex")}`;
+  const run = async (sql: string) => library.query(tx, sql.replaceAll(":name", name).replace(":reason", NOT_AWAITED), []);
+  return { block: () => run(STATEMENTS.block_commit), allow: () => run(STATEMENTS.allow_commit).catch(() => {}) };
 }
