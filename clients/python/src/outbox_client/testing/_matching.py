@@ -70,14 +70,14 @@ async def _read_all(adapter: SyncAdapter | AsyncAdapter, schema: str) -> list[En
             "this login sees only the messages of its open transaction; check before the commit, or use the owner's login"
         )
     call = Call("enqueued" if may_read_all else "enqueued_in_transaction", {}, json.loads, needs_transaction=not may_read_all)
-    return [_read(row) for row in await resolved(adapter.run(call, schema))]
+    return [read_row(row) for row in await resolved(adapter.run(call, schema))]
 
 
 def delete_all() -> Call[int]:
     return Call("clear", {}, int, needs_transaction=False, role="the_owner_of_the_outbox")
 
 
-def _read(row: dict[str, Any]) -> EnqueuedMessage:
+def read_row(row: dict[str, Any]) -> EnqueuedMessage:
     if row["headers"].get("content_transfer_encoding") == "base64":
         del row["headers"]["content_transfer_encoding"]
         row["body"] = row["payload"] = b64decode(row["payload"])

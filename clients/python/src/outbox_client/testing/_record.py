@@ -1,4 +1,4 @@
-"""Turns an enqueued message into the record that Lambda gives a consumer. docs/reference/limits.md has the relay's rules for attributes."""
+"""Turns a message into the record that Lambda gives a consumer. docs/reference/limits.md has the relay's rules for attributes."""
 
 import hashlib
 import re
@@ -8,7 +8,9 @@ from decimal import Decimal
 from typing import Any
 from uuid import uuid4
 
+from .._message import Message
 from ._matching import EnqueuedMessage
+from ._plain import as_enqueued
 
 _MOST_ATTRIBUTES = 10
 _REGION, _ACCOUNT = "us-east-1", "000000000000"
@@ -16,13 +18,16 @@ _FIFO_GROUP = re.compile(r"[!-~]{1,128}")
 _TRACEPARENT = re.compile(r"(?!ff)([0-9a-f]{2})-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(-.*)?")
 
 
-def sqs_record(message: EnqueuedMessage, *, fifo: bool = False) -> dict[str, Any]:
+def sqs_record(message: Message | EnqueuedMessage, *, fifo: bool = False) -> dict[str, Any]:
     """Returns the message as one of the `Records` of Lambda's SQS event. Each call makes a new copy, with its own SQS id.
 
+    A `Message` needs no database. Without a `message_id`, it gets a new one in each call.
     A standard queue doesn't deliver the message group. Pass `fifo=True` if the destination is a FIFO queue.
     """
+    if isinstance(message, Message):
+        message = as_enqueued(message)
     if not isinstance(message, EnqueuedMessage):
-        raise TypeError("sqs_record takes one message, such as the result of assert_enqueued")
+        raise TypeError("sqs_record takes one message: a Message, or the result of assert_enqueued")
     body, headers = message.body, message.headers
     if isinstance(message.payload, bytes):
         body, headers = b64encode(body), headers | {"content_transfer_encoding": "base64"}
