@@ -14,8 +14,12 @@ from . import servers
 class FaultyProxy:
     """While `random` is set, it delays some packets, and drops some connections before or after a statement has arrived."""
 
+    # After this statement, a COMMIT reaches Postgres, but the connection drops before the answer. A ROLLBACK cancels that.
+    LOSES_ANSWER_TO_COMMIT = "SELECT 'lose the answer'"
+
     def __init__(self, url: str, delay_seconds: float) -> None:
         self.random: Random | None = None
+        self.n_lost_answers = 0
         self._server, self._delay_seconds = urlsplit(url), delay_seconds
         self._clients: list[socket.socket] = []
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -35,12 +39,17 @@ class FaultyProxy:
 
     def _forward(self, client: socket.socket) -> None:
         self._clients.append(client)
-        has_logged_in = False
+        has_logged_in = loses_answer = False
         with suppress(OSError), client, socket.create_connection((self._server.hostname, self._server.port or 5432)) as database:
             for side in (client, database):
                 side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := (source := select.select([client, database], [], [])[0][0]).recv(65536):
                 has_logged_in = has_logged_in or b"BEGIN" in data  # The pools wait long after a failed login.
+                if source is database:
+                    loses_answer = (loses_answer or b"lose the answer" in data) and b"ROLLBACK" not in data
+                    if loses_answer and b"COMMIT" in data:
+                        self.n_lost_answers += 1
+                        return
                 chance = self.random.random() if self.random and has_logged_in else 1
                 if chance < 0.005:
                     return

@@ -9,7 +9,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import psycopg
 import pytest
+
+from outbox_client import install_sql
 
 from . import servers
 from .project import Project, git_url
@@ -79,6 +82,15 @@ def test_the_sqlalchemy_guide_works(project: Project, queue: Queue) -> None:
     project.run("python async_demo.py")
     project.run("alembic downgrade -1")
     assert queue.bodies() == ["wake"]
+
+
+def test_the_python_pages_consumer_and_its_test_work(empty_url: str) -> None:
+    servers.execute(empty_url, install_sql())
+    servers.execute(empty_url, "CREATE TABLE invoice (order_id int PRIMARY KEY)")
+    consumer, test = (code for _, code in blocks(page("libraries/python.md").partition("## Consume")[2]))
+    exec(consumer + test, {"psycopg": psycopg, "url": empty_url})
+    with psycopg.connect(empty_url) as connection:
+        assert connection.execute("TABLE invoice").fetchall() == [(42,)]
 
 
 def test_a_django_service_needs_at_most_15_lines() -> None:

@@ -1,6 +1,7 @@
 """Compares sqs_record with what a real relay delivers."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -8,7 +9,7 @@ from aws_lambda_powertools.utilities.batch import BatchProcessor, EventType, pro
 from aws_lambda_powertools.utilities.parser.models import SqsRecordModel
 from outbox_relay import Relay
 
-from outbox_client import Message, Outbox, read_message
+from outbox_client import Inbox, Message, Outbox, read_message
 from outbox_client.testing import EnqueuedMessage, enqueued, sqs_record
 
 from .servers import scratch_name
@@ -71,6 +72,15 @@ def test_a_record_has_what_the_relay_delivers(queue_url: str, sqs: Any, owner: A
             assert read_message(record) == read_message(real)
 
 
+def test_a_plain_message_gives_the_same_record_as_an_enqueued_one(owner: Any) -> None:
+    more: list[Any] = [{"payload": {"n": 1}}, *({"payload": it, "content_type": "text/plain"} for it in (b"text", b"\x01", b"\\x41"))]
+    for fields, row in zip(MESSAGES + more, enqueue(owner, *MESSAGES, *more), strict=True):
+        plain = Message("orders", "t", fields.get("payload", "{}"), message_id=row.message_id)
+        made, expected = sqs_record(replace(plain, **fields), fifo=True), sqs_record(row, fifo=True)
+        assert (made["body"], made["messageAttributes"]) == (expected["body"], expected["messageAttributes"])
+        assert read_message(made) == read_message(expected)
+
+
 @pytest.mark.parametrize("model", [None, SqsRecordModel])
 def test_powertools_handles_two_copies_of_a_message(model: Any, owner: Any) -> None:
     (message,) = enqueue(owner, {"payload": b"\0\xff", "message_group": "g"})
@@ -79,6 +89,18 @@ def test_powertools_handles_two_copies_of_a_message(model: Any, owner: Any) -> N
     read = []
     process_partial_response({"Records": records}, lambda record: read.append(read_message(record)), BatchProcessor(EventType.SQS, model))
     assert [(it.message_id, it.message_group, it.body) for it in read] == [(message.message_id, "g", b"\0\xff")] * 2
+
+
+@pytest.mark.parametrize("model", [None, SqsRecordModel])
+def test_the_inbox_works_inside_powertools(model: Any, owner: Any) -> None:
+    good, bad = (sqs_record(Message("orders", "t", body)) for body in ("1", "no number"))
+    inbox, numbers = Inbox(lambda: owner, "billing"), []
+
+    def handle(record: object) -> None:
+        inbox.handle(record, lambda _, message: numbers.append(int(message.text())))
+
+    response = process_partial_response({"Records": [good, bad, good]}, handle, BatchProcessor(EventType.SQS, model))
+    assert (numbers, response) == ([1], {"batchItemFailures": [{"itemIdentifier": bad["messageId"]}]})
 
 
 def test_a_list_or_a_group_that_a_fifo_queue_refuses_is_an_error(owner: Any) -> None:

@@ -1,10 +1,12 @@
-"""Runs the handler with batches made by hand, on the database that DATABASE_URL names."""
+"""Runs the handler with test records, on the database that DATABASE_URL names."""
 
 import os
 import unittest
 import uuid
 
 import psycopg
+from outbox_client import Message
+from outbox_client.testing import sqs_record
 
 import consumer
 
@@ -13,16 +15,8 @@ BROKEN = "not an order"
 
 
 def record(sqs_id, body, message_id=None, group=None):
-    name = "orders.fifo" if group else "orders"
-    value = str(message_id or uuid.uuid4())
-    return {
-        "messageId": sqs_id,
-        "body": body,
-        "attributes": {"MessageGroupId": group} if group else {},
-        "messageAttributes": {"message_id": {"stringValue": value, "dataType": "String"}},
-        "eventSource": "aws:sqs",
-        "eventSourceARN": f"arn:aws:sqs:us-east-1:000000000000:{name}",
-    }
+    message = Message("orders", "order.placed.v1", body, message_id=message_id, message_group=group)
+    return sqs_record(message, fifo=bool(group)) | {"messageId": sqs_id}
 
 
 def reported(*records):
@@ -34,6 +28,7 @@ class ConsumerTest(unittest.TestCase):
     def setUp(self):
         self.database = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
         self.addCleanup(self.database.close)
+        self.addCleanup(consumer.inbox.close)
         self.database.execute("TRUNCATE revenue")
 
     def n_orders(self):
@@ -64,7 +59,9 @@ class ConsumerTest(unittest.TestCase):
     def test_without_a_message_id_a_message_fails_alone(self):
         nameless = record("1", ORDER)
         nameless["messageAttributes"] = {}
-        self.assertEqual(reported(nameless, record("2", ORDER)), ["1"])
+        with self.assertLogs("outbox_client", "ERROR") as logs:
+            self.assertEqual(reported(nameless, record("2", ORDER)), ["1"])
+        self.assertIn("no_message_id", logs.output[0])
         self.assertEqual(self.n_orders(), 1)
 
     def test_on_a_fifo_queue_a_failure_holds_its_group_and_no_other(self):
@@ -74,21 +71,17 @@ class ConsumerTest(unittest.TestCase):
         self.assertEqual(self.n_orders(), 3)
 
     def test_a_lost_connection_is_opened_anew_by_the_next_batch(self):
-        self.assertEqual(reported(record("1", ORDER)), [])
-        pid = consumer.database.info.backend_pid
-        self.database.execute("SELECT pg_terminate_backend(%s, 5000)", (pid,))
-        batch = [record("2", ORDER), record("3", ORDER)]
-        self.assertEqual(reported(*batch), ["2", "3"])
-        self.assertEqual(reported(*batch), [])
-        self.assertEqual(self.n_orders(), 3)
+        pids = []
+        consumer.inbox.handle(record("1", ORDER), lambda connection, _: pids.append(connection.info.backend_pid))
+        self.database.execute("SELECT pg_terminate_backend(%s, 5000)", pids)
+        self.assertEqual(reported(record("2", ORDER), record("3", ORDER)), [])
+        self.assertEqual(self.n_orders(), 2)
 
     def test_a_connection_to_a_server_that_takes_no_writes_is_given_up(self):
-        self.assertEqual(reported(record("1", ORDER)), [])
-        consumer.database.execute("SET default_transaction_read_only TO on")
-        batch = [record("2", ORDER), record("3", ORDER)]
-        self.assertEqual(reported(*batch), ["2", "3"])
-        self.assertEqual(reported(*batch), [])
-        self.assertEqual(self.n_orders(), 3)
+        read_only = "SET default_transaction_read_only TO on"
+        consumer.inbox.handle(record("1", ORDER), lambda connection, _: connection.execute(read_only))
+        self.assertEqual(reported(record("2", ORDER), record("3", ORDER)), [])
+        self.assertEqual(self.n_orders(), 2)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,11 @@
-"""Enqueues messages in a Postgres outbox, in your own transaction, and reads them on the consumer's side."""
+"""Enqueues messages in a Postgres outbox, in your own transaction, and handles each once on the consumer's side."""
 
 from ._calls import CancelOutcome, RescheduleOutcome
 from ._consumer import ReceivedMessage, read_events, read_message
 from ._errors import MessageIdConflict, MessageRefused, NotCommitted, NotInTransaction, OutboxError, SetupError, UnreadableMessage
+from ._inbox import AsyncInbox, Inbox
+from ._inbox.batch import BatchFailed, BatchResponse, Counts
+from ._inbox.delivery import HandleOutcome
 from ._message import Message, message_id_for
 from ._outbox import AsyncOutbox, Outbox
 from ._schema import SCHEMA_VERSION, install_sql, roles_sql, upgrade_sql
@@ -10,8 +13,14 @@ from ._wake import flush, flush_after
 
 __all__ = [
     "SCHEMA_VERSION",
+    "AsyncInbox",
     "AsyncOutbox",
+    "BatchFailed",
+    "BatchResponse",
     "CancelOutcome",
+    "Counts",
+    "HandleOutcome",
+    "Inbox",
     "Message",
     "MessageIdConflict",
     "MessageRefused",

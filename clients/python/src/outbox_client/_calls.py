@@ -2,8 +2,9 @@
 
 import re
 from collections.abc import Callable, Iterable, Mapping
+from contextvars import ContextVar
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Generic, Literal, TypeVar, cast
 from uuid import UUID
 
@@ -16,6 +17,9 @@ T = TypeVar("T")
 
 CancelOutcome = Literal["cancelled", "too_late", "not_found"]
 RescheduleOutcome = Literal["rescheduled", "too_late", "not_found"]
+
+# While an inbox's handler runs: the arguments of its `receive_for`
+being_handled: ContextVar[Mapping[str, Any]] = ContextVar("outbox_client.being_handled")
 
 
 @dataclass(slots=True)
@@ -117,6 +121,18 @@ def _selection(id: int | None, destination: str | None, message_id: UUID | str |
 
 
 def receive(consumer: str, message: ReceivedMessage | UUID | str) -> Call[bool]:
-    message_id = message.inbox_id if isinstance(message, ReceivedMessage) else message
-    arguments = {"consumer": storable(consumer, "consumer"), "message_id": message_id_text(message_id)}
+    arguments = _inbox_row(consumer, message)
+    if arguments.items() <= being_handled.get({}).items():  # It would look like a duplicate, and the handler would skip its work.
+        raise SetupError("the inbox has already recorded this message, so remove `receive` from its handler")
     return Call("receive", arguments, lambda text: text == "true", "true|false", role="outbox_consumer")
+
+
+def receive_for(consumer: str, message: ReceivedMessage, keep: timedelta | None) -> Call[bool]:
+    interval = None if keep is None else f"{keep.days} days {keep.seconds} seconds {keep.microseconds} microseconds"
+    arguments = _inbox_row(consumer, message) | {"keep": interval}
+    return Call("receive_for", arguments, lambda text: text == "true", "true|false", role="outbox_consumer")
+
+
+def _inbox_row(consumer: str, message: ReceivedMessage | UUID | str) -> dict[str, Any]:
+    message_id = message.inbox_id if isinstance(message, ReceivedMessage) else message
+    return {"consumer": storable(consumer, "consumer"), "message_id": message_id_text(message_id)}

@@ -73,7 +73,7 @@ def read_events(event: object) -> Iterator[ReceivedMessage]:
 def _fetch_body(pointer: str, size: str, s3: Any, bucket: str | None) -> str:
     named_bucket, key = _read_pointer(pointer, size)
     if s3 is None or bucket is None:
-        raise UnreadableMessage("the body is in S3, so pass s3= and bucket= to read_message", "body_in_s3")
+        raise UnreadableMessage("the body is in S3, so pass s3= and bucket= to read_message or to the inbox", "body_in_s3")
     # Anyone who may send to the queue can name any bucket.
     if named_bucket != bucket:
         raise UnreadableMessage(f"the body is in another bucket than {bucket}", "body_in_s3")

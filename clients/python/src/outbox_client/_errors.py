@@ -12,11 +12,11 @@ class NotInTransaction(OutboxError):
 
 
 class NotCommitted(OutboxError):
-    """The block's code ran to its end, but the block could not commit its work."""
+    """The work of a block or of an inbox's handler could not be committed."""
 
 
 class SetupError(OutboxError):
-    """The outbox's schema is missing or too old, the login may not use it, or the connection alters results."""
+    """The outbox's schema is missing or too old, the login may not use it, or the connection is unsuitable."""
 
 
 class MessageRefused(OutboxError):
@@ -46,9 +46,20 @@ class NotJson(Exception):
     """Internal: why a value can't become JSON. It reaches the application as MessageRefused."""
 
 
+def sqlstate_of(error: BaseException) -> str:
+    """Empty unless it is a database error."""
+    return _diagnose(error)[0]
+
+
+def is_forbidden_commit(error: BaseException) -> bool:
+    """Whether the guard of sql/receive_for.sql has raised it."""
+    sqlstate, text, _ = _diagnose(error)
+    return sqlstate == "42704" and "must not commit" in text
+
+
 def is_aborted(error: BaseException) -> bool:
     """Whether a statement failed only because an earlier one had aborted the transaction."""
-    return _diagnose(error)[0] == "25P02"
+    return sqlstate_of(error) == "25P02"
 
 
 def is_from_postgres(error: BaseException) -> bool:
@@ -76,12 +87,23 @@ def raise_as_ours(error: BaseException, role: str, how_to_install: str) -> None:
         raise SetupError(f"{text}; the login needs: GRANT {role} TO your_login") from None
 
 
-def _diagnose(error: Any) -> tuple[str, str, str | None]:
-    """Returns the SQLSTATE, message and column of the driver's error, which Django and SQLAlchemy keep as the cause of theirs."""
-    while error is not None:
-        if diag := getattr(error, "diag", None):  # psycopg 3 and 2
-            return diag.sqlstate or "", diag.message_primary, diag.column_name
-        if hasattr(error, "column_name"):  # asyncpg
-            return error.sqlstate or "", error.message, error.column_name
+def database_error_in(error: BaseException | None) -> Any:
+    """Returns the driver's error, or None. Django and SQLAlchemy keep it as the cause of theirs."""
+    seen = set()  # `raise error from error` makes a cycle.
+    while error is not None and id(error) not in seen:
+        details = getattr(error, "diag", error)  # psycopg 3 and 2 have `diag`, and asyncpg doesn't.
+        if hasattr(details, "sqlstate") and hasattr(details, "column_name"):
+            return error
+        seen.add(id(error))
         error = error.__cause__
-    return "", "", None
+    return None
+
+
+def _diagnose(error: BaseException) -> tuple[str, str, str | None]:
+    """Returns the SQLSTATE, message and column of the driver's error."""
+    found = database_error_in(error)
+    if found is None:
+        return "", "", None
+    if diag := getattr(found, "diag", None):
+        return diag.sqlstate or "", diag.message_primary, diag.column_name
+    return found.sqlstate or "", found.message, found.column_name

@@ -146,12 +146,12 @@ def current_trace() -> dict[str, str]:
     """Returns `traceparent` and `tracestate` of OpenTelemetry's current span, if there is one."""
     trace: dict[str, str] = {}
     if "opentelemetry.trace" in sys.modules:  # Without this module, nothing can have started a span.
-        _propagator().inject(trace)
+        trace_propagator().inject(trace)
     return trace
 
 
 @cache
-def _propagator() -> Any:
+def trace_propagator() -> Any:
     from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
     return TraceContextTextMapPropagator()

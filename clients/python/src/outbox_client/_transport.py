@@ -23,7 +23,7 @@ class Contents:
 
 
 def unwrap_record(record: object) -> Contents:
-    contents = _open(_as_mapping(record))
+    contents = _open(as_mapping(record))
     # With a message_id, the body is the relay's own, even if it looks like a wrapper.
     if "message_id" not in contents.attributes:
         _unwrap_notification(contents)
@@ -34,14 +34,14 @@ def unwrap_record(record: object) -> Contents:
 
 def bus_events(event: object) -> list[object]:
     """A Custom Event Bus sends a list, unless its subscriber's MaxBatchSize is 1."""
-    given = _as_mapping(event)
-    events = [_as_mapping(it) for it in given] if isinstance(given, list) else [given]
-    if not all(isinstance(it, Mapping) and ("detail-type" in it or _is_detail(it)) for it in events):
+    given = as_mapping(event)
+    events = [as_mapping(it) for it in given] if isinstance(given, list) else [given]
+    if not all(isinstance(it, Mapping) and ("detail-type" in it or is_detail(it)) for it in events):
         raise TypeError("expected EventBridge events; check the function's trigger, and that the subscriber's transformer is RAW")
     return events
 
 
-def _as_mapping(record: Any) -> Any:
+def as_mapping(record: Any) -> Any:
     if hasattr(record, "raw_event"):  # Powertools' data classes
         return record.raw_event
     if hasattr(record, "model_dump"):  # Powertools' parser. Pydantic's warnings would quote the payload.
@@ -51,7 +51,7 @@ def _as_mapping(record: Any) -> Any:
 
 def _open(record: Any) -> Contents:
     match record:
-        case {} if _is_detail(record):  # This comes first, because a payload may have any key.
+        case {} if is_detail(record):  # This comes first, because a payload may have any key.
             return _from_event(record)
         case ({"body": _} | {"messageAttributes": _}) as sqs:  # Through Lambda
             return _from_sqs(sqs.get("body"), sqs.get("messageAttributes"), ("stringValue", "binaryValue"), sqs.get("attributes"))
@@ -123,7 +123,7 @@ def _metadata_key(detail: Mapping[Any, Any]) -> str:
     return "metadata" if detail.keys() == {"metadata", "data"} else _ADDED_KEY
 
 
-def _is_detail(record: Mapping[Any, Any]) -> bool:
+def is_detail(record: Mapping[Any, Any]) -> bool:
     """Whether this is an event's detail alone, as a rule with the input path $.detail delivers it."""
     metadata = record.get(_metadata_key(record))
     return isinstance(metadata, Mapping) and "message_id" in metadata

@@ -25,6 +25,15 @@ class Asyncpg(AsyncDriver):
     async def fetch(self, sql: str, values: list[Any]) -> object:
         return await self.connection.fetchval(sql, *values)
 
+    async def execute(self, sql: str) -> None:
+        await self.connection.execute(sql)
+
+    def is_closed(self) -> bool:
+        try:
+            return bool(self.connection.is_closed())
+        except InterfaceError:  # The pool takes a lost connection back at once.
+            return True
+
     def own_block(self, block: Block, options: dict[str, Any]) -> Any:
         block.commits = not self.has_begun()
         return self.connection.transaction(**options)

@@ -25,6 +25,10 @@ class BlockDriver(Adapter):
 
     stack: Stack
 
+    def new_block(self) -> Block:
+        """A block for `outbox.transaction()`."""
+        return Block(self, is_exclusive=not _is_opened_by_framework())
+
     def own_block(self, block: Block, options: dict[str, Any]) -> Any:
         """Returns the driver's transaction or savepoint as a context manager, and sets `block.commits`."""
         raise NotImplementedError
@@ -45,8 +49,8 @@ class BlockDriver(Adapter):
 
 
 class Block(Scope):
-    def __init__(self, driver: BlockDriver) -> None:
-        super().__init__(is_exclusive=not _is_opened_by_framework())
+    def __init__(self, driver: BlockDriver, *, is_exclusive: bool) -> None:
+        super().__init__(is_exclusive=is_exclusive)
         self.commits = False  # A savepoint doesn't.
         self.is_dry_run = False
         self.seems_open: Callable[[], bool] = driver.has_begun
@@ -150,7 +154,7 @@ class Block(Scope):
             self._pop(is_kept=False, is_in_doubt=error is None and self.commits and is_disconnected)
             if self.parent:
                 self.parent.failure = "a nested block could not be ended, so this block was rolled back"
-            elif self.commits and self._driver.has_begun():
+            elif self.commits and (error is not None or self._driver.has_begun()):
                 await self._disconnect()
             # The application's own error goes first, unless it would hide a savepoint that can still be committed.
             if error is None or not (self.parent or self.commits):

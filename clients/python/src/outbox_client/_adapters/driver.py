@@ -25,6 +25,13 @@ class Driver(BlockDriver):
         """Runs the statement, and returns its only value."""
         raise NotImplementedError
 
+    async def execute(self, sql: str) -> None:
+        """Runs statements without parameters or result, and doesn't prepare them."""
+        raise NotImplementedError
+
+    def is_closed(self) -> bool:
+        return bool(self.connection.closed)
+
     async def query(self, name: str, arguments: dict[str, Any], pattern: str) -> str:
         return checked_text(await self.fetch(*statement(name, arguments, "", self.style)), pattern)
 
@@ -73,7 +80,7 @@ class SyncDriver(Driver, SyncAdapter):
 
     @contextmanager
     def transaction(self, **options: Any) -> Generator[None]:
-        block = Block(self)
+        block = self.new_block()
         try:
             run_now(block.begin(options))
             with block.remembered():
@@ -93,7 +100,7 @@ class SyncDriver(Driver, SyncAdapter):
 class AsyncDriver(Driver, AsyncAdapter):
     @asynccontextmanager
     async def transaction(self, **options: Any) -> AsyncGenerator[None]:
-        block = Block(self)
+        block = self.new_block()
         try:
             await uninterrupted(block.begin(options))
             with block.remembered():

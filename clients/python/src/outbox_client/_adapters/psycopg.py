@@ -19,8 +19,11 @@ from .psycopg_pools import follow_checkouts
 class _Shared(Driver):
     def __init__(self, connection: Any) -> None:
         super().__init__(connection)
-        follow_checkouts()
         self.style = "dollar" if issubclass(connection.cursor_factory, (RawCursor, AsyncRawCursor)) else "percent"
+
+    def new_block(self) -> Block:
+        follow_checkouts()
+        return super().new_block()
 
     def has_begun(self) -> bool:
         # A running statement hides the status. It counts as a transaction here, and Postgres then decides.
@@ -33,6 +36,9 @@ class _Shared(Driver):
         cursor = self.connection.cursor(row_factory=scalar_row)
         await resolved(cursor.execute(sql, values))
         return await resolved(cursor.fetchone())
+
+    async def execute(self, sql: str) -> None:
+        await resolved(self.connection.execute(sql, prepare=False))
 
     def _is_in_pipeline(self) -> bool:
         return not self.connection.closed and bool(self.connection.pgconn.pipeline_status)

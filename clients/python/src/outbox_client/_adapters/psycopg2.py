@@ -26,6 +26,10 @@ class Psycopg2(SyncDriver):
             cursor.execute(sql, values)
             return only_value(cursor.fetchone())
 
+    async def execute(self, sql: str) -> None:
+        with self.connection.cursor() as cursor:
+            cursor.execute(sql)
+
     def own_block(self, block: Block, options: dict[str, Any]) -> Any:
         if options:
             raise TypeError("a transaction of psycopg2 has no options; use connection.set_session()")

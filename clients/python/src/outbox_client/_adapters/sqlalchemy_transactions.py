@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable
 from contextvars import ContextVar
 from typing import cast
-from weakref import WeakKeyDictionary, ref
+from weakref import WeakKeyDictionary, WeakSet, ref
 
 from sqlalchemy import Connection, Engine
 from sqlalchemy.orm import Session
@@ -79,6 +79,7 @@ class Transaction(Level):
 
 latest: WeakKeyDictionary[Owner, Transaction] = WeakKeyDictionary()
 _used: ContextVar[tuple[Transaction, ...]] = ContextVar("outbox_client.transactions", default=())
+of_inboxes: WeakSet[Connection] = WeakSet()  # An inbox will commit their transactions.
 
 
 def used_by_caller() -> tuple[Transaction, ...]:

@@ -12,12 +12,13 @@ from django.db import DEFAULT_DB_ALIAS, connections
 from .._calls import CancelOutcome, RescheduleOutcome
 from .._consumer import ReceivedMessage
 from .._message import Message, Options
+from ._inbox import Inbox
 from ._settings import configured_outbox
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-__all__ = ["cancel", "enqueue", "enqueue_many", "receive", "reschedule"]
+__all__ = ["Inbox", "cancel", "enqueue", "enqueue_many", "receive", "reschedule"]
 
 
 def enqueue(destination: str, message_type: str, payload: object, *, using: str = DEFAULT_DB_ALIAS, **options: Unpack[Options]) -> int:

@@ -1,0 +1,114 @@
+"""`Inbox` and `AsyncInbox`: they handle each message once, in a transaction that they own."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from .._consumer import ReceivedMessage
+from .._coroutines import run_now
+from .._outbox import AsyncOutbox, Outbox
+from .._schema import schema_name
+from .batch import BatchResponse, Counts, LambdaContext
+from .consumer import KEEP, MARGIN, Consumer, OnError
+from .database import Database, is_from
+from .delivery import HandleOutcome
+from .pools import driver_database
+
+if TYPE_CHECKING:
+    import typing_extensions
+
+    Tx = typing_extensions.TypeVar("Tx", default=Any)  # With a default, `inbox = Inbox(...)` needs no annotation.
+else:
+    Tx = TypeVar("Tx")
+
+
+class _Base:
+    _is_async: bool
+
+    def __init__(
+        self,
+        database: object,
+        consumer: str,
+        *,
+        outbox: Outbox | AsyncOutbox | None = None,
+        keep: timedelta | None = KEEP,
+        margin: timedelta = MARGIN,
+        s3: Any = None,
+        bucket: str | None = None,
+        on_error: OnError | None = None,
+    ) -> None:
+        """`database` is a driver's pool, a function that connects, or SQLAlchemy's sessionmaker. It doesn't connect yet.
+
+        Each `consumer` name handles a message once, and remembers it for `keep`, or forever if that is None. `outbox` names the schema.
+        Work stops `margin` before Lambda's deadline. `s3` and `bucket` are those of `read_message`.
+        `on_error(error, record)` gets each failure whole, while the log hides its text.
+        """
+        schema = schema_name(None) if outbox is None else outbox._schema
+        self._consumer = Consumer(_database_for(database, schema, self._is_async), consumer, keep, margin, s3, bucket, on_error)
+
+
+class Inbox(_Base, Generic[Tx]):
+    """The inbox for psycopg 3, psycopg2 and SQLAlchemy. Create it once. It serves all threads.
+
+    A handler takes `(connection, message)`, and must do all its work on that connection or session before it returns.
+    """
+
+    _is_async = False
+
+    def handle(self, record: object, handler: Callable[[Tx, ReceivedMessage], object]) -> HandleOutcome:
+        """Returns only if the handler's work is committed, now or earlier. Otherwise it logs the cause and raises.
+
+        `record` is what `read_message` takes or returns.
+        """
+        return run_now(self._consumer.handle(record, handler))
+
+    def consume(self, event: object, context: LambdaContext | None, handler: Callable[[Tx, ReceivedMessage], object]) -> BatchResponse:
+        """Handles Lambda's SQS event, and lists the records to deliver again. The trigger needs `ReportBatchItemFailures`."""
+        return run_now(self._consumer.consume(event, context, handler))
+
+    def consume_events(self, event: object, context: LambdaContext | None, handler: Callable[[Tx, ReceivedMessage], object]) -> Counts:
+        """Handles what an event bus gives to Lambda. At the first failure it raises BatchFailed, which must end the function."""
+        return run_now(self._consumer.consume_events(event, context, handler))
+
+    def close(self) -> None:
+        """Closes the idle connections that your function has opened. A pool or an engine stays open."""
+        run_now(self._consumer.database.close())
+
+
+class AsyncInbox(_Base, Generic[Tx]):
+    """`Inbox` for asyncpg, and for the async classes of psycopg 3 and SQLAlchemy. It cancels a handler at the deadline."""
+
+    _is_async = True
+
+    async def handle(self, record: object, handler: Callable[[Tx, ReceivedMessage], Awaitable[object]]) -> HandleOutcome:
+        """Returns only if the handler's work is committed, now or earlier. Otherwise it logs the cause and raises.
+
+        `record` is what `read_message` takes or returns.
+        """
+        return await self._consumer.handle(record, handler)
+
+    async def consume(
+        self, event: object, context: LambdaContext | None, handler: Callable[[Tx, ReceivedMessage], Awaitable[object]]
+    ) -> BatchResponse:
+        """Handles Lambda's SQS event, and lists the records to deliver again. The trigger needs `ReportBatchItemFailures`."""
+        return await self._consumer.consume(event, context, handler)
+
+    async def consume_events(
+        self, event: object, context: LambdaContext | None, handler: Callable[[Tx, ReceivedMessage], Awaitable[object]]
+    ) -> Counts:
+        """Handles what an event bus gives to Lambda. At the first failure it raises BatchFailed, which must end the function."""
+        return await self._consumer.consume_events(event, context, handler)
+
+    async def close(self) -> None:
+        """Closes the idle connections that your function has opened. A pool or an engine stays open."""
+        await self._consumer.database.close()
+
+
+def _database_for(given: object, schema: str, is_async: bool) -> Database:
+    if is_from(given, "sqlalchemy"):
+        from .sqlalchemy import Sessions
+
+        return Sessions(given, schema, is_async=is_async)
+    return driver_database(given, schema, is_async=is_async)

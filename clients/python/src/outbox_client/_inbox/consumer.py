@@ -1,0 +1,165 @@
+"""What every inbox does around a message's transaction: reading the record, reporting failures, cleaning, and Lambda's batches."""
+
+import asyncio
+import logging
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
+from datetime import timedelta
+from functools import partial
+from random import SystemRandom
+from typing import Any
+
+from .. import _calls
+from .._consumer import ReceivedMessage, read_message
+from .._coroutines import resolved
+from .._wake import flush
+from . import logs
+from .batch import BatchFailed, BatchResponse, Counts, Item, LambdaContext, items_of_bus, items_of_queue
+from .database import Database
+from .deadline import Deadline
+from .delivery import Delivery, HandleOutcome
+from .handler import Handler, in_trace_of
+
+KEEP = timedelta(days=70)
+MARGIN = timedelta(seconds=2)
+
+OnError = Callable[[Exception, Any], object]
+
+_MESSAGES_PER_CLEANING = 100
+_CLEANING_SECONDS = 1
+_FLUSH_SECONDS = 2
+_random = SystemRandom()  # Forked workers would all get the same counter or seed.
+
+
+@dataclass
+class Consumer:
+    database: Database
+    name: str
+    keep: timedelta | None
+    margin: timedelta
+    s3: Any
+    bucket: str | None
+    on_error: OnError | None
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.name, str) or not self.name.strip():
+            raise ValueError('consumer must be a name, such as "billing"')
+        if self.keep is not None and not (isinstance(self.keep, timedelta) and self.keep > timedelta(0)):
+            raise ValueError("keep must be a positive timedelta, or None to keep the rows forever")
+        if not isinstance(self.margin, timedelta) or self.margin < timedelta(0):
+            raise ValueError("margin must be a timedelta of zero or more")
+        self._has_handled = False
+        self._n_cleanings_due = 0
+
+    async def handle(self, record: object, handler: Handler) -> HandleOutcome:
+        deadline = Deadline(None)
+        outcome = await self._deliver(Delivery(self.database, deadline), record, handler)
+        await self._clean_if_due(deadline)
+        return outcome
+
+    async def consume(self, event: object, context: LambdaContext | None, handler: Handler) -> BatchResponse:
+        items = items_of_queue(event)
+        await self._run_batch(items, context, handler)
+        return {"batchItemFailures": [{"itemIdentifier": item.record["messageId"]} for item in items if not item.is_done]}
+
+    async def consume_events(self, event: object, context: LambdaContext | None, handler: Handler) -> Counts:
+        counts = await self._run_batch(items_of_bus(event), context, handler)
+        if counts.failed or counts.not_tried:
+            raise BatchFailed(counts)
+        return counts
+
+    async def _run_batch(self, items: list[Item], context: LambdaContext | None, handler: Handler) -> Counts:
+        deadline, counts, held_groups = self._deadline_of(context), Counts(), set()
+        for item in items:
+            if deadline.has_passed():
+                logs.write(logging.WARNING, "deadline reached before the batch's end", {"consumer": self.name})
+                break
+            if item.ordered_group and item.ordered_group in held_groups:
+                continue
+            # As in Rust, a connection that fails in the middle of a batch ends that batch.
+            delivery = Delivery(self.database, deadline, may_reconnect=not (counts.handled or counts.copies))
+            try:
+                outcome = await self._deliver(delivery, item.record, handler)
+            except Exception:
+                if delivery.stage == "connecting":
+                    break
+                counts["failed"] += 1
+                held_groups.add(item.ordered_group)
+                if delivery.has_lost_connection:
+                    break
+            else:
+                counts["handled" if outcome == "handled" else "copies"] += 1
+                item.is_done = True
+
+        counts["not_tried"] = len(items) - sum(counts.values())
+        logs.write(logging.INFO, "batch consumed", {"consumer": self.name, "received": len(items), **counts})
+        await self._clean_if_due(deadline)  # Last, so that it takes no message's time.
+        await self._flush_wakes(deadline)
+        return counts
+
+    def _deadline_of(self, context: LambdaContext | None) -> Deadline:
+        """The margin has three equal parts: to roll back, to send wakes, and to respond."""
+        if context is None:
+            return Deadline(None)
+        margin = self.margin.total_seconds()
+        return Deadline(context.get_remaining_time_in_millis() / 1000 - margin, margin / 3)
+
+    async def _deliver(self, delivery: Delivery, record: object, handler: Handler) -> HandleOutcome:
+        message = None
+        try:
+            message = await self._read(record, delivery.deadline)
+            receive = _calls.receive_for(self.name, message, self.keep)
+            with in_trace_of(message):
+                outcome = await self._within(delivery.deadline, delivery.handle(receive, message, handler))
+        except Exception as error:
+            event = "no connection to the database" if delivery.stage == "connecting" else "message failed"
+            about = {"consumer": self.name, "outbox.message.id": str(message.message_id) if message else None}
+            logs.write(logging.ERROR, event, about | logs.of_record(record) | logs.of_error(error))
+            await self._call_on_error(error, record)
+            raise
+
+        if outcome == "handled" and self.keep and not delivery.is_in_test:
+            # The first message counts, because a process may handle only one.
+            if not self._has_handled or _random.randrange(_MESSAGES_PER_CLEANING) == 0:
+                self._n_cleanings_due += 1
+            self._has_handled = True
+        return outcome
+
+    async def _read(self, record: object, deadline: Deadline) -> ReceivedMessage:
+        if isinstance(record, ReceivedMessage):
+            return record
+        if self.s3 is None:
+            return read_message(record)
+        # A fetch that hangs gets half of the time, so that its neighbours don't follow it to the dead-letter queue.
+        read = partial(deadline.halved().enforce_in_thread, lambda: read_message(record, s3=self.s3, bucket=self.bucket))
+        return await asyncio.to_thread(read) if self.database.is_async else read()
+
+    async def _call_on_error(self, error: Exception, record: object) -> None:
+        try:
+            result = self.on_error(error, record) if self.on_error else None
+            if self.database.is_async:
+                await resolved(result)
+        except Exception as failure:
+            logs.write(logging.WARNING, "on_error failed", {"consumer": self.name} | logs.of_error(failure))
+
+    async def _clean_if_due(self, deadline: Deadline) -> None:
+        deadline = deadline.at_most(_CLEANING_SECONDS)
+        try:
+            while self._n_cleanings_due > 0 and not deadline.has_passed():
+                self._n_cleanings_due -= 1
+                await self._within(deadline, Delivery(self.database, deadline).clean())
+        except Exception as error:
+            logs.write(logging.WARNING, "could not clean the inbox", {"consumer": self.name} | logs.of_error(error))
+
+    async def _flush_wakes(self, deadline: Deadline) -> None:
+        """Lambda freezes the process after the response."""
+        left = deadline.seconds_left()
+        seconds = _FLUSH_SECONDS if left is None else min(left + deadline.grace_seconds, _FLUSH_SECONDS)
+        if self.database.is_async:
+            await asyncio.to_thread(flush, seconds)
+        else:
+            flush(seconds)
+
+    async def _within(self, deadline: Deadline, steps: Coroutine[Any, Any, _calls.T]) -> _calls.T:
+        """Nothing can interrupt sync code. Only Postgres' timeouts limit it."""
+        return await (deadline.enforce(steps) if self.database.is_async else steps)

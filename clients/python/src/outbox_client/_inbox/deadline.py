@@ -1,0 +1,68 @@
+"""The time that is left for a batch."""
+
+import asyncio
+import time
+from collections.abc import Callable, Coroutine
+from concurrent import futures
+from contextvars import copy_context
+from typing import Any, TypeVar
+
+from .._errors import NotCommitted
+
+T = TypeVar("T")
+
+
+class OutOfTime(NotCommitted):
+    def __init__(self, text: str = "the message was not finished before the deadline; raise the timeout or lower the batch size") -> None:
+        super().__init__(text)
+
+
+class Deadline:
+    def __init__(self, seconds: float | None, grace_seconds: float = 0) -> None:
+        """None is no deadline. After it, a cancelled handler has `grace_seconds` to roll back."""
+        self._at = None if seconds is None else time.monotonic() + seconds
+        self.grace_seconds = grace_seconds
+
+    def seconds_left(self) -> float | None:
+        return None if self._at is None else max(self._at - time.monotonic(), 0)
+
+    def has_passed(self) -> bool:
+        return self.seconds_left() == 0
+
+    def check(self) -> None:
+        if self.has_passed():
+            raise OutOfTime
+
+    def at_most(self, seconds: float) -> "Deadline":
+        left = self.seconds_left()
+        return Deadline(seconds if left is None else min(seconds, left), self.grace_seconds)
+
+    def halved(self) -> "Deadline":
+        left = self.seconds_left()
+        return self if left is None else self.at_most(left / 2)
+
+    async def enforce(self, steps: Coroutine[Any, Any, T]) -> T:
+        """Cancels async steps at the deadline. Unlike `wait_for`, it doesn't wait for a rollback that hangs too."""
+        if self._at is None:
+            return await steps
+        task = asyncio.create_task(steps)
+        try:
+            await asyncio.wait([task], timeout=self.seconds_left())
+            if task.done():
+                return task.result()
+        finally:
+            if task.cancel():
+                task.add_done_callback(lambda _: task.cancelled() or task.exception())  # asyncio would log an unread error's text.
+                await asyncio.wait([task], timeout=self.grace_seconds)
+        raise OutOfTime
+
+    def enforce_in_thread(self, function: Callable[[], T]) -> T:
+        """Stops waiting for a blocking function at the deadline. The function itself goes on."""
+        if self._at is None:
+            return function()
+        executor = futures.ThreadPoolExecutor(1)
+        future = executor.submit(copy_context().run, function)
+        executor.shutdown(wait=False)
+        if not futures.wait([future], self.seconds_left()).done:
+            raise OutOfTime
+        return future.result()

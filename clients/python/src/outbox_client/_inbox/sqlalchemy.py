@@ -1,0 +1,180 @@
+"""An inbox's transaction on SQLAlchemy. The inbox holds the connection, and the handler gets a session inside it."""
+
+from collections.abc import AsyncGenerator, Callable, Generator
+from contextlib import asynccontextmanager, closing, contextmanager, suppress
+from copy import copy
+from typing import Any
+
+from sqlalchemy import Connection, Engine, Transaction
+from sqlalchemy.exc import DBAPIError, PendingRollbackError, UnboundExecutionError
+
+from .._adapters.base import Adapter
+from .._adapters.sqlalchemy_transactions import of_inboxes, top_of
+from .._calls import Call, T, only_value
+from .._errors import NotCommitted, SetupError
+from .._statements import Style, statement
+from .database import ABORTED, ENDED, OUTER_TRANSACTION, Checkout, Database, Work, allow_commit, explaining_failed_check, is_from, plain_sql
+from .sqlalchemy_session import HandlerSession, handler_session_class
+
+
+class Sessions(Database):
+    """A sessionmaker or a scoped session, sync or async. It is read for each message, because a test may configure it anew."""
+
+    def __init__(self, given: Any, schema: str, *, is_async: bool) -> None:
+        self.is_async = is_async
+        self._schema = schema
+        self._factory = getattr(given, "session_factory", given)
+        self._registry = getattr(given, "registry", None)
+        if not hasattr(self._factory, "class_"):
+            raise TypeError(f"pass sessionmaker(engine) or async_sessionmaker(engine), not a {type(self._factory).__name__}")
+        self.require_kind(is_async=hasattr(self._factory.class_, "sync_session_class"))
+
+    async def check_out(self, timeout: float | None) -> Checkout:
+        checkout = _SessionCheckout(self._new_session(), self._registry, self._schema)
+        await checkout.connect()
+        return checkout
+
+    def n_idle(self) -> int:
+        return int(getattr(self._new_session().get_bind().engine.pool, "checkedin", lambda: 0)())
+
+    def _new_session(self) -> Any:
+        if self.is_async:
+            own = self._factory.kw.get("sync_session_class") or self._factory.class_.sync_session_class
+            return self._factory(sync_session_class=handler_session_class(own))
+        factory = copy(self._factory)
+        factory.class_ = handler_session_class(factory.class_)
+        return factory()
+
+
+class _SessionCheckout(Checkout):
+    _connection: Connection
+
+    def __init__(self, session: Any, registry: Any, schema: str) -> None:
+        self.schema = schema
+        self._given = session
+        self._session: HandlerSession = getattr(session, "sync_session", session)
+        self._registry = registry
+        try:
+            self._bind = self._session.get_bind()
+        except UnboundExecutionError:
+            raise SetupError("the sessionmaker needs bind=, with the engine of the inbox's database") from None
+        if self._bind.dialect.name != "postgresql":
+            raise SetupError(f"the inbox needs PostgreSQL, but this database is {self._bind.dialect.name}")
+
+    async def connect(self) -> None:
+        self._connection = await self._call(self._bind.connect) if isinstance(self._bind, Engine) else self._bind
+
+    @asynccontextmanager
+    async def transaction(self) -> AsyncGenerator[None]:
+        self._transaction = await self._call(self._begin)
+        try:
+            yield
+        except BaseException:
+            await self._call(self._roll_back)
+            raise
+        await self._call(self._transaction.commit)
+
+    async def run(self, call: Call[T]) -> T:
+        style: Style = "dollar" if self._connection.dialect.paramstyle == "numeric_dollar" else "percent"
+        sql, values = statement(call.name, call.make_arguments(), self.schema, style)
+        with Adapter(self._connection).translating_errors(call):
+            return call.result(await self._call(lambda: self._fetch(sql, values)))
+
+    async def execute(self, sql: str) -> None:
+        await self._call(lambda: self._connection.exec_driver_sql(sql))
+
+    async def finish(self, work: Work) -> None:
+        self._session.join_inbox(self._connection)
+        of_inboxes.add(self._connection)
+        with self._as_scoped_session():
+            await work(self._given)
+            if self._registry is not None and self._registry.has() and self._registry() is not self._given:
+                raise NotCommitted("the handler removed its scoped session, and the next one is outside the inbox's transaction")
+            await self._call(self._check)
+
+    def is_lost(self) -> bool:
+        return self._connection.invalidated
+
+    async def release(self, *, discard: bool) -> None:
+        of_inboxes.discard(self._connection)
+        if isinstance(self._bind, Engine):
+            if discard:
+                await self._call(self._connection.invalidate)
+            await self._call(self._connection.close)
+
+    async def _call(self, function: Callable[[], T]) -> T:
+        """An async session wraps sync objects, which work only in `run_sync`."""
+        result: T = function() if self._given is self._session else await self._given.run_sync(lambda _: function())
+        return result
+
+    def _fetch(self, sql: str, values: list[Any]) -> object:
+        """Uses the driver's cursor, which saves a tenth of a message's time. Errors are still SQLAlchemy's."""
+        pooled, dialect = self._connection.connection, self._connection.dialect
+        try:
+            with closing(pooled.cursor()) as cursor:
+                cursor.execute(sql, values)
+                return only_value(tuple(cursor.fetchone() or ()))
+        except dialect.loaded_dbapi.Error as error:
+            if dialect.is_disconnect(error, pooled, None):
+                self._connection.invalidate(error)
+            raise DBAPIError.instance(sql, None, error, dialect.loaded_dbapi.Error, dialect=dialect) from error
+
+    def _begin(self) -> Transaction:
+        if getattr(self._connection.connection.dbapi_connection, "autocommit", False):
+            raise SetupError("the inbox needs an engine whose isolation level is not AUTOCOMMIT")
+        if not self._connection.in_transaction():
+            return self._connection.begin()
+        # SQLAlchemy's recipe for test suites has this mode.
+        if isinstance(self._bind, Engine) or self._session.join_transaction_mode != "create_savepoint":
+            raise SetupError(f'{OUTER_TRANSACTION}; if it is a test\'s, give the sessionmaker join_transaction_mode="create_savepoint"')
+        self.is_in_test = True
+        return self._connection.begin_nested()
+
+    def _check(self) -> None:
+        if not self._transaction.is_active:
+            raise NotCommitted(ENDED)
+        with explaining_failed_check():
+            try:
+                self._session.commit_to_inbox(is_commit_next=not self.is_in_test)
+            except PendingRollbackError:  # The handler caught the error of a flush.
+                raise NotCommitted(ABORTED) from None
+            self._session.leave_inbox()
+            if level := top_of(self._connection):
+                level.check_complete()
+                level.root().check_complete()
+            self._connection.exec_driver_sql(self._check_sql())
+
+    def _check_sql(self) -> str:
+        driver = self._connection.connection.driver_connection
+        if self.is_in_test or getattr(driver, "prepare_threshold", None) == 0:  # Two statements can't be prepared.
+            return plain_sql("allow_commit")
+        # psycopg 3 notices the COMMIT and sends no other, which saves a round trip.
+        return allow_commit(driver, commit="COMMIT") if is_from(driver, "psycopg") else allow_commit(driver)
+
+    def _roll_back(self) -> None:
+        """Raises nothing, because that would hide the handler's error."""
+        with suppress(Exception):  # The session's savepoint may have gone with its transaction.
+            self._session.leave_inbox()
+        try:
+            if self.is_in_test:
+                while self._transaction.is_active and (savepoint := self._connection.get_nested_transaction()):
+                    savepoint.rollback()
+            else:
+                self._connection.rollback()
+        except Exception:
+            self._connection.invalidate()
+
+    @contextmanager
+    def _as_scoped_session(self) -> Generator[None]:
+        """Code that uses the scoped session, such as Flask's `db.session`, must get the handler's."""
+        if self._registry is None:
+            yield
+            return
+        before = self._registry() if self._registry.has() else None
+        self._registry.set(self._given)
+        try:
+            yield
+        finally:
+            self._registry.clear()
+            if before is not None:
+                self._registry.set(before)

@@ -1,0 +1,98 @@
+"""The session that a handler gets. It is a subclass of the application's own, so that class and its events stay as they are."""
+
+from functools import lru_cache
+from typing import Any, cast
+
+from sqlalchemy import Connection, Engine, NestedTransaction, event
+from sqlalchemy.orm import Session, SessionTransaction
+
+from .._errors import NotCommitted, NotInTransaction, OutboxError, SetupError
+from .database import CAUGHT_INSIDE
+
+
+class HandlerSession(Session):
+    """It works in a savepoint on the inbox's connection, so its commit and rollback can't touch the inbox row."""
+
+    _inbox_connection: Connection | None = None
+    _inbox_failure: OutboxError | None = None  # It fails the message, even if the handler catches it.
+    _inbox_has_left = False
+    _inbox_may_have_written = False
+
+    def join_inbox(self, connection: Connection) -> None:
+        self.bind = self._inbox_connection = connection
+        self.join_transaction_mode = "create_savepoint"
+
+    def commit_to_inbox(self, *, is_commit_next: bool) -> None:
+        if self._inbox_failure:
+            raise self._inbox_failure
+        if is_commit_next and self.is_active:
+            self.flush()
+            _skip_release(self.get_transaction())
+        self.commit()
+
+    def leave_inbox(self) -> None:
+        self._inbox_has_left = True
+        try:
+            self.rollback()  # A close alone would skip the application's rollback listeners, and send waiting Celery tasks.
+        finally:
+            super().close()
+
+    def get_bind(self, *args: Any, **kwargs: Any) -> Engine | Connection:
+        if self._inbox_has_left:
+            raise NotInTransaction("the handler of this session has returned; finish all work before that")
+        bind = super().get_bind(*args, **kwargs)
+        if self._inbox_connection is None:
+            return bind
+        if bind not in (self._inbox_connection, self._inbox_connection.engine):
+            self._inbox_failure = SetupError("the handler's session uses a second engine, whose work can't commit with the inbox's")
+            raise self._inbox_failure
+
+        if (args or kwargs) and not getattr(kwargs.get("clause"), "is_select", False):
+            self._inbox_may_have_written = True
+        return self._inbox_connection
+
+    def begin(self, nested: bool = False) -> SessionTransaction:
+        transaction = super().begin(nested)
+        transaction.__class__ = _CheckedBlock  # A session can't name the class of its transactions.
+        return transaction
+
+    def connection(self, *args: Any, **kwargs: Any) -> Connection:
+        self._inbox_may_have_written = True
+        return super().connection(*args, **kwargs)
+
+    def close(self) -> None:
+        """`with session:` discards uncommitted changes, which unlike a rollback is hardly ever meant."""
+        if self.in_transaction() and (self._inbox_may_have_written or self.new or self.deleted or self.dirty):
+            self._inbox_failure = NotCommitted("the handler closed its session without a commit; leave it open for the inbox to commit")
+        super().close()
+
+
+class _CheckedBlock(SessionTransaction):
+    """SQLAlchemy's own block ends normally if code in it has caught the error of a flush, although its work is gone."""
+
+    def __exit__(self, type_: Any, value: Any, traceback: Any) -> None:
+        session = cast(HandlerSession, self.session)
+        if type_ is None and not self.is_active and self in (session.get_transaction(), session.get_nested_transaction()):
+            session._inbox_failure = NotCommitted(CAUGHT_INSIDE)
+        super().__exit__(type_, value, traceback)
+
+
+@lru_cache  # Bounded, because each sessionmaker() creates a class.
+def handler_session_class(own: type[Session]) -> type[HandlerSession]:
+    subclass = type(own.__name__, (HandlerSession, own), {})
+    event.listen(subclass, "after_transaction_end", _forget_writes)
+    return subclass
+
+
+def _skip_release(transaction: SessionTransaction | None) -> None:
+    """COMMIT releases the savepoint too, so this saves a round trip. The flag is private, and without it RELEASE just runs."""
+    connections = getattr(transaction, "_connections", {})
+    for key, entry in connections.items():
+        match entry:
+            case (connection, NestedTransaction() as savepoint, True, False):  # The flags mean "commit it" and "close it".
+                connections[key] = (connection, savepoint, False, False)
+
+
+def _forget_writes(session: HandlerSession, transaction: SessionTransaction) -> None:
+    if transaction.parent is None:
+        session._inbox_may_have_written = False

@@ -1,0 +1,141 @@
+"""The inbox on one of Django's databases."""
+
+import sys
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager, suppress
+from datetime import timedelta
+from typing import Any
+
+from django.db import DEFAULT_DB_ALIAS, connections, transaction
+
+from .._adapters.django import Django, is_from_test
+from .._calls import Call, T
+from .._consumer import ReceivedMessage
+from .._coroutines import run_now
+from .._errors import NotCommitted, SetupError
+from .._inbox.batch import BatchResponse, Counts, LambdaContext
+from .._inbox.consumer import KEEP, MARGIN, Consumer, OnError
+from .._inbox.database import ABORTED, CAUGHT_INSIDE, OUTER_TRANSACTION, Checkout, Database, Work, explaining_failed_check, plain_sql
+from .._inbox.delivery import HandleOutcome
+from ._settings import schema
+
+Handler = Callable[[ReceivedMessage], object]
+
+
+class Inbox:
+    """Handles each message once, in an outermost `atomic(using)`. The options are those of `outbox_client.Inbox`."""
+
+    def __init__(
+        self,
+        consumer: str,
+        *,
+        using: str = DEFAULT_DB_ALIAS,
+        keep: timedelta | None = KEEP,
+        margin: timedelta = MARGIN,
+        s3: Any = None,
+        bucket: str | None = None,
+        on_error: OnError | None = None,
+    ) -> None:
+        self._consumer = Consumer(_Alias(using), consumer, keep, margin, s3, bucket, on_error)
+
+    def handle(self, record: object, handler: Handler) -> HandleOutcome:
+        """Returns only if the handler's work is committed, now or earlier. Otherwise it logs the cause and raises.
+
+        `record` is what `read_message` takes or returns.
+        """
+        return run_now(self._consumer.handle(record, handler))
+
+    def consume(self, event: object, context: LambdaContext | None, handler: Handler) -> BatchResponse:
+        """Handles Lambda's SQS event, and lists the records to deliver again. The trigger needs `ReportBatchItemFailures`."""
+        return run_now(self._consumer.consume(event, context, handler))
+
+    def consume_events(self, event: object, context: LambdaContext | None, handler: Handler) -> Counts:
+        """Handles what an event bus gives to Lambda. At the first failure it raises BatchFailed, which must end the function."""
+        return run_now(self._consumer.consume_events(event, context, handler))
+
+
+class _Alias(Database):
+    def __init__(self, using: str) -> None:
+        self._using = using
+
+    async def check_out(self, timeout: float | None) -> Checkout:
+        return _DjangoCheckout(connections[self._using])
+
+    def n_idle(self) -> int:
+        pool = getattr(connections[self._using], "pool", None)
+        return int(pool.get_stats()["pool_available"]) if pool else 0
+
+
+class _DjangoCheckout(Checkout):
+    def __init__(self, connection: Any) -> None:
+        connection.ensure_connection()
+        self.schema = schema(connection.alias)
+        self.is_in_test = bool(connection.atomic_blocks) and is_from_test(connection.atomic_blocks[-1])
+        self._connection = connection
+        self._driver_connection = connection.connection  # Django may replace it after a failure.
+
+    @asynccontextmanager
+    async def transaction(self) -> AsyncGenerator[None]:
+        if not self.is_in_test and (self._connection.in_atomic_block or not self._connection.get_autocommit()):
+            raise SetupError(f"{OUTER_TRANSACTION}; call the inbox outside atomic() and ATOMIC_REQUESTS, with autocommit on")
+        with transaction.atomic(self._connection.alias, durable=True):
+            yield
+
+    async def run(self, call: Call[T]) -> T:
+        return Django(self._connection).run(call, self.schema)
+
+    async def execute(self, sql: str) -> None:
+        with self._connection.cursor() as cursor:
+            cursor.execute(sql)
+
+    async def finish(self, work: Work) -> None:
+        depth, rollbacks = len(self._connection.atomic_blocks), _SilentRollbacks(self._connection)
+        try:
+            with self._connection.execute_wrapper(rollbacks):
+                await work()
+        finally:
+            # An unfinished generator can leave a block open. Django would then end that block in place of the inbox's.
+            left_open = self._connection.atomic_blocks[depth:]
+            for block in reversed(left_open):
+                block.__exit__(NotCommitted, None, None)
+
+        if left_open:
+            raise NotCommitted("the handler left an atomic block open")
+        if rollbacks.has_seen_one:
+            raise NotCommitted(CAUGHT_INSIDE)
+        if self._connection.needs_rollback:
+            raise NotCommitted(f"the transaction is marked for rollback. Usually {ABORTED}")
+        with explaining_failed_check():
+            await self.execute(plain_sql("allow_commit"))
+
+    def is_lost(self) -> bool:
+        return bool(getattr(self._driver_connection, "closed", False))
+
+    async def release(self, *, discard: bool) -> None:
+        if discard and not self._connection.in_atomic_block and self._connection.connection is self._driver_connection:
+            with suppress(Exception):
+                self._driver_connection.close()  # Otherwise Django's pool would keep it.
+            self._connection.close()
+
+
+class _SilentRollbacks:
+    """Watches the handler's statements. If code catches an error inside its own `atomic`, that block rolls back and raises nothing."""
+
+    def __init__(self, connection: Any) -> None:
+        self.has_seen_one = False
+        self._connection = connection
+        self._callers_error = sys.exc_info()[1]
+        self._depth_of_error, self._error_of_orm = 0, connection.rollback_exc
+
+    def __call__(self, execute: Callable[..., T], sql: object, *arguments: object) -> T:
+        depth = len(self._connection.atomic_blocks)
+        if isinstance(sql, str) and sql.startswith("ROLLBACK TO SAVEPOINT"):
+            # `save()` also marks the block after an error that never reached Postgres.
+            follows_error = depth < self._depth_of_error or self._connection.rollback_exc is not self._error_of_orm
+            self.has_seen_one |= follows_error and sys.exc_info()[1] is self._callers_error
+            self._depth_of_error, self._error_of_orm = 0, self._connection.rollback_exc
+        try:
+            return execute(sql, *arguments)
+        except Exception:
+            self._depth_of_error = depth
+            raise
