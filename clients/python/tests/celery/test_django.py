@@ -50,19 +50,20 @@ def test_each_dropped_task_is_logged_and_no_other(
     with pytest.raises(IntegrityError), database.transaction():
         database.execute(FAILS_AT_COMMIT)
         app.send_task("failed commit")
-    with pytest.raises(NotInTransaction, match="closed without a commit"), database.transaction():
+    with database.transaction():
         app.send_task("close")
         database.connection.close()
     assert [message.split("'")[1] for message in caplog.messages] == ["savepoint", "failed commit", "close"]
     assert counts() == {"outbox": 1, "direct": 0}
 
 
-def test_a_close_is_noticed_after_a_test_has_patched_it(database: DjangoClient) -> None:
+def test_a_close_is_noticed_after_a_test_has_patched_it(database: DjangoClient, caplog: pytest.LogCaptureFixture) -> None:
     with patch.object(database.connection, "close"), database.transaction():
         note.delay()
-    with pytest.raises(NotInTransaction, match="closed without a commit"), database.transaction():
+    with database.transaction():
         note.delay()
         database.connection.close()
+    assert "closed without a commit" in caplog.text
 
 
 def test_the_end_of_a_test_case_logs_no_task(app: Celery, database: DjangoClient, caplog: pytest.LogCaptureFixture) -> None:

@@ -1,23 +1,24 @@
 """Which tasks go through the outbox."""
 
 import re
+from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 
 import pytest
-from celery import Celery, Task, chain, group
+from celery import Celery, Task, chain, chord, group
 from django.db import transaction
 from sqlalchemy import Engine
 from sqlalchemy.orm import Session
 
-from outbox_client.celery import send_directly, tasks_in, use_django
+from outbox_client.celery import send_directly, tasks_in, use_django, use_sqlalchemy
 from outbox_client.testing import enqueued
 
 from ..clients import DjangoClient
 from ..test_guides import blocks, page
 from .conftest import Counts
 from .models import Order
-from .tasks import do_nothing, note
+from .tasks import do_nothing, make_app, note
 
 
 class OutboxTask(Task):
@@ -53,6 +54,61 @@ def test_maps_and_chunks_follow_their_task(app: Celery, database: DjangoClient, 
         task.starmap([()]).delay()
         task.chunks([(), ()], 1).delay()
     assert counts() == ({"outbox": 4, "direct": 0} if is_chosen else {"outbox": 0, "direct": 4})
+
+
+@pytest.mark.parametrize("is_header_chosen", [True, False])
+@pytest.mark.parametrize("is_callback_chosen", [True, False])
+def test_chord_unlock_joins_if_a_task_of_its_chord_is_chosen(
+    app: Celery, database: DjangoClient, counts: Counts, tmp_path: Path, is_header_chosen: bool, is_callback_chosen: bool
+) -> None:
+    app.conf.result_backend = tmp_path.as_uri()  # It has no chords of its own.
+    use_django(app, using=database.alias, opt_in=True, strict=True)
+    header, callback = define(app, "header", use_outbox=is_header_chosen), define(app, "callback", use_outbox=is_callback_chosen)
+    with database.transaction():
+        chord([note.si(), header.si() | note.si()], callback.si()).delay()
+        (group(note.si(), header.si()) | callback.si() | note.si()).delay()
+    n_joined = 2 * (is_header_chosen + (is_header_chosen or is_callback_chosen))
+    assert counts() == {"outbox": n_joined, "direct": 6 - n_joined}
+
+
+@pytest.mark.parametrize("library", ["django", "sqlalchemy"])
+def test_an_unknown_name_in_a_transaction_warns_once_even_in_strict_mode(
+    app: Celery, database: DjangoClient, engine: Engine, counts: Counts, caplog: pytest.LogCaptureFixture, library: str
+) -> None:
+    use_django(app, using=database.alias, opt_in=True, strict=True)
+    if library == "sqlalchemy":
+        use_sqlalchemy(app, engine, strict=True)
+    app.send_task("outside")
+    with database.transaction() if library == "django" else engine.begin():
+        app.send_task("decided", use_outbox=False)
+        app.send_task("note")
+        app.send_task("unknown")
+        app.signature("unknown").delay()
+    assert [message.split("'")[1] for message in caplog.messages] == ["unknown"]
+    assert counts() == {"outbox": 0, "direct": 5}
+
+
+def test_a_chosen_task_of_an_app_that_is_not_set_up_warns_once(
+    app: Celery, database: DjangoClient, counts: Counts, caplog: pytest.LogCaptureFixture
+) -> None:
+    with make_app(prefix="") as second, database.transaction():
+        second.conf.task_default_queue = app.conf.task_default_queue
+        for _ in range(2):
+            define(app, "of the first", use_outbox=True).delay()
+            define(second, "of the second", use_outbox=True).delay()
+            define(second, "not chosen").delay()
+            second.send_task("chosen in the call", use_outbox=True)
+    assert [message.split("'")[1] for message in caplog.messages] == ["of the second", "chosen in the call"]
+    assert counts() == {"outbox": 2, "direct": 6}
+
+
+def test_in_strict_mode_the_memory_broker_counts_as_sqs(database: DjangoClient, owner: Any) -> None:
+    with Celery(broker="memory://") as app, app.connection_for_read() as broker, database.transaction():
+        use_django(app, using=database.alias, opt_in=True, strict=True)
+        for is_chosen in (True, False):
+            app.send_task(str(is_chosen), queue=database.alias, use_outbox=is_chosen)
+        assert broker.SimpleQueue(database.alias).qsize() == 1
+    assert [(it.destination, it.message_type) for it in enqueued(owner)] == [(database.alias, "True")]
 
 
 def test_a_call_overrides_the_option(app: Celery, database: DjangoClient, owner: Any, counts: Counts) -> None:

@@ -151,10 +151,10 @@ def test_each_task_that_is_lost_with_its_session_is_reported(
 
 
 @pytest.mark.parametrize("is_session", [True, False])
-def test_strict_mode_raises_for_a_close_but_only_logs_a_rollback_or_a_failed_commit(
+def test_strict_mode_only_logs_a_close_a_rollback_or_a_failed_commit(
     sessions: sessionmaker[Session], engine: Engine, counts: Counts, caplog: pytest.LogCaptureFixture, is_session: bool
 ) -> None:
-    for end, error in [("rollback", None), ("close", NotInTransaction), ("commit", IntegrityError)]:
+    for end, error in [("rollback", None), ("close", None), ("commit", IntegrityError)]:
         caplog.clear()
         with pytest.raises(error) if error else nullcontext(), sessions() if is_session else engine.connect() as session:
             session.execute(text(FAILS_AT_COMMIT))

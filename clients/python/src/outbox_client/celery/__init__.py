@@ -21,7 +21,7 @@ def use_django(app: Celery, *, using: str = "default", opt_in: bool | None = Non
     """From now on, a task that is sent inside `atomic(using)` goes through that database's outbox.
 
     With `opt_in=True`, that holds only for tasks with the option `use_outbox=True`.
-    `strict=True` is for tests: it raises NotInTransaction if such a task skips the outbox, or if a close drops it.
+    `strict=True` is for tests: it raises NotInTransaction if such a task skips the outbox, and takes a memory:// broker for SQS.
     A later call replaces this one, but keeps `opt_in` unless it is given.
     """
     from ._django import DjangoDatabase

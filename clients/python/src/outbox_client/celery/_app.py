@@ -15,6 +15,8 @@ from celery import Celery, signals
 from celery.local import Proxy
 
 from .._wake import log
+from ._canvas import signatures_behind
+from ._other_apps import through_set_up_app
 from ._task import CannotJoin, Join, Origin
 from ._worker import is_sent_by_worker
 
@@ -22,6 +24,9 @@ from ._worker import is_sent_by_worker
 class Database(Protocol):
     def find(self, origin: Origin) -> Join | None:
         """Finds the caller's transaction. Returns None if there is no data to protect, and raises CannotJoin if it is not sure."""
+
+    def has_transaction(self) -> bool:
+        """Whether the caller has one that a task could join. It runs no statement."""
 
     def given(self, connection: Any) -> Join:
         """The transaction that `tasks_in` names."""
@@ -75,20 +80,24 @@ def install(app: Celery, database: Database, *, is_opt_in: bool | None, is_stric
     signals.task_prerun.connect(_before_task)
 
 
+@through_set_up_app()
 def _send_task(app: Celery, earlier_wrapper: Any, /, *args: Any, **options: Any) -> Any:
     method = type(app).send_task  # Looked up now, because tracing libraries and tests patch the class.
     send = earlier_wrapper or (method.__get__(app, type(app)) if hasattr(method, "__get__") else method)
     setup, choice, is_mock = _setups[app], _choice.get(), hasattr(method, "assert_called")
-    name = args[0] if args else options.get("name", "")
-    is_chosen = options.pop("use_outbox", None)
-    if choice and choice.is_open:
-        is_chosen = True
-    elif is_chosen is None:
-        mapped = _mapped_name(name, args[2] if len(args) > 2 else options.get("kwargs"))
-        is_chosen = setup.covers(_task_named(app, mapped) if mapped else options.get("task_type") or _task_named(app, name))
-    if is_mock or not is_chosen or is_sent_by_worker():
+    call = options | dict(zip(("name", "args", "kwargs"), args, strict=False))
+    name = call.get("name", "")
+    is_chosen = True if choice and choice.is_open else _is_chosen(app, name, call.get("args"), call.get("kwargs"), options)
+    options.pop("use_outbox", None)
+    if is_mock or is_chosen is False or is_sent_by_worker():
         return send(*args, **options)
+
     origin = Origin(name, setup.warned_lines, is_strict=setup.is_strict)
+    if is_chosen is None:
+        if setup.database.has_transaction():
+            origin.warn_of_unknown_name()
+        return send(*args, **options)
+
     try:
         if choice and choice.is_open:
             join = None if choice.connection is None else setup.database.given(choice.connection)
@@ -108,10 +117,15 @@ def _send_task(app: Celery, earlier_wrapper: Any, /, *args: Any, **options: Any)
         return send(*args, **options | {"producer": producer, "connection": None})
 
 
-def _mapped_name(name: str, kwargs: Any) -> str | None:
-    """`map`, `starmap` and `chunks` send a built-in task, whose argument is the signature of the application's."""
-    signature = kwargs.get("task") if kwargs and name in ("celery.map", "celery.starmap", "celery.chunks") else None
-    return signature.get("task") if isinstance(signature, dict) else None
+def _is_chosen(app: Celery, name: str, args: Any, kwargs: Any, options: dict[str, Any]) -> bool | None:
+    """None if that depends on the option of a task that this process doesn't know."""
+    if options.get("use_outbox") is not None:
+        return bool(options["use_outbox"])
+    if signatures := signatures_behind(name, args, kwargs):
+        answers = {_is_chosen(app, it.get("task", ""), it.get("args"), it.get("kwargs"), it.get("options") or {}) for it in signatures}
+        return True if True in answers else None if None in answers else False
+    task = options.get("task_type") or _task_named(app, name)
+    return None if task is None and _setups[app].is_opt_in else _setups[app].covers(task)
 
 
 def _task_named(app: Celery, name: str) -> object:
@@ -125,7 +139,8 @@ def _given_producer(options: dict[str, Any]) -> Any:
 
 def _require_own_sqs(app: Celery, options: dict[str, Any]) -> None:
     broker, producer = app.connection_for_write(), _given_producer(options)  # It connects only when it is used.
-    if broker.get_transport_cls().driver_type != "sqs":
+    kind = broker.get_transport_cls().driver_type
+    if kind != "sqs" and not (kind == "memory" and _setups[app].is_strict):  # In a test, no other task should reach a real queue.
         raise CannotJoin("the app's broker is not SQS")
     given = options.get("connection") or (producer and producer.connection)
     if given and _address(given) != _address(broker):

@@ -49,6 +49,9 @@ class DjangoDatabase:
             raise CannotJoin("async code can't join an atomic block, so if the open one is yours, use: await sync_to_async(task.delay)()")
         return None
 
+    def has_transaction(self) -> bool:
+        return self._alias in connections and _is_in_own_atomic(connections[self._alias])
+
     def given(self, connection: Any) -> Join:
         adapter = sync_adapter_for(connection)
         if isinstance(adapter, Driver):

@@ -13,7 +13,7 @@ from sqlalchemy.orm import Session
 from .._adapters.base import has_failed
 from .._adapters.sqlalchemy import flush, mark_changed_for_zope
 from .._adapters.sqlalchemy_events import follow_changes
-from .._adapters.sqlalchemy_transactions import Owner, Transaction, bind_of, connection_of, latest, level_of, used_by_caller
+from .._adapters.sqlalchemy_transactions import Owner, Transaction, bind_of, connection_of, latest, level_of, of_inboxes, used_by_caller
 from .._outbox import Outbox
 from .._scopes import Outcome, current_caller
 from ._driver import join_driver
@@ -31,7 +31,7 @@ class SqlAlchemyDatabase:
         follow_changes()
 
     def find(self, origin: Origin) -> Join | None:
-        owners = [owner for it in used_by_caller() if (owner := it.owner_if_open()) is not None and not _has_autocommit(owner)]
+        owners = _open_owners()
         for other in owners:
             if not self._has_outbox(other) and _session_of(other) is None and latest[other].may_have_changes():
                 level_of(other).at_end[origin] = lambda outcome: None if outcome == "committed" else origin.note_end("other rollback")
@@ -50,6 +50,9 @@ class SqlAlchemyDatabase:
             if _session_of(owner) is None:
                 latest[owner].at_end[origin.line] = partial(_warn_of_later_changes, latest[owner], origin)
         return None
+
+    def has_transaction(self) -> bool:
+        return any(self._has_outbox(it) and (_is_meant_to_commit(it) or latest[it].may_have_changes()) for it in _open_owners())
 
     def given(self, connection: Any) -> Join:
         owner = connection() if hasattr(connection, "registry") else connection  # A scoped session returns its session.
@@ -121,6 +124,10 @@ class SqlAlchemyDatabase:
             mark_changed_for_zope(owner)
 
 
+def _open_owners() -> list[Owner]:
+    return [owner for it in used_by_caller() if (owner := it.owner_if_open()) is not None and not _has_autocommit(owner)]
+
+
 def _watch(owner: Owner, task: Task) -> None:
     """Logs the task if its transaction doesn't commit."""
     level_of(owner)
@@ -159,7 +166,7 @@ def _warn_of_later_changes(transaction: Transaction, origin: Origin, outcome: Ou
 
 def _is_meant_to_commit(owner: Owner) -> bool:
     """A transaction that SQLAlchemy began by itself for a query is usually just closed."""
-    if not latest[owner].kinds.isdisjoint(("change", "lock")):
+    if not latest[owner].kinds.isdisjoint(("change", "lock")) or bind_of(owner) in of_inboxes:
         return True
     if isinstance(owner, Session):
         # Unlike `dirty`, check_modified is safe while another thread uses the session.

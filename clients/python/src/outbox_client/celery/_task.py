@@ -78,6 +78,14 @@ class Origin:
             raise NotInTransaction(text) from None
         self._warn_once(self.line, text)
 
+    def warn_of_unknown_name(self) -> None:
+        """It never raises, because the task may well be another service's."""
+        text = (
+            f"{self.line}: the task {self._task_name!r} skips the outbox, because this process doesn't know its use_outbox. "
+            "Import its module, or pass use_outbox=True or False in the call"
+        )
+        self._warn_once(f"unknown {self._task_name}", text)
+
     def warn_of_unseen_rollback(self) -> None:
         text = (
             f"{self.line}: if this transaction rolls back, the task {self._task_name!r} is dropped without a warning. "
@@ -98,10 +106,7 @@ class Origin:
         log.warning("%s: the task %r may not have been sent: the connection was lost during the commit", self.line, self._task_name)
 
     def report_closed(self) -> None:
-        """A close may hide a forgotten commit, so it fails a strict test, unless an exception explains it."""
         self.report_lost(f"{NO_COMMIT}, which rolled back any changes")
-        if self._is_strict and not isinstance(sys.exc_info()[1], Exception):
-            raise NotInTransaction(f"{self.line}: the task {self._task_name!r} was not sent: {NO_COMMIT}. Commit or roll back first")
 
     def note_end(self, end: Literal["own commit", "other rollback"]) -> None:
         """A task joins one transaction, but its data may be in another database's. Either may end first."""
