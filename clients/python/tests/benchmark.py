@@ -1,4 +1,7 @@
-"""Measures each library against the same SQL written by hand, for a call and a whole transaction. Also 10,000 messages at once."""
+"""Measures each library against the same SQL written by hand, for a call and a whole transaction. Also 10,000 messages at once.
+
+It also measures `Inbox.handle` against `receive` in a transaction.
+"""
 
 import json
 import statistics
@@ -18,6 +21,7 @@ from outbox_client import Message, install_sql
 
 from . import servers
 from .clients import CLIENTS, Client, DjangoClient, SqlAlchemyClient, Undo, wait
+from .inbox.benchmark import measure_inboxes
 
 N_MESSAGES = 10_000
 N_SAMPLES = 1_000
@@ -164,13 +168,16 @@ def main() -> None:
         servers.execute(url, install_sql())
         # A round visits every library, so that a busy moment spoils only one of a library's rounds.
         rounds = [{name: one_round(url, name) for name in CLIENTS} for _ in range(N_ROUNDS)]
+        inbox_rounds = [measure_inboxes(url, N_SAMPLES) for _ in range(N_ROUNDS)]
+    inboxes = {name: medians([it[name] for it in inbox_rounds]) for name in inbox_rounds[0]}
     results = {name: medians([it[name] for it in rounds]) for name in CLIENTS}
     worst = {
         "call_vs_by_hand": max(result["call_vs_by_hand"] for result in results.values()),
         "transaction_vs_by_hand": max(result["transaction_vs_by_hand"] for result in results.values()),
         "many_vs_one_by_one": min(result["many_vs_one_by_one"] for result in results.values()),
+        "handle_vs_receive": max(result["handle_vs_receive"] for result in inboxes.values()),
     }
-    print(json.dumps(worst | {"libraries": results}, indent=2))
+    print(json.dumps(worst | {"libraries": results, "inboxes": inboxes}, indent=2))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,31 @@
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from typing import Any
+
+import pytest
+
+from .libraries import LIBRARIES, TABLE, Library
+
+Effects = Callable[[], list[str]]
+
+
+def only(*names: str) -> pytest.MarkDecorator:
+    return pytest.mark.parametrize("name", names)
+
+
+@pytest.fixture(params=LIBRARIES)
+def name(request: pytest.FixtureRequest) -> str:
+    return str(request.param)
+
+
+@pytest.fixture
+def library(name: str, producer_url: str) -> Iterator[Library]:
+    with closing(LIBRARIES[name](producer_url, False)) as library:
+        yield library
+
+
+@pytest.fixture(autouse=True)
+def effects(owner: Any) -> Effects:
+    """The names of the committed rows, and the types of the enqueued messages."""
+    owner.execute(f"{TABLE}; DELETE FROM effect")
+    return lambda: sorted(row["name"] for row in owner.execute("SELECT name FROM effect UNION ALL SELECT message_type FROM outbox.message"))

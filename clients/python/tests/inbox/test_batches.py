@@ -1,0 +1,140 @@
+"""`consume` and `consume_events`. clients/README.md explains the shared cases."""
+
+import asyncio
+import json
+import logging
+import socket
+import threading
+from contextlib import closing, suppress
+from datetime import timedelta
+from functools import partial
+from types import SimpleNamespace
+from typing import Any
+from uuid import UUID
+
+import pytest
+
+from outbox_client import BatchFailed, Outbox, ReceivedMessage
+
+from .. import servers
+from ..clients import Undo, wait
+from .conftest import Effects, only
+from .libraries import DISCONNECTS, FAILS, LIBRARIES, Library, entered, lambda_context, new_record
+
+CASES = json.loads((servers.CHECKOUT / "clients/batches.json").read_text("utf-8"))
+SQL = {
+    "end": "ROLLBACK",
+    "lose": DISCONNECTS,
+    "fail over": "SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY",
+    "hang": "SELECT pg_sleep(60)",
+}
+
+
+async def scripted(library: Library, tx: Any, message: ReceivedMessage) -> None:
+    await library.write_body(tx, message)
+    match body := message.text():
+        case "fail":
+            raise Undo
+        case "pass over":
+            with suppress(Exception):
+                await library.execute(tx, FAILS)
+        case "undo":
+            with suppress(Exception):
+                async with entered(library.savepoint(tx)):
+                    await library.execute(tx, FAILS)
+        case _ if body in SQL:
+            await library.execute(tx, SQL[body])
+
+
+def as_record(via: str, position: int, it: dict[str, Any]) -> dict[str, Any]:
+    attributes = {} if it["id"] is None else {"message_id": str(UUID(int=it["id"]))}
+    if via == "bus":
+        return {"detail-type": "t", "detail": {"metadata": attributes, "data": it["body"]}}
+    return {
+        "messageId": str(position),
+        "body": it["body"],
+        "attributes": {"MessageGroupId": it["group"]} if "group" in it else {},
+        "messageAttributes": {name: {"stringValue": value} for name, value in attributes.items()},
+        "eventSourceARN": "arn:aws:sqs:us-east-1:000000000000:orders" + (".fifo" if via == "fifo" else ""),
+    }
+
+
+def reported(response: Any) -> list[str]:
+    return [it["itemIdentifier"] for it in wait(response)["batchItemFailures"]]
+
+
+# The cases expect one connection for a batch, and the drivers' pools rotate or reset theirs.
+@only("psycopg_function", "asyncpg_function", "sqlalchemy_psycopg2", "sqlalchemy_psycopg_async", "django")
+@pytest.mark.parametrize("case", CASES, ids=lambda case: case["name"])
+def test_a_shared_case(case: Any, library: Library, effects: Effects, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.INFO, "outbox_client")
+    inbox, handler = library.inbox(), library.native(partial(scripted, library))
+    for delivery in case["deliveries"]:
+        caplog.clear()
+        records = [as_record(case["via"], *it) for it in enumerate(delivery["records"])]
+        context, counts = lambda_context(delivery.get("remaining_ms", 60_000)), delivery["counts"]
+
+        if case["via"] != "bus":
+            assert reported(inbox.consume({"Records": records}, context, handler)) == delivery["reported"]
+        elif counts["failed"] or counts["not_tried"]:
+            with pytest.raises(BatchFailed) as failure:
+                wait(inbox.consume_events(records, context, handler))
+            assert {name: getattr(failure.value.counts, name) for name in counts} == counts
+        else:
+            assert json.loads(json.dumps(wait(inbox.consume_events(records, context, handler)))) == counts
+
+        (summary,) = (it for it in caplog.records if it.message.startswith("batch consumed"))
+        assert {name: getattr(summary, name) for name in counts} == counts
+        assert caplog.text.count("message failed") == counts["failed"]
+        assert effects() == delivery["effects"]
+
+
+@only("psycopg_function")
+def test_another_kind_of_event_is_never_acknowledged(library: Library) -> None:
+    event: object
+    for event in ({}, [], new_record(), {"Records": [{"Sns": {"Message": "a"}}]}):
+        with pytest.raises(TypeError, match="not an SQS event"):
+            library.inbox().consume(event, None, print)
+    with pytest.raises(TypeError, match="expected EventBridge events"):
+        library.inbox().consume_events({"Records": [new_record()]}, None, print)
+
+
+@only("psycopg_function", "asyncpg_function", "sqlalchemy_psycopg", "django")
+def test_without_a_database_the_batch_fails_with_one_log_line(name: str, producer_url: str, caplog: pytest.LogCaptureFixture) -> None:
+    with socket.socket() as not_listening:
+        not_listening.bind(("127.0.0.1", 0))
+        with closing(LIBRARIES[name](servers.with_port(producer_url, not_listening.getsockname()[1]), False)) as library:
+            assert len(reported(library.inbox().consume({"Records": [new_record(), new_record()]}, None, print))) == 2
+    assert [it.partition(" {")[0] for it in caplog.messages] == ["no connection to the database"]
+
+
+@only("asyncpg", "sqlalchemy_psycopg_async")
+def test_a_handler_that_ignores_its_cancellation_is_rolled_back(
+    library: Library, effects: Effects, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def hang(tx: Any, _: ReceivedMessage) -> None:
+        await library.write(tx, "half")
+        with suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+
+    inbox, record = library.inbox(), new_record()
+    assert reported(inbox.consume({"Records": [record]}, lambda_context(2500), hang)) == [record["messageId"]]
+    assert "out_of_time" in caplog.text
+    assert (library.handle(inbox, record), effects()) == ("handled", ["a"])
+
+
+@only("psycopg", "asyncpg")
+def test_a_fetch_that_hangs_fails_only_its_message(library: Library, effects: Effects) -> None:
+    large, end = new_record(json.dumps(["pointer", {"s3BucketName": "bodies", "s3Key": "key"}])), threading.Event()
+    large["messageAttributes"]["ExtendedPayloadSize"] = {"stringValue": "1"}
+    inbox = library.inbox(s3=SimpleNamespace(get_object=lambda **_: end.wait(60)), bucket="bodies", margin=timedelta(0))
+    failed = reported(inbox.consume({"Records": [large, new_record()]}, lambda_context(4000), library.native(library.write_body)))
+    end.set()
+    assert (failed, effects()) == ([large["messageId"]], ["a"])
+
+
+@only("psycopg", "sqlalchemy_psycopg", "django")
+def test_a_follow_up_message_wakes_the_relay(library: Library, queue: Any, sqs: Any) -> None:
+    library.outbox = Outbox(wake_queue_url=queue.url, sqs=sqs)
+    library.inbox().consume({"Records": [new_record()]}, None, library.native(lambda tx, _: library.enqueue(tx, "next")))
+    assert queue.bodies() == ["wake"]

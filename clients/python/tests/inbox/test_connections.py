@@ -1,0 +1,123 @@
+"""What an inbox takes as its database, how it reconnects, and how it cleans up."""
+
+import asyncio
+from contextlib import closing
+from datetime import timedelta
+from random import Random
+from typing import Any
+from unittest.mock import MagicMock, create_autospec
+from urllib.parse import urlsplit
+
+import psycopg
+import pytest
+import sqlalchemy
+
+from outbox_client import AsyncInbox, Inbox, Outbox, OutboxError, SetupError, install_sql
+
+from .. import servers
+from ..clients import wait
+from .conftest import Effects, only
+from .libraries import LIBRARIES, Library, lambda_context, new_record
+
+AT_ONCE = timedelta(microseconds=1)
+
+
+def n_rows(owner: Any) -> int:
+    return int(owner.execute("SELECT count(*) FROM outbox.inbox").fetchone()["count"])
+
+
+def test_it_works_through_a_transaction_pooler(name: str, pooled_url: str, effects: Effects, caplog: pytest.LogCaptureFixture) -> None:
+    with closing(LIBRARIES[name](pooled_url, True)) as library:
+        event = {"Records": [new_record() for _ in range(7)] * 2}
+        response = wait(library.inbox().consume(event, lambda_context(60_000), library.native(library.write_body)))
+    assert (response, effects(), caplog.messages) == ({"batchItemFailures": []}, ["a"] * 7, [])
+
+
+def test_a_restart_or_a_failover_between_messages_fails_none(name: str, owner: Any, owner_url: str) -> None:
+    with servers.login(owner_url, "outbox_consumer") as url:
+        login = urlsplit(url).username
+        owner.execute(f"ALTER ROLE {login} SET default_transaction_read_only = on")
+        with closing(LIBRARIES[name](url, False)) as library:
+            inbox = library.inbox()
+            with pytest.raises(Exception, match="read-only"):
+                library.handle(inbox, new_record())
+            owner.execute(f"ALTER ROLE {login} RESET ALL")
+            assert library.handle(inbox, new_record()) == "handled"
+
+            owner.execute("SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE usename = %s", [login])
+            assert library.handle(inbox, new_record()) == "handled"
+
+
+@only("asyncpg_function")
+def test_each_event_loop_gets_its_own_connection(library: Library) -> None:
+    inbox = library.inbox()
+    assert [asyncio.run(inbox.handle(new_record(), library.write_body)) for _ in range(2)] == ["handled"] * 2
+
+
+def test_an_open_transaction_is_refused_and_left_alone(producer_url: str, effects: Effects) -> None:
+    with psycopg.connect(producer_url, autocommit=True) as connection:
+        inbox = Inbox(lambda: connection, "billing")
+        assert inbox.handle(new_record(), lambda *_: None) == "handled"
+        assert connection.autocommit
+        with connection.transaction():
+            connection.execute("INSERT INTO effect VALUES ('outer')")
+            with pytest.raises(SetupError, match="already open"):
+                inbox.handle(new_record(), print)
+    assert effects() == ["outer"]
+
+
+@only("psycopg", "asyncpg", "sqlalchemy_psycopg", "sqlalchemy_asyncpg")
+def test_a_database_of_the_other_kind_is_refused(library: Library) -> None:
+    with pytest.raises(TypeError, match="so use"):
+        (Inbox if library.is_async else AsyncInbox)(library.database, "billing")
+
+
+def test_wrong_arguments_are_refused(owner: Any) -> None:
+    for database, advice in [(owner, "pass a pool"), ("a URL", "pass a pool"), (sqlalchemy.create_engine("sqlite://"), "sessionmaker")]:
+        with pytest.raises(TypeError, match=advice):
+            Inbox(database, "billing")
+    wrong: list[Any] = [{"consumer": " "}, {"keep": 70}, {"keep": timedelta(0)}, {"margin": -AT_ONCE}]
+    for options in wrong:
+        with pytest.raises(ValueError, match=next(iter(options))):
+            Inbox(psycopg.connect, **{"consumer": "billing"} | options)
+
+
+def test_a_mocked_database_never_skips_the_work_in_silence() -> None:
+    for database in (MagicMock(), create_autospec(psycopg.Connection)):
+        with pytest.raises((OutboxError, TypeError, AttributeError)):
+            Inbox(database, "billing").handle(new_record(), print)
+
+
+def test_the_outbox_names_the_schema(empty_url: str) -> None:
+    servers.execute(empty_url, install_sql(schema="acme"))
+    with psycopg.connect(empty_url) as connection:
+        with pytest.raises(SetupError, match="run the migrations"):
+            Inbox(lambda: connection, "billing").handle(new_record(), print)
+        assert Inbox(lambda: connection, "billing", outbox=Outbox(schema="acme")).handle(new_record(), lambda *_: None) == "handled"
+
+
+def test_the_first_message_of_a_process_deletes_only_expired_rows(library: Library, owner: Any) -> None:
+    owner.execute("TRUNCATE outbox.inbox")  # One step covers only a small table.
+    for options in ({}, {"keep": None}, {"keep": AT_ONCE}, {"keep": AT_ONCE}):
+        library.handle(library.inbox(**options), new_record())
+    rows = owner.execute("SELECT round(extract(epoch FROM expires_at - now()) / 86400) AS days FROM outbox.inbox ORDER BY 1")
+    assert [row["days"] for row in rows] == [70, None]
+
+
+@only("psycopg_function")
+def test_the_inbox_stops_growing_under_steady_traffic(library: Library, owner: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("outbox_client._inbox.consumer._random", Random(1))
+    inbox = library.inbox(keep=AT_ONCE)
+    for _ in range(100):
+        inbox.consume({"Records": [new_record() for _ in range(10)]}, None, lambda *_: None)
+        assert n_rows(owner) < 500
+
+
+def test_a_failed_cleaning_fails_no_message(library: Library, owner: Any, caplog: pytest.LogCaptureFixture) -> None:
+    owner.execute("REVOKE EXECUTE ON FUNCTION outbox.purge_inbox FROM outbox_consumer")
+    try:
+        inbox = library.inbox()
+        assert [library.handle(inbox, new_record()) for _ in range(2)] == ["handled"] * 2
+    finally:
+        owner.execute("GRANT EXECUTE ON FUNCTION outbox.purge_inbox TO outbox_consumer")
+    assert "could not clean the inbox" in caplog.text

@@ -1,0 +1,204 @@
+"""The inbox with SQLAlchemy's sessions and Django's blocks, and inside their transactional tests."""
+
+from contextlib import nullcontext, suppress
+from itertools import product
+from typing import Any
+
+import pytest
+from celery import Celery
+from django.db import connections, transaction
+from django.test import TestCase
+from sqlalchemy import create_engine, event, select, text
+from sqlalchemy.exc import DataError
+from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scoped_session, sessionmaker
+
+from outbox_client import Inbox, NotCommitted, NotInTransaction, ReceivedMessage, SetupError
+from outbox_client._coroutines import resolved
+from outbox_client.celery import use_django, use_sqlalchemy
+from outbox_client.django.testing import assert_enqueued
+
+from ..clients import entered, wait
+from . import libraries
+from .conftest import Effects, only
+from .libraries import FAILS, Library, SqlAlchemy, new_record
+
+
+class Base(DeclarativeBase):
+    pass
+
+
+class Effect(Base):
+    __tablename__ = "effect"
+    name: Mapped[str] = mapped_column(primary_key=True)
+    once: Mapped[int | None]
+
+
+def add(session: Any, message: ReceivedMessage) -> None:
+    session.add(Effect(name=message.text()))
+
+
+def fail_then_handle_twice(library: Library) -> None:
+    async def catches(tx: Any, _: ReceivedMessage) -> None:
+        await library.write(tx, "half")
+        with suppress(Exception):
+            await library.execute(tx, FAILS)
+
+    inbox, record = library.inbox(), new_record()
+    with pytest.raises(NotCommitted):
+        library.handle(inbox, record, catches)
+    assert [library.handle(inbox, record) for _ in range(2)] == ["handled", "duplicate"]
+
+
+@only("sqlalchemy_psycopg")
+def test_a_session_is_committed_with_its_events_and_then_unusable(library: Library, effects: Effects) -> None:
+    inbox, sessions = library.inbox(), list[Session]()
+    inbox.handle(new_record("a"), add)
+    event.listen(library.database, "after_commit", lambda session: sessions.append(session))
+    inbox.handle(new_record("b"), add)
+    assert (effects(), len(sessions)) == (["a", "b"], 1)
+    with pytest.raises(NotInTransaction):
+        sessions[0].execute(select(Effect))
+
+
+@only("sqlalchemy_psycopg")
+def test_work_that_a_session_drops_by_accident_fails_the_message(library: Library, effects: Effects) -> None:
+    def closes(session: Session, message: ReceivedMessage) -> None:
+        with session:
+            add(session, message)
+            getattr(session, message.text())()
+            session.execute(select(1))
+
+    def catches(session: Session, _: ReceivedMessage) -> None:
+        session.add(Effect(name="too large", once=2**40))
+        with suppress(DataError):
+            session.commit()
+
+    for handler in (closes, catches):
+        with pytest.raises(NotCommitted):
+            library.inbox().handle(new_record("flush"), handler)
+    assert (library.inbox().handle(new_record("commit"), closes), effects()) == ("handled", ["commit"])
+
+
+@only("sqlalchemy_psycopg")
+def test_a_scoped_session_that_picks_its_own_engine_joins_the_transaction(library: SqlAlchemy, effects: Effects) -> None:
+    class AsInFlask(Session):
+        def get_bind(self, *_: object, **__: object) -> Any:
+            return library.engine
+
+    def handler(_: object, message: ReceivedMessage) -> None:
+        add(scoped, message)
+        scoped.commit()
+        int(message.text())
+
+    scoped = scoped_session(sessionmaker(class_=AsInFlask))
+    before = scoped()
+    Inbox(scoped, "billing").consume({"Records": [new_record("no number"), new_record("1")]}, None, handler)
+    assert (effects(), scoped()) == (["1"], before)
+
+
+@only("sqlalchemy_psycopg")
+def test_a_second_engine_and_autocommit_are_refused(library: SqlAlchemy, effects: Effects) -> None:
+    engine, record = library.engine, new_record()
+    with pytest.raises(SetupError, match="second engine"):
+        Inbox(sessionmaker(engine, binds={Effect: create_engine(engine.url)}), "billing").handle(record, add)
+    with pytest.raises(SetupError, match="AUTOCOMMIT"):
+        Inbox(sessionmaker(engine.execution_options(isolation_level="AUTOCOMMIT")), "billing").handle(record, add)
+    assert (library.handle(library.inbox(), record), effects()) == ("handled", ["a"])
+
+
+@only("sqlalchemy_psycopg", "sqlalchemy_psycopg2", "sqlalchemy_asyncpg")
+def test_only_sqlalchemys_test_recipe_may_have_an_outer_transaction(library: SqlAlchemy, effects: Effects) -> None:
+    with entered(library.engine.connect()) as connection:
+        wait(connection.begin())
+        library.database.configure(bind=connection)
+        with pytest.raises(SetupError, match="already open"):
+            library.handle(library.inbox(), new_record())
+
+        library.database.configure(join_transaction_mode="create_savepoint")
+        fail_then_handle_twice(library)
+        assert list(wait(connection.scalars(text("SELECT name FROM effect")))) == ["a"]
+    assert effects() == []
+
+
+@only("django")
+def test_only_djangos_test_case_may_have_an_outer_transaction(library: Library, effects: Effects) -> None:
+    alias = library.database
+    with transaction.atomic(alias), pytest.raises(SetupError, match="already open"):
+        library.handle(library.inbox(), new_record())
+    transaction.set_autocommit(False, alias)
+    with pytest.raises(SetupError, match="already open"):
+        library.handle(library.inbox(), new_record())
+    transaction.set_autocommit(True, alias)
+
+    case: Any = type("Case", (TestCase,), {"databases": {alias}})
+    atomics = case._enter_atomics()
+    fail_then_handle_twice(library)
+    library.handle(library.inbox(), new_record(), lambda tx, _: library.enqueue(tx, "next"))
+    assert_enqueued("orders", "next", using=alias)
+    case._rollback_atomics(atomics)
+    assert effects() == []
+
+
+@pytest.mark.parametrize(
+    ("name", "method"),
+    [
+        ("django", "atomic"),
+        ("django", "atomic without SQL"),
+        *product(("sqlalchemy_psycopg", "sqlalchemy_asyncpg"), ("begin", "begin_nested")),
+    ],
+)
+def test_an_error_may_be_caught_outside_a_block_but_not_inside(name: str, method: str, library: Library, effects: Effects) -> None:
+    async def fail(tx: Any) -> None:
+        if name == "django":
+            with transaction.mark_for_rollback_on_error(tx.alias):  # As in `save()`
+                await library.execute(tx, FAILS if method == "atomic" else str(1 / 0))
+        tx.add(Effect(name="too large", once=2**40))
+        await resolved(tx.flush())
+
+    async def handler(tx: Any, message: ReceivedMessage) -> None:
+        with suppress(Exception):
+            async with libraries.entered(library.savepoint(tx) if name == "django" else getattr(tx, method)()):
+                await library.write(tx, "in the block")
+                with suppress(Exception) if message.text() == "inside" else nullcontext():
+                    await fail(tx)
+        await library.write_body(tx, message)
+
+    with pytest.raises(NotCommitted, match="inside a nested block"):
+        library.handle(library.inbox(), new_record("inside"), handler)
+    assert (library.handle(library.inbox(), new_record("outside"), handler), effects()) == ("handled", ["outside"])
+
+
+@only("sqlalchemy_psycopg", "sqlalchemy_psycopg_async", "sqlalchemy_asyncpg", "django")
+def test_a_celery_task_commits_and_rolls_back_with_its_handler(library: Library, effects: Effects) -> None:
+    async def handler(tx: Any, message: ReceivedMessage) -> None:
+        app.send_task("first")
+        await library.execute(tx, "SELECT 1")
+        app.send_task("last")
+        int(message.text())
+
+    with Celery(broker="memory://", set_as_current=False) as app:
+        if isinstance(library, SqlAlchemy):
+            use_sqlalchemy(app, library.engine, strict=True)
+        else:
+            use_django(app, using=library.database, strict=True)
+        wait(library.inbox().consume({"Records": [new_record("no number"), new_record("1")]}, None, library.native(handler)))
+        with app.connection_for_read() as broker:
+            assert broker.SimpleQueue("celery").qsize() == 0
+    assert effects() == ["first", "last"]
+
+
+@only("django")
+def test_djangos_hooks_run_only_after_a_real_commit(library: Library) -> None:
+    alias, record, committed = library.database, new_record(), list[bool]()
+
+    def handle(step: Any) -> object:
+        def handler(_: ReceivedMessage) -> None:
+            transaction.on_commit(lambda: committed.append(True), alias)
+            step()
+
+        return library.inbox().handle(record, handler)
+
+    for step in (lambda: transaction.set_rollback(True, alias), transaction.atomic(alias).__enter__, connections[alias].close):
+        with pytest.raises(NotCommitted):
+            handle(step)
+    assert (handle(list), committed) == ("handled", [True])

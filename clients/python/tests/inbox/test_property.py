@@ -1,0 +1,158 @@
+"""Random handlers get parallel copies of each message. An acknowledged message must have the effects of exactly one whole run."""
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Awaitable, Callable
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from datetime import timedelta
+from functools import partial
+from random import Random
+from typing import Any
+
+from outbox_client import ReceivedMessage
+from outbox_client._coroutines import resolved
+
+from ..clients import Undo
+from ..proxy import FaultyProxy
+from .conftest import Effects, only
+from .libraries import (
+    DISCONNECTS,
+    FAILS,
+    FAILS_AT_COMMIT,
+    LIBRARIES,
+    N_CONNECTIONS,
+    WITH_POOLS,
+    Library,
+    SqlAlchemy,
+    entered,
+    lambda_context,
+    new_record,
+)
+
+N_MESSAGES = 40
+LATE_MILLISECONDS = 50
+HARMLESS = ["write", "write", "enqueue", "kept savepoint", "undone savepoint"]
+HARMFUL = ["raise", "catch", "run late", "COMMIT", "ROLLBACK", "fail at commit"]
+DISCONNECTING = ["disconnect", "disconnect at commit", "lose the commit's answer"]
+SQL = {
+    "COMMIT": "COMMIT",
+    "ROLLBACK": "ROLLBACK",
+    "fail at commit": FAILS_AT_COMMIT,
+    "disconnect": DISCONNECTS,
+    "disconnect at commit": f"DECLARE last CURSOR WITH HOLD FOR {DISCONNECTS}, pg_sleep(10)",
+    "lose the commit's answer": FaultyProxy.LOSES_ANSWER_TO_COMMIT,
+}
+
+
+@dataclass
+class Run:
+    """One delivery, and the effects that its handler means to have."""
+
+    name: str
+    record: dict[str, Any]
+    steps: list[str]
+    meant: list[str] = field(default_factory=list)
+    has_returned: bool = False
+    is_acknowledged: bool = False
+    error: str | None = None
+
+    async def handler(self, library: Library, tx: Any, _: ReceivedMessage) -> None:
+        committed: list[str] = []
+        for index, step in enumerate(self.steps):
+            effect = f"{self.name}.{index}"
+            match step:
+                case "write" | "enqueue":
+                    await getattr(library, step)(tx, effect)
+                    self.meant.append(effect)
+                case "kept savepoint":
+                    async with entered(library.savepoint(tx)):
+                        await library.write(tx, effect)
+                    self.meant.append(effect)
+                case "undone savepoint":
+                    with suppress(Exception):
+                        async with entered(library.savepoint(tx)):
+                            await library.enqueue(tx, effect)
+                            await library.execute(tx, FAILS)
+                case "session commit":
+                    await resolved(tx.commit())
+                    committed = list(self.meant)
+                case "session rollback":
+                    await resolved(tx.rollback())
+                    self.meant = list(committed)
+                case "raise":
+                    raise Undo
+                case "catch":
+                    with suppress(Exception):
+                        await library.execute(tx, FAILS)
+                case "run late":
+                    await resolved((asyncio if library.is_async else time).sleep(LATE_MILLISECONDS / 1000))
+                case _:
+                    await library.execute(tx, SQL[step])
+        self.has_returned = True
+
+
+def random_steps(random: Random, library: Library, faults: list[str]) -> list[str]:
+    harmless = HARMLESS + (["session commit", "session rollback"] if isinstance(library, SqlAlchemy) else [])
+    steps = ["write", *(random.choice(faults if random.random() < 0.35 else harmless) for _ in range(random.randrange(5)))]
+    # Statements after a ROLLBACK in SQL are outside the transaction, where nothing can protect them.
+    return steps[: steps.index("ROLLBACK") + 1] if "ROLLBACK" in steps else steps
+
+
+def wrong_messages(library: Library, effects: Effects, deliver: Callable[[Run], Awaitable[None]], faults: list[str]) -> list[list[Run]]:
+    messages = []
+    for seed in range(N_MESSAGES):
+        random, record = Random(seed), new_record()
+        messages.append([Run(f"{seed}.{copy}", record, random_steps(random, library, faults)) for copy in range(N_CONNECTIONS)])
+
+    async def worker() -> None:
+        with suppress(IndexError):
+            while run := waiting.popleft():
+                try:
+                    await deliver(run)
+                    run.is_acknowledged = True
+                except Exception as error:
+                    run.error = repr(error)
+
+    waiting = deque(run for runs in messages for run in runs)
+    library.in_parallel(worker)
+    assert not all(run.is_acknowledged for runs in messages for run in runs)
+
+    # The queue delivers each message once more, to a handler that works.
+    for seed, runs in enumerate(messages):
+        runs.append(Run(f"{seed}.last", runs[0].record, ["write"]))
+        waiting.append(runs[-1])
+    library.in_parallel(worker)
+    assert {runs[-1].error for runs in messages} == {None}
+
+    found = effects()
+    return [runs for seed, runs in enumerate(messages) if not is_right(runs, [it for it in found if it.startswith(f"{seed}.")])]
+
+
+def is_right(runs: list[Run], found: list[str]) -> bool:
+    candidates = runs[:-1] if any(run.is_acknowledged for run in runs[:-1]) else runs
+    finished = [run for run in candidates if run.has_returned]
+    return any(run.meant == found for run in finished) and all(run.meant == found for run in finished if run.is_acknowledged)
+
+
+def test_an_acknowledged_message_has_its_effects_exactly_once(name: str, producer_url: str, effects: Effects) -> None:
+    with closing(FaultyProxy(producer_url, 0)) as proxy, closing(LIBRARIES[name](proxy.url, False)) as library:
+        inbox = library.inbox(margin=timedelta(seconds=30))
+
+        async def deliver(run: Run) -> None:
+            handler = library.native(partial(run.handler, library))
+            if "run late" not in run.steps:
+                await resolved(inbox.handle(run.record, handler))
+                return
+            response = await resolved(inbox.consume({"Records": [run.record]}, lambda_context(30_000 + LATE_MILLISECONDS), handler))
+            if response["batchItemFailures"]:
+                raise Undo
+
+        assert wrong_messages(library, effects, deliver, HARMFUL + DISCONNECTING) == []
+        assert proxy.n_lost_answers > 0
+
+
+@only(*WITH_POOLS)
+def test_receive_alone_fails_the_same_test_even_on_a_good_network(library: Library, effects: Effects) -> None:
+    assert wrong_messages(library, effects, lambda run: library.by_receive(run.record, partial(run.handler, library)), HARMFUL)
