@@ -111,7 +111,7 @@ class Case(unittest.TestCase):
 
     def as_written_by_hand(self) -> str:
         """The present file, with an empty record of saved values."""
-        return re.sub(r'\w+ = "saved \w+"\n', "", self.config.read_text())
+        return re.sub(r'"\w+ saved \w+",', "", self.config.read_text())
 
     def layer(self, name: str, content: str) -> str:
         layer, path = arn("lambda", f"layer:files:{len(self.aws.layers) + 1}"), self.folder / f"layer{len(self.aws.layers)}.zip"

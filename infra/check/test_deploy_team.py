@@ -9,11 +9,15 @@ import shlex
 import subprocess
 import sys
 import tempfile
+from contextlib import redirect_stdout
 from pathlib import Path
 from unittest.mock import patch
 
 from moto_account import arn
+from outbox_deploy import origins
 from outbox_deploy.changes import of_parameter
+from outbox_deploy.command_line import read_arguments
+from outbox_deploy.saved import Saved
 from outbox_deploy.template import FUNCTIONS
 from test_deploy import INFRA, QUEUE, TEMPLATE
 from test_deploy_database import AGREED, SET, VERSION, Case
@@ -100,6 +104,12 @@ class SharedStack(Team):
         self.deploys(AGAIN)
         self.has(MemorySize="512", Linger="off")
 
+    def test_a_parameter_can_be_appended_to_the_file(self) -> None:
+        self.deploys()
+        self.config.write_text(self.config.read_text() + "BatchSize = 7\n")
+        self.deploys(AGAIN)
+        self.has(BatchSize="7")
+
     def test_a_file_that_was_saved_for_another_account_stops_the_deploy(self) -> None:
         self.deploys()
         self.set_in_stack(self.parameters() | {"DatabaseName": "production"})
@@ -113,6 +123,23 @@ class SharedStack(Team):
             self.aws.templates["outbox"] = self.aws.templates["outbox"].replace(".zip", extension)
             self.deploys(line)
             self.has(MigrateInDeploy=migrates)
+
+    def test_the_record_is_saved_in_any_layout_of_the_file(self) -> None:
+        arguments = read_arguments(["--config-file", str(self.config)])[0]
+        for text in (
+            '[default.deploy.parameters.parameter_overrides]\nPollMs = 5',
+            '[default.deploy.parameters.parameter_overrides]\nPollMs = 5\n[other]\n[default.deploy.parameters]\nregion = "a"',
+            '[default.deploy.parameters]\nparameter_overrides.PollMs = 5',
+            '[default.deploy.parameters]\nparameter_overrides = {PollMs = 5}',
+            '[default.global.parameters]\nparameter_overrides = "PollMs=5"',
+            'default = {deploy = {parameters = {parameter_overrides = "PollMs=5"}}}',
+        ):
+            with self.subTest(text), redirect_stdout(None):
+                self.config.write_text(text)
+                for size in "12":
+                    Saved(arguments).save({"stack_name": "a"}, {"PollMs": "5", "BatchSize": size}, {"PollMs": origins.Origin.TEAM}, "1")
+                    saved = Saved(arguments)
+                    self.assertEqual(origins.read(saved.record(), saved.parameters, "1"), {"PollMs": "team", "BatchSize": "saved"})
 
 
 class OlderFiles(Team):

@@ -13,20 +13,20 @@ class Origin(StrEnum):
     UNKNOWN = "unknown"
 
 
-def read(record: dict[str, str] | None, parameters: dict[str, str], account: str) -> dict[str, Origin]:
+def read(record: list[str] | None, parameters: dict[str, str], account: str) -> dict[str, Origin]:
     if record is None:
         return dict.fromkeys(parameters, Origin.UNKNOWN)
     return {
-        name: next((origin for origin in Origin if record.get(name) == entry(origin, value, account)), Origin.TEAM)
+        name: next((origin for origin in Origin if entry(name, origin, value, account) in record), Origin.TEAM)
         for name, value in parameters.items()
     }
 
 
-def record(origins: dict[str, Origin], parameters: dict[str, str], account: str) -> dict[str, str]:
-    return {name: entry(origin, parameters[name], account) for name, origin in origins.items() if origin != Origin.TEAM}
+def record(origins: dict[str, Origin], parameters: dict[str, str], account: str) -> list[str]:
+    return [entry(name, origin, parameters[name], account) for name, origin in origins.items() if origin != Origin.TEAM]
 
 
-def entry(origin: Origin, value: str, account: str) -> str:
+def entry(name: str, origin: Origin, value: str, account: str) -> str:
     """The account is part of it, so that staging's file still stops a deploy to a stack of the same name in production."""
     checksum = hashlib.sha256(" ".join([account, *value.splitlines()]).encode()).hexdigest()
-    return f"{origin} {checksum[:8]}"
+    return f"{name} {origin} {checksum[:8]}"

@@ -18,6 +18,7 @@ from .origins import Origin
 ONLY_FOR_SAM = ["signing_profiles", "kms_key_id", "notification_arns", "no_execute_changeset", "disable_rollback", "template_file"]
 TEXTS = ["stack_name", "region", "profile", "role_arn", "s3_bucket", "s3_prefix"]
 FOR_SAM = {"capabilities": "CAPABILITY_IAM", "confirm_changeset": True, "resolve_s3": True}
+# SAM and earlier releases ignore this setting. As a table at the end of the file, it would swallow parameters that someone appends.
 RECORD = "origins"
 ABOUT_RECORD = "A saved value yields to the stack. To make it win, edit the value, or delete its line here."
 
@@ -70,15 +71,15 @@ class Saved:
         if not os.access(self.path if self.path.exists() else self.path.parent, os.W_OK):
             raise Error(f"can't write {self.path}. Choose another place with --config-file")
 
-    def record(self) -> dict[str, str] | None:
-        record = self.document.unwrap().get(self.environment, {}).get(RECORD)
-        if not isinstance(record, dict | None):
-            raise Error(f"{self.environment}.{RECORD} in {self.path} must be a table. Delete it")
-        return record
+    def record(self) -> list[str] | None:
+        record = self.settings.get(RECORD)
+        if record is None or (isinstance(record, list) and all(isinstance(entry, str) for entry in record)):
+            return record
+        raise Error(f"{RECORD} in {self.path} must be a list of texts. Delete it")
 
     def save(self, settings: dict[str, str], parameters: dict[str, str], known: dict[str, Origin], account: str) -> None:
         """Keeps the file's comments and its other environments."""
-        shared, own = self.table("global", "parameters"), self.table("deploy", "parameters")
+        shared, own = self.table("global"), self.table("deploy")
         for name, value in settings.items():
             if self.settings.get(name) != value:
                 (own if name in own else shared)[name] = value
@@ -104,19 +105,21 @@ class Saved:
             self.path.write_text(text, encoding="utf-8")
             print(f"Saved the parameters in {self.path}.")
 
-    def write_record(self, record: dict[str, str]) -> None:
-        old, table = self.record(), self.table(RECORD)
-        if old is None and not isinstance(table, InlineTable):
-            table.add(tomlkit.comment(ABOUT_RECORD))
-        for name in table.keys() - record.keys():
-            del table[name]
-        table.update({name: entry for name, entry in record.items() if table.get(name) != entry})
+    def write_record(self, record: list[str]) -> None:
+        if (old := self.record()) is not None and set(old) == set(record):
+            return
+        entries = tomlkit.array()
+        entries.add_line(comment=ABOUT_RECORD)
+        for entry in record:
+            entries.add_line(entry)
+        entries.add_line(indent="")
+        self.table("deploy")[RECORD] = entries
 
-    def table(self, *path: str) -> Any:
+    def table(self, command: str) -> Any:
         table: Any = self.document
-        for name in (self.environment, *path):
+        for name in (self.environment, command, "parameters"):
             if name not in table:
                 is_inline = isinstance(table, InlineTable)
-                table[name] = tomlkit.inline_table() if is_inline else tomlkit.table(is_super_table=name != path[-1])
+                table[name] = tomlkit.inline_table() if is_inline else tomlkit.table(is_super_table=name != "parameters")
             table = table[name]
         return table
