@@ -35,6 +35,11 @@ pub enum Error {
     #[cfg(feature = "sqlx")]
     #[error("database error{}", describe_sqlx(.0))]
     Sqlx(#[from] sqlx::Error),
+    /// The connection of sqlx is not in a transaction, so nothing was run. sqlx doesn't notice a
+    /// `BEGIN` that is sent as SQL.
+    #[cfg(feature = "sqlx")]
+    #[error("the connection is not in a transaction: start one with sqlx's begin()")]
+    NoTransaction,
 }
 
 impl Error {

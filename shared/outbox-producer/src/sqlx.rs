@@ -1,17 +1,18 @@
 //! This crate's calls for sqlx, with the feature `sqlx`.
 //!
-//! Each takes a transaction. A pool or a connection doesn't compile, because the message would
-//! commit apart from its data. A failure of the database is [`Error::Sqlx`].
+//! Each takes a transaction, or its `&mut PgConnection`. A connection outside a transaction gets
+//! [`Error::NoTransaction`], because the message would commit apart from its data. A pool doesn't
+//! compile. A failure of the database is [`Error::Sqlx`].
 
 mod driver;
 
 use std::sync::LazyLock;
 use std::time::SystemTime;
 
-use sqlx::{PgTransaction, Row};
+use sqlx::{PgConnection, Row};
 use tokio_postgres::types::{Json, Type};
 
-use self::driver::{enqueue_error, fetch_one};
+use self::driver::{enqueue_error, fetch_one, require_transaction};
 use crate::sql::{Param, Statements, groups_of, message_params};
 use crate::{Change, Error, MessageKey, NewMessage, Schema, Uuid};
 
@@ -19,7 +20,7 @@ static DEFAULT: LazyLock<Producer> = LazyLock::new(|| Producer::new(&Schema::def
 
 /// Enqueues a message, and returns its row id. See [`crate::enqueue`].
 pub async fn enqueue(
-    transaction: &mut PgTransaction<'_>,
+    transaction: &mut PgConnection,
     message: &NewMessage,
 ) -> Result<i64, Error> {
     DEFAULT.enqueue(transaction, message).await
@@ -27,7 +28,7 @@ pub async fn enqueue(
 
 /// Enqueues a message, and fails on a conflict. See [`crate::enqueue_strict`].
 pub async fn enqueue_strict(
-    transaction: &mut PgTransaction<'_>,
+    transaction: &mut PgConnection,
     message: &NewMessage,
 ) -> Result<i64, Error> {
     DEFAULT.enqueue_strict(transaction, message).await
@@ -35,7 +36,7 @@ pub async fn enqueue_strict(
 
 /// Enqueues these bytes in place of the message's payload. See [`crate::enqueue_bytes`].
 pub async fn enqueue_bytes(
-    transaction: &mut PgTransaction<'_>,
+    transaction: &mut PgConnection,
     message: &NewMessage,
     payload: &[u8],
 ) -> Result<i64, Error> {
@@ -44,7 +45,7 @@ pub async fn enqueue_bytes(
 
 /// Enqueues all messages with one statement. See [`crate::enqueue_many`].
 pub async fn enqueue_many(
-    transaction: &mut PgTransaction<'_>,
+    transaction: &mut PgConnection,
     messages: &[NewMessage],
 ) -> Result<Vec<i64>, Error> {
     DEFAULT.enqueue_many(transaction, messages).await
@@ -52,7 +53,7 @@ pub async fn enqueue_many(
 
 /// Deletes a message that no relay has claimed. See [`crate::cancel`].
 pub async fn cancel(
-    transaction: &mut PgTransaction<'_>,
+    transaction: &mut PgConnection,
     message: impl Into<MessageKey<'_>>,
 ) -> Result<Change, Error> {
     DEFAULT.cancel(transaction, message).await
@@ -60,7 +61,7 @@ pub async fn cancel(
 
 /// Sets the earliest time to send an unclaimed message. See [`crate::reschedule`].
 pub async fn reschedule(
-    transaction: &mut PgTransaction<'_>,
+    transaction: &mut PgConnection,
     message: impl Into<MessageKey<'_>>,
     available_at: impl Into<SystemTime>,
 ) -> Result<Change, Error> {
@@ -69,7 +70,7 @@ pub async fn reschedule(
 
 /// Locks these messages' groups until the transaction ends. See [`crate::lock_groups`].
 pub async fn lock_groups(
-    transaction: &mut PgTransaction<'_>,
+    transaction: &mut PgConnection,
     messages: &[NewMessage],
 ) -> Result<(), Error> {
     DEFAULT.lock_groups(transaction, messages).await
@@ -77,7 +78,7 @@ pub async fn lock_groups(
 
 /// Records a message in an inbox, and returns false for a duplicate. See [`crate::receive`].
 pub async fn receive(
-    transaction: &mut PgTransaction<'_>,
+    transaction: &mut PgConnection,
     consumer: &str,
     message_id: Uuid,
 ) -> Result<bool, Error> {
@@ -99,7 +100,7 @@ impl Producer {
     /// [`enqueue`] in this schema.
     pub async fn enqueue(
         &self,
-        transaction: &mut PgTransaction<'_>,
+        transaction: &mut PgConnection,
         message: &NewMessage,
     ) -> Result<i64, Error> {
         insert(transaction, &self.statements.enqueue, message, (&message.payload, Type::TEXT)).await
@@ -108,7 +109,7 @@ impl Producer {
     /// [`enqueue_strict`] in this schema.
     pub async fn enqueue_strict(
         &self,
-        transaction: &mut PgTransaction<'_>,
+        transaction: &mut PgConnection,
         message: &NewMessage,
     ) -> Result<i64, Error> {
         let payload = (&message.payload as _, Type::TEXT);
@@ -118,7 +119,7 @@ impl Producer {
     /// [`enqueue_bytes`] in this schema.
     pub async fn enqueue_bytes(
         &self,
-        transaction: &mut PgTransaction<'_>,
+        transaction: &mut PgConnection,
         message: &NewMessage,
         payload: &[u8],
     ) -> Result<i64, Error> {
@@ -128,7 +129,7 @@ impl Producer {
     /// [`enqueue_many`] in this schema.
     pub async fn enqueue_many(
         &self,
-        transaction: &mut PgTransaction<'_>,
+        transaction: &mut PgConnection,
         messages: &[NewMessage],
     ) -> Result<Vec<i64>, Error> {
         let params = [(&Json(messages) as _, Type::JSONB)];
@@ -139,7 +140,7 @@ impl Producer {
     /// [`cancel`] in this schema.
     pub async fn cancel(
         &self,
-        transaction: &mut PgTransaction<'_>,
+        transaction: &mut PgConnection,
         message: impl Into<MessageKey<'_>>,
     ) -> Result<Change, Error> {
         change(transaction, &self.statements.cancel, message.into(), None).await
@@ -148,7 +149,7 @@ impl Producer {
     /// [`reschedule`] in this schema.
     pub async fn reschedule(
         &self,
-        transaction: &mut PgTransaction<'_>,
+        transaction: &mut PgConnection,
         message: impl Into<MessageKey<'_>>,
         available_at: impl Into<SystemTime>,
     ) -> Result<Change, Error> {
@@ -160,9 +161,10 @@ impl Producer {
     /// [`lock_groups`] in this schema.
     pub async fn lock_groups(
         &self,
-        transaction: &mut PgTransaction<'_>,
+        transaction: &mut PgConnection,
         messages: &[NewMessage],
     ) -> Result<(), Error> {
+        require_transaction(transaction)?;
         let (destinations, groups) = groups_of(messages);
         if !groups.is_empty() {
             let params: [Param<'_>; 3] = [
@@ -178,7 +180,7 @@ impl Producer {
     /// [`receive`] in this schema.
     pub async fn receive(
         &self,
-        transaction: &mut PgTransaction<'_>,
+        transaction: &mut PgConnection,
         consumer: &str,
         message_id: Uuid,
     ) -> Result<bool, Error> {
@@ -189,7 +191,7 @@ impl Producer {
 }
 
 async fn insert(
-    transaction: &mut PgTransaction<'_>,
+    transaction: &mut PgConnection,
     statement: &str,
     message: &NewMessage,
     payload: Param<'_>,
@@ -200,7 +202,7 @@ async fn insert(
 }
 
 async fn change(
-    transaction: &mut PgTransaction<'_>,
+    transaction: &mut PgConnection,
     statement: &str,
     key: MessageKey<'_>,
     further: Option<Param<'_>>,

@@ -5,7 +5,7 @@ use sqlx::encode::IsNull;
 use sqlx::error::BoxDynError;
 use sqlx::postgres::types::Oid;
 use sqlx::postgres::{PgArgumentBuffer, PgRow, PgTypeInfo};
-use sqlx::{AssertSqlSafe, Encode, PgConnection, Postgres};
+use sqlx::{AssertSqlSafe, Connection, Encode, PgConnection, Postgres};
 use tokio_postgres::types;
 
 use crate::error::{Error, from_server};
@@ -17,13 +17,19 @@ pub(super) async fn fetch_one(
     connection: &mut PgConnection,
     statement: &str,
     params: &[Param<'_>],
-) -> sqlx::Result<PgRow> {
+) -> Result<PgRow, Error> {
+    require_transaction(connection)?;
+
     // The statement is one of our files, with a quoted schema.
     let mut query = sqlx::query(AssertSqlSafe(statement)).persistent(false);
     for param in params {
         query = query.bind(Argument(param));
     }
-    query.fetch_one(connection).await
+    Ok(query.fetch_one(connection).await?)
+}
+
+pub(super) fn require_transaction(connection: &PgConnection) -> Result<(), Error> {
+    if connection.is_in_transaction() { Ok(()) } else { Err(Error::NoTransaction) }
 }
 
 /// A parameter that tokio-postgres encodes. So both drivers send the same bytes, and sqlx needs
@@ -55,8 +61,9 @@ impl sqlx::Type<Postgres> for Argument<'_> {
     }
 }
 
-pub(super) fn enqueue_error(error: sqlx::Error) -> Error {
-    from_server(&error)
+pub(super) fn enqueue_error(error: Error) -> Error {
+    let Error::Sqlx(cause) = &error else { return error };
+    from_server(cause)
         .and_then(|db| Error::refusal(db.code(), db.message(), db.column(), db.hint()))
-        .unwrap_or(Error::Sqlx(error))
+        .unwrap_or(error)
 }

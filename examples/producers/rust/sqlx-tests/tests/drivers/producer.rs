@@ -145,3 +145,30 @@ async fn both_drivers_suggest_outbox_migrate_if_the_schema_is_missing() {
     assert!(matches!(ours, Error::Sqlx(_)) && ours.to_string().contains("outbox migrate"));
     assert_eq!(ours.to_string(), by_tokio(&db, &given, false).await.unwrap_err().to_string());
 }
+
+#[tokio::test]
+async fn a_connection_is_accepted_only_inside_a_transaction() {
+    async fn every_call(connection: &mut sqlx::PgConnection) -> [Option<Error>; 8] {
+        [
+            outbox::lock_groups(connection, &[]).await.err(),
+            outbox::enqueue(connection, &message("1")).await.err(),
+            outbox::enqueue_strict(connection, &message("2")).await.err(),
+            outbox::enqueue_bytes(connection, &message(""), b"3").await.err(),
+            outbox::enqueue_many(connection, &[message("4")]).await.err(),
+            outbox::reschedule(connection, 1, UNIX_EPOCH).await.err(),
+            outbox::cancel(connection, 1).await.err(),
+            outbox::receive(connection, "mail", Uuid::new_v4()).await.err(),
+        ]
+    }
+    let db = Database::with_schema("outbox").await;
+    let mut connection = db.sqlx.acquire().await.unwrap();
+
+    let mut tx = connection.begin().await.unwrap();
+    let errors = every_call(&mut tx).await;
+    assert!(errors.iter().all(Option::is_none), "{errors:?}");
+    drop(tx);
+
+    let errors = every_call(&mut connection).await;
+    assert!(errors.iter().all(|error| matches!(error, Some(Error::NoTransaction))), "{errors:?}");
+    assert!(db.texts("SELECT payload FROM outbox.message").await.is_empty());
+}
