@@ -5,9 +5,11 @@
 //! in the transaction that `add_order` writes in. `template.yaml` deploys it; the table is in
 //! `schema.sql`.
 
+use std::time::Duration;
+
 use lambda_runtime::{Error, LambdaEvent, service_fn};
 use outbox_consumer::{HandlerError, Inbox, Message, SqsEvent, Transaction};
-use outbox_lambda::{Invocation, Program, Settings, logs};
+use outbox_lambda::{Invocation, Program, Settings, deadline, logs};
 use outbox_store::Schema;
 use serde::Deserialize;
 use tokio_postgres::types::Type;
@@ -32,17 +34,20 @@ async fn add_order(
     Ok(())
 }
 
-#[tokio::main(flavor = "current_thread")]
-async fn main() -> anyhow::Result<()> {
+/// Reads the `OUTBOX_*` settings, starts the log, and makes the pool.
+fn connect() -> anyhow::Result<Inbox> {
     let settings = Settings::from_env(Program::Consumer)?;
     logs::init(&settings.logs, logs::Stream::Stdout);
     let pool = outbox_lambda::pool(&settings.database)?;
-    let inbox = &Inbox::new(pool, "revenue").in_schema(&Schema::new(&settings.schema)?);
+    Ok(Inbox::new(pool, "revenue").in_schema(&Schema::new(&settings.schema)?))
+}
 
-    let handler = service_fn(|event: LambdaEvent<SqsEvent>| async move {
-        let _invocation = Invocation::begin(&event.context.request_id);
-        let deadline = outbox_lambda::deadline(event.context.deadline);
-        Ok::<_, Error>(inbox.consume(event.payload, deadline, add_order).await)
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> anyhow::Result<()> {
+    let inbox = &connect()?.keeping(Duration::from_hours(70 * 24));
+    let handler = service_fn(|LambdaEvent::<SqsEvent> { payload, context }| async move {
+        let _invocation = Invocation::begin(&context.request_id);
+        Ok::<_, Error>(inbox.consume(payload, deadline(context.deadline), add_order).await)
     });
     lambda_runtime::run(handler).await.map_err(anyhow::Error::from_boxed)
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt;
 use tokio::time::timeout_at;
 
+use crate::expiry::{Expiry, ExpirySql, Purge};
 use crate::failure::Failure;
 use crate::order::HeldGroups;
 use crate::pointer::Fetch;
@@ -17,11 +18,21 @@ pub(crate) struct Consumer {
     pub(crate) name: String,
     pub(crate) margin: Duration,
     pub(crate) fetch: Option<Fetch>,
+    pub(crate) expiry: Option<Expiry>,
 }
 
 impl Consumer {
     pub(crate) fn named(name: String) -> Self {
-        Self { name, margin: DEADLINE_MARGIN, fetch: None }
+        Self { name, margin: DEADLINE_MARGIN, fetch: None, expiry: None }
+    }
+
+    /// SQL that fails if the handler has ended or aborted the transaction.
+    pub(crate) fn end_of_handler(&self) -> &'static str {
+        match self.expiry {
+            // The cursor is the guard of `outbox.receive_for`.
+            Some(_) => "CLOSE outbox_inbox; RELEASE SAVEPOINT outbox_consumer",
+            None => "RELEASE SAVEPOINT outbox_consumer",
+        }
     }
 }
 
@@ -107,6 +118,12 @@ impl<'a> Batch<'a> {
                 self.response.report(record.sqs_message_id);
             }
         }
+    }
+
+    /// The purge to run after a message with this outcome, if one is due.
+    pub(crate) fn purge_after(&self, outcome: &Outcome, sql: &ExpirySql) -> Option<Purge> {
+        let expiry = self.consumer.expiry.as_ref().filter(|_| matches!(outcome, Outcome::Handled))?;
+        expiry.count(sql, self.until)
     }
 
     /// Reports the remaining messages as not tried.

@@ -17,10 +17,12 @@ use futures_util::{FutureExt, future};
 use outbox_store::{Producer, Schema};
 use tokio::time::timeout_at;
 use tokio_postgres::Transaction;
+use tokio_postgres::types::{ToSql, Type};
 
 use crate::batch::{Batch, Consumer, Outcome};
 use crate::bus::BusEvents;
 use crate::event::SqsEvent;
+use crate::expiry::{Expiry, ExpirySql};
 use crate::failure::{Failure, HandlerError};
 use crate::message::Message;
 use crate::pointer::{Fetch, Pointer};
@@ -36,6 +38,7 @@ pub struct Inbox {
     pool: Pool,
     consumer: Consumer,
     calls: Producer,
+    expiry_sql: ExpirySql,
 }
 
 impl Inbox {
@@ -44,13 +47,31 @@ impl Inbox {
     /// not repeat that effect. The pool's role needs `outbox_consumer`. It doesn't connect yet.
     pub fn new(pool: Pool, consumer: impl Into<String>) -> Self {
         let calls = Producer::new(&Schema::default());
-        Self { pool, consumer: Consumer::named(consumer.into()), calls }
+        let expiry_sql = ExpirySql::new(str::to_owned);
+        Self { pool, consumer: Consumer::named(consumer.into()), calls, expiry_sql }
     }
 
     /// The same with an outbox in another schema.
     #[must_use]
     pub fn in_schema(self, schema: &Schema) -> Self {
-        Self { calls: Producer::new(schema), ..self }
+        let expiry_sql = ExpirySql::new(|sql| schema.statement(sql));
+        Self { calls: Producer::new(schema), expiry_sql, ..self }
+    }
+
+    /// The same, but the rows that it writes expire after this time. Without it, they stay forever.
+    /// A duplicate that comes later may be handled again. Seventy days outlast a queue, its
+    /// dead-letter queue and a redrive. It needs schema version 23.
+    ///
+    /// The inbox deletes some expired rows after its first message, and then after every hundredth.
+    /// If that fails, it only logs a warning. Postgres also refuses a `COMMIT` that the handler
+    /// sends as SQL.
+    ///
+    /// # Panics
+    /// If the time is zero.
+    #[must_use]
+    pub fn keeping(mut self, keep: Duration) -> Self {
+        self.consumer.expiry = Some(Expiry::after(keep));
+        self
     }
 
     /// The same with another margin than [`DEADLINE_MARGIN`]. Raise it for a handler that doesn't
@@ -166,6 +187,14 @@ impl Inbox {
                 self.discard(client);
                 break;
             }
+
+            if let Some(purge) = batch.purge_after(&outcome, &self.expiry_sql)
+                && !purge.succeeds(client.batch_execute(&purge.sql)).await
+            {
+                self.discard(client);
+                let Some(another) = batch.connect(self.connect()).await else { break };
+                client = another;
+            }
         }
         batch.finish()
     }
@@ -181,6 +210,17 @@ impl Inbox {
     fn discard(&self, client: Object) {
         drop(Object::take(client));
         self.pool.retain(|_, _| false);
+    }
+
+    /// Records the message, and returns false for a duplicate.
+    async fn receive(&self, transaction: &Transaction<'_>, message: &Message) -> Result<bool, outbox_store::Error> {
+        let (name, id) = (&self.consumer.name, message.inbox_id());
+        let Some(expiry) = &self.consumer.expiry else {
+            return self.calls.receive(transaction, name, id).await;
+        };
+        let params: [(&(dyn ToSql + Sync), Type); 3] =
+            [(name, Type::TEXT), (&id.to_string(), Type::TEXT), (&expiry.keep_seconds, Type::FLOAT8)];
+        Ok(transaction.query_typed_one(&self.expiry_sql.receive_for, &params).await?.try_get(0)?)
     }
 
     async fn attempt<H, E>(
@@ -200,7 +240,7 @@ impl Inbox {
         // Both are sent at once, in this order.
         let (limited, received) = future::join(
             transaction.batch_execute(&limits),
-            self.calls.receive(&transaction, &self.consumer.name, message.inbox_id()),
+            self.receive(&transaction, message),
         )
         .await;
         limited?;
@@ -213,7 +253,7 @@ impl Inbox {
             // The handler may have ignored a failed statement. COMMIT would then roll back and
             // still report success. Or the handler may have ended the transaction, and with it the
             // savepoint.
-            Ok(Ok(())) => match transaction.batch_execute(END_OF_HANDLER).await {
+            Ok(Ok(())) => match transaction.batch_execute(self.consumer.end_of_handler()).await {
                 Ok(()) => {
                     transaction.commit().await?;
                     return Ok(Outcome::Handled);
@@ -243,6 +283,3 @@ pub(crate) fn limits(left: Duration) -> String {
         left_ms / 2 // A duplicate that waits for a lock must leave time for the other messages.
     )
 }
-
-/// Fails if the handler has ended or aborted the transaction.
-pub(crate) const END_OF_HANDLER: &str = "RELEASE SAVEPOINT outbox_consumer";

@@ -38,6 +38,7 @@ mod batch;
 mod bus;
 mod cloud_event;
 mod event;
+mod expiry;
 mod failure;
 mod inbox;
 mod message;

@@ -13,8 +13,9 @@ use tokio::time::timeout_at;
 use tokio_postgres::error::SqlState;
 
 use crate::batch::{Batch, Consumer, Outcome};
+use crate::expiry::{Expiry, ExpirySql};
 use crate::failure::Failure;
-use crate::inbox::{END_OF_HANDLER, limits};
+use crate::inbox::limits;
 use crate::pointer::Fetch;
 use crate::{
     BatchFailed, BatchResponse, BusEvents, Counts, HandlerError, Message, Pointer, SqsEvent,
@@ -26,19 +27,32 @@ pub struct Inbox {
     pool: PgPool,
     consumer: Consumer,
     calls: Producer,
+    expiry_sql: ExpirySql,
 }
 
 impl Inbox {
     /// The inbox of the consumer with this name. See [`crate::Inbox::new`].
     pub fn new(pool: PgPool, consumer: impl Into<String>) -> Self {
         let calls = Producer::new(&Schema::default());
-        Self { pool, consumer: Consumer::named(consumer.into()), calls }
+        let expiry_sql = ExpirySql::new(str::to_owned);
+        Self { pool, consumer: Consumer::named(consumer.into()), calls, expiry_sql }
     }
 
     /// The same with an outbox in another schema.
     #[must_use]
     pub fn in_schema(self, schema: &Schema) -> Self {
-        Self { calls: Producer::new(schema), ..self }
+        let expiry_sql = ExpirySql::new(|sql| schema.render(sql));
+        Self { calls: Producer::new(schema), expiry_sql, ..self }
+    }
+
+    /// The same, but its rows expire after this time. See [`crate::Inbox::keeping`].
+    ///
+    /// # Panics
+    /// If the time is zero.
+    #[must_use]
+    pub fn keeping(mut self, keep: Duration) -> Self {
+        self.consumer.expiry = Some(Expiry::after(keep));
+        self
     }
 
     /// The same with another margin than [`crate::DEADLINE_MARGIN`].
@@ -113,6 +127,14 @@ impl Inbox {
                 self.discard(connection);
                 break;
             }
+
+            if let Some(purge) = batch.purge_after(&outcome, &self.expiry_sql)
+                && !purge.succeeds(connection.execute(AssertSqlSafe(&*purge.sql))).await
+            {
+                self.discard(connection);
+                let Some(another) = batch.connect(self.connect()).await else { break };
+                connection = another;
+            }
         }
         batch.finish()
     }
@@ -133,6 +155,16 @@ impl Inbox {
         }
     }
 
+    /// Records the message, and returns false for a duplicate.
+    async fn receive(&self, transaction: &mut PgConnection, message: &Message) -> Result<bool, outbox_producer::Error> {
+        let (name, id) = (&self.consumer.name, message.inbox_id());
+        let Some(expiry) = &self.consumer.expiry else {
+            return self.calls.receive(transaction, name, id).await;
+        };
+        let query = sqlx::query_scalar(AssertSqlSafe(&*self.expiry_sql.receive_for)).persistent(false);
+        Ok(query.bind(name).bind(id.to_string()).bind(expiry.keep_seconds).fetch_one(transaction).await?)
+    }
+
     async fn attempt<H, E>(
         &self,
         connection: &mut PgConnection,
@@ -147,13 +179,13 @@ impl Inbox {
         let mut transaction = connection.begin().await?;
         let limits = limits(until.saturating_duration_since(Instant::now()));
         transaction.execute(AssertSqlSafe(limits)).await?;
-        if !self.calls.receive(&mut transaction, &self.consumer.name, message.inbox_id()).await? {
+        if !self.receive(&mut transaction, message).await? {
             transaction.rollback().await?;
             return Ok(Outcome::Duplicate);
         }
         let ended = AssertUnwindSafe(handler(&mut transaction, message)).catch_unwind().await;
         let failure = match ended {
-            Ok(Ok(())) => match transaction.execute(END_OF_HANDLER).await {
+            Ok(Ok(())) => match transaction.execute(self.consumer.end_of_handler()).await {
                 Ok(_) => {
                     transaction.commit().await?;
                     return Ok(Outcome::Handled);

@@ -3,6 +3,9 @@
 //! A *source* is one of many outboxes that a relay serves.
 //! A message is *reported* if the response lists it as a batch item failure, for redelivery.
 
+mod expiry;
+mod shared_batches;
+
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};

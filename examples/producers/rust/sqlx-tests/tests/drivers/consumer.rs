@@ -159,3 +159,23 @@ async fn an_inbox_in_another_schema_handles_messages_until_its_pool_is_closed() 
     db.sqlx.close().await;
     assert_eq!(consume().await.counts, counts(0, 0, 0, 2));
 }
+
+#[tokio::test]
+async fn an_inbox_purges_expired_rows_in_its_schema_and_survives_a_failed_purge() {
+    let db = set_up("billing").await;
+    let moment = Duration::from_micros(1);
+    let consume = async |name: &str| {
+        let records = ["SELECT 1", "COMMIT", "SELECT 2", "SELECT 2"].map(record);
+        let inbox = Inbox::new(db.sqlx.clone(), name).keeping(moment);
+        let inbox = inbox.in_schema(&Schema::new("billing").unwrap());
+        inbox.consume(event(&records), in_a_minute(), on_sqlx).await.counts
+    };
+    let rows = "SELECT consumer FROM billing.inbox ORDER BY 1";
+
+    assert_eq!(consume("a").await, counts(2, 1, 1, 0));
+    assert_eq!(db.texts(rows).await, ["a"]);
+
+    db.execute("DROP FUNCTION billing.purge_inbox").await;
+    assert_eq!(consume("b").await, counts(2, 1, 1, 0));
+    assert_eq!(db.texts(rows).await, ["a", "b", "b"]);
+}

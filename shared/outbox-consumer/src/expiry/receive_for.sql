@@ -1,0 +1,2 @@
+-- outbox.receive_for
+SELECT outbox.receive_for(consumer => $1, message_id => $2::uuid, keep => make_interval(secs => $3), guard => true)
