@@ -9,6 +9,7 @@ from deployment import FUNCTIONS, Stack
 from emulator import REGION, Emulator
 from postgres import NAME
 from release_folder import Command, ReleaseFolder, current_release
+from runbook_checks import check_runbook
 from shop import INSTANCE, PRODUCER, Shop, new_shop
 from steps import eventually, expect, step
 from traffic import ENQUEUE
@@ -56,7 +57,7 @@ def check_four_values(emulator: Emulator, build: Build) -> None:
         check_delivery(shop, "outbox")
         step("From a release folder, one command with four values asks, deploys, migrates and verifies")
 
-        switch(release, "pausing", OUTBOX_LINGER_SECONDS="0", OUTBOX_DATABASE_IDLE_SECONDS="60")
+        switch(release, "pausing", "--keep-code", OUTBOX_LINGER_SECONDS="0", OUTBOX_DATABASE_IDLE_SECONDS="60")
         before = state(release, "outbox")
         with release.python(*command_line(shop), "DatabaseSslMode=disable", "--yes") as command:
             output = command.finish(1)
@@ -70,11 +71,12 @@ def check_four_values(emulator: Emulator, build: Build) -> None:
         switch(release, "fast", OUTBOX_LINGER_SECONDS="62", OUTBOX_WAKE_QUEUE_URL=None)
         check_plain_inserts(shop)
         step("One deploy switches from cheapest to pausing, and one to fast. A plain INSERT then waits for no timer")
+        check_runbook(release)
         Stack(emulator.client, "outbox").delete()
 
 
-def switch(release: ReleaseFolder, setup: str, **settings: str | None) -> None:
-    with release.python("deploy", "--database", INSTANCE, "--setup", setup, "--yes") as command:
+def switch(release: ReleaseFolder, setup: str, *options: str, **settings: str | None) -> None:
+    with release.python("deploy", "--database", INSTANCE, "--setup", setup, "--yes", *options) as command:
         check_verified(command)
     found = release.shop.function("outbox-relay")["Environment"]["Variables"]
     for name, value in (settings | {"OUTBOX_METRICS": "lean"}).items():
