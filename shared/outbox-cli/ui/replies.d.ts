@@ -117,6 +117,11 @@ type ErasedInS3 = {
   n_left: number;
 };
 
+type InboxSize = {
+  rows: number;
+  bytes: number;
+};
+
 type Item = {
   id: number;
   message_id: string;
@@ -367,6 +372,7 @@ type Status = {
   breakers: Array<OpenBreaker>;
   last_runs: LastRuns;
   database: DatabaseStatus;
+  inbox?: InboxSize | null;
 };
 
 type TableStorage = {

@@ -105,6 +105,7 @@ pub use replay::{
 };
 pub use sources::{SourceName, SourceNames};
 pub use status::activity::{ActivityOptions, ActivityPoint, ActivityReport, ActivityRun};
+pub use status::inbox::InboxSize;
 pub use status::problem::{Problem, ProblemSeverity};
 pub use status::producers::{BlockedProducers, Blocker};
 pub use status::verdict::{

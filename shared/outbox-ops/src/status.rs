@@ -6,6 +6,7 @@
 pub(crate) mod activity;
 pub(crate) mod code;
 mod counted;
+pub(crate) mod inbox;
 pub(crate) mod problem;
 pub(crate) mod producers;
 mod unfinished;
@@ -25,6 +26,7 @@ use crate::failure::VerbError;
 use crate::words::schema_in_sql;
 use code::Code;
 use counted::Counted;
+use inbox::InboxSize;
 use problem::Problem;
 use producers::BlockedProducers;
 use unfinished::Unfinished;
@@ -87,6 +89,9 @@ pub struct Status {
     pub last_runs: LastRuns,
     /// The state of the database.
     pub database: DatabaseStatus,
+    /// The inbox's size, unless it is unused or locked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inbox: Option<InboxSize>,
 }
 
 /// A destination that has unfinished or dead messages.
@@ -108,7 +113,8 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Ver
     // The check comes before the counts. Otherwise a relay could drop a wrong bookmark in between,
     // and wrong counts would pass.
     let bookmark = BookmarkTrouble::find(store).await;
-    Ok(Status::new(gather(store, bookmark, options).await?, options))
+    let status = Status::new(gather(store, bookmark, options).await?, options);
+    Ok(Status { inbox: InboxSize::find(store).await?, ..status })
 }
 
 /// The status from which `show` and `doctor` take their causes. It skips the slow check of the
@@ -205,6 +211,7 @@ impl Status {
             breakers: facts.breakers,
             last_runs: facts.last_runs,
             database: facts.database,
+            inbox: None,
         }
     }
 }

@@ -167,6 +167,12 @@ pub(super) const ALL: &[Query] = &[
         columns: &["n_ids"],
     },
     Query {
+        name: "inbox_size",
+        sql: include_str!("../../../../shared/outbox-ops/src/status/inbox_size.sql"),
+        params: &[],
+        columns: &["rows", "bytes"],
+    },
+    Query {
         name: "stopped_operations",
         sql: include_str!("../../../../shared/outbox-ops/src/status/stopped_operations.sql"),
         params: &[],

@@ -4,7 +4,7 @@
 use outbox_tests::{Database, eventually};
 
 use super::{codes, record_run, status};
-use crate::cli::{outbox_with_retention, sentence};
+use crate::cli::{outbox, outbox_with_retention, sentence};
 
 /// Makes new sessions read-only, as on a replica, or writable again.
 async fn set_read_only(db: &Database, is_read_only: bool) {
@@ -117,4 +117,28 @@ async fn status_reports_the_tables_size_and_last_vacuum() {
         storage.vacuumed_seconds_ago.filter(|_| storage.live_rows == 1_000)
     });
     assert!(after.await >= 0.0);
+}
+
+#[tokio::test]
+async fn the_size_of_a_used_inbox_is_shown_without_waiting_for_its_lock() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_admin").await;
+    let inbox_line = async || {
+        let ended = outbox(&url, &["status"]).await;
+        assert_eq!(ended.code, Some(0), "{}", ended.output);
+        ended.stdout.lines().find_map(|line| Some(line.strip_prefix("inbox")?.trim().to_owned()))
+    };
+    let shows_rows = async || inbox_line().await.filter(|line| line.starts_with("about 900 rows in "));
+    assert_eq!(inbox_line().await, None);
+
+    // A session reports its statistics when it ends.
+    let receive = "SELECT outbox.receive('c', gen_random_uuid()) FROM generate_series(1, 900)";
+    db.connect().await.batch_execute(receive).await.unwrap();
+    eventually("the inbox's rows", &shows_rows).await;
+
+    db.run("ANALYZE outbox.inbox; SELECT pg_stat_reset()").await;
+    assert!(shows_rows().await.is_some(), "as after a failover");
+
+    db.run("BEGIN; LOCK outbox.inbox").await;
+    assert_eq!(inbox_line().await, None);
 }

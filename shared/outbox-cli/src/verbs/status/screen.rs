@@ -151,6 +151,9 @@ fn footer(status: &Status, colour: Colour) -> String {
     lines.push(line("purge", &last_run(status.last_runs.purge.as_ref(), &purge)));
     lines.push(line("database", &database(&status.database)));
     lines.push(line("table", &storage(&status.database.storage)));
+    if let Some(inbox) = status.inbox {
+        lines.push(line("inbox", &format!("about {} rows in {}", inbox.rows, size(inbox.bytes))));
+    }
     lines.join("\n")
 }
 
