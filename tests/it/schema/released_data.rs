@@ -8,6 +8,7 @@
 use outbox_tests::bucket::gzipped;
 use outbox_tests::{Bucket, Database, Process, Queue};
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 use crate::cli::command;
@@ -23,6 +24,10 @@ const TRACEPARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-
 /// Since this version, an outbox records its S3 locations, and an archive line may have the
 /// payload's size.
 const THIRD_RELEASE: usize = 19;
+
+/// Since this version, an outbox has an id, which marks its objects in S3.
+const FOURTH_RELEASE: usize = 20;
+const OUTBOX_ID: Uuid = Uuid::from_u128(77);
 
 #[tokio::test]
 async fn the_data_of_the_first_release_can_be_replayed_and_erased() {
@@ -44,10 +49,18 @@ async fn the_data_of_a_source_of_the_third_release_can_be_replayed_and_erased() 
     assert_replays_and_erases(THIRD_RELEASE, Some("acme")).await;
 }
 
+#[tokio::test]
+async fn the_data_of_the_sixth_release_can_be_replayed_and_erased() {
+    assert_replays_and_erases(22, None).await;
+}
+
 async fn assert_replays_and_erases(version: usize, source: Option<&'static str>) {
     let (db, bucket) = tokio::join!(at_version(version), Bucket::versioned());
     let released = Released { version, source, db, bucket };
     released.write_rows().await;
+    if version >= FOURTH_RELEASE {
+        released.write_identity().await;
+    }
     released.write_objects().await;
     let Released { db, bucket, .. } = &released;
     let root = format!("s3://{}", bucket.name());
@@ -100,6 +113,17 @@ fn payload(id: u8) -> String {
     format!("Grüße\\{id}\n{}@example.com {}", group(id), "x".repeat(300))
 }
 
+/// The end of a body's key: hashes of its outbox, destination, group and correlation id.
+fn tags(id: u8) -> String {
+    let tag = |salt: u64, value: &[u8]| {
+        let hash = Sha256::new().chain_update(salt.to_be_bytes()).chain_update(value).finalize();
+        u64::from_be_bytes(hash[..8].try_into().unwrap())
+    };
+    let outbox = tag(0, OUTBOX_ID.as_bytes());
+    let [destination, group, none] = ["orders", group(id), ""].map(|it| tag(outbox, it.as_bytes()));
+    format!(".{outbox:016x}.{destination:016x}.{group:016x}.{none:016x}")
+}
+
 struct Released {
     version: usize,
     source: Option<&'static str>,
@@ -139,15 +163,26 @@ impl Released {
             .await;
     }
 
+    async fn write_identity(&self) {
+        let record = format!(
+            "SELECT outbox.record_identity(NULL, NULL, '{OUTBOX_ID}', NULL, 'localhost:' || live_port, live_database_oid,
+                                           'outbox', live_table_oid, 0, '{{}}', '{{}}', '{{}}', '{{}}')
+             FROM outbox.identity_state"
+        );
+        assert!(self.db.value::<bool>(&record).await);
+    }
+
     async fn write_objects(&self) {
+        let if_marked = |mark| if self.version >= FOURTH_RELEASE { mark } else { String::new() };
         for id in IDS {
+            let tags = if_marked(tags(id));
             let key =
-                format!("{}/{}-{id}-{}", self.folder("bodies"), message_id(id), payload(id).len());
+                format!("{}/{}-{id}-{}{tags}", self.folder("bodies"), message_id(id), payload(id).len());
             self.bucket.put(&key, payload(id).into()).await;
         }
         let key = format!(
-            "{}/dispatched/2026/01/01/1-2-6f1c9f0e0b1f4c55.ndjson.gz",
-            self.folder("archive")
+            "{}/dispatched/2026/01/01/1-2-6f1c9f0e0b1f4c55{}.ndjson.gz",
+            self.folder("archive"), if_marked(format!(".{}", OUTBOX_ID.simple()))
         );
         self.bucket.put(&key, gzipped(&format!("{}\n{}\n", self.line(1), self.line(2)))).await;
     }
