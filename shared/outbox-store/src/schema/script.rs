@@ -107,9 +107,11 @@ pub fn upgrade_sql(schema: &Schema, from: i32, to: i32) -> String {
     let mut steps: Vec<_> =
         pending.iter().map(|(number, file)| step(schema, *number, file)).collect();
     if from < LOCKS_INBOX && LOCKS_INBOX <= to {
-        let lock = schema.render(script!("upgrade/lock_inbox"));
-        steps
-            .insert(0, format!("IF 0 < version AND version < {LOCKS_INBOX} THEN\n{lock}END IF;\n"));
+        // A login that may not lock it gets the earlier migrations' clearer errors.
+        let may_lock = "has_table_privilege(to_regclass('outbox.inbox'), 'UPDATE')";
+        let lock = script!("upgrade/lock_inbox");
+        let step = format!("IF version < {LOCKS_INBOX} AND {may_lock} THEN\n{lock}END IF;\n");
+        steps.insert(0, schema.render(&step));
     }
     if from < to && to == SCHEMA_VERSION {
         steps.insert(0, schema.render(CHECK_NAMES));
