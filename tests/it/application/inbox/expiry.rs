@@ -15,13 +15,13 @@ async fn a_consumer_can_purge_only_rows_that_their_writer_let_expire() {
     let (db, _) = set_up().await;
     db.run(
         "SET ROLE outbox_consumer;
-         SELECT outbox.receive('plain', id), outbox.receive_for('null', id, NULL),
+         SELECT outbox.receive('plain', id), outbox.receive_for('never', id, NULL),
                 outbox.receive_for('later', id, '1 hour'), outbox.receive_for('gone', id, '1 us')
          FROM CAST(md5('a') AS uuid) AS id",
     )
     .await;
     let again = "SELECT bool_or(outbox.receive_for(name, md5('a')::uuid, '1 us'))
-                 FROM unnest('{plain, null, later, gone}'::text[]) AS name";
+                 FROM unnest('{plain, never, later, gone}'::text[]) AS name";
     assert!(!db.value::<bool>(again).await);
 
     assert_eq!(db.value::<i32>(PURGE).await, 1);
@@ -35,7 +35,7 @@ async fn a_consumer_can_purge_only_rows_that_their_writer_let_expire() {
     }
     db.run("SET ROLE outbox_admin").await;
     let left = "SELECT string_agg(consumer, ' ' ORDER BY consumer) FROM outbox.inbox";
-    assert_eq!(db.value::<String>(left).await, "later null plain");
+    assert_eq!(db.value::<String>(left).await, "later never plain");
 }
 
 #[tokio::test]
