@@ -136,15 +136,16 @@ def is_right(runs: list[Run], found: list[str]) -> bool:
     return any(run.meant == found for run in finished) and all(run.meant == found for run in finished if run.is_acknowledged)
 
 
-def test_an_acknowledged_message_has_its_effects_exactly_once(name: str, producer_url: str, effects: Effects) -> None:
-    with closing(FaultyProxy(producer_url, 0)) as proxy, closing(LIBRARIES[name](proxy.url, False)) as library:
-        inbox = library.inbox(margin=timedelta(seconds=30))
+def test_an_acknowledged_message_has_its_effects_exactly_once(name: str, library: Library, producer_url: str, effects: Effects) -> None:
+    with closing(FaultyProxy(producer_url, 0)) as proxy, closing(LIBRARIES[name](proxy.url, False)) as proxied:
+        inbox, proxied_inbox = library.inbox(margin=timedelta(seconds=30)), proxied.inbox()
 
         async def deliver(run: Run) -> None:
-            handler = library.native(partial(run.handler, library))
             if "run late" not in run.steps:
-                await resolved(inbox.handle(run.record, handler))
+                await resolved(proxied_inbox.handle(run.record, proxied.native(partial(run.handler, proxied))))
                 return
+            # Not through the proxy: before libpq 17, psycopg holds the GIL while it cancels a statement, which stops the proxy's threads.
+            handler = library.native(partial(run.handler, library))
             response = await resolved(inbox.consume({"Records": [run.record]}, lambda_context(30_000 + LATE_MILLISECONDS), handler))
             if response["batchItemFailures"]:
                 raise Undo
