@@ -41,23 +41,30 @@ const HANDLERS: Record<string, Handlers> = {
     wrong: [
       [ENDS, (tx) => tx.query({ text: "SELECT ';'; /* done */ End" })],
       [ENDS, (tx) => tx.release()],
+      [/returned a function/, (tx) => () => tx.query("DELETE FROM note")],
     ],
     correct: [(tx) => tx.query("SAVEPOINT s; ROLLBACK WORK TO s; DO $$ BEGIN NULL; END $$; INSERT INTO note VALUES ('; commit') --; end")],
   } satisfies Handlers<pg.PoolClient>,
   postgres: {
     wrong: [
       [NEVER_RAN, (tx) => void tx`INSERT INTO note ${tx(ROW)}`],
+      [NEVER_RAN, (tx) => void tx`/* all of them */ DELETE FROM note`],
+      [NEVER_RAN, (tx) => void tx`WITH one AS (SELECT 'a') INSERT INTO note SELECT * FROM one`],
+      [NEVER_RAN, (tx) => Object(tx`DELETE FROM note`).count],
       [ENDS, (tx) => tx.unsafe("commit")],
       [/must not commit/, (tx) => tx`${tx.unsafe("commit")}`],
     ],
     correct: [
       (tx) => tx`WITH added AS (${tx`INSERT INTO note ${tx(ROW)}`}) SELECT CASE WHEN true THEN 1 ${tx`END`} AS ${tx("commit")}`,
       (tx) => [tx`INSERT INTO note ${tx(ROW)}`],
+      (tx) => tx`INSERT INTO note ${tx(ROW)}`.execute().then(() => void tx`WITH unused AS (SELECT ') delete ') SELECT FOR UPDATE `),
     ],
   } satisfies Handlers<Sql>,
   Prisma: {
     wrong: [
       [NEVER_RAN, (tx) => void tx.note.create({ data: ROW })],
+      [NEVER_RAN, (tx) => Object(tx.note.create({ data: ROW })).text],
+      [NEVER_RAN, (tx) => JSON.stringify(tx.note.create({ data: ROW }))],
       [NEVER_RAN, (tx) => void tx.$executeRaw`DELETE FROM note`],
       [ENDS, (tx) => tx.$executeRawUnsafe("COMMIT")],
     ],
@@ -70,8 +77,15 @@ const HANDLERS: Record<string, Handlers> = {
     wrong: [
       [NEVER_RAN, (tx) => void tx.insert(note).values(ROW).onConflictDoNothing()],
       [NEVER_RAN, (tx) => tx.transaction(async (inner) => void inner.delete(note))],
+      [NEVER_RAN, (tx) => void tx.execute("SELECT add_note()")],
     ],
     correct: [
+      async (tx) => {
+        for (const rows of [[], [ROW]]) {
+          const insert = tx.insert(note);
+          for (const row of rows) await insert.values(row);
+        }
+      },
       (tx) => {
         const added = tx.$with("added").as(tx.insert(note).values(ROW).returning());
         return tx.with(added).select().from(added);
@@ -79,7 +93,10 @@ const HANDLERS: Record<string, Handlers> = {
     ],
   } satisfies Handlers<NodePgDatabase>,
   Kysely: {
-    wrong: [[NEVER_RAN, async (tx) => await tx.insertInto("note").values(ROW)]],
+    wrong: [
+      [NEVER_RAN, async (tx) => await tx.insertInto("note").values(ROW)],
+      [NEVER_RAN, (tx) => void tx.mergeInto("note").using("note as old", "note.text", "old.text").whenMatched().thenDelete()],
+    ],
     correct: [
       (tx) => tx.executeQuery(tx.insertInto("note").values(ROW).compile()),
       (tx) => tx.with("added", () => tx.insertInto("note").values(ROW).returningAll()).selectFrom("added").selectAll().execute(),
@@ -88,11 +105,14 @@ const HANDLERS: Record<string, Handlers> = {
   knex: {
     wrong: [
       [NEVER_RAN, (tx) => void tx("note").insert(ROW)],
+      [NEVER_RAN, (tx, notes = tx("effect")) => notes.clone().then(() => void notes.clone().insert(ROW))],
       [ENDS, (tx) => tx.commit()],
       [ENDS, (tx) => tx.schema.raw("COMMIT")],
     ],
     correct: [
       (tx) => tx.with("added", tx("note").insert(ROW, "text")).from("added"),
+      (tx, notes = tx("note")) => notes.clone().then(() => notes.clone().insert(ROW)),
+      (tx) => tx.raw("? RETURNING text", [tx("note").insert(ROW)]).then(() => tx),
       (tx) => tx("note").modify((query) => query.insert(ROW)),
     ],
   } satisfies Handlers<Knex.Transaction>,

@@ -158,6 +158,10 @@ export class Delivery<Tx, Options> {
 
     const returned = await handler(tx);
     if (types.isGeneratorObject(returned)) throw new OutboxError("the handler is a generator, so it never ran: pass an async function");
+    // A mock's result or knex's `tx` can be a function too, but both are proxies.
+    if (typeof returned === "function" && !types.isProxy(returned)) {
+      throw new OutboxError("the handler returned a function instead of calling it");
+    }
     if (Array.isArray(returned)) await Promise.all(returned);
     return "handled";
   }

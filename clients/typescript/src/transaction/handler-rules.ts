@@ -7,14 +7,13 @@ import { OutboxError } from "../errors.js";
 import { isPlainPromise } from "./own-statements.js";
 import { intercept, type Method } from "./proxy.js";
 import type { Rules, Scope } from "./scope.js";
-import { endsTransaction, sqlOf } from "./sql-text.js";
+import { endsTransaction, isWriting, sqlOf } from "./sql-text.js";
 
 const MUST_NOT_END = "a handler must not end its transaction: return to commit, throw to roll back, or use a savepoint";
 const NEVER_RAN = "the handler built a write but never ran it: add the missing await or execute(), or build it only if it is needed";
 
-const WRITING_METHOD = /^(create(Many|$)|insert|upsert|update|delete|del$|softDelete|merge|increment|decrement|\$executeRaw)/;
-const WRITING_SQL = /^\s*(insert|update|delete|merge|call)\s/i;
-const RUNNING_METHOD = /^(then|catch|finally|execute|prepare|forEach|cursor|stream|asCallback)/;
+const WRITING_METHOD = /^(create(Many|$)|insert|upsert|update|delete|del$|softDelete|restore|truncate|merge|(in|de)crement|\$?execute)/;
+const RUNNING_METHOD = /^(then$|catch|finally|execute|prepare|forEach|cursor|stream|asCallback|requestTransaction)/;
 
 /** A lazy query, with all builders that are derived from it. */
 interface Query {
@@ -56,8 +55,8 @@ export class HandlerRules implements Rules {
 
   #start(method: string, sql: string, builder: unknown): unknown {
     if (typeof builder !== "object" || builder === null || Object.isFrozen(builder) || isPlainPromise(builder)) return builder;
-    const query = { sql, isWrite: WRITING_SQL.test(sql), hasRun: false };
-    this.#noteBuilt(query, method);
+    const query = { sql, isWrite: isWriting(sql) || WRITING_METHOD.test(method), hasRun: false };
+    if (isLazy(builder)) this.#noteBuilt(query, method); // Drizzle's `insert(table)` is no statement without its values.
     return this.#follow(query, builder);
   }
 
@@ -66,15 +65,24 @@ export class HandlerRules implements Rules {
       if (RUNNING_METHOD.test(name)) {
         this.checkSql(query.sql); // Until now it could have been a fragment, such as the END of a CASE.
         query.hasRun = true;
+        this.#unusedWrites.delete(query);
+        return method(...args);
       }
+
       const next = method(...args);
-      if (query.hasRun || !isLazy(next)) return next;
-      this.#noteBuilt(query, name);
-      return next === builder ? next : this.#follow(query, next);
+      if (!isLazy(next) || (query.hasRun && next === builder)) return next;
+      const nextQuery = query.hasRun ? { ...query, hasRun: false } : query;
+      this.#noteBuilt(nextQuery, name);
+      return next === builder ? next : this.#follow(nextQuery, next);
     };
-    // A library reads a query that becomes part of another, so any read is a use. But `await` alone doesn't run a builder of Kysely.
+
+    // Prisma can't embed a query in another, so it must run.
+    if ("requestTransaction" in builder) return intercept(builder, onCall);
+
+    // Other libraries read a query's properties to embed it, so that counts as a use.
+    // Reading a missing property doesn't: the handler has mistaken the query for its result, or awaited a Kysely builder.
     return intercept(builder, onCall, (name) => {
-      if (name !== "then" || "then" in builder) this.#unusedWrites.delete(query);
+      if (name in builder) this.#unusedWrites.delete(query);
     });
   }
 
@@ -90,6 +98,8 @@ export class HandlerRules implements Rules {
   }
 }
 
+/** `thenDoNothing` marks a step of Kysely's MERGE. */
 function isLazy(value: unknown): value is object {
-  return typeof value === "object" && value !== null && !isPlainPromise(value) && ("execute" in value || "then" in value);
+  if (typeof value !== "object" || value === null || isPlainPromise(value)) return false;
+  return "execute" in value || "then" in value || "thenDoNothing" in value;
 }

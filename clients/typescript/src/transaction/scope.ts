@@ -41,7 +41,7 @@ export class Transaction {
   lastFailure: unknown;
   /** Rejects the caller's promise now. The rollback follows in the background. */
   giveUp: ((error: unknown) => void) | undefined;
-  /** Those of its latest handler. A test's transaction can have several, one after the other. */
+  /** The rules of its latest handler. A test's transaction can have several, one after the other. */
   rules: Rules | undefined;
 
   constructor(

@@ -3,6 +3,11 @@
 /** Strings, quoted names and comments, in which a keyword or a semicolon means nothing. */
 const QUOTED = /\bE'(?:[^'\\]|\\.|'')*'|'[^']*'|"[^"]*"|(\$(?:[a-z_]\w*)?\$).*?\1|--[^\n]*|\/\*.*?\*\//gis;
 const ENDING = /(^|;)\s*(commit|end|abort|prepare\s+transaction|rollback(?!\s+((work|transaction)\s+)?to\b))\b/i;
+const WRITING = /^\s*(with\b.*[()]\s*)?(insert|update|delete|merge|truncate|call)\s/is;
+
+export function isWriting(sql: string): boolean {
+  return WRITING.test(sql.replace(QUOTED, " "));
+}
 
 /** Unlike `mayEnd`, it must not say "yes" wrongly, because the statement is then refused. */
 export function endsTransaction(sql: string): boolean {
