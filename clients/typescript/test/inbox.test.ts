@@ -8,6 +8,7 @@ import { context, SpanKind, type SpanOptions, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import { PrismaPg } from "@prisma/adapter-pg";
 import { Inbox, readMessage } from "outbox-relay-client";
+import { createOutbox as forPg } from "outbox-relay-client/pg";
 import { createOutbox as forPrisma } from "outbox-relay-client/prisma";
 import { sqsRecord } from "outbox-relay-client/testing";
 import { PrismaClient } from "./generated/client.js";
@@ -80,6 +81,14 @@ test("without a database, no message is tried, even if onError fails", async (t)
   assert.deepEqual([response.batchItemFailures.length, log[2]?.not_tried], [2, 2]);
 });
 
+test("the log says why connecting failed, and hides a URL", async () => {
+  const logger = recordingLogger();
+  const pool = { totalCount: 0, on: () => pool, connect: () => Promise.reject(new Error("no SSL at postgres://app:s3cret@db/shop")) };
+  await assert.rejects(new Inbox(forPg(pool as never, { logger }), "billing").handle(recordOf(), nothing));
+  assert.deepEqual(logger.lines.map((line) => [line["error.type"], line.error]), [["connection", "no SSL at (URL hidden)"]]);
+  assert.doesNotMatch(JSON.stringify(logger.lines), /s3cret/);
+});
+
 test("Lambda's deadline replaces Prisma's default timeout, but not the inbox's own", async (t) => {
   const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: database.applicationUrl }), transactionOptions: { timeout: 20 } });
   t.after(() => prisma.$disconnect());
@@ -130,6 +139,8 @@ test("wrong arguments are refused", async (t) => {
   assert.throws(() => new Inbox(database.owner as never, "billing"), /createOutbox/);
   assert.throws(() => new Inbox(outbox, ""), /consumer name/);
   assert.throws(() => new Inbox(outbox, "billing", { keepDays: 0 }), /keepDays/);
+  assert.throws(() => new Inbox(outbox, "billing", { keepDays: 70 * 86_400_000 }), /keepDays/);
+  assert.throws(() => new Inbox(outbox, "billing", { onError: console as never }), /onError/);
   assert.throws(() => new Inbox(outbox, "billing", { keep: 7 } as never), /keep is unknown/);
   await assert.rejects(inbox.consume({ Records: [{ Sns: {} }] }, undefined, nothing), /not an SQS event/);
   await assert.rejects(inbox.consumeEvents({ Records: [] }, undefined, nothing), /expected EventBridge events/);

@@ -1,4 +1,4 @@
-// Takes a consumer's pool of pg through a restart of the database.
+// Keeps a consumer's pg pool working when the database restarts.
 
 import type { EventEmitter } from "node:events";
 

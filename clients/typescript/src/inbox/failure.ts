@@ -1,4 +1,4 @@
-// Describes a failure for the log. The text of an error may quote the payload, so only this package's own texts are logged.
+// Describes a failure for the log. The text of an error may quote the payload, so it is logged only if it is known to be safe.
 
 import { postgresError } from "../database-errors.js";
 import { OutboxError } from "../errors.js";
@@ -39,6 +39,13 @@ export function describe(error: unknown): Record<string, string | undefined> {
   }
   if (isDisconnected(error)) return { "error.type": code ?? "connection", error: "the database connection was lost", ...origin };
   return { "error.type": code ?? "handler", error: "text hidden, as it may quote the payload; the option onError gets it", ...origin };
+}
+
+/** No payload has reached the library yet. Many of these errors have no code, so only the text explains them. */
+export function describeConnecting(error: unknown): Record<string, string | undefined> {
+  if (error instanceof OutboxError) return describe(error);
+  const text = String(postgresError(error).message || Object(error).message || "could not connect");
+  return { ...describe(error), "error.type": codeOf(error) ?? "connection", error: text.replace(/\w+:\/\/.*/s, "(URL hidden)") };
 }
 
 /** A SQLSTATE, or a library's or the system's code. */

@@ -8,7 +8,7 @@ import type { Library } from "../transaction/traits.js";
 import { BatchFailedError, type BatchResponse, type Counts, type GroupOf, groupInQueue, groupOnBus, type Outcome, runBatch, sqsRecordsIn } from "./batch.js";
 import { Cleaner } from "./cleaner.js";
 import { Delivery, type Result, testScope } from "./delivery.js";
-import { describe } from "./failure.js";
+import { describe, describeConnecting } from "./failure.js";
 import { countDown, type TimeLeft, within } from "./time-limit.js";
 
 /** Writes a message's effect through `tx`. It returns to commit, and throws to roll back. */
@@ -30,6 +30,8 @@ export interface InboxOptions<Options = never> extends ReadOptions {
 
 const OPTIONS: string[] = ["keepDays", "marginMs", "transaction", "onError", "bucket", "s3"] satisfies (keyof InboxOptions)[];
 const FLUSH_MS = 2000;
+/** A larger number is probably in seconds or milliseconds, and may overflow a timestamp. */
+const MOST_DAYS = 36_500;
 
 type Attempt = Outcome & ({ result: Result } | { error: unknown });
 
@@ -48,8 +50,11 @@ export class Inbox<Tx, Options = never> {
     if (typeof outbox?.enqueue !== "function") throw new TypeError("the first argument must be the outbox that createOutbox returned");
     if (typeof consumer !== "string" || consumer === "") throw new TypeError('the inbox needs a consumer name, such as "billing"');
     if (unknown !== undefined) throw new TypeError(`the option ${unknown} is unknown; allowed: ${OPTIONS.join(", ")}`);
-    if (keepDays !== null && !(Number.isFinite(keepDays) && keepDays > 0)) throw new RangeError("keepDays must be above 0, or null");
-    if (!(Number.isFinite(marginMs) && marginMs >= 0)) throw new RangeError("marginMs must be 0 or more");
+    if (keepDays !== null && !(Number.isFinite(keepDays) && keepDays > 0 && keepDays <= MOST_DAYS)) {
+      throw new RangeError(`keepDays must be a number above 0 and up to ${MOST_DAYS}, or null to keep the rows forever`);
+    }
+    if (!(Number.isFinite(marginMs) && marginMs >= 0)) throw new RangeError("marginMs must be a number, 0 or more");
+    if (options.onError && typeof options.onError !== "function") throw new TypeError("onError must be a function");
 
     this.#outbox = outbox;
     this.#consumer = consumer;
@@ -124,8 +129,8 @@ export class Inbox<Tx, Options = never> {
       const result = await delivery.run();
       return { result, count: result === "handled" ? "handled" : "copies" };
     } catch (error) {
-      const line = delivery?.isConnecting ? "no connection to the database" : "message failed";
-      this.#log("error", line, { ...describe(error), ...identify(record) });
+      if (delivery?.isConnecting) this.#log("error", "no connection to the database", { ...describeConnecting(error), ...identify(record) });
+      else this.#log("error", "message failed", { ...describe(error), ...identify(record) });
       await this.#callOnError(error, record, timeLeft);
 
       return { error, count: delivery?.isConnecting ? "notTried" : "failed", endsBatch: delivery?.endsBatch(error) };
