@@ -4,7 +4,7 @@ import json
 import os
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from queue import Queue
@@ -17,7 +17,7 @@ Invoke = Callable[[object], Any]
 
 
 @contextmanager
-def running_function(command: list[str], environment: dict[str, str]) -> Iterator[Invoke]:
+def running_function(command: list[str], environment: dict[str, str]) -> Generator[Invoke, None, None]:
     events: Queue[bytes] = Queue()
     responses: Queue[bytes] = Queue()
 

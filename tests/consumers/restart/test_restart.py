@@ -1,8 +1,8 @@
-"""Each example takes a real relay's messages from the emulator's queue, while its database restarts."""
+"""Each example takes a real relay's messages from the emulator's queue, while its database restarts. Run `make check-consumers`."""
 
-import importlib
 import json
 import os
+import runpy
 import subprocess
 import time
 import unittest
@@ -20,6 +20,7 @@ from postgres import running_postgres
 from runtime import TIMEOUT_SECONDS, Invoke, running_function
 
 HERE = Path(__file__).parent
+EXAMPLES = HERE / "../../../examples/consumer"
 ORDERS = 15
 
 
@@ -49,7 +50,7 @@ class Restart(unittest.TestCase):
         stack.callback(sqs, "DeleteQueue", QueueUrl=self.queue)
 
         self.outbox("migrate")
-        self.sql((HERE.parent / "schema.sql").read_text())
+        self.sql((EXAMPLES / "schema.sql").read_text())
         self.sql("CREATE ROLE consumer LOGIN IN ROLE outbox_consumer; GRANT SELECT, INSERT, UPDATE ON revenue TO consumer")
         self.url = self.postgres.url("consumer")
 
@@ -63,7 +64,7 @@ class Restart(unittest.TestCase):
     def test_python(self) -> None:
         context = SimpleNamespace(get_remaining_time_in_millis=lambda: TIMEOUT_SECONDS * 1000)
         with patch.dict(os.environ, DATABASE_URL=self.url):
-            handler = importlib.import_module("consumer").handler
+            handler = runpy.run_path(str(EXAMPLES / "python/consumer.py"))["handler"]
             self.assert_survives(lambda event: handler(event, context))
 
     def test_typescript(self) -> None:
@@ -108,7 +109,8 @@ class Restart(unittest.TestCase):
 
     def deliver(self, invoke: Invoke) -> int:
         """Delivers a batch as Lambda's trigger does, and returns how many messages were acknowledged."""
-        batch = sqs("ReceiveMessage", QueueUrl=self.queue, MaxNumberOfMessages=5, WaitTimeSeconds=20, MessageAttributeNames=["All"])["Messages"]
+        reply = sqs("ReceiveMessage", QueueUrl=self.queue, MaxNumberOfMessages=5, WaitTimeSeconds=20, MessageAttributeNames=["All"])
+        batch = reply["Messages"]
         response = invoke({"Records": [lambda_record(message) for message in batch]})
         failed = {failure["itemIdentifier"] for failure in response["batchItemFailures"]}
 
