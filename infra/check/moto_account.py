@@ -8,7 +8,7 @@ import json
 import logging
 import os
 import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import cache
 from typing import Any
 
@@ -287,6 +287,7 @@ class Account:
         if not request.get("UsePreviousTemplate"):
             self.templates[name] = template or self.read(request["TemplateURL"].split("/", 3)[3])
         state = {"StackStatus": "UPDATE_COMPLETE" if name in self.stacks else "CREATE_COMPLETE", "CreationTime": NOW, "Outputs": outputs}
+        state["LastUpdatedTime"] = NOW + timedelta(seconds=len(self.requests))
         if self.resource_error and not template:
             assert request["DisableRollback"] and "OnFailure" not in request
             self.add_event(name, "RelayLogGroup", "CREATE_FAILED", ResourceStatusReason=self.resource_error)

@@ -176,6 +176,9 @@ class Deploying(Case):
             deployment = made["BlueGreenDeployment"]
             green = deployment["Target"].rpartition(":")[2]
             self.aws.changed[green] = {"DbiResourceId": green_id, "IAMDatabaseAuthenticationEnabled": True}
+        with patch.dict(self.aws.stacks):
+            self.deploys(f"--database shop-db --keep-code --yes --config-file '{self.folder / 'other.toml'}'")
+            self.has(DatabaseResourceId="db-MINE,db-BLUE,db-GREEN")
         self.deploys()
         self.has(DatabaseResourceId="db-MINE,db-BLUE,db-GREEN", MemorySize="512")
         self.stops(f"{AGREED} --consumer billing", "would break its logical replication", "Switch over first")

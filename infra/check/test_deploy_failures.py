@@ -43,5 +43,10 @@ class Regions(Case):
         self.deploys(f"{AGREED} --ca-file '{ROOTS / 'amazon.pem'}'")
         self.changes_nothing()
 
+    def test_a_stack_that_already_runs_in_such_a_region_still_deploys(self) -> None:
+        self.deploys()
+        with patch("outbox_deploy.authority.BUILT_IN", []):
+            self.deploys(f"{AGREED} --producer web")
+
     def test_the_list_has_the_regions_of_the_built_in_file(self) -> None:
         self.assertEqual(set(BUILT_IN), set(re.findall(r"# Amazon RDS (\S+) Root CA", (ROOTS / "rds.pem").read_text())))

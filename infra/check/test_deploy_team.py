@@ -126,6 +126,7 @@ class SharedStack(Team):
 
     def test_the_record_is_saved_in_any_layout_of_the_file(self) -> None:
         arguments = read_arguments(["--config-file", str(self.config)])[0]
+        known = {"PollMs": origins.Origin.TEAM, "BatchSize": origins.Origin.SAVED}
         for text in (
             '[default.deploy.parameters.parameter_overrides]\nPollMs = 5',
             '[default.deploy.parameters.parameter_overrides]\nPollMs = 5\n[other]\n[default.deploy.parameters]\nregion = "a"',
@@ -137,7 +138,7 @@ class SharedStack(Team):
             with self.subTest(text), redirect_stdout(None):
                 self.config.write_text(text)
                 for size in "12":
-                    Saved(arguments).save({"stack_name": "a"}, {"PollMs": "5", "BatchSize": size}, {"PollMs": origins.Origin.TEAM}, "1")
+                    Saved(arguments).save({"stack_name": "a"}, {"PollMs": "5", "BatchSize": size}, known, "1")
                     saved = Saved(arguments)
                     self.assertEqual(origins.read(saved.record(), saved.parameters, "1"), {"PollMs": "team", "BatchSize": "saved"})
 
@@ -240,6 +241,17 @@ class KeepingTheCode(Team):
         ]:
             with self.subTest(options):
                 self.stops(f"{KEEP} {options}", cause)
+
+    def test_a_destination_is_checked_again_if_it_is_named_or_no_change_is(self) -> None:
+        self.deploys()
+        self.aws.call("sqs", "DeleteQueue", QueueUrl=self.aws.call("sqs", "GetQueueUrl", QueueName="orders")["QueueUrl"])
+        for options in ("", f"--destination orders={QUEUE}"):
+            self.stops(f"{KEEP} {options}", "target of orders doesn't exist")
+
+    def test_it_says_what_it_has_not_looked_up(self) -> None:
+        self.deploys(AGREED.replace(QUEUE, arn("sns", "events")))
+        output = self.keeps(f"{SET} MemorySize=512", MemorySize="512")
+        self.assertRegex(output, "(?s)Not checked: the database and the network.*only if the functions have a route to SQS")
 
     def test_a_terminal_offers_it_before_anything_is_built(self) -> None:
         self.deploys()

@@ -145,6 +145,14 @@ class Urls(Case):
         self.assertIn("Not checked: the connection", self.run_command(f"{ON_NEON} --keep-code --producer web")[1])
         self.has(MemorySize="512", ProducerDatabaseUsers="shop,web")
 
+    def test_keeping_the_code_stores_a_new_password_or_says_that_it_does_not(self) -> None:
+        self.deploys(ON_NEON)
+        os.environ["OUTBOX_DATABASE_PASSWORD"] = "rotated"
+        keep = f"--database postgres://owner@{NEON}/neondb --keep-code --yes"
+        self.assertIn("The stored password stays", self.deploys(f"{keep} {SET} MemorySize=512"))
+        self.deploys(keep)
+        self.assertEqual(self.aws.secret("OwnerSecret")["password"], "rotated")
+
     def test_a_terminal_asks_for_the_password(self) -> None:
         del os.environ["OUTBOX_DATABASE_PASSWORD"]
         self.stops(ON_NEON, "password of owner is needed", "OUTBOX_DATABASE_PASSWORD")

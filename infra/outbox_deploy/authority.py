@@ -30,7 +30,8 @@ BUNDLES = "https://docs.aws.amazon.com/AmazonRDS/latest/UserGuide/UsingWithRDS.S
 
 def check_region(plan: Plan) -> None:
     """A proxy has a certificate of Amazon's public authorities, but the migration bypasses it."""
-    if plan["DatabaseCaFile"]:
+    # A stack that already runs there may have been built with more authorities.
+    if plan["DatabaseCaFile"] or not plan.changes("DatabaseHost", "MigrationDatabaseHost", "MigrateInDeploy", "DatabaseCaFile"):
         return
     for host in (plan["DatabaseHost"], plan["MigrationDatabaseHost"] if plan["MigrateInDeploy"] == "true" else ""):
         found = RDS_HOST.search(host)

@@ -1,6 +1,7 @@
 """Runs the look-ups and checks in order.
 
 With --keep-code, only those run that the change concerns. In an incident, a full disk or a deleted queue must not block the cure.
+If no change is given, the user wants the look-ups themselves, for example to find a green database or to store a new password.
 """
 
 import argparse
@@ -13,6 +14,8 @@ from .database import Database
 from .environment import broken_rules, size_problem
 from .named_setups import TIMING
 from .outbox import Failed
+from .outdated import differences
+from .owner import given_password
 from .plan import Plan
 from .settings import problems
 from .template import migration_parameters
@@ -22,27 +25,32 @@ from .vpc import Peer
 # Besides the migration's parameters, these decide whether the functions can connect.
 SIGN_IN = ("DatabaseResourceId", "SessionPooler", "MigrationSessionPooler", "SecretKmsKeyArn")
 NETWORK = ("VpcId", "SubnetIds", "SecurityGroupIds", "Ipv6DualStack")
+CHANGING_OPTIONS = ("parameter_overrides", "destination", "producer", "consumer", "setup", "alarm_email")
 
 
 def run(plan: Plan, arguments: argparse.Namespace, outbox: str | None) -> None:
+    names_a_change = any(getattr(arguments, option) for option in CHANGING_OPTIONS) or bool(differences(plan))
     connects_anew = arguments.ca_file or plan.concerns(*migration_parameters(), *SIGN_IN, *NETWORK, *TIMING) or network.gains_service(plan)
+    checks_connections = connects_anew or not names_a_change
+
     found = through = None
-    if connects_anew:
+    if checks_connections:
         found, through = look_up_database(plan, arguments, outbox)
-    elif isinstance(arguments.database, Url):
-        public_database.identify(plan, arguments.database)
     else:
-        database.identify(plan, arguments.database)
+        identify_database(plan, arguments.database)
     plan.facts.insert(0, ("Outbox", f"schema {plan['Schema']} in {plan['DatabaseHost']}:{plan['DatabasePort']}/{plan['DatabaseName']}"))
-    targets.look_up(plan)
+    unnamed = set(targets.unconcerned(plan)) - dict(arguments.destination).keys()
+    targets.look_up(plan, skipped=unnamed if names_a_change else set())
 
     # The database decides the recommendation, and the setup decides which endpoints are needed.
     if not arguments.setup and offer.is_open(plan):
         arguments.setup = offer.ask(plan)
         plan.parameters |= offer.parameters_for(plan, arguments.setup)
     offer.describe(plan, arguments.setup)
-    if connects_anew:
+    if checks_connections:
         network.look_up(plan, found, through)
+    else:
+        network.skip(plan)
 
     if arguments.alarm_email or plan.concerns("AlarmTopicArn"):
         alarms.look_up(plan, arguments.alarm_email)
@@ -53,6 +61,16 @@ def run(plan: Plan, arguments: argparse.Namespace, outbox: str | None) -> None:
     check_settings(plan, outbox)
     if not plan["ProducerDatabaseUsers"] and not plan.stack.is_live:
         plan.notes.append("This deploy lets no login enqueue. Pass --producer LOGIN, or grant outbox_producer yourself")
+
+
+def identify_database(plan: Plan, given: str | Url) -> None:
+    plan.notes.append("Not checked: the database and the network, because this change doesn't concern them")
+    if isinstance(given, Url):
+        public_database.identify(plan, given)
+        if given_password():
+            plan.notes.append("The stored password stays. To replace it, run this command with only --database and --keep-code")
+    else:
+        database.identify(plan, given)
 
 
 def look_up_database(plan: Plan, arguments: argparse.Namespace, outbox: str | None) -> tuple[Database | None, Peer | None]:

@@ -110,7 +110,8 @@ class Deployment:
 
         # Only now, or a misspelt login that failed the deploy would fail the next one too.
         settings = {"stack_name": plan.stack.name, "region": plan.aws.region, "profile": plan.aws.profile}
-        self.saved.save({name: value for name, value in settings.items() if value}, plan.parameters, plan.origins, plan.aws.account)
+        settings = {name: value for name, value in settings.items() if value}
+        self.saved.save(settings, plan.parameters, precedence.origins_to_save(plan), plan.aws.account)
 
     def bucket(self, plan: Plan) -> str:
         return self.saved.settings.get("s3_bucket") or plan.setup.stack.outputs.get("Code", "")

@@ -20,7 +20,7 @@ def would_do(plan: Plan, setup: str | None) -> bool:
 
 def offer(plan: Plan, needs_build: bool) -> bool:
     action = "build and deploy" if needs_build else "deploy"
-    print(f"\nThe stack runs {plan.stack.release}. Besides your change, this command would {action} its own code, of {plan.release}.")
+    print(f"\nThe stack runs {plan.stack.release}. This command would also {action} this folder's code ({plan.release}).")
     return agrees("Keep the stack's code instead, as --keep-code does?")
 
 

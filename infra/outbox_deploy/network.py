@@ -55,6 +55,12 @@ def look_up(plan: Plan, database: Database | None, proxy: Peer | None) -> None:
             paths.check_probe()
 
 
+def skip(plan: Plan) -> None:
+    """outbox verify also passes if the functions can't reach SQS with its test message."""
+    if plan["SubnetIds"] and ("sqs", plan.aws.region) not in services(plan.values, plan.aws.region):
+        plan.probe_caveat = "A test message was sent only if the functions have a route to SQS. See the report above."
+
+
 def as_peer(plan: Plan, database: Database) -> Peer:
     home = subnet_group(plan, database)
     groups = [group["VpcSecurityGroupId"] for group in database.details.get("VpcSecurityGroups", [])]

@@ -9,7 +9,7 @@ class Origin(StrEnum):
     SAVED = "saved"
     # A person wrote it. It wins over the stack.
     TEAM = "team"
-    # It is from a file without the record, so it may be either. It wins, but a terminal asks first.
+    # It is from a file without the record, or the stack hasn't taken it yet. It wins, but a terminal asks first.
     UNKNOWN = "unknown"
 
 

@@ -6,6 +6,7 @@ from fnmatch import fnmatchcase
 
 from .common import Error, split
 from .destinations import GRANTS, read_destinations, target_arns
+from .parameters import check_host
 from .plan import PLACE, Plan, overrides
 from .terminal import agrees
 
@@ -39,6 +40,7 @@ def hint(plan: Plan) -> str:
 
 
 def check_place(plan: Plan) -> None:
+    check_host((plan.from_file | plan.by_hand).get("DatabaseHost", ""))
     for name in PLACE:
         if plan.stack.is_live and name in differences(plan) and (wanted := plan.from_file[name]):
             raise Error(

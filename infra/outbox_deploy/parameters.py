@@ -32,7 +32,12 @@ def check_start(values: dict[str, str]) -> None:
     base, longest = values["BackoffBaseMs"], values["BackoffMaxMs"]
     if base.isdecimal() and longest.isdecimal() and int(longest) < int(base):
         raise Error(f"set BackoffMaxMs to at least BackoffBaseMs ({base})")
-    host = values["DatabaseHost"].strip()
+    check_host(values["DatabaseHost"])
+
+
+def check_host(value: str) -> None:
+    """The message doesn't quote the value, which may be a URL with a password."""
+    host = value.strip()
     if re.search(r"[:/@,?\s]", host) and "{{resolve:" not in host:
         try:
             ipaddress.ip_address(host)

@@ -59,7 +59,7 @@ class Paths:
         if has_endpoint or all(vpc.way_out(subnet, self.uses_ipv6) for subnet in self.subnets):
             self.reach("sqs", plan.aws.region)
         else:
-            plan.can_probe = False
+            plan.probe_caveat = "No test message was sent, because the functions have no route to SQS."
             plan.notes.append("There is no route to SQS. The relay needs none, but outbox verify can't send its test message")
 
     def admit(self, peer: Peer) -> None:

@@ -42,7 +42,8 @@ class Plan:
     # In a terminal, and without --yes.
     may_ask: bool = False
     keeps_code: bool = False
-    can_probe: bool = True
+    # Why outbox verify may pass without a test message.
+    probe_caveat: str = ""
     is_database_public: bool = False
     is_behind_proxy: bool = False
     # Neon or Aurora, if the database can scale to zero.

@@ -20,7 +20,10 @@ def settle(plan: Plan) -> None:
     if plan.stack.is_live and plan.may_ask:
         ask_about_unknown_values(plan)
     if plan.stack.is_live and (stale := differing(plan, Origin.SAVED)):
-        plan.notes.append(f"The stack keeps its {', '.join(stale)}. The values that an earlier deploy saved in {plan.path} are outdated")
+        plan.notes.append(
+            f"The stack keeps its {', '.join(stale)}. The values that an earlier deploy saved in {plan.path} are outdated.\n"
+            "To go back to one of them, pass it with --parameter-overrides"
+        )
 
     given, deployed = plan.from_file | plan.by_hand, choices_of_stack(plan)
     plan.parameters = {"Architecture": plan.defaults["Architecture"]} | deployed | given
@@ -42,6 +45,14 @@ def ask_about_unknown_values(plan: Plan) -> None:
         lines = changes.of_parameter(name, plan.deployed.get(name, ""), plan.in_file[name])
         section(f"{plan.path} would change the stack. If an earlier deploy saved this value, it is outdated", lines)
         plan.origins[name] = Origin.TEAM if agrees(f"Use the file's {name} instead of the stack's?") else Origin.SAVED
+
+
+def origins_to_save(plan: Plan) -> dict[str, Origin]:
+    origins = {name: plan.origins[name] if plan.in_file.get(name) == value else Origin.SAVED for name, value in plan.parameters.items()}
+    # If CloudFormation has skipped the update, only the file has the new values. They must not yield to the stack's.
+    if plan.stack.has_skipped_update:
+        origins |= {name: Origin.UNKNOWN for name, origin in origins.items() if origin == Origin.SAVED and plan.changes(name)}
+    return origins
 
 
 def choices_of_stack(plan: Plan) -> dict[str, str]:

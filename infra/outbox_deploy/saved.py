@@ -20,7 +20,7 @@ TEXTS = ["stack_name", "region", "profile", "role_arn", "s3_bucket", "s3_prefix"
 FOR_SAM = {"capabilities": "CAPABILITY_IAM", "confirm_changeset": True, "resolve_s3": True}
 # SAM and earlier releases ignore this setting. As a table at the end of the file, it would swallow parameters that someone appends.
 RECORD = "origins"
-ABOUT_RECORD = "A saved value yields to the stack. To make it win, edit the value, or delete its line here."
+ABOUT_RECORD = "The live stack wins over a saved value. To make the file win, edit the value, or delete its line here."
 
 
 class Saved:
@@ -29,6 +29,7 @@ class Saved:
     def __init__(self, arguments: argparse.Namespace) -> None:
         self.path = arguments.config_file or default_path()
         self.environment = arguments.config_env
+        self.arguments = arguments
         self.text = read_text(self.path) if self.path.exists() else "version = 0.1\n"
         try:
             self.document = tomlkit.parse(self.text)
@@ -78,7 +79,18 @@ class Saved:
         raise Error(f"{RECORD} in {self.path} must be a list of texts. Delete it")
 
     def save(self, settings: dict[str, str], parameters: dict[str, str], known: dict[str, Origin], account: str) -> None:
-        """Keeps the file's comments and its other environments."""
+        """Reads the file again, because an editor, git or another deploy may have changed it since the plan."""
+        try:
+            latest = Saved(self.arguments)
+        except Error:
+            latest = None
+        if latest and (latest.written, latest.settings) == (self.written, self.settings):
+            latest.write(settings, parameters, known, account)
+        else:
+            print(f"{self.path} was edited during this deploy, so nothing was saved in it. Those edits are not deployed.")
+
+    def write(self, settings: dict[str, str], parameters: dict[str, str], known: dict[str, Origin], account: str) -> None:
+        """Keeps the file's comments, its line ends and its other environments."""
         shared, own = self.table("global"), self.table("deploy")
         for name, value in settings.items():
             if self.settings.get(name) != value:
@@ -97,12 +109,12 @@ class Saved:
                 if name not in table or self.written[name] != value:
                     table[name] = tomlkit.string(value, literal='"' in value and "'" not in value and value.isprintable())
 
-        now = {name: known[name] if self.parameters.get(name) == value else Origin.SAVED for name, value in parameters.items()}
         # A file without the record already says that all are unknown.
-        if set(now.values()) != {Origin.UNKNOWN}:
-            self.write_record(origins.record(now, parameters, account))
+        if set(known.values()) != {Origin.UNKNOWN}:
+            self.write_record(origins.record(known, parameters, account))
         if (text := tomlkit.dumps(self.document)) != self.text:
-            self.path.write_text(text, encoding="utf-8")
+            has_crlf = self.path.exists() and b"\r\n" in self.path.read_bytes()
+            self.path.write_text(text, encoding="utf-8", newline="\r\n" if has_crlf else None)
             print(f"Saved the parameters in {self.path}.")
 
     def write_record(self, record: list[str]) -> None:

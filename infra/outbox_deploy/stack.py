@@ -25,6 +25,7 @@ class Stack:
         self.aws, self.name, self.role = aws, name, role
         self.found = self.describe(name)
         self.given_tags = tags
+        self.has_skipped_update = False
 
     def describe(self, name: str) -> Json:
         """Returns nothing for a stack that doesn't exist."""
@@ -83,10 +84,10 @@ class Stack:
         """Its code has the names of programs.Code. SAM's uploads have no extension."""
         return self.is_live and bool(re.search(r"/[0-9a-f]{32}\.zip", self.template))
 
-    def require_unchanged(self) -> None:
+    def require_unchanged(self, outcome: str = "nothing was changed") -> None:
         now = self.describe(self.name)
         if any(now.get(field) != self.found.get(field) for field in ("StackId", "StackStatus", "LastUpdatedTime")):
-            raise Error(f"nothing was changed, because someone has changed the stack {self.name} since the plan. Run this command again")
+            raise Error(f"{outcome}, because someone has changed the stack {self.name} since the plan. Run this command again")
 
     def wait_until_idle(self) -> None:
         status = self.found.get("StackStatus", "")
@@ -113,6 +114,10 @@ class Stack:
         return self.parameters == parameters and self.template.strip() == template.strip()
 
     def deploy(self, parameters: dict[str, str], *, rolls_back: bool = True, **template: str | bool) -> None:
+        # New endpoints and the upload can take minutes.
+        if self.is_live:
+            self.require_unchanged("the update was not started")
+
         request: Json = {
             "StackName": self.name,
             "Parameters": [{"ParameterKey": name, "ParameterValue": value} for name, value in parameters.items()],
@@ -134,6 +139,7 @@ class Stack:
         except Error as error:
             if "No updates are to be performed" in str(error) and not self.is_half_created:
                 print("CloudFormation skipped the update, because it changes no resource. The stack keeps its parameters.")
+                self.has_skipped_update = True
                 return
             raise
         self.finish(started, earlier)

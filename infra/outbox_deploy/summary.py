@@ -42,7 +42,7 @@ def update_title(plan: Plan) -> str:
         return f"Update the stack {name}. It keeps its code and template, of {old}"
     if old != new:
         return f"{'DOWNGRADE' if new < old else 'Upgrade'} the stack {name} from {old} to {new}"
-    return f"Update the stack {name} from its build of {old} to this folder's code and template, also of {new}"
+    return f"Update the stack {name} with this folder's code and template. The stack and the folder are both {new}"
 
 
 def parameter_changes(plan: Plan) -> list[str]:

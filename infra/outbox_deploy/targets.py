@@ -12,7 +12,7 @@ DEFAULT_MAX_BYTES = {"sqs": 1_048_576, "sns": 262_144}
 
 
 def unconcerned(plan: Plan) -> list[str]:
-    """The destinations that --keep-code leaves as they are, unchecked."""
+    """The destinations that --keep-code leaves as they are."""
     if not (plan.keeps_code and plan.deployed["Destinations"] and plan["Destinations"]):
         return []
     before, after = read_destinations(plan.deployed["Destinations"]), read_destinations(plan["Destinations"])
@@ -25,7 +25,7 @@ def permissions(plan: Plan) -> dict[str, str]:
     return {name: deployed[name] if set(split(arns)) == set(split(deployed[name])) else arns for name, arns in lists.items()}
 
 
-def look_up(plan: Plan) -> None:
+def look_up(plan: Plan, skipped: set[str]) -> None:
     if plan["Destinations"] and plan["DestinationsFile"]:
         plan.stop("Both Destinations and DestinationsFile are set", "Keep all destinations in one of them")
     if plan["DestinationsFile"] and not any(plan[name] for name in GRANTS.values()):
@@ -33,7 +33,6 @@ def look_up(plan: Plan) -> None:
     if not (plan["Destinations"] or plan["DestinationsFile"]):
         plan.stop("The relay has no destination", "Pass --destination NAME=ARN, with a queue, a topic or an event bus")
 
-    skipped = unconcerned(plan)
     for name, arn in target_arns(plan["Destinations"], plan.aws.region).items():
         if name in skipped:
             continue

@@ -23,8 +23,7 @@ def verify(plan: Plan, outbox: str | None, address: str | None) -> None:
     if skipped:
         print(f"\nThe stack {plan.stack.name} is deployed, but not verified, because {skipped}")
     else:
-        limit = "" if plan.can_probe else " No test message was sent, because the functions have no route to SQS."
-        print(f"\nThe stack {plan.stack.name} is deployed and verified.{limit}")
+        print(f"\nThe stack {plan.stack.name} is deployed and verified. {plan.probe_caveat}".rstrip())
 
 
 def of_alarms(plan: Plan, address: str | None) -> list[str]:
