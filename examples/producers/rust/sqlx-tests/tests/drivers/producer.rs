@@ -96,10 +96,10 @@ async fn sqlx_handles_duplicates_as_tokio_postgres_does() {
 async fn a_message_commits_or_rolls_back_with_its_transaction_and_savepoint() -> anyhow::Result<()>
 {
     let db = Database::with_schema("outbox").await;
-    outbox::enqueue(&mut db.sqlx.begin().await?, &message("dropped")).await?;
+    outbox::enqueue(&mut *db.sqlx.begin().await?, &message("dropped")).await?;
     let mut tx = db.sqlx.begin().await?;
-    outbox::enqueue(&mut tx.begin().await?, &message("in a dropped savepoint")).await?;
-    outbox::enqueue(&mut tx.begin().await?, &message("")).await.unwrap_err();
+    outbox::enqueue(&mut *tx.begin().await?, &message("in a dropped savepoint")).await?;
+    outbox::enqueue(&mut *tx.begin().await?, &message("")).await.unwrap_err();
     outbox::enqueue(&mut tx, &message("committed")).await?;
     tx.commit().await?;
     assert_eq!(db.texts("SELECT payload FROM outbox.message").await, ["committed"]);
