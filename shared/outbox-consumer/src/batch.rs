@@ -122,7 +122,8 @@ impl<'a> Batch<'a> {
 
     /// The purge to run after a message with this outcome, if one is due.
     pub(crate) fn purge_after(&self, outcome: &Outcome, sql: &ExpirySql) -> Option<Purge> {
-        let expiry = self.consumer.expiry.as_ref().filter(|_| matches!(outcome, Outcome::Handled))?;
+        let expiry =
+            self.consumer.expiry.as_ref().filter(|_| matches!(outcome, Outcome::Handled))?;
         expiry.count(sql, self.until)
     }
 

@@ -213,13 +213,20 @@ impl Inbox {
     }
 
     /// Records the message, and returns false for a duplicate.
-    async fn receive(&self, transaction: &Transaction<'_>, message: &Message) -> Result<bool, outbox_store::Error> {
+    async fn receive(
+        &self,
+        transaction: &Transaction<'_>,
+        message: &Message,
+    ) -> Result<bool, outbox_store::Error> {
         let (name, id) = (&self.consumer.name, message.inbox_id());
         let Some(expiry) = &self.consumer.expiry else {
             return self.calls.receive(transaction, name, id).await;
         };
-        let params: [(&(dyn ToSql + Sync), Type); 3] =
-            [(name, Type::TEXT), (&id.to_string(), Type::TEXT), (&expiry.keep_seconds, Type::FLOAT8)];
+        let params: [(&(dyn ToSql + Sync), Type); 3] = [
+            (name, Type::TEXT),
+            (&id.to_string(), Type::TEXT),
+            (&expiry.keep_seconds, Type::FLOAT8),
+        ];
         Ok(transaction.query_typed_one(&self.expiry_sql.receive_for, &params).await?.try_get(0)?)
     }
 
@@ -238,11 +245,9 @@ impl Inbox {
         let mut transaction = client.transaction().await?;
         let limits = limits(until.saturating_duration_since(Instant::now()));
         // Both are sent at once, in this order.
-        let (limited, received) = future::join(
-            transaction.batch_execute(&limits),
-            self.receive(&transaction, message),
-        )
-        .await;
+        let (limited, received) =
+            future::join(transaction.batch_execute(&limits), self.receive(&transaction, message))
+                .await;
         limited?;
         if !received? {
             transaction.rollback().await?;

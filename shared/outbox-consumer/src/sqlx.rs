@@ -156,13 +156,23 @@ impl Inbox {
     }
 
     /// Records the message, and returns false for a duplicate.
-    async fn receive(&self, transaction: &mut PgConnection, message: &Message) -> Result<bool, outbox_producer::Error> {
+    async fn receive(
+        &self,
+        transaction: &mut PgConnection,
+        message: &Message,
+    ) -> Result<bool, outbox_producer::Error> {
         let (name, id) = (&self.consumer.name, message.inbox_id());
         let Some(expiry) = &self.consumer.expiry else {
             return self.calls.receive(transaction, name, id).await;
         };
-        let query = sqlx::query_scalar(AssertSqlSafe(&*self.expiry_sql.receive_for)).persistent(false);
-        Ok(query.bind(name).bind(id.to_string()).bind(expiry.keep_seconds).fetch_one(transaction).await?)
+        let query =
+            sqlx::query_scalar(AssertSqlSafe(&*self.expiry_sql.receive_for)).persistent(false);
+        Ok(query
+            .bind(name)
+            .bind(id.to_string())
+            .bind(expiry.keep_seconds)
+            .fetch_one(transaction)
+            .await?)
     }
 
     async fn attempt<H, E>(

@@ -19,10 +19,7 @@ use crate::{Change, Error, MessageKey, NewMessage, Schema, Uuid};
 static DEFAULT: LazyLock<Producer> = LazyLock::new(|| Producer::new(&Schema::default()));
 
 /// Enqueues a message, and returns its row id. See [`crate::enqueue`].
-pub async fn enqueue(
-    transaction: &mut PgConnection,
-    message: &NewMessage,
-) -> Result<i64, Error> {
+pub async fn enqueue(transaction: &mut PgConnection, message: &NewMessage) -> Result<i64, Error> {
     DEFAULT.enqueue(transaction, message).await
 }
 

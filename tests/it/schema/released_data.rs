@@ -176,13 +176,18 @@ impl Released {
         let if_marked = |mark| if self.version >= FOURTH_RELEASE { mark } else { String::new() };
         for id in IDS {
             let tags = if_marked(tags(id));
-            let key =
-                format!("{}/{}-{id}-{}{tags}", self.folder("bodies"), message_id(id), payload(id).len());
+            let key = format!(
+                "{}/{}-{id}-{}{tags}",
+                self.folder("bodies"),
+                message_id(id),
+                payload(id).len()
+            );
             self.bucket.put(&key, payload(id).into()).await;
         }
         let key = format!(
             "{}/dispatched/2026/01/01/1-2-6f1c9f0e0b1f4c55{}.ndjson.gz",
-            self.folder("archive"), if_marked(format!(".{}", OUTBOX_ID.simple()))
+            self.folder("archive"),
+            if_marked(format!(".{}", OUTBOX_ID.simple()))
         );
         self.bucket.put(&key, gzipped(&format!("{}\n{}\n", self.line(1), self.line(2)))).await;
     }

@@ -205,8 +205,16 @@ async fn a_renamed_schema_of_a_newer_version_is_not_repaired() {
 
 #[tokio::test]
 async fn the_upgrade_repairs_a_copy_of_each_earlier_release() {
-    let releases =
-        [(8, false), (15, false), (15, true), (19, false), (20, false), (20, true), (21, true), (22, true)];
+    let releases = [
+        (8, false),
+        (15, false),
+        (15, true),
+        (19, false),
+        (20, false),
+        (20, true),
+        (21, true),
+        (22, true),
+    ];
     for (version, by_program) in releases {
         let db = Database::empty().await;
         let old = upgrade_sql(&Schema::new("acme").unwrap(), 0, version);

@@ -28,7 +28,10 @@ async fn a_consumer_can_purge_only_rows_that_their_writer_let_expire() {
 
     for (sql, code) in [
         ("UPDATE outbox.inbox SET expires_at = now()", SqlState::INSUFFICIENT_PRIVILEGE),
-        ("SELECT outbox.receive_for('c', gen_random_uuid(), '0')", SqlState::INVALID_PARAMETER_VALUE),
+        (
+            "SELECT outbox.receive_for('c', gen_random_uuid(), '0')",
+            SqlState::INVALID_PARAMETER_VALUE,
+        ),
         ("SET ROLE outbox_producer; SELECT outbox.purge_inbox()", SqlState::INSUFFICIENT_PRIVILEGE),
     ] {
         assert_eq!(db.client.batch_execute(sql).await.unwrap_err().code(), Some(&code), "{sql}");
@@ -41,7 +44,10 @@ async fn a_consumer_can_purge_only_rows_that_their_writer_let_expire() {
 #[tokio::test]
 async fn purges_take_small_steps_and_reach_every_row_that_is_not_locked() {
     let (db, _) = set_up().await;
-    db.run("SELECT outbox.receive_for('c', gen_random_uuid(), '1 us') FROM generate_series(1, 20000)").await;
+    db.run(
+        "SELECT outbox.receive_for('c', gen_random_uuid(), '1 us') FROM generate_series(1, 20000)",
+    )
+    .await;
     let other = db.connect().await;
     other.batch_execute("BEGIN; SELECT FROM outbox.inbox LIMIT 1 FOR UPDATE").await.unwrap();
 

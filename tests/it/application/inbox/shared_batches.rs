@@ -13,19 +13,27 @@ use super::{effects, event, handler, inbox, reported, set_up};
 async fn the_shared_batches_get_their_answers() {
     let (db, _) = set_up().await;
     let url = db.url_as("outbox_consumer").await;
-    let cases: Vec<Value> = serde_json::from_str(include_str!("../../../../clients/batches.json")).unwrap();
+    let cases: Vec<Value> =
+        serde_json::from_str(include_str!("../../../../clients/batches.json")).unwrap();
 
     for case in &cases {
         for inbox in [inbox(&url), inbox(&url).keeping(Duration::from_hours(1))] {
             db.run("TRUNCATE effect, outbox.inbox").await;
             for delivery in case["deliveries"].as_array().unwrap() {
-                let (counts, reported) = deliver(&inbox, case["via"].as_str().unwrap(), delivery).await;
+                let (counts, reported) =
+                    deliver(&inbox, case["via"].as_str().unwrap(), delivery).await;
                 let Counts { handled, copies, failed, not_tried } = counts;
                 let counts = json!({
                     "handled": handled, "copies": copies, "failed": failed, "not_tried": not_tried,
                 });
-                let expected = ["counts", "reported", "effects"].map(|field| delivery[field].clone());
-                assert_eq!([counts, reported, json!(effects(&db).await)], expected, "{}", case["name"]);
+                let expected =
+                    ["counts", "reported", "effects"].map(|field| delivery[field].clone());
+                assert_eq!(
+                    [counts, reported, json!(effects(&db).await)],
+                    expected,
+                    "{}",
+                    case["name"]
+                );
             }
         }
     }
@@ -46,7 +54,8 @@ async fn deliver(inbox: &Inbox, via: &str, delivery: &Value) -> (Counts, Value) 
     }
 
     let queue = if via == "fifo" { "orders.fifo" } else { "orders" };
-    let records: Vec<_> = records.enumerate().map(|(n, record)| sqs_record(n, record, queue)).collect();
+    let records: Vec<_> =
+        records.enumerate().map(|(n, record)| sqs_record(n, record, queue)).collect();
     let response = inbox.consume(event(&records), deadline, handler).await;
     (response.counts, json!(reported(&response)))
 }

@@ -128,7 +128,8 @@ async fn the_size_of_a_used_inbox_is_shown_without_waiting_for_its_lock() {
         assert_eq!(ended.code, Some(0), "{}", ended.output);
         ended.stdout.lines().find_map(|line| Some(line.strip_prefix("inbox")?.trim().to_owned()))
     };
-    let shows_rows = async || inbox_line().await.filter(|line| line.starts_with("about 900 rows in "));
+    let shows_rows =
+        async || inbox_line().await.filter(|line| line.starts_with("about 900 rows in "));
     assert_eq!(inbox_line().await, None);
 
     // A session reports its statistics when it ends.

@@ -44,7 +44,9 @@ async fn producers_that_wait_for_the_upgrade_succeed() {
     let cancels = "SELECT outbox.cancel('orders', gen_random_uuid()) FROM generate_series(1, 2)";
     let of_19 =
         [ENQUEUE, USUAL_ENQUEUE, many, "SELECT outbox.reschedule(1, now())", typed, cancels];
-    for (version, calls) in [(15_u8, &of_19[..2]), (19, &of_19[..]), (21, &of_19[..]), (22, &of_19[..])] {
+    for (version, calls) in
+        [(15_u8, &of_19[..2]), (19, &of_19[..]), (21, &of_19[..]), (22, &of_19[..])]
+    {
         let db = at_version(version.into()).await;
         let mut producers = Vec::new();
         for call in calls {

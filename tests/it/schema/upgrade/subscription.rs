@@ -97,7 +97,11 @@ impl Pair {
 
 #[tokio::test]
 async fn a_subscription_survives_the_upgrade_from_version_8_or_19_or_22() {
-    tokio::join!(upgrade_both(8, "applied V16"), upgrade_both(19, "applied V20"), upgrade_both(22, "applied V23"));
+    tokio::join!(
+        upgrade_both(8, "applied V16"),
+        upgrade_both(19, "applied V20"),
+        upgrade_both(22, "applied V23")
+    );
 }
 
 async fn upgrade_both(version: i32, applied: &str) {
