@@ -148,7 +148,7 @@ async fn measure(part: Part, options: &Options) -> anyhow::Result<Results> {
         quick: options.quick,
         baseline: options.baseline.clone(),
         hour_with_peers: options.hour_with_peers,
-        cluster: Cluster::start(settings).await?,
+        cluster: Cluster::start(settings).await,
         endpoint: Endpoint::start(Duration::ZERO)?,
     };
     match part {

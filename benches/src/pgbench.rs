@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 
 use anyhow::Context;
+use outbox_tests::postgres::program;
 use tokio::process::Command;
 use uuid::Uuid;
-
-use crate::cluster::program;
 
 /// The file of a transaction. It is removed when dropped.
 pub(crate) struct Script(PathBuf);

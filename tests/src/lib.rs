@@ -14,6 +14,7 @@ mod eventually;
 mod http;
 mod lambda;
 mod local;
+pub mod postgres;
 mod program;
 pub mod proxy;
 mod queue;

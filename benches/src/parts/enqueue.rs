@@ -40,8 +40,8 @@ struct Round {
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     // Waiting for the disk or for another core would hide the difference.
     let settings = [NO_CHECKPOINTS, &["fsync=off", "autovacuum=off"]].concat();
-    let cluster = Cluster::start(&settings).await?;
-    cluster.pin_to_first_core().await?;
+    let cluster = Cluster::start(&settings).await;
+    cluster.pin_to_first_core().await;
     cluster.fresh("enqueue").await?.batch_execute(TABLES).await?;
     let baseline = bench.baseline.as_deref();
     if baseline.is_some() {

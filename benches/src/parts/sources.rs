@@ -36,7 +36,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     // These servers are gone before the schemas are made, which halves the disk that the part
     // needs.
     {
-        let (first, second) = tokio::try_join!(Cluster::start(SERVER), Cluster::start(SERVER))?;
+        let (first, second) = tokio::join!(Cluster::start(SERVER), Cluster::start(SERVER));
         let databases =
             Tenants::databases([&first, &second], bench.size(200, 16), &bench.endpoint).await?;
         sweep::measure(bench, &databases, &mut results).await?;

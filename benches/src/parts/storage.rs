@@ -49,9 +49,9 @@ pub(super) struct Servers {
 
 impl Servers {
     pub(super) async fn start() -> anyhow::Result<Self> {
-        let replica = Cluster::start(&[NO_CHECKPOINTS, &["autovacuum=off"]].concat()).await?;
+        let replica = Cluster::start(&[NO_CHECKPOINTS, &["autovacuum=off"]].concat()).await;
         let logical = [NO_CHECKPOINTS, &["autovacuum=off", "wal_level=logical"]].concat();
-        let logical = Cluster::start(&logical).await?;
+        let logical = Cluster::start(&logical).await;
         Ok(Self { replica, logical })
     }
 

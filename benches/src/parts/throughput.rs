@@ -45,7 +45,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let peers = peers::installed(&PEERS, &mut results);
     // Dropping a peer's database makes a checkpoint, which would add to the relay's WAL on a shared
     // server.
-    let peers_cluster = Cluster::start(NO_CHECKPOINTS).await?;
+    let peers_cluster = Cluster::start(NO_CHECKPOINTS).await;
     let [mut database, mut wire, mut relay, mut naive, mut baseline] =
         <[Vec<Figures>; 5]>::default();
     let mut others = vec![(String::new(), Vec::new()); peers.len()];

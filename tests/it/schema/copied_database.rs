@@ -2,7 +2,7 @@
 //! its sequences.
 
 use outbox_store::{Schema, lacking_in, migrations};
-use outbox_tests::{Database, Process, postgres_bin};
+use outbox_tests::{Database, Process, postgres};
 use serde_json::Value;
 use tokio::process::Command;
 use url::Url;
@@ -34,7 +34,7 @@ const PRIVILEGES: &str = "
 
 /// The SQL that `pg_dump` writes with these options, without the commands of psql.
 async fn dump(db: &Database, options: &[&str]) -> String {
-    let mut dump = Command::new(postgres_bin().join("pg_dump"));
+    let mut dump = Command::new(postgres::program("pg_dump"));
     let dump = dump.args(["--inserts", &db.url()]).args(options).output().await.unwrap();
     assert!(dump.status.success(), "{}", String::from_utf8_lossy(&dump.stderr));
     let text = String::from_utf8(dump.stdout).unwrap();

@@ -53,7 +53,7 @@ pub(super) async fn measure<'a>(
     groups: Groups,
 ) -> anyhow::Result<Run<'a>> {
     let naptime = format!("autovacuum_naptime={}", schedule.purge_seconds);
-    let cluster = Cluster::start(&[&naptime]).await?;
+    let cluster = Cluster::start(&[&naptime]).await;
     let mut setup = Setup::new(&cluster, system, groups, schedule.purge_seconds).await?;
     let producers = Producers::connect(&cluster.url(DATABASE), PER_SECOND, groups).await?;
     setup.start().await?;

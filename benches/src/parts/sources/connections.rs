@@ -23,17 +23,17 @@ pub(super) struct Connections {
 }
 
 impl<'a> Counter<'a> {
-    pub(super) fn start(server: &'a Cluster) -> anyhow::Result<Self> {
-        Ok(Self { server, log_offset: server.log()?.len() })
+    pub(super) fn start(server: &'a Cluster) -> Self {
+        Self { server, log_offset: server.log().len() }
     }
 
     /// Waits a moment for open connections to end.
-    pub(super) async fn finish(&self) -> anyhow::Result<Connections> {
+    pub(super) async fn finish(&self) -> Connections {
         let deadline = Instant::now() + TIME_TO_END;
         loop {
-            let connections = Connections::in_log(&self.server.log()?[self.log_offset..]);
+            let connections = Connections::in_log(&self.server.log()[self.log_offset..]);
             if connections.n_open == 0 || Instant::now() >= deadline {
-                return Ok(connections);
+                return connections;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

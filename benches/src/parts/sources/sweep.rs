@@ -67,8 +67,7 @@ pub(super) async fn measure(
 async fn sweep(bench: &Bench, tenants: &Tenants<'_>, rows: Range<u64>) -> anyhow::Result<Sweep> {
     let n = rows.end - rows.start;
     let functions = Functions::new(tenants.programs_for(rows, &bench.endpoint));
-    let counters = tenants.servers.iter().map(|server| Counter::start(server));
-    let counters = counters.collect::<anyhow::Result<Vec<_>>>()?;
+    let counters: Vec<_> = tenants.servers.iter().map(|server| Counter::start(server)).collect();
     let began = Instant::now();
     let report = functions.sweep().await?;
     let seconds = began.elapsed().as_secs_f64();
@@ -76,7 +75,7 @@ async fn sweep(bench: &Bench, tenants: &Tenants<'_>, rows: Range<u64>) -> anyhow
 
     let mut sweep = Sweep { seconds, peak_mib: functions.peak_mib()?, ..Sweep::default() };
     for counter in counters {
-        let connections = counter.finish().await?;
+        let connections = counter.finish().await;
         anyhow::ensure!(connections.n_opened > 0, "a server has logged no connection");
         sweep.most_connections = sweep.most_connections.max(connections.most_at_once as f64);
         sweep.n_left_open += connections.n_open as f64;

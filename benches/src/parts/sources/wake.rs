@@ -34,7 +34,7 @@ pub(super) async fn measure(
     let single = Functions::with_wake_ups(single, &endpoint);
 
     let time = async |functions: &Functions, schema: &str, body: String, wake: String| {
-        let counter = Counter::start(tenants.servers[0])?;
+        let counter = Counter::start(tenants.servers[0]);
         enqueue(&tenants.client, schema, &body).await?;
         let committed = Instant::now();
         functions.wake(&[wake]).await?;
@@ -43,7 +43,7 @@ pub(super) async fn measure(
         let arrived = arrivals.by_number.first().copied().flatten();
         let arrived = arrived.with_context(|| format!("a message of {schema} did not arrive"))?;
         tenants.client.batch_execute(DISCONNECT).await?;
-        anyhow::ensure!(counter.finish().await?.n_opened > 0, "the relay kept its connection");
+        anyhow::ensure!(counter.finish().await.n_opened > 0, "the relay kept its connection");
         tokio::time::sleep(PAUSE).await;
         anyhow::Ok(arrived - committed)
     };

@@ -1,15 +1,11 @@
 //! The campaign's own Postgres: it is killed and started again, becomes read-only, and runs out of
 //! connections.
 
-use std::path::PathBuf;
-use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use outbox_tests::postgres_bin;
-use outbox_tests::server::{as_server, free_port, fresh_directory, output};
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::process::Child;
+use outbox_tests::postgres::{Folder, Postgres, program};
+use outbox_tests::server::output;
 use tokio::sync::Mutex;
 use tokio_postgres::{Client, NoTls};
 
@@ -23,8 +19,7 @@ pub(crate) const CONNECTIONS: usize = 80;
 
 /// `fsync` can be off, because a campaign kills only the server's processes, never the machine.
 /// Frequent checkpoints keep a restart short.
-const SETTINGS: [&str; 10] = [
-    "listen_addresses=127.0.0.1",
+const SETTINGS: &[&str] = &[
     "fsync=off",
     "full_page_writes=off",
     "max_connections=88",
@@ -39,19 +34,17 @@ const SETTINGS: [&str; 10] = [
 
 /// A running server; it is stopped and its data removed when dropped.
 pub(crate) struct Cluster {
-    directory: PathBuf,
+    postgres: Mutex<Postgres>,
     pub(crate) port: u16,
-    process: Mutex<Child>,
 }
 
 impl Cluster {
     /// A server with these databases. Each has the campaign's own tables, and no outbox yet.
     pub(crate) async fn start(databases: &[&str]) -> anyhow::Result<Self> {
-        let directory = fresh_directory("fault").await;
-        let data = directory.join("data").display().to_string();
-        let how = ["-D", &data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale"];
-        output(&program("initdb"), &[&how[..], &["--no-sync"]].concat()).await;
-        let cluster = Self::start_in(directory).await?;
+        let folder = Folder::new().await;
+        folder.initdb(&["--no-sync"]).await;
+        let cluster = Self::start_in(folder).await?;
+
         let client = cluster.superuser().await?;
         for sql in [outbox_store::roles_sql(), include_str!("server.sql")] {
             client.batch_execute(sql).await?;
@@ -78,7 +71,7 @@ impl Cluster {
     /// Another server, into which a dump of the schema `outbox` is restored.
     pub(crate) async fn dump(&self) -> anyhow::Result<Self> {
         let copy = Self::start(&[MAIN]).await?;
-        let file = copy.directory.join("dump").display().to_string();
+        let file = copy.postgres.lock().await.folder.path("dump");
         let [from, to] = [self, &copy].map(|it| it.url("postgres", it.port, MAIN));
         output(&program("pg_dump"), &["-Fc", "--schema=outbox", "-f", &file, &from]).await;
         output(&program("pg_restore"), &["--exit-on-error", "-d", &to, &file]).await;
@@ -86,19 +79,18 @@ impl Cluster {
     }
 
     async fn start_from_backup(&self, more: &[&str]) -> anyhow::Result<Self> {
-        let directory = fresh_directory("fault").await;
-        let data = directory.join("data").display().to_string();
+        let folder = Folder::new().await;
+        let data = folder.path("data");
         let from = self.url("postgres", self.port, MAIN);
         let how = ["-D", &data, "-d", &from, "--checkpoint=fast", "--no-sync", "--no-manifest"];
         output(&program("pg_basebackup"), &[&how[..], more].concat()).await;
-        Self::start_in(directory).await
+        Self::start_in(folder).await
     }
 
     /// Returns once the server accepts connections.
-    async fn start_in(directory: PathBuf) -> anyhow::Result<Self> {
-        let port = free_port().await;
-        let process = Mutex::new(spawn(&directory.join("data").display().to_string(), port)?);
-        let cluster = Self { directory, port, process };
+    async fn start_in(folder: Folder) -> anyhow::Result<Self> {
+        let postgres = Postgres::start(folder, SETTINGS).await;
+        let cluster = Self { port: postgres.port, postgres: Mutex::new(postgres) };
         cluster.superuser().await?;
         Ok(cluster)
     }
@@ -106,15 +98,10 @@ impl Cluster {
     /// Crashes the server and restarts it. Waits until it accepts connections, and returns the time
     /// of the crash.
     pub(crate) async fn crash(&self) -> anyhow::Result<i64> {
-        let mut process = self.process.lock().await;
+        let mut postgres = self.postgres.lock().await;
         let at = now();
-        quit(&process);
-        process.wait().await?;
-        *process = spawn(&self.directory.join("data").display().to_string(), self.port)?;
-        // Hold the lock until the server is up. A background job may ignore SIGQUIT, and a starting
-        // server inherits that, so it would miss the next crash's signal.
+        postgres.crash().await;
         self.superuser().await?;
-        drop(process);
         Ok(at)
     }
 
@@ -165,36 +152,4 @@ impl Cluster {
     pub(crate) fn url(&self, login: &str, port: u16, database: &str) -> String {
         format!("postgres://{login}@127.0.0.1:{port}/{database}?sslmode=disable")
     }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        let process = self.process.get_mut();
-        quit(process);
-        for _ in 0..500 {
-            if !matches!(process.try_wait(), Ok(None)) {
-                break;
-            }
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        _ = std::fs::remove_dir_all(&self.directory);
-    }
-}
-
-fn spawn(data: &str, port: u16) -> anyhow::Result<Child> {
-    let mut command = as_server(&program("postgres"));
-    command.args(["-D", data, "-p", &port.to_string(), "-k", ""]);
-    command.args(SETTINGS.iter().flat_map(|setting| ["-c", setting]));
-    Ok(command.stderr(Stdio::null()).kill_on_drop(true).spawn()?)
-}
-
-/// SIGQUIT stops the server at once, without a checkpoint. SIGKILL would leak its shared memory.
-fn quit(process: &Child) {
-    if let Some(id) = process.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
-        _ = kill_process(id, Signal::QUIT);
-    }
-}
-
-fn program(name: &str) -> String {
-    postgres_bin().join(name).display().to_string()
 }
