@@ -19,6 +19,7 @@ mod order;
 mod outage;
 mod poison_message;
 mod rejected_messages;
+mod rewritten_tables;
 mod run;
 mod service_and_function;
 mod unordered_groups;

@@ -270,10 +270,11 @@ async fn validation_does_not_depend_on_the_producers_role_or_session_settings() 
     let (client, connection) =
         tokio_postgres::connect(&db.url_as("outbox_producer").await, NoTls).await.unwrap();
     tokio::spawn(connection);
-    client
-        .batch_execute("SET standard_conforming_strings = off; SET search_path = pg_catalog")
-        .await
-        .unwrap();
+    client.batch_execute("SET search_path = pg_catalog").await.unwrap();
+    // From Postgres 19 on, this setting is always on.
+    if db.value("SELECT current_setting('server_version_num')::integer < 190000").await {
+        client.batch_execute("SET standard_conforming_strings = off").await.unwrap();
+    }
     let good =
         with(&json!({ "payload": "\\u0001 \u{1F980}", "headers": { "a.b": "\\", "n": -1.5 } }));
     outbox_store::enqueue(&client, &good).await.unwrap();
