@@ -20,7 +20,7 @@ async fn the_service_notices_added_and_removed_sources_without_a_restart() {
     let service = Service::start(command).await;
     service.reaches("outbox_published_messages_total", 2).await;
     service.reaches("outbox_sources_unvisited", 1).await;
-    assert_eq!(service.status("/readyz").await, 200);
+    service.becomes_ready().await;
 
     add_tenant(&db, "globex").await;
     enqueue(&db, "globex", 1).await;
