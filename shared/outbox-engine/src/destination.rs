@@ -6,6 +6,7 @@ mod breaker;
 mod bucket;
 mod expiry;
 mod groups;
+mod outage;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -23,6 +24,7 @@ pub(crate) use breaker::RunBreaker;
 pub(crate) use bucket::{Bucket, UploadPermit};
 pub(crate) use expiry::{Deadlines, Expiry};
 pub(crate) use groups::{BusyGroups, Groups, Level, NOT_SUSPECT, busy_groups};
+use outage::OutageWatch;
 
 /// An older request limit says nothing about what the destination takes now.
 const REQUEST_LIMIT_HOLDS: Duration = Duration::from_mins(1);
@@ -45,6 +47,7 @@ pub(crate) struct DestinationState {
     /// Claimed messages. The first batch that has an entry ready gets the next request.
     pub(crate) queue: Vec<Batch>,
     pub(crate) breaker: RunBreaker,
+    pub(crate) outage: OutageWatch,
     pub(crate) bucket: Bucket,
     pub(crate) expiry: Expiry,
 }
@@ -53,6 +56,7 @@ pub(crate) struct DestinationState {
 #[derive(Default)]
 pub(crate) struct Inherited {
     group_position: String,
+    outage: OutageWatch,
     bucket: Bucket,
     /// With the time when its run ended. That is the wall clock's, because the monotonic one may
     /// stand still in a frozen function.
@@ -79,7 +83,7 @@ pub(crate) struct BodyUpload {
 /// Filling the queue.
 impl DestinationState {
     pub(crate) fn new(settings: Arc<Destination>, inherited: Inherited) -> Self {
-        let Inherited { group_position, bucket, request_limit } = inherited;
+        let Inherited { group_position, outage, bucket, request_limit } = inherited;
         let is_recent = |at: &SystemTime| at.elapsed().is_ok_and(|age| age < REQUEST_LIMIT_HOLDS);
         let request_limit = request_limit.filter(|(_, at)| is_recent(at)).map(|(limit, _)| limit);
         Self {
@@ -92,6 +96,7 @@ impl DestinationState {
             batches_groups: false,
             is_late: false,
             breaker: RunBreaker::with_limit(request_limit.unwrap_or_default()),
+            outage,
             bucket,
             expiry: Expiry::default(),
         }
@@ -99,7 +104,12 @@ impl DestinationState {
 
     pub(crate) fn into_inherited(self) -> Inherited {
         let request_limit = self.breaker.into_limit().map(|limit| (limit, SystemTime::now()));
-        Inherited { group_position: self.groups.position, bucket: self.bucket, request_limit }
+        Inherited {
+            group_position: self.groups.position,
+            outage: self.outage,
+            bucket: self.bucket,
+            request_limit,
+        }
     }
 
     /// Applies a scan. Nothing is claimed for a destination that is paused, or whose breaker is
@@ -247,21 +257,22 @@ impl DestinationState {
         if self.breaker.answered(&outcomes, batch.is_trial.then_some(token), now) {
             batch.is_trial = false;
         }
+        let causes = self.outage.answered(&entries, &outcomes, batch.n_successes_at_claim);
         self.breaker.assign_blame(&mut outcomes, now);
+
         let on_dead = self.settings.on_dead;
-        let mark = |(Entry { message, .. }, outcome)| {
+        let mark = |((Entry { message, .. }, outcome), cause)| {
             match (&message.message_group, &outcome) {
                 (Some(group), Outcome::Accepted { .. }) => batch.packer.accepted(group),
                 (Some(group), Outcome::Failed(_)) => batch.packer.stopped(group),
                 (None, _) => {}
             }
-            let mut mark =
-                outbox::decide(outcome, message.attempts, policy, on_dead, fastrand::f64());
+            let mut mark = outage::decide(&message, outcome, cause, policy, on_dead);
             batch.deadlines.shorten_retry(message.id, &mut mark, now);
             logs::failure(&message, &mark);
             (message.id, mark)
         };
-        entries.into_iter().zip(outcomes).map(mark).collect()
+        entries.into_iter().zip(outcomes).zip(causes).map(mark).collect()
     }
 
     pub(crate) fn next_upload(&mut self, now: Instant) -> Option<BodyUpload> {

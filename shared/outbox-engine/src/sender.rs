@@ -3,7 +3,7 @@
 //!
 //! [`Sender::start_calls`] starts every call that may start. Each call ends in a [`CallEnd`], and
 //! [`Sender::advance`] handles one event at a time. No call waits for another, so a destination
-//! that hangs delays only its own messages.
+//! that hangs delays others only through the requests and memory that it holds.
 
 mod open_claim;
 
@@ -206,6 +206,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
                 &deadlines,
             );
             batch.is_trial = claim.probes.contains(&state.settings.name);
+            batch.n_successes_at_claim = state.outage.n_successes();
             batch.busy_groups = busy.remove(&state.settings.name).unwrap_or_default();
             if state.batches_groups {
                 batch.packer.batch_groups();

@@ -12,6 +12,7 @@ mod logs;
 mod marks;
 mod memory_doorbell;
 mod memory_store;
+mod outage;
 mod overtaken;
 mod pace;
 mod queue;

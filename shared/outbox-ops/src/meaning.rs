@@ -149,7 +149,7 @@ pub const CLASSES: &[Class] = &[
     Class {
         name: "Transient",
         handling: "The relay retries with backoff. The attempt counts only if this message failed, not its whole \
-                   request. After `OUTBOX_MAX_ATTEMPTS` the message is dead, with `dead_reason` `attempts_exhausted`.",
+                   request or destination. After `OUTBOX_MAX_ATTEMPTS` the message is dead, with `dead_reason` `attempts_exhausted`.",
         rows: &[
             Row {
                 codes: "ConcurrentAccess Internal InternalError InternalFailure InternalServer InternalServerError \

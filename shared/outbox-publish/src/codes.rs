@@ -9,6 +9,21 @@ use outbox::{FailureClass, RELAY_FAULT_CODES};
 
 use FailureClass::{DestinationFault, Permanent, Throttled, Transient};
 
+/// The codes with which AWS reports its own failure, for a request or for one entry.
+#[doc(hidden)]
+pub const AWS_FAULT_CODES: &[&str] = &[
+    "ConcurrentAccess",
+    "Internal",
+    "InternalError",
+    "InternalFailure",
+    "InternalServer",
+    "InternalServerError",
+    "RequestAborted",
+    "RequestTimeout",
+    "ServerUnavailable",
+    "ServiceUnavailable",
+];
+
 /// Error codes of SQS, SNS and event buses by class, without their namespace and without a final
 /// `Exception`.
 pub const CODES: &[(FailureClass, &[&str])] = &[
@@ -93,19 +108,10 @@ pub const CODES: &[(FailureClass, &[&str])] = &[
             "ValidationError",
         ],
     ),
+    (Transient, AWS_FAULT_CODES),
     (
         Transient,
         &[
-            "ConcurrentAccess",
-            "Internal",
-            "InternalError",
-            "InternalFailure",
-            "InternalServer",
-            "InternalServerError",
-            "RequestAborted",
-            "RequestTimeout",
-            "ServerUnavailable",
-            "ServiceUnavailable",
             // A bus may forbid one type and take the others, so this is not a fault of the
             // destination.
             "NotAuthorizedForDetailType",

@@ -86,7 +86,7 @@ async fn a_scheduled_message_a_retry_and_an_expired_lease_go_out_without_the_tim
         }
     }
     assert_eq!(endpoint.accepted().len(), 3);
-    assert_eq!(db.value::<i32>("SELECT attempts::int FROM outbox.message WHERE id = 1").await, 2);
+    assert_eq!(endpoint.received().len(), 4, "one message was retried");
 }
 
 /// `doctor` sends a *test wake* to check that it can write to the wake queue.

@@ -126,7 +126,8 @@ async fn a_retrying_message_expires_on_time_and_unblocks_its_group() {
         scene.first_error().await,
         format!("{EXPIRED}; the last attempt failed with InternalError")
     );
-    assert_eq!(scene.db.value::<i32>("SELECT attempts FROM outbox.message WHERE id = 1").await, 1);
+    // Neither the possible outage nor the expiry counts as an attempt.
+    assert_eq!(scene.db.value::<i32>("SELECT attempts FROM outbox.message WHERE id = 1").await, 0);
 }
 
 #[tokio::test]

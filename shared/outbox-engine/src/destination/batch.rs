@@ -34,6 +34,8 @@ pub(crate) struct Batch {
     has_made_pass: bool,
     /// Whether it is an open breaker's trial request and has no result yet.
     pub(crate) is_trial: bool,
+    /// See `outage.rs`.
+    pub(crate) n_successes_at_claim: u64,
     pub(crate) has_groups: bool,
     /// Groups to claim again without searching for them.
     pub(crate) busy_groups: Vec<String>,
@@ -74,6 +76,7 @@ impl Batch {
             n_left_in_pass: 0,
             has_made_pass: false,
             is_trial: false,
+            n_successes_at_claim: 0,
             has_groups,
             busy_groups: Vec::new(),
         };

@@ -162,7 +162,7 @@ impl RunBreaker {
 
     /// If every entry failed, that costs the messages no attempt unless the destination is known to
     /// work. One failed entry is too little to blame a destination that has accepted nothing in
-    /// this run.
+    /// this run. For AWS's own failures, `outage.rs` overrules this.
     pub(crate) fn assign_blame(&self, outcomes: &mut [Outcome], now: Instant) {
         match self.accepted_at {
             Some(at) if now < at + KNOWN_TO_WORK => {}

@@ -223,6 +223,7 @@ impl MemoryRow {
                 self.due_at = self.claimable_at;
                 self.message.attempts -= i32::from(*gives_attempt_back);
                 self.message.lost_claims = 0;
+                self.message.has_failed = true;
             }
             Mark::Released => {
                 self.status = RowStatus::Pending;

@@ -19,6 +19,10 @@ pub(super) const GOOD: &str = "good";
 pub(super) const SLOW: &str = "slow";
 /// The broker rejects it permanently.
 pub(super) const INVALID: &str = "invalid";
+/// The broker fails its entry with a code for AWS's own failure.
+pub(super) const INTERNAL_ERROR: &str = "InternalError";
+/// The broker fails its entry with a code that the relay doesn't know.
+pub(super) const UNKNOWN_CODE: &str = "SomethingNew";
 /// Its request times out after [`CALL_LIMIT`].
 pub(super) const HANGS: &str = "hangs";
 /// The relay crashes when it sends it.
@@ -116,6 +120,10 @@ impl Broker {
                 accepted()
             }
             INVALID => failed(FailureClass::Permanent),
+            INTERNAL_ERROR | UNKNOWN_CODE => Outcome::Failed(Failure {
+                code: payload.into(),
+                ..failure(FailureClass::Transient)
+            }),
             HANGS => {
                 sleep(CALL_LIMIT).await;
                 Outcome::Failed(Failure { scope: Scope::Request, ..failure(FailureClass::Unknown) })

@@ -1,12 +1,12 @@
 //! `outbox status` reports one problem per cause, the worst first, and its suggested commands work.
 
-use outbox_tests::endpoint::Endpoint;
-use outbox_tests::{Database, Process};
+use outbox_tests::endpoint::{Answer, Endpoint};
+use outbox_tests::{Database, Function, Process};
 use serde_json::{Value, json};
 
 use super::{age_messages, record_run, status};
 use crate::cli::{answer, command, outbox};
-use crate::function::set_up;
+use crate::function::{LATE_RETRIES, MINUTE, set_up};
 
 /// An outbox with seven different problems, whose messages are ten minutes old.
 async fn with_seven_problems() -> Database {
@@ -134,6 +134,35 @@ async fn status_names_the_retrying_message_that_blocks_a_group() {
         (&json!(1), &json!("3 waiting"))
     );
     assert!(follow(&db, retrying).await.contains("AWS failed temporarily"));
+}
+
+/// Nothing else can be sent there, so the relay can't distinguish this message from an outage.
+#[tokio::test]
+async fn status_names_the_failing_head_of_a_destinations_only_group_and_its_cure() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    db.insert(3, "'orders'", "'c7'").await;
+    db.set_payloads("'bad'", "id = 1").await;
+    age_messages(&db, "10 minutes").await;
+    endpoint.answer_always(|request| {
+        let bad = request.entries.iter().filter(|entry| entry.body == "bad");
+        Answer::fail(bad.map(|entry| entry.id.as_str()), "InternalError")
+    });
+    let mut relay = set_up("relay", &db.url(), &endpoint);
+    relay.envs(LATE_RETRIES).env("OUTBOX_MAX_ATTEMPTS", "2");
+    let relay = Function::start(relay).await;
+    for _ in 0..4 {
+        assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["retried"], 1);
+        db.run("UPDATE outbox.message SET available_at = now() WHERE id = 1").await;
+    }
+
+    let (found, problems) = status(&db).await;
+    assert_eq!(problems, ["retrying"], "{found}");
+    let retrying = &found["problems"][0];
+    assert_eq!((&retrying["message_id"], &retrying["message_group"]), (&json!(1), &json!("c7")));
+
+    let cure = retrying["next"].as_str().unwrap().split('`').nth(1);
+    follow(&db, &json!({ "next": cure })).await;
+    assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["dispatched"], 2);
 }
 
 /// `status` examines only a sample of the waiting messages, and the oldest group alone would fill

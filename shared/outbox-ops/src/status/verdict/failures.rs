@@ -1,6 +1,7 @@
 //! Waiting messages that have failed. A failure that needs a person is a problem at once, long
 //! before a breaker opens or a message is overdue. Any other is a note until then.
 
+use outbox_advice::Command;
 use outbox_store::DestinationStatus;
 
 use super::Facts;
@@ -75,6 +76,14 @@ pub(super) fn failing(
                 "{}. Once the cause is fixed, the waiting messages go out at their next attempt, and this \
                  problem ends. To see the error: {}",
                 meaning(code).1,
+                show(id)
+            ))
+        }
+        None if code.is_some_and(|code| is_like(code, "InternalError")) => {
+            Problem::new(Warning, Code::Retrying, title, text).advise(format!(
+                "check the AWS health page. The message is retried without limit while its destination accepts \
+                 no other. If AWS is healthy, save its payload and delete it with `{}`. To see the error: {}",
+                Command::new("discard").flag("pending").flag("tried").arg(id).reason(),
                 show(id)
             ))
         }

@@ -14,8 +14,8 @@
 //! erases. `bookmark.rs` toggles the bookmark. `health.rs` polls `status` and `/readyz`. `log.rs`
 //! writes the history.
 //!
-//! `damage.rs`, `doorbell.rs`, `switchover.rs`, `refusals.rs`, `staging.rs` and `freeze.rs` are
-//! trials that run on separate servers.
+//! `damage.rs`, `doorbell.rs`, `switchover.rs`, `refusals.rs`, `staging.rs`, `freeze.rs` and
+//! `outages.rs` are trials that run on separate servers.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 
@@ -35,6 +35,7 @@ mod health;
 mod local;
 mod log;
 mod operator;
+mod outages;
 mod outbox;
 mod phase;
 mod producer;
@@ -100,8 +101,8 @@ struct Args {
     /// Run only a phase with sources. Without this, a campaign has one from 200 seconds on.
     #[arg(long, conflicts_with = "stack")]
     sources: bool,
-    /// Also try switchovers, refused sessions, staging copies and freezes, which takes over a
-    /// minute. Without this, a campaign does from 120 seconds on.
+    /// Also try switchovers, refused sessions, staging copies, freezes and outages, which takes
+    /// over a minute. Without this, a campaign does from 120 seconds on.
     #[arg(long)]
     trials: bool,
     /// The service that receives the messages.
@@ -379,6 +380,8 @@ fn start_trials(world: &Arc<World>, args: &Args, phase: Phase) -> JoinSet<()> {
             let copies = staging::run(Arc::clone(world));
             trials.spawn(Arc::clone(world).try_beside("staging copies", copies));
             trials.spawn(Arc::clone(world).try_beside("freezes", freeze::run()));
+            let outages = outages::run(world.rng("outages"));
+            trials.spawn(Arc::clone(world).try_beside("outages", outages));
         }
     }
     trials
