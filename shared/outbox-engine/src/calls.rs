@@ -16,6 +16,7 @@ use crate::cutoff::{Times, within};
 use crate::destination::{BusyGroups, Deadlines, busy_groups};
 use crate::error::Error;
 use crate::progress::Observer;
+use crate::retries::IsTransient;
 use crate::store::{RelayStore, StoreResult};
 use crate::{mark, span};
 
@@ -27,6 +28,8 @@ pub(crate) struct Calls<P, S> {
     pub(crate) policy: RunPolicy,
     pub(crate) claimed_by: String,
     pub(crate) observer: Observer,
+    /// See [`Relay::outlasting`](crate::Relay::outlasting).
+    pub(crate) outlasts: Option<Box<IsTransient>>,
 }
 
 /// A claim, and when its messages expire.

@@ -15,11 +15,12 @@ use tracing::Instrument;
 
 use crate::batch_size::BatchSize;
 use crate::calls::Calls;
-use crate::cutoff::{Times, within};
+use crate::cutoff::{Times, earlier, within};
 use crate::destinations::{DestinationMemory, RunDestinations};
 use crate::doorbell::DoorbellWatch;
 use crate::error::Error;
 use crate::report::{FinishedRun, FullReport};
+use crate::retries::Retries;
 use crate::run::RunLoop;
 use crate::sender::Sender;
 use crate::span;
@@ -133,9 +134,7 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
             return Ok(());
         }
         if !self.is_checked.load(Ordering::Relaxed) {
-            within(times.claim_until, self.calls.store.check_version())
-                .await
-                .map_err(Error::Claim)?;
+            self.check_version(times, stop).await?;
             self.is_checked.store(true, Ordering::Relaxed);
         }
 
@@ -168,6 +167,22 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         // Messages may have arrived since the last query that succeeded.
         report.counts.drained &= ended.is_ok();
         ended
+    }
+
+    async fn check_version(&self, times: Times, stop: &CancellationToken) -> Result<(), Error> {
+        let mut retries = Retries::new(times.linger_until, self.calls.outlasts.as_deref());
+        loop {
+            let started = Instant::now();
+            let checked = within(times.claim_until, self.calls.store.check_version()).await;
+            let Err(error) = checked else { return Ok(()) };
+
+            let retry_at =
+                earlier(retries.outlast(Error::Claim(error), started)?, times.start_until);
+            stop.run_until_cancelled(tokio::time::sleep_until(retry_at)).await;
+            if stop.is_cancelled() || times.is_too_late_to_claim() {
+                return retries.last_error.map_or(Ok(()), Err);
+            }
+        }
     }
 
     fn memory(&self) -> MutexGuard<'_, Memory> {

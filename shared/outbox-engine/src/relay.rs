@@ -30,7 +30,8 @@ impl<P: Publish> Relay<P> {
     ) -> Self {
         let observer: Observer = Box::new(|_| ());
         let store = store.for_destinations(&destinations);
-        let calls = Calls { store, publisher, destinations, policy, claimed_by, observer };
+        let calls =
+            Calls { store, publisher, destinations, policy, claimed_by, observer, outlasts: None };
         Self { engine: Engine::new(calls) }
     }
 
@@ -42,6 +43,18 @@ impl<P: Publish> Relay<P> {
         observer: impl Fn(RunProgress<'_>) + Send + Sync + 'static,
     ) -> Self {
         self.engine.calls.observer = Box::new(observer);
+        self
+    }
+
+    /// Makes a run retry these database errors for as long as it lingers. That suits a host that
+    /// can't start the next run itself.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn outlasting(
+        mut self,
+        is_transient: impl Fn(&outbox_store::Error) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.engine.calls.outlasts = Some(Box::new(is_transient));
         self
     }
 

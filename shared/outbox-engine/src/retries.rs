@@ -11,19 +11,51 @@ use crate::error::Error;
 const MAX_RETRIES: u32 = 5;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
+/// A lingering run's tries start at most this far apart.
+const LONGEST_LINGERING_PAUSE: Duration = Duration::from_secs(2);
+
+/// Whether an error can pass by itself. Only the host can distinguish a wrong password or
+/// certificate from a database that is down.
+pub(crate) type IsTransient = dyn Fn(&outbox_store::Error) -> bool + Send + Sync;
+
 #[derive(Default)]
-pub(crate) struct Retries {
+pub(crate) struct Retries<'a> {
+    /// Until that time, these errors are retried however often they occur.
+    linger: Option<(Instant, &'a IsTransient)>,
     /// The error that is being retried. The run fails with it if time runs out first.
     pub(crate) last_error: Option<Error>,
     has_succeeded: bool,
     n_failed: u32,
 }
 
-impl Retries {
+impl<'a> Retries<'a> {
+    pub(crate) fn new(linger_until: Instant, outlasts: Option<&'a IsTransient>) -> Self {
+        Self { linger: outlasts.map(|it| (linger_until, it)), ..Self::default() }
+    }
+
     /// The run claimed something, or found that there is nothing. A scan alone proves too little,
     /// because the claim after it may fail.
     pub(crate) fn succeeded(&mut self) {
-        *self = Self { has_succeeded: true, ..Self::default() };
+        *self = Self { has_succeeded: true, linger: self.linger, ..Self::default() };
+    }
+
+    /// Whether only its linger time has kept the run from failing.
+    pub(crate) fn has_failed_for_long(&self) -> bool {
+        self.n_failed > MAX_RETRIES
+    }
+
+    /// Returns when a lingering run tries again, or the error if it doesn't outlast this one.
+    ///
+    /// The pause counts from the start of the failed try, so a timeout is retried at once.
+    pub(crate) fn outlast(&mut self, error: Error, started: Instant) -> Result<Instant, Error> {
+        let (Error::Claim(cause), Some((until, is_transient))) = (&error, self.linger) else {
+            return Err(error);
+        };
+        if Instant::now() >= until || !is_transient(cause) {
+            return Err(error);
+        }
+        self.n_failed += 1;
+        Ok(started + self.pause_after(error).min(LONGEST_LINGERING_PAUSE))
     }
 
     /// Returns when to try again, or the error if the run must end.
@@ -38,8 +70,12 @@ impl Retries {
         if !may_pass || self.n_failed > MAX_RETRIES {
             return Err(error);
         }
-        tracing::warn!(error.r#type = cause.code(), "claiming failed and is tried again");
+        Ok(now + self.pause_after(error))
+    }
+
+    fn pause_after(&mut self, error: Error) -> Duration {
+        tracing::warn!(error.r#type = error.store().code(), "claiming failed and is tried again");
         self.last_error = Some(error);
-        Ok(now + RETRY_PAUSE * self.n_failed)
+        RETRY_PAUSE * self.n_failed
     }
 }

@@ -38,7 +38,7 @@ pub(crate) struct RunLoop<'a, P, S> {
     sender: Sender<'a, P, S>,
     doorbell: &'a DoorbellWatch,
     pace: Pace,
-    retries: Retries,
+    retries: Retries<'a>,
     suspects: Suspects,
     bookmark: BookmarkPace,
     checker: &'a TableChecker,
@@ -90,7 +90,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
             sender,
             doorbell,
             pace: Pace::new(calls.policy.poll, times.linger_until, now),
-            retries: Retries::default(),
+            retries: Retries::new(times.linger_until, calls.outlasts.as_deref()),
             suspects: Suspects::new(now, times.suspects_at),
             bookmark: BookmarkPace::new(now),
             checker,
@@ -108,7 +108,8 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         while !self.is_over() || self.extend_turn().await {
             self.follow_table_check();
             self.doorbell.mute_until(self.pace.busy_until());
-            let result = match self.next_step(Instant::now()) {
+            let started = Instant::now();
+            let result = match self.next_step(started) {
                 Step::MoveBookmark => self.move_bookmark().await,
                 Step::Scan => self.scan().await,
                 Step::Answer => self.answer_rings().await,
@@ -128,7 +129,8 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
             if let Err(error) = result
                 && !self.mend_bookmark(&error).await
             {
-                match self.retries.failed(error, Instant::now()) {
+                let outlasted = self.retries.outlast(error, started);
+                match outlasted.or_else(|error| self.retries.failed(error, Instant::now())) {
                     Ok(retry_at) => self.start_at = Some(retry_at),
                     Err(error) => self.sender.fail(error),
                 }

@@ -5,6 +5,7 @@ mod bookmark;
 mod breaker;
 mod bucket;
 mod claims;
+mod database_trouble;
 mod doorbell;
 mod expiry;
 mod fairness;

@@ -87,6 +87,7 @@ impl RelayFunction {
             claimed_by(Program::Relay),
         );
         visitor.probe = probe::destination(&destinations)?;
+        visitor.outlasts_trouble = true;
         let has_found_work = watch::Sender::new(false);
         let found = has_found_work.clone();
         visitor.observer = Arc::new(move |progress| {

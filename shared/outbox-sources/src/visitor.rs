@@ -12,8 +12,8 @@ use outbox::{Destination, Destinations, RunPolicy};
 use outbox_advice::Failure;
 use outbox_engine::{Error, FinishedRun, FullReport, Relay, RunProgress, RunReport};
 use outbox_publish::Publish;
-use outbox_runtime::Database;
 use outbox_runtime::settings::run_interval;
+use outbox_runtime::{Database, describe};
 use outbox_store::{EndedRun, Function, NextWake, Observation, Store};
 use tokio_util::sync::CancellationToken;
 
@@ -53,6 +53,9 @@ pub struct Visitor<P> {
     pub run_interval: Option<Duration>,
     /// It is called at each step of the engine.
     pub observer: Arc<dyn Fn(RunProgress<'_>) + Send + Sync>,
+    /// Whether a lingering run waits for a database in trouble. The service fails early instead,
+    /// because its readiness must show the trouble.
+    pub outlasts_trouble: bool,
     publisher: P,
     destinations: Destinations,
     policy: RunPolicy,
@@ -113,6 +116,7 @@ impl<P: Publish + Clone> Visitor<P> {
             probe: None,
             run_interval: run_interval(),
             observer: Arc::new(|_| ()),
+            outlasts_trouble: false,
             publisher,
             destinations,
             policy,
@@ -295,8 +299,16 @@ impl<P: Publish + Clone> Visitor<P> {
         }
         let observer = Arc::clone(&self.observer);
         let (publisher, policy) = (self.publisher.clone(), self.policy.clone());
-        let engine =
+        let mut engine =
             Relay::new(store.clone(), publisher, destinations, policy, self.claimed_by.clone());
+        if self.outlasts_trouble {
+            let database = outbox.database.clone();
+            engine = engine.outlasting(move |error| {
+                // During a failover, the host name can lead to a replica.
+                matches!(error, outbox_store::Error::ReadOnly)
+                    || describe(&database, error).is_transient()
+            });
+        }
         Ok(engine.observed_by(move |progress| observer(progress)))
     }
 

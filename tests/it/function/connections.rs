@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use outbox_tests::Database;
 use outbox_tests::endpoint::Endpoint;
+use outbox_tests::proxy::{Proxy, Way};
+use outbox_tests::{Database, eventually};
 use serde_json::json;
 use url::Url;
 
 use super::unreachable_port::UnreachablePort;
-use super::{MINUTE, SESSIONS, relay};
+use super::{MINUTE, PASSWORD, SESSIONS, relay, with_password};
 
 #[tokio::test]
 async fn a_function_reuses_at_most_two_connections_across_invocations() {
@@ -109,4 +110,52 @@ async fn a_run_fails_at_the_connection_limit_and_the_next_one_recovers() {
     assert_eq!(db.count("pending").await, 3);
     db.run(&format!("ALTER ROLE {login} CONNECTION LIMIT -1")).await;
     assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["dispatched"], 3);
+}
+
+const LINGERS: [(&str, &str); 1] = [("OUTBOX_LINGER_SECONDS", "100")];
+const RETRIED: &str = "claiming failed and is tried again";
+
+/// The database is away as the run starts, and later for more tries than other runs make.
+#[tokio::test]
+async fn a_lingering_function_sends_again_when_the_database_returns() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    let mut url = Url::parse(&db.url()).unwrap();
+    let proxy = Proxy::to(format!("127.0.0.1:{}", url.port().unwrap())).await;
+    url.set_port(Some(proxy.port)).unwrap();
+    proxy.way(Way::Closed);
+    let relay = relay(url.as_str(), &endpoint, &LINGERS).await;
+
+    let outages = async {
+        let n_retries = || relay.process.output().matches(RETRIED).count();
+        for (n_sent, n_tries) in [(1, 2), (2, 7)] {
+            let enough = n_retries() + n_tries;
+            eventually("the retries", async || (n_retries() >= enough).then_some(())).await;
+            db.pending(1).await;
+            proxy.way(Way::Open);
+            let sent = async || (db.count("dispatched").await == n_sent).then_some(());
+            eventually("the message to be sent", sent).await;
+            proxy.way(Way::Closed);
+            proxy.cut();
+        }
+    };
+    let event = json!({});
+    tokio::select! {
+        ended = relay.invoke(&event, 2 * MINUTE) => panic!("the run ended: {ended:?}"),
+        () = outages => {}
+    }
+}
+
+#[tokio::test]
+async fn a_lingering_function_does_not_retry_a_wrong_password_database_or_schema() {
+    let (db, endpoint) = (Database::empty().await, Endpoint::start());
+    for (url, code) in [
+        (with_password(&db.url(), PASSWORD), "database_sign_in"),
+        (db.url().replace(db.name(), "misspelt"), "database_sign_in"),
+        (db.url(), "schema_version"),
+    ] {
+        let relay = relay(&url, &endpoint, &LINGERS).await;
+        let error = relay.invoke(&json!({}), 2 * MINUTE).await.unwrap_err();
+        assert_eq!(error["errorType"], code);
+        assert!(!relay.process.output().contains(RETRIED), "{code}");
+    }
 }

@@ -51,6 +51,11 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
 
     /// Starts a round with a scan, or with the result of the last one while traffic is steady.
     pub(super) async fn scan(&mut self) -> Result<(), Error> {
+        if self.retries.has_failed_for_long() {
+            // The outbox may have been restored or migrated meanwhile.
+            self.query(Box::pin(self.calls.store.check_version())).await?;
+        }
+
         let now = Instant::now();
         let has_rung = self.pace.answers(!self.doorbell.take_rings().is_empty(), now);
         let may_reuse = self.pace.expects_more(now) && self.start_at.is_none() && !has_rung;

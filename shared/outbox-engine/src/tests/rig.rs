@@ -94,6 +94,7 @@ impl Rig {
             policy: self.policy.clone(),
             claimed_by: "test".into(),
             observer: Box::new(|_| ()),
+            outlasts: None,
         })
     }
 

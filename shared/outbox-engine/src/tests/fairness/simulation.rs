@@ -141,6 +141,7 @@ impl Simulation {
             policy: self.policy.clone(),
             claimed_by: "test".into(),
             observer: Box::new(|_| ()),
+            outlasts: None,
         });
         loop {
             let now = Instant::now();
