@@ -31,14 +31,9 @@ impl BatchSize {
         self.allowance = u32::try_from(n_dispatched + n_dispatched / 4).unwrap_or(u32::MAX);
     }
 
-    /// How many messages fit into a claim's byte limit, as far as this run knows.
-    pub(crate) fn fitting(&self) -> u32 {
-        self.fitting
-    }
-
-    /// Takes over what [`BatchSize::fitting`] returned in the last run.
-    pub(crate) fn start_with(&mut self, n_fitting: u32) {
-        self.fitting = n_fitting.min(self.setting);
+    /// Everything is sent, so the size of earlier messages no longer matters.
+    pub(crate) fn drained(&mut self) {
+        self.fitting = self.setting;
     }
 
     /// No more than can be sent by `until`: the rest would be leased only to be released.
@@ -56,7 +51,7 @@ impl BatchSize {
         self.allowance = self.allowance.saturating_sub(n_messages);
         if is_cut {
             self.fitting = n_messages.max(1);
-        } else if n_messages >= self.fitting {
+        } else {
             self.fitting = self.fitting.saturating_mul(2).min(self.setting);
         }
     }

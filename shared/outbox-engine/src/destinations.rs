@@ -5,9 +5,9 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap, HashSet};
 use std::sync::Arc;
 
-use outbox::{Destination, Destinations, Failure};
+use outbox::{Destination, Destinations, Envelope, Failure};
 use outbox_store::{
-    Claim, DueDestination, FailedRequests, GroupQuota, GroupsFrom, Visited, Wanted,
+    Claim, DueDestination, FailedRequests, GroupPages, GroupQuota, GroupsFrom, Wanted,
 };
 use tokio::time::Instant;
 
@@ -116,14 +116,10 @@ impl RunDestinations {
         (from, share.max(SMALLEST_GROUP_PAGE))
     }
 
-    pub(crate) fn found_groups(&mut self, from: &[GroupsFrom], limit: u32, visited: Vec<Visited>) {
-        let mut pages: HashMap<usize, Vec<Visited>> =
-            from.iter().map(|from| (self.index(&from.destination), Vec::new())).collect();
-        for group in visited {
-            pages.entry(self.index(&group.destination)).or_default().push(group);
-        }
-        for (index, page) in pages {
-            self.all[index].groups.found(page, limit, Instant::now());
+    pub(crate) fn found_groups(&mut self, from: &[GroupsFrom], limit: u32, mut pages: GroupPages) {
+        for GroupsFrom { destination, .. } in from {
+            let page = pages.remove(destination).unwrap_or_default();
+            self.all[self.indexes[destination]].groups.found(page, limit, Instant::now());
         }
     }
 
@@ -152,6 +148,17 @@ impl RunDestinations {
             self.all[index].ask(share, room, &mut wanted);
         }
         wanted
+    }
+
+    /// How often a payload of that claim may be in its queue. An envelope holds a second copy.
+    pub(crate) fn n_copies(&self, wanted: &Wanted) -> u64 {
+        let has_envelope = |name: &String| {
+            let Destination { envelope, target, .. } = &*self.all[self.index(name)].settings;
+            !matches!(envelope, Envelope::Raw) || target.bus().is_some()
+        };
+        let ungrouped = wanted.ungrouped.iter().map(|it| &it.destination);
+        let grouped = wanted.groups.iter().map(|it| &it.destination);
+        if ungrouped.chain(grouped).any(has_envelope) { 2 } else { 1 }
     }
 
     /// Applies a claim. A destination that returned less than its share has nothing more until the

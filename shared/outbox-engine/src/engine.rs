@@ -38,8 +38,6 @@ struct Memory {
     destinations: DestinationMemory,
     /// How many messages it sent, if its time ran out during a backlog.
     n_sent_in_full_run: Option<u64>,
-    /// See [`BatchSize::fitting`].
-    n_fitting: Option<u32>,
 }
 
 /// A [`Relay`](crate::Relay) for any store.
@@ -146,9 +144,6 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         if let Some(n_sent) = memory.n_sent_in_full_run {
             batch_size.follow_full_run(n_sent);
         }
-        if let Some(n_fitting) = memory.n_fitting {
-            batch_size.start_with(n_fitting);
-        }
         let sender =
             Sender::new(&self.calls, times, &stop, &mut destinations, &mut batch_size, report);
         let doorbell = DoorbellWatch::default();
@@ -162,7 +157,6 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         *self.memory() = Memory {
             destinations: destinations.into_memory(),
             n_sent_in_full_run: was_full.then_some(report.counts.dispatched),
-            n_fitting: Some(batch_size.fitting()),
         };
         // Messages may have arrived since the last query that succeeded.
         report.counts.drained &= ended.is_ok();

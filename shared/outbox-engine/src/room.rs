@@ -110,7 +110,10 @@ impl Room {
 impl Amount {
     pub(crate) fn of(entry: &Entry) -> Self {
         let large_body = entry.to_store.as_ref().map_or(0, |it| it.body.len());
-        Self { n_messages: 1, n_bytes: (size_of::<Entry>() + entry.bytes + large_body) as u64 }
+        let wrapped_payload =
+            if entry.envelope.is_some() { entry.message.payload.len() } else { 0 };
+        let n_bytes = size_of::<Entry>() + entry.bytes + large_body + wrapped_payload;
+        Self { n_messages: 1, n_bytes: n_bytes as u64 }
     }
 
     pub(crate) fn of_all<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Self {

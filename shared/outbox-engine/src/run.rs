@@ -192,6 +192,9 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         if is_finished && std::mem::take(&mut self.suspects.may_exist) {
             return Step::Suspects;
         }
+        if is_finished {
+            self.sender.batch_size.drained();
+        }
         self.retries.succeeded();
         let is_any_blocked =
             self.sender.destinations.any(|it| it.is_late || !it.breaker.allows(false));
@@ -244,8 +247,8 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         let started = Instant::now();
         let room = self.sender.room();
         let (from, limit) = self.sender.destinations.next_group_pages(room);
-        let visited = self.query(self.calls.store.groups(&from, limit)).await?;
-        self.sender.destinations.found_groups(&from, limit, visited);
+        let pages = self.query(self.calls.store.free_groups(&from, limit)).await?;
+        self.sender.destinations.found_groups(&from, limit, pages);
         self.pace.queried(Instant::now());
         self.claims_first_until = Instant::now() + started.elapsed();
         Ok(())
@@ -274,7 +277,9 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
     }
 
     async fn lease(&mut self, wanted: &Wanted, lost: Level) -> Result<Leased, Error> {
-        let call = self.calls.claim(wanted, lost, self.sender.room().bytes_for_claim(), self.times);
+        let max_bytes =
+            self.sender.room().bytes_for_claim() / self.sender.destinations.n_copies(wanted);
+        let call = self.calls.claim(wanted, lost, max_bytes, self.times);
         let leased = self.while_sending(call.boxed()).await?;
         let claim = &leased.claim;
         self.sender.destinations.note_trials(wanted, claim);

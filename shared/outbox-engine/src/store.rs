@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use outbox::{ClaimToken, Destinations};
 use outbox_store::{
-    Ages, Bookmark, Candidates, Claim, DueDestination, EndedRun, Error, FailedRequests, GroupsFrom,
-    Listener, Marks, Outlook, Ring, Store, TableCheck, Tally, Terms, Visited, Wanted,
+    Ages, Bookmark, Candidates, Claim, DueDestination, EndedRun, Error, FailedRequests, GroupPages,
+    GroupsFrom, Listener, Marks, Outlook, Ring, Store, TableCheck, Tally, Terms, Wanted,
 };
 use uuid::Uuid;
 
@@ -44,11 +44,11 @@ pub(crate) trait RelayStore: Send + Sync {
 
     fn scan(&self) -> impl Future<Output = StoreResult<(Vec<DueDestination>, Bookmark)>> + Send;
 
-    fn groups(
+    fn free_groups(
         &self,
         from: &[GroupsFrom],
         n_groups: u32,
-    ) -> impl Future<Output = StoreResult<Vec<Visited>>> + Send;
+    ) -> impl Future<Output = StoreResult<GroupPages>> + Send;
 
     fn claim(
         &self,
@@ -151,7 +151,7 @@ impl RelayStore for Store {
         check_part_of_table(first_id: i64) -> TableCheck;
         outlook() -> Outlook;
         scan() -> (Vec<DueDestination>, Bookmark);
-        groups(from: &[GroupsFrom], n_groups: u32) -> Vec<Visited>;
+        free_groups(from: &[GroupsFrom], n_groups: u32) -> GroupPages;
         expire(max_ages: &[(String, Duration)], candidates: Candidates<'_>) -> Vec<(i64, String)>;
         isolate(token: ClaimToken, id: i64) -> ();
         mark(token: ClaimToken, marks: &Marks) -> Tally;

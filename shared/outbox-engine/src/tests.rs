@@ -9,6 +9,7 @@ mod database_trouble;
 mod doorbell;
 mod expiry;
 mod fairness;
+mod large_messages;
 mod logs;
 mod marks;
 mod memory_doorbell;

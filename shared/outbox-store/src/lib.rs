@@ -121,7 +121,7 @@ pub use relay::doorbell_config::Connect;
 pub use relay::due::{Breaker, DueDestination};
 pub use relay::expire::Candidates;
 pub use relay::figures::Figures;
-pub use relay::groups::{GroupsFrom, Visited};
+pub use relay::groups::{GroupPage, GroupPages, GroupsFrom, Visited};
 pub use relay::mark::{Marks, Tally};
 pub use relay::not_sent::{NotSent, NotSentReason};
 pub use relay::run::{EndedRun, Function, LastRun, LastRuns};

@@ -113,7 +113,7 @@ fn guarded_for_the_relay() -> Vec<(&'static str, Vec<String>)> {
         ("claimable_unordered", vec!["ARRAY['orders'], 100".to_owned()]),
         ("next_wake_unordered", vec!["ARRAY['orders'], 0, 0".to_owned()]),
         ("end_holds", vec!["ARRAY['orders']".to_owned()]),
-        ("groups", vec!["ARRAY['orders'], ARRAY[''], 100".to_owned()]),
+        ("groups", vec!["ARRAY['orders'], ARRAY[''], 100, false".to_owned()]),
         ("mark_dispatched", vec![format!("{TOKEN}, {ids}, ARRAY['a', 'b']")]),
         (
             "mark_retry",

@@ -11,7 +11,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use indexmap::IndexSet;
-use outbox_store::{Claim, GroupQuota, Visited, Wanted};
+use outbox_store::{Claim, GroupPage, GroupQuota, Wanted};
 use tokio::time::Instant;
 
 use crate::batch_size::even_parts;
@@ -132,29 +132,30 @@ impl Groups {
         self.position.clone()
     }
 
-    pub(crate) fn found(&mut self, mut page: Vec<Visited>, limit: u32, now: Instant) {
+    pub(crate) fn found(&mut self, page: GroupPage, limit: u32, now: Instant) {
+        let GroupPage { n_visited, last_group, mut free } = page;
         self.searched_at = Some(now);
         self.n_sent_since_search = 0;
-        let is_full = page.len() == limit as usize;
+        self.n_visited += n_visited;
+        self.has_found |= !free.is_empty();
+        self.may_have_more |= free.len() < n_visited as usize;
+
+        let is_full = n_visited == limit;
         self.are_few = self.position.is_empty() && !is_full;
-        let end = page.iter().map(|visited| &visited.message_group).max().filter(|_| is_full);
+        // The page replaces the suspects in its range of names.
+        self.suspects.retain(|name, _| *name < self.position || (is_full && *name > last_group));
         // This is the next possible name, because text in Postgres has no U+0000.
-        self.position = end.map(|end| format!("{end}\u{1}")).unwrap_or_default();
-        fastrand::shuffle(&mut page);
-        for Visited { message_group, lost_claims, .. } in page {
-            self.n_visited += 1;
-            self.has_found |= lost_claims.is_some();
-            self.may_have_more |= lost_claims.is_none();
-            match lost_claims {
-                Some(lost) if NOT_SUSPECT.contains(&lost) => {
-                    if !self.busy.contains(&message_group) {
-                        self.found.insert(message_group);
-                    }
-                }
-                Some(lost) => _ = self.suspects.insert(message_group, lost),
-                None => _ = self.suspects.remove(&message_group),
+        self.position = if is_full { format!("{last_group}\u{1}") } else { String::new() };
+
+        fastrand::shuffle(&mut free);
+        for (group, lost_claims) in free {
+            if !NOT_SUSPECT.contains(&lost_claims) {
+                self.suspects.insert(group, lost_claims);
+            } else if !self.busy.contains(&group) {
+                self.found.insert(group);
             }
         }
+
         let pause = PAUSE_PER_GROUP.saturating_mul(self.n_visited);
         let search_took = pause / 10;
         let longest_pause = LONG_PAUSE.max(search_took);

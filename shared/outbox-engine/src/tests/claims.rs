@@ -2,7 +2,7 @@
 //!
 //! A *suspect* is a message whose relay crashed, so it may be a poison message.
 
-use outbox_store::{Claim, Visited};
+use outbox_store::{Claim, GroupPage, GroupPages};
 
 use super::*;
 use crate::destination::{Groups, NOT_SUSPECT};
@@ -19,13 +19,16 @@ fn claim_of(n: i64) -> Claim {
     }
 }
 
-fn page(groups: &[&str], lost_claims: Option<i32>) -> Vec<Visited> {
-    let visit = |&group: &&str| Visited {
-        destination: "a".into(),
-        message_group: group.into(),
-        lost_claims,
-    };
-    groups.iter().map(visit).collect()
+fn page(groups: &[&str], lost_claims: Option<i32>) -> GroupPage {
+    GroupPage {
+        n_visited: groups.len().try_into().unwrap(),
+        last_group: groups.iter().copied().max().unwrap().to_owned(),
+        free: groups.iter().filter_map(|&group| Some((group.to_owned(), lost_claims?))).collect(),
+    }
+}
+
+fn free_in_a(groups: &[&str]) -> GroupPages {
+    [("a".to_owned(), page(groups, Some(0)))].into()
 }
 
 fn shares(states: &mut RunDestinations, n_messages: u32) -> Vec<String> {
@@ -59,7 +62,7 @@ fn a_custom_bus_gets_its_quota_in_steps_of_100_without_starving_other_destinatio
 fn a_destinations_quota_is_split_between_messages_with_and_without_groups() {
     let mut states = scanned(&[DueDestination { has_groups: true, ..due("a") }, due("b")]);
     let (from, limit) = states.next_group_pages(room());
-    states.found_groups(&from, limit, page(&["g", "h", "i"], Some(0)));
+    states.found_groups(&from, limit, free_in_a(&["g", "h", "i"]));
     let wanted = states.divide(100, room());
     assert_eq!(wanted.ungrouped[0].n_messages, 25);
     assert_eq!(wanted.groups.iter().map(|it| it.n_messages).collect::<Vec<_>>(), [9, 8, 8]);
@@ -123,13 +126,13 @@ fn the_next_run_finishes_an_interrupted_search_and_then_searches_all_groups() {
     let due = [DueDestination { has_groups: true, ..due("a") }];
     let mut first = scanned(&due);
     let (from, _) = first.next_group_pages(room());
-    first.found_groups(&from, 1, page(&["g"], Some(0)));
+    first.found_groups(&from, 1, free_in_a(&["g"]));
     let mut next = RunDestinations::new(first.into_memory());
     scan(&mut next, &due);
     for position in ["g\u{1}", ""] {
         let (from, limit) = next.next_group_pages(room());
         assert_eq!(from[0].group, position);
-        next.found_groups(&from, limit, Vec::new());
+        next.found_groups(&from, limit, GroupPages::new());
     }
     assert!(next.next_group_pages(room()).0.is_empty());
 }

@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use outbox::{Destinations, Mark};
 use outbox_store::{
-    Ages, Bookmark, Candidates, Claim, EndedRun, Error, FailedRequests, GroupsFrom, Marks, Outlook,
-    Ring, TableCheck, Tally, Terms, Visited, Wanted,
+    Ages, Bookmark, Candidates, Claim, EndedRun, Error, FailedRequests, GroupPage, GroupPages,
+    GroupsFrom, Marks, Outlook, Ring, TableCheck, Tally, Terms, Wanted,
 };
 
 use super::memory_doorbell::{MemoryDoorbell, MemoryListener};
@@ -344,11 +344,12 @@ impl RelayStore for MemoryStore {
         self.answer(StoreQuery::Scan, |tables| (tables.due(), tables.bookmark)).await
     }
 
-    async fn groups(&self, from: &[GroupsFrom], limit: u32) -> StoreResult<Vec<Visited>> {
+    async fn free_groups(&self, from: &[GroupsFrom], limit: u32) -> StoreResult<GroupPages> {
         self.answer(StoreQuery::Scan, |tables| {
-            let visited: Vec<_> = from.iter().flat_map(|it| tables.groups(it, limit)).collect();
-            tables.n_group_visits += visited.len();
-            visited
+            let pages: GroupPages =
+                from.iter().map(|it| (it.destination.clone(), tables.groups(it, limit))).collect();
+            tables.n_group_visits += pages.values().map(|it| it.n_visited as usize).sum::<usize>();
+            pages
         })
         .await
     }

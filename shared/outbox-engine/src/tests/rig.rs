@@ -115,7 +115,7 @@ pub(super) struct Broker {
 
 impl Broker {
     async fn answer(&self, payload: &str) -> Outcome {
-        match payload {
+        match payload.trim_end() {
             SLOW => {
                 sleep(2 * SECOND).await;
                 accepted()

@@ -70,17 +70,9 @@ fn a_claim_is_no_larger_than_what_can_be_sent_in_time() {
 fn after_a_claim_hits_the_byte_limit_claims_shrink_and_then_grow_again() {
     let mut size = BatchSize::new(30);
     for (n, is_cut, next) in
-        [(8, true, 8), (8, false, 16), (9, true, 9), (9, false, 18), (18, false, 30)]
+        [(8, true, 8), (8, false, 16), (9, true, 9), (1, false, 18), (0, false, 30)]
     {
         size.claimed(n, is_cut);
         assert_eq!(size.next(None), next);
     }
-}
-
-#[test]
-fn the_next_run_knows_how_many_messages_fit_into_a_claim() {
-    let (mut first, mut next) = (BatchSize::new(500), BatchSize::new(500));
-    first.claimed(8, true);
-    next.start_with(first.fitting());
-    assert_eq!(next.next(None), 8);
 }

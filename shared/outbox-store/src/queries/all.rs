@@ -447,8 +447,8 @@
     Query {
         name: "groups",
         sql: include_str!("../relay/groups.sql"),
-        params: &[Type::TEXT_ARRAY, Type::TEXT_ARRAY, Type::INT4],
-        columns: &["destination", "message_group", "lost_claims"],
+        params: &[Type::TEXT_ARRAY, Type::TEXT_ARRAY, Type::INT4, Type::BOOL],
+        columns: &["destination", "message_group", "lost_claims", "n_visited"],
     },
     Query {
         name: "isolate",

@@ -1,6 +1,9 @@
 //! Finds the message groups that can be claimed.
 
+use std::collections::HashMap;
+
 use macro_rules_attribute::derive;
+use tokio_postgres::Row;
 
 use crate::error::Error;
 use crate::statement::{FromRow, FromRows, sql};
@@ -27,16 +30,72 @@ pub struct Visited {
     pub lost_claims: Option<i32>,
 }
 
+/// The result of visiting some of a destination's groups.
+#[doc(hidden)]
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct GroupPage {
+    /// How many groups were visited.
+    pub n_visited: u32,
+    /// The last of them by name.
+    pub last_group: String,
+    /// Those that can be claimed, each with its [`Visited::lost_claims`].
+    pub free: Vec<(String, i32)>,
+}
+
+/// The pages by destination. A destination without groups has none.
+#[doc(hidden)]
+pub type GroupPages = HashMap<String, GroupPage>;
+
+#[derive(FromRow!)]
+struct PageRow {
+    destination: String,
+    message_group: String,
+    lost_claims: Option<i32>,
+    n_visited: Option<i32>,
+}
+
 impl Store {
     /// Visits up to `n_groups` groups of each destination in order of name, and returns which can
     /// be claimed. Another relay may still claim them first. Each group costs about 10
     /// microseconds, however many messages wait in it. Beside many scheduled messages, it may leave
     /// out the groups that have nothing due.
     pub async fn groups(&self, from: &[GroupsFrom], n_groups: u32) -> Result<Vec<Visited>, Error> {
+        Ok(Vec::from_rows(self.visit_groups(from, n_groups, true).await?))
+    }
+
+    /// Like [`Store::groups`], but only counts the blocked groups. A relay searches several times a
+    /// second, so their names would add up to gigabytes a day.
+    #[doc(hidden)]
+    pub async fn free_groups(
+        &self,
+        from: &[GroupsFrom],
+        n_groups: u32,
+    ) -> Result<GroupPages, Error> {
+        let rows: Vec<PageRow> = Vec::from_rows(self.visit_groups(from, n_groups, false).await?);
+        let mut pages = GroupPages::new();
+        for PageRow { destination, message_group, lost_claims, n_visited } in rows {
+            let page = pages.entry(destination).or_default();
+            if let Some(n_visited) = n_visited {
+                page.n_visited = n_visited.unsigned_abs();
+                page.last_group.clone_from(&message_group);
+            }
+            page.free.extend(lost_claims.map(|lost| (message_group, lost)));
+        }
+        Ok(pages)
+    }
+
+    async fn visit_groups(
+        &self,
+        from: &[GroupsFrom],
+        n_groups: u32,
+        with_blocked: bool,
+    ) -> Result<Vec<Row>, Error> {
         let destinations: Vec<&str> = from.iter().map(|from| from.destination.as_str()).collect();
         let groups: Vec<&str> = from.iter().map(|from| from.group.as_str()).collect();
         let n_groups = i32::try_from(n_groups).unwrap_or(i32::MAX);
-        let [rows] = self.prepared([sql!("groups.sql", destinations, groups, n_groups)]).await?;
-        Ok(Vec::from_rows(rows))
+        let [rows] = self
+            .prepared([sql!("groups.sql", destinations, groups, n_groups, with_blocked)])
+            .await?;
+        Ok(rows)
     }
 }

@@ -3,12 +3,13 @@
 --   $1 text[]  destinations, each once
 --   $2 text[]  of each the group to start at, in order of their names; the empty text for the first
 --   $3 integer most groups to visit of each destination
+--   $4 boolean whether to return the groups that can't be claimed; the last one visited comes in any case
 -- It may leave out groups that have no due message.
--- Returns destination, message_group and lost_claims (as in claim.sql) of every group visited, in no order; lost_claims is
--- NULL where the head can't be claimed.
+-- Returns destination, message_group, lost_claims and n_visited, in no order:
+--   lost_claims  as in claim.sql, or NULL if the head can't be claimed
+--   n_visited    how many groups of the destination were visited; NULL except for the last of them
 -- Uses message_group_idx, one step for each group, however many messages wait in it.
-SELECT b.destination, head.message_group,
-       CASE WHEN NOT head.is_dead AND head.free_at <= now() THEN head.lost_claims END AS lost_claims
+SELECT b.destination, visited.message_group, visited.lost_claims, visited.n_visited
 -- begin bounds $1::text[]
 FROM outbox.bounds($1::text[])
 -- end bounds
@@ -16,8 +17,15 @@ AS b
 CROSS JOIN LATERAL (SELECT ($2::text[])[array_position($1, b.destination)]) AS page (first_group)
 CROSS JOIN LATERAL outbox.due_groups(b.destination, b.groups, b.unlisted_from, page.first_group, $3::integer) AS due
 CROSS JOIN LATERAL (
-    SELECT *
-    FROM outbox.group_heads(b.destination, due.groups, due.unlisted_from, page.first_group, $3)
-    ORDER BY message_group COLLATE "C"
-    LIMIT $3
-) AS head
+    SELECT head.message_group,
+           CASE WHEN NOT head.is_dead AND head.free_at <= now() THEN head.lost_claims END AS lost_claims,
+           CASE WHEN lead(head.message_group) OVER by_name IS NULL THEN (row_number() OVER by_name)::integer END AS n_visited
+    FROM (
+        SELECT *
+        FROM outbox.group_heads(b.destination, due.groups, due.unlisted_from, page.first_group, $3)
+        ORDER BY message_group COLLATE "C"
+        LIMIT $3
+    ) AS head
+    WINDOW by_name AS (ORDER BY head.message_group COLLATE "C")
+) AS visited
+WHERE $4::boolean OR visited.lost_claims IS NOT NULL OR visited.n_visited IS NOT NULL

@@ -1,6 +1,6 @@
 //! A blocked group doesn't slow down scans and claims, however many messages it has.
 
-use outbox_store::queries;
+use outbox_store::{GroupPage, GroupsFrom, queries};
 use outbox_tests::Database;
 
 use crate::database::statement;
@@ -19,7 +19,7 @@ fn statements() -> [(&'static str, String); 6] {
                 "{common}, {of_groups}, ARRAY[{groups}], array_fill(5, ARRAY[50]), 16777216, false"
             ),
         ),
-        ("groups", "ARRAY['orders'], ARRAY[''], 2000".to_owned()),
+        ("groups", "ARRAY['orders'], ARRAY[''], 2000, false".to_owned()),
         ("claimable", "ARRAY['orders'], 500, 500".to_owned()),
         ("unfinished", "true".to_owned()),
         ("due", String::new()),
@@ -89,4 +89,27 @@ async fn counting_claimable_messages_reads_only_a_few_pages_per_group() {
     let plan = statement::explain(&session, options, "claimable", "ARRAY['orders'], 50000, 500");
     let pages = touched(&plan.await);
     assert!(pages <= 20 * N_GROUPS, "{pages} pages for {N_GROUPS} groups of four messages");
+}
+
+#[tokio::test]
+async fn a_search_counts_the_blocked_groups_and_fetches_only_the_last_name() {
+    let db = Database::fresh().await;
+    db.insert(200, "'orders'", "'g' || i + 100").await;
+    db.run(
+        "UPDATE outbox.message SET dead_at = now(), dead_reason = 'defect', holds_group = true
+         WHERE message_group NOT IN ('g107', 'g300')",
+    )
+    .await;
+
+    for (first, n_visited, last, free) in [("", 150, "g250", "g107"), ("g251", 50, "g300", "g300")]
+    {
+        let from = [GroupsFrom { destination: "orders".into(), group: first.into() }];
+        let page = GroupPage { n_visited, last_group: last.into(), free: vec![(free.into(), 0)] };
+        assert_eq!(db.store().free_groups(&from, 150).await.unwrap()["orders"], page);
+        assert_eq!(db.store().groups(&from, 150).await.unwrap().len(), n_visited as usize);
+    }
+
+    statement::prepare(&db.client, "groups").await;
+    let search = "EXECUTE groups (ARRAY['orders'], ARRAY[''], 150, false)";
+    assert_eq!(db.client.query(search, &[]).await.unwrap().len(), 2);
 }

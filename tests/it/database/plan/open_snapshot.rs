@@ -17,7 +17,7 @@ fn statements() -> [(&'static str, String); 10] {
     [
         ("due", String::new()),
         ("unfinished", "false".to_owned()),
-        ("groups", "ARRAY['orders'], ARRAY[''], 2000".to_owned()),
+        ("groups", "ARRAY['orders'], ARRAY[''], 2000, false".to_owned()),
         // A run starts its claims at the first fresh id, which `due` returns.
         (
             "claim",

@@ -29,7 +29,7 @@ async fn no_statement_of_a_run_reads_the_scheduled_messages() {
         db.insert(2, "'orders'", "CASE WHEN i = 1 THEN 'live' END").await;
         for (name, arguments) in [
             ("due", ""),
-            ("groups", "ARRAY['orders'], ARRAY[''], 2000"),
+            ("groups", "ARRAY['orders'], ARRAY[''], 2000, false"),
             ("claimable", "ARRAY['orders'], 500, 500"),
             ("next_wake", "ARRAY['orders'], 0, 0"),
             ("next_wake_unordered", "ARRAY['orders'], 0, 0"),

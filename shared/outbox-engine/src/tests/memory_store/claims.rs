@@ -34,17 +34,20 @@ impl Tables {
         self.ids.iter().filter(|_| !self.is_bookmark_wrong).filter_map(scan).collect()
     }
 
-    pub(super) fn groups(&self, from: &GroupsFrom, limit: u32) -> Vec<Visited> {
-        let visit = |group: &String| {
-            let head = self.unfinished(&from.destination, Some(group)).next()?;
-            Some(Visited {
-                destination: from.destination.clone(),
-                message_group: group.clone(),
-                lost_claims: head.is_claimable(&(0..=i32::MAX)).then(|| head.lost_claims()),
-            })
-        };
+    pub(super) fn groups(&self, from: &GroupsFrom, limit: u32) -> GroupPage {
         let groups = self.ids[&from.destination].range(Some(from.group.clone())..);
-        groups.filter_map(|(group, _)| visit(group.as_ref()?)).take(limit as usize).collect()
+        let heads = groups.filter_map(|(group, _)| {
+            group.as_ref().zip(self.unfinished(&from.destination, group.as_ref()).next())
+        });
+        let mut page = GroupPage::default();
+        for (group, head) in heads.take(limit as usize) {
+            page.n_visited += 1;
+            page.last_group.clone_from(group);
+            if head.is_claimable(&(0..=i32::MAX)) {
+                page.free.push((group.clone(), head.lost_claims()));
+            }
+        }
+        page
     }
 
     pub(super) fn claim(
