@@ -12,7 +12,7 @@ import psycopg
 import pytest
 from opentelemetry import trace
 
-from outbox_client import NotCommitted, ReceivedMessage, SetupError, UnreadableMessage, read_message
+from outbox_client import Inbox, NotCommitted, ReceivedMessage, SetupError, UnreadableMessage, read_message
 from outbox_client._coroutines import resolved
 from outbox_client.testing import enqueued
 
@@ -69,6 +69,33 @@ def test_ending_the_connections_transaction_fails_the_message(name: str, library
     with pytest.raises(Exception, match=r"leave the commit|already closed"):
         library.handle(inbox, record, handler)
     assert (library.handle(inbox, record), effects()) == ("handled", ["a"])
+
+
+@only("psycopg2")
+@pytest.mark.parametrize("autocommit", [False, True])
+def test_psycopg2_commits_nothing_after_a_rollback_and_keeps_its_settings(library: Library, effects: Effects, autocommit: bool) -> None:
+    def write_isolation(tx: Any, _: ReceivedMessage) -> None:
+        tx.cursor().execute("INSERT INTO effect VALUES (current_setting('transaction_isolation'))")
+
+    def starts_again(tx: Any, message: ReceivedMessage) -> None:
+        tx.rollback()
+        write_isolation(tx, message)
+        tx.commit()
+
+    connection = library.database.getconn()
+    connection.set_session(isolation_level="SERIALIZABLE", autocommit=autocommit)
+    inbox, record = Inbox(lambda: connection, "billing"), new_record()
+    with pytest.raises(NotCommitted, match="leave the commit"):
+        inbox.handle(record, starts_again)
+    assert (inbox.handle(record, write_isolation), effects()) == ("handled", ["serializable"])
+    assert (connection.readonly, connection.autocommit) == (None, autocommit)
+
+
+@only("psycopg_function")
+def test_an_on_error_that_would_never_run_is_refused(library: Library) -> None:
+    for on_error in ("log", library.write_body):
+        with pytest.raises(TypeError, match="on_error"):
+            library.inbox(on_error=on_error)
 
 
 @only("psycopg", "psycopg_async")

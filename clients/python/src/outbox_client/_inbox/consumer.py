@@ -1,6 +1,7 @@
 """What every inbox does around a message's transaction: reading the record, reporting failures, cleaning, and Lambda's batches."""
 
 import asyncio
+import inspect
 import logging
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
@@ -48,6 +49,11 @@ class Consumer:
             raise ValueError("keep must be a positive timedelta, or None to keep the rows forever")
         if not isinstance(self.margin, timedelta) or self.margin < timedelta(0):
             raise ValueError("margin must be a timedelta of zero or more")
+        if self.on_error is not None and not callable(self.on_error):
+            raise TypeError("on_error must be a function that takes (error, record)")
+        if inspect.iscoroutinefunction(self.on_error) and not self.database.is_async:
+            raise TypeError("only AsyncInbox can run an async on_error")
+
         self._has_handled = False
         self._n_cleanings_due = 0
 

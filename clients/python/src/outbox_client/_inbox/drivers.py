@@ -1,7 +1,7 @@
 """An inbox's transaction on psycopg 3, psycopg2 and asyncpg. It is a block, so the handler's calls of the outbox work as in any other."""
 
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from typing import Any
 
 from .._adapters.block import Block
@@ -19,20 +19,18 @@ class DriverCheckout(Checkout):
         self._driver = driver
         self._connection = driver.connection
         self._put_back = put_back
-        self._had_autocommit = False
+        self._restore = AsyncExitStack()  # Undoes `_configure`.
+        self._prefix = ""  # SQL to send with the first statement
         self._has_worked = False
 
     @asynccontextmanager
     async def transaction(self) -> AsyncGenerator[None]:
         if not self.is_lost() and (self._driver.has_begun() or self._driver.stack.top):
             raise SetupError(f"{OUTER_TRANSACTION}; give the inbox connections of its own, and commit any statements that set them up")
-        # With autocommit, the statements after a handler's ROLLBACK would commit one by one.
-        if getattr(self._connection, "autocommit", False):
-            await self._set_autocommit(False)
-            self._had_autocommit = True
+        await self._configure()
 
         self._driver.stack.remember(None)  # The caller may have been started in an earlier block on this connection.
-        block = _InboxBlock(self._driver, self._check)
+        block = self._block = _InboxBlock(self._driver, self._check)
         step: Callable[[Any], Awaitable[Any]] = uninterrupted if isinstance(self._driver, AsyncDriver) else resolved
         try:
             await step(block.begin({}))
@@ -46,10 +44,11 @@ class DriverCheckout(Checkout):
 
     async def run(self, call: Call[T]) -> T:
         with self._driver.translating_errors(call):
-            return call.result(await self._driver.fetch(*statement(call.name, call.make_arguments(), self.schema, self._driver.style)))
+            sql, values = statement(call.name, call.make_arguments(), self.schema, self._driver.style)
+            return call.result(await self._driver.fetch(self._take_prefix() + sql, values))
 
     async def execute(self, sql: str) -> None:
-        await self._driver.execute(sql)
+        await self._driver.execute(self._take_prefix() + sql)
 
     async def finish(self, work: Work) -> None:
         self._has_worked = True
@@ -62,13 +61,23 @@ class DriverCheckout(Checkout):
         try:
             if discard:
                 await self._driver.disconnect()
-            elif self._had_autocommit:
-                await self._set_autocommit(True)
+            else:
+                await self._restore.aclose()
         except Exception:  # A stray thread or task still uses it.
             with suppress(Exception):
                 await self._driver.disconnect()
         finally:
             await resolved(self._put_back(self._connection))
+
+    async def _configure(self) -> None:
+        """With autocommit, the statements after a handler's ROLLBACK would commit one by one."""
+        if getattr(self._connection, "autocommit", False):
+            await self._set_autocommit(False)
+            self._restore.push_async_callback(self._set_autocommit, True)
+
+    def _take_prefix(self) -> str:
+        prefix, self._prefix = self._prefix, ""
+        return prefix
 
     async def _check(self) -> None:
         if self._has_worked:

@@ -3,6 +3,7 @@
 import asyncio
 import inspect
 import os
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
@@ -38,6 +39,13 @@ class _Source(Database):
         self._given = given
         self._schema = schema
 
+    def _checkout_of(self, driver: Driver, put_back: Callable[[Any], object]) -> Checkout:
+        if is_from(driver.connection, "psycopg2"):
+            from .psycopg2 import Psycopg2Checkout
+
+            return Psycopg2Checkout(driver, self._schema, put_back)
+        return DriverCheckout(driver, self._schema, put_back)
+
     def _driver_of(self, connection: object) -> Driver:
         with suppress(TypeError):
             adapter = async_adapter_for(connection) if self.is_async else sync_adapter_for(connection)
@@ -50,7 +58,7 @@ class _Source(Database):
 class _PsycopgPool(_Source):
     async def check_out(self, timeout: float | None) -> Checkout:
         connection = await resolved(self._given.getconn(None if timeout is None else min(timeout, self._given.timeout)))
-        return DriverCheckout(self._driver_of(connection), self._schema, self._given.putconn)
+        return self._checkout_of(self._driver_of(connection), self._given.putconn)
 
     def n_idle(self) -> int:
         return int(self._given.get_stats()["pool_available"])
@@ -58,7 +66,7 @@ class _PsycopgPool(_Source):
 
 class _Psycopg2Pool(_Source):
     async def check_out(self, timeout: float | None) -> Checkout:
-        return DriverCheckout(self._driver_of(self._given.getconn()), self._schema, self._given.putconn)
+        return self._checkout_of(self._driver_of(self._given.getconn()), self._given.putconn)
 
     def n_idle(self) -> int:
         return int(self._given.minconn)
@@ -66,7 +74,7 @@ class _Psycopg2Pool(_Source):
 
 class _AsyncpgPool(_Source):
     async def check_out(self, timeout: float | None) -> Checkout:
-        return DriverCheckout(self._driver_of(await self._given.acquire()), self._schema, self._given.release)
+        return self._checkout_of(self._driver_of(await self._given.acquire()), self._given.release)
 
     def n_idle(self) -> int:
         return int(self._given.get_idle_size())
@@ -81,7 +89,7 @@ class _Function(_Source):
 
     async def check_out(self, timeout: float | None) -> Checkout:
         driver = self._take_idle() or self._driver_of(await resolved(self._given()) if self.is_async else self._given())
-        return DriverCheckout(driver, self._schema, lambda _: self._idle().append(driver))
+        return self._checkout_of(driver, lambda _: self._idle().append(driver))
 
     def n_idle(self) -> int:
         return sum(not driver.is_closed() for driver in self._idle())
