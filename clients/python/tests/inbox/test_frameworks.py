@@ -8,7 +8,7 @@ import pytest
 from celery import Celery
 from django.db import connections, transaction
 from django.test import TestCase
-from sqlalchemy import create_engine, event, select, text
+from sqlalchemy import create_engine, event, func, insert, select, text
 from sqlalchemy.exc import DataError
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scoped_session, sessionmaker
 
@@ -77,6 +77,18 @@ def test_work_that_a_session_drops_by_accident_fails_the_message(library: Librar
         with pytest.raises(NotCommitted):
             library.inbox().handle(new_record("flush"), handler)
     assert (library.inbox().handle(new_record("commit"), closes), effects()) == ("handled", ["commit"])
+
+
+@only("sqlalchemy_psycopg")
+def test_closing_a_session_fails_only_after_a_select_that_may_write(library: Library) -> None:
+    def handle(query: Any) -> object:
+        return library.inbox().handle(new_record(), lambda session, _: (session.execute(query), session.close()))
+
+    inserted = insert(Effect).values(name="a").returning(Effect.name).cte()
+    for query in (select(inserted), select(func.outbox.enqueue(text("'orders', 'next', '{}'")))):
+        with pytest.raises(NotCommitted, match="closed its session"):
+            handle(query)
+    assert handle(select(Effect).with_for_update()) == handle(select(func.count(Effect.name))) == "handled"
 
 
 @only("sqlalchemy_psycopg")

@@ -3,9 +3,10 @@
 from functools import lru_cache
 from typing import Any, cast
 
-from sqlalchemy import Connection, Engine, NestedTransaction, event
+from sqlalchemy import ClauseElement, Connection, Engine, NestedTransaction, event
 from sqlalchemy.orm import Session, SessionTransaction
 
+from .._adapters.sqlalchemy_transactions import kind_of
 from .._errors import NotCommitted, NotInTransaction, OutboxError, SetupError
 from .database import CAUGHT_INSIDE
 
@@ -21,6 +22,7 @@ class HandlerSession(Session):
     def join_inbox(self, connection: Connection) -> None:
         self.bind = self._inbox_connection = connection
         self.join_transaction_mode = "create_savepoint"
+        self._inbox_selects: list[ClauseElement] = []  # Since the last commit or rollback
 
     def commit_to_inbox(self, *, is_commit_next: bool) -> None:
         if self._inbox_failure:
@@ -47,7 +49,9 @@ class HandlerSession(Session):
             self._inbox_failure = SetupError("the handler's session uses a second engine, whose work can't commit with the inbox's")
             raise self._inbox_failure
 
-        if (args or kwargs) and not getattr(kwargs.get("clause"), "is_select", False):
+        if getattr(kwargs.get("clause"), "is_select", False):
+            self._inbox_selects.append(kwargs["clause"])
+        elif args or kwargs:
             self._inbox_may_have_written = True
         return self._inbox_connection
 
@@ -61,10 +65,16 @@ class HandlerSession(Session):
         return super().connection(*args, **kwargs)
 
     def close(self) -> None:
-        """`with session:` discards uncommitted changes, which unlike a rollback is hardly ever meant."""
-        if self.in_transaction() and (self._inbox_may_have_written or self.new or self.deleted or self.dirty):
+        """`with session:` discards uncommitted changes, which is usually an accident."""
+        if self.in_transaction() and self._inbox_may_have_changes():
             self._inbox_failure = NotCommitted("the handler closed its session without a commit; leave it open for the inbox to commit")
         super().close()
+
+    def _inbox_may_have_changes(self) -> bool:
+        if self._inbox_may_have_written or self.new or self.deleted or any(map(self.is_modified, self.dirty)):
+            return True
+        # A SELECT can write through a function or a WITH clause.
+        return any(kind_of(str(it.compile(self._inbox_connection))) not in ("read", "lock") for it in self._inbox_selects)
 
 
 class _CheckedBlock(SessionTransaction):
@@ -95,4 +105,4 @@ def _skip_release(transaction: SessionTransaction | None) -> None:
 
 def _forget_writes(session: HandlerSession, transaction: SessionTransaction) -> None:
     if transaction.parent is None:
-        session._inbox_may_have_written = False
+        session._inbox_may_have_written, session._inbox_selects = False, []
