@@ -30,7 +30,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        lane: [rust, scripts, packages, deploy, example_lints]
+        lane: [rust, scripts, packages, service, deploy, example_lints]
     uses: ./.github/workflows/lane.yaml
     with:
       lane: ${{ matrix.lane }}
