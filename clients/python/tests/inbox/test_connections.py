@@ -99,7 +99,7 @@ def test_the_outbox_names_the_schema(empty_url: str) -> None:
 def test_the_first_message_of_a_process_deletes_only_expired_rows(library: Library, owner: Any) -> None:
     owner.execute("TRUNCATE outbox.inbox")  # One step covers only a small table.
     for options in ({}, {"keep": None}, {"keep": AT_ONCE}, {"keep": AT_ONCE}):
-        library.handle(library.inbox(**options), new_record())
+        library.handle(library.inbox("billing", **options), new_record())
     rows = owner.execute("SELECT round(extract(epoch FROM expires_at - now()) / 86400) AS days FROM outbox.inbox ORDER BY 1")
     assert [row["days"] for row in rows] == [70, None]
 

@@ -61,7 +61,8 @@ class Deadline:
         if self._at is None:
             return function()
         executor = futures.ThreadPoolExecutor(1)
-        future = executor.submit(copy_context().run, function)
+        context = copy_context()
+        future = executor.submit(lambda: context.run(function))
         executor.shutdown(wait=False)
         if not futures.wait([future], self.seconds_left()).done:
             raise OutOfTime
