@@ -111,6 +111,7 @@ pub(crate) async fn dump(db: &Database) -> String {
     let (mut grants, definitions): (Vec<_>, Vec<_>) = dump
         .lines()
         .filter(|line| !line.is_empty() && !line.starts_with("--") && !line.starts_with('\\'))
+        .filter(|line| !is_column_stamp(line))
         .partition(|line| line.starts_with("GRANT "));
     grants.sort_unstable();
     [definitions, grants]
@@ -119,6 +120,12 @@ pub(crate) async fn dump(db: &Database) -> String {
         .map(with_sorted_options)
         .collect::<Vec<_>>()
         .join("\n")
+}
+
+/// Postgres 19 gives each column an option that depends on when the column was made.
+fn is_column_stamp(line: &str) -> bool {
+    let stamp = line.split_once(" SET (pg_attver=").and_then(|(_, rest)| rest.strip_suffix(");"));
+    stamp.is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
 /// Postgres also lists a table's options in the order they were set.

@@ -82,7 +82,8 @@ async fn keeps_access(version: i32) {
     let statements: Vec<_> = writes.map(str::to_owned).chain(reads(&relations)).collect();
     let mut before = Vec::new();
     for login in &logins {
-        before.push(login.access(&statements, &DUMPS).await);
+        let dumps = if login.locks_without_reading().await { &[] } else { &DUMPS[..] };
+        before.push(login.access(&statements, dumps).await);
     }
     assert_eq!((before[0].dumps.len(), before[0].payloads.len()), (DUMPS.len(), PAYLOADS.len()));
 
@@ -209,6 +210,15 @@ impl Login {
     async fn grant(&mut self, db: &Database, right: &str) {
         db.run(&right.replace("{}", &self.name)).await;
         self.rights.push(right.to_owned());
+    }
+
+    /// From Postgres 16 on, the right to write a table suffices for the lock of `pg_dump`. That is no
+    /// read access, so an upgrade doesn't extend it to new tables.
+    async fn locks_without_reading(&self) -> bool {
+        let sql = "SELECT current_setting('server_version_num')::integer >= 160000 AND EXISTS (
+                       SELECT FROM pg_class WHERE relnamespace = 'outbox'::regnamespace AND relkind = 'r'
+                       AND has_table_privilege(oid, 'INSERT, UPDATE, DELETE') AND NOT has_table_privilege(oid, 'SELECT'))";
+        self.client.query_one(sql, &[]).await.unwrap().get(0)
     }
 
     async fn access(&self, statements: &[String], dumps: &[&'static str]) -> Access {
