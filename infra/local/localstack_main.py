@@ -36,5 +36,9 @@ if __name__ == "__main__":
 
     # Imported only now: LocalStack's modules look the endpoint up when they start to listen.
     from localstack.runtime.main import main
+    from localstack.services.s3 import provider
+
+    # By default, every LocalStack on the machine shares one folder, and only its first user can write there.
+    provider.DEFAULT_S3_TMP_DIR = os.path.join(os.environ["TEMP"], "s3")
 
     main()
