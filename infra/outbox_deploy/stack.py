@@ -115,7 +115,7 @@ class Stack:
 
     def deploy(self, parameters: dict[str, str], *, rolls_back: bool = True, **template: str | bool) -> None:
         # New endpoints and the upload can take minutes.
-        if self.is_live:
+        if self.found:
             self.require_unchanged("the update was not started")
 
         request: Json = {
