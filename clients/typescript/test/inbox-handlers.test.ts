@@ -200,8 +200,12 @@ for (const [name, connect] of Object.entries(libraries)) {
           if (!outbox.receive(tx, "billing", id)) return;
           for (const text of ["a", "b", "c", "d"]) await write(tx, text);
         };
-        await transaction(careless);
-        await assert.rejects(transaction(careless), (error) => /add the missing await/.test(inspect(error)));
+        const lacksAwait = (error: unknown) => /add the missing await/.test(inspect(error));
+        // The application's own COMMIT can overtake the answer. The first delivery then fails whole, and the queue repeats it.
+        const deliver = async (retries: number): Promise<unknown> =>
+          transaction(careless).catch((error) => (retries > 0 && lacksAwait(error) ? deliver(retries - 1) : Promise.reject(error)));
+        await deliver(transaction === library.ownTransaction ? 10 : 0);
+        await assert.rejects(transaction(careless), lacksAwait);
 
         await transaction(async (tx) => {
           const answer = outbox.receive(tx, "billing", id);
