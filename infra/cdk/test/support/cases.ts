@@ -64,6 +64,7 @@ export const MIGRATING: OutboxRelayProps = { ...LEAST, migrateInDeploy: true, mi
 
 const FEATURES: Record<string, OutboxRelayProps> = {
   'iam, the least': LEAST,
+  'debug logs': { ...LEAST, logLevel: 'debug' },
   'secret': { ...WITHOUT_IAM, databaseAuth: 'secret', relaySecretArn: secret('relay'), adminSecretArn: secret('admin') },
   'secret with a key of its own': {
     ...WITHOUT_IAM,
