@@ -80,6 +80,19 @@ def test_work_that_a_session_drops_by_accident_fails_the_message(library: Librar
 
 
 @only("sqlalchemy_psycopg")
+@pytest.mark.skipif(not hasattr(Session, "reset"), reason="SQLAlchemy has reset() since 2.0.22")
+def test_resetting_a_session_fails_only_if_it_discards_work(library: Library, effects: Effects) -> None:
+    def resets(session: Session, message: ReceivedMessage) -> None:
+        session.add(Effect(name=message.text()))
+        getattr(session, message.text())()
+        session.reset()
+
+    with pytest.raises(NotCommitted, match="without a commit"):
+        library.inbox().handle(new_record("flush"), resets)
+    assert (library.inbox().handle(new_record("commit"), resets), effects()) == ("handled", ["commit"])
+
+
+@only("sqlalchemy_psycopg")
 def test_closing_a_session_fails_only_after_a_select_that_may_write(library: Library) -> None:
     def handle(query: Any) -> object:
         return library.inbox().handle(new_record(), lambda session, _: (session.execute(query), session.close()))

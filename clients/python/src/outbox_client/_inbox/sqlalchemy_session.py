@@ -66,9 +66,16 @@ class HandlerSession(Session):
 
     def close(self) -> None:
         """`with session:` discards uncommitted changes, which is usually an accident."""
+        self._inbox_refuse_lost_changes()
+        super().close()
+
+    def reset(self) -> None:
+        self._inbox_refuse_lost_changes()
+        super().reset()
+
+    def _inbox_refuse_lost_changes(self) -> None:
         if self.in_transaction() and self._inbox_may_have_changes():
             self._inbox_failure = NotCommitted("the handler closed its session without a commit; leave it open for the inbox to commit")
-        super().close()
 
     def _inbox_may_have_changes(self) -> bool:
         if self._inbox_may_have_written or self.new or self.deleted or any(map(self.is_modified, self.dirty)):
