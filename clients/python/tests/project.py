@@ -23,7 +23,8 @@ def git_url(folder: Path) -> str:
     git = ["git", "-C", str(folder), "-c", "user.name=Test", "-c", "user.email=test@example.com"]
     for command in (["init"], ["add", "."], ["commit", "--message=Copy"]):
         output_of(*git, *command, GIT_CONFIG_GLOBAL=os.devnull)
-    return f"git+{folder.as_uri()}#subdirectory=clients/python"
+    commit = output_of(*git, "rev-parse", "HEAD").strip()
+    return f"git+{folder.as_uri()}@{commit}#subdirectory=clients/python"
 
 
 class Project:

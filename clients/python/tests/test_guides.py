@@ -30,11 +30,11 @@ def blocks(text: str) -> list[tuple[str, str]]:
 
 
 def follow_guide(project: Project, name: str, *, first_step: str) -> None:
-    """The project's first step needs the packages that the guide's first block installs."""
+    """The project's first step needs the packages that the guide's first block installs. The optional wakes need boto3."""
     shutil.copytree(EXAMPLES / "guides" / name, project.folder, dirs_exist_ok=True)
     (_, install), *steps = blocks(page(f"libraries/{name}.md"))
-    install = install.replace("git+URL#subdirectory=clients/python", git_url(project.folder / ".repository"))
-    follow(project, [("sh", install), ("sh", first_step), *steps])
+    install = install.replace("git+URL@COMMIT#subdirectory=clients/python", git_url(project.folder / ".repository"))
+    follow(project, [("sh", f"{install.strip()} boto3"), ("sh", first_step), *steps])
 
 
 def follow(project: Project, steps: list[tuple[str, str]]) -> None:
