@@ -1,0 +1,1 @@
+CREATE TABLE receipt (content bytea);
