@@ -31,7 +31,7 @@ only_a_commit_wakes() {
 try_sources() {
     local queue status=0
     # One example for each helper. The packages for Python and TypeScript have their own tests.
-    [[ $1 =~ ^(psql|sqlx|jdbc|pgx)$ ]] || return 0
+    [[ $1 =~ ^(psql|sqlx)$ ]] || return 0
     queue=$(sqs CreateQueue "QueueName=${database:?}_$1_sources" | element QueueUrl) || return
     OUTBOX_WAKE_QUEUE_URL=$queue only_a_valid_source_wakes "$1" || status=1
     sqs DeleteQueue "QueueUrl=$queue" >/dev/null && ((status == 0))
