@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # Builds, lints and tests the Rust examples. Sourced by check.
 
-# sqlx and Diesel change the features of most dependencies, so little of the project's own build could be reused.
-rust_target=$(realpath --canonicalize-missing "${target:?}/examples")
+# In the project's own folder, the examples reuse each dependency that has the same version and features.
+rust_target=$(realpath --canonicalize-missing "${target:?}")
 
 build_rust() { in_examples build; }
 
