@@ -15,6 +15,9 @@ WITH_SERVERS := set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-$${no
 # Gives it Postgres's programs, so that it can start more servers.
 WITH_POSTGRES := set -a; POSTGRES_BIN=$$(infra/local/postgres-bin);
 
+# Puts the debug build of the program outbox on its PATH.
+WITH_OUTBOX := PATH=$$(realpath "$(TARGET_DIR)/debug"):$$PATH;
+
 # Many tests mostly wait, so two more run at once than there are cores.
 RUN_TESTS := $(WITH_SERVERS) $(WITH_POSTGRES) \
 	NEXTEST_TEST_THREADS=$${NEXTEST_TEST_THREADS:-$$(($$(nproc 2>/dev/null || sysctl -n hw.ncpu) + 2))}; cargo nextest run --workspace
@@ -125,10 +128,12 @@ lint: ## Run rustfmt, clippy and rustdoc, with warnings as errors
 	@cargo clippy --package outbox-producer --package outbox-consumer --features sqlx -- --deny warnings
 	@RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --document-private-items
 
-lint-examples: ## Lint and type-check the examples of each language
+lint-examples: ## Lint and type-check the examples of each language (needs Maven and Go)
 	@examples/producers/check lint
 	@examples/testing/check lint
 	@examples/migrations/check lint
+	@examples/spring-boot/check lint
+	@examples/go/check lint
 
 check-scripts: ## Lint the shell, Python, JavaScript and TypeScript files added after 0.1.0
 	@infra/check/scripts
@@ -166,7 +171,8 @@ check-macos: ## Check that the program outbox compiles for macOS (needs micromam
 	@infra/check/macos
 
 ##@ Check the packages and examples
-.PHONY: check-clients check-python-lowest check-typescript-lowest examples check-consumers check-migrations check-service check-rust-guide
+.PHONY: check-clients check-python-lowest check-typescript-lowest
+.PHONY: examples check-spring-boot check-go check-consumers check-migrations check-service check-rust-guide
 
 check-clients: up build ## Lint and test the packages for Python and TypeScript, and their guides
 	@$(WITH_SERVERS) clients/python/check; clients/typescript/check
@@ -177,8 +183,14 @@ check-python-lowest: up build ## Test the Python package with the lowest support
 check-typescript-lowest: up ## Test the TypeScript package with the lowest supported versions
 	@$(WITH_SERVERS) clients/typescript/check-lowest
 
-examples: up build ## Run the example producers and tests of each language
-	@$(WITH_SERVERS) examples/producers/check; PATH=$$(realpath "$(TARGET_DIR)/debug"):$$PATH examples/testing/check
+examples: up build ## Run the example producers and tests in SQL, Rust, Python and TypeScript
+	@$(WITH_SERVERS) examples/producers/check; $(WITH_OUTBOX) examples/testing/check
+
+check-spring-boot: up build ## Test the Spring Boot example (needs Java and Maven)
+	@$(WITH_SERVERS) $(WITH_OUTBOX) examples/spring-boot/check
+
+check-go: up build ## Follow the Go page, and test its example (needs Go)
+	@$(WITH_SERVERS) $(WITH_OUTBOX) examples/go/check
 
 check-consumers: up build ## Test the example consumers and their template
 	@$(WITH_SERVERS) $(WITH_POSTGRES) examples/consumer/check

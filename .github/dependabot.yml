@@ -45,6 +45,22 @@ updates:
       python:
         update-types: [minor, patch]
 
+  - package-ecosystem: maven
+    directory: /examples/spring-boot
+    schedule:
+      interval: monthly
+    groups:
+      java:
+        update-types: [minor, patch]
+
+  - package-ecosystem: gomod
+    directory: /examples/go
+    schedule:
+      interval: monthly
+    groups:
+      go:
+        update-types: [minor, patch]
+
   - package-ecosystem: github-actions
     directory: /
     schedule:

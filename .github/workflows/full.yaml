@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        lane: [end_to_end, cdk_and_terraform, site_and_api]
+        lane: [end_to_end, java_and_go, cdk_and_terraform, site_and_api]
     uses: ./.github/workflows/lane.yaml
     with:
       lane: ${{ matrix.lane }}

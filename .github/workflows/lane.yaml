@@ -25,13 +25,14 @@ jobs:
     name: ${{ inputs.lane }}
     runs-on: ubuntu-24.04
     container:
-      image: rust:1.95.0-bookworm # The examples use Debian 12's libraries for Java and Go.
+      image: rust:1.95.0-bookworm
       options: --init --shm-size 1g
     timeout-minutes: 90
     env:
       AWS_EC2_METADATA_DISABLED: "true"
       DEBIAN_FRONTEND: noninteractive
       LANE: ${{ inputs.lane }}
+      NEEDS_JAVA_AND_GO: ${{ inputs.lane == 'example_lints' || inputs.lane == 'java_and_go' }}
       PG_VERSION: ${{ inputs.postgres }}
     steps:
       - uses: actions/checkout@v5
@@ -53,9 +54,15 @@ jobs:
           /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
           apt-get install --yes "postgresql-$PG_VERSION"
           rustup component add clippy rustfmt
+      - if: env.NEEDS_JAVA_AND_GO == 'true'
+        run: apt-get install --yes --no-install-recommends default-jdk-headless maven
+      - if: env.NEEDS_JAVA_AND_GO == 'true'
+        uses: actions/setup-go@v6
+        with:
+          go-version-file: examples/go/go.mod
+          cache-dependency-path: examples/go/go.sum
       - uses: Swatinem/rust-cache@v2
         with:
           shared-key: ${{ inputs.lane }}
           save-if: ${{ github.ref == 'refs/heads/main' }}
-          workspaces: ${{ inputs.lane == 'example_lints' && 'examples/producers/rust -> ../../../target/examples' || '.' }}
       - run: .ci/run "$LANE"

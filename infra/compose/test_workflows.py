@@ -14,7 +14,7 @@ def listed(pattern: str, text: str) -> set[str]:
 
 
 def run_by_function(name: str) -> set[str]:
-    return listed(r"side_by_side ([^#\n]*)", FUNCTIONS[name]) - {"in_spare_time", "set_up"}
+    return listed(r"side_by_side ([^#\n]*)", FUNCTIONS[name]) - {"in_spare_time", "build", "set_up"}
 
 
 def run_by_workflow(name: str) -> set[str]:
