@@ -8,5 +8,6 @@ pub(crate) mod purge;
 mod redaction;
 pub(crate) mod redrive;
 mod reroute;
+mod selection;
 mod status;
 mod tenants;

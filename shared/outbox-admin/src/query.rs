@@ -1,6 +1,6 @@
 //! The released read-only commands of the console.
 
-use outbox_ops::{List, Request};
+use outbox_ops::{Filters, Request};
 use outbox_store::{Store, TimeLimits};
 use serde_json::Value;
 
@@ -36,9 +36,7 @@ impl Query {
         let checked = match &request {
             Request::Activity(options) => options.check(),
             Request::Search(list) => list.check(),
-            Request::Dead { destination } => {
-                List { destination: destination.clone(), ..List::default() }.check()
-            }
+            Request::Dead { destination } => Filters::destination(destination.as_deref()).check(),
             _ => Ok(()),
         };
         checked.map_err(Error::of)?;

@@ -121,7 +121,7 @@ pub(crate) enum Verb {
     /// A database outage, a backlog, dead messages and OUTBOX_ENABLED=false don't fail it, because
     /// a restart would not help. Use `outbox status` for alerts.
     Health(HealthArgs),
-    /// Check the database, the login, and each queue, topic and bus
+    /// Check the database, the login and, as the relay, each target
     ///
     /// Changes nothing. Exits 1 if it finds a problem; notes don't count.
     ///
@@ -146,9 +146,12 @@ pub(crate) enum Verb {
     Verify(VerifyArgs),
     /// List messages, newest first
     ///
-    /// A message must match every filter. --correlation-id, --type and --code have no index, so the
-    /// search stops after 10 s and prints how to continue. For payloads and headers, use `outbox
-    /// show`.
+    /// A message must match every filter. Most filters have no index, so the search stops after
+    /// 10 s. If it has not reached your time range by then, it skips there for another 10 s. It
+    /// prints what it left unread, and how to continue. To see a payload, use `outbox show`.
+    ///
+    /// Redrive, discard and replay take the same filters. After a search by payload, give them the
+    /// ids that it found.
     #[command(alias = "ls")]
     List(List),
     /// Show a message's history, why it waits and what to do
@@ -186,8 +189,8 @@ pub(crate) enum Verb {
     /// finished. Groups keep their order, and events their original time. If it is interrupted, the
     /// same command goes on without sending any message twice.
     ///
-    /// Counts and asks for confirmation unless you pass --yes. Exits 1 if nothing matched or the
-    /// replay was cancelled.
+    /// Counts and asks for confirmation unless you pass --yes. Exits 1 if nothing matched, an id
+    /// did not match, or the replay was cancelled.
     Replay(Box<ReplayArgs>),
     /// Remove the payloads and headers of one group or correlation id
     ///
@@ -404,7 +407,7 @@ pub(crate) struct RedriveArgs {
     ///
     /// Select by filters or with --all, because an id means another message in each source. --rate
     /// holds for all sources together.
-    #[arg(long, conflicts_with = "ids")]
+    #[arg(long, conflicts_with = "row_ids")]
     pub(crate) all_sources: bool,
     #[command(flatten)]
     pub(crate) terms: ChangeArgs,

@@ -198,6 +198,7 @@ type Page = {
   messages: Array<Item>;
   next: number | null;
   ended_early: boolean;
+  skip_to?: number;
 };
 
 type PastAction = {
@@ -264,16 +265,23 @@ type ReplayPreview = {
 };
 
 type ReplaySelection = {
-  destination?: string;
-  message_type?: string;
-  message_group?: string;
-  correlation_id?: string;
-  since?: string;
-  until?: string;
   archive?: string;
   other_outboxes: boolean;
   to?: string;
   ids?: ReplayIds;
+  row_ids?: Array<number>;
+  message_id?: string;
+  destination?: string;
+  message_type?: string;
+  message_group?: string;
+  correlation_id?: string;
+  code?: string;
+  since?: string;
+  until?: string;
+  sent_since?: string;
+  sent_until?: string;
+  dead_after?: string;
+  dead_before?: string;
 };
 
 type ReplayState = "running" | "interrupted" | "finished" | "cancelled";

@@ -9,10 +9,13 @@ use crate::meaning::{can_be_redriven, class_of};
 pub const EXPIRED: &str = "expired";
 
 /// The first step towards sending messages again that a target has lost. It only counts, and shows
-/// how to choose the time.
+/// how to choose the time. That is the time of sending, because a delayed message is much older.
 #[cfg(any(feature = "destinations", feature = "receivers"))]
-pub(crate) fn count_replay() -> Command {
-    Command::new("replay").option("since", "1d").flag("dry-run")
+pub(crate) fn count_replay(destination: &str) -> Command {
+    Command::new("replay")
+        .option("destination", destination)
+        .option("sent-since", "1d")
+        .flag("dry-run")
 }
 
 /// What helps a dead message.

@@ -38,8 +38,7 @@ impl<'a> Filters<'a> {
         self.problem().map_or(Ok(()), |problem| Err(VerbError::Usage(problem)))
     }
 
-    /// Exempts values of only spaces from the check. Producers can enqueue those, and a verb that
-    /// takes no ids has no other way to reach their messages.
+    /// Exempts values of only spaces from the check. Producers can enqueue those.
     pub(crate) fn allowing_spaces(self) -> Self {
         let is_checked = |text: &&str| text.is_empty() || !text.trim().is_empty();
         Self {
@@ -48,10 +47,6 @@ impl<'a> Filters<'a> {
             correlation_id: self.correlation_id.filter(is_checked),
             ..self
         }
-    }
-
-    pub(crate) fn is_empty(self) -> bool {
-        self.given().next().is_none()
     }
 
     pub(crate) fn problem(self) -> Option<String> {
@@ -113,10 +108,6 @@ pub(crate) struct TimeRange {
 }
 
 impl TimeRange {
-    pub(crate) fn enqueued(since: Option<Moment>, until: Option<Moment>) -> Self {
-        Self { start: ("since", since), end: ("until", until) }
-    }
-
     /// Refuses an empty range. Without the database's time, only two ages or two timestamps can be
     /// compared.
     pub(crate) fn check(self, now_ms: Option<i64>) -> Result<(), VerbError> {

@@ -19,12 +19,14 @@
 //!
 //! ```text
 //! protocol.rs        which requests only read (via.rs enforces that for read-only operators)
+//! selection.rs       the filters of list, redrive, discard and replay
 //! status/verdict.rs  whether the outbox is healthy (status/code.rs: the problems, in order)
 //! status.rs          a problem's cause, which show and doctor repeat
 //! meaning.rs         whether an error code is a problem at once
 //! advice.rs          which command helps a dead message
 //! doctor.rs          gathers the facts, which the files in doctor/ judge
 //! explain.rs         a failed command's sentence
+//! purge/pass.rs      when a purge counts as behind
 //! purger/terms.rs    the retention and the archive of a purge by hand
 //! erase.rs           when an erasure is complete
 //! ```
@@ -63,6 +65,7 @@ pub mod purger;
 mod receivers;
 mod repairs;
 mod replay;
+mod selection;
 mod sources;
 mod status;
 mod verify;
@@ -76,7 +79,7 @@ pub use audit::{AuditPage, AuditRow};
 pub use commit_order::{CommitOrder, CommitOrderSet};
 #[cfg(feature = "destinations")]
 pub use doctor::address;
-pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity};
+pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity, subjects};
 pub use erase::{Erase, Erased, ErasedInS3, ErasureEnd, ErasureRow, Handover, body_name};
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::{VerbError, how_to_grant};
@@ -86,6 +89,7 @@ pub use messages::action::Action;
 pub use messages::dead::{DeadLetters, Meaning};
 pub use messages::list::{Item, List, Page};
 pub use messages::operation::{Discarded, Operation, Preview, Redriven};
+pub use messages::payload_text::PayloadText;
 pub use messages::show::{Explanation, LastError, PastAction, Show, Shown, ShownMessage};
 pub use messages::tail::TAIL_LIMIT;
 pub use migrate::{Migrate, MigrateReport, Migrated};
@@ -103,6 +107,7 @@ pub use replay::{
     ArchivedBatch, ArchivedLine, CancelReplay, ContinueReplay, Replay, ReplayIds, ReplayPreview,
     ReplaySelection, ReplayState, Replayed, Replays,
 };
+pub use selection::MessageSelection;
 pub use sources::{SourceName, SourceNames};
 pub use status::activity::{ActivityOptions, ActivityPoint, ActivityReport, ActivityRun};
 pub use status::inbox::InboxSize;

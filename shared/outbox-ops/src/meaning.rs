@@ -215,7 +215,7 @@ pub const CLASSES: &[Class] = &[
                 meaning: "the queue, topic or bus does not exist, or is of the wrong kind",
                 advice: "run outbox doctor. Fix its name, region or account in OUTBOX_DESTINATIONS, or create it. A \
                          deleted queue's name is free after 60 seconds. If it was deleted, messages that were sent but not yet \
-                         read are lost. Send them again with outbox replay, before the purge removes them",
+                         read are lost. Send them again with outbox replay, by destination and --sent-since. Purged ones need the archive",
             },
             Row {
                 codes: "InvalidState",
@@ -295,7 +295,7 @@ pub const CLASSES: &[Class] = &[
             advice: "run outbox doctor. Check the claim_check bucket, its region and policy, and the route to S3. \
                          Grant s3:PutObject and kms:GenerateDataKey (template: ClaimCheckLocation, \
                          ClaimCheckKmsKeyArn). If the bucket was deleted, unread messages have lost their bodies. Send \
-                         them again with outbox replay",
+                         them again with outbox replay, by destination and --sent-since",
         }],
     },
     Class {
@@ -403,6 +403,11 @@ pub const RUN_FAILURES: &[Row] = &[
         advice: "repeat the command, or use the command line. For the purge, divide the sources among several stacks",
     },
     Row {
+        codes: PURGE_BEHIND,
+        meaning: "three scheduled purges in a row ran out of time, or a service's purge has not finished in three hours",
+        advice: PURGE_BEHIND_ADVICE,
+    },
+    Row {
         codes: "empty_catalogue",
         meaning: "OUTBOX_SOURCES lists no valid source",
         advice: "run its query with the same login. Row security may hide the rows",
@@ -491,6 +496,14 @@ pub(crate) fn advice_for_run(code: &str) -> Option<String> {
     let of_run = RUN_FAILURES.iter().find(|row| row.codes.split(' ').any(|listed| listed == code));
     of_run.or_else(|| row_of(code)).map(Row::advice_in_scope)
 }
+
+/// The error code of a purge that keeps running out of time.
+#[doc(hidden)]
+pub const PURGE_BEHIND: &str = "purge_behind";
+
+pub(crate) const PURGE_BEHIND_ADVICE: &str = "raise PurgeMemorySize to 1769 if you archive, or \
+    shorten PurgeSchedule. For a service, or if that doesn't help, see \
+    docs/operating/archive.md#capacity";
 
 fn patterns() -> impl Iterator<Item = (&'static str, &'static Row)> {
     let rows = CLASSES.iter().flat_map(|class| class.rows);

@@ -4,5 +4,6 @@ pub(crate) mod action;
 pub(crate) mod dead;
 pub(crate) mod list;
 pub(crate) mod operation;
+pub(crate) mod payload_text;
 pub(crate) mod show;
 pub(crate) mod tail;

@@ -51,10 +51,6 @@ impl Moment {
         self.timestamp_ms().is_none_or(|ms| ms % DAY_MS == 0)
     }
 
-    pub(crate) fn age(self) -> Option<Age> {
-        if let Self::Ago(age) = self { Some(age) } else { None }
-    }
-
     pub(crate) fn timestamp_ms(self) -> Option<i64> {
         if let Self::At(ms) = self { Some(ms) } else { None }
     }

@@ -122,7 +122,9 @@ impl ReceiverCheck {
             let stopped_by = outbox.compare(&sample, &mut receivers, &mut messages).await.err();
             let shape = outbox.destinations.shape(&destination.name);
             let (subject, sample, receivers) = (subject.as_str(), &sample, receivers.list());
-            Comparison { subject, shape, sample, receivers, messages, stopped_by }.judge()
+            let destination = &destination.name;
+            Comparison { subject, destination, shape, sample, receivers, messages, stopped_by }
+                .judge()
         };
         if let Some(gap) = gap {
             findings.push(note(&format!("can't tell whether there are other receivers: {gap}")));

@@ -27,7 +27,7 @@ use serde_json::json;
 
 use crate::failure::VerbError;
 use crate::limits::MAX_RATE;
-use crate::moment::Moment;
+use crate::selection::MessageSelection;
 pub use preview::ReplayPreview;
 use selection::ReplayPlan;
 pub use selection::{ReplayIds, ReplaySelection};
@@ -43,25 +43,10 @@ const DEFAULT_REPLAY_RATE: u32 = 100;
 #[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(default, deny_unknown_fields)]
 pub struct Replay {
-    /// Only messages that were sent to this destination
-    #[cfg_attr(feature = "args", arg(long, value_name = "NAME"))]
-    pub destination: Option<String>,
-    /// Only this message type
-    #[cfg_attr(feature = "args", arg(long = "type", value_name = "TYPE"))]
-    pub message_type: Option<String>,
-    /// Only this message group
-    #[serde(alias = "group")]
-    #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
-    pub message_group: Option<String>,
-    /// Only this correlation id
-    #[cfg_attr(feature = "args", arg(long, value_name = "ID"))]
-    pub correlation_id: Option<String>,
-    /// Only messages enqueued since this age (2h) or time (2026-11-30T18:00:00Z)
-    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
-    pub since: Option<Moment>,
-    /// Only messages enqueued up to this age or time; a date means the start of that day, in UTC
-    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
-    pub until: Option<Moment>,
+    /// Which messages.
+    #[serde(flatten)]
+    #[cfg_attr(feature = "args", command(flatten))]
+    pub selection: MessageSelection,
     /// Read purged messages from this archive, instead of the table
     #[cfg_attr(feature = "args", arg(long, value_name = "s3://BUCKET/PREFIX"))]
     pub archive: Option<String>,
@@ -109,7 +94,7 @@ impl Replay {
     /// Checks everything that needs no database.
     pub fn check(&self) -> Result<(), VerbError> {
         check_rate(self.rate)?;
-        self.selection().check()?;
+        self.request().check()?;
         if self.dry_run {
             return Ok(());
         }
@@ -128,9 +113,9 @@ impl Replay {
         if let Some(earlier) = self.earlier(store).await? {
             return Ok(Replayed { is_earlier: true, ..Replayed::of(earlier)? });
         }
-        let (plan, _) = ReplayPlan::of(self.selection(), store).await?;
+        let (plan, _) = ReplayPlan::of(self.request(), store).await?;
         let rate = self.rate.unwrap_or(DEFAULT_REPLAY_RATE).cast_signed();
-        let (request, after_id, plan) = (json!(self.selection()), plan.after_id, json!(plan));
+        let (request, after_id, plan) = (json!(self.request()), plan.after_id, plan.to_save());
         let start =
             sql!("replay/start_replay.sql", request, plan, rate, after_id, actor, self.reason);
         let id = store.guarded(start).await?;
@@ -140,18 +125,15 @@ impl Replay {
     /// The replay that answers this request instead of a new one. A command that was killed may
     /// have finished, so that one counts too.
     async fn earlier(&self, store: &Store) -> Result<Option<StoredReplay>, VerbError> {
-        let earlier = StoredReplay::find(store, None, Some(&json!(self.selection())), 1).await?;
+        let earlier = StoredReplay::find(store, None, Some(&json!(self.request())), 1).await?;
         Ok(earlier.into_iter().find(|replay| replay.ended_ms.is_none() || !self.again))
     }
 
-    fn selection(&self) -> ReplaySelection {
+    fn request(&self) -> ReplaySelection {
+        let mut messages = self.selection.clone();
+        messages.sort_ids();
         ReplaySelection {
-            destination: self.destination.clone(),
-            message_type: self.message_type.clone(),
-            message_group: self.message_group.clone(),
-            correlation_id: self.correlation_id.clone(),
-            since: self.since,
-            until: self.until,
+            messages,
             archive: self.archive.as_ref().map(|address| address.trim_end_matches('/').to_owned()),
             other_outboxes: self.other_outboxes,
             to: self.to.clone(),

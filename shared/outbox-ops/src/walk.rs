@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use macro_rules_attribute::derive;
 use outbox_store::statement::{FromRow, Row, sql};
-use outbox_store::{Error, Store};
+use outbox_store::{Condition, Error, Store};
 use uuid::Uuid;
 
 /// How long one step searches.
@@ -16,14 +16,12 @@ const STEP_TIME: Duration = Duration::from_millis(100);
 const IDS_AT_ONCE: i64 = 20_000;
 
 /// What a walk looks for. Every part that is given must match.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Default)]
 pub(crate) struct WalkFilter<'a> {
-    pub(crate) destination: Option<&'a str>,
-    pub(crate) message_type: Option<&'a str>,
+    pub(crate) condition: Condition,
+    /// An erasure's two keys, which also match their digests.
     pub(crate) message_group: Option<&'a str>,
     pub(crate) correlation_id: Option<&'a str>,
-    pub(crate) since_ms: Option<i64>,
-    pub(crate) until_ms: Option<i64>,
     pub(crate) sent_by_ms: Option<i64>,
 }
 
@@ -67,15 +65,11 @@ impl WalkFilter<'_> {
                 last_id,
                 IDS_AT_ONCE,
                 n_wanted,
-                self.destination,
-                self.message_type,
                 self.message_group,
                 self.correlation_id,
-                self.since_ms,
-                self.until_ms,
                 self.sent_by_ms
             );
-            let rows: Vec<Row> = store.guarded(walk).await?;
+            let rows: Vec<Row> = store.select(&self.condition, walk).await?;
             let is_match = |row: &&Row| row.get::<_, Option<i64>>("id").is_some();
             walked.found.extend(rows.iter().filter(is_match).map(Found::from_row));
             if let Some(last) = walked.found.get(most - 1) {

@@ -7,9 +7,10 @@
 
 use tokio_postgres::types::Type;
 
-use crate::operator::messages::list::{LIST_COPIES, LIST_DEAD, LIST_UNFINISHED};
+use crate::operator::messages::criteria::SHARED_LINES;
 use crate::relay::unordered::{CLAIM_UNORDERED, CLAIMABLE_UNORDERED, NEXT_WAKE_UNORDERED};
 use crate::schema::name::Schema;
+use crate::statement::marks::with_included;
 
 pub use crate::connection::settings::BEGIN_GUARDED;
 #[doc(hidden)]
@@ -36,14 +37,12 @@ impl Query {
     /// The statement for that schema. Of the file's comments only the first line is kept, which
     /// names the statement in `pg_stat_activity` and in the server's log.
     pub fn render(&self, schema: &Schema) -> String {
+        let whole = with_included(self.sql, SHARED_LINES);
         schema.statement(match self.name {
             "claim_unordered" => &CLAIM_UNORDERED,
             "claimable_unordered" => &CLAIMABLE_UNORDERED,
-            "list_copies" => &LIST_COPIES,
-            "list_dead" => &LIST_DEAD,
-            "list_unfinished" => &LIST_UNFINISHED,
             "next_wake_unordered" => &NEXT_WAKE_UNORDERED,
-            _ => self.sql,
+            _ => &whole,
         })
     }
 }

@@ -97,7 +97,7 @@ fn assert_round_trips(request: &Request) {
     if let Request::Redrive(operation) | Request::Discard(operation) = request {
         for action in [Action::Redrive, Action::Discard] {
             let Ok(()) = operation.check(action) else { continue };
-            assert!(operation.ids().iter().all(|id| *id > 0));
+            assert!(operation.selection.ids().iter().all(|id| *id > 0));
             assert!(operation.dry_run || !operation.reason.trim().is_empty());
             assert!(operation.rate.is_none_or(|rate| (1..=10_000).contains(&rate)));
         }

@@ -9,6 +9,7 @@ use super::{command, sentence};
 mod bus;
 mod database;
 mod large_messages;
+mod payloads;
 
 /// Runs `outbox doctor` with these destinations against the AWS endpoint at `aws_url`.
 async fn doctor(database_url: &str, aws_url: &str, destinations: &Value, args: &[&str]) -> Ended {
@@ -118,6 +119,8 @@ async fn a_wrong_size_limit_a_missing_target_and_an_unknown_destination_are_prob
     assert!(problem(&findings, "destination small").contains("\"max_bytes\": 2048"));
     assert!(problem(&findings, "destination missing").contains("does not exist"));
     assert!(problem(&findings, "destination topic").contains("does not exist"));
+    let replay = "replay --destination missing --sent-since 1d";
+    assert!(problem(&findings, "destination missing").contains(replay));
     assert!(problem(&findings, "destination fax").contains("4 messages wait"));
 
     let mut narrow = command(&db.url(), &["doctor", "--as", "relay"]);

@@ -125,6 +125,51 @@ async fn a_filter_without_an_index_finds_matches_at_both_ends_of_a_large_table()
     assert_eq!(listed(&db, &oldest).await, [3]);
 }
 
+/// Row security makes four late rows take six seconds each, and refuses to read an early one.
+#[tokio::test]
+async fn a_search_reaches_its_hour_in_a_table_that_is_too_large_to_read_in_time() {
+    let db = Database::fresh().await;
+    let at = "timestamptz '2020-01-01 00:00Z' + i * interval '1 minute'";
+    let values = format!("'orders', 'relay', {at}, {at}");
+    db.fill(26_000, "destination, claimed_by, created_at, dispatched_at", &values).await;
+    db.set_payloads("'order 4711'", "id IN (2950, 6000, 25990)").await;
+    db.run(
+        "UPDATE outbox.message SET created_at = '2020-01-03 01:30Z' WHERE id IN (6000, 25990);
+         ALTER TABLE outbox.message ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY slow ON outbox.message USING (CASE
+             WHEN id IN (7000, 12000, 17000, 22000) THEN pg_sleep(6)::text = '' ELSE 1 / (id - 500) < 2 END)",
+    )
+    .await;
+    let url = db.url_as("outbox_admin").await;
+    let list = async |more: &str| {
+        let args = format!(
+            "list --since 2020-01-03T01:00Z --until 2020-01-03T02:00Z --payload-contains {more}"
+        );
+        outbox(&url, &args.split(' ').collect::<Vec<_>>()).await
+    };
+
+    let (found, missing) = tokio::join!(list("4711 --output json"), list("4712"));
+    let page: Value = serde_json::from_str(&found.stdout).expect(&found.output);
+    assert_eq!((ids(&page), &page["ended_early"]), (vec![25_990, 2_950], &json!(true)));
+    let go_on = format!("--after {}", page["next"]);
+    assert!(found.output.contains(&go_on), "{}", found.output);
+    assert!(
+        missing.stdout.contains("unread") && !missing.stdout.contains("no message matches"),
+        "{}",
+        missing.output
+    );
+
+    // With enough time, it skips nothing.
+    db.run("ALTER POLICY slow ON outbox.message USING (1 / (id - 500) < 2)").await;
+    for (more, expected) in
+        [(go_on.as_str(), &[6_000, 2_950][..]), ("--oldest-first", &[2_950, 6_000, 25_990])]
+    {
+        let ended = list(&format!("4711 --output json {more}")).await;
+        let page: Value = serde_json::from_str(&ended.stdout).expect(&ended.output);
+        assert_eq!((ids(&page).as_slice(), &page["next"]), (expected, &Value::Null));
+    }
+}
+
 #[tokio::test]
 async fn piped_output_has_no_payloads_headers_or_escape_codes() {
     let db = one_of_each().await;

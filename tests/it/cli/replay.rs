@@ -152,7 +152,7 @@ async fn the_search_by_time_skips_old_ids_and_misses_no_message() {
     let now_ms = db.store().now_ms().await.unwrap();
     for minutes in [1, 100, 4_000, 8_999, 20_000] {
         let since_ms = (now_ms - minutes * 60_000).to_string();
-        let range = statement::run(&db, "replay_range", &since_ms).await.remove(0);
+        let range = statement::run(&db, "id_range", &since_ms).await.remove(0);
         let after_id: i64 = range.get("after_id");
         let first_wanted = (9_000 - minutes).max(1);
         assert!((first_wanted - 1_100..first_wanted).contains(&after_id), "{after_id}");

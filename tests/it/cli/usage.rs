@@ -19,6 +19,9 @@ async fn every_command_refuses_an_empty_time_range_and_names_the_flag() {
     for (verb, from, to) in [
         ("list", "--since", "--until"),
         ("replay --dry-run", "--since", "--until"),
+        ("list", "--dead-after", "--dead-before"),
+        ("replay --dry-run", "--sent-since", "--sent-until"),
+        ("discard --dry-run", "--since", "--until"),
         ("redrive --dry-run", "--dead-after", "--dead-before"),
         ("discard --yes --reason r", "--dead-after", "--dead-before"),
     ] {
@@ -47,12 +50,12 @@ async fn every_command_refuses_an_impossible_destination_and_names_the_flag() {
 }
 
 #[tokio::test]
-async fn timestamps_select_dead_messages_to_the_microsecond() {
+async fn timestamps_select_dead_messages_to_the_end_of_their_millisecond() {
     let db = Database::fresh().await;
     db.pending(4).await;
     db.run(
         "UPDATE outbox.message SET dead_reason = 'refused', dead_at = timestamptz '2020-01-01 12:00Z'
-             + (ARRAY[-1, 0, 60000000, 60000001])[id] * interval '1 microsecond'",
+             + (ARRAY[-1, 0, 60000999, 60001000])[id] * interval '1 microsecond'",
     )
     .await;
     let discard = "discard --dead-after 2020-01-01T12:00Z --dead-before 2020-01-01T12:01Z";
@@ -83,7 +86,11 @@ async fn commonly_guessed_commands_and_flags_either_work_or_print_a_hint() {
         ("list orders", 2, "--destination"),
         ("list --group=", 2, "give --group"),
         ("redrive orders", 2, "use --destination"),
-        ("redrive --since 1h", 2, "use '--dead-after'"),
+        ("list dead", 2, "use '--status dead'"),
+        ("redrive --sent-since 1h --dry-run", 2, "--sent-since and --sent-until apply only"),
+        ("discard --payload-contains x", 2, "use the ids"),
+        ("replay 1 --dry-run", 0, "would replay 1 message"),
+        ("replay 1 2 --dry-run", 1, "1 of the ids matched no"),
         ("status --json", 2, "--output json"),
     ] {
         assert_ends(&db, args, code, text).await;

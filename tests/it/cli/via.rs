@@ -11,6 +11,7 @@ mod read_only;
 mod receivers;
 mod replay;
 mod runbook;
+mod selection;
 mod sources;
 
 const MARK_ALL_DEAD: &str = "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused'";

@@ -9,6 +9,7 @@ use outbox_tests::Database;
 use crate::database::statement;
 use crate::relay::claim::{claim, claim_of_both, quota};
 
+mod aged;
 mod blocked;
 mod million_rows;
 mod open_snapshot;
@@ -152,77 +153,68 @@ fn guarded_for_the_relay() -> Vec<(&'static str, Vec<String>)> {
 fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
     let ids = "ARRAY[1, 2]";
     vec![
-        ("walk", vec!["0, 100, 20000, 10, 'orders', 't', 'g2', NULL, 0, 1, 1".to_owned()]),
+        ("walk", vec![format!("NULL, {FILTERS}, 0, 100, 20000, 10, 'g2', NULL, 1")]),
         ("erasure_rows", vec![ids.to_owned()]),
         ("sample", vec!["'orders', 10000, 5, 500".to_owned()]),
+        ("hex_payloads", vec!["1000, 100, 4000000".to_owned()]),
         ("as_claimed", vec![ids.to_owned()]),
-        ("replay_range", vec!["0".to_owned()]),
+        ("id_range", vec!["0".to_owned()]),
+        ("id_at_time", vec!["0".to_owned()]),
         ("unsent_copies", vec!["1".to_owned()]),
         ("purge", vec!["1000, 0, 10".to_owned()]),
         ("purge_window", vec!["1000, 0, 10".to_owned()]),
         ("purge_preview", vec!["1000, 0, 10".to_owned()]),
         ("purgeable", vec!["1000, 0, 100, 10, 1000000".to_owned()]),
-        ("destination_status", vec!["300000".to_owned()]),
+        ("destination_status", vec!["300000, 2000".to_owned()]),
         ("waits", vec!["ARRAY['orders'], 10000".to_owned()]),
         ("stopped_operations", vec![String::new()]),
         ("knows_destination", vec!["'orders'".to_owned()]),
         ("purge_archived", vec![format!("1000, {ids}, ARRAY['7', '8']")]),
-        ("next_dead", vec![format!("'orders', NULL, NULL, {NOW}, NULL, 'orders', 7, 100")]),
-        ("dead_among", vec![format!("{ids}, 'orders', NULL, NULL, {NOW}, NULL")]),
-        (
-            "dead_summary",
-            vec![
-                format!("NULL, 'orders', NULL, NULL, {NOW}, NULL"),
-                format!("{ids}, NULL, NULL, NULL, {NOW}, NULL"),
-            ],
-        ),
+        ("next_dead", vec![format!("NULL, {FILTERS}, 'orders', 7, 100")]),
+        ("dead_among", vec![format!("{ids}, {FILTERS}")]),
+        ("dead_summary", vec![format!("NULL, {FILTERS}"), format!("{ids}, NULL")]),
         (
             "next_pending",
             vec![
-                "NULL, 'orders', NULL, NULL, 'orders', 'g7', 7, 100".to_owned(),
-                format!("{ids}, NULL, NULL, NULL, '', '', 0, 100"),
+                format!("NULL, {FILTERS}, 'orders', 'g7', 7, 100"),
+                format!("{ids}, NULL, '', '', 0, 100"),
             ],
         ),
-        (
-            "pending_summary",
-            vec![
-                "NULL, 'orders', NULL, NULL, false".to_owned(),
-                format!("{ids}, NULL, NULL, NULL, true"),
-            ],
-        ),
+        ("pending_summary", vec![format!("NULL, {FILTERS}, false"), format!("{ids}, NULL, true")]),
         ("redrive", vec![format!("{ids}, {NOW}, 10, 0, true, 'test', '{{}}', 'test', 'orders'")]),
         ("discard", vec![format!("{ids}, {NOW}, 'test', '{{}}', 'test'")]),
         ("resume_group", vec!["'orders', 'g', 'test', 'test'".to_owned()]),
         (
             "list",
             vec![
-                format!("'dispatched', {LIST_PARTS}, true, 9000000, 50, 2000"),
-                format!("NULL, {LIST_PARTS}, false, 7, 50, 2000"),
+                format!("NULL, {FILTERS}, true, 0, 9000000, 50, 2000"),
+                format!("NULL, {FILTERS}, false, 7, 9000000, 50, 2000"),
+                format!("{ids}, {FILTERS}, true, 0, 9000000, 50, 2000"),
             ],
         ),
-        ("dead_groups", vec!["NULL, 100000".to_owned(), "'orders', 100000".to_owned()]),
+        ("dead_groups", vec!["NULL, 100000, 6000".to_owned(), "'orders', 100000, 6000".to_owned()]),
         (
             "too_many_to_list",
             ["true, NULL", "true, 'orders'", "false, NULL", "false, 'orders'"]
                 .map(|which| format!("{which}, 100000"))
                 .into(),
         ),
-        ("list_dead", list_arguments("NULL")),
-        ("list_unfinished", list_arguments("'pending'")),
+        ("list_dead", list_arguments("null")),
+        ("list_unfinished", list_arguments(r#""pending""#)),
         ("show", vec!["7, NULL, false, false".to_owned(), format!("NULL, {TOKEN}, true, true")]),
         ("audit_of", vec![format!("{ids}, ARRAY[{TOKEN}], ARRAY['orders'], ARRAY['g2'], 0")]),
         ("tail", vec![format!("7, {ids}, ARRAY['', 'dead'], 1000")]),
     ]
 }
 
-/// Destination, type, group, correlation id, code and times of a list.
-const LIST_PARTS: &str = "'orders', NULL, NULL, 'order-42', NULL, 4102444800000, 0";
+/// The filters of `selection.sql`.
+const FILTERS: &str = r#"'{"destination": "orders", "correlation_id": "order-42", "since": 0, "until": 4102444800000000}'"#;
 
 /// Arguments for two lists: newest first without filters, and oldest first from an id with filters.
 fn list_arguments(state: &str) -> Vec<String> {
     vec![
-        format!("{state}, NULL, NULL, NULL, NULL, NULL, NULL, NULL, true, 9223372036854775807, 50"),
-        format!("{state}, {LIST_PARTS}, false, 50100, 50"),
+        format!(r#"NULL, '{{"state": {state}}}', true, 0, 9223372036854775807, 50"#),
+        format!(r#"NULL, {FILTERS}::jsonb || '{{"state": {state}}}', false, 50100, 9000000, 50"#),
     ]
 }
 

@@ -41,10 +41,20 @@ fn a_claim_returns_its_columns_at_the_positions_where_the_store_reads_them() {
 }
 
 #[test]
-fn every_query_for_listing_messages_includes_the_shared_filters() {
-    for (name, n_places) in [("list", 1), ("list_dead", 1), ("list_unfinished", 2)] {
+fn every_query_that_selects_messages_includes_the_shared_filters() {
+    for (name, n_places) in [
+        ("list", 2),
+        ("list_dead", 1),
+        ("list_unfinished", 2),
+        ("next_dead", 1),
+        ("dead_among", 1),
+        ("dead_summary", 1),
+        ("next_pending", 4),
+        ("pending_summary", 2),
+        ("walk", 1),
+    ] {
         let sql = statement::named(name).render(&Schema::default());
-        for filter in ["message_type = $3", "created_at >= timestamptz 'epoch' + $8"] {
+        for filter in ["message_type = $2", "created_at >= timestamptz 'epoch' + ($2"] {
             assert_eq!(sql.matches(filter).count(), n_places, "{name}: {filter}");
         }
     }

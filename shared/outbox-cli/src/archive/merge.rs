@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, UNIX_EPOCH};
 
 use outbox_archive::StoredObject;
-use outbox_ops::{ArchivedLine, Failure, ReplaySelection, read_time};
+use outbox_ops::{ArchivedLine, Failure, MessageSelection, Moment, ReplaySelection, read_time};
 use outbox_store::{Identity, PROBE_DESTINATION};
 
 use super::{ArchiveLine, Whose, fits, lines, whose};
@@ -60,7 +60,7 @@ impl Merge {
         let named = selection.archive.as_deref().unwrap_or_default();
         let (mut folders, folder_notes) = folders::list(named, &identity, source.is_some()).await?;
         // A message is dispatched on the day it was enqueued, or on any later one.
-        let first_day = selection.times_ms().0.map(day).unwrap_or_default();
+        let first_day = selection.earliest_sent_ms().map(day).unwrap_or_default();
         let mut objects = BTreeMap::new();
         for (folder, listed) in folders.iter_mut().enumerate() {
             for object in std::mem::take(&mut listed.objects) {
@@ -145,7 +145,7 @@ impl Merge {
         let contents = archive.read(&input.object).await?;
         let mut selected = Vec::new();
         for (_, line) in lines(archive, &input.object, &contents)? {
-            if line.id < from_id || !is_selected(&line, &self.selection) {
+            if line.id < from_id || !is_selected(&line, &self.selection.messages) {
                 continue;
             }
             let of = whose(&self.identity, self.source.as_deref(), address, &input.object, &line);
@@ -162,24 +162,49 @@ impl Merge {
     }
 }
 
-/// As in `walk.sql`. A replay's copy is no original. An empty payload was erased, and archived by
-/// the purge of an older release.
-fn is_selected(line: &ArchiveLine<'_>, selection: &ReplaySelection) -> bool {
-    let (since_ms, until_ms) = selection.times_ms();
-    let is_in_time = || {
-        let since_1970 =
-            read_time(&line.created_at).and_then(|it| it.duration_since(UNIX_EPOCH).ok());
-        let created_ms = since_1970.and_then(|it| i64::try_from(it.as_millis()).ok()).unwrap_or(0);
-        (since_ms.unwrap_or(i64::MIN)..=until_ms.unwrap_or(i64::MAX)).contains(&created_ms)
+/// As in `walk.sql` and `selection.sql`. A replay's copy is no original. An empty payload was
+/// erased, and archived by the purge of an older release.
+fn is_selected(line: &ArchiveLine<'_>, selection: &MessageSelection) -> bool {
+    // Without `..`, so that the compiler reports a filter that would be ignored.
+    let MessageSelection {
+        row_ids,
+        message_id,
+        destination,
+        message_type,
+        message_group,
+        correlation_id,
+        since,
+        until,
+        sent_since,
+        sent_until,
+        code: None,
+        dead_after: None,
+        dead_before: None,
+    } = selection
+    else {
+        return false;
     };
     line.replay_id.is_none()
         && line.destination != PROBE_DESTINATION
         && line.payload.get() != r#""""#
-        && fits(selection.destination.as_deref(), Some(&line.destination))
-        && fits(selection.message_type.as_deref(), Some(&line.message_type))
-        && fits(selection.message_group.as_deref(), line.message_group.as_deref())
-        && fits(selection.correlation_id.as_deref(), line.correlation_id.as_deref())
-        && is_in_time()
+        && row_ids.as_ref().is_none_or(|sorted| sorted.binary_search(&line.id).is_ok())
+        && message_id.is_none_or(|id| id == line.message_id)
+        && fits(destination.as_deref(), Some(&line.destination))
+        && fits(message_type.as_deref(), Some(&line.message_type))
+        && fits(message_group.as_deref(), line.message_group.as_deref())
+        && fits(correlation_id.as_deref(), line.correlation_id.as_deref())
+        && is_between(&line.created_at, *since, *until)
+        && is_between(line.dispatched_at.as_deref().unwrap_or_default(), *sent_since, *sent_until)
+}
+
+/// A plan's times are fixed, so neither end is an age.
+fn is_between(time: &str, start: Option<Moment>, end: Option<Moment>) -> bool {
+    let ms = || {
+        let since_1970 = read_time(time).and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+        since_1970.and_then(|it| i64::try_from(it.as_millis()).ok()).unwrap_or(0)
+    };
+    start.is_none_or(|start| matches!(start, Moment::At(first) if ms() >= first))
+        && end.is_none_or(|end| matches!(end, Moment::At(last) if ms() <= last))
 }
 
 fn owned(line: ArchiveLine<'_>) -> Option<ArchivedLine> {

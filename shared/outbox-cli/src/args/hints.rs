@@ -27,8 +27,9 @@ const COMMANDS: &[(&str, &str)] = &[
 
 /// Flags that a command lacks, and the flag to suggest if it has that one.
 const FLAGS: &[(&str, &str)] = &[
-    ("--since --after", "dead-after"),
-    ("--until --before --older-than", "dead-before"),
+    ("--payload --contains --grep --search", "payload-contains"),
+    ("--sent-after", "sent-since"),
+    ("--sent-before", "sent-until"),
     ("--from --after", "since"),
     ("--to --before --older-than", "until"),
     ("--queue --topic", "destination"),
@@ -54,6 +55,10 @@ fn hint(error: &Error, verb: Option<&Command>) -> Option<String> {
             look_up(COMMANDS, &typed(ContextKind::InvalidSubcommand)?).next().map(str::to_owned)
         }
         ErrorKind::UnknownArgument => for_argument(&typed(ContextKind::InvalidArg)?, verb?),
+        // It was read as an id.
+        ErrorKind::ValueValidation if typed(ContextKind::InvalidValue)? == "dead" => {
+            for_argument("dead", verb?)
+        }
         ErrorKind::InvalidValue if typed(ContextKind::InvalidArg)?.starts_with("--status") => {
             for_status(&typed(ContextKind::InvalidValue)?, verb?)
         }
@@ -70,8 +75,11 @@ fn for_argument(typed: &str, verb: &Command) -> Option<String> {
         ("--status", "redrive" | "discard") => {
             Some("'--all' for all dead messages, or '--pending' for waiting ones".to_owned())
         }
+        ("--payload-contains", "redrive" | "discard" | "replay") => {
+            Some("the ids that 'list --payload-contains' finds".to_owned())
+        }
         ("dead" | "--dead", "list" | "tail") => Some("'--status dead'".to_owned()),
-        (_, "list" | "tail" | "replay") if !typed.starts_with('-') => {
+        (_, "tail") if !typed.starts_with('-') => {
             Some("a flag for each filter, such as '--destination NAME'".to_owned())
         }
         _ => look_up(FLAGS, typed).find(has).map(|flag| format!("'--{flag}'")),

@@ -6,13 +6,20 @@ use outbox_ops::{Erase, Replay};
 use super::{ChangeArgs, Who};
 
 /// The options that describe a new replay.
-const OF_A_NEW_ONE: [&str; 12] = [
+const OF_A_NEW_ONE: [&str; 19] = [
+    "row_ids",
+    "message_id",
     "destination",
     "message_type",
     "message_group",
     "correlation_id",
+    "code",
     "since",
     "until",
+    "sent_since",
+    "sent_until",
+    "dead_after",
+    "dead_before",
     "archive",
     "other_outboxes",
     "to",

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use outbox_advice::Command;
 use outbox_ops::{
-    ArchivedBatch, ArchivedLine, ContinueReplay, Failure, Moment, Replay, ReplayPreview,
-    ReplaySelection, Replayed, Request,
+    ArchivedBatch, ArchivedLine, ContinueReplay, Failure, MessageSelection, Moment, Replay,
+    ReplayPreview, ReplaySelection, Replayed, Request,
 };
 use outbox_store::{BEFORE_FIRST_ID, Identity};
 use tokio::time::{sleep, timeout};
@@ -37,7 +37,8 @@ impl Backend {
     /// The outbox's id and folders. They come with the reply to any dry run from an archive.
     async fn identity(&self, address: &str) -> Result<Identity, Failure> {
         let (archive, since) = (Some(address.to_owned()), Some(Moment::At(0)));
-        let any = Replay { archive, since, dry_run: true, ..Replay::default() };
+        let selection = MessageSelection { since, ..MessageSelection::default() };
+        let any = Replay { selection, archive, dry_run: true, ..Replay::default() };
         let (preview, _): (ReplayPreview, _) =
             self.step(Request::Replay(any.into()), "replay").await?;
         Ok(preview.identity.unwrap_or_default())
@@ -65,7 +66,7 @@ impl Backend {
             if let Ok(read) = timeout(KEEP_ALIVE_EVERY, &mut reading).await {
                 return read;
             }
-            let empty = ArchivedBatch { after: replay.position, lines: Vec::new(), is_last: false };
+            let empty = batch(replay, Vec::new(), false);
             let step = ContinueReplay { id: replay.id, rate: None, archived: Some(empty) };
             // The next real step reports a failure that lasts.
             _ = self.step::<Replayed>(Request::ContinueReplay(step), actor).await;
@@ -213,7 +214,11 @@ impl ArchiveFeed {
                 self.lines.push(line);
             }
         }
-        let lines = self.lines.clone();
-        Ok(ArchivedBatch { after: replay.position, lines, is_last: self.is_last })
+        Ok(batch(replay, self.lines.clone(), self.is_last))
     }
+}
+
+fn batch(replay: &Replayed, lines: Vec<ArchivedLine>, is_last: bool) -> ArchivedBatch {
+    let has_new_filters = replay.selection.has_new_filters();
+    ArchivedBatch { after: replay.position, lines, is_last, has_new_filters }
 }

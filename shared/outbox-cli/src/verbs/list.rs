@@ -1,12 +1,12 @@
 //! `outbox list`
 
 use outbox_advice::Command;
-use outbox_ops::{Failure, Item, List, Moment, Page, Request, age_in_words};
+use outbox_ops::{Failure, Item, List, Page, Request, age_in_words};
 
 use crate::backend::Backend;
 use crate::colour::Colour;
 use crate::exit::Exit;
-use crate::output::{Output, hanging, messages, text_table, width, wrapped};
+use crate::output::{Output, hanging, text_table, width, wrapped};
 use crate::wake::warn;
 
 /// A heading, and the cell for a message.
@@ -30,17 +30,33 @@ const LAST_COLUMNS: &[Column] = &[
 
 pub(crate) async fn run(list: List, via: Option<&str>, output: Output) -> Result<Exit, Failure> {
     list.check().map_err(|error| Failure::usage(error.to_string()))?;
-    warn(list.until.and_then(Moment::day_left_out).as_deref());
-    let page: Page = Backend::open(via).await?.send(Request::List(Box::new(list))).await?;
-    output.show_list(&page, &page.messages, || text(&page, width(), Colour::for_stdout()))?;
-    output.note_cut(cut(&page).as_deref());
+    warn(list.selection.day_left_out().as_deref());
+    let backend = Backend::open(via).await?;
+    let mut page: Page = backend.send(Request::List(list.clone().into())).await?;
+
+    // A continued list never skips, so following `next` reads every id.
+    let cut = match page.next.zip(page.skip_to).filter(|_| list.after.is_none()) {
+        Some((next, skip_to)) => {
+            let limit = list.limit.map(|it| it.saturating_sub_unsigned(page.messages.len() as u64));
+            let rest = List { after: Some(skip_to), limit, ..list.clone() };
+            let in_range: Page = backend.send(Request::List(rest.into())).await?;
+            page.messages.extend(in_range.messages);
+            page.skip_to = in_range.next;
+            Some(skipped(next, skip_to, in_range.next))
+        }
+        None => cut(&page),
+    };
+
+    let text = || text(&list, &page, cut.as_deref(), width(), Colour::for_stdout());
+    output.show_list(&page, &page.messages, text)?;
+    output.note_cut(cut.as_deref());
     Ok(Exit::Ok)
 }
 
-fn text(page: &Page, width: usize, colour: Colour) -> String {
+fn text(list: &List, page: &Page, cut: Option<&str>, width: usize, colour: Colour) -> String {
     let mut lines = Vec::new();
     if page.messages.is_empty() {
-        lines.push("no message matches".to_owned());
+        lines.push(nothing_found(list, page));
     } else {
         let (table, is_narrow) = table(&page.messages, width);
         for (number, line) in table.lines().enumerate() {
@@ -49,7 +65,7 @@ fn text(page: &Page, width: usize, colour: Colour) -> String {
             lines.extend(item.filter(|_| is_narrow).map(|item| names(item, width)));
         }
     }
-    lines.extend(remarks(page).iter().flat_map(|remark| wrapped(remark, width)));
+    lines.extend(remarks(page, cut).iter().flat_map(|remark| wrapped(remark, width)));
     lines.join("\n")
 }
 
@@ -83,22 +99,41 @@ fn or_dash(text: Option<&str>) -> String {
     text.unwrap_or("-").to_owned()
 }
 
+/// Only a search that has read everything may say that no message matches.
+fn nothing_found(list: &List, page: &Page) -> String {
+    match list.after {
+        _ if page.next.is_some() => "nothing found so far".to_owned(),
+        Some(id) => format!("nothing found after id {id}"),
+        None if list.selection.row_ids.is_some() => "nothing found among the given ids".to_owned(),
+        None => "no message matches".to_owned(),
+    }
+}
+
 /// Says that the list may be incomplete, and how to go on.
 fn cut(page: &Page) -> Option<String> {
     let next = page.next?;
     Some(if page.ended_early {
-        let n_found = messages(page.messages.len() as u64);
         format!(
-            "the search stopped after 10 s with {n_found} found: add filters, or continue with \
-             --after {next}"
+            "the search ran out of time, and the ids beyond {next} are unread: continue with \
+             --after {next}, or narrow it with --since and --until"
         )
     } else {
         format!("there may be more: continue with --after {next}")
     })
 }
 
-fn remarks(page: &Page) -> Vec<String> {
-    let mut remarks = Vec::from_iter(cut(page));
+/// The same after a skip to the time range.
+fn skipped(next: i64, skip_to: i64, next_in_range: Option<i64>) -> String {
+    let more = next_in_range.map(|id| format!(". For more of the range itself, use --after {id}"));
+    format!(
+        "the search ran out of time, and skipped to your time range. The ids from {next} to \
+         {skip_to} are unread, and may have further matches: continue with --after {next}{}",
+        more.unwrap_or_default()
+    )
+}
+
+fn remarks(page: &Page, cut: Option<&str>) -> Vec<String> {
+    let mut remarks = Vec::from_iter(cut.map(str::to_owned));
     if page.messages.iter().any(|item| item.status == "dead") {
         let show = Command::new("show").arg("ID");
         remarks.push(format!("to see why a message is dead and what to do, run {show}"));
@@ -135,14 +170,20 @@ mod tests {
 
     #[test]
     fn on_a_narrow_terminal_no_line_is_too_long_and_no_name_is_cut() {
-        let page = Page { messages: vec![item(), item()], next: Some(4), ended_early: false };
-        let narrow = text(&page, 80, Colour::Off);
+        let page = Page {
+            messages: vec![item(), item()],
+            next: Some(4),
+            ended_early: false,
+            skip_to: None,
+        };
+        let text = |width| text(&List::default(), &page, cut(&page).as_deref(), width, Colour::Off);
+        let narrow = text(80);
         assert!(narrow.lines().all(|line| line.chars().count() <= 80), "{narrow}");
         let Item { destination, message_type, message_group, .. } = item();
         for name in [destination, message_type, message_group.unwrap()] {
             assert_eq!(narrow.matches(&name).count(), 2, "{narrow}");
         }
-        let wide = text(&page, usize::MAX, Colour::Off);
+        let wide = text(usize::MAX);
         assert_eq!(wide.lines().count(), 6, "a line for each: {wide}");
     }
 }

@@ -6,7 +6,7 @@ mod summary;
 use std::io::{self, IsTerminal};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use outbox_ops::{Action, Discarded, Failure, Moment, Operation, Preview, Redriven, Request};
+use outbox_ops::{Action, Discarded, Failure, Operation, Preview, Redriven, Request};
 
 use crate::args::{self, ChangeArgs, Who};
 use crate::backend::Backend;
@@ -28,7 +28,7 @@ pub(crate) async fn redrive(
         return Box::pin(redrive_all::run(&operation, &terms, via, output)).await;
     }
     // An operator who types ids has looked at each message.
-    let is_agreed = terms.yes || operation.ids.is_some();
+    let is_agreed = terms.yes || operation.selection.row_ids.is_some();
     execute(Action::Redrive, &operation, is_agreed, &terms.who, via, output).await
 }
 
@@ -44,11 +44,7 @@ pub(crate) async fn discard(
 
 /// Completes the selection with the options that both verbs have.
 fn operation(mut selected: Operation, terms: &ChangeArgs) -> Operation {
-    // An id that is given twice counts once.
-    if let Some(ids) = &mut selected.ids {
-        ids.sort_unstable();
-        ids.dedup();
-    }
+    selected.selection.sort_ids();
     let reason = terms.reason.clone().unwrap_or_default();
     Operation { dry_run: terms.dry_run, reason, ..selected }
 }
@@ -56,7 +52,7 @@ fn operation(mut selected: Operation, terms: &ChangeArgs) -> Operation {
 /// Refuses wrong options, and a change that nobody can confirm.
 fn check(action: Action, operation: &Operation, is_agreed: bool) -> Result<(), Failure> {
     operation.check(action).map_err(|error| Failure::usage(error.to_string()))?;
-    warn(operation.dead_before.and_then(Moment::day_left_out).as_deref());
+    warn(operation.selection.day_left_out().as_deref());
     if !is_agreed && !operation.dry_run && !can_ask() {
         let verb = action.name();
         return Err(Failure::usage(format!("not a terminal: pass --yes to confirm the {verb}")));
@@ -94,7 +90,7 @@ async fn execute(
             return Err(Failure::problem(format!("nothing was {}", action.past())));
         }
         progress_bar(&preview)
-    } else if io::stderr().is_terminal() && operation.ids.is_none() {
+    } else if io::stderr().is_terminal() && operation.selection.row_ids.is_none() {
         // Only the bar needs this count, so the command runs even if counting fails.
         count.await.map_or_else(|_| ProgressBar::hidden(), |preview| progress_bar(&preview))
     } else {

@@ -55,7 +55,10 @@ async fn start(
     if replay.dry_run {
         let preview = count(&backend, replay, actor).await?;
         output.show(&preview, || preview_text(&preview))?;
-        return Ok(if preview.matched > 0 { Exit::Ok } else { Exit::Problem });
+        let unfinished = preview.earlier.as_ref().filter(|earlier| !earlier.has_ended());
+        let n_matched = preview.matched + unfinished.map_or(0, |earlier| earlier.replayed);
+        let is_whole = has_every_id(&preview.selection, n_matched) && preview.matched > 0;
+        return Ok(if is_whole { Exit::Ok } else { Exit::Problem });
     }
     if is_agreed {
         // A dry run's first step has the notes, and counts nothing yet.
@@ -122,8 +125,22 @@ async fn finish(
     for note in &replay.notes {
         warn(Some(&plain(note)));
     }
-    let is_done = replay.state == ReplayState::Finished && replay.replayed > 0;
+    let is_done = replay.state == ReplayState::Finished
+        && has_every_id(&replay.selection, replay.replayed)
+        && replay.replayed > 0;
     Ok(if is_done { Exit::Ok } else { Exit::Problem })
+}
+
+/// Warns if some of the given ids matched nothing.
+fn has_every_id(selection: &ReplaySelection, n_matched: u64) -> bool {
+    let n_unmatched = (selection.messages.ids().len() as u64).saturating_sub(n_matched);
+    if n_unmatched > 0 {
+        warn(Some(&format!(
+            "{n_unmatched} of the ids matched no sent message. A replay leaves out copies and \
+             erased messages, and purged ones need --archive"
+        )));
+    }
+    n_unmatched == 0
 }
 
 fn outcome(replay: &Replayed) -> String {
@@ -170,15 +187,25 @@ fn preview_text(preview: &ReplayPreview) -> String {
     parts.join("\n")
 }
 
-/// `destination orders, since 2026-11-30T18:00:00.000Z, until ..., ids new`
+/// `destination orders, enqueued since 2026-11-30T18:00:00.000Z, ..., ids new`
 fn selected(selection: &ReplaySelection) -> String {
+    let of = &selection.messages;
+    let rows = of.row_ids.as_ref().map(|ids| match ids.len() {
+        ..=5 => ids.iter().map(i64::to_string).collect::<Vec<_>>().join(" "),
+        n_ids => format!("{} and {} more", ids[0], n_ids - 1),
+    });
     let parts = [
-        ("destination", selection.destination.clone()),
-        ("type", selection.message_type.clone()),
-        ("group", selection.message_group.clone()),
-        ("correlation id", selection.correlation_id.clone()),
-        ("since", selection.since.map(String::from)),
-        ("until", selection.until.map(String::from)),
+        ("message", rows),
+        ("message id", of.message_id.map(|id| id.to_string())),
+        ("destination", of.destination.clone()),
+        ("type", of.message_type.clone()),
+        ("group", of.message_group.clone()),
+        ("correlation id", of.correlation_id.clone()),
+        ("code", of.code.clone()),
+        ("sent since", of.sent_since.map(String::from)),
+        ("sent until", of.sent_until.map(String::from)),
+        ("enqueued since", of.since.map(String::from)),
+        ("enqueued until", of.until.map(String::from)),
         ("from", selection.archive.clone()),
         ("with", selection.other_outboxes.then(|| "other outboxes".to_owned())),
         ("to", selection.to.clone()),

@@ -143,7 +143,9 @@ fn of_message(message: &ShownMessage, width: usize, colour: Colour) -> String {
     }
     say("first failed", &or_none(&message.first_failed_at));
     say("claimed by", &or_none(&message.claimed_by));
-    say("lease until", &or_none(&message.locked_until));
+    if message.dispatched_at.is_none() && message.dead_at.is_none() {
+        say("lease until", &or_none(&message.locked_until));
+    }
     say("dispatched", &or_none(&message.dispatched_at));
     say("broker's id", &or_none(&message.broker_message_id));
     say("dead since", &or_none(&message.dead_at));

@@ -2,14 +2,15 @@
 
 use macro_rules_attribute::derive;
 use outbox_store::statement::{FromRow, FromRows};
-use outbox_store::{Filter, ListedRows, Listing, State, Store};
+use outbox_store::{ListedRows, Listing, State, Store};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
-use crate::filters::{Filters, TimeRange};
 use crate::json::is_default;
-use crate::moment::{Moment, age_seconds, optional_time, time};
+use crate::messages::payload_text::PayloadText;
+use crate::moment::{age_seconds, optional_time, time};
+use crate::selection::MessageSelection;
 
 /// A page of this many messages fits a screen.
 const DEFAULT_LIMIT: i64 = 50;
@@ -25,34 +26,14 @@ pub struct List {
     /// Only this status; pending includes due, retrying and scheduled, and sent means dispatched
     #[cfg_attr(feature = "args", arg(long, alias = "state", value_parser = crate::args::state()))]
     pub status: Option<State>,
-    /// Only this destination
-    #[cfg_attr(feature = "args", arg(long, value_name = "NAME"))]
-    pub destination: Option<String>,
-    /// Only this message type
-    #[serde(alias = "type")]
-    #[cfg_attr(feature = "args", arg(long = "type", value_name = "TYPE"))]
-    pub message_type: Option<String>,
-    /// Only this message group
-    #[serde(alias = "group")]
-    #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
-    pub message_group: Option<String>,
-    /// Only this correlation id
-    #[cfg_attr(feature = "args", arg(long, value_name = "ID"))]
-    pub correlation_id: Option<String>,
-    /// Only this message id; can't be combined with other filters
-    #[cfg_attr(feature = "args", arg(long, value_name = "UUID", conflicts_with_all = [
-        "status", "destination", "message_type", "message_group", "correlation_id", "code", "since", "until", "after",
-    ]))]
-    pub message_id: Option<Uuid>,
-    /// Only messages whose last error has this code
-    #[cfg_attr(feature = "args", arg(long))]
-    pub code: Option<String>,
-    /// Only messages enqueued since this age (2h) or time (2026-11-30T18:00:00Z)
-    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
-    pub since: Option<Moment>,
-    /// Only messages enqueued up to this age or time; a date means the start of that day, in UTC
-    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
-    pub until: Option<Moment>,
+    /// Which messages.
+    #[serde_with(skip_apply)]
+    #[serde(flatten)]
+    #[cfg_attr(feature = "args", command(flatten))]
+    pub selection: MessageSelection,
+    /// Only messages whose payload contains exactly this text
+    #[cfg_attr(feature = "args", arg(long, value_name = "TEXT", allow_hyphen_values = true))]
+    pub payload_contains: Option<PayloadText>,
     /// List the oldest first
     #[cfg_attr(feature = "args", arg(long))]
     pub oldest_first: bool,
@@ -77,6 +58,11 @@ pub struct Page {
     pub next: Option<i64>,
     /// Whether the search ran out of time before the page was full. Continue at `next`.
     pub ended_early: bool,
+    /// Set if it ended before the selected times. Continuing after this id reaches them at once,
+    /// but leaves the ids from `next` to here unread, and some of those may match.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(optional))]
+    pub skip_to: Option<i64>,
 }
 
 /// A listed message, without payload and headers. Times are in UTC, by the database's clock.
@@ -110,28 +96,15 @@ pub struct Item {
 impl List {
     /// Checks the filters and the limit.
     pub fn check(&self) -> Result<(), VerbError> {
-        let filters = Filters {
-            destination: self.destination.as_deref(),
-            message_type: self.message_type.as_deref(),
-            message_group: self.message_group.as_deref(),
-            correlation_id: self.correlation_id.as_deref(),
-            code: self.code.as_deref(),
-        };
-        filters.check()?;
-        TimeRange::enqueued(self.since, self.until).check(None)?;
-        let has_more = !filters.is_empty()
-            || self.status.is_some()
-            || self.since.is_some()
-            || self.until.is_some()
-            || self.after.is_some();
+        self.selection.check(self.status)?;
         let problem = if let Some(limit) =
             self.limit.filter(|limit| !(1..=MAX_LIMIT).contains(limit))
         {
             format!(
                 "the limit {limit} is not allowed; `limit` takes 1 to {MAX_LIMIT} messages, for example {DEFAULT_LIMIT}"
             )
-        } else if self.message_id.is_some() && has_more {
-            "a message id can't be combined with other filters".to_owned()
+        } else if self.payload_contains.as_ref().is_some_and(|text| text.expose().is_empty()) {
+            "the text to find is empty; give `payload_contains` a value".to_owned()
         } else {
             return Ok(());
         };
@@ -141,8 +114,8 @@ impl List {
     pub(crate) async fn run(&self, store: &Store) -> Result<Page, VerbError> {
         self.check()?;
         store.check_version().await?;
-        TimeRange::enqueued(self.since, self.until).check_now(store).await?;
-        let listed = match self.message_id {
+        self.selection.check_now(store).await?;
+        let listed = match self.only_message_id() {
             Some(message_id) => Listing::copies(store, message_id).await,
             None => self.listing(store).list().await,
         };
@@ -157,57 +130,63 @@ impl List {
     pub(crate) async fn search(&self, store: &Store) -> Result<Page, VerbError> {
         self.check()?;
         store.check_version().await?;
-        TimeRange::enqueued(self.since, self.until).check_now(store).await?;
-        let listed = match self.message_id {
+        self.selection.check_now(store).await?;
+        let listed = match self.only_message_id() {
             Some(message_id) => Listing::copies(store, message_id).await?,
             None => self.listing(store).search().await?,
         };
         Ok(listed.into())
     }
 
-    fn listing<'a>(&self, store: &'a Store) -> Listing<'a> {
-        let filter = Filter {
-            state: self.status,
-            destination: self.destination.clone(),
-            message_type: self.message_type.clone(),
-            message_group: self.message_group.clone(),
-            correlation_id: self.correlation_id.clone(),
-            code: self.code.clone(),
-            since: self.since.map(Moment::when),
-            until: self.until.map(Moment::when),
+    /// A message id alone lists all its destinations, on one page and in order of id.
+    fn only_message_id(&self) -> Option<Uuid> {
+        let message_id = self.selection.message_id;
+        let selection = MessageSelection { message_id, ..MessageSelection::default() };
+        let Self { oldest_first, limit, .. } = *self;
+        let alone = Self { selection, oldest_first, limit, ..Self::default() };
+        message_id.filter(|_| *self == alone)
+    }
+
+    fn listing<'a>(&'a self, store: &'a Store) -> Listing<'a> {
+        Listing {
+            store,
+            criteria: self.selection.criteria(),
+            state: self.status.or(self.selection.implied_state()),
+            payload_contains: self.payload_contains.as_ref().map(PayloadText::expose),
             oldest_first: self.oldest_first,
             after: self.after,
             limit: self.limit.unwrap_or(DEFAULT_LIMIT),
-        };
-        Listing { store, filter }
+        }
     }
 }
 
 impl From<ListedRows> for Page {
-    fn from(ListedRows { rows, next, ended_early }: ListedRows) -> Self {
-        Self { messages: Vec::from_rows(rows), next, ended_early }
+    fn from(ListedRows { rows, next, ended_early, skip_to }: ListedRows) -> Self {
+        Self { messages: Vec::from_rows(rows), next, ended_early, skip_to }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
     fn an_invalid_limit_or_filter_is_refused() {
-        let uuid = Some(Uuid::nil());
+        let read = |request| serde_json::from_value::<List>(request).unwrap();
         for good in [
             List::default(),
             List { limit: Some(1_000), ..List::default() },
-            List { message_id: uuid, ..List::default() },
+            read(json!({"message_id": Uuid::nil(), "destination": "orders"})),
         ] {
             assert!(good.check().is_ok(), "{good:?}");
         }
         for (bad, named) in [
             (List { limit: Some(0), ..List::default() }, "1 to 1000"),
             (List { limit: Some(1_001), ..List::default() }, "the limit 1001"),
-            (List { code: Some(" ".into()), ..List::default() }, "code is empty"),
-            (List { message_id: uuid, after: Some(7), ..List::default() }, "message id"),
+            (read(json!({"code": " "})), "code is empty"),
+            (read(json!({"payload_contains": ""})), "is empty"),
         ] {
             let error = bad.check().unwrap_err().to_string();
             assert!(error.contains(named), "{error}");

@@ -6,17 +6,16 @@ mod check;
 use std::num::NonZeroU32;
 
 use outbox_store::{
-    DeadCount, DeadTimes, Discard, Done, Interrupted, PendingCount, Progress, Reach, Redrive,
-    Selection, Store, TimeLimits,
+    DeadCount, Discard, Done, Interrupted, PendingCount, Progress, Reach, Redrive, Store,
+    TimeLimits,
 };
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use uuid::Uuid;
 
-use crate::age::Age;
 use crate::failure::VerbError;
 use crate::json::is_default;
 use crate::messages::action::Action;
-use crate::moment::Moment;
+use crate::selection::MessageSelection;
 
 /// The options of a redrive or a discard. A message must match every filter, and `all` is needed if
 /// there is none.
@@ -26,31 +25,16 @@ use crate::moment::Moment;
 #[serde(deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "the fields of the released JSON")]
 pub struct Operation {
-    /// Ids from `outbox list`
-    #[serde(deserialize_with = "not_null")]
-    #[cfg_attr(feature = "args", arg(value_name = "ID", value_parser = crate::args::row_id))]
-    pub ids: Option<Vec<i64>>,
-    /// Only this destination
-    #[cfg_attr(feature = "args", arg(long, value_name = "NAME"))]
-    pub destination: Option<String>,
-    /// Only messages whose last error has this code
-    #[cfg_attr(feature = "args", arg(long))]
-    pub code: Option<String>,
-    /// Only this message group
-    #[serde(alias = "group")]
-    #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
-    pub message_group: Option<String>,
-    /// Only messages that died before this age (2h) or time (2026-11-30T18:00:00Z)
-    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
-    pub dead_before: Option<Moment>,
-    /// Only messages that died since this age or time
-    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
-    pub dead_after: Option<Moment>,
+    /// Which messages.
+    #[serde_with(skip_apply)]
+    #[serde(flatten, serialize_with = "with_released_name")]
+    #[cfg_attr(feature = "args", command(flatten))]
+    pub selection: MessageSelection,
     /// Select all messages; filters still apply
     #[cfg_attr(feature = "args", arg(long))]
     pub all: bool,
-    /// Select pending messages that were never attempted, instead of dead ones; needs ids or
-    /// --destination
+    /// Select pending messages that were never attempted, instead of dead ones; needs ids,
+    /// --message-id or --destination
     #[cfg_attr(feature = "args", arg(long))]
     pub pending: bool,
     /// With --pending, include attempted messages, which may already have been delivered
@@ -137,16 +121,18 @@ impl Operation {
     ) -> Result<Redriven, VerbError> {
         self.check(Action::Redrive)?;
         store.check_version().await?;
-        self.dead_range().check_now(store).await?;
+        self.selection.check_now(store).await?;
         let redrive = Redrive {
-            selection: self.selection(),
             rate: self.rate.and_then(|rate| u32::try_from(rate).ok()).and_then(NonZeroU32::new),
             new_dedup_id: self.new_dedup_id,
             actor: actor.to_owned(),
             reason: self.reason.trim().to_owned(),
+            ..Redrive::default()
         };
+        let criteria = self.selected().criteria();
         let mut progress = self.progress.clone();
-        let ended = store.run_redrive(&redrive, &self.reach(), limits, progress.as_mut()).await;
+        let ended =
+            store.run_redrive(&redrive, &criteria, &self.reach(), limits, progress.as_mut()).await;
         let already_there = ended.as_ref().map_or(0, |ended| ended.n_already_there);
         let (done, progress) = outcome(ended.map(|ended| ended.done), Action::Redrive, progress)?;
         Ok(Redriven {
@@ -166,14 +152,16 @@ impl Operation {
     ) -> Result<Discarded, VerbError> {
         self.check(Action::Discard)?;
         store.check_version().await?;
-        self.dead_range().check_now(store).await?;
+        self.selection.check_now(store).await?;
         let discard = Discard {
-            selection: self.selection(),
             actor: actor.to_owned(),
             reason: self.reason.trim().to_owned(),
+            ..Discard::default()
         };
+        let criteria = self.selected().criteria();
         let mut progress = self.progress.clone();
-        let ended = store.run_discard(&discard, &self.reach(), limits, progress.as_mut()).await;
+        let ended =
+            store.run_discard(&discard, &criteria, &self.reach(), limits, progress.as_mut()).await;
         let (done, progress) = outcome(ended, Action::Discard, progress)?;
         Ok(Discarded {
             discarded: done.n_messages,
@@ -196,21 +184,16 @@ impl Operation {
     /// Counts the selected messages.
     pub async fn count(&self, store: &Store) -> Result<Preview, VerbError> {
         store.check_version().await?;
-        self.dead_range().check_now(store).await?;
-        let selection = self.selection();
+        self.selection.check_now(store).await?;
+        let criteria = self.selected().criteria();
         if self.pending {
-            let pending = store.pending_summary(&selection, self.tried).await?;
+            let pending = store.preview_pending(&criteria, self.tried).await?;
             let matched = pending.iter().map(|count| count.messages).sum();
             return Ok(Preview { matched, dead_letters: Vec::new(), pending });
         }
-        let dead_letters = store.dead_summary_within(&selection, self.dead_times()).await?;
+        let dead_letters = store.preview_dead(&criteria).await?;
         let matched = dead_letters.iter().map(|count| count.messages).sum();
         Ok(Preview { matched, dead_letters, pending: Vec::new() })
-    }
-
-    /// The selected ids; empty if it selects only by filter.
-    pub fn ids(&self) -> &[i64] {
-        self.ids.as_deref().unwrap_or_default()
     }
 
     fn reach(&self) -> Reach {
@@ -218,26 +201,14 @@ impl Operation {
         reach.pending = self.pending;
         reach.tried = self.tried;
         reach.to.clone_from(&self.to);
-        reach.dead_times = self.dead_times();
         reach
     }
 
-    fn dead_times(&self) -> DeadTimes {
-        DeadTimes {
-            before_ms: self.dead_before.and_then(Moment::timestamp_ms),
-            after_ms: self.dead_after.and_then(Moment::timestamp_ms),
-        }
-    }
-
-    fn selection(&self) -> Selection {
-        Selection {
-            ids: self.ids.clone().filter(|ids| !ids.is_empty()),
-            destination: self.destination.clone(),
-            code: self.code.clone(),
-            message_group: self.message_group.clone(),
-            dead_before: self.dead_before.and_then(Moment::age).map(Age::duration),
-            dead_after: self.dead_after.and_then(Moment::age).map(Age::duration),
-        }
+    /// A released request may have an empty list of ids beside `all`, and means all by that.
+    fn selected(&self) -> MessageSelection {
+        let mut selection = self.selection.clone();
+        selection.row_ids.take_if(|ids| self.all && ids.is_empty());
+        selection
     }
 }
 
@@ -260,8 +231,14 @@ fn outcome(
     }
 }
 
-/// Refuses `"ids": null`. Like an empty list, it is more likely a mistake than a wish to select
-/// everything.
-fn not_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<i64>>, D::Error> {
-    Vec::deserialize(deserializer).map(Some)
+/// An older admin function knows `row_ids` only as `ids`.
+fn with_released_name<S: Serializer>(
+    selection: &MessageSelection,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    let mut fields = serde_json::json!(MessageSelection { row_ids: None, ..selection.clone() });
+    if let Some(ids) = &selection.row_ids {
+        fields["ids"] = ids.as_slice().into();
+    }
+    fields.serialize(serializer)
 }

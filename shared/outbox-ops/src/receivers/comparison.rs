@@ -49,6 +49,7 @@ struct Reasons {
 /// What was compared for one destination.
 pub(super) struct Comparison<'a> {
     pub(super) subject: &'a str,
+    pub(super) destination: &'a str,
     pub(super) shape: &'a Shape,
     pub(super) sample: &'a Sample,
     pub(super) receivers: &'a [Receiver],
@@ -239,7 +240,9 @@ impl Comparison<'_> {
     fn cure(&self, lack: &Miss) -> Option<String> {
         let field = match lack {
             Miss::Missing(field) => field,
-            Miss::Unreadable(names) => return Some(unreadable::cure(names, self.shape)),
+            Miss::Unreadable(names) => {
+                return Some(unreadable::cure(names, self.destination, self.shape));
+            }
             _ => return None,
         };
         let name = &field.name;

@@ -15,7 +15,7 @@ pub(super) fn names(verdict: &Verdict) -> Option<&[String]> {
 }
 
 /// Sentences without the last full stop.
-pub(super) fn cure(names: &[String], shape: &Shape) -> String {
+pub(super) fn cure(names: &[String], destination: &str, shape: &Shape) -> String {
     // The type attribute only repeats message_type.
     let names = names.iter().filter(|name| shape.type_attribute.as_ref() != Some(name));
     let (headers, own): (Vec<_>, Vec<_>) = names.partition(|name| Shape::can_be_binary(name));
@@ -34,7 +34,7 @@ pub(super) fn cure(names: &[String], shape: &Shape) -> String {
     }
     sentences.push(format!(
         "After the fix, send the dropped messages again, starting with `{}`",
-        count_replay()
+        count_replay(destination)
     ));
     sentences.join(". ")
 }

@@ -84,14 +84,14 @@ impl WireMessage {
         Self { id, note: Some(why.into()), ..Self::default() }
     }
 
-    fn with_reception(self, reception: Reception, shape: &Shape) -> Self {
+    fn with_reception(self, reception: Reception, destination: &str, shape: &Shape) -> Self {
         let received_by = match reception.reach() {
             Audience::Somebody => "somebody",
             Audience::Nobody => "nobody",
             Audience::CantTell => "can't tell",
         };
         let names = reception.answers.iter().find_map(|it| unreadable::names(&it.verdict));
-        let advice = names.map(|names| unreadable::cure(names, shape));
+        let advice = names.map(|names| unreadable::cure(names, destination, shape));
         let answers = reception.answers.into_iter();
         let receivers =
             answers.map(|it| ReceiverAnswer { name: it.receiver, verdict: it.verdict.to_string() });
@@ -167,9 +167,11 @@ impl ReceiverCheck {
         let form = WireForm::new(&wire, &message, shape, show);
         let shown = WireMessage { id, form: Some(form), ..WireMessage::default() };
         match self.read(destination, deadline.saturating_duration_since(Instant::now())).await {
-            Some(mut receivers) => {
-                shown.with_reception(Box::pin(receivers.check(&wire)).await, shape)
-            }
+            Some(mut receivers) => shown.with_reception(
+                Box::pin(receivers.check(&wire)).await,
+                &destination.name,
+                shape,
+            ),
             None => shown,
         }
     }

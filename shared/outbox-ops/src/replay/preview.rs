@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::selection::ReplayPlan;
 use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed, StoredReplay};
 use crate::failure::VerbError;
-use crate::moment::{Moment, time};
+use crate::moment::time;
 use crate::walk::rest_ms;
 
 const MOST_IN_A_STEP: usize = 50_000;
@@ -86,12 +86,12 @@ impl Replay {
         let unfinished = earlier.as_ref().filter(|earlier| earlier.ended_ms.is_none());
         let (plan, first_created_ms) = match unfinished {
             Some(replay) => (ReplayPlan { after_id: replay.position, ..replay.plan()? }, None),
-            None => ReplayPlan::of(self.selection(), store).await?,
+            None => ReplayPlan::of(self.request(), store).await?,
         };
         let rate = self.rate.or(unfinished.map(|replay| replay.rate.unsigned_abs()));
         let identity = store.own_past().await?;
         let mut notes = notes(&plan.selection, first_created_ms, &identity, store).await?;
-        notes.extend(self.until.and_then(Moment::day_left_out));
+        notes.extend(self.selection.day_left_out());
         notes.extend(other_unfinished(unfinished, store).await?);
         Ok(ReplayPreview {
             selection: plan.selection.clone(),
@@ -137,7 +137,7 @@ async fn notes(
             for_a_shell(to)
         ));
     }
-    let (since_ms, _) = selection.times_ms();
+    let since_ms = selection.earliest_sent_ms();
     if selection.archive.is_none() && first_created_ms.is_none_or(|first| since_ms < Some(first)) {
         if let Some(archive) = identity.archives.first() {
             let start = first_created_ms.map(|ms| format!("The table starts at {}. ", time(ms)));

@@ -1,14 +1,15 @@
 //! What a replay selects, and its plan: the same with fixed times, so that it means the same
 //! messages when it continues.
 
-use outbox_store::statement::{Row, sql};
-use outbox_store::{BEFORE_FIRST_ID, Store};
+use outbox_store::{BEFORE_FIRST_ID, IdRange, State, Store};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::usage;
 use crate::failure::VerbError;
-use crate::filters::{Filters, TimeRange, wrong_new_destination};
+use crate::filters::wrong_new_destination;
 use crate::moment::Moment;
+use crate::selection::MessageSelection;
 use crate::walk::WalkFilter;
 
 /// Which message ids a replay's copies get.
@@ -40,19 +41,16 @@ impl ReplayIds {
 }
 
 /// The fields of a [`Replay`](super::Replay) that make it the same request.
+///
+/// An unknown field may be a later release's filter, so it is refused.
 #[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS), ts(optional_fields))]
 #[expect(missing_docs, reason = "Replay describes them")]
+#[serde(deny_unknown_fields)]
 pub struct ReplaySelection {
-    pub destination: Option<String>,
-    pub message_type: Option<String>,
-    pub message_group: Option<String>,
-    pub correlation_id: Option<String>,
-    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
-    pub since: Option<Moment>,
-    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
-    pub until: Option<Moment>,
+    #[serde(flatten)]
+    pub messages: MessageSelection,
     pub archive: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub other_outboxes: bool,
@@ -62,29 +60,41 @@ pub struct ReplaySelection {
 
 impl ReplaySelection {
     pub(super) fn check(&self) -> Result<(), VerbError> {
-        let filters = Filters {
-            destination: self.destination.as_deref(),
-            message_type: self.message_type.as_deref(),
-            message_group: self.message_group.as_deref(),
-            correlation_id: self.correlation_id.as_deref(),
-            ..Filters::default()
-        };
-        if filters.is_empty() && self.since.is_none() {
+        self.messages.check(Some(State::Dispatched))?;
+        let without_ends =
+            MessageSelection { until: None, sent_until: None, ..self.messages.clone() };
+        if without_ends == MessageSelection::default() {
             return usage(
-                "select the messages by `destination`, `message_type`, `message_group`, `correlation_id` or `since`",
+                "select the messages by id, or by a filter such as `destination`, `since` or `sent_since`",
             );
         }
-        filters.allowing_spaces().check()?;
-        TimeRange::enqueued(self.since, self.until).check(None)?;
+        if self.messages.code.is_some() && self.archive.is_some() {
+            return usage("`code` can't be combined with `archive`, which has no error codes");
+        }
         if self.other_outboxes && self.archive.is_none() {
             return usage("only a replay from an archive can take other outboxes' messages");
         }
         self.to.as_deref().and_then(wrong_new_destination).map_or(Ok(()), usage)
     }
 
-    /// The times in milliseconds since 1970, once they are fixed.
-    pub fn times_ms(&self) -> (Option<i64>, Option<i64>) {
-        (self.since.and_then(Moment::timestamp_ms), self.until.and_then(Moment::timestamp_ms))
+    /// No selected message was sent before this, in milliseconds since 1970. It needs fixed times.
+    pub fn earliest_sent_ms(&self) -> Option<i64> {
+        let starts = [self.messages.since, self.messages.sent_since];
+        starts.into_iter().filter_map(|start| start?.timestamp_ms()).max()
+    }
+
+    /// Whether it has a filter that release 0.6 and earlier would ignore.
+    pub fn has_new_filters(&self) -> bool {
+        let new = MessageSelection {
+            destination: None,
+            message_type: None,
+            message_group: None,
+            correlation_id: None,
+            since: None,
+            until: None,
+            ..self.messages.clone()
+        };
+        new != MessageSelection::default()
     }
 }
 
@@ -95,6 +105,7 @@ pub(super) struct ReplayPlan {
     pub(super) selection: ReplaySelection,
     pub(super) started_ms: i64,
     pub(super) after_id: i64,
+    #[serde(alias = "end_id")]
     pub(super) last_id: i64,
 }
 
@@ -105,35 +116,47 @@ impl ReplayPlan {
         store: &Store,
     ) -> Result<(Self, Option<i64>), VerbError> {
         let started_ms = store.now_ms().await?;
-        let since_ms = selection.since.map(|since| since.in_ms(started_ms));
-        let until_ms = selection.until.map_or(started_ms, |until| until.in_ms(started_ms));
-        TimeRange::enqueued(selection.since, selection.until).check(Some(started_ms))?;
-        if since_ms.is_some_and(|since_ms| since_ms > until_ms) {
+        let messages = &mut selection.messages;
+        messages.check_times(Some(started_ms))?;
+        let fixed = |time: Option<Moment>| time.map(|time| Moment::At(time.in_ms(started_ms)));
+        let since_ms = messages.since.map(|since| since.in_ms(started_ms));
+        if messages.until.is_none() && since_ms > Some(started_ms) {
             return usage("the start time (`since`) is ahead of the database's clock");
         }
-        selection.since = since_ms.map(Moment::At);
-        selection.until = Some(Moment::At(until_ms));
+        messages.since = fixed(messages.since);
+        messages.until = fixed(messages.until).or(Some(Moment::At(started_ms)));
+        messages.sent_since = fixed(messages.sent_since);
+        messages.sent_until = fixed(messages.sent_until);
+
         if selection.archive.is_some() {
             let plan = Self { selection, started_ms, after_id: BEFORE_FIRST_ID, last_id: i64::MAX };
             return Ok((plan, None));
         }
-        let range: Row = store.guarded(sql!("replay_range.sql", since_ms)).await?;
-        let (after_id, last_id) = (range.get("after_id"), range.get("last_id"));
-        Ok((Self { selection, started_ms, after_id, last_id }, range.get("first_created_ms")))
+
+        let IdRange { mut after_id, mut last_id, first_created_ms } =
+            store.id_range(since_ms).await?;
+        if let Some(ids) = store.named_ids(&selection.messages.criteria()).await? {
+            last_id = last_id.min(ids.iter().copied().max().unwrap_or(after_id));
+            after_id = after_id.max(ids.iter().min().map_or(after_id, |first| first - 1));
+        }
+        Ok((Self { selection, started_ms, after_id, last_id }, first_created_ms))
+    }
+
+    /// Release 0.6 and earlier ignore unknown filters in a plan, and would replay too much. They
+    /// refuse a plan without `last_id`, so such a plan has that field under another name.
+    pub(super) fn to_save(&self) -> Value {
+        let Self { selection, started_ms, after_id, last_id } = self;
+        let end = if selection.has_new_filters() { "end_id" } else { "last_id" };
+        json!({"selection": selection, "started_ms": started_ms, "after_id": after_id, end: last_id})
     }
 
     /// A message that was still pending at the start is left out, because its first copy is only
     /// just going out.
     pub(super) fn sought(&self) -> WalkFilter<'_> {
-        let (since_ms, until_ms) = self.selection.times_ms();
         WalkFilter {
-            destination: self.selection.destination.as_deref(),
-            message_type: self.selection.message_type.as_deref(),
-            message_group: self.selection.message_group.as_deref(),
-            correlation_id: self.selection.correlation_id.as_deref(),
-            since_ms,
-            until_ms,
+            condition: self.selection.messages.criteria().at(self.started_ms.saturating_mul(1_000)),
             sent_by_ms: Some(self.started_ms),
+            ..WalkFilter::default()
         }
     }
 }

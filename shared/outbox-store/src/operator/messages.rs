@@ -1,10 +1,12 @@
 //! Finding and showing messages, and redriving or discarding them.
 
 pub(crate) mod batches;
+pub(crate) mod criteria;
 pub(crate) mod dead;
 pub(crate) mod dead_groups;
 pub(crate) mod discard;
 pub(crate) mod list;
+pub(crate) mod listing;
 pub(crate) mod pending;
 pub(crate) mod redrive;
 pub(crate) mod show;

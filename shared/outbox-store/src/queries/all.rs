@@ -159,19 +159,19 @@
     Query {
         name: "dead_among",
         sql: include_str!("../operator/messages/dead_among.sql"),
-        params: &[Type::INT8_ARRAY, Type::TEXT, Type::TEXT, Type::TEXT, Type::INT8, Type::INT8],
+        params: &[Type::INT8_ARRAY, Type::JSONB],
         columns: &["destination", "id"],
     },
     Query {
         name: "dead_groups",
         sql: include_str!("../operator/messages/dead_groups.sql"),
-        params: &[Type::TEXT, Type::INT8],
+        params: &[Type::TEXT, Type::INT8, Type::INT8],
         columns: &["destination", "code", "n_messages", "oldest_dead_seconds", "is_partial"],
     },
     Query {
         name: "dead_summary",
         sql: include_str!("../operator/messages/dead_summary.sql"),
-        params: &[Type::INT8_ARRAY, Type::TEXT, Type::TEXT, Type::TEXT, Type::INT8, Type::INT8],
+        params: &[Type::INT8_ARRAY, Type::JSONB],
         columns: &["destination", "code", "n_messages", "oldest_dead_seconds"],
     },
     Query {
@@ -187,9 +187,21 @@
         columns: &["n_messages"],
     },
     Query {
+        name: "id_at_time",
+        sql: include_str!("../operator/messages/id_at_time.sql"),
+        params: &[Type::INT8],
+        columns: &["low", "high"],
+    },
+    Query {
+        name: "id_range",
+        sql: include_str!("../operator/messages/id_range.sql"),
+        params: &[Type::INT8],
+        columns: &["after_id", "last_id", "first_created_ms"],
+    },
+    Query {
         name: "list",
         sql: include_str!("../operator/messages/list.sql"),
-        params: &[Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::INT8, Type::INT8, Type::BOOL, Type::INT8, Type::INT8, Type::INT8],
+        params: &[Type::INT8_ARRAY, Type::JSONB, Type::BOOL, Type::INT8, Type::INT8, Type::INT8, Type::INT8],
         columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "attempts", "created_ms", "available_ms", "dispatched_ms", "dead_ms", "dead_reason", "last_error_code", "correlation_id", "now_ms", "n_looked_at", "last_id"],
     },
     Query {
@@ -201,25 +213,25 @@
     Query {
         name: "list_dead",
         sql: include_str!("../operator/messages/list_dead.sql"),
-        params: &[Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::INT8, Type::INT8, Type::BOOL, Type::INT8, Type::INT8],
+        params: &[Type::INT8_ARRAY, Type::JSONB, Type::BOOL, Type::INT8, Type::INT8, Type::INT8],
         columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "attempts", "created_ms", "available_ms", "dispatched_ms", "dead_ms", "dead_reason", "last_error_code", "correlation_id", "now_ms"],
     },
     Query {
         name: "list_unfinished",
         sql: include_str!("../operator/messages/list_unfinished.sql"),
-        params: &[Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::INT8, Type::INT8, Type::BOOL, Type::INT8, Type::INT8],
+        params: &[Type::INT8_ARRAY, Type::JSONB, Type::BOOL, Type::INT8, Type::INT8, Type::INT8],
         columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "attempts", "created_ms", "available_ms", "dispatched_ms", "dead_ms", "dead_reason", "last_error_code", "correlation_id", "now_ms"],
     },
     Query {
         name: "next_dead",
         sql: include_str!("../operator/messages/next_dead.sql"),
-        params: &[Type::TEXT, Type::TEXT, Type::TEXT, Type::INT8, Type::INT8, Type::TEXT, Type::INT8, Type::INT8],
+        params: &[Type::INT8_ARRAY, Type::JSONB, Type::TEXT, Type::INT8, Type::INT8],
         columns: &["destination", "id"],
     },
     Query {
         name: "next_pending",
         sql: include_str!("../operator/messages/next_pending.sql"),
-        params: &[Type::INT8_ARRAY, Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::INT8, Type::INT8],
+        params: &[Type::INT8_ARRAY, Type::JSONB, Type::TEXT, Type::TEXT, Type::INT8, Type::INT8],
         columns: &["destination", "message_group", "id"],
     },
     Query {
@@ -231,7 +243,7 @@
     Query {
         name: "pending_summary",
         sql: include_str!("../operator/messages/pending_summary.sql"),
-        params: &[Type::INT8_ARRAY, Type::TEXT, Type::TEXT, Type::TEXT, Type::BOOL],
+        params: &[Type::INT8_ARRAY, Type::JSONB, Type::BOOL],
         columns: &["destination", "n_messages", "oldest_seconds"],
     },
     Query {
@@ -339,8 +351,8 @@
     Query {
         name: "destination_status",
         sql: include_str!("../operator/status/destination_status.sql"),
-        params: &[Type::INT8],
-        columns: &["destination", "due", "retrying", "scheduled", "claimed", "dead", "oldest_due_seconds", "paused", "breaker_open", "held_groups", "held", "is_bounded", "oldest_waiting_seconds", "held_group", "dead_codes", "age_is_bounded", "is_unknown", "is_unrecorded", "failures"],
+        params: &[Type::INT8, Type::INT8],
+        columns: &["destination", "due", "retrying", "scheduled", "claimed", "dead", "oldest_due_seconds", "paused", "breaker_open", "held_groups", "held", "is_bounded", "oldest_waiting_seconds", "held_group", "dead_codes", "age_is_bounded", "due_since_us", "is_unrecorded", "failures"],
     },
     Query {
         name: "known_destinations",
@@ -359,6 +371,12 @@
         sql: include_str!("../operator/status/recent_runs.sql"),
         params: &[],
         columns: &["function", "run_by", "ended_ms", "duration_ms", "error_code", "n_messages"],
+    },
+    Query {
+        name: "unknown_destinations",
+        sql: include_str!("../operator/status/unknown_destinations.sql"),
+        params: &[Type::TEXT_ARRAY, Type::INT8_ARRAY],
+        columns: &["destination"],
     },
     Query {
         name: "other_types",

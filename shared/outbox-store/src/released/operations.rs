@@ -55,7 +55,7 @@ impl Store {
         reach: &Reach,
         limits: TimeLimits,
     ) -> Result<Rerouted, Interrupted> {
-        self.run_redrive(redrive, reach, limits, None).await
+        self.run_redrive(redrive, &(&redrive.selection).into(), reach, limits, None).await
     }
 
     /// Does about two seconds of [`Store::redrive_with`], at least one batch, and updates
@@ -71,7 +71,7 @@ impl Store {
         limits: TimeLimits,
         progress: &mut Progress,
     ) -> Result<Rerouted, Interrupted> {
-        self.run_redrive(redrive, reach, limits, Some(progress)).await
+        self.run_redrive(redrive, &(&redrive.selection).into(), reach, limits, Some(progress)).await
     }
 
     /// Deletes messages for good. Only their message ids are kept, in `outbox.audit`. A group that
@@ -105,7 +105,7 @@ impl Store {
         reach: &Reach,
         limits: TimeLimits,
     ) -> Result<Done, Interrupted> {
-        self.run_discard(discard, reach, limits, None).await
+        self.run_discard(discard, &(&discard.selection).into(), reach, limits, None).await
     }
 
     /// Does one step of [`Store::discard_with`], like [`Store::redrive_step`].
@@ -116,6 +116,6 @@ impl Store {
         limits: TimeLimits,
         progress: &mut Progress,
     ) -> Result<Done, Interrupted> {
-        self.run_discard(discard, reach, limits, Some(progress)).await
+        self.run_discard(discard, &(&discard.selection).into(), reach, limits, Some(progress)).await
     }
 }

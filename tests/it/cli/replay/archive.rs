@@ -56,6 +56,19 @@ async fn an_archived_message_is_replayed_unchanged_and_its_copy_is_never_replaye
 }
 
 #[tokio::test]
+async fn the_archive_is_selected_by_ids_and_by_the_time_of_sending() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    sent(&db, 4).await;
+    db.run("UPDATE outbox.message SET created_at = '2020-01-01', dispatched_at = now() - id * interval '1 hour'").await;
+    let uuid: String = db.value("SELECT message_id::text FROM outbox.message WHERE id = 3").await;
+    purge(&db, &bucket).await;
+    for filters in ["4 1", &format!("--message-id {uuid}"), "--sent-since 150m --sent-until 90m"] {
+        replay(&db, &format!("{filters} --ids same --archive {}", bucket.archive_url())).await;
+    }
+    assert_eq!(copies(&db).await, "1 4 3 2");
+}
+
+#[tokio::test]
 async fn overlapping_objects_replay_each_message_once_and_in_order_even_after_a_kill() {
     let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
     put(&bucket, "2026-01-01", 10..=200).await;

@@ -23,6 +23,12 @@ pub(super) const ALL: &[Query] = &[
         columns: &["name"],
     },
     Query {
+        name: "hex_payloads",
+        sql: include_str!("../../../../shared/outbox-ops/src/doctor/hex_payloads.sql"),
+        params: &[Type::INT8, Type::INT8, Type::INT8],
+        columns: &["id", "destination", "message_type", "is_binary", "is_latest", "is_hex"],
+    },
+    Query {
         name: "erase",
         sql: include_str!("../../../../shared/outbox-ops/src/erase/erase.sql"),
         params: &[Type::INT8_ARRAY, Type::TEXT, Type::TEXT, Type::UUID, Type::TEXT, Type::TEXT, Type::TEXT, Type::JSONB],
@@ -101,6 +107,12 @@ pub(super) const ALL: &[Query] = &[
         columns: &[],
     },
     Query {
+        name: "unfinished_runs",
+        sql: include_str!("../../../../shared/outbox-ops/src/purge/unfinished_runs.sql"),
+        params: &[],
+        columns: &["n_runs"],
+    },
+    Query {
         name: "purge_history",
         sql: include_str!("../../../../shared/outbox-ops/src/purger/purge_history.sql"),
         params: &[],
@@ -123,12 +135,6 @@ pub(super) const ALL: &[Query] = &[
         sql: include_str!("../../../../shared/outbox-ops/src/replay/cancel_replay.sql"),
         params: &[Type::INT8, Type::TEXT, Type::TEXT],
         columns: &["is_done"],
-    },
-    Query {
-        name: "replay_range",
-        sql: include_str!("../../../../shared/outbox-ops/src/replay/replay_range.sql"),
-        params: &[Type::INT8],
-        columns: &["after_id", "last_id", "first_created_ms"],
     },
     Query {
         name: "replays",
@@ -205,7 +211,7 @@ pub(super) const ALL: &[Query] = &[
     Query {
         name: "walk",
         sql: include_str!("../../../../shared/outbox-ops/src/walk.sql"),
-        params: &[Type::INT8, Type::INT8, Type::INT8, Type::INT8, Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::INT8, Type::INT8, Type::INT8],
+        params: &[Type::INT8_ARRAY, Type::JSONB, Type::INT8, Type::INT8, Type::INT8, Type::INT8, Type::TEXT, Type::TEXT, Type::INT8],
         columns: &["to_id", "is_last", "id", "message_id", "destination", "message_group", "n_bytes", "is_pending", "is_erased"],
     },
 ];

@@ -79,7 +79,7 @@ impl<'a> OperationSummary<'a> {
     fn n_unmatched_ids(&self) -> u64 {
         let Some(n_skipped) = self.n_skipped else { return 0 };
         let n_matched = self.n_messages + self.n_already_there + n_skipped;
-        (self.operation.ids().len() as u64).saturating_sub(n_matched)
+        (self.operation.selection.ids().len() as u64).saturating_sub(n_matched)
     }
 
     fn lines(&self) -> Vec<String> {

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use outbox_advice::Command;
-use outbox_ops::{Finding, Operation, Probe, Request, Show, Shown};
+use outbox_ops::{Finding, MessageSelection, Operation, Probe, Request, Show, Shown};
 use serde_json::json;
 
 use super::functions::invoke;
@@ -166,7 +166,10 @@ async fn why_not(stack: &Stack, admin: &Backend, probe: &Probe) -> String {
 /// backlog.
 async fn discard(admin: &Backend, probe: &Probe) -> bool {
     let discard = Operation {
-        ids: Some(vec![probe.id]),
+        selection: MessageSelection {
+            row_ids: Some(vec![probe.id]),
+            ..MessageSelection::default()
+        },
         pending: true,
         tried: true,
         reason: "the probe of outbox verify did not arrive".to_owned(),

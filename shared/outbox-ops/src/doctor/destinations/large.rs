@@ -115,7 +115,7 @@ pub(super) fn judge_bucket(
             format!(
                 "the bucket {bucket} for large messages does not exist: create it, or correct \
                  claim_check in OUTBOX_DESTINATIONS. If it was deleted, send the unread large messages again, starting with `{}`",
-                count_replay()
+                count_replay(&destination.name)
             ),
         ),
         "PermanentRedirect" | "http_301" => Finding::problem(

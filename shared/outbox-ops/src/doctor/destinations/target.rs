@@ -8,6 +8,7 @@ mod refusal;
 use outbox::{Bus, Destination, Failure, Target};
 use outbox_publish::{Inspection, Properties};
 
+use crate::subjects::PROBE_QUEUE;
 use crate::{Finding, Severity};
 use properties::{compare, is_there};
 use refusal::{inspection_denied, is_denied, permissions, refused, unanswered};
@@ -35,11 +36,11 @@ pub(super) fn judge(
             (vec![(Severity::Note, inspection_denied(target, failure))], fine)
         }
         Err(failure) => {
-            let problem = unanswered(target, failure);
+            let problem = unanswered(destination, failure);
             return vec![Finding::problem(subject(destination), problem)];
         }
     };
-    found.extend(send_check.as_ref().err().map(|failure| refused(target, failure)));
+    found.extend(send_check.as_ref().err().map(|failure| refused(destination, failure)));
 
     let has_problem = found.iter().any(|(severity, _)| *severity == Severity::Problem);
     let fine = match send_check {
@@ -65,14 +66,16 @@ pub(super) fn custom_bus_of_source(destination: &Destination, source: &str) -> O
 
 /// Any other failure is left to the probe itself, which is the better test.
 pub(super) fn no_route_to_probe_queue(failure: &Failure, needs_sqs: bool) -> Option<Finding> {
-    const SUBJECT: &str = "probe queue";
     let cause = format!("the relay can't connect to SQS ({})", failure.code);
     let cure = "give its subnets a VPC endpoint for sqs, or NAT";
     failure.code.starts_with("connect_").then(|| {
         if needs_sqs {
-            Finding::problem(SUBJECT, format!("{cause}: {cure}"))
+            Finding::problem(PROBE_QUEUE, format!("{cause}: {cure}"))
         } else {
-            Finding::note(SUBJECT, format!("{cause}. Only the probe needs it. To send one, {cure}"))
+            Finding::note(
+                PROBE_QUEUE,
+                format!("{cause}. Only the probe needs it. To send one, {cure}"),
+            )
         }
     })
 }

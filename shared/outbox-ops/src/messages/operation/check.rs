@@ -1,20 +1,23 @@
 //! Validates the options of a redrive or a discard.
 
-use outbox_advice::Command;
+use outbox_store::{ALL_DESTINATIONS, State};
 
 use super::Operation;
 use crate::failure::VerbError;
-use crate::filters::{Filters, TimeRange, wrong_new_destination};
+use crate::filters::wrong_new_destination;
 use crate::limits::MAX_RATE;
 use crate::messages::action::Action;
-
-/// To select more messages, use a filter.
-const MAX_IDS: usize = 10_000;
+use crate::selection::MessageSelection;
 
 impl Operation {
     /// Checks the selection, the reason and each option.
     pub fn check(&self, action: Action) -> Result<(), VerbError> {
-        self.dead_range().check(None)?;
+        // A plain INSERT can misname a destination as `*`, and such messages must stay movable.
+        let is_literal = self.pending || self.to.is_some();
+        let mut checked = self.selected();
+        checked.destination.take_if(|name| is_literal && name == ALL_DESTINATIONS);
+        checked.check(Some(if self.pending { State::Pending } else { State::Dead }))?;
+
         let problem = self
             .wrong_selection(action)
             .or_else(|| self.wrong_terms(action))
@@ -25,50 +28,14 @@ impl Operation {
 
     fn wrong_selection(&self, action: Action) -> Option<String> {
         let verb = action.name();
-        let filters = Filters {
-            destination: self.destination.as_deref(),
-            message_group: self.message_group.as_deref(),
-            code: self.code.as_deref(),
-            ..Filters::default()
-        };
-        let has_filter =
-            !filters.is_empty() || self.dead_before.is_some() || self.dead_after.is_some();
-        if self.ids.as_ref().is_some_and(Vec::is_empty) && !self.all {
-            let advice = "name at least one, for example [7], or leave ids out to select by filter";
-            return Some(format!("ids is empty: {advice}"));
-        }
-        if self.ids().is_empty() && !has_filter && !self.all {
+        if self.selection == MessageSelection::default() && !self.all {
             return Some(format!(
-                "nothing is selected to {verb}: give ids, a filter (`destination`, `code`, \
-                 `message_group`, `dead_before`, `dead_after`) or `all`"
+                "nothing is selected to {verb}: give ids, a filter such as `destination` or \
+                 `code`, or `all`"
             ));
         }
-        if self.all && !self.ids().is_empty() {
-            return Some(format!("a {verb} takes either ids or `all`, not both"));
-        }
-        if let Some(id) = self.ids().iter().find(|&&id| id < 1) {
-            return Some(format!(
-                "the id {id} is not allowed; allowed: whole numbers from 1, as `{}` shows them, \
-                 for example 7",
-                Command::new("list")
-            ));
-        }
-        if self.ids().len() > MAX_IDS {
-            let n_ids = self.ids().len();
-            return Some(format!(
-                "{n_ids} ids are too many; a {verb} takes {MAX_IDS} at most: select by destination or code instead"
-            ));
-        }
-        // A plain INSERT can misname a destination as `*`, and such messages must stay movable.
-        let is_literal = self.pending || self.to.is_some();
-        let destination = filters
-            .destination
-            .filter(|&name| !is_literal || name != outbox_store::ALL_DESTINATIONS);
-        Filters { destination, ..filters }.problem()
-    }
-
-    pub(super) fn dead_range(&self) -> TimeRange {
-        TimeRange { start: ("dead_after", self.dead_after), end: ("dead_before", self.dead_before) }
+        (self.all && !self.selection.ids().is_empty())
+            .then(|| format!("a {verb} takes either ids or `all`, not both"))
     }
 
     fn wrong_terms(&self, action: Action) -> Option<String> {
@@ -101,17 +68,16 @@ impl Operation {
     }
 
     fn wrong_for_pending(&self, action: Action) -> Option<String> {
+        let MessageSelection { row_ids, message_id, destination, .. } = self.selected();
         let problem = if !self.pending {
             self.tried.then_some("`tried` only applies together with `pending`")?
-        } else if self.ids().is_empty() && self.destination.is_none() {
+        } else if row_ids.is_none() && message_id.is_none() && destination.is_none() {
             "pending messages must be selected by id or `destination`"
-        } else if self.dead_before.is_some() || self.dead_after.is_some() {
-            "`dead_before` and `dead_after` can't be combined with `pending`"
         } else if self.rate.is_some() || self.new_dedup_id {
             "`rate` and `new_dedup_id` can't be combined with `pending`"
         } else if action == Action::Redrive && self.to.is_none() {
             "pending messages can only be moved to another destination: name it with `to`"
-        } else if self.to.is_some() && self.to == self.destination {
+        } else if self.to.is_some() && self.to == destination {
             "the messages already have that destination: give `to` a different one"
         } else {
             return None;
@@ -122,20 +88,22 @@ impl Operation {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
-    use crate::moment::Moment;
+    use crate::selection::MAX_IDS;
 
     fn operation() -> Operation {
         Operation { reason: "queue repaired".into(), ..Operation::default() }
     }
 
-    fn age(text: &str) -> Moment {
-        text.parse().unwrap()
+    fn of(selection: Value) -> Operation {
+        Operation { selection: serde_json::from_value(selection).unwrap(), ..operation() }
     }
 
     #[test]
     fn dead_messages_of_a_destination_that_is_named_with_an_asterisk_can_be_moved() {
-        let wildcard = || Operation { destination: Some("*".into()), ..operation() };
+        let wildcard = || of(json!({"destination": "*"}));
         assert!(wildcard().check(Action::Redrive).is_err());
         let moved = Operation { to: Some("orders".into()), ..wildcard() };
         assert!(moved.check(Action::Redrive).is_ok());
@@ -144,13 +112,13 @@ mod tests {
     #[test]
     fn redrive_and_discard_need_a_valid_selection_and_a_reason() {
         for good in [
-            Operation { ids: Some(vec![7]), ..operation() },
+            of(json!({"ids": [7]})),
             Operation { all: true, ..operation() },
-            Operation { destination: Some("orders".into()), ..operation() },
-            Operation { destination: Some("orders".into()), all: true, ..operation() },
-            Operation { ids: Some(vec![7]), code: Some("no_route".into()), ..operation() },
-            Operation { message_group: Some("customer-7".into()), ..operation() },
-            Operation { dead_before: Some(age("1h")), dead_after: Some(age("3h")), ..operation() },
+            of(json!({"destination": "orders"})),
+            Operation { all: true, ..of(json!({"destination": "orders"})) },
+            of(json!({"ids": [7], "code": "no_route"})),
+            of(json!({"message_group": "customer-7"})),
+            of(json!({"dead_before": "1h", "dead_after": "3h"})),
             Operation { all: true, dry_run: true, ..Operation::default() },
         ] {
             for action in [Action::Redrive, Action::Discard] {
@@ -159,28 +127,15 @@ mod tests {
         }
         for (bad, named) in [
             (operation(), "nothing is selected"),
-            (
-                Operation { ids: Some(vec![]), code: Some("c".into()), ..operation() },
-                "ids is empty",
-            ),
+            (of(json!({"ids": [], "code": "c"})), "ids is empty"),
             (Operation { all: true, reason: " \n".into(), ..operation() }, "reason"),
-            (Operation { all: true, ids: Some(vec![7]), ..operation() }, "not both"),
-            (Operation { ids: Some(vec![7, 0]), ..operation() }, "the id 0"),
-            (Operation { ids: Some(vec![7; MAX_IDS + 1]), ..operation() }, "10001 ids"),
-            (Operation { destination: Some(String::new()), ..operation() }, "destination is empty"),
-            (Operation { code: Some(" ".into()), ..operation() }, "code is empty"),
-            (
-                Operation { message_group: Some(" ".into()), ..operation() },
-                "message group is empty",
-            ),
-            (
-                Operation {
-                    dead_before: Some(age("3h")),
-                    dead_after: Some(age("1h")),
-                    ..operation()
-                },
-                "after the end time",
-            ),
+            (Operation { all: true, ..of(json!({"ids": [7]})) }, "not both"),
+            (of(json!({"ids": [7, 0]})), "the id 0"),
+            (of(json!({"ids": vec![7; MAX_IDS + 1]})), "10001 ids"),
+            (of(json!({"destination": ""})), "destination is empty"),
+            (of(json!({"code": " "})), "code is empty"),
+            (of(json!({"message_group": ""})), "message group is empty"),
+            (of(json!({"dead_before": "3h", "dead_after": "1h"})), "after the end time"),
         ] {
             for action in [Action::Redrive, Action::Discard] {
                 let error = bad.check(action).unwrap_err().to_string();
@@ -192,17 +147,16 @@ mod tests {
     #[test]
     fn invalid_options_for_moving_or_discarding_pending_messages_are_refused() {
         let pending = |to: Option<&str>| Operation {
-            destination: Some("ordres".into()),
             pending: true,
             to: to.map(str::to_owned),
-            ..operation()
+            ..of(json!({"destination": "ordres"}))
         };
         let moved = || pending(Some("orders"));
         assert!(moved().check(Action::Redrive).is_ok());
         assert!(pending(None).check(Action::Discard).is_ok());
         assert!(Operation { tried: true, ..pending(None) }.check(Action::Discard).is_ok());
-        let of_all = Operation { destination: None, all: true, ..moved() };
-        let by_age = Operation { dead_after: Some(age("1h")), ..pending(None) };
+        let of_all = Operation { selection: MessageSelection::default(), all: true, ..moved() };
+        let by_age = Operation { pending: true, ..of(json!({"ids": [7], "dead_after": "1h"})) };
         for (bad, action, named) in [
             (pending(None), Action::Redrive, "another destination"),
             (pending(Some("ordres")), Action::Redrive, "already"),

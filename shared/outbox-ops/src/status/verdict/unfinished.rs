@@ -3,6 +3,7 @@
 use outbox_advice::Command;
 use serde_json::Value;
 
+use crate::moment::time;
 use crate::replay::{INTERRUPTED_AFTER_SECONDS, StoredReplay};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
@@ -76,19 +77,25 @@ fn operation(operation: &StoppedOperation) -> Problem {
 }
 
 /// Returns `None` for a selection by ids, which may be thousands, or by age, which means other
-/// messages by now. The same goes for a group whose name was erased.
+/// messages by now. The same goes for an erased group or correlation id.
 fn same_command(verb: &'static str, selection: &Value) -> Option<Command> {
     let mut command = Command::new(verb);
-    if ["destination", "code", "message_group"].iter().all(|key| selection[key].is_null()) {
+    let filters = ["destination", "code", "message_type", "message_group", "correlation_id"];
+    if filters.iter().all(|key| selection[key].is_null()) {
         command = command.flag("all");
     }
     for (key, value) in selection.as_object()? {
+        let unerased = value.as_str().filter(|it| !it.starts_with("erased:"));
         command = match key.as_str() {
             "operation" | "next_id" => command,
             "pending" | "tried" | "new_dedup_id" => command.flag(&key.replace('_', "-")),
             "destination" | "code" | "to" => command.option(key, value.as_str()?),
-            "message_group" => {
-                command.option("group", value.as_str().filter(|it| !it.starts_with("erased:"))?)
+            "message_type" => command.option("type", value.as_str()?),
+            "message_group" => command.option("group", unerased?),
+            "correlation_id" => command.option("correlation-id", unerased?),
+            "since_ms" | "until_ms" | "dead_after_ms" | "dead_before_ms" => {
+                let flag = key.trim_end_matches("_ms").replace('_', "-");
+                command.option(&flag, time(value.as_i64()?))
             }
             "rate" => command.option(key, value),
             _ => return None,
@@ -109,6 +116,10 @@ mod tests {
         assert_eq!(
             same(json!({"message_group": "a b", "next_id": 7, "pending": true})).unwrap(),
             r#"outbox discard --group 'a b' --pending --reason "...""#
+        );
+        assert_eq!(
+            same(json!({"message_type": "t", "since_ms": 1})).unwrap(),
+            r#"outbox discard --type t --since 1970-01-01T00:00:00.001Z --reason "...""#
         );
         assert_eq!(same(json!({"ids": [1, 2]})), None);
         assert_eq!(same(json!({"destination": "a", "dead_before_seconds": 60})), None);

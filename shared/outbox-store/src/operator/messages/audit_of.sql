@@ -30,9 +30,10 @@ CROSS JOIN LATERAL (
     SELECT (a.id = ANY (marks.replay_ids)) IS TRUE
            OR EXISTS (
                SELECT FROM unnest($1::bigint[]) AS of (id)
-               WHERE a.selection -> 'ids' @> to_jsonb(of.id)
+               WHERE coalesce(a.selection -> 'row_ids', a.selection -> 'ids') @> to_jsonb(of.id)
                   OR a.details ? of.id::text
            )
+           OR (a.selection ->> 'message_id' = ANY ($2::text[]) AND coalesce(a.selection ->> 'destination' = ANY ($3::text[]), true)) IS TRUE
            OR EXISTS (
                SELECT FROM unnest($2::text[]) AS of (message_id)
                WHERE CASE WHEN $5::bigint IS NULL OR pg_column_size(a.details) <= 4000 OR a.bytes_so_far <= 2000000
@@ -44,7 +45,7 @@ WHERE named.names_it
    OR (
         a.acted_at >= timestamptz 'epoch' + $5::bigint * interval '1 millisecond'
         AND a.action NOT IN ('erase', 'cancel_replay')
-        AND a.selection -> 'ids' IS NULL
+        AND coalesce(a.selection -> 'ids', a.selection -> 'message_id') IS NULL
         AND coalesce(a.selection ->> 'destination', '*') = ANY (ARRAY['*'] || $3::text[])
         AND (a.selection ->> 'message_group' IS NULL OR a.selection ->> 'message_group' = ANY ($4::text[]))
    )

@@ -20,7 +20,8 @@ use thiserror::Error as ThisError;
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::operator::messages::dead::{DeadAtRange, DeadTimes, Selection, SortKey};
+use crate::operator::messages::criteria::{Condition, Criteria};
+use crate::operator::messages::dead::SortKey;
 use crate::store::Store;
 use crate::time_limits::TimeLimits;
 
@@ -48,9 +49,6 @@ pub struct Reach {
     pub tried: bool,
     /// For a redrive: the destination to move them to.
     pub to: Option<String>,
-    #[doc(hidden)]
-    #[serde(skip)]
-    pub dead_times: DeadTimes,
 }
 
 /// What an operation did.
@@ -139,7 +137,7 @@ pub(crate) struct IdBatch {
 /// The batches of an operation that is under way.
 #[derive(Debug)]
 pub(crate) struct Batches<'a> {
-    selection: &'a Selection,
+    criteria: &'a Criteria,
     pub(crate) reach: &'a Reach,
     pub(crate) limits: TimeLimits,
     pub(crate) progress: Progress,
@@ -158,13 +156,13 @@ pub(crate) struct Batches<'a> {
 impl<'a> Batches<'a> {
     /// With `step_from`, it does one step that continues from there.
     pub(crate) fn new(
-        selection: &'a Selection,
+        criteria: &'a Criteria,
         reach: &'a Reach,
         limits: TimeLimits,
         step_from: Option<&Progress>,
     ) -> Self {
         Self {
-            selection,
+            criteria,
             reach,
             limits,
             progress: step_from.cloned().unwrap_or_default(),
@@ -180,17 +178,11 @@ impl<'a> Batches<'a> {
     /// The requested selection and the operation's id, for the audit. Every batch but the last also
     /// has `next_id`, the id of a message of the next batch. `stopped_operations.sql` reads that.
     pub(crate) fn for_audit(&self) -> Value {
-        let mut asked = serde_json::to_value(self.selection).expect("a selection is plain data");
+        let mut asked = self.criteria.for_audit();
         asked["operation"] = self.progress.operation.to_string().into();
         for (name, is_set) in [("pending", self.reach.pending), ("tried", self.reach.tried)] {
             if is_set {
                 asked[name] = true.into();
-            }
-        }
-        let DeadTimes { before_ms, after_ms } = self.reach.dead_times;
-        for (name, ms) in [("dead_before_ms", before_ms), ("dead_after_ms", after_ms)] {
-            if let Some(ms) = ms {
-                asked[name] = ms.into();
             }
         }
         if let Some(to) = self.reach.to.as_deref() {
@@ -239,19 +231,19 @@ impl<'a> Batches<'a> {
     /// Returns the next messages, and how many of them to take. It fetches one more, which shows
     /// whether any follow.
     async fn search(&self, store: &Store) -> Result<(Vec<SortKey>, usize), Error> {
-        let selection = self.selection;
+        let condition = &self.condition();
         let after = &self.progress.after;
         if self.reach.pending {
-            let found = store.next_pending(selection, after, PENDING_AT_ONCE + 1).await?;
+            let found = store.next_pending(condition, after, PENDING_AT_ONCE + 1).await?;
             return Ok((found, PENDING_AT_ONCE));
         }
         let after = (after.destination.as_str(), after.id);
-        if let Some(ids) = &selection.ids {
-            let mut found = store.dead_among(selection, self.deaths(), ids).await?;
+        if condition.ids.is_some() {
+            let mut found = store.dead_among(condition).await?;
             found.retain(|sort_key| (sort_key.destination.as_str(), sort_key.id) > after);
             return Ok((found, usize::MAX));
         }
-        Ok((store.next_dead(selection, self.deaths(), after, BATCH_SIZE + 1).await?, BATCH_SIZE))
+        Ok((store.next_dead(condition, after, BATCH_SIZE + 1).await?, BATCH_SIZE))
     }
 
     /// Counts the skipped messages. That reads the whole selection and may time out, which does not
@@ -259,11 +251,11 @@ impl<'a> Batches<'a> {
     pub(crate) async fn end(&mut self, store: &Store) {
         let n_left = async {
             Ok(if self.reach.pending {
-                let left = store.count_pending(self.selection, None).await?;
+                let left = store.count_pending(&self.condition(), None).await?;
                 let left = left.iter().filter(|of| Some(&of.destination) != self.reach.to.as_ref());
                 left.map(|of| of.messages.unsigned_abs()).sum::<u64>()
             } else {
-                let left = store.count_dead(self.selection, self.deaths()).await?;
+                let left = store.count_dead(&self.condition()).await?;
                 left.iter().map(|of| of.messages.unsigned_abs()).sum()
             })
         };
@@ -289,8 +281,14 @@ impl<'a> Batches<'a> {
         }
     }
 
-    fn deaths(&self) -> DeadAtRange {
-        self.selection.deaths(self.progress.began_us).within(self.reach.dead_times)
+    /// Ages count back from the operation's beginning, so all its steps select the same messages.
+    fn condition(&self) -> Condition {
+        let began_us = self.progress.began_us;
+        if self.reach.pending {
+            self.criteria.at(began_us)
+        } else {
+            self.criteria.dead_at(began_us)
+        }
     }
 }
 

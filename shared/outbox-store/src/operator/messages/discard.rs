@@ -2,6 +2,7 @@
 
 use crate::error::Error;
 use crate::operator::messages::batches::{Batches, Done, IdBatch, Interrupted, Progress, Reach};
+use crate::operator::messages::criteria::Criteria;
 use crate::operator::messages::dead::Selection;
 use crate::statement::sql;
 use crate::store::Store;
@@ -20,16 +21,18 @@ pub struct Discard {
 
 impl Store {
     /// Discards batch after batch. With `progress` it does one step from there, and updates it.
+    /// `criteria` takes the place of the request's released `selection`.
     #[doc(hidden)]
     pub async fn run_discard(
         &self,
         discard: &Discard,
+        criteria: &Criteria,
         reach: &Reach,
         limits: TimeLimits,
         progress: Option<&mut Progress>,
     ) -> Result<Done, Interrupted> {
         let reach = Reach { to: None, ..*reach };
-        let mut batches = Batches::new(&discard.selection, &reach, limits, progress.as_deref());
+        let mut batches = Batches::new(criteria, &reach, limits, progress.as_deref());
         let ended = self.discard_all(discard, &mut batches).await;
         batches.outcome(ended, progress)
     }

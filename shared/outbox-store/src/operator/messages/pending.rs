@@ -4,6 +4,7 @@ use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
+use crate::operator::messages::criteria::{Condition, Criteria};
 use crate::operator::messages::dead::{Selection, SortKey};
 use crate::statement::{FromRow, sql};
 use crate::store::Store;
@@ -29,19 +30,26 @@ impl Store {
         selection: &Selection,
         tried: bool,
     ) -> Result<Vec<PendingCount>, Error> {
-        self.count_pending(selection, Some(tried)).await
+        self.preview_pending(&selection.into(), tried).await
+    }
+
+    #[doc(hidden)]
+    pub async fn preview_pending(
+        &self,
+        criteria: &Criteria,
+        tried: bool,
+    ) -> Result<Vec<PendingCount>, Error> {
+        self.count_pending(&criteria.at(self.now_us().await?), Some(tried)).await
     }
 
     /// With `None`, it counts claimed messages too.
     pub(crate) async fn count_pending(
         &self,
-        selection: &Selection,
+        condition: &Condition,
         with_tried: Option<bool>,
     ) -> Result<Vec<PendingCount>, Error> {
-        let Selection { ids, destination, code, message_group, .. } = selection;
-        let summary =
-            sql!("pending_summary.sql", ids, destination, code, message_group, with_tried);
-        let mut counts: Vec<PendingCount> = self.guarded(summary).await?;
+        let summary = sql!("pending_summary.sql", with_tried);
+        let mut counts: Vec<PendingCount> = self.select(condition, summary).await?;
         counts.sort_unstable_by(|a, b| a.destination.cmp(&b.destination));
         Ok(counts)
     }
@@ -49,22 +57,13 @@ impl Store {
     /// Up to `n_most` selected unfinished messages after that position.
     pub(crate) async fn next_pending(
         &self,
-        selection: &Selection,
+        condition: &Condition,
         after: &SortKey,
         n_most: usize,
     ) -> Result<Vec<SortKey>, Error> {
         let n_most = i64::try_from(n_most).unwrap_or(i64::MAX);
-        self.guarded(sql!(
-            "next_pending.sql",
-            selection.ids,
-            selection.destination,
-            selection.code,
-            selection.message_group,
-            after.destination,
-            after.message_group,
-            after.id,
-            n_most
-        ))
-        .await
+        let next =
+            sql!("next_pending.sql", after.destination, after.message_group, after.id, n_most);
+        self.select(condition, next).await
     }
 }

@@ -8,6 +8,7 @@ use std::num::NonZeroU32;
 
 use crate::error::Error;
 use crate::operator::messages::batches::{Batches, Done, IdBatch, Interrupted, Progress, Reach};
+use crate::operator::messages::criteria::Criteria;
 use crate::operator::messages::dead::Selection;
 use crate::statement::sql;
 use crate::store::Store;
@@ -42,15 +43,17 @@ pub struct Rerouted {
 
 impl Store {
     /// Redrives batch after batch. With `progress` it does one step from there, and updates it.
+    /// `criteria` takes the place of the request's released `selection`.
     #[doc(hidden)]
     pub async fn run_redrive(
         &self,
         redrive: &Redrive,
+        criteria: &Criteria,
         reach: &Reach,
         limits: TimeLimits,
         progress: Option<&mut Progress>,
     ) -> Result<Rerouted, Interrupted> {
-        let mut batches = Batches::new(&redrive.selection, reach, limits, progress.as_deref());
+        let mut batches = Batches::new(criteria, reach, limits, progress.as_deref());
         let ended = self.redrive_all(redrive, &mut batches).await;
         let n_already_there = batches.progress.n_already_there;
         Ok(Rerouted { n_already_there, done: batches.outcome(ended, progress)? })

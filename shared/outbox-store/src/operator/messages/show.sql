@@ -19,27 +19,27 @@ SELECT
     CASE WHEN $4::boolean THEN m.payload END AS payload,
     ARRAY(SELECT name FROM jsonb_object_keys(m.headers) AS name ORDER BY name) AS header_names,
     CASE WHEN $3::boolean THEN m.headers::text END AS headers,
-    (extract(epoch FROM m.created_at) * 1000)::bigint AS created_ms,
-    (extract(epoch FROM CASE m.available_at
+    floor(extract(epoch FROM m.created_at) * 1000)::bigint AS created_ms,
+    floor(extract(epoch FROM CASE m.available_at
             WHEN 'infinity' THEN timestamptz '9999-12-31 00:00+00'
             WHEN '-infinity' THEN timestamptz '0001-01-01 00:00+00'
             ELSE m.available_at
         END) * 1000)::bigint AS available_ms,
-    (extract(epoch FROM m.first_failed_at) * 1000)::bigint AS first_failed_ms,
-    (extract(epoch FROM m.locked_until) * 1000)::bigint AS locked_until_ms,
-    (extract(epoch FROM m.dispatched_at) * 1000)::bigint AS dispatched_ms,
-    (extract(epoch FROM m.dead_at) * 1000)::bigint AS dead_ms,
-    (extract(epoch FROM now()) * 1000)::bigint AS now_ms,
+    floor(extract(epoch FROM m.first_failed_at) * 1000)::bigint AS first_failed_ms,
+    floor(extract(epoch FROM m.locked_until) * 1000)::bigint AS locked_until_ms,
+    floor(extract(epoch FROM m.dispatched_at) * 1000)::bigint AS dispatched_ms,
+    floor(extract(epoch FROM m.dead_at) * 1000)::bigint AS dead_ms,
+    floor(extract(epoch FROM now()) * 1000)::bigint AS now_ms,
     m.claimed_by, m.broker_message_id, m.dead_reason, m.last_error_code, m.last_error, m.holds_group,
     pause.name AS paused_name, pause.paused_by, pause.pause_reason,
-    (extract(epoch FROM pause.paused_at) * 1000)::bigint AS paused_ms,
-    (extract(epoch FROM state.breaker_opened_at) * 1000)::bigint AS breaker_opened_ms,
-    (extract(epoch FROM state.probe_at) * 1000)::bigint AS probe_ms,
+    floor(extract(epoch FROM pause.paused_at) * 1000)::bigint AS paused_ms,
+    floor(extract(epoch FROM state.breaker_opened_at) * 1000)::bigint AS breaker_opened_ms,
+    floor(extract(epoch FROM state.probe_at) * 1000)::bigint AS probe_ms,
     CASE WHEN state.breaker_opened_at IS NOT NULL THEN state.last_error_code END AS breaker_code,
     head.id AS head_id,
     head.dead_at IS NOT NULL AS head_is_dead,
     m.replay_id, m.sent_as,
-    (extract(epoch FROM m.erased_at) * 1000)::bigint AS erased_ms
+    floor(extract(epoch FROM m.erased_at) * 1000)::bigint AS erased_ms
 FROM outbox.message AS m
 LEFT JOIN LATERAL (
     SELECT d.name, d.paused_at, d.paused_by, d.pause_reason

@@ -41,6 +41,7 @@ const IGNORED_FIELDS: &[&str] = &[
     "next",
     "padding",
     "replay_id",
+    "skip_to",
     "status",
     "waits_for",
     "claim_token",

@@ -24,7 +24,7 @@ pub(super) fn judge(
             ))];
         }
         Err(failure) => {
-            let problem = unanswered(&destination.target, failure);
+            let problem = unanswered(destination, failure);
             return vec![Finding::problem(subject(destination), problem)];
         }
     };

@@ -1,6 +1,6 @@
 //! Advice for requests that a target refused or did not answer.
 
-use outbox::{Failure, FailureClass, Target};
+use outbox::{Destination, Failure, FailureClass, Target};
 use outbox_advice::Command;
 
 use super::{address, kind};
@@ -37,7 +37,8 @@ pub(super) fn inspection_denied(target: &Target, failure: &Failure) -> String {
 }
 
 /// Why a request to send was refused, and what to do about it.
-pub(super) fn refused(target: &Target, failure: &Failure) -> (Severity, String) {
+pub(super) fn refused(destination: &Destination, failure: &Failure) -> (Severity, String) {
+    let target = &destination.target;
     let kind = kind(target);
     let address = address(target);
     let code = &failure.code;
@@ -50,7 +51,7 @@ pub(super) fn refused(target: &Target, failure: &Failure) -> (Severity, String) 
         return (Severity::Problem, advice);
     }
     if is_missing(failure) {
-        return (Severity::Problem, unanswered(target, failure));
+        return (Severity::Problem, unanswered(destination, failure));
     }
     let advice = format!(
         "could not test sending to the {kind} {address} ({code}). Check `{}` after the first message",
@@ -71,7 +72,8 @@ fn is_missing(failure: &Failure) -> bool {
 }
 
 /// Why the inspection failed, and what to do about it.
-pub(super) fn unanswered(target: &Target, failure: &Failure) -> String {
+pub(super) fn unanswered(destination: &Destination, failure: &Failure) -> String {
+    let target = &destination.target;
     let kind = kind(target);
     let address = address(target);
     let code = &failure.code;
@@ -85,7 +87,7 @@ pub(super) fn unanswered(target: &Target, failure: &Failure) -> String {
             format!(
                 "the {kind} {address} does not exist{hidden}: create it, or correct its target in \
                  OUTBOX_DESTINATIONS. If it was deleted, send its unread messages again, starting with `{}`",
-                count_replay()
+                count_replay(&destination.name)
             )
         }
         FailureClass::Throttled => {

@@ -1,5 +1,5 @@
--- outbox.replay_range
--- Find the range of ids that a replay has to search.
+-- outbox.id_range
+-- Find the range of ids that a list or a replay has to search.
 --   $1 bigint  it wants messages that were enqueued since this time, in milliseconds since 1970; NULL for all
 -- Returns after_id and last_id, which are 0 if there are no messages, and when the first original was enqueued.
 -- created_at does not rise with the id, so the search bisects by dispatched_at: if a relay dispatched a message before $1, every lower id
@@ -24,7 +24,7 @@ search (low, high) AS (
 )
 SELECT coalesce(max(low), 0)::bigint AS after_id,
        coalesce(max(high), 0)::bigint AS last_id,
-       (SELECT (extract(epoch FROM created_at) * 1000)::bigint
+       (SELECT floor(extract(epoch FROM created_at) * 1000)::bigint
         FROM (SELECT id, created_at, replay_id FROM outbox.message ORDER BY id LIMIT 10000) AS oldest
         WHERE replay_id IS NULL
         ORDER BY id

@@ -1,0 +1,215 @@
+//! The one selection that list, redrive, discard and replay take: its flags, its JSON and its checks.
+//!
+//! The store's `selection.sql` says what it matches. Each verb adds its own states and safeguards.
+
+use outbox_advice::Command;
+use outbox_store::{Criteria, State, Store};
+use serde::{Deserialize, Deserializer, Serialize};
+use uuid::Uuid;
+
+use crate::failure::VerbError;
+use crate::filters::{Filters, TimeRange};
+use crate::moment::Moment;
+
+/// To select more messages, use a filter.
+pub(crate) const MAX_IDS: usize = 10_000;
+
+/// Selects messages. A message must match every filter.
+#[serde_with::skip_serializing_none]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "args", derive(clap::Args))]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS), ts(optional_fields))]
+pub struct MessageSelection {
+    // In a replay, `ids` is another option.
+    /// Ids from `outbox list`
+    #[serde(default, alias = "ids", deserialize_with = "not_null")]
+    #[cfg_attr(feature = "args", arg(value_name = "ID", value_parser = crate::args::row_id))]
+    pub row_ids: Option<Vec<i64>>,
+    /// Only this message id
+    #[cfg_attr(feature = "args", arg(long, value_name = "UUID"))]
+    pub message_id: Option<Uuid>,
+    /// Only this destination
+    #[cfg_attr(feature = "args", arg(long, value_name = "NAME"))]
+    pub destination: Option<String>,
+    /// Only this message type
+    #[serde(alias = "type")]
+    #[cfg_attr(feature = "args", arg(long = "type", value_name = "TYPE"))]
+    pub message_type: Option<String>,
+    /// Only this message group
+    #[serde(alias = "group")]
+    #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
+    pub message_group: Option<String>,
+    /// Only this correlation id
+    #[cfg_attr(feature = "args", arg(long, value_name = "ID"))]
+    pub correlation_id: Option<String>,
+    /// Only messages whose last error has this code
+    #[cfg_attr(feature = "args", arg(long))]
+    pub code: Option<String>,
+    /// Only messages enqueued since this age (2h) or time (2026-11-30T18:00:00Z)
+    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
+    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
+    pub since: Option<Moment>,
+    /// Only messages enqueued up to this age or time; a date means the start of that day, in UTC
+    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
+    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
+    pub until: Option<Moment>,
+    /// Only messages sent since this age or time; for list and replay
+    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
+    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
+    pub sent_since: Option<Moment>,
+    /// Only messages sent up to this age or time; for list and replay
+    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
+    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
+    pub sent_until: Option<Moment>,
+    /// Only messages that died since this age or time; not for replay
+    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
+    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
+    pub dead_after: Option<Moment>,
+    /// Only messages that died up to this age or time; not for replay
+    #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
+    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
+    pub dead_before: Option<Moment>,
+}
+
+impl MessageSelection {
+    /// The selected ids; empty if it selects only by filter.
+    pub fn ids(&self) -> &[i64] {
+        self.row_ids.as_deref().unwrap_or_default()
+    }
+
+    /// Sorts the ids. An id that is given twice counts once.
+    pub fn sort_ids(&mut self) {
+        if let Some(ids) = &mut self.row_ids {
+            ids.sort_unstable();
+            ids.dedup();
+        }
+    }
+
+    /// A note if a range ends at a midnight.
+    pub fn day_left_out(&self) -> Option<String> {
+        self.ranges().iter().find_map(|range| range.end.1?.day_left_out())
+    }
+
+    /// Refuses a selection that no message in that state can match. `None` stands for any state.
+    pub(crate) fn check(&self, state: Option<State>) -> Result<(), VerbError> {
+        let texts = Filters {
+            destination: self.destination.as_deref(),
+            message_type: self.message_type.as_deref(),
+            message_group: self.message_group.as_deref(),
+            correlation_id: self.correlation_id.as_deref(),
+            code: self.code.as_deref(),
+        };
+        texts.allowing_spaces().check()?;
+        self.check_times(None)?;
+        let problem = self.wrong_ids().or_else(|| self.wrong_state(state));
+        problem.map_or(Ok(()), |problem| Err(VerbError::Usage(problem)))
+    }
+
+    pub(crate) fn check_times(&self, now_ms: Option<i64>) -> Result<(), VerbError> {
+        self.ranges().iter().try_for_each(|range| range.check(now_ms))
+    }
+
+    /// The checks that need the database's clock.
+    pub(crate) async fn check_now(&self, store: &Store) -> Result<(), VerbError> {
+        for range in self.ranges() {
+            range.check_now(store).await?;
+        }
+        Ok(())
+    }
+
+    /// Only a sent message has a time of sending, and only a dead one a time of death.
+    pub(crate) fn implied_state(&self) -> Option<State> {
+        self.ranges_of_a_state().next().map(|(_, state)| state)
+    }
+
+    pub(crate) fn criteria(&self) -> Criteria {
+        // Without `..`, so that the compiler reports a filter that would be ignored.
+        let Self {
+            row_ids,
+            message_id,
+            destination,
+            message_type,
+            message_group,
+            correlation_id,
+            code,
+            since,
+            until,
+            sent_since,
+            sent_until,
+            dead_after,
+            dead_before,
+        } = self.clone();
+        Criteria {
+            ids: row_ids,
+            message_id,
+            destination,
+            message_type,
+            message_group,
+            correlation_id,
+            code,
+            since: since.map(Moment::when),
+            until: until.map(Moment::when),
+            sent_since: sent_since.map(Moment::when),
+            sent_until: sent_until.map(Moment::when),
+            dead_after: dead_after.map(Moment::when),
+            dead_before: dead_before.map(Moment::when),
+        }
+    }
+
+    fn ranges(&self) -> [TimeRange; 3] {
+        [
+            TimeRange { start: ("since", self.since), end: ("until", self.until) },
+            TimeRange {
+                start: ("sent_since", self.sent_since),
+                end: ("sent_until", self.sent_until),
+            },
+            TimeRange {
+                start: ("dead_after", self.dead_after),
+                end: ("dead_before", self.dead_before),
+            },
+        ]
+    }
+
+    fn ranges_of_a_state(&self) -> impl Iterator<Item = (TimeRange, State)> {
+        let [_, sent, died] = self.ranges();
+        let both = [(sent, State::Dispatched), (died, State::Dead)];
+        both.into_iter().filter(|(range, _)| range.start.1.or(range.end.1).is_some())
+    }
+
+    fn wrong_state(&self, state: Option<State>) -> Option<String> {
+        let state = state.or(self.implied_state())?;
+        let (range, needed) = self.ranges_of_a_state().find(|(_, needed)| *needed != state)?;
+        Some(format!(
+            "`{}` and `{}` apply only to {} messages, and this selects {} ones. For the time of \
+             enqueue, use `since` and `until`",
+            range.start.0,
+            range.end.0,
+            needed.as_str(),
+            state.as_str()
+        ))
+    }
+
+    fn wrong_ids(&self) -> Option<String> {
+        let ids = self.row_ids.as_ref()?;
+        if ids.is_empty() {
+            let advice = "name at least one, for example [7], or leave ids out to select by filter";
+            return Some(format!("ids is empty: {advice}"));
+        }
+        if let Some(id) = ids.iter().find(|&&id| id < 1) {
+            return Some(format!(
+                "the id {id} is not allowed; allowed: whole numbers from 1, as `{}` shows them, \
+                 for example 7",
+                Command::new("list")
+            ));
+        }
+        (ids.len() > MAX_IDS).then(|| {
+            format!("{} ids are too many: give {MAX_IDS} at most, or select by filter", ids.len())
+        })
+    }
+}
+
+/// Refuses `"ids": null`. Like an empty list, it is more likely a mistake than a wish to select
+/// everything.
+fn not_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<i64>>, D::Error> {
+    Vec::deserialize(deserializer).map(Some)
+}

@@ -1,0 +1,228 @@
+//! Finds one page of a list, in order of id.
+//!
+//! No index serves every filter, and reading millions of rows would be too slow. A message id has
+//! an index. So do dead and unfinished messages, but most rows are dispatched and are in neither.
+//! For those, we walk the table in windows of ids, with one statement for each. The walk ends when
+//! it has found enough or runs out of time, and the result says where to continue.
+//!
+//! A walk leaves out only the ids that are proven too old (`id_range.sql`). If its time is up before
+//! it reaches the selected times, it estimates where they are (`id_at_time.sql`). Only the caller
+//! skips there, so an older caller never takes an incomplete list for a complete one.
+
+use std::time::{Duration, Instant};
+
+use macro_rules_attribute::derive;
+use tokio_postgres::Row;
+use uuid::Uuid;
+
+use crate::error::Error;
+use crate::operator::messages::criteria::{Condition, Criteria, SHARED_LINES};
+use crate::operator::messages::list::State;
+use crate::operator::status::overview::COUNTED_ROWS;
+use crate::statement::marks::with_included;
+use crate::statement::{FromRow, params, sql};
+use crate::store::Store;
+
+/// The first window is nearly always enough. 300,000 rows without a match took 1.1 s on a busy
+/// machine.
+const LIST: Walk = Walk { windows: (2_000, 100_000), duration: Duration::from_secs(10) };
+
+/// A page of the console waits for this one.
+const SEARCH: Walk = Walk { windows: (2_000, 25_000), duration: Duration::from_millis(250) };
+
+/// A payload can be a thousand times the size of its row.
+const PAYLOAD_WINDOWS: (i64, i64) = (100, 5_000);
+
+/// How far ids and times usually disagree: a transaction's length, or the wait for the relay.
+const SKIP_MARGIN_US: i64 = 60_000_000;
+
+/// The limits of a walk through the table.
+struct Walk {
+    /// Rows of the first window and of the largest.
+    windows: (i64, i64),
+    duration: Duration,
+}
+
+/// A page before its rows are read. They may have more columns than the released `ListedMessage`.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct ListedRows {
+    pub rows: Vec<Row>,
+    pub next: Option<i64>,
+    pub ended_early: bool,
+    /// The `after` that skips to the selected times, if it ended before them.
+    pub skip_to: Option<i64>,
+}
+
+/// The ids that can have been enqueued since some time.
+#[doc(hidden)]
+#[derive(FromRow!)]
+pub struct IdRange {
+    pub after_id: i64,
+    pub last_id: i64,
+    /// When the table's first original was enqueued.
+    pub first_created_ms: Option<i64>,
+}
+
+#[doc(hidden)]
+impl Store {
+    pub async fn id_range(&self, since_ms: Option<i64>) -> Result<IdRange, Error> {
+        self.guarded(sql!("id_range.sql", since_ms)).await
+    }
+}
+
+/// The work of [`Store::list`] and [`Store::search`].
+#[doc(hidden)]
+pub struct Listing<'a> {
+    pub store: &'a Store,
+    pub criteria: Criteria,
+    pub state: Option<State>,
+    pub payload_contains: Option<&'a str>,
+    pub oldest_first: bool,
+    pub after: Option<i64>,
+    pub limit: i64,
+}
+
+impl Listing<'_> {
+    pub async fn copies(store: &Store, message_id: Uuid) -> Result<ListedRows, Error> {
+        let text = with_included(include_str!("list_copies.sql"), SHARED_LINES);
+        let rows = store.query((&text, params![message_id])).await?;
+        Ok(ListedRows { rows, ..ListedRows::default() })
+    }
+
+    pub async fn list(&self) -> Result<ListedRows, Error> {
+        if self.has_index() {
+            return self.by_index(self.state == Some(State::Dead)).await;
+        }
+        self.walk(LIST).await
+    }
+
+    pub async fn search(&self) -> Result<ListedRows, Error> {
+        if self.has_index() && !self.is_too_many().await? {
+            return self.by_index(self.state == Some(State::Dead)).await;
+        }
+        self.walk(SEARCH).await
+    }
+
+    /// Whether the state's index is the shortest way. A walk over named ids reads only those.
+    fn has_index(&self) -> bool {
+        let is_named = self.criteria.ids.is_some() || self.criteria.message_id.is_some();
+        !is_named && !matches!(self.state, None | Some(State::Dispatched))
+    }
+
+    async fn is_too_many(&self) -> Result<bool, Error> {
+        let is_dead = self.state == Some(State::Dead);
+        let most =
+            if self.payload_contains.is_some() { PAYLOAD_WINDOWS.1 } else { COUNTED_ROWS.into() };
+        self.store
+            .guarded(sql!("too_many_to_list.sql", is_dead, self.criteria.destination, most))
+            .await
+    }
+
+    /// Also returns the database's time, which it reads only if a filter needs it.
+    async fn condition(&self) -> Result<(Condition, i64), Error> {
+        let has_times = self.criteria.starts().chain(self.criteria.ends()).next().is_some();
+        let now_us = if has_times { self.store.now_us().await? } else { 0 };
+        let mut condition = self.criteria.at(now_us);
+        condition.ids = self.store.named_ids(&self.criteria).await?;
+        condition.filters["state"] = self.state.map(State::as_str).into();
+        condition.filters["payload_contains"] = self.payload_contains.into();
+        Ok((condition, now_us))
+    }
+
+    /// The two ids between which the list continues.
+    fn ids_left(&self, after: Option<i64>, floor: i64) -> (i64, i64) {
+        match after {
+            None => (floor, i64::MAX),
+            Some(after) if self.oldest_first => (floor.max(after), i64::MAX),
+            Some(after) => (floor, after),
+        }
+    }
+
+    /// Reads all dead messages, or all unfinished ones.
+    pub(super) async fn by_index(&self, is_dead: bool) -> Result<ListedRows, Error> {
+        let file = if is_dead {
+            include_str!("list_dead.sql")
+        } else {
+            include_str!("list_unfinished.sql")
+        };
+        let (mut condition, _) = self.condition().await?;
+        if is_dead {
+            // Without this filter, the index alone can answer.
+            condition.filters["state"].take();
+        }
+
+        let (above, below) = self.ids_left(self.after, i64::MIN);
+        let newest_first = !self.oldest_first;
+        let list = (file, params![newest_first, above, below, self.limit]);
+        Ok(self.page(self.store.select(&condition, list).await?))
+    }
+
+    async fn walk(&self, walk: Walk) -> Result<ListedRows, Error> {
+        let (condition, now_us) = self.condition().await?;
+        let floor = match self.criteria.since {
+            Some(since) => {
+                self.store.id_range(Some(since.first_us(now_us) / 1_000)).await?.after_id
+            }
+            None => i64::MIN,
+        };
+
+        let started = Instant::now();
+        let newest_first = !self.oldest_first;
+        let (mut window, largest) =
+            if self.payload_contains.is_some() { PAYLOAD_WINDOWS } else { walk.windows };
+        let (mut found, mut after) = (Vec::new(), self.after);
+        loop {
+            let (above, below) = self.ids_left(after, floor);
+            let n_wanted = self.n_missing(&found);
+            let list = sql!("list.sql", newest_first, above, below, n_wanted, window);
+            let rows: Vec<Row> = match self.store.select(&condition, list).await {
+                // The window was too large. The next request starts with a small one.
+                Err(error) if error.is_cancelled() && after != self.after => break,
+                rows => rows?,
+            };
+
+            let is_last = rows[0].get::<_, i64>("n_looked_at") < window;
+            after = rows[0].get("last_id");
+            found.extend(rows.into_iter().filter(|row| row.get::<_, Option<i64>>("id").is_some()));
+            if is_last || self.n_missing(&found) <= 0 {
+                return Ok(self.page(found));
+            }
+            if started.elapsed() >= walk.duration {
+                break;
+            }
+            window = (window * 4).min(largest);
+        }
+
+        let is_ahead = |id: &i64| if newest_first { Some(*id) < after } else { Some(*id) > after };
+        let skip_to = self.edge_of_times(now_us).await?.filter(is_ahead);
+        Ok(ListedRows { rows: found, next: after, ended_early: true, skip_to })
+    }
+
+    /// Estimates the id after which a walk enters the selected times.
+    async fn edge_of_times(&self, now_us: i64) -> Result<Option<i64>, Error> {
+        let edge_us = if self.oldest_first {
+            let starts = self.criteria.starts().map(|(_, start)| start.first_us(now_us));
+            starts.min().map(|us| us.saturating_sub(SKIP_MARGIN_US))
+        } else {
+            let ends = self.criteria.ends().map(|(_, end)| end.last_us(now_us));
+            ends.min().map(|us| us.saturating_add(SKIP_MARGIN_US))
+        };
+        let Some(edge_us) = edge_us else { return Ok(None) };
+
+        let ids: Row = self.store.guarded(sql!("id_at_time.sql", edge_us)).await?;
+        let (low, high): (i64, i64) = (ids.get("low"), ids.get("high"));
+        Ok(Some(if self.oldest_first { low } else { high.saturating_add(1) }))
+    }
+
+    /// A page that is full, or the last.
+    fn page(&self, rows: Vec<Row>) -> ListedRows {
+        let next = rows.last().filter(|_| self.n_missing(&rows) <= 0).map(|row| row.get("id"));
+        ListedRows { rows, next, ..ListedRows::default() }
+    }
+
+    /// How many more messages the page has room for.
+    fn n_missing(&self, found: &[Row]) -> i64 {
+        self.limit.saturating_sub_unsigned(found.len() as u64)
+    }
+}

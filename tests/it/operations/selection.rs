@@ -1,0 +1,125 @@
+//! The one selection of list, redrive, discard and replay.
+
+use outbox_ops::{Request, read_request};
+use outbox_store::{Store, TimeLimits};
+use outbox_tests::Database;
+use serde_json::{Value, json};
+
+use super::console::query;
+
+mod older_releases;
+mod random;
+
+/// An object with the fields of both.
+fn with(first: &Value, mut second: Value) -> Value {
+    second.as_object_mut().unwrap().extend(first.as_object().unwrap().clone());
+    second
+}
+
+/// The ids on all pages of a list, in ascending order.
+async fn listed(store: &Store, filters: &Value) -> Vec<i64> {
+    let mut request = with(filters, json!({"command": "list", "limit": 20}));
+    let mut ids = Vec::new();
+    loop {
+        let page = query(store, request.clone()).await;
+        ids.extend(
+            page["messages"].as_array().unwrap().iter().map(|it| it["id"].as_i64().unwrap()),
+        );
+        if page["next"].is_null() {
+            ids.sort_unstable();
+            return ids;
+        }
+        request["after"] = page["next"].clone();
+    }
+}
+
+async fn refusal(store: &Store, request: Value) -> String {
+    let request: Request = match read_request(request) {
+        Ok(request) => request,
+        Err(problem) => return problem,
+    };
+    Box::pin(request.run(store, "ada", TimeLimits::default())).await.unwrap_err().to_string()
+}
+
+#[tokio::test]
+async fn an_empty_list_of_ids_and_a_filter_that_cannot_apply_are_refused() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    let all = "list search redrive discard replay";
+    for (verbs, filters, named) in [
+        (all, json!({"row_ids": []}), "ids is empty"),
+        (all, json!({"row_ids": null}), "null"),
+        (all, json!({"colour": "red"}), "`colour`"),
+        (all, json!({"sent_since": "1h", "dead_after": "1h"}), "apply only to"),
+        ("list redrive discard", json!({"ids": []}), "ids is empty"),
+        ("list redrive discard", json!({"ids": [1], "row_ids": [2]}), "duplicate"),
+        ("list", json!({"status": "due", "sent_until": "1h"}), "`sent_until`"),
+        ("redrive discard", json!({"sent_since": "1h"}), "`sent_since`"),
+        ("redrive discard replay", json!({"payload_contains": "x"}), "`payload_contains`"),
+        ("replay", json!({"dead_before": "1h"}), "`dead_before`"),
+        ("replay", json!({"code": "timeout", "archive": "s3://bucket/outbox"}), "`code`"),
+    ] {
+        for verb in verbs.split(' ') {
+            let request = with(&filters, json!({"command": verb, "destination": "orders"}));
+            let problem = refusal(&store, request).await;
+            assert!(problem.contains(named), "{verb} {filters}: {problem}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_printed_time_selects_its_own_message() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    db.pending(4).await;
+    db.run(
+        "UPDATE outbox.message SET created_at = timestamptz '2020-01-01 12:00Z' + id * interval '10400 microseconds';
+         UPDATE outbox.message SET dispatched_at = created_at WHERE id <= 2;
+         UPDATE outbox.message SET dead_at = created_at, dead_reason = 'refused' WHERE id > 2",
+    )
+    .await;
+    for (ids, field, start, end) in [
+        ([1, 2], "created_at", "since", "until"),
+        ([1, 2], "dispatched_at", "sent_since", "sent_until"),
+        ([3, 4], "dead_at", "dead_after", "dead_before"),
+    ] {
+        for id in ids {
+            for print in
+                [json!({"command": "list", "ids": [id]}), json!({"command": "show", "id": id})]
+            {
+                let time = &query(&store, print).await["messages"][0][field];
+                assert_eq!(listed(&store, &json!({start: time, end: time})).await, [id], "{field}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_payload_search_takes_its_text_literally_in_every_state() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    db.pending(4).await;
+    db.set_payloads(
+        r#"(ARRAY['100%', 'a_b "c\d', repeat('x', 100000) || 'Grüße', 'axb'])[id]"#,
+        "true",
+    )
+    .await;
+    for (status, change) in [
+        ("pending", "attempts = 0"),
+        ("dispatched", "dispatched_at = now()"),
+        ("dead", "dispatched_at = NULL, dead_at = now(), dead_reason = 'refused'"),
+    ] {
+        db.run(&format!("UPDATE outbox.message SET {change}")).await;
+        for (text, ids) in [
+            ("%", &[1][..]),
+            ("a_b", &[2]),
+            (r#""c\"#, &[2]),
+            ("Grüße", &[3]),
+            ("grüße", &[]),
+            (".*", &[]),
+        ] {
+            let filters = json!({"status": status, "payload_contains": text});
+            assert_eq!(listed(&store, &filters).await, ids, "{filters}");
+        }
+    }
+}
