@@ -1,7 +1,8 @@
 //! Doctor: checks that the database and the login suit an outbox.
 //!
 //! This file gathers the facts, and the modules below judge them without I/O. The exceptions are
-//! `destinations` and `wake`, which call AWS, each behind the feature of that name.
+//! `payloads`, which has its own query, and `destinations` and `wake`, which call AWS, each behind
+//! the feature of that name.
 
 mod checkup;
 mod commit_order;
@@ -11,6 +12,7 @@ mod destinations;
 mod doorbell;
 mod finding;
 mod login;
+mod payloads;
 mod plans;
 mod schema;
 mod server;
@@ -31,7 +33,7 @@ use crate::status;
 use crate::words::schema_in_sql;
 #[cfg(feature = "destinations")]
 pub use destinations::address;
-pub use finding::{Finding, Severity};
+pub use finding::{Finding, Severity, subjects};
 
 /// The options of `doctor`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +70,7 @@ pub struct Examined {
     /// What was found.
     pub findings: Vec<Finding>,
     /// The backlog. It is empty without an outbox, and for a login that is neither a relay's nor an
-    /// admin's.
+    /// admin's. Counting stops at the limits of a status, so large counts may be lower bounds.
     pub backlog: Vec<Backlog>,
     /// The size limit of `outbox.enqueue` for each destination that has its own. It is only read
     /// for a relay's login that has all its rights.
@@ -133,12 +135,13 @@ impl Doctor {
                 }
             }
             if matches!(role, Login::Relay | Login::Admin) {
-                backlog = or_finding(store.backlog().await, &mut findings)?.unwrap_or_default();
+                backlog = or_finding(store.limited_backlog().await, &mut findings)?.unwrap_or_default();
                 // A login that may not read this has its finding above.
                 findings.extend(commit_order::judge(
                     &with_commit_order(store).await.unwrap_or_default(),
                 ));
             }
+            findings.extend(Box::pin(payloads::examine(store)).await?);
         }
         findings.extend(schema::judge_row_security(&store.hidden_rows().await?, role));
         findings.extend(checkup::judge(&store.checkup().await?, schema, role));

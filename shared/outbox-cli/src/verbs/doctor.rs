@@ -39,7 +39,7 @@ pub(crate) async fn run(args: Doctor, via: Option<&str>, output: Output) -> Resu
                 None => AllSources::direct(context(args.role)?.0, login)?,
             };
             let all = Summary::of(Box::pin(sources.each(of)).await?);
-            let doubts = all.line_where("--source shows notes about receivers", doubts_receivers);
+            let doubts = doubts(&all);
             return all.expecting_sources().show(output, doubts);
         }
         report => report?,
@@ -50,6 +50,25 @@ pub(crate) async fn run(args: Doctor, via: Option<&str>, output: Output) -> Resu
 
 /// The summary of all sources leaves notes out, but an incomplete check must not look like a passed
 /// one.
+fn doubts(all: &Summary<Diagnosis>) -> Option<String> {
+    let lacks_targets = |it: &Diagnosis| it.findings.contains(&targets_not_checked());
+    let lines = [
+        all.line_where("queues, topics and buses were not checked", lacks_targets),
+        all.line_where("--source shows notes about receivers", doubts_receivers),
+    ];
+    lines.into_iter().flatten().reduce(|first, second| format!("{first}\n{second}"))
+}
+
+/// Only the relay's own settings and credentials can show that it reaches its targets.
+fn targets_not_checked() -> Finding {
+    Finding::note(
+        "targets",
+        "not checked: whether each queue, topic and bus exists, lets the relay send, and fits its \
+         settings. For a stack, use the command `verify STACK`. Otherwise run doctor with the \
+         relay's login, settings and AWS credentials",
+    )
+}
+
 fn doubts_receivers(diagnosis: &Diagnosis) -> bool {
     let is_doubt = |it: &Finding| it.severity == Severity::Note && ReceiverCheck::is_source_of(it);
     diagnosis.healthy && diagnosis.findings.iter().any(is_doubt)
@@ -75,7 +94,11 @@ struct Examiner {
 impl Examiner {
     async fn examine(&self, backend: &Backend) -> Result<Diagnosis, Failure> {
         let Backend::Database { context, store } = backend else {
-            return backend.send(Request::Doctor(Doctor { role: self.role })).await;
+            let request = Request::Doctor(Doctor { role: self.role });
+            let mut diagnosis: Diagnosis = backend.send(request).await?;
+            // No admin function checks them, whatever its login or release.
+            diagnosis.findings.push(targets_not_checked());
+            return Ok(diagnosis);
         };
         Ok(self.examine_here(context, store).await?.into())
     }
@@ -90,7 +113,10 @@ impl Examiner {
         let examined = match (examined, &self.lacks_destinations) {
             (Ok(examined), _) if examined.role != Role::Relay => examined,
             (Ok(examined), None) => examined,
-            (_, Some(failure)) => return Err(failure.clone()),
+            (Ok(examined), Some(failure)) => {
+                return Err(with_problems(failure, &examined.findings));
+            }
+            (Err(_), Some(failure)) => return Err(failure.clone()),
             (Err(error), None) => return Err(context.failure(error)),
         };
         let mut findings = examined.findings;
@@ -114,6 +140,9 @@ impl Examiner {
             };
             findings.push(self.wake_queue.get_or_init(examine).await.clone());
         }
+        if examined.role != Role::Relay {
+            findings.push(targets_not_checked());
+        }
         Ok(findings)
     }
 
@@ -133,6 +162,14 @@ impl Examiner {
         let schema = &context.settings.schema;
         Doctor::examine_destinations(publisher, destinations, allowed_bytes, schema).await
     }
+}
+
+/// Adds the database's problems to a failure of the settings, which would otherwise hide them.
+fn with_problems(failure: &Failure, findings: &[Finding]) -> Failure {
+    let problems = findings.iter().filter(|it| it.severity == Severity::Problem);
+    problems.fold(failure.clone(), |failure, Finding { subject, advice, .. }| {
+        failure.and(&plain(&format!("another problem ({subject}): {advice}")))
+    })
 }
 
 /// Reads the settings for that role. Only a relay needs destinations. If the role is not known yet,

@@ -2,6 +2,19 @@
 
 use serde::{Deserialize, Serialize};
 
+/// Subjects by which a program recognises a finding. They are codes: functions of earlier releases
+/// send them too, so they must not be reworded.
+pub mod subjects {
+    /// The server and its database. The deploy command reads it.
+    pub const DATABASE: &str = "database";
+    /// How producers have encoded their payloads.
+    pub const PAYLOADS: &str = "payloads";
+    /// The queue that wakes the relay.
+    pub const WAKE_QUEUE: &str = "wake queue";
+    /// The relay can't reach the queue of `outbox verify`.
+    pub const PROBE_QUEUE: &str = "probe queue";
+}
+
 /// How much a finding matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

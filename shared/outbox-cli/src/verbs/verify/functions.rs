@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use aws_sdk_lambda::operation::invoke::InvokeError;
 use aws_sdk_lambda::primitives::Blob;
 use outbox_advice::scope;
-use outbox_ops::{Diagnosis, Doctor, Failure, Finding, ReceiverCheck, Request, Severity};
+use outbox_ops::{Diagnosis, Doctor, Failure, Finding, ReceiverCheck, Request, Severity, subjects};
 use outbox_publish::stack::aws_failure;
 use serde_json::{Value, json};
 
@@ -116,12 +116,13 @@ impl CheckedFunctions {
         // The probe needs only the database, and shows what another problem means for a message.
         let is_harmless = |it: &Finding| {
             it.severity != Severity::Problem
-                || it.subject == "wake queue"
+                || it.subject == subjects::WAKE_QUEUE
+                || it.subject == subjects::PAYLOADS
                 || ReceiverCheck::is_source_of(it)
         };
         let has_outbox = matches!(&admin, Some(Ok(it)) if it.findings.iter().all(is_harmless));
         let lacks_sqs =
-            relay.iter().flat_map(|it| &it.findings).any(|it| it.subject == "probe queue");
+            relay.iter().flat_map(|it| &it.findings).any(|it| it.subject == subjects::PROBE_QUEUE);
         let mut checked = Self { has_outbox, lacks_sqs, ..Self::default() };
         for (function, diagnosis) in
             [("admin", admin), ("relay", Some(relay)), ("purge", Some(purge))]
@@ -158,5 +159,25 @@ impl CheckedFunctions {
         }
         self.findings.extend(others);
         self.passed.extend(passed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_subjects_that_released_functions_send_are_recognised() {
+        let reply = |subject: &str| {
+            Ok(Diagnosis { healthy: false, findings: vec![Finding::problem(subject, "any text")] })
+        };
+        let check =
+            |admin, relay| CheckedFunctions::of(Some(reply(admin)), reply(relay), reply(""));
+
+        let queues = check("wake queue", "probe queue");
+        assert!(queues.has_outbox && queues.lacks_sqs);
+
+        let database = check("database", "database");
+        assert!(!database.has_outbox && !database.lacks_sqs);
     }
 }
