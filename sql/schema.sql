@@ -65,7 +65,8 @@ DECLARE
         [21, "trigger", ["message.message_counted", "message.message_marked"]],
         [22, "function", ["due_groups"]],
         [23, "column", ["inbox.expires_at"]],
-        [23, "function", ["do_purge_inbox", "do_receive_for", "purge_inbox", "receive_for"]]
+        [23, "function", ["bound_groups", "do_purge_inbox", "do_receive_for", "first_bounds", "purge_inbox"]],
+        [23, "function", ["receive_for"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN
@@ -93,7 +94,7 @@ IF NOT is_new THEN
 ELSIF to_regclass('outbox.message') IS NOT NULL THEN
     RAISE duplicate_table USING MESSAGE = 'the table outbox.message exists, but not the function outbox.schema_version()',
         HINT = 'Use another schema. Or, if this is an outbox of version N, run: '
-               'CREATE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN N';
+            || 'CREATE FUNCTION outbox.schema_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN N';
 END IF;
 
 -- begin sql/upgrade/obstacles.sql
@@ -761,14 +762,14 @@ BEGIN
         sent_text := sent_text || headers::text; -- Headers are at least as long in JSON as they are in attributes.
         IF jsonb_typeof(headers) <> 'object'
            OR jsonb_array_length(jsonb_path_query_array(headers, '$.*')) > 8
-           OR headers ?| '{"", message_id, message_type, content_type, correlation_id, traceparent}'
-           OR octet_length(headers::text) > 256 AND headers @? '$.keyvalue().key ? (@ like_regex "^.{64}")'
-           OR headers @? $$strict $.keyvalue() ? (
+           OR jsonb_exists_any(headers, '{"", message_id, message_type, content_type, correlation_id, traceparent}')
+           OR octet_length(headers::text) > 256 AND jsonb_path_exists(headers, '$.keyvalue().key ? (@ like_regex "^.{64}")', '{}', true)
+           OR jsonb_path_exists(headers, E'strict $.keyvalue() ? (
                   @.key like_regex "[^A-Za-z0-9_-]" flag "s"
                       && @.key like_regex "[^A-Za-z0-9_.-]|^([Aa][Ww][Ss]|[Aa][Mm][Aa][Zz][Oo][Nn])?[.]|[.]$|[.][.]" flag "s"
                   || !(@.value.type() == "string" && @.value != ""
-                           && !(@.value like_regex "[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]")
-                       || @.value.type() == "number" && @.value.abs() < 1e20 && @.value % 1e-18 == 0))$$
+                           && !(@.value like_regex "[\\\\u0001-\\\\u0008\\\\u000B\\\\u000C\\\\u000E-\\\\u001F\\\\uFFFE\\\\uFFFF]")
+                       || @.value.type() == "number" && @.value.abs() < 1e20 && @.value % 1e-18 == 0))', '{}', true)
         THEN
             IF jsonb_typeof(headers) <> 'object' THEN
                 RETURN ARRAY['headers', format('is a JSON %s', jsonb_typeof(headers)),
@@ -790,7 +791,7 @@ BEGIN
                 IF problem IS NOT NULL THEN
                     RETURN ARRAY['headers', format('has under %s a value that %s', to_json(header.key), problem),
                                  'strings of 1 or more characters that XML 1.0 has, and numbers of up to 38 digits between '
-                                 '1e-128 and 1e126', $$'{"tenant": "acme", "amount": 1.10}'$$];
+                                     || '1e-128 and 1e126', $$'{"tenant": "acme", "amount": 1.10}'$$];
                 END IF;
                 n_headers := n_headers + 1;
             END LOOP;
@@ -2413,7 +2414,7 @@ BEGIN
     IF run_id IS NULL THEN
         INSERT INTO outbox.run AS r (function, run_by, started_at, ended_at, error_code, report)
         VALUES (function, left(run_by, 256), started, ended, left(error_code, 256), report)
-        RETURNING r.id, NOT report ? 'woken' OR r.id % '50' = '0' INTO run_id, deletes_old;
+        RETURNING r.id, NOT jsonb_exists(report, 'woken') OR r.id % '50' = '0' INTO run_id, deletes_old;
     END IF;
 
     -- Deleting up to a hundred rows keeps the table small at little cost. It leaves room for the next fifty, and this run's row stays.
@@ -2535,7 +2536,7 @@ BEGIN
                 WHERE a.action = 'erase'
                   AND coalesce(a.selection ->> 'message_group_sha256', a.selection ->> 'correlation_id_sha256')
                       = encode(sha256(convert_to(key.value, 'UTF8')), 'hex')
-                  AND a.selection ? key.name
+                  AND jsonb_exists(a.selection, key.name)
                   AND coalesce(a.selection ->> 'destination', o.destination) = o.destination
                   AND a.acted_at >= o.created_at
                 LIMIT 1
@@ -2747,7 +2748,7 @@ BEGIN
     END IF;
     IF address IS NOT NULL THEN
         EXECUTE format('INSERT INTO %1$I.place (kind, address) SELECT $1, $2 '
-                       'WHERE NOT EXISTS (SELECT FROM %1$I.place WHERE kind = $1 AND address = $2 AND is_own)', TG_TABLE_SCHEMA)
+                       || 'WHERE NOT EXISTS (SELECT FROM %1$I.place WHERE kind = $1 AND address = $2 AND is_own)', TG_TABLE_SCHEMA)
         USING TG_ARGV[0], address;
     END IF;
     RETURN NULL;
@@ -3115,21 +3116,23 @@ COMMENT ON FUNCTION outbox.read_bookmark IS 'Part of outbox.bounds: the stored b
 CREATE OR REPLACE FUNCTION outbox.unfinished_ids() RETURNS bigint[]
 LANGUAGE sql STABLE
 AS $function$
-    SELECT CASE WHEN count(*) <= 100000 THEN coalesce(array_agg(id), '{}') END
-    FROM (
-        (SELECT m.id FROM outbox.message AS m
-         WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, m.id)
+    -- A message that waits for long lies among sent ones, so each can cost a read from disk.
+    WITH unfinished (id, is_scattered) AS MATERIALIZED (
+        (SELECT m.id, true FROM outbox.message AS m WHERE m.holds_group ORDER BY m.destination, m.message_group)
         UNION ALL
-        (SELECT m.id FROM outbox.message AS m
+        (SELECT m.id, m.available_at IS NOT NULL OR m.created_at < now() - interval '1 hour' FROM outbox.message AS m
          WHERE (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)))
         UNION ALL
-        (SELECT m.id FROM outbox.message AS m WHERE m.holds_group ORDER BY m.destination, m.message_group)
+        (SELECT m.id, m.created_at < now() - interval '1 hour' FROM outbox.message AS m
+         WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+         ORDER BY m.destination, m.id)
         LIMIT 100001
-    ) AS unfinished
+    )
+    SELECT (SELECT coalesce(array_agg(id), '{}') FROM unfinished HAVING count(*) <= 100000)
+    WHERE NOT EXISTS (SELECT FROM unfinished WHERE is_scattered OFFSET 100)
 $function$;
-COMMENT ON FUNCTION outbox.unfinished_ids IS 'Part of outbox.bounds: all unfinished messages, or NULL if there are over 100,000. It saves reading the whole table.';
+COMMENT ON FUNCTION outbox.unfinished_ids IS 'Part of outbox.bounds: all unfinished messages. NULL if there are over 100,000, or over 100 that are delayed, old or hold a group.';
 
 CREATE OR REPLACE FUNCTION outbox.unpack_bounds(
     bounds jsonb, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz, OUT since_from timestamptz,
@@ -3323,7 +3326,7 @@ AS $function$
         UNION ALL
         (SELECT u.message_group, u.id, u.dead_at, u.available_at, u.locked_until, u.lost_claims
          FROM unlisted AS u
-         WHERE NOT groups ? u.message_group
+         WHERE NOT jsonb_exists(groups, u.message_group)
          LIMIT most)
     ) AS head
 $function$;
@@ -3379,6 +3382,144 @@ $function$;
 COMMENT ON FUNCTION outbox.due_groups IS 'Narrows a row of outbox.bounds for outbox.group_heads: beside many scheduled messages, it leaves out the groups that have nothing due.';
 -- end sql/schema/bookmark_read.sql
 
+-- begin sql/schema/bookmark_start.sql
+-- Builds the first bounds of the bookmark from the indexes, where outbox.unfinished_ids would read too much.
+--
+-- A message that waits for long lies among sent ones, so each can cost a read from disk. A bound needs only the first entry of its index.
+--
+-- These functions may see a later snapshot than the move that calls them. That is safe, because the bounds have to cover only the
+-- messages that nobody has written since the move's snapshot. Places 2 to 4 of bookmark.sql cover the others.
+
+CREATE OR REPLACE FUNCTION outbox.first_bounds() RETURNS jsonb
+LANGUAGE sql STABLE
+AS $function$
+    WITH RECURSIVE fresh (destination, id) AS (
+        SELECT '' COLLATE "C", NULL::bigint
+        UNION ALL
+        SELECT next.*
+        FROM fresh
+        CROSS JOIN LATERAL (
+            SELECT m.destination, m.id
+            FROM outbox.message AS m
+            WHERE m.destination > fresh.destination
+              AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+            ORDER BY m.destination, m.id
+            LIMIT 1
+        ) AS next
+    ),
+    other (destination, since) AS (
+        SELECT '' COLLATE "C", NULL::timestamptz
+        UNION ALL
+        SELECT next.*
+        FROM other
+        CROSS JOIN LATERAL (
+            SELECT m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+            FROM outbox.message AS m
+            WHERE m.destination > other.destination
+              AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+            ORDER BY 1, 2
+            LIMIT 1
+        ) AS next
+    ),
+    held (destination) AS (
+        SELECT '' COLLATE "C"
+        UNION ALL
+        SELECT next.*
+        FROM held
+        CROSS JOIN LATERAL (
+            SELECT m.destination
+            FROM outbox.message AS m
+            WHERE m.destination > held.destination AND m.holds_group
+            ORDER BY m.destination, m.message_group
+            LIMIT 1
+        ) AS next
+    )
+    SELECT coalesce(jsonb_object_agg(destination, to_jsonb(bound) - 'destination'), '{}')
+    FROM (
+        SELECT destination, min(id) AS fresh_from, min(since) AS since_from,
+               CASE WHEN count(since) > 0 THEN timestamptz '-infinity' END AS scheduled_from,
+               jsonb '{}' AS groups,
+               CASE WHEN bool_or(may_have_groups) THEN bigint '-9223372036854775808' END AS unlisted_from
+        FROM (
+            SELECT destination, id, NULL::timestamptz AS since, false AS may_have_groups FROM fresh
+            UNION ALL
+            SELECT destination, NULL, since, true FROM other
+            UNION ALL
+            SELECT destination, NULL, NULL, true FROM held
+        ) AS found
+        WHERE destination <> ''
+        GROUP BY destination
+    ) AS bound
+$function$;
+COMMENT ON FUNCTION outbox.first_bounds IS 'Part of outbox.move_bookmark: bounds from the first index entries of each destination. Its groups get no bound yet.';
+
+CREATE OR REPLACE FUNCTION outbox.bound_groups(bounds jsonb, most_groups integer) RETURNS jsonb
+LANGUAGE plpgsql STABLE
+AS $function$
+DECLARE
+    lowest_id    CONSTANT bigint := -9223372036854775808;
+    most_ids     CONSTANT integer := 100000;
+    most_delayed CONSTANT integer := 100;
+    names        CONSTANT text[] := ARRAY(SELECT b.destination FROM outbox.unpack_bounds(bounds) AS b WHERE b.unlisted_from = lowest_id);
+    n_left       integer := most_groups;
+    room         integer;
+    name         text;
+    heads        jsonb;
+    n_heads      integer;
+    ids          bigint[];
+BEGIN
+    FOREACH name IN ARRAY names LOOP
+        room := greatest(n_left, most_groups / cardinality(names) + 1);
+
+        -- Short groups are cheapest to read from the index alone. After those entries, it jumps from head to head.
+        WITH short AS MATERIALIZED (
+            SELECT entry.message_group, min(entry.id) AS id, count(*) AS n_entries
+            FROM (
+                SELECT m.message_group, m.id
+                FROM outbox.message AS m
+                WHERE m.destination = name AND m.message_group IS NOT NULL AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+                ORDER BY m.message_group, m.id
+                LIMIT room + 1
+            ) AS entry
+            GROUP BY entry.message_group
+        )
+        SELECT coalesce(jsonb_object_agg(head.message_group, head.id), '{}'), count(*) INTO heads, n_heads
+        FROM (
+            SELECT message_group, id FROM short
+            UNION ALL
+            SELECT further.message_group, further.id
+            FROM (SELECT max(message_group) AS last_group, count(*) AS n_groups FROM short HAVING sum(n_entries) > room) AS seen
+            CROSS JOIN outbox.group_heads(name, '{}', lowest_id, seen.last_group || chr(1), room + 1 - seen.n_groups) AS further
+        ) AS head;
+        n_left := n_left - n_heads;
+        IF n_heads <= room THEN
+            bounds := jsonb_set(bounds, ARRAY[name], (bounds -> name) || jsonb_build_object('groups', heads, 'unlisted_from', NULL));
+            CONTINUE;
+        END IF;
+
+        -- There are too many groups to list. A backlog is worth reading, to list its oldest groups. Delayed or held groups are not.
+        -- They stay without a bound, and outbox.due_groups then finds the due ones.
+        WITH grouped AS MATERIALIZED (
+            SELECT m.id, m.available_at IS NOT NULL OR m.holds_group AS is_delayed
+            FROM outbox.message AS m
+            WHERE m.destination = name AND m.message_group IS NOT NULL AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+            ORDER BY m.message_group, m.id
+            LIMIT most_ids + 1
+        )
+        SELECT ARRAY(SELECT id FROM grouped) INTO ids
+        WHERE NOT EXISTS (SELECT FROM grouped WHERE is_delayed OFFSET least(most_delayed, room));
+        IF cardinality(ids) > most_ids THEN
+            RETURN NULL;
+        ELSIF ids IS NOT NULL THEN
+            bounds := outbox.widen_bounds(jsonb_set(bounds, ARRAY[name, 'unlisted_from'], 'null'), NULL, NULL, ids);
+        END IF;
+    END LOOP;
+    RETURN bounds;
+END
+$function$;
+COMMENT ON FUNCTION outbox.bound_groups IS 'Part of outbox.move_bookmark: lists the groups of each destination that has no bound for them. NULL if that would read over 100,000 messages of one.';
+-- end sql/schema/bookmark_start.sql
+
 -- begin sql/schema/bookmark_move.sql
 -- Starts, moves and drops the bookmark of bookmark.sql.
 -- A relay calls prepare_bookmark, and if that returns true, move_bookmark in a new transaction.
@@ -3412,14 +3553,15 @@ DECLARE
     slow_from    CONSTANT integer := 4000;
     certain_from CONSTANT integer := 200000;
     at_start     record;
-    wasted       bigint;
+    of_step      record;
+    n_entries    bigint := 0;
+    n_pages      bigint := 0;
     names        text[];
 BEGIN
-    -- The first pass lets Postgres flag the entries that no snapshot needs. So only the second shows what every scan would cost.
-    <<passes>>
-    FOR pass IN 1..2 LOOP
-        SELECT * INTO at_start FROM outbox.bookmark_state;
-        FOR step IN 1..3 LOOP
+    FOR step IN 1..3 LOOP
+        -- The first pass lets Postgres flag the entries that no snapshot needs. So only the second shows what every scan would cost.
+        FOR pass IN 1..2 LOOP
+            SELECT * INTO at_start FROM outbox.bookmark_state;
             IF step = 1 THEN
                 names := ARRAY(SELECT destination FROM outbox.bounds(NULL));
             ELSIF step = 2 THEN
@@ -3437,13 +3579,16 @@ BEGIN
                 -- This comes last, because it visits the table's rows out of order, which is the slowest.
                 PERFORM count(*) FROM unnest(names) AS name CROSS JOIN outbox.group_heads(name, '{}', 0, '', 2000 / cardinality(names) + 20);
             END IF;
-            SELECT dead_entries - at_start.dead_entries + 4 * greatest(extra_pages - at_start.extra_pages, 0) INTO wasted
+            SELECT dead_entries - at_start.dead_entries AS n_entries, extra_pages - at_start.extra_pages AS n_pages INTO of_step
             FROM outbox.bookmark_state;
-            EXIT passes WHEN wasted >= certain_from;
+            EXIT WHEN of_step.n_entries = 0 OR of_step.n_entries >= certain_from;
         END LOOP;
-        EXIT WHEN wasted < slow_from;
+
+        n_entries := n_entries + of_step.n_entries;
+        n_pages := n_pages + of_step.n_pages;
+        EXIT WHEN n_entries >= slow_from OR 4 * n_pages >= certain_from;
     END LOOP;
-    RETURN wasted >= slow_from;
+    RETURN n_entries + 4 * greatest(n_pages, 0) >= slow_from;
 EXCEPTION WHEN query_canceled THEN
     RETURN true; -- It ran into the statement's time limit.
 END
@@ -3560,12 +3705,13 @@ CREATE OR REPLACE FUNCTION outbox.list_more_groups(
 LANGUAGE plpgsql STABLE
 AS $function$
 DECLARE
+    lowest_id CONSTANT bigint := -9223372036854775808; -- Groups without any bound are left to outbox.bound_groups.
     crowded   record;
     listed_to bigint;
 BEGIN
     new_bounds := bounds;
     is_behind := false;
-    IF NOT EXISTS (SELECT FROM outbox.unpack_bounds(bounds) AS b WHERE b.unlisted_from IS NOT NULL) THEN
+    IF NOT EXISTS (SELECT FROM outbox.unpack_bounds(bounds) AS b WHERE b.unlisted_from > lowest_id) THEN
         RETURN;
     END IF;
 
@@ -3577,7 +3723,7 @@ BEGIN
         FROM outbox.unpack_bounds(new_bounds) AS b
         WHERE b.groups <> '{}' OR b.unlisted_from IS NOT NULL
     ) AS counted
-    WHERE counted.unlisted_from IS NOT NULL AND counted.n_listed < counted.share * 0.75
+    WHERE counted.unlisted_from > lowest_id AND counted.n_listed < counted.share * 0.75
     ORDER BY counted.n_listed
     LIMIT 1;
     IF FOUND THEN
@@ -3644,12 +3790,14 @@ BEGIN
     IF mark.unread_from = lowest_id THEN
         BEGIN
             ids := outbox.unfinished_ids();
+            IF ids IS NULL THEN
+                bounds := outbox.bound_groups(outbox.first_bounds(), most_groups);
+            END IF;
         EXCEPTION WHEN query_canceled THEN
             NULL; -- It ran into the statement's time limit, so read the table in steps.
         END;
     END IF;
     IF ids IS NOT NULL THEN
-        next_id := late_below;
         -- The messages of a long transaction are about to be sent. A bound would stay behind at their place, and each scan would pass all
         -- that was sent since. So they are only noted until the next move, as if a later transaction had written them.
         WITH noted AS (
@@ -3662,11 +3810,24 @@ BEGIN
         )
         SELECT ARRAY(SELECT unnest(ids) EXCEPT SELECT id FROM noted) INTO ids;
         bounds := outbox.widen_bounds('{}', NULL, NULL, ids);
+    END IF;
+
+    IF bounds IS NOT NULL THEN
+        next_id := late_below;
         is_behind := NOT mark.is_valid; -- Most of the transactions that are open at the start end in a moment.
     ELSE
         SELECT least(min(m.id) + most_ids, late_below) INTO next_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
         SELECT * INTO bounds, is_behind FROM outbox.list_more_groups((mark.stored).bounds, mark.unread_from, most_ids, most_groups);
         bounds := outbox.widen_bounds(bounds, mark.unread_from, next_id, mark.late_ids);
+
+        -- Once a minute, check whether groups without a bound have become few enough to list.
+        IF date_trunc('minute', (mark.stored).moved_at) <> date_trunc('minute', now()) THEN
+            BEGIN
+                bounds := coalesce(outbox.bound_groups(bounds, most_groups), bounds);
+            EXCEPTION WHEN query_canceled THEN
+                NULL; -- The bounds are valid without it.
+            END;
+        END IF;
     END IF;
     bounds := outbox.tighten_bounds(bounds, most_groups);
     still_open := outbox.list_open_transactions(mark.stored, mark.snapshot, own_xid);
@@ -3828,7 +3989,8 @@ GRANT EXECUTE ON FUNCTION outbox.discard_pending, outbox.reroute, outbox.oldest_
 REVOKE EXECUTE ON FUNCTION
     outbox.note_late_message, outbox.read_bookmark, outbox.unpack_bounds, outbox.widen_bounds, outbox.bounds, outbox.group_heads,
     outbox.lock_bookmark, outbox.prepare_bookmark, outbox.tighten_bounds, outbox.list_more_groups, outbox.list_open_transactions,
-    outbox.move_bookmark, outbox.drop_bookmark, outbox.scans_are_slow, outbox.unfinished_ids, outbox.due_groups
+    outbox.move_bookmark, outbox.drop_bookmark, outbox.scans_are_slow, outbox.unfinished_ids, outbox.due_groups, outbox.first_bounds,
+    outbox.bound_groups
     FROM PUBLIC;
 GRANT SELECT ON SEQUENCE outbox.late_below TO PUBLIC, outbox_producer, outbox_relay, outbox_admin;
 GRANT SELECT ON outbox.relay_bookmark, outbox.late_message, outbox.bookmark_state TO outbox_relay, outbox_admin;

@@ -30,14 +30,15 @@ DECLARE
     slow_from    CONSTANT integer := 4000;
     certain_from CONSTANT integer := 200000;
     at_start     record;
-    wasted       bigint;
+    of_step      record;
+    n_entries    bigint := 0;
+    n_pages      bigint := 0;
     names        text[];
 BEGIN
-    -- The first pass lets Postgres flag the entries that no snapshot needs. So only the second shows what every scan would cost.
-    <<passes>>
-    FOR pass IN 1..2 LOOP
-        SELECT * INTO at_start FROM outbox.bookmark_state;
-        FOR step IN 1..3 LOOP
+    FOR step IN 1..3 LOOP
+        -- The first pass lets Postgres flag the entries that no snapshot needs. So only the second shows what every scan would cost.
+        FOR pass IN 1..2 LOOP
+            SELECT * INTO at_start FROM outbox.bookmark_state;
             IF step = 1 THEN
                 names := ARRAY(SELECT destination FROM outbox.bounds(NULL));
             ELSIF step = 2 THEN
@@ -55,13 +56,16 @@ BEGIN
                 -- This comes last, because it visits the table's rows out of order, which is the slowest.
                 PERFORM count(*) FROM unnest(names) AS name CROSS JOIN outbox.group_heads(name, '{}', 0, '', 2000 / cardinality(names) + 20);
             END IF;
-            SELECT dead_entries - at_start.dead_entries + 4 * greatest(extra_pages - at_start.extra_pages, 0) INTO wasted
+            SELECT dead_entries - at_start.dead_entries AS n_entries, extra_pages - at_start.extra_pages AS n_pages INTO of_step
             FROM outbox.bookmark_state;
-            EXIT passes WHEN wasted >= certain_from;
+            EXIT WHEN of_step.n_entries = 0 OR of_step.n_entries >= certain_from;
         END LOOP;
-        EXIT WHEN wasted < slow_from;
+
+        n_entries := n_entries + of_step.n_entries;
+        n_pages := n_pages + of_step.n_pages;
+        EXIT WHEN n_entries >= slow_from OR 4 * n_pages >= certain_from;
     END LOOP;
-    RETURN wasted >= slow_from;
+    RETURN n_entries + 4 * greatest(n_pages, 0) >= slow_from;
 EXCEPTION WHEN query_canceled THEN
     RETURN true; -- It ran into the statement's time limit.
 END
@@ -178,12 +182,13 @@ CREATE OR REPLACE FUNCTION outbox.list_more_groups(
 LANGUAGE plpgsql STABLE
 AS $function$
 DECLARE
+    lowest_id CONSTANT bigint := -9223372036854775808; -- Groups without any bound are left to outbox.bound_groups.
     crowded   record;
     listed_to bigint;
 BEGIN
     new_bounds := bounds;
     is_behind := false;
-    IF NOT EXISTS (SELECT FROM outbox.unpack_bounds(bounds) AS b WHERE b.unlisted_from IS NOT NULL) THEN
+    IF NOT EXISTS (SELECT FROM outbox.unpack_bounds(bounds) AS b WHERE b.unlisted_from > lowest_id) THEN
         RETURN;
     END IF;
 
@@ -195,7 +200,7 @@ BEGIN
         FROM outbox.unpack_bounds(new_bounds) AS b
         WHERE b.groups <> '{}' OR b.unlisted_from IS NOT NULL
     ) AS counted
-    WHERE counted.unlisted_from IS NOT NULL AND counted.n_listed < counted.share * 0.75
+    WHERE counted.unlisted_from > lowest_id AND counted.n_listed < counted.share * 0.75
     ORDER BY counted.n_listed
     LIMIT 1;
     IF FOUND THEN
@@ -262,12 +267,14 @@ BEGIN
     IF mark.unread_from = lowest_id THEN
         BEGIN
             ids := outbox.unfinished_ids();
+            IF ids IS NULL THEN
+                bounds := outbox.bound_groups(outbox.first_bounds(), most_groups);
+            END IF;
         EXCEPTION WHEN query_canceled THEN
             NULL; -- It ran into the statement's time limit, so read the table in steps.
         END;
     END IF;
     IF ids IS NOT NULL THEN
-        next_id := late_below;
         -- The messages of a long transaction are about to be sent. A bound would stay behind at their place, and each scan would pass all
         -- that was sent since. So they are only noted until the next move, as if a later transaction had written them.
         WITH noted AS (
@@ -280,11 +287,24 @@ BEGIN
         )
         SELECT ARRAY(SELECT unnest(ids) EXCEPT SELECT id FROM noted) INTO ids;
         bounds := outbox.widen_bounds('{}', NULL, NULL, ids);
+    END IF;
+
+    IF bounds IS NOT NULL THEN
+        next_id := late_below;
         is_behind := NOT mark.is_valid; -- Most of the transactions that are open at the start end in a moment.
     ELSE
         SELECT least(min(m.id) + most_ids, late_below) INTO next_id FROM outbox.message AS m WHERE m.id >= mark.unread_from;
         SELECT * INTO bounds, is_behind FROM outbox.list_more_groups((mark.stored).bounds, mark.unread_from, most_ids, most_groups);
         bounds := outbox.widen_bounds(bounds, mark.unread_from, next_id, mark.late_ids);
+
+        -- Once a minute, check whether groups without a bound have become few enough to list.
+        IF date_trunc('minute', (mark.stored).moved_at) <> date_trunc('minute', now()) THEN
+            BEGIN
+                bounds := coalesce(outbox.bound_groups(bounds, most_groups), bounds);
+            EXCEPTION WHEN query_canceled THEN
+                NULL; -- The bounds are valid without it.
+            END;
+        END IF;
     END IF;
     bounds := outbox.tighten_bounds(bounds, most_groups);
     still_open := outbox.list_open_transactions(mark.stored, mark.snapshot, own_xid);

@@ -57,21 +57,23 @@ COMMENT ON FUNCTION outbox.read_bookmark IS 'Part of outbox.bounds: the stored b
 CREATE OR REPLACE FUNCTION outbox.unfinished_ids() RETURNS bigint[]
 LANGUAGE sql STABLE
 AS $function$
-    SELECT CASE WHEN count(*) <= 100000 THEN coalesce(array_agg(id), '{}') END
-    FROM (
-        (SELECT m.id FROM outbox.message AS m
-         WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, m.id)
+    -- A message that waits for long lies among sent ones, so each can cost a read from disk.
+    WITH unfinished (id, is_scattered) AS MATERIALIZED (
+        (SELECT m.id, true FROM outbox.message AS m WHERE m.holds_group ORDER BY m.destination, m.message_group)
         UNION ALL
-        (SELECT m.id FROM outbox.message AS m
+        (SELECT m.id, m.available_at IS NOT NULL OR m.created_at < now() - interval '1 hour' FROM outbox.message AS m
          WHERE (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.destination, coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)))
         UNION ALL
-        (SELECT m.id FROM outbox.message AS m WHERE m.holds_group ORDER BY m.destination, m.message_group)
+        (SELECT m.id, m.created_at < now() - interval '1 hour' FROM outbox.message AS m
+         WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+         ORDER BY m.destination, m.id)
         LIMIT 100001
-    ) AS unfinished
+    )
+    SELECT (SELECT coalesce(array_agg(id), '{}') FROM unfinished HAVING count(*) <= 100000)
+    WHERE NOT EXISTS (SELECT FROM unfinished WHERE is_scattered OFFSET 100)
 $function$;
-COMMENT ON FUNCTION outbox.unfinished_ids IS 'Part of outbox.bounds: all unfinished messages, or NULL if there are over 100,000. It saves reading the whole table.';
+COMMENT ON FUNCTION outbox.unfinished_ids IS 'Part of outbox.bounds: all unfinished messages. NULL if there are over 100,000, or over 100 that are delayed, old or hold a group.';
 
 CREATE OR REPLACE FUNCTION outbox.unpack_bounds(
     bounds jsonb, OUT destination text, OUT fresh_from bigint, OUT scheduled_from timestamptz, OUT since_from timestamptz,
@@ -265,7 +267,7 @@ AS $function$
         UNION ALL
         (SELECT u.message_group, u.id, u.dead_at, u.available_at, u.locked_until, u.lost_claims
          FROM unlisted AS u
-         WHERE NOT groups ? u.message_group
+         WHERE NOT jsonb_exists(groups, u.message_group)
          LIMIT most)
     ) AS head
 $function$;

@@ -59,14 +59,14 @@ BEGIN
         sent_text := sent_text || headers::text; -- Headers are at least as long in JSON as they are in attributes.
         IF jsonb_typeof(headers) <> 'object'
            OR jsonb_array_length(jsonb_path_query_array(headers, '$.*')) > 8
-           OR headers ?| '{"", message_id, message_type, content_type, correlation_id, traceparent}'
-           OR octet_length(headers::text) > 256 AND headers @? '$.keyvalue().key ? (@ like_regex "^.{64}")'
-           OR headers @? $$strict $.keyvalue() ? (
+           OR jsonb_exists_any(headers, '{"", message_id, message_type, content_type, correlation_id, traceparent}')
+           OR octet_length(headers::text) > 256 AND jsonb_path_exists(headers, '$.keyvalue().key ? (@ like_regex "^.{64}")', '{}', true)
+           OR jsonb_path_exists(headers, E'strict $.keyvalue() ? (
                   @.key like_regex "[^A-Za-z0-9_-]" flag "s"
                       && @.key like_regex "[^A-Za-z0-9_.-]|^([Aa][Ww][Ss]|[Aa][Mm][Aa][Zz][Oo][Nn])?[.]|[.]$|[.][.]" flag "s"
                   || !(@.value.type() == "string" && @.value != ""
-                           && !(@.value like_regex "[\\u0001-\\u0008\\u000B\\u000C\\u000E-\\u001F\\uFFFE\\uFFFF]")
-                       || @.value.type() == "number" && @.value.abs() < 1e20 && @.value % 1e-18 == 0))$$
+                           && !(@.value like_regex "[\\\\u0001-\\\\u0008\\\\u000B\\\\u000C\\\\u000E-\\\\u001F\\\\uFFFE\\\\uFFFF]")
+                       || @.value.type() == "number" && @.value.abs() < 1e20 && @.value % 1e-18 == 0))', '{}', true)
         THEN
             IF jsonb_typeof(headers) <> 'object' THEN
                 RETURN ARRAY['headers', format('is a JSON %s', jsonb_typeof(headers)),
@@ -88,7 +88,7 @@ BEGIN
                 IF problem IS NOT NULL THEN
                     RETURN ARRAY['headers', format('has under %s a value that %s', to_json(header.key), problem),
                                  'strings of 1 or more characters that XML 1.0 has, and numbers of up to 38 digits between '
-                                 '1e-128 and 1e126', $$'{"tenant": "acme", "amount": 1.10}'$$];
+                                     || '1e-128 and 1e126', $$'{"tenant": "acme", "amount": 1.10}'$$];
                 END IF;
                 n_headers := n_headers + 1;
             END LOOP;

@@ -95,7 +95,8 @@ GRANT EXECUTE ON FUNCTION outbox.discard_pending, outbox.reroute, outbox.oldest_
 REVOKE EXECUTE ON FUNCTION
     outbox.note_late_message, outbox.read_bookmark, outbox.unpack_bounds, outbox.widen_bounds, outbox.bounds, outbox.group_heads,
     outbox.lock_bookmark, outbox.prepare_bookmark, outbox.tighten_bounds, outbox.list_more_groups, outbox.list_open_transactions,
-    outbox.move_bookmark, outbox.drop_bookmark, outbox.scans_are_slow, outbox.unfinished_ids, outbox.due_groups
+    outbox.move_bookmark, outbox.drop_bookmark, outbox.scans_are_slow, outbox.unfinished_ids, outbox.due_groups, outbox.first_bounds,
+    outbox.bound_groups
     FROM PUBLIC;
 GRANT SELECT ON SEQUENCE outbox.late_below TO PUBLIC, outbox_producer, outbox_relay, outbox_admin;
 GRANT SELECT ON outbox.relay_bookmark, outbox.late_message, outbox.bookmark_state TO outbox_relay, outbox_admin;

@@ -167,7 +167,7 @@ BEGIN
     END IF;
     IF address IS NOT NULL THEN
         EXECUTE format('INSERT INTO %1$I.place (kind, address) SELECT $1, $2 '
-                       'WHERE NOT EXISTS (SELECT FROM %1$I.place WHERE kind = $1 AND address = $2 AND is_own)', TG_TABLE_SCHEMA)
+                       || 'WHERE NOT EXISTS (SELECT FROM %1$I.place WHERE kind = $1 AND address = $2 AND is_own)', TG_TABLE_SCHEMA)
         USING TG_ARGV[0], address;
     END IF;
     RETURN NULL;

@@ -225,7 +225,7 @@ BEGIN
     IF run_id IS NULL THEN
         INSERT INTO outbox.run AS r (function, run_by, started_at, ended_at, error_code, report)
         VALUES (function, left(run_by, 256), started, ended, left(error_code, 256), report)
-        RETURNING r.id, NOT report ? 'woken' OR r.id % '50' = '0' INTO run_id, deletes_old;
+        RETURNING r.id, NOT jsonb_exists(report, 'woken') OR r.id % '50' = '0' INTO run_id, deletes_old;
     END IF;
 
     -- Deleting up to a hundred rows keeps the table small at little cost. It leaves room for the next fifty, and this run's row stays.

@@ -102,7 +102,7 @@ BEGIN
                 WHERE a.action = 'erase'
                   AND coalesce(a.selection ->> 'message_group_sha256', a.selection ->> 'correlation_id_sha256')
                       = encode(sha256(convert_to(key.value, 'UTF8')), 'hex')
-                  AND a.selection ? key.name
+                  AND jsonb_exists(a.selection, key.name)
                   AND coalesce(a.selection ->> 'destination', o.destination) = o.destination
                   AND a.acted_at >= o.created_at
                 LIMIT 1

@@ -59,7 +59,8 @@ DECLARE
         [21, "trigger", ["message.message_counted", "message.message_marked"]],
         [22, "function", ["due_groups"]],
         [23, "column", ["inbox.expires_at"]],
-        [23, "function", ["do_purge_inbox", "do_receive_for", "purge_inbox", "receive_for"]]
+        [23, "function", ["bound_groups", "do_purge_inbox", "do_receive_for", "first_bounds", "purge_inbox"]],
+        [23, "function", ["receive_for"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN

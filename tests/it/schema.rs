@@ -10,4 +10,5 @@ mod released_data;
 mod renamed_schema;
 mod repair;
 mod restricted_database;
+mod script_runners;
 pub(crate) mod upgrade;

@@ -173,6 +173,7 @@ pub(super) const RELAY: &[super::Right] = &[
 /// The functions that are closed to PUBLIC.
 pub(super) const CLOSED: &[&str] = &[
     "backdate",
+    "bound_groups",
     "bounds",
     "cancel",
     "cancel_replay",
@@ -199,6 +200,7 @@ pub(super) const CLOSED: &[&str] = &[
     "erase_samples",
     "finish_erasure",
     "finish_upgrade",
+    "first_bounds",
     "group_heads",
     "group_key",
     "has_other_type",
