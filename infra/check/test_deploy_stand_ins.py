@@ -10,6 +10,7 @@ from pathlib import Path
 
 from outbox_deploy.outbox import Failed, ask
 from outbox_deploy.release import of_template, of_version_line
+from outbox_deploy.settings import wrong_values
 from test_deploy import INFRA, TEMPLATE
 from test_deploy_clone import PACKAGE
 from test_deploy_database import OUTBOX
@@ -45,6 +46,10 @@ class StandIns(unittest.TestCase):
             self.assertEqual(ask(program, self.database, "settings", "--for-deploy")["problems"], [])
             [problem] = ask(program, self.database | {"OUTBOX_BATCH_SIZE": "wrong"}, "settings", "--for-deploy")["problems"]
             self.assertRegex(problem, "^OUTBOX_BATCH_SIZE: ")
+
+    def test_a_missing_setting_is_ignored_and_a_wrong_one_is_reported(self) -> None:
+        [problem] = wrong_values(REAL, {"OUTBOX_BATCH_SIZE": "is not set"})
+        self.assertRegex(problem, "^OUTBOX_BATCH_SIZE: ")
 
     def test_the_trial_of_a_migration(self) -> None:
         for program in self.programs:

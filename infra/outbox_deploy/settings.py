@@ -22,13 +22,19 @@ def problems(program: str, values: dict[str, str], stack: str, region: str, file
             settings = {name: value for name, value in environment(function, values, stack, region).items() if "{{resolve:" not in value}
             if settings.pop(FILE, "") and file is not None:
                 settings[FILE] = str(copy)
-            for problem in outbox.ask(program, settings | {"AWS_REGION": region}, "settings", "--for-deploy")["problems"]:
-                # The template's rules report a missing value, and SAM may keep one from the stack.
-                if "is not set" not in problem:
-                    problem = problem.replace(str(copy), values["DestinationsFile"])
-                    cause = f"The {function} function would refuse to start. {problem}"
-                    found.setdefault(problem, (cause, f"Correct {parameters_behind(function, problem, values)}"))
+            for problem in wrong_values(program, settings | {"AWS_REGION": region}):
+                problem = problem.replace(str(copy), values["DestinationsFile"])
+                cause = f"The {function} function would refuse to start. {problem}"
+                found.setdefault(problem, (cause, f"Correct {parameters_behind(function, problem, values)}"))
     return list(found.values())
+
+
+def wrong_values(program: str, settings: dict[str, str]) -> list[str]:
+    """Leaves out missing values. The template's rules report those, and SAM may keep one from the stack."""
+    report = outbox.ask(program, settings, "settings", "--for-deploy")
+    if "missing" not in report:  # With --keep-code, the program may be older than 0.7.0.
+        return [problem for problem in report["problems"] if "is not set" not in problem]
+    return [problem for problem in report["problems"] if problem not in report["missing"]]
 
 
 def parameters_behind(function: str, problem: str, values: dict[str, str]) -> str:

@@ -161,7 +161,23 @@ async fn settings_for_deploy_reports_problems_without_connecting() {
         let ended = outbox(&format!("postgres://relay@127.0.0.1:1/shop{options}"), &args).await;
         let report: Value = serde_json::from_str(&ended.stdout).expect(&ended.output);
         assert_eq!(report["problems"].as_array().unwrap().len(), n_problems, "{report}");
+        assert_eq!(report["missing"], json!([]));
     }
+}
+
+#[tokio::test]
+async fn settings_for_deploy_lists_a_missing_value_apart_from_a_wrong_one() {
+    let mut command = command("", &["settings", "--for-deploy", "--output", "json"]);
+    command
+        .env("OUTBOX_DATABASE_URL", "")
+        .env("DATABASE_URL", "")
+        .env("OUTBOX_BATCH_SIZE", "is not set");
+    let ended = Process::start(command).ended().await;
+
+    let report: Value = serde_json::from_str(&ended.stdout).expect(&ended.output);
+    let count = |list: &str| report[list].as_array().unwrap().len();
+    assert_eq!((count("problems"), count("missing")), (2, 1), "{report}");
+    assert!(report["missing"][0].as_str().unwrap().starts_with("OUTBOX_DATABASE_URL"), "{report}");
 }
 
 #[tokio::test]

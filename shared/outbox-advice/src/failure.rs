@@ -21,6 +21,9 @@ pub struct Failure {
     /// The redrive or discard whose partial result the message reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Uuid>,
+    /// The database server that can't be reached, as `host:port`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server: Option<String>,
 }
 
 /// The groups of failures that exit codes and HTTP statuses tell apart.
@@ -43,6 +46,7 @@ impl Failure {
             is_transient: false,
             is_unreadable: false,
             operation: None,
+            server: None,
         }
     }
 

@@ -18,4 +18,4 @@ pub use object::{Object, ObjectBuilder};
 #[doc(hidden)]
 pub use outbox_s3::{History, Version, VersionListing};
 #[doc(hidden)]
-pub use stored::{Contents, StoredObject};
+pub use stored::{Contents, ListError, StoredObject};

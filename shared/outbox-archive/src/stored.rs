@@ -16,6 +16,21 @@ const MOST_BYTES: u32 = 256 << 20;
 
 const FOLDER: &str = "dispatched";
 
+/// Why an archive could not be listed.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot list {location}: {cause}")]
+pub struct ListError {
+    location: String,
+    cause: String,
+}
+
+impl ListError {
+    /// Whether S3 answered that the bucket doesn't exist.
+    pub fn is_missing_bucket(&self) -> bool {
+        self.cause == "NoSuchBucket"
+    }
+}
+
 /// An object of the archive, as its key describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredObject {
@@ -44,9 +59,10 @@ pub struct Contents {
 #[doc(hidden)]
 impl Archive {
     /// Its objects. The location may also be one year, month or day of an archive.
-    pub async fn list(&self) -> Result<Vec<StoredObject>, String> {
+    pub async fn list(&self) -> Result<Vec<StoredObject>, ListError> {
         let keys = self.objects.list(self.location.bucket(), &self.prefix()).await;
-        let keys = keys.map_err(|cause| format!("cannot list {}: {cause}", self.location))?;
+        let keys =
+            keys.map_err(|cause| ListError { location: self.location.to_string(), cause })?;
         Ok(keys.into_iter().filter_map(|key| self.object(key)).collect())
     }
 

@@ -33,6 +33,7 @@ pub(crate) fn run(output: Output) -> Result<Exit, Failure> {
 pub(crate) fn check(output: Output) -> Result<Exit, Failure> {
     let refused = Settings::from_env(Program::CommandLine).err();
     let problems = refused.as_ref().map_or(&[][..], SettingsError::problems);
-    output.show(&json!({ "problems": problems }), || problems.join("\n"))?;
+    let missing = refused.as_ref().map_or(&[][..], SettingsError::missing);
+    output.show(&json!({ "problems": problems, "missing": missing }), || problems.join("\n"))?;
     Ok(if problems.is_empty() { Exit::Ok } else { Exit::Problem })
 }

@@ -33,8 +33,8 @@ pub(super) fn judge(differences: &[Difference]) -> Vec<Finding> {
         if is_harmful { Finding::problem(subject, advice) } else { Finding::note(subject, advice) }
     };
     let mut findings: Vec<_> = groups.into_iter().map(finding).collect();
-    if !differences.iter().any(|difference| difference.subject == "indexes") {
-        findings.insert(0, Finding::ok("indexes", "all indexes are in place and valid"));
+    if !differences.iter().any(|difference| difference.subject == Difference::INDEXES) {
+        findings.insert(0, Finding::ok(Difference::INDEXES, "all indexes are in place and valid"));
     }
     if !differences.iter().any(|difference| difference.is_harmful) {
         let said = "all tables, triggers, functions and views are in place, with one owner";

@@ -8,6 +8,7 @@ use outbox_store::{Error, Examination, Login, Repairs, SCHEMA_VERSION};
 
 use super::finding::Finding;
 use crate::repairs::{lost_ids, lost_rights};
+use crate::subjects;
 
 /// Clocks that are synchronised over the network differ by less than this.
 const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(5);
@@ -17,14 +18,14 @@ const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(5);
 pub(super) fn judge(examination: &Examination, here: RangeInclusive<Duration>) -> Vec<Finding> {
     let Examination { server_version, encoding, database, role, .. } = examination;
     let mut findings = vec![Finding::ok(
-        "database",
+        subjects::DATABASE,
         format!(
             "connected to {database} as {role}; PostgreSQL {server_version}, encoding {encoding}"
         ),
     )];
     if encoding != "UTF8" {
         findings.push(Finding::problem(
-            "database",
+            subjects::DATABASE,
             format!(
                 "with encoding {encoding}, one message could block all others. Move the outbox to \
                  a database with encoding UTF8"
@@ -33,7 +34,7 @@ pub(super) fn judge(examination: &Examination, here: RangeInclusive<Duration>) -
     }
     if !examination.takes_writes {
         findings.push(Finding::problem(
-            "database",
+            subjects::DATABASE,
             "the database is read-only, so the relay can't claim messages. Set \
              OUTBOX_DATABASE_URL to the primary",
         ));

@@ -26,6 +26,9 @@ impl Database {
 
 impl From<Cause<'_>> for Failure {
     fn from(cause: Cause<'_>) -> Self {
+        if let Cause::Connection(error) = cause {
+            return error.into();
+        }
         Self { is_transient: cause.is_transient(), ..Self::new(cause.code(), cause.to_string()) }
     }
 }
@@ -38,7 +41,15 @@ impl From<SettingsError> for Failure {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        Self { is_transient: error.is_transient(), ..Self::new(error.code(), error.to_string()) }
+        let server = match &error {
+            Error::Unreachable { database, .. } => database.split('/').next().map(str::to_owned),
+            _ => None,
+        };
+        Self {
+            is_transient: error.is_transient(),
+            server,
+            ..Self::new(error.code(), error.to_string())
+        }
     }
 }
 
@@ -47,6 +58,13 @@ mod tests {
     use outbox_advice::FailureKind;
 
     use super::*;
+
+    #[test]
+    fn an_unreachable_database_reports_its_server() {
+        let database = "db:5432/shop as relay".to_owned();
+        let cause = Cause::Connection(Error::Unreachable { database, problem: String::new() });
+        assert_eq!(Failure::from(cause).server.as_deref(), Some("db:5432"));
+    }
 
     #[test]
     fn connection_errors_count_as_unreachable_and_bad_settings_as_usage_errors() {

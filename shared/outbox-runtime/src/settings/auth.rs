@@ -28,7 +28,7 @@ impl Auth {
         match (&auth, &arn) {
             (Self::Secret { .. }, None) => {
                 let problem = "is not set, but OUTBOX_DATABASE_AUTH=secret needs it";
-                reader.refuse(&table::DATABASE_SECRET_ARN, problem);
+                reader.require(&table::DATABASE_SECRET_ARN, problem);
             }
             (Self::Secret { .. }, Some(arn)) if !is_arn(arn) => {
                 reader.refuse(&table::DATABASE_SECRET_ARN, "is not a Secrets Manager ARN");

@@ -241,7 +241,7 @@ fn read_connection(reader: &mut Reader, auth: &Auth) -> GivenConnection {
     } else {
         let problem = "is not set (set it, or DATABASE_URL, or OUTBOX_DATABASE_HOST, _NAME, _USER \
                        and _PASSWORD)";
-        reader.refuse(&table::DATABASE_URL, problem);
+        reader.require(&table::DATABASE_URL, problem);
         GivenConnection::default()
     }
 }
@@ -300,7 +300,7 @@ fn from_parts(reader: &mut Reader, auth: &Auth) -> GivenConnection {
 fn part(reader: &mut Reader, setting: &Setting, auth: &Auth) -> Option<String> {
     let value = reader.text(setting).map(str::to_owned);
     if value.is_none() && !auth.may_name_place() {
-        reader.refuse(setting, "is not set, but is required when there is no database URL");
+        reader.require(setting, "is not set, but is required when there is no database URL");
     }
     // A URL here would appear in every error as the database's or user's name, with its password.
     if !setting.is_secret && value.as_ref().is_some_and(|value| value.contains("://")) {

@@ -20,12 +20,19 @@ const PREFIX: &str = "OUTBOX_";
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct SettingsError {
     problems: Vec<String>,
+    missing: Vec<String>,
 }
 
 impl SettingsError {
     /// The problems, one line each.
     pub fn problems(&self) -> &[String] {
         &self.problems
+    }
+
+    /// Those of the problems that only say that a required setting has no value.
+    #[doc(hidden)]
+    pub fn missing(&self) -> &[String] {
+        &self.missing
     }
 }
 
@@ -45,6 +52,7 @@ pub(super) struct Reader {
     /// Region and endpoints, exactly as the AWS SDK will read them.
     aws: BTreeMap<String, String>,
     problems: Vec<String>,
+    missing: Vec<String>,
     /// Memory of the function, in MiB; unknown outside Lambda.
     pub(super) memory_mib: Option<u64>,
 }
@@ -148,7 +156,19 @@ impl Reader {
         word
     }
 
-    /// Notes what is wrong with the value of a setting, or with its absence.
+    /// Notes that a required setting has no value.
+    pub(super) fn require(&mut self, setting: &Setting, problem: &str) {
+        self.refuse(setting, problem);
+        self.missing.extend(self.problems.last().cloned());
+    }
+
+    /// Notes that the setting's value needs another setting, which has none.
+    pub(super) fn require_other(&mut self, setting: &Setting, problem: &str) {
+        self.complain(setting, &problem);
+        self.missing.extend(self.problems.last().cloned());
+    }
+
+    /// Notes what is wrong with the value of a setting.
     pub(super) fn refuse(&mut self, setting: &Setting, problem: &str) {
         self.refuse_within(setting, problem, &setting.range(), setting.example);
     }
@@ -189,8 +209,8 @@ impl Reader {
     }
 
     pub(super) fn finish(self) -> Result<(), SettingsError> {
-        let problems = self.problems;
-        if problems.is_empty() { Ok(()) } else { Err(SettingsError { problems }) }
+        let Self { problems, missing, .. } = self;
+        if problems.is_empty() { Ok(()) } else { Err(SettingsError { problems, missing }) }
     }
 }
 

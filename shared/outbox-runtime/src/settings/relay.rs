@@ -66,7 +66,7 @@ fn destinations(reader: &mut Reader, program: Program) -> Destinations {
         (None, None) => {
             if program == Program::Relay {
                 let problem = "is not set (set either it or OUTBOX_DESTINATIONS_FILE)";
-                reader.refuse(&table::DESTINATIONS, problem);
+                reader.require(&table::DESTINATIONS, problem);
             }
             return Destinations::default();
         }
@@ -84,7 +84,7 @@ fn destinations(reader: &mut Reader, program: Program) -> Destinations {
         Ok(text) => match parse(&text) {
             Ok(destinations) => return destinations,
             Err(_) if text.contains("{source}") && !Sources::are_set(reader) => {
-                reader.complain(setting, &"{source} needs OUTBOX_SOURCES, which is not set");
+                reader.require_other(setting, "{source} needs OUTBOX_SOURCES, which is not set");
             }
             Err(problem) => reader.complain(setting, &problem),
         },

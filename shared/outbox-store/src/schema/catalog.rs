@@ -39,6 +39,11 @@ pub struct Difference {
     pub cure: Cure,
 }
 
+impl Difference {
+    /// The subject of a missing or invalid index.
+    pub const INDEXES: &str = "indexes";
+}
+
 /// How to repair a [`Difference`].
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]

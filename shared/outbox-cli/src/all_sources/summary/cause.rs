@@ -33,28 +33,43 @@ impl Trouble {
         Self::new(Rank::Problem, source, &format!("{subject}: {advice}"))
     }
 
+    /// Its cause is its code. A dead server is one cause for all its databases and logins. Other
+    /// codes, such as `database_sign_in`, cover several causes, so different texts stay apart.
     pub(crate) fn of_failure(source: &str, failure: &Failure) -> Self {
-        let trouble = Self::new(Rank::Failed, source, &failure.message);
-        match failure.message.split_once('/') {
-            // A dead server is one cause, whichever database and login follow `host:port/`.
-            Some((server, _)) if failure.code == "database_unreachable" => {
-                Self { cause: server.to_owned(), ..trouble }
-            }
-            _ => trouble,
+        let Failure { code, message, .. } = failure;
+        let detail =
+            dead_server(failure).map_or_else(|| without_values(message, source), str::to_owned);
+        Self {
+            rank: Rank::Failed,
+            cause: format!("{code} {detail}"),
+            text: message.clone(),
+            next: None,
         }
     }
 
-    /// Its cause is its text, without the words that differ between sources.
+    /// A trouble without a code shares its cause only with those that say the same.
     pub(crate) fn new(rank: Rank, source: &str, text: &str) -> Self {
-        let words = text.split(' ').map(|word| match word.split_once('/') {
-            Some((server, _)) => server,
-            None if is_name_in(word, source) => "",
-            None if word.starts_with('"') || word.parse::<f64>().is_ok() => "",
-            None => word,
-        });
-        let cause = words.collect::<Vec<_>>().join(" ");
-        Self { rank, cause, text: text.to_owned(), next: None }
+        Self { rank, cause: without_values(text, source), text: text.to_owned(), next: None }
     }
+}
+
+fn dead_server(failure: &Failure) -> Option<&str> {
+    if failure.code != "database_unreachable" {
+        return None;
+    }
+    // Admin functions before 0.7.0 name the server only in their message.
+    failure.server.as_deref().or_else(|| Some(failure.message.split_once('/')?.0))
+}
+
+/// The text without the names, paths and numbers that differ between sources.
+fn without_values(text: &str, source: &str) -> String {
+    let words = text.split(' ').map(|word| match word.split_once('/') {
+        Some((server, _)) => server,
+        None if is_name_in(word, source) => "",
+        None if word.starts_with('"') || word.parse::<f64>().is_ok() => "",
+        None => word,
+    });
+    words.collect::<Vec<_>>().join(" ")
 }
 
 /// Whether the name stands in the word by itself, as in `orders-acme.fifo`.
@@ -93,4 +108,39 @@ pub(crate) fn by_cause<'a, S>(
     }
     causes.sort_by_key(|cause| (cause.first.rank, Reverse(cause.sources.len())));
     causes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cause(code: &str, server: Option<&str>, message: &str) -> String {
+        let server = server.map(str::to_owned);
+        Trouble::of_failure("acme", &Failure { server, ..Failure::new(code, message.to_owned()) })
+            .cause
+    }
+
+    #[test]
+    fn a_dead_server_is_one_cause_whatever_the_message_says() {
+        let down = |server, message| cause("database_unreachable", server, message);
+        assert_eq!(down(Some("a:5432"), "no answer"), down(Some("a:5432"), "refused"));
+        assert_ne!(down(Some("a:5432"), "no answer"), down(Some("b:5432"), "no answer"));
+    }
+
+    #[test]
+    fn a_dead_server_is_one_cause_with_an_older_admin_function() {
+        let down = |database: &str| {
+            cause("database_unreachable", None, &format!("cannot reach the database {database}"))
+        };
+        assert_eq!(down("a:5432/shop as one"), down("a:5432/billing as two"));
+        assert_ne!(down("a:5432/shop as one"), down("b:5432/shop as one"));
+    }
+
+    #[test]
+    fn other_failures_stay_apart_if_their_codes_or_their_texts_differ() {
+        assert_ne!(cause("42501", None, "refused"), cause("timeout", None, "refused"));
+
+        let refused = |message| cause("database_sign_in", None, message);
+        assert_ne!(refused("wrong password"), refused("no such database"));
+    }
 }

@@ -3,7 +3,8 @@
 //!
 //! A *source* is one of many outboxes that a relay serves.
 
-use outbox_archive::{Archive, StoredObject};
+use outbox::S3Location;
+use outbox_archive::{Archive, ListError, StoredObject};
 use outbox_ops::Failure;
 use outbox_runtime::aws_access::sign_in;
 use outbox_store::Identity;
@@ -50,31 +51,34 @@ pub(super) async fn list(
 ) -> Result<(Vec<ArchiveFolder>, Vec<String>), Failure> {
     let named = location(named)?.to_string();
     let aws = sign_in(Some("the archive")).await?;
-    let open = async |address: String| {
-        let archive = Archive::new(&aws, location(&address)?);
-        let objects = archive.list().await.map_err(Failure::problem)?;
-        Ok::<_, Failure>(ArchiveFolder { address, archive, objects })
+    let open = async |location: S3Location| {
+        let address = location.to_string();
+        let archive = Archive::new(&aws, location);
+        let objects = archive.list().await?;
+        Ok::<_, ListError>(ArchiveFolder { address, archive, objects })
     };
+    let failure = |error: ListError| Failure::problem(error.to_string());
+
     let (root, days) = split(&named);
-    let mut folders = vec![open(named.clone()).await?];
+    let mut folders = vec![open(location(&named)?).await.map_err(failure)?];
     let mut notes = Vec::new();
     // A renamed source remembers only its old folder until its next purge.
     let is_near = |it: &String| it == root || (is_source && parent(it) == parent(root));
     let reads_all = days != DISPATCHED && identity.archives.iter().any(is_near);
     for other in identity.archives.iter().filter(|it| *it != root) {
         if reads_all {
-            match open(format!("{other}{days}")).await {
+            match open(location(&format!("{other}{days}"))?).await {
                 Ok(folder) => {
                     notes.push(format!(
                         "The replay includes {other}, which this outbox has also used."
                     ));
                     folders.push(folder);
                 }
-                Err(failure) if failure.message.contains("NoSuchBucket") => {
+                Err(error) if error.is_missing_bucket() => {
                     notes.push(format!("Left out {other}, because its bucket doesn't exist."));
                 }
-                Err(failure) => {
-                    return Err(failure.and(&format!(
+                Err(error) => {
+                    return Err(failure(error).and(&format!(
                         "this outbox has used that archive too. To leave it out, name {root}{DISPATCHED} as the archive"
                     )));
                 }

@@ -166,7 +166,7 @@ fn difference(object: &CatalogObject, what: &str, is_harmful: bool, cure: Cure) 
         ObjectKind::Function | ObjectKind::Domain => "functions",
         ObjectKind::View => "views",
         ObjectKind::Trigger => "triggers",
-        ObjectKind::Index => "indexes",
+        ObjectKind::Index => Difference::INDEXES,
         _ => "tables",
     };
     let text = format!("{} {} {what}", word(object.kind), object.name);
