@@ -1,20 +1,19 @@
 #!/usr/bin/env python3
-"""Writes the comparison with peers in docs/concepts/performance.md, from that page's measured tables.
+"""Writes the origin of the figures and the comparison with peers in docs/concepts/performance.md, from that page's measured tables.
 
-`make bench` runs it, and test_overview.py fails if it is stale.
+`make bench` runs it. test_overview.py fails if it is stale, or if a measured section was edited by hand.
 """
 
 import re
+import zlib
 from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 PAGE = ROOT / "docs/concepts/performance.md"
-BEGIN, END = "<!-- Written by benches/overview.py. -->\n", "<!-- End of the overview. -->\n"
 
 PEERS = ["pg-boss", "graphile-worker", "outbox-core", "PgQ"]
 WITHOUT_GROUPS = ["outbox-core"]
-NO_FIGURE = ["not measured", "has no groups", "fell behind"]
 
 
 def find(pattern: str, text: str) -> str:
@@ -29,10 +28,9 @@ class Section:
 
     def __init__(self, text: str) -> None:
         self.text = text
-        title = find(r"^## (.+)", text)
-        self.anchor = re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
-        self.run_id, origin = find(r"^<!-- Run (.+) -->", text).split(": commit ", 1)
-        _, self.machine = origin.split(", on ", 1)
+        self.title = find(r"^## (.+)", text)
+        self.anchor = re.sub(r"[^\w -]", "", self.title.lower()).replace(" ", "-")
+        self.commit, self.machine = find(r"^<!-- Commit (.+) -->", text).split(", on ", 1)
         self.head, _, *self.rows = [line.split("|")[1:-1] for line in text.splitlines() if line.startswith("|")]
 
     def cell(self, name: str, column: str, groups: str | None = None) -> str:
@@ -49,8 +47,17 @@ class Section:
 
 
 def sections(page: str) -> dict[str, Section]:
-    found = re.findall(r"<!-- Written by make bench ONLY=(\S+)\. -->(.*?)<!-- End of what", page, re.DOTALL)
-    return {part: Section(text) for part, text in found}
+    """A new part has only its heading until its first run."""
+    found = re.findall(r"<!-- Written by make bench ONLY=(\S+)\. -->(.*?)<!-- End of what make bench", page, re.DOTALL)
+    return {part: Section(unedited(part, block.strip())) for part, block in found if not re.fullmatch(r"## .+", block.strip())}
+
+
+def unedited(part: str, block: str) -> str:
+    """The block's text, if it still has the checksum that src/report.rs gave it."""
+    text, _, checksum = block.rpartition("<!-- Checksum ")
+    if checksum != f"{zlib.crc32(text.encode()):08x} -->":
+        raise ValueError(f"{PAGE.name} was edited by hand: write outside the generated block, or run make bench ONLY={part}")
+    return text
 
 
 @dataclass
@@ -65,25 +72,26 @@ class Measure:
     position: int = 0
     more_is_better: bool = False
 
-    def of(self, system: str) -> str:
-        cell = self.section.cell(system, self.column, self.groups)
-        if "unsent" in cell:
-            return "fell behind"  # Its latency only says how long the benchmark waited.
-        return cell if cell in NO_FIGURE else re.findall(r"[\d,.]+", cell)[self.position]
+    def cell(self, system: str) -> str:
+        return self.section.cell(system, self.column, self.groups)
+
+    def of(self, system: str) -> float | None:
+        """None if the cell has words in place of a figure, as for a system that didn't finish."""
+        cell = self.cell(system)
+        return None if cell[0].isalpha() else float(re.findall(r"[\d,.]+", cell)[self.position].replace(",", ""))
 
 
-def beats(peer: str, relay: str, more_is_better: bool) -> bool:
-    if peer in NO_FIGURE:
-        return False
-    theirs, ours = (float(figure.replace(",", "")) for figure in (peer, relay))
-    return theirs > ours if more_is_better else theirs < ours
+def beats(peer: float | None, relay: float | None, more_is_better: bool) -> bool:
+    if peer is None or relay is None:
+        return peer is not None
+    return peer > relay if more_is_better else peer < relay
 
 
 def verdict(measure: Measure) -> str:
     """Names the peers that win, and links to the figures instead of repeating them."""
     relay = measure.of("Relay")
     better = [peer for peer in PEERS if beats(measure.of(peer), relay, measure.more_is_better)]
-    missing = [peer for peer in PEERS if measure.of(peer) == "not measured"]
+    missing = [peer for peer in PEERS if measure.cell(peer) == "not measured"]
     note = f" ({listed(missing)} not measured)" if missing else ""
     return f"|[{measure.label}](#{measure.section.anchor})|{', '.join(better) or 'none'}{note}|"
 
@@ -101,7 +109,6 @@ def measures(parts: dict[str, Section]) -> list[Measure]:
         Measure(f"Median latency at {rate} a second", live, "latency before", "none"),
         Measure(f"99th percentile at {rate} a second", live, "latency before", "none", position=1),
         Measure("The same with 1,000 groups and an open snapshot", live, "latency during", "1,000", position=1),
-        Measure("Median latency of quiet groups beside 20 busy ones", parts["uneven"], "quiet groups' latency", "20"),
         Measure("Throughput without groups", catch_up, "no groups", more_is_better=True),
         Measure("Throughput with 1,000 groups", catch_up, "1,000 groups", more_is_better=True),
         Measure("Database CPU when idle", load, "idle", "none"),
@@ -110,27 +117,33 @@ def measures(parts: dict[str, Section]) -> list[Measure]:
     ]
 
 
-def origins(parts: dict[str, Section]) -> str:
-    """Names the machines. Each table's commit is in the comment below it."""
-    machines = listed(sorted({section.machine for section in parts.values()}))
-    if len({section.run_id for section in parts.values()}) == 1:
-        return f"Unless a section says otherwise, its figures come from one run of `make bench`, on {machines}."
-    return f"The tables come from different runs of `make bench`, on {machines}. Compare only figures from the same section."
+def origins(measured: list[Section]) -> str:
+    """Names the commit and the machine. If there are several, it says which tables come from each."""
+    links: dict[str, list[str]] = {}
+    for section in measured:
+        changes = " with uncommitted changes" if section.commit.endswith("+") else ""
+        origin = f"commit `{section.commit.removesuffix('+')}`{changes}, on {section.machine}"
+        links.setdefault(origin, []).append(f"[{section.title}](#{section.anchor})")
+
+    if len(links) == 1:
+        return f"**All tables were measured at {next(iter(links))}.**"
+    warning = "**The tables come from different commits or machines.** Compare only figures from the same table."
+    return "\n".join([warning, "", *(f"- At {origin}: {', '.join(titles)}" for origin, titles in links.items())])
 
 
-def opening(page: str) -> str:
+def comparison(parts: dict[str, Section]) -> str:
+    return "\n".join(["|Measure|Peers that beat the relay|", "|---|---|", *map(verdict, measures(parts))])
+
+
+def rewritten(page: str) -> str:
     parts = sections(page)
-    return "\n".join(["|Measure|Peers that beat the relay|", "|---|---|", *map(verdict, measures(parts)), "", origins(parts)])
-
-
-def current_files() -> dict[Path, str]:
-    """The text that each file should have."""
-    page = PAGE.read_text()
-    before, rest = page.split(BEGIN)
-    _, after = rest.split(END)
-    return {PAGE: f"{before}{BEGIN}\n{opening(page)}\n\n{END}{after}"}
+    for name, text in (("origin", origins(list(parts.values()))), ("comparison", comparison(parts))):
+        begin, end = f"<!-- The {name}, written by benches/overview.py. -->\n", f"<!-- End of the {name}. -->\n"
+        before, rest = page.split(begin)
+        _, after = rest.split(end)
+        page = f"{before}{begin}\n{text}\n\n{end}{after}"
+    return page
 
 
 if __name__ == "__main__":
-    for path, content in current_files().items():
-        path.write_text(content)
+    PAGE.write_text(rewritten(PAGE.read_text()))

@@ -1,9 +1,8 @@
 """The comparison on the performance page says what the measured tables say."""
 
-import re
 import unittest
 
-from overview import PAGE, Measure, Section, current_files, opening, verdict
+from overview import PAGE, Measure, Section, origins, rewritten, verdict
 
 TABLE = """## Load
 |system|groups|slow|fast|
@@ -14,7 +13,7 @@ TABLE = """## Load
 |graphile-worker 0.18.0|none|fell behind||
 |PgQ 3.5|none|6|80 (40)|
 outbox-core was not measured.
-<!-- Run 1: commit abc, on a laptop -->
+<!-- Commit abc, on a laptop -->
 """
 
 
@@ -24,8 +23,12 @@ def compared(column: str, table: str = TABLE, more_is_better: bool = False) -> s
 
 class Overview(unittest.TestCase):
     def test_the_written_figures_are_current(self) -> None:
-        for file, text in current_files().items():
-            self.assertEqual(file.read_text(), text, f"{file.name} is stale: run benches/overview.py")
+        self.assertEqual(PAGE.read_text(), rewritten(PAGE.read_text()), f"{PAGE.name} is stale: run benches/overview.py")
+
+    def test_a_hand_edit_anywhere_in_a_measured_section_is_refused(self) -> None:
+        for place in ("## Catching up", "|Relay|", "<!-- Commit", "<!-- Checksum", "<!-- End of what make bench"):
+            with self.subTest(place), self.assertRaisesRegex(ValueError, "edited by hand"):
+                rewritten(PAGE.read_text().replace(place, f"It is faster now.\n{place}", 1))
 
     def test_only_a_better_figure_wins(self) -> None:
         self.assertEqual(compared("fast"), "|[Row](#load)|PgQ (outbox-core not measured)|")
@@ -33,23 +36,24 @@ class Overview(unittest.TestCase):
         self.assertIn("|none (", compared("slow"))
 
     def test_a_peer_with_unsent_messages_does_not_win(self) -> None:
-        self.assertIn("|none (", compared("fast", TABLE.replace("80 (40)", "80 / 90 with 3 unsent")))
+        self.assertIn("|none (", compared("fast", TABLE.replace("80 (40)", "not sent within 15 s")))
+
+    def test_a_relay_with_unsent_messages_loses_to_every_peer_that_finished(self) -> None:
+        self.assertIn("|pg-boss, PgQ (", compared("fast", TABLE.replace("900 (30)", "not sent within 15 s")))
 
     def test_a_peer_that_is_missing_without_a_note_is_an_error(self) -> None:
         with self.assertRaisesRegex(ValueError, "no row for outbox-core"):
             compared("fast", TABLE.replace("outbox-core was not measured.", ""))
 
-    def test_two_runs_of_one_commit_do_not_pass_for_one(self) -> None:
-        page = re.sub(r"<!-- Run .+", "<!-- Run 1: commit abc, on a laptop -->", PAGE.read_text())
-        self.assertEqual(opening(page).count("a laptop"), 1)
-        self.assertNotIn("different runs", opening(page))
-        self.assertIn("different runs", opening(page.replace("Run 1:", "Run 2:", 1)))
+    def test_one_commit_and_machine_are_named_once(self) -> None:
+        self.assertEqual(origins([Section(TABLE), Section(TABLE)]), "**All tables were measured at commit `abc`, on a laptop.**")
 
-    def test_every_machine_is_named(self) -> None:
-        page = re.sub(r"<!-- Run .+", "<!-- Run 1: commit abc, on a laptop -->", PAGE.read_text())
-        page = page.replace("Run 1: commit abc, on a laptop", "Run 2: commit def, on a laptop", 1)
-        page = page.replace("Run 1: commit abc, on a laptop", "Run 3: commit abc, on a server", 1)
-        self.assertIn("on a laptop and a server.", opening(page))
+    def test_tables_of_different_origins_do_not_pass_for_one(self) -> None:
+        for old, new, shown in (("abc", "def", "`def`"), ("laptop", "server", "a server"), ("abc", "abc+", "uncommitted")):
+            text = origins([Section(TABLE), Section(TABLE.replace(old, new))])
+            self.assertNotIn("All tables", text)
+            self.assertIn("`abc`, on a laptop: [Load](#load)", text)
+            self.assertIn(shown, text)
 
 
 if __name__ == "__main__":

@@ -10,8 +10,6 @@ use serde::{Deserialize, Serialize};
 #[serde(default)]
 pub(crate) struct Results {
     pub(crate) title: String,
-    /// The same for all parts of a run: its start, in Unix time.
-    pub(crate) run_id: u64,
     pub(crate) commit: String,
     pub(crate) machine: String,
     pub(crate) quick: bool,

@@ -1,6 +1,6 @@
-//! Measures the relay, and other systems that do its job, in one run on one machine. It writes the
-//! tables of docs/concepts/performance.md, from which benches/overview.py writes the comparison
-//! with peers.
+//! Measures the relay, and other systems that do its job, in one run on one machine. It writes each
+//! part's table to target/bench, and the published ones also to docs/concepts/performance.md. From
+//! those, benches/overview.py writes the comparison with peers.
 //!
 //! ```text
 //! make bench         every part but the hour      QUICK=1   the same with less data

@@ -7,6 +7,8 @@ use clap::ValueEnum;
 pub(crate) enum Part {
     /// The relay function under Lambda's conditions, at three memory sizes.
     Lambda,
+    /// The traffic that the purge function keeps up with, under the same conditions.
+    LambdaPurge,
     /// Live traffic before, during and after an open snapshot, for the relay and its peers.
     #[value(alias = "day")]
     Live,
@@ -40,15 +42,26 @@ pub(crate) enum Part {
     Replay,
     /// One relay for a thousand outboxes: its sweep, its wakes, and sources in trouble.
     Sources,
-    /// The console's commands on a large outbox. Not on the page.
+    /// The console's commands on a large outbox.
     Console,
-    /// Throughput and storage against an earlier commit. Not on the page.
+    /// Throughput and storage against an earlier commit.
     Baseline,
     /// Live traffic with a snapshot that is open for an hour. It runs only if it is named.
     Hour,
 }
 
 impl Part {
+    /// The parts with a table in the manual, because they help a user to choose or to size.
+    pub(crate) const PUBLISHED: &[Self] = &[
+        Self::Lambda,
+        Self::LambdaPurge,
+        Self::Live,
+        Self::CatchUp,
+        Self::Load,
+        Self::Pinned,
+        Self::Storage,
+    ];
+
     pub(crate) fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }

@@ -23,7 +23,7 @@ mod uneven;
 mod wake;
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::ValueEnum;
@@ -43,10 +43,10 @@ pub(crate) struct Options {
     /// Measure only these parts. The other parts' figures stay in summary.json.
     #[arg(long, value_delimiter = ',', value_enum)]
     only: Vec<Part>,
-    /// The folder for each part's results and summary.json.
+    /// The folder for each part's figures and table, and for summary.json.
     #[arg(long, default_value = "target/bench")]
     to: PathBuf,
-    /// Write the tables into this page, and the plots into `../pictures` from there.
+    /// Write the published tables into this page, and their plots into `../pictures` from there.
     #[arg(long)]
     page: Option<PathBuf>,
     /// A checkout of an earlier commit to compare with. Its `bench`, `outbox` and `relay` must be
@@ -93,7 +93,6 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
         peers::require_all()?;
     }
     std::fs::create_dir_all(&options.to)?;
-    let run_id = UNIX_EPOCH.elapsed()?.as_secs();
     let (commit, machine) = (report::commit(), report::machine());
     let mut failed = Vec::new();
     for part in options.parts() {
@@ -106,9 +105,11 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
                     eprintln!("  {name} {value}");
                 }
                 let (commit, machine, quick) = (commit.clone(), machine.clone(), options.quick);
-                let results = Results { run_id, commit, machine, quick, ..results };
+                let results = Results { commit, machine, quick, ..results };
                 report::save(&options.to, part, &results)?;
-                if let Some(page) = &options.page {
+                if let Some(page) = &options.page
+                    && Part::PUBLISHED.contains(&part)
+                {
                     report::write_page(page, part, &results)?;
                 }
             }
@@ -153,6 +154,7 @@ async fn measure(part: Part, options: &Options) -> anyhow::Result<Results> {
     };
     match part {
         Part::Lambda => lambda::run(bench).await,
+        Part::LambdaPurge => lambda::purge::run(bench).await,
         Part::Live => live::short(bench).await,
         Part::CatchUp => catch_up::run(bench).await,
         Part::Uneven => uneven::run(bench).await,

@@ -15,27 +15,38 @@ use crate::part::Part;
 
 type Measured = BTreeMap<Part, Results>;
 
-fn file(folder: &Path, part: Part) -> PathBuf {
-    folder.join(part.name()).with_extension("json")
+fn file(folder: &Path, part: Part, extension: &str) -> PathBuf {
+    folder.join(part.name()).with_extension(extension)
 }
 
+/// Writes the part's figures, table and plot into the folder.
 pub(crate) fn save(folder: &Path, part: Part, results: &Results) -> anyhow::Result<()> {
-    std::fs::write(file(folder, part), serde_json::to_vec_pretty(results)?)?;
+    std::fs::write(file(folder, part, "json"), serde_json::to_vec_pretty(results)?)?;
+
+    if !results.rows.is_empty() {
+        let (page, picture) = (file(folder, part, "md"), format!("{}.svg", part.name()));
+        write_plot(&page, &picture, results)?;
+        std::fs::write(page, markdown(results, &picture))?;
+    }
     summarize(folder)
 }
 
 /// Removes a part's earlier results, so that they can't stand in for a run that fails.
 pub(crate) fn forget(folder: &Path, part: Part) -> anyhow::Result<()> {
-    match std::fs::remove_file(file(folder, part)) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
-        _ => summarize(folder),
+    for extension in ["json", "md", "svg"] {
+        if let Err(error) = std::fs::remove_file(file(folder, part, extension))
+            && error.kind() != ErrorKind::NotFound
+        {
+            return Err(error.into());
+        }
     }
+    summarize(folder)
 }
 
 fn load(folder: &Path) -> anyhow::Result<Measured> {
     let mut measured = Measured::new();
     for &part in Part::value_variants() {
-        if let Ok(text) = std::fs::read(file(folder, part)) {
+        if let Ok(text) = std::fs::read(file(folder, part, "json")) {
             measured.insert(part, serde_json::from_slice(&text)?);
         }
     }
@@ -59,36 +70,24 @@ fn summarize(folder: &Path) -> anyhow::Result<()> {
 
 /// Rewrites a part's section of the page.
 pub(crate) fn write_page(page: &Path, part: Part, results: &Results) -> anyhow::Result<()> {
-    let Some(command) = section(part, results.quick) else { return Ok(()) };
-    let plot = write_plot(page, part, results)?;
-    let text = markdown(results, plot.as_deref()) + &origin(part, results);
-    Ok(std::fs::write(page, replace_section(&std::fs::read_to_string(page)?, &command, &text)?)?)
+    let stem = page.file_stem().unwrap_or_default().display();
+    let picture = format!("../pictures/{stem}-{}.svg", part.name());
+    write_plot(page, &picture, results)?;
+
+    let text = with_checksum(&markdown(results, &picture));
+    Ok(std::fs::write(page, replace_section(&std::fs::read_to_string(page)?, part, &text)?)?)
 }
 
-/// Says which run measured a table. benches/overview.py reads the comments, and names each run
-/// once.
-fn origin(part: Part, results: &Results) -> String {
-    let Results { run_id, commit, machine, quick, .. } = results;
-    let short = if *quick { ", with `QUICK=1`" } else { "" };
-    let origin = format!("commit {commit}, on {machine}{short}");
-    if part == Part::Hour {
-        format!("`make bench-hour` measured it at {origin}.\n")
-    } else {
-        format!("<!-- Run {run_id}: {origin} -->\n")
-    }
+/// CI can't repeat a measurement to compare it. So benches/overview.py refuses a section that no
+/// longer matches its checksum.
+fn with_checksum(text: &str) -> String {
+    let mut crc = flate2::Crc::new();
+    crc.update(text.as_bytes());
+    format!("{text}<!-- Checksum {:08x} -->\n", crc.sum())
 }
 
-/// The command that writes the part's section, if it has one. A quick run of `hour` is too short to
-/// publish.
-fn section(part: Part, is_quick: bool) -> Option<String> {
-    match part {
-        Part::Console | Part::Baseline => None,
-        Part::Hour => (!is_quick).then(|| "make bench-hour".to_owned()),
-        _ => Some(format!("make bench ONLY={}", part.name())),
-    }
-}
-
-fn replace_section(page: &str, command: &str, text: &str) -> anyhow::Result<String> {
+fn replace_section(page: &str, part: Part, text: &str) -> anyhow::Result<String> {
+    let command = format!("make bench ONLY={}", part.name());
     let begin = format!("<!-- Written by {command}. -->");
     let end = format!("<!-- End of what {command} writes. -->");
     let (before, rest) = page.split_once(&begin).with_context(|| format!("no line {begin}"))?;
@@ -96,36 +95,38 @@ fn replace_section(page: &str, command: &str, text: &str) -> anyhow::Result<Stri
     Ok(format!("{before}{begin}\n\n{text}\n{end}{after}"))
 }
 
-/// Returns the picture's path from the page, if the part has one.
-fn write_plot(page: &Path, part: Part, results: &Results) -> anyhow::Result<Option<String>> {
-    let Some(svg) = &results.plot else { return Ok(None) };
-    let stem = page.file_stem().unwrap_or_default().display();
-    let name = format!("../pictures/{stem}-{}.svg", part.name());
-    std::fs::write(page.with_file_name(&name), svg)?;
-    Ok(Some(name))
+/// `picture` is a path from the page.
+fn write_plot(page: &Path, picture: &str, results: &Results) -> std::io::Result<()> {
+    let Some(svg) = &results.plot else { return Ok(()) };
+    std::fs::write(page.with_file_name(picture), svg)
 }
 
-fn markdown(results: &Results, plot: Option<&str>) -> String {
+/// It ends with a comment, from which benches/overview.py names the page's commit and machine.
+fn markdown(results: &Results, picture: &str) -> String {
     let mut table = format!("|{}|\n|---", results.head.join("|"));
     table += &"|---:".repeat(results.head.len().saturating_sub(1));
     table.push('|');
     for row in &results.rows {
         _ = write!(table, "\n|{}|", row.join("|"));
     }
+
     let mut blocks = vec![format!("## {}", results.title), results.about.clone(), table];
-    blocks.extend(plot.map(|name| format!("![Latency and table size over time]({name})")));
+    if results.plot.is_some() {
+        blocks.push(format!("![Latency and table size over time]({picture})"));
+    }
     blocks.extend(results.notes.iter().cloned());
     blocks.extend(results.quick.then(|| "This was a short run, with `QUICK=1`.".to_owned()));
+    blocks.push(format!("<!-- Commit {}, on {} -->", results.commit, results.machine));
     blocks.retain(|block| !block.is_empty());
-    blocks.join("\n\n") + "\n\n"
+    blocks.join("\n\n") + "\n"
 }
 
-/// The last commit that changed more than documents. A `+` says that such a change was not
-/// committed yet.
+/// The last commit that changed more than documents and the benchmark's own output, so that the
+/// parts can run one at a time. A `+` says that such a change was not committed yet.
 pub(crate) fn commit() -> String {
+    let code = ["--", ":!docs", ":!*.md", ":!infra/outbox_deploy/prices.json"];
     let git = |args: &[&str]| {
-        let output =
-            Command::new("git").args(args).args(["--", ":!docs", ":!*.md"]).output().ok()?;
+        let output = Command::new("git").args(args).args(code).output().ok()?;
         Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
     };
     let commit = git(&["log", "-1", "--format=%h"]).unwrap_or_default();
@@ -148,14 +149,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_part_rewrites_only_its_own_section_of_the_page() -> anyhow::Result<()> {
-        let commands: Vec<_> =
-            Part::value_variants().iter().filter_map(|&part| section(part, false)).collect();
-        let mut page = include_str!("../../docs/concepts/performance.md").to_owned();
-        for command in commands.iter().chain(&commands) {
-            page = replace_section(&page, command, "NEW TABLE")?;
+    fn the_page_has_a_section_for_each_published_part_and_no_other() -> anyhow::Result<()> {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/concepts/performance.md");
+        let mut page = std::fs::read_to_string(path)?;
+        for &part in Part::PUBLISHED.iter().chain(Part::PUBLISHED) {
+            page = replace_section(&page, part, "NEW TABLE")?;
         }
-        assert_eq!(page.matches("NEW TABLE").count(), commands.len());
+        assert_eq!(page.matches("NEW TABLE").count(), Part::PUBLISHED.len());
+        assert_eq!(page.matches("Written by make bench").count(), Part::PUBLISHED.len());
         Ok(())
     }
 
@@ -165,7 +166,25 @@ mod tests {
     }
 
     #[test]
-    fn a_quick_run_of_the_hour_long_benchmark_is_not_published() {
-        assert_eq!(section(Part::Hour, true), None);
+    fn the_checksum_is_the_standard_crc_32() {
+        assert_eq!(with_checksum("123456789"), "123456789<!-- Checksum cbf43926 -->\n");
+    }
+
+    #[test]
+    fn an_unpublished_table_is_saved_with_its_plot_until_the_next_run() -> anyhow::Result<()> {
+        let folder = std::env::temp_dir().join(format!("bench-{}", fastrand::u64(..)));
+        std::fs::create_dir(&folder)?;
+        let mut results = Results::new("An hour", &["system"]);
+        results.row(&["Relay".to_owned()]);
+        results.plot = Some("<svg/>".to_owned());
+
+        save(&folder, Part::Hour, &results)?;
+        let table = std::fs::read_to_string(folder.join("hour.md"))?;
+        assert!(table.contains("|Relay|") && table.contains("(hour.svg)"), "{table}");
+        assert!(folder.join("hour.svg").exists());
+
+        forget(&folder, Part::Hour)?;
+        assert_eq!(std::fs::read_dir(&folder)?.count(), 1, "only summary.json stays");
+        Ok(std::fs::remove_dir_all(folder)?)
     }
 }

@@ -130,6 +130,17 @@ impl Deliveries {
         Latency::of(&self.times(seconds).collect::<Vec<_>>())
     }
 
+    /// The same for a table. If a message never arrived, a figure would only say how long the
+    /// benchmark waited.
+    pub(crate) fn latency_cell(&self, seconds: Range<u64>) -> String {
+        let mut numbers = seconds.start * self.per_second..seconds.end * self.per_second;
+        if numbers.all(|number| self.arrivals[number as usize].is_some()) {
+            self.latency(seconds).cell()
+        } else {
+            format!("not sent within {} s", GRACE.as_secs())
+        }
+    }
+
     pub(crate) fn slowest_ms(&self, seconds: Range<u64>) -> f64 {
         percentile_ms(&self.times(seconds).collect::<Vec<_>>(), 100.0)
     }
@@ -194,6 +205,12 @@ mod tests {
         assert_eq!(deliveries.latency(0..1).cell(), "10 / 10");
         assert_eq!(deliveries.latency(0..3).cell(), "10 / 8,500");
         assert!((deliveries.rate_within(0..2, Duration::from_secs(1)) - 1.0).abs() < f64::EPSILON);
+    }
+
+    #[test]
+    fn a_table_shows_no_latency_for_a_period_with_unsent_messages() {
+        assert_eq!(deliveries().latency_cell(0..1), "10 / 10");
+        assert_eq!(deliveries().latency_cell(0..3), "not sent within 15 s");
     }
 
     #[test]

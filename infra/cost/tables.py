@@ -29,7 +29,7 @@ def table(head: list[str], rows: list[list[str]], n_texts: int = 1) -> str:
 
 
 def for_readme() -> str:
-    head = ["`--setup`", "From commit to queue", "Messages a second", "An idle month", f"A month at {USUAL_RATE} a second"]
+    head = ["`--setup`", "Until the request reaches SQS", "Messages a second", "An idle month", f"A month at {USUAL_RATE} a second"]
     rows = [
         [f"`{name}`: {SETUPS[name].about}", model.latency(), f"{model.capacity:,.0f}", model.in_dollars(0), model.in_dollars(USUAL_RATE)]
         for name, model in MODELS.items()

@@ -12,7 +12,7 @@ use crate::peers::{self, Peer};
 
 const GROUPS: [Groups; 2] = [Groups::None, Groups::THOUSAND];
 
-/// A system that takes longer is measured only once, by what it has sent in this time.
+/// A system that takes longer is measured by what it has sent in this time, and not again.
 const LIMIT: Duration = Duration::from_secs(25);
 
 /// No purge runs while the backlog is loaded and sent.
@@ -20,11 +20,35 @@ const PURGE_SECONDS: u64 = 600;
 
 const CONNECT_TIME: Duration = Duration::from_secs(1);
 
-/// A system's rate in each round, for each of [`GROUPS`].
+/// A system's rounds, for each of [`GROUPS`].
 struct Series<'a> {
     system: System<'a>,
     name: String,
-    rates: [Vec<f64>; 2],
+    rounds: [Rounds; 2],
+}
+
+#[derive(Default)]
+struct Rounds {
+    rates: Vec<f64>,
+    /// Whether the last round reached [`LIMIT`] with messages unsent.
+    is_unfinished: bool,
+}
+
+impl Rounds {
+    /// `None` if the system doesn't support these groups.
+    fn rate(&self) -> Option<f64> {
+        (!self.rates.is_empty()).then(|| median(self.rates.iter().copied()))
+    }
+
+    fn cell(&self) -> String {
+        match self.rate().map(count) {
+            None => "has no groups".to_owned(),
+            Some(rate) if self.is_unfinished => {
+                format!("{rate} (unfinished after {} s)", LIMIT.as_secs())
+            }
+            Some(rate) => rate,
+        }
+    }
 }
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
@@ -43,7 +67,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         std::iter::once(System::Relay).chain(bench.baseline.as_deref().map(System::Baseline));
     let systems = systems.chain(peers.iter().copied().map(System::Peer));
     let mut all: Vec<Series<'_>> = systems
-        .map(|system| Series { system, name: String::new(), rates: Default::default() })
+        .map(|system| Series { system, name: String::new(), rounds: Default::default() })
         .collect();
     for _ in 0..n_rounds {
         for series in &mut all {
@@ -53,14 +77,11 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
 
     for series in &all {
         let mut row = vec![series.name.clone()];
-        for (groups, rates) in GROUPS.into_iter().zip(&series.rates) {
-            if rates.is_empty() {
-                row.push("has no groups".to_owned());
-                continue;
+        for (groups, rounds) in GROUPS.into_iter().zip(&series.rounds) {
+            if let Some(rate) = rounds.rate() {
+                results.figure(&format!("catch_up_{}_{}", series.system.key(), groups.key()), rate);
             }
-            let rate = median(rates.iter().copied());
-            results.figure(&format!("catch_up_{}_{}", series.system.key(), groups.key()), rate);
-            row.push(count(rate));
+            row.push(rounds.cell());
         }
         if series.system.checkout().is_none() {
             results.row(&row);
@@ -68,12 +89,11 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     }
     let (relay, others) = (&all[0], &all[1..]);
     for other in others {
-        let both = relay.rates.iter().zip(&other.rates);
+        let both = relay.rounds.iter().zip(&other.rounds);
         for (groups, (ours, theirs)) in GROUPS.into_iter().zip(both) {
-            if !theirs.is_empty() {
-                let ratio = median(ours.iter().copied()) / median(theirs.iter().copied());
+            if let (Some(ours), Some(theirs)) = (ours.rate(), theirs.rate()) {
                 let name = format!("catch_up_over_{}_{}", other.system.key(), groups.key());
-                results.figure(&name, ratio);
+                results.figure(&name, ours / theirs);
             }
         }
     }
@@ -82,9 +102,8 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
 
 impl Series<'_> {
     async fn measure_round(&mut self, bench: &Bench, n: u64) -> anyhow::Result<()> {
-        for (groups, rates) in GROUPS.into_iter().zip(&mut self.rates) {
-            let was_slow = rates.first().is_some_and(|rate| rate * LIMIT.as_secs_f64() < n as f64);
-            if was_slow || !self.system.supports(groups) {
+        for (groups, rounds) in GROUPS.into_iter().zip(&mut self.rounds) {
+            if rounds.is_unfinished || !self.system.supports(groups) {
                 continue;
             }
             let mut setup = Setup::new(&bench.cluster, self.system, groups, PURGE_SECONDS).await?;
@@ -96,7 +115,8 @@ impl Series<'_> {
             let arrivals = setup.endpoint.collect(n, began + LIMIT).await;
             self.name.clone_from(&setup.about.name);
             setup.stop().await?;
-            rates.push(arrivals.per_second_since(began)?);
+            rounds.is_unfinished = arrivals.n_messages < n;
+            rounds.rates.push(arrivals.per_second_since(began)?);
         }
         Ok(())
     }

@@ -133,7 +133,7 @@ fn order() -> Value {
 
 /// About 10 kB in the shape of a code host's webhook: nested objects with ids, many similar links,
 /// and some text that is not ASCII.
-fn webhook() -> Value {
+pub(super) fn webhook() -> Value {
     let resource = |_| {
         let url = format!("https://api.example.com/projects/{}", load::incompressible(16));
         let link = |name| (format!("{name}_url"), format!("{url}/{name}"));

@@ -1,6 +1,7 @@
 //! The relay function as it ships, under Lambda's conditions: a share of a core, a freeze between
 //! runs, TLS, and a network.
 
+pub(super) mod purge;
 mod scenarios;
 mod stack;
 
@@ -98,8 +99,8 @@ fn table(columns: &[Column]) -> Results {
     let mut results = Results::new("The function in a model of Lambda", &[""]);
     results.head.extend(SIZES_MB.map(|it| format!("{} MB", count(it.into()))));
     "The program from the relay function's zip runs under Lambda's limits on a local machine. \
-     Latency is the time from the start of an enqueue until the queue has the message. Messages \
-     have 300 bytes and no group."
+     The setup `fast` lingers (keeps running), `pausing` is woken, and `cheapest` has only the \
+     timer. Messages have 300 bytes and no group."
         .clone_into(&mut results.about);
     for (name, label) in ROWS {
         let cell = |column: &Column| match column[name] {

@@ -85,8 +85,8 @@ pub(super) async fn hour(bench: &Bench) -> anyhow::Result<Results> {
     results.figure("hour_after_p50_ratio", after.p50_ms / before.p50_ms);
     results.figure("hour_after_p99_ratio", after.p99_ms / before.p99_ms);
     results.note(format!(
-        "The relay's backlog {} {BOUND_SECONDS} seconds of traffic.",
-        if is_bounded { "never exceeded" } else { "did not stay below" }
+        "The relay's largest backlog was {:.1} seconds of traffic.",
+        most_waiting(&runs[0]) as f64 / PER_SECOND as f64
     ));
     Ok(results)
 }
@@ -144,7 +144,7 @@ fn add_run(results: &mut Results, name: &str, schedule: &Schedule, run: &Run<'_>
     for (phase, seconds) in [("before", before), ("during", snapshot), ("after", after)] {
         let latency = run.deliveries.latency(seconds.clone());
         results.latency(&format!("{name}_{phase}"), latency);
-        row.push(latency.cell());
+        row.push(run.deliveries.latency_cell(seconds.clone()));
     }
     let largest = run.megabytes.iter().copied().fold(0.0, f64::max);
     for (figure, value) in [("backlog_max", most_waiting(run) as f64), ("table_mb_max", largest)] {

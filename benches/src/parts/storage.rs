@@ -36,7 +36,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     }
     results.note(
         "Disk includes all indexes, before any vacuum. WAL is Postgres's write-ahead log, without the full pages that it writes after \
-         a checkpoint. While an older transaction stays open, a message takes about 250 bytes more on disk.",
+         a checkpoint.",
     );
     Ok(results)
 }

@@ -8,7 +8,7 @@ use crate::endpoint::LIKE_SQS;
 use crate::figures::{Results, count};
 use crate::load::{self, Groups};
 use crate::peers::{self, Peer};
-use crate::traffic::{GRACE, Producers};
+use crate::traffic::Producers;
 
 const BUSY_GROUPS: [u64; 2] = [2, 20];
 
@@ -77,10 +77,7 @@ async fn measure(
     results.figure(&format!("{name}_undelivered"), n_missing as f64);
     results.figure(&format!("{name}_busy_per_second"), busy_rate);
     if system.checkout().is_none() {
-        let latency = match n_missing {
-            0 => latency.cell(),
-            _ => format!("{} with {n_missing} unsent after {} s", latency.cell(), GRACE.as_secs()),
-        };
+        let latency = deliveries.latency_cell(0..seconds);
         results.row(&[setup.about.name.clone(), n_busy.to_string(), latency, count(busy_rate)]);
     }
     setup.stop().await

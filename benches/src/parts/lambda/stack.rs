@@ -31,7 +31,7 @@ const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 /// The certificate of the database and of AWS, and the files that make a function trust it.
 pub(super) struct Tls {
-    certificate: Certificate,
+    pub(super) certificate: Certificate,
     ca_file: PathBuf,
     roots_file: PathBuf,
 }
@@ -46,6 +46,16 @@ impl Tls {
         std::fs::write(&roots_file, roots + &authority.pem)?;
         std::fs::write(&ca_file, &authority.pem)?;
         Ok(Self { certificate, ca_file, roots_file })
+    }
+
+    /// Makes a function reach the database and AWS over TLS, and sign in with IAM.
+    pub(super) fn connect(&self, function: &mut Command, database_url: &str, aws_url: &str) {
+        function
+            .env("SSL_CERT_FILE", &self.roots_file)
+            .env("AWS_ENDPOINT_URL", aws_url)
+            .env("OUTBOX_DATABASE_CA_FILE", &self.ca_file)
+            .env("OUTBOX_DATABASE_URL", format!("{database_url}?sslmode=verify-full"))
+            .env("OUTBOX_DATABASE_AUTH", "iam");
     }
 }
 
@@ -189,13 +199,10 @@ impl Instance<'_> {
         let url = format!("postgres://postgres@127.0.0.1:{}/{database}", self.database.port);
         let programs = Programs::new(&url, endpoint, &queue("bench")).of_checkout(*checkout);
         let mut command = programs.shipped_relay()?;
-        command.env("SSL_CERT_FILE", &tls.roots_file).env("OUTBOX_DATABASE_CA_FILE", &tls.ca_file);
+        tls.connect(&mut command, &url, &aws);
         command.envs([
-            ("AWS_ENDPOINT_URL", aws.as_str()),
-            ("AWS_LAMBDA_FUNCTION_MEMORY_SIZE", &memory_mb.to_string()),
+            ("AWS_LAMBDA_FUNCTION_MEMORY_SIZE", memory_mb.to_string().as_str()),
             ("AWS_LAMBDA_LOG_FORMAT", "JSON"),
-            ("OUTBOX_DATABASE_URL", &format!("{url}?sslmode=verify-full")),
-            ("OUTBOX_DATABASE_AUTH", "iam"),
             ("OUTBOX_METRICS_NAMESPACE", "Outbox"),
             ("OUTBOX_PROBE_QUEUE_URL", &queue("probe")),
         ]);
