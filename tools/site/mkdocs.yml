@@ -52,6 +52,9 @@ nav:
       - Prisma: libraries/prisma.md
       - NestJS: libraries/nestjs.md
       - Rust: libraries/rust.md
+      - Spring Boot: libraries/spring-boot.md
+      - Go: libraries/go.md
+      - Other stacks: libraries/other-stacks.md
   - When you need it:
       - Sending:
           - Large messages: sending/large-messages.md
