@@ -151,7 +151,10 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
             let note = self.calls.store.isolate(claim.token, suspect.id);
             if let Err(error) = within(Some(until), note).await {
                 // The note may have been written all the same. The release removes it.
-                self.sender.fail(Error::Claim(error));
+                match self.retries.outlast(Error::Claim(error), Instant::now()) {
+                    Ok(retry_at) => self.start_at = Some(retry_at),
+                    Err(error) => self.sender.fail(error),
+                }
                 return false;
             }
         }

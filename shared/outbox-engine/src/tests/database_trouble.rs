@@ -40,6 +40,28 @@ async fn a_lingering_run_sends_within_three_seconds_of_the_databases_return() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_lingering_run_outlasts_trouble_that_begins_at_a_mark_or_a_suspects_last_attempt() {
+    for first_to_fail in [StoreQuery::Mark, StoreQuery::Isolate] {
+        let rig = Rig::default();
+        let suspect = rig.enqueue_after_crashes("a", GOOD, 12);
+        let (back_at, mut has_begun) = (Instant::now() + 20 * SECOND, false);
+        rig.store.script(move |query| {
+            has_begun |= query == first_to_fail;
+            (has_begun && Instant::now() < back_at).then_some(Fault::Unreachable)
+        });
+        let producer = async {
+            tokio::time::sleep_until(back_at).await;
+            rig.enqueue("b", GOOD)
+        };
+
+        let (finished, id) = tokio::join!(run(&rig, 62), producer);
+        assert!(finished.error.is_none(), "{first_to_fail:?}: {finished:?}");
+        assert!(rig.sent_at(id)[0] < back_at + 3 * SECOND, "{first_to_fail:?}");
+        assert_eq!(rig.sent_at(suspect).len(), 1, "{first_to_fail:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_run_that_ends_in_trouble_fails_after_its_linger_time_or_before_its_deadline() {
     for from in [0, 5, 60] {
         for (linger, ends_ms) in [(62, 62_000..70_000), (200, 70_000..90_000)] {
