@@ -77,7 +77,7 @@ pub struct Status {
     pub held_groups: i64,
     /// Messages in those groups. They also count as due, retrying or scheduled.
     pub held: i64,
-    /// The dead ones by destination and code.
+    /// The dead ones by destination and code. If they add up to less than `dead`, a note says so.
     pub dead_letters: Vec<DeadCount>,
     /// The destinations that have unfinished or dead messages, by name.
     pub destinations: Vec<DestinationRow>,

@@ -6,6 +6,7 @@
 mod damaged;
 mod on_demand;
 mod random;
+mod start;
 
 use outbox_ops::Wait;
 use outbox_store::{GroupQuota, Store, Wanted};
@@ -29,6 +30,19 @@ pub(crate) async fn undisturbed_database() -> Database {
     let db = slow_database().await;
     db.run(include_str!("bookmark/own_transactions.sql")).await;
     db
+}
+
+/// Replaces a number in a function, so that a few messages reach that limit.
+pub(crate) async fn lower_limit(db: &Database, function: &str, old: &str, new: &str) {
+    let definition: String =
+        db.value(&format!("SELECT pg_get_functiondef('outbox.{function}'::regproc)")).await;
+    assert!(definition.contains(old), "{function} has no {old}");
+    db.run(&definition.replace(old, new)).await;
+}
+
+/// Makes every bookmark start from the indexes, as it does beside many delayed messages.
+async fn start_from_indexes(db: &Database) {
+    lower_limit(db, "unfinished_ids", "100000", "-1").await;
 }
 
 /// Moves the bookmark to the newest message.
@@ -121,9 +135,9 @@ async fn a_long_transactions_messages_are_found_whether_it_began_before_or_after
 #[tokio::test]
 async fn the_bookmark_is_built_in_steps_if_there_are_too_many_unfinished_messages_to_list() {
     let db = undisturbed_database().await;
-    let function: String =
-        db.value("SELECT pg_get_functiondef('outbox.unfinished_ids'::regproc)").await;
-    db.run(&function.replace("100000", "10").replace("100001", "11")).await;
+    lower_limit(&db, "unfinished_ids", "100000", "10").await;
+    lower_limit(&db, "bound_groups", "100000", "10").await;
+    lower_limit(&db, "move_bookmark", "2000", "5").await;
     let long = db.connect().await;
     long.batch_execute(&format!("BEGIN; {INSERT} VALUES ('other', 't', '1', 'g')")).await.unwrap();
     db.insert(30, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i END").await;

@@ -30,12 +30,10 @@ pub(super) struct FirstDead {
 
 impl Counted {
     pub(super) async fn count(store: &Store) -> Result<Self, Error> {
-        let mut counted = Self::default();
-        for row in store.destination_rows(COUNTED_ROWS).await? {
+        let rows = store.destination_rows(COUNTED_ROWS).await?;
+        let mut counted = Self { unknown: store.unknown_among(&rows).await?, ..Self::default() };
+        for row in rows {
             let name: String = row.get("destination");
-            if row.get("is_unknown") {
-                counted.unknown.push(name.clone());
-            }
             if row.get("is_unrecorded") {
                 counted.unrecorded.push(name.clone());
             }

@@ -39,8 +39,8 @@ pub use runs::{PURGE_LIMIT_SECONDS, RELAY_LIMIT_SECONDS};
 pub const OLDEST_DUE_LIMIT_SECONDS: f64 = 300.0;
 
 /// The codes of the notes that say that a count or a list is incomplete.
-pub const CUT_NOTES: [&str; 3] =
-    ["bounded", "more_unknown_destinations", "more_pauses_or_breakers"];
+pub const CUT_NOTES: [&str; 4] =
+    ["bounded", "more_unknown_destinations", "more_pauses_or_breakers", "more_dead_codes"];
 
 /// The `LIMIT` of `destination_states.sql`.
 const MOST_STATES: usize = 1_000;
@@ -103,9 +103,11 @@ impl Facts {
 
 /// The destinations for which the verdict needs to know what their messages wait for.
 pub(super) fn need_explaining(destinations: &[DestinationStatus], limit: f64) -> Vec<&str> {
-    let backlogs = destinations.iter().map(|of| &of.backlog);
-    let stuck = backlogs.filter(|of| exceeds(of.oldest_due_seconds, limit) || of.held > 0);
-    stuck.map(|of| of.destination.as_str()).collect()
+    let stuck = destinations.iter().filter(|DestinationStatus { backlog, is_bounded, .. }| {
+        let may_hold = backlog.held > 0 || (*is_bounded && backlog.held_groups > 0);
+        may_hold || exceeds(backlog.oldest_due_seconds, limit)
+    });
+    stuck.map(|of| of.backlog.destination.as_str()).collect()
 }
 
 /// Returns the problems, the worst first.
@@ -140,7 +142,7 @@ fn exceeds(age: f64, limit: f64) -> bool {
 }
 
 fn what_is_cut(facts: &Facts) -> Vec<Problem> {
-    let [bounded, more_unknown, more_states] = CUT_NOTES;
+    let [bounded, more_unknown, more_states, more_codes] = CUT_NOTES;
     let schema = &facts.schema;
     let mut notes = Vec::new();
     if facts.last_runs.relay.as_ref().is_some_and(unknown::names_ten) {
@@ -160,6 +162,12 @@ fn what_is_cut(facts: &Facts) -> Vec<Problem> {
     if facts.destinations.iter().any(|of| of.is_bounded) {
         let text = format!("a + means \"at least\"; the view {schema}.backlog has exact counts");
         notes.push(Problem::note(bounded, text));
+    }
+    if facts.destinations.iter().any(dead::are_codes_cut) {
+        let text = format!(
+            "only the first dead messages were counted by code; the view {schema}.dead_letter has all"
+        );
+        notes.push(Problem::note(more_codes, text));
     }
     notes
 }

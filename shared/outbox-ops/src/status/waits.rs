@@ -6,9 +6,9 @@ use outbox_store::{Error, NotSentReason, Store};
 
 use crate::json::variant;
 
-/// How many rows of each kind of index to sample. Each may need a lookup of its group's first
-/// message.
-const SAMPLED_ROWS: i64 = 10_000;
+/// How many rows of each kind of index to sample. Each may cost a read from disk, and another for
+/// its group's first message.
+const SAMPLED_ROWS: i64 = 1_000;
 
 /// The due or retrying messages of one destination that wait for the same reason.
 #[derive(Clone, Debug, PartialEq, FromRow!)]

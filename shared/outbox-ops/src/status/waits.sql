@@ -10,7 +10,7 @@ WITH named AS MATERIALIZED (
     SELECT b.destination COLLATE "C" AS destination, b.fresh_from, b.scheduled_from, b.since_from, b.unlisted_from, b.n_rows,
            b.groups || heads.groups AS groups, heads.n_groups,
            (SELECT state.ordered_groups FROM outbox.destination AS state WHERE state.name = b.destination) IS NOT FALSE AS is_ordered
-    FROM (SELECT *, greatest($2::bigint / count(*) OVER (), 100) AS n_rows
+    FROM (SELECT *, greatest($2::bigint / count(*) OVER (), 10) AS n_rows
           -- begin bounds $1::text[]
           FROM outbox.bounds($1::text[])
           -- end bounds
@@ -19,7 +19,7 @@ WITH named AS MATERIALIZED (
     -- Without a bookmark, the bounds list no groups.
     CROSS JOIN LATERAL (
         SELECT coalesce(jsonb_object_agg(head.message_group, head.id), '{}') AS groups, greatest(count(*), 1) AS n_groups
-        FROM outbox.group_heads(b.destination, b.groups, b.unlisted_from, '', least(b.n_rows, 2000)) AS head
+        FROM outbox.group_heads(b.destination, b.groups, b.unlisted_from, '', b.n_rows) AS head
     ) AS heads
 ),
 sampled AS MATERIALIZED (

@@ -103,7 +103,7 @@ impl Store {
     }
 
     /// The same store with a fixed value of its flag `has_no_bookmark`.
-    pub(super) fn assuming_no_bookmark(&self, has_none: bool) -> Self {
+    pub(crate) fn assuming_no_bookmark(&self, has_none: bool) -> Self {
         Self { has_no_bookmark: Arc::new(has_none.into()), ..self.clone() }
     }
 

@@ -30,7 +30,7 @@ fn statements() -> [(&'static str, String); 10] {
         ("claimable", "ARRAY['orders'], 500, 500".to_owned()),
         ("expire", "ARRAY['orders'], ARRAY[86400], 500, NULL, '{}'".to_owned()),
         ("next_wake", "ARRAY['orders'], 0, 0".to_owned()),
-        ("destination_status", "300000".to_owned()),
+        ("destination_status", "300000, 2000".to_owned()),
         ("waits", "ARRAY['orders'], 10000".to_owned()),
     ]
 }

@@ -7,15 +7,20 @@ use super::set_up;
 #[tokio::test]
 async fn with_very_many_held_groups_status_reports_a_lower_bound_for_the_held_messages() {
     let (db, store) = set_up().await;
+    // A small table is always counted exactly.
+    db.run("ALTER TABLE outbox.message SET (fillfactor = 10)").await;
     let columns = "destination, message_group, dead_at, dead_reason, holds_group";
     db.fill(12_000, columns, "'queue-' || i % 100, i, now(), 'refused', true").await;
     db.insert(120, "'queue-0'", "(i * 100)::text").await;
-    let first = store.destination_status(COUNTED_ROWS).await.unwrap().remove(0);
-    assert_eq!((first.backlog.held_groups, first.backlog.held, first.is_bounded), (120, 101, true));
-
-    db.run("UPDATE outbox.message SET holds_group = false WHERE id % 100 >= 80").await;
-    let first = store.destination_status(COUNTED_ROWS).await.unwrap().remove(0);
-    assert_eq!((first.backlog.held, first.is_bounded), (120, false));
+    db.insert(120, "'queue-99'", "(i * 100 - 1)::text").await;
+    let counted = store.destination_status(COUNTED_ROWS).await.unwrap();
+    let (first, last) = (&counted[0], &counted[99]);
+    assert_eq!(
+        (first.backlog.held_groups, first.backlog.held, first.is_bounded),
+        (120, 120, false)
+    );
+    assert!(last.is_bounded && (1..120).contains(&last.backlog.held), "{last:?}");
+    assert!(counted.iter().all(|of| of.backlog.held_groups > 0 && of.backlog.dead > 0));
 }
 
 #[tokio::test]

@@ -7,8 +7,9 @@ use std::cell::Cell;
 
 use fastrand::Rng;
 use futures_util::future::join_all;
+use outbox_tests::Database;
 
-use super::{slow_database, uncovered};
+use super::{lower_limit, slow_database, start_from_indexes, uncovered};
 
 /// One write of any kind that an application, a relay or the owner can make. It waits for no other
 /// session.
@@ -47,9 +48,27 @@ fn write(random: &mut Rng, step: i64) -> String {
     }
 }
 
+/// Its bookmark starts from the indexes, and has too little room for the groups of [`write`]. Every
+/// move tries to list them again.
+async fn crowded_database() -> Database {
+    let db = slow_database().await;
+    start_from_indexes(&db).await;
+    lower_limit(&db, "move_bookmark", "2000", "2").await;
+    lower_limit(&db, "move_bookmark", "'minute'", "'microsecond'").await;
+    db
+}
+
 #[tokio::test]
 async fn random_writes_commits_and_bookmark_moves_never_hide_a_message() {
-    let db = slow_database().await;
+    take_random_steps(&slow_database().await).await;
+}
+
+#[tokio::test]
+async fn random_writes_hide_no_message_from_a_bookmark_that_starts_from_the_indexes() {
+    take_random_steps(&crowded_database().await).await;
+}
+
+async fn take_random_steps(db: &Database) {
     let store = db.store();
     let sessions = [db.connect().await, db.connect().await, db.connect().await];
     let mut random = Rng::with_seed(30);
@@ -85,7 +104,15 @@ async fn random_writes_commits_and_bookmark_moves_never_hide_a_message() {
 
 #[tokio::test]
 async fn concurrent_writes_and_bookmark_moves_hide_no_message() {
-    let db = slow_database().await;
+    write_and_move_at_once(&slow_database().await, false).await;
+}
+
+#[tokio::test]
+async fn concurrent_writes_hide_no_message_while_the_bookmark_keeps_starting_from_the_indexes() {
+    write_and_move_at_once(&crowded_database().await, true).await;
+}
+
+async fn write_and_move_at_once(db: &Database, restarts: bool) {
     let n_writing = Cell::new(4);
     let writers = (1..=4).map(async |seed| {
         let session = db.connect().await;
@@ -99,7 +126,10 @@ async fn concurrent_writes_and_bookmark_moves_hide_no_message() {
     });
     let movers = (0..2).map(async |_| {
         let store = db.store();
-        while n_writing.get() > 0 {
+        for round in (0_u32..).take_while(|_| n_writing.get() > 0) {
+            if restarts && round % 4 == 0 {
+                store.drop_bookmark().await.unwrap();
+            }
             store.move_bookmark(true).await.unwrap();
             assert_eq!(uncovered(&db.client).await, [0; 0]);
         }

@@ -1,5 +1,6 @@
 //! Runs the model checker: the protocol keeps its promises, and each planted defect breaks some.
 
+mod bookmark;
 mod defects;
 mod promises;
 mod termination;

@@ -67,11 +67,12 @@ fn most_dead(dead: &[DeadCount]) -> String {
     format!("{}\n and {n_more} more; see --output json", dead_by_code(&most))
 }
 
-/// A line for the table of dead messages, if counting stopped before the last one.
+/// A line for the table of dead messages, if counting stopped before the last one. An older admin
+/// function then lists more than its total.
 fn uncounted_dead(status: &Status) -> String {
     let n_listed: i64 = status.dead_letters.iter().map(|count| count.messages).sum();
     let line = "\n and more that were not counted; see the view outbox.dead_letter";
-    if n_listed > status.dead { line.to_owned() } else { String::new() }
+    if n_listed == status.dead { String::new() } else { line.to_owned() }
 }
 
 /// What waits, by destination; held groups only where there are any.

@@ -5,6 +5,9 @@ use outbox_store::Backlog;
 
 use crate::{Finding, messages_in_words, messages_wait_in_words};
 
+/// Counting may have stopped from this many messages on (`destination_status.sql`).
+const MAY_BE_CUT_FROM: u64 = 5;
+
 pub(super) fn judge(backlog: &[Backlog], known: &Destinations) -> Vec<Finding> {
     let unknown = backlog.iter().filter(|waiting| known.get(&waiting.destination).is_none());
     let findings = unknown.filter_map(|unknown| {
@@ -13,14 +16,16 @@ pub(super) fn judge(backlog: &[Backlog], known: &Destinations) -> Vec<Finding> {
         let n_waiting = (due + retrying + scheduled + claimed).unsigned_abs();
         if n_waiting > 0 {
             let advice = format!(
-                "{} for it, but it is not in OUTBOX_DESTINATIONS. Add it, unless another relay \
+                "{}{} for it, but it is not in OUTBOX_DESTINATIONS. Add it, unless another relay \
                  serves it. If it is misspelt, re-route its messages as outbox status advises",
+                at_least(n_waiting),
                 messages_wait_in_words(n_waiting)
             );
             Some(Finding::problem(subject, advice))
         } else if *dead > 0 {
             let advice = format!(
-                "it has {} dead and is not in OUTBOX_DESTINATIONS. Add it before you redrive",
+                "it has {}{} dead and is not in OUTBOX_DESTINATIONS. Add it before you redrive",
+                at_least(dead.unsigned_abs()),
                 messages_in_words(dead.unsigned_abs())
             );
             Some(Finding::note(subject, advice))
@@ -29,6 +34,10 @@ pub(super) fn judge(backlog: &[Backlog], known: &Destinations) -> Vec<Finding> {
         }
     });
     findings.collect()
+}
+
+fn at_least(count: u64) -> &'static str {
+    if count >= MAY_BE_CUT_FROM { "at least " } else { "" }
 }
 
 #[cfg(test)]

@@ -18,38 +18,42 @@ use crate::words::messages_in_words;
 /// How many error codes a sentence names.
 const MOST_CODES: usize = 5;
 
-/// `destination_status.sql` counts no more held groups than this.
-const MOST_HELD_GROUPS: i64 = 1_000;
-
 pub(super) fn problems(of: &DestinationStatus, facts: &Facts) -> impl Iterator<Item = Problem> {
     let (expired, mut failed): (Vec<_>, Vec<_>) =
         of.dead_letters.iter().partition(|count| count.code.as_deref() == Some(EXPIRED));
     failed.sort_by_key(|count| Reverse(count.messages));
     let n_expired = expired.first().map_or(0, |count| count.messages);
+    // Beside expired messages, those whose code was not read may have expired too.
+    let n_failed = if n_expired > 0 {
+        failed.iter().map(|count| count.messages).sum()
+    } else {
+        of.backlog.dead
+    };
     // Every held group has a dead message, which the count may not have reached.
-    let n_failed = (of.backlog.dead - n_expired).max(of.backlog.held_groups);
+    let n_failed = of.backlog.held_groups.max(n_failed);
     let dead = (n_failed > 0).then(|| dead(of, n_failed, &failed, facts));
     let dead =
         dead.map(|dead| if of.backlog.held_groups > 0 { holding(dead, of, facts) } else { dead });
     dead.into_iter().chain((n_expired > 0).then(|| self::expired(of, n_expired)))
 }
 
-/// Whether counting stopped before the last dead message. It then reads one row more than it
-/// reports.
-fn is_cut(of: &DestinationStatus) -> bool {
-    of.dead_letters.iter().map(|count| count.messages).sum::<i64>() > of.backlog.dead
+/// Whether only the first dead messages' codes were read. Their total may still be exact.
+pub(super) fn are_codes_cut(of: &DestinationStatus) -> bool {
+    let n_read: i64 = of.dead_letters.iter().map(|count| count.messages).sum();
+    n_read > 0 && n_read != of.backlog.dead
 }
 
 /// `counts` has the most frequent code first, and the advice is for that code.
 fn dead(of: &DestinationStatus, n_dead: i64, counts: &[&DeadCount], facts: &Facts) -> Problem {
     let name = &of.backlog.destination;
     let codes = counts.iter().map(|DeadCount { code, messages, .. }| {
-        let messages = at_least((*messages).min(n_dead), is_cut(of));
+        let messages = at_least((*messages).min(n_dead), are_codes_cut(of));
         format!("{messages} {}", code.as_deref().unwrap_or("without a code"))
     });
     let codes = first_of(&codes.collect::<Vec<_>>(), MOST_CODES);
     let colon = if codes.is_empty() { "" } else { ": " };
-    let least = if is_cut(of) { "at least " } else { "" };
+    let is_cut = are_codes_cut(of) && (of.is_bounded || n_dead < of.backlog.dead);
+    let least = if is_cut { "at least " } else { "" };
     let messages = messages_in_words(n_dead.unsigned_abs());
     let text = format!("{least}{messages} dead for {name}{colon}{codes}");
     let code = counts.first().and_then(|count| count.code.as_deref());
@@ -57,7 +61,7 @@ fn dead(of: &DestinationStatus, n_dead: i64, counts: &[&DeadCount], facts: &Fact
     let id = first.find(|first| first.code.as_deref() == code).map(|first| first.first_id);
     let problem = Problem::new(Warning, Code::Dead, "Dead messages", text)
         .about(name)
-        .showing([format!("{} dead", at_least(n_dead, is_cut(of)))])
+        .showing([format!("{} dead", at_least(n_dead, is_cut))])
         .advise(advice(of, code, id));
     Problem { message_id: id.filter(|_| n_dead == 1), ..problem }
 }
@@ -94,10 +98,15 @@ fn advice(of: &DestinationStatus, code: Option<&str>, id: Option<i64>) -> String
 /// Adds the held groups to the problem of the dead messages.
 fn holding(dead: Problem, of: &DestinationStatus, facts: &Facts) -> Problem {
     let name = &of.backlog.destination;
-    let (n_groups, n_behind) = (of.backlog.held_groups, of.backlog.held);
-    let groups = at_least(n_groups, n_groups >= MOST_HELD_GROUPS);
+    let wait = facts.wait(of, NotSentReason::BehindDead);
+    let n_groups = of.backlog.held_groups;
+    // A count that stopped early may not have reached the groups in which messages wait.
+    let n_sampled = wait.filter(|_| of.is_bounded).map_or(0, |wait| wait.messages);
+    let n_behind = of.backlog.held.max(n_sampled);
+    let groups = at_least(n_groups, of.is_bounded && n_groups > 1);
     let groups = format!("{groups} {}", if n_groups == 1 { "group" } else { "groups" });
-    let behind = messages_in_words(n_behind.unsigned_abs());
+    let least = if of.is_bounded { "at least " } else { "" };
+    let behind = format!("{least}{}", messages_in_words(n_behind.unsigned_abs()));
     let mut problem = Problem {
         code: Code::GroupsHeld.to_string(),
         title: Some("Dead messages hold their groups".to_owned()),
@@ -110,7 +119,7 @@ fn holding(dead: Problem, of: &DestinationStatus, facts: &Facts) -> Problem {
         problem.symptoms.push(format!("{} waiting", at_least(n_behind, of.is_bounded)));
     }
     // Resuming helps only a group in which a message is due.
-    if let Some(wait) = facts.wait(of, NotSentReason::BehindDead)
+    if let Some(wait) = wait
         && let Some(group) = &wait.message_group
     {
         problem.symptoms.push(oldest(wait.oldest_seconds));
@@ -133,13 +142,13 @@ fn expired(of: &DestinationStatus, n_expired: i64) -> Problem {
     let n_expired = n_expired.min(of.backlog.dead);
     let messages = messages_in_words(n_expired.unsigned_abs());
     let text = format!("{messages} for {name} passed its max_age unsent");
-    let (severity, text) = if is_cut(of) {
+    let (severity, text) = if are_codes_cut(of) {
         (Warning, format!("at least {text}. Counting stopped, so there may be other dead messages"))
     } else {
         (Info, text)
     };
     Problem::new(severity, Code::Expired, "Messages expired", text)
         .about(name)
-        .showing([format!("{} expired", at_least(n_expired, is_cut(of)))])
+        .showing([format!("{} expired", at_least(n_expired, are_codes_cut(of)))])
         .advise(advice(of, Some(EXPIRED), None))
 }

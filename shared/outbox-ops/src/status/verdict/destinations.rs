@@ -61,7 +61,8 @@ pub fn unknown_destination(of: &DestinationStatus) -> Problem {
     let Backlog { destination: name, due, retrying, scheduled, claimed, .. } = &of.backlog;
     let n_waiting = due + retrying + scheduled + claimed;
     let messages_wait = messages_wait_in_words(n_waiting.unsigned_abs());
-    let text = format!("{messages_wait} for {name}, which no relay has in its settings");
+    let least = if of.is_bounded { "at least " } else { "" };
+    let text = format!("{least}{messages_wait} for {name}, which no relay has in its settings");
     let redrive = Command::new("redrive").flag("pending").option("destination", name);
     Problem::new(Critical, Code::UnknownDestination, "No relay has this destination", text)
         .about(name)

@@ -1,13 +1,14 @@
 -- outbox.dead_groups
 -- Count the dead messages per destination and code, up to a limit.
 --   $1 text    destination, or NULL for all
---   $2 bigint  most rows to count. After that, each further destination still counts 100, so that none is hidden.
+--   $2 bigint  most rows to count
+--   $3 bigint  most table pages to read. After either limit, each destination still counts 100, so that none is hidden.
 -- Returns destination, code, n_messages, oldest_dead_seconds and is_partial (the destination may have more), largest first.
 -- Uses message_dead_idx.
-WITH RECURSIVE counted (destination, n_left, is_partial, codes, counts, deaths) AS (
-    SELECT ''::text COLLATE "C", $2::bigint, false, NULL::text[], NULL::bigint[], NULL::timestamptz[]
+WITH RECURSIVE counted (destination, n_left, n_pages_left, is_partial, codes, counts, deaths) AS (
+    SELECT ''::text COLLATE "C", $2::bigint, $3::bigint, false, NULL::text[], NULL::bigint[], NULL::timestamptz[]
     UNION ALL
-    SELECT next.destination, counted.n_left - total.n_messages, total.n_messages > greatest(counted.n_left, 100),
+    SELECT next.destination, counted.n_left - last.n_rows, counted.n_pages_left - last.n_pages, last.has_next,
            total.codes, total.counts, total.deaths
     FROM counted
     CROSS JOIN LATERAL (
@@ -19,9 +20,26 @@ WITH RECURSIVE counted (destination, n_left, is_partial, codes, counts, deaths) 
         ORDER BY m.destination, m.id
         LIMIT 1
     ) AS next
+    -- Finds the last row within the limits. Postgres counts the table pages that this session has fetched.
     CROSS JOIN LATERAL (
-        SELECT sum(n_messages)::bigint AS n_messages,
-               array_agg(code) AS codes, array_agg(n_messages) AS counts, array_agg(dead_at) AS deaths
+        SELECT *
+        FROM (
+            SELECT row_number() OVER so_far AS n_rows, n_fetched - min(n_fetched) OVER so_far AS n_pages,
+                   lead(dead_at) OVER so_far IS NOT NULL AS has_next
+            FROM (
+                SELECT m.dead_at, pg_stat_get_xact_blocks_fetched('outbox.message'::regclass) AS n_fetched
+                FROM outbox.message AS m
+                WHERE m.dead_at IS NOT NULL
+                  AND m.destination >= next.destination AND m.destination <= next.destination
+                ORDER BY m.destination, m.id
+            ) AS metered
+            WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)
+        ) AS step
+        WHERE NOT has_next OR n_rows > 100 AND (n_rows > counted.n_left OR n_pages > counted.n_pages_left)
+        LIMIT 1
+    ) AS last
+    CROSS JOIN LATERAL (
+        SELECT array_agg(code) AS codes, array_agg(n_messages) AS counts, array_agg(dead_at) AS deaths
         FROM (
             SELECT code, count(*) AS n_messages, min(dead_at) AS dead_at
             FROM (
@@ -30,7 +48,7 @@ WITH RECURSIVE counted (destination, n_left, is_partial, codes, counts, deaths) 
                 WHERE m.dead_at IS NOT NULL
                   AND m.destination >= next.destination AND m.destination <= next.destination
                 ORDER BY m.destination, m.id
-                LIMIT greatest(counted.n_left, 100) + 1
+                LIMIT last.n_rows
             ) AS dead
             GROUP BY code
         ) AS of_code

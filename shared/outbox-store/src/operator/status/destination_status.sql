@@ -1,19 +1,21 @@
 -- outbox.destination_status
--- Count each destination's due, retrying, scheduled, claimed, dead and held messages, and find how long the oldest has been due. The counts
--- stop at a limit, because a status must be quick however long the backlog is.
---   $1 bigint  how many rows of each kind of index to look at in all, shared among the destinations
+-- Count each destination's due, retrying, scheduled, claimed, dead and held messages, and find how long the oldest has been due.
+--   $1 bigint  how many rows of each kind to count, shared among the destinations
+--   $2 bigint  how many table pages to read freely. After that, each kind gets a quarter as many, shared among the destinations.
 -- Returns the columns of the view outbox.backlog, and:
---   is_bounded              counting stopped at the limit for some kind
+--   is_bounded              counting stopped at a limit for some kind
 --   age_is_bounded          an uncounted message may be older
---   oldest_waiting_seconds  the time since the oldest unfinished message was enqueued
+--   due_since_us            when the oldest became due, in microseconds since 1970
+--   oldest_waiting_seconds  the time since the oldest message that was read was enqueued
 --   held_group              one of the held groups
---   dead_codes              an array of code, messages, oldest_dead_seconds and first_id
---   is_unknown              messages are due, but no relay has the destination in its settings. Each run records the due destinations
---                           that it lacks. Only each function's or machine's latest run since the oldest message became due counts.
+--   dead_codes              an array of code, messages, oldest_dead_seconds and first_id, for the first dead messages
 --   is_unrecorded           relays have recorded their destinations in the last seven days, but not this one
 --   failures                for each error code among the counted unfinished messages, the first id that has it
--- Uses run_latest_idx, message_fresh_idx, message_scheduled_idx, message_age_idx, message_dead_idx,
--- message_held_idx and message_group_idx.
+-- Uses message_fresh_idx, message_scheduled_idx, message_age_idx, message_dead_idx, message_held_idx and message_group_idx.
+--
+-- A delayed or dead message lies among sent ones, so each can cost a read from disk. Even an index-only scan reads the pages that have
+-- changed since the last vacuum. So the scans watch Postgres's count of the table pages that this session has fetched. Without
+-- track_counts, only $1 limits them. Every scan takes five rows whatever they cost, so no limit hides a destination's trouble.
 WITH RECURSIVE with_dead (destination) AS (
     SELECT '' COLLATE "C"
     UNION ALL
@@ -38,211 +40,258 @@ named AS MATERIALIZED (
     SELECT destination, NULL, NULL, NULL, '{}', NULL
     FROM with_dead
     WHERE destination <> '' AND destination NOT IN (SELECT destination FROM bounded)
+    ORDER BY 1
+),
+own_index AS MATERIALIZED (
+    SELECT indexrelid AS id FROM pg_catalog.pg_index WHERE indrelid = 'outbox.message'::regclass AND indpred IS NOT NULL
 ),
 share AS MATERIALIZED (
-    SELECT greatest($1::bigint / greatest(count(destination), 1), 1000) AS n_rows,
-           -- Counting the messages of a held group takes a scan of its own, so the destinations share 10,000 scans.
-           CASE WHEN EXISTS (SELECT FROM outbox.message WHERE holds_group ORDER BY destination, message_group OFFSET 10000)
-               THEN least(10000 / greatest(count(destination), 1) + 1, 200)
-               ELSE 200
-           END AS n_held_groups
+    SELECT greatest($1::bigint / greatest(count(*), 1), 1000) AS n_rows,
+           greatest($2::bigint / 4 / greatest(count(*), 1), 5) AS n_pages,
+           -- A page counts each time that it is fetched, so a small table gets no limit.
+           CASE WHEN pg_relation_size('outbox.message'::regclass) > $2 * current_setting('block_size')::integer
+               THEN pg_stat_get_xact_blocks_fetched('outbox.message'::regclass) + $2
+           END AS free_until,
+           (SELECT sum(pg_stat_get_xact_tuples_fetched(id)) FROM own_index) + $2 AS rows_free_until
     FROM named
 ),
-recent_run AS MATERIALIZED (
-    SELECT split_part(r.run_by, '/', 1) AS relay, r.ended_at, r.report -> 'unknown_destinations' AS unknown_destinations
-    FROM (SELECT * FROM outbox.run WHERE function = 'relay' AND error_code IS NULL ORDER BY ended_at DESC LIMIT 100) AS r
-    -- A run counts until ten minutes after the next one is expected.
-    WHERE (r.ended_at > now() - interval '10 minutes'
-           OR r.report -> 'interval_seconds' > to_jsonb(extract(epoch FROM now() - interval '10 minutes' - r.ended_at)))
-      -- A run of an earlier version says nothing.
-      AND r.report -> 'unknown_destinations' IS NOT NULL
-      AND r.report ->> 'oldest_due_seconds' IS NOT NULL
+counted AS MATERIALIZED (
+    SELECT named.destination, share.n_rows, share.n_pages, found.*
+    FROM named
+    CROSS JOIN share
+    CROSS JOIN LATERAL (
+        -- The first messages whose time has not come. If there are more, they are counted in an index.
+        WITH later AS MATERIALIZED (
+            SELECT m.id, m.created_at, m.available_at, m.first_failed_at, m.locked_until, m.last_error_code
+            FROM outbox.message AS m
+            WHERE m.destination = named.destination
+              AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= named.since_from
+              AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) > now()
+              AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+            ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+            LIMIT share.n_pages
+        ),
+        -- With a bookmark, a scan by age visits all that was sent since the oldest got stuck. But only that scan skips the later messages.
+        way AS MATERIALIZED (
+            SELECT count(*) AS n_later, count(*) = share.n_pages AS has_more_later,
+                   count(*) = share.n_pages OR named.unlisted_from IS NOT NULL AS is_by_age
+            FROM later
+        ),
+        by_age AS NOT MATERIALIZED (
+            SELECT m.id, m.created_at, m.available_at, m.first_failed_at, m.locked_until, m.last_error_code
+            FROM outbox.message AS m
+            WHERE m.destination = named.destination
+              AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) BETWEEN named.since_from AND now()
+              AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+            ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
+        ),
+        ungrouped AS NOT MATERIALIZED (
+            SELECT m.id, m.created_at, m.available_at, m.first_failed_at, m.locked_until, m.last_error_code
+            FROM outbox.message AS m
+            WHERE m.destination = named.destination AND m.available_at >= named.scheduled_from
+              AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+            ORDER BY m.available_at, m.id
+            OFFSET 0
+        ),
+        in_listed_groups AS NOT MATERIALIZED (
+            SELECT m.*
+            FROM jsonb_each_text(named.groups) AS listed
+            CROSS JOIN LATERAL (
+                SELECT m.id, m.created_at, m.available_at, m.first_failed_at, m.locked_until, m.last_error_code
+                FROM outbox.message AS m
+                WHERE m.destination = named.destination
+                  AND (m.message_group, m.id) >= (listed.key, listed.value::bigint) AND m.message_group <= listed.key
+                  -- This means dead_at IS NULL, in a form that only message_group_idx can serve.
+                  AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group) AND m.dead_reason IS NULL
+                ORDER BY m.message_group, m.id
+                OFFSET 0
+            ) AS m
+        ),
+        -- The grouped or delayed messages whose time has come, including those that are retrying.
+        waiting AS NOT MATERIALIZED (
+            SELECT * FROM by_age WHERE (SELECT is_by_age FROM way)
+            UNION ALL
+            SELECT * FROM (TABLE ungrouped UNION ALL TABLE in_listed_groups) AS m
+            WHERE (SELECT NOT is_by_age FROM way) AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) <= now()
+        ),
+        holding AS NOT MATERIALIZED (
+            SELECT m.message_group, m.id
+            FROM outbox.message AS m
+            WHERE m.holds_group AND m.destination >= named.destination AND m.destination <= named.destination
+            ORDER BY m.destination, m.message_group
+        ),
+        -- Each scan runs to its last row or to a limit. 'all' is waiting and later together.
+        scan AS MATERIALIZED (
+            SELECT kind, coalesce(last.n_messages, 0) AS n_messages, last.has_next IS TRUE AS is_cut, last.since
+            FROM unnest(ARRAY['waiting', 'holding', 'held', 'dead', 'all']) AS kind
+            LEFT JOIN LATERAL (
+                SELECT *
+                FROM (
+                    SELECT since, n_fetched, n_fetched - min(n_fetched) OVER so_far AS n_pages, row_number() OVER so_far AS n_rows,
+                           sum(n_messages) OVER so_far AS n_messages, lead(true, 1, false) OVER so_far AS has_next
+                    FROM (
+                        SELECT entry.*, pg_stat_get_xact_blocks_fetched('outbox.message'::regclass) AS n_fetched
+                        FROM (
+                            SELECT 1, coalesce(first_failed_at, greatest(created_at, available_at)) FROM waiting WHERE kind = 'waiting'
+                            UNION ALL
+                            SELECT 1, NULL FROM holding WHERE kind = 'holding'
+                            UNION ALL
+                            -- A group with nothing behind its head gives a row too, so that the scan can stop there.
+                            SELECT (behind.id IS NOT NULL)::integer, NULL
+                            FROM holding AS head
+                            LEFT JOIN LATERAL (
+                                SELECT m.id
+                                FROM outbox.message AS m
+                                WHERE m.destination = named.destination
+                                  AND (m.message_group, m.id) > (head.message_group, head.id) AND m.message_group <= head.message_group
+                                  AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group) AND m.dead_reason IS NULL
+                                ORDER BY m.message_group, m.id
+                            ) AS behind ON true
+                            WHERE kind = 'held'
+                            UNION ALL
+                            (SELECT 1, NULL::timestamptz
+                             FROM outbox.message AS m
+                             WHERE kind = 'dead'
+                               AND m.destination >= named.destination AND m.destination <= named.destination AND m.dead_at IS NOT NULL
+                             ORDER BY m.destination, m.id)
+                            UNION ALL
+                            SELECT 1, NULL
+                            FROM (
+                                (SELECT
+                                 FROM outbox.message AS m
+                                 WHERE named.unlisted_from IS NOT NULL
+                                   AND m.destination >= named.destination AND m.destination <= named.destination
+                                   AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL)
+                                   AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+                                 ORDER BY m.destination)
+                                UNION ALL
+                                SELECT FROM ungrouped WHERE named.unlisted_from IS NULL
+                                UNION ALL
+                                SELECT FROM in_listed_groups WHERE named.unlisted_from IS NULL
+                            ) AS indexed
+                            WHERE kind = 'all' AND (SELECT has_more_later FROM way)
+                        ) AS entry (n_messages, since)
+                        OFFSET 0
+                    ) AS metered
+                    WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)
+                ) AS step
+                WHERE NOT has_next
+                   OR step.n_rows >= share.n_rows
+                   OR step.n_rows >= 5 AND step.n_pages >= share.n_pages AND n_fetched > share.free_until
+                      -- The visibility map's pages count too, so check that rows were fetched. has_next makes this run for each row.
+                      AND (SELECT sum(pg_stat_get_xact_tuples_fetched(id)) FROM own_index WHERE has_next) > share.rows_free_until
+                LIMIT 1
+            ) AS last ON true
+        ),
+        -- New messages lie side by side, so a limit on their rows is enough.
+        fresh AS (
+            SELECT m.id, m.created_at, m.available_at, m.first_failed_at, m.locked_until, m.last_error_code
+            FROM outbox.message AS m
+            WHERE named.fresh_from IS NOT NULL
+              AND (m.destination, m.id) >= (named.destination, named.fresh_from) AND m.destination <= named.destination
+              AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+            ORDER BY m.destination, m.id
+            LIMIT share.n_rows + 1
+        ),
+        classified AS (
+            SELECT m.*, coalesce(first_failed_at, greatest(created_at, available_at)) AS since,
+                   CASE
+                       WHEN locked_until > now() THEN 'claimed'
+                       WHEN available_at IS NULL OR available_at <= now() THEN 'due'
+                       WHEN first_failed_at IS NOT NULL THEN 'retrying'
+                       ELSE 'scheduled'
+                   END AS class
+            FROM (
+                -- A failure sets available_at.
+                SELECT true AS is_fresh, id, created_at, available_at, NULL::timestamptz AS first_failed_at, locked_until, last_error_code
+                FROM fresh
+                UNION ALL
+                SELECT false, * FROM later
+                UNION ALL
+                (SELECT false, * FROM waiting LIMIT (SELECT n_messages FROM scan WHERE kind = 'waiting'))
+                UNION ALL
+                -- A long group must not hide the failures of newer messages.
+                SELECT false, *
+                FROM (TABLE ungrouped LIMIT share.n_pages) AS m
+                WHERE (SELECT is_cut AND is_by_age FROM scan, way WHERE kind = 'waiting')
+                  AND m.first_failed_at > (SELECT since FROM scan WHERE kind = 'waiting') AND m.first_failed_at <= now()
+            ) AS m
+        )
+        SELECT count(*) FILTER (WHERE class = 'due') AS due,
+               count(*) FILTER (WHERE class = 'retrying') AS retrying,
+               count(*) FILTER (WHERE class = 'scheduled') + greatest((
+                   SELECT every.n_messages - come.n_messages - way.n_later
+                   FROM scan AS every, scan AS come, way
+                   WHERE every.kind = 'all' AND come.kind = 'waiting' AND NOT come.is_cut
+               ), 0) AS scheduled,
+               count(*) FILTER (WHERE class = 'claimed') AS claimed,
+               (SELECT n_messages FROM scan WHERE kind = 'dead') AS dead,
+               (SELECT n_messages FROM scan WHERE kind = 'holding') AS held_groups,
+               (SELECT n_messages FROM scan WHERE kind = 'held') AS held,
+               (SELECT message_group FROM holding LIMIT 1) AS held_group,
+               (SELECT bool_or(is_cut) FROM scan) AS is_cut,
+               (SELECT is_cut FROM scan WHERE kind = 'dead') AS is_dead_cut,
+               count(*) FILTER (WHERE is_fresh) > share.n_rows AS is_fresh_cut,
+               -- The oldest need not be among those counted.
+               least(min(since) FILTER (WHERE since <= now()),
+                     (SELECT coalesce(first_failed_at, greatest(created_at, available_at)) FROM by_age LIMIT 1)) AS due_since,
+               min(created_at) AS waiting_since,
+               -- Of equal keys, the last one stays.
+               jsonb_object_agg(last_error_code, id ORDER BY id DESC)
+                   FILTER (WHERE first_failed_at IS NOT NULL AND last_error_code IS NOT NULL) AS failures
+        FROM classified
+    ) AS found
 )
-SELECT named.destination,
-       least(waiting.due, share.n_rows) AS due,
-       least(waiting.retrying, share.n_rows) AS retrying,
-       least(waiting.scheduled, share.n_rows) AS scheduled,
-       least(waiting.claimed, share.n_rows) AS claimed,
-       least(ended.dead, share.n_rows) AS dead,
-       coalesce(extract(epoch FROM now() - waiting.due_since), 0)::double precision AS oldest_due_seconds,
+SELECT counted.destination,
+       least(due, n_rows) AS due,
+       retrying,
+       scheduled,
+       least(claimed, n_rows) AS claimed,
+       greatest(dead, held_groups) AS dead,
+       coalesce(extract(epoch FROM now() - due_since), 0)::double precision AS oldest_due_seconds,
        EXISTS (
            SELECT FROM outbox.destination AS state
-           WHERE state.name IN (named.destination, '*')
+           WHERE state.name IN (counted.destination, '*')
              AND state.paused_at IS NOT NULL
        ) AS paused,
        EXISTS (
            SELECT FROM outbox.destination AS state
-           WHERE state.name = named.destination
+           WHERE state.name = counted.destination
              AND state.breaker_opened_at IS NOT NULL
        ) AS breaker_open,
-       (SELECT count(*)
-        FROM (
-            SELECT FROM outbox.message AS m
-            WHERE m.holds_group
-              AND m.destination >= named.destination AND m.destination <= named.destination
-            LIMIT 1000
-        ) AS holding) AS held_groups,
-       held.n_messages AS held,
-       greatest(waiting.n_fresh, waiting.n_other, ended.dead) > share.n_rows OR held.is_bounded AS is_bounded,
-       coalesce(extract(epoch FROM now() - least(waiting.waiting_since, waiting.due_since)), 0)::double precision AS oldest_waiting_seconds,
-       (SELECT m.message_group
-        FROM outbox.message AS m
-        WHERE m.holds_group
-          AND m.destination >= named.destination AND m.destination <= named.destination
-        ORDER BY m.destination, m.message_group
-        LIMIT 1) AS held_group,
+       held_groups,
+       held,
+       is_cut OR is_fresh_cut OR greatest(due, claimed) > n_rows AS is_bounded,
+       coalesce(extract(epoch FROM now() - least(waiting_since, due_since)), 0)::double precision AS oldest_waiting_seconds,
+       held_group,
        ended.codes AS dead_codes,
-       -- Ids don't show age, so an uncounted message may be older.
-       waiting.n_fresh > share.n_rows AS age_is_bounded,
-       waiting.due_since IS NOT NULL AND coalesce((
-           SELECT bool_and(latest.lacks_it)
-           FROM (
-               SELECT DISTINCT ON (run.relay) run.unknown_destinations ? named.destination AS lacks_it
-               FROM recent_run AS run
-               WHERE run.ended_at >= waiting.due_since
-               ORDER BY run.relay, run.ended_at DESC
-           ) AS latest
-       ), false) AS is_unknown,
+       is_fresh_cut AS age_is_bounded, -- Ids don't show age, so an uncounted message may be older.
+       (extract(epoch FROM nullif(due_since, '-infinity')) * 1000000)::bigint AS due_since_us,
        EXISTS (SELECT FROM outbox.destination AS state WHERE state.target_seen_at > now() - interval '7 days')
            AND NOT EXISTS (
                SELECT FROM outbox.destination AS state
-               WHERE state.name = named.destination AND state.target_seen_at > now() - interval '7 days'
+               WHERE state.name = counted.destination AND state.target_seen_at > now() - interval '7 days'
            ) AS is_unrecorded,
-       coalesce(waiting.failures, '{}') AS failures
-FROM named
-CROSS JOIN share
+       coalesce(failures, '{}') AS failures
+FROM counted
+-- Only the table has the codes, so the destinations share $2 rows. The codes add up to the dead count only if both are complete.
 CROSS JOIN LATERAL (
-    SELECT count(*) FILTER (WHERE class = 'due') AS due,
-           count(*) FILTER (WHERE class = 'retrying') AS retrying,
-           count(*) FILTER (WHERE class = 'scheduled') AS scheduled,
-           count(*) FILTER (WHERE class = 'claimed') AS claimed,
-           count(*) FILTER (WHERE is_fresh) AS n_fresh,
-           count(*) FILTER (WHERE NOT is_fresh) AS n_other,
-           -- The oldest need not be among those counted.
-           least(min(since) FILTER (WHERE since <= now()), (
-               SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-               FROM outbox.message AS m
-               WHERE m.destination = named.destination
-                 AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) BETWEEN named.since_from AND now()
-                 AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-               ORDER BY 1
-               LIMIT 1
-           )) AS due_since,
-           min(created_at) AS waiting_since,
-           -- Of equal keys, the last one stays.
-           jsonb_object_agg(error_code, id ORDER BY id DESC) FILTER (WHERE error_code IS NOT NULL) AS failures
+    SELECT coalesce(jsonb_agg(of_code ORDER BY of_code.code), '[]') AS codes
     FROM (
-        (SELECT true AS is_fresh,
-                CASE WHEN m.locked_until > now() THEN 'claimed' ELSE 'due' END AS class,
-                m.created_at AS since,
-                m.created_at,
-                m.id,
-                NULL AS error_code -- A failure sets available_at.
-         FROM outbox.message AS m
-         WHERE named.fresh_from IS NOT NULL
-           AND (m.destination, m.id) >= (named.destination, named.fresh_from) AND m.destination <= named.destination
-           AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-         ORDER BY m.destination, m.id
-         LIMIT share.n_rows + 1)
-        UNION ALL
-        SELECT false,
-               CASE
-                   WHEN other.locked_until > now() THEN 'claimed'
-                   WHEN other.available_at IS NULL OR other.available_at <= now() THEN 'due'
-                   WHEN other.first_failed_at IS NOT NULL THEN 'retrying'
-                   ELSE 'scheduled'
-               END,
-               coalesce(other.first_failed_at, greatest(other.created_at, other.available_at)),
-               other.created_at,
-               other.id,
-               CASE WHEN other.first_failed_at IS NOT NULL THEN other.last_error_code END
-        FROM (
-            -- Without a bookmark, or with too many groups to list, the oldest messages of groups are counted.
-            SELECT created_at, available_at, first_failed_at, locked_until, id, last_error_code
-            FROM (
-                SELECT m.message_group, m.created_at, m.available_at, m.first_failed_at, m.locked_until, m.id, m.last_error_code
-                FROM outbox.message AS m
-                WHERE named.unlisted_from IS NOT NULL
-                  AND m.destination = named.destination
-                  AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= named.since_from
-                  AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-                ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
-                LIMIT share.n_rows + 1
-            ) AS oldest
-            WHERE message_group IS NOT NULL
-            UNION ALL
-            -- Otherwise each group is counted by itself. A scan by age would visit all that was sent since the oldest got stuck.
-            (SELECT m.*
-             FROM jsonb_each_text(named.groups) AS listed
-             CROSS JOIN LATERAL (
-                 SELECT m.created_at, m.available_at, m.first_failed_at, m.locked_until, m.id, m.last_error_code
-                 FROM outbox.message AS m
-                 WHERE m.destination = named.destination
-                   AND (m.message_group, m.id) >= (listed.key, listed.value::bigint) AND m.message_group <= listed.key
-                   AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group) AND m.dead_reason IS NULL
-                 ORDER BY m.message_group, m.id
-                 LIMIT share.n_rows + 1
-             ) AS m
-             WHERE named.unlisted_from IS NULL
-             LIMIT share.n_rows + 1)
-            UNION ALL
-            (SELECT m.created_at, m.available_at, m.first_failed_at, m.locked_until, m.id, m.last_error_code
-             FROM outbox.message AS m
-             WHERE m.destination = named.destination AND m.available_at >= named.scheduled_from
-               AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-             ORDER BY m.available_at, m.id
-             LIMIT share.n_rows + 1)
-        ) AS other
-    ) AS unfinished
-) AS waiting
-CROSS JOIN LATERAL (
-    SELECT coalesce(sum(of_code.n_messages), 0)::bigint AS dead,
-           coalesce(jsonb_agg(jsonb_build_object(
-               'code', of_code.code, 'messages', of_code.n_messages, 'oldest_dead_seconds', of_code.oldest_seconds,
-               'first_id', of_code.first_id
-           ) ORDER BY of_code.code), '[]') AS codes
-    FROM (
-        SELECT dead.last_error_code AS code,
-               count(*) AS n_messages,
-               min(dead.id) AS first_id,
-               extract(epoch FROM now() - min(dead.dead_at))::double precision AS oldest_seconds
+        SELECT first.last_error_code AS code,
+               count(*) AS messages,
+               min(first.id) AS first_id,
+               extract(epoch FROM now() - min(first.dead_at))::double precision AS oldest_dead_seconds
         FROM (
             SELECT m.id, m.last_error_code, m.dead_at
             FROM outbox.message AS m
-            WHERE m.destination >= named.destination AND m.destination <= named.destination
-              AND m.dead_at IS NOT NULL
+            WHERE m.destination >= counted.destination AND m.destination <= counted.destination AND m.dead_at IS NOT NULL
             ORDER BY m.destination, m.id
-            LIMIT share.n_rows + 1
-        ) AS dead
-        GROUP BY dead.last_error_code
+            LIMIT least(counted.dead - is_dead_cut::integer,
+                        greatest(n_pages, $2 * counted.dead / (SELECT greatest(sum(dead), 1)::bigint FROM counted)))
+        ) AS first
+        GROUP BY first.last_error_code
     ) AS of_code
 ) AS ended
--- The comparison of rows starts the scan at the head, and the upper bound ends it with the group.
-CROSS JOIN LATERAL (
-    SELECT coalesce(sum(behind.n_messages), 0)::bigint AS n_messages,
-           count(*) = share.n_held_groups OR coalesce(bool_or(behind.n_messages = 5000), false) AS is_bounded
-    FROM (
-        SELECT m.destination, m.message_group, m.id
-        FROM outbox.message AS m
-        WHERE m.holds_group
-          AND m.destination >= named.destination AND m.destination <= named.destination
-        ORDER BY m.destination, m.message_group
-        LIMIT share.n_held_groups
-    ) AS head
-    CROSS JOIN LATERAL (
-        SELECT count(*) AS n_messages
-        FROM (
-            SELECT
-            FROM outbox.message AS m
-            WHERE m.destination = head.destination
-              AND (m.message_group, m.id) > (head.message_group, head.id) AND m.message_group <= head.message_group
-              AND m.dispatched_at IS NULL
-              -- This means dead_at IS NULL, in a form that only message_group_idx can serve.
-              AND (m.dead_at IS NULL OR m.holds_group) AND m.dead_reason IS NULL
-            ORDER BY m.message_group, m.id
-            LIMIT 5000
-        ) AS next
-    ) AS behind
-) AS held
-WHERE waiting.n_fresh + waiting.n_other + ended.dead > 0
-ORDER BY named.destination
+WHERE waiting_since IS NOT NULL OR dead > 0
+ORDER BY counted.destination

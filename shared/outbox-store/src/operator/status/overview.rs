@@ -16,6 +16,10 @@ use crate::store::Store;
 /// on a busy machine, this takes 0.9 s, and counting everything takes 6 s.
 pub const COUNTED_ROWS: u32 = 100_000;
 
+/// After this many table pages, each count reads only a few more. A cold disk takes a second for
+/// them.
+const FREE_PAGES: i64 = 2_000;
+
 /// A destination that has unfinished or dead messages.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
@@ -38,7 +42,7 @@ pub struct DestinationStatus {
     /// One of the groups that a dead message holds.
     #[serde(skip)]
     pub held_group: Option<String>,
-    /// Its dead messages by code, as far as they were counted.
+    /// Its dead messages by code. They add up to less than `dead` if only the first were read.
     #[serde(skip)]
     #[derive_args(with = dead_letters)]
     pub dead_letters: Vec<DeadCount>,
@@ -182,13 +186,13 @@ struct CodeCount {
 
 impl Store {
     /// Counts each destination's unfinished and dead messages, up to `counted_rows` of each kind
-    /// over all destinations. With [`COUNTED_ROWS`] it is quick however long the backlog is. The
-    /// result says which counts stopped at the limit.
+    /// over all destinations. It stops earlier if they are scattered over thousands of pages. The
+    /// result says which counts stopped at a limit.
     pub async fn destination_status(
         &self,
         counted_rows: u32,
     ) -> Result<Vec<DestinationStatus>, Error> {
-        Ok(self.destination_status_and_unknown(counted_rows).await?.0)
+        Ok(Vec::from_rows(self.destination_rows(counted_rows).await?))
     }
 
     /// Like [`Store::destination_status`]. Also names the destinations with due messages that no
@@ -198,15 +202,35 @@ impl Store {
         counted_rows: u32,
     ) -> Result<(Vec<DestinationStatus>, Vec<String>), Error> {
         let rows = self.destination_rows(counted_rows).await?;
-        let unknown = rows.iter().filter(|row| row.get("is_unknown"));
-        let unknown = unknown.map(|row| row.get("destination")).collect();
+        let unknown = self.unknown_among(&rows).await?;
         Ok((Vec::from_rows(rows), unknown))
     }
 
     /// The rows of [`Store::destination_status`], which have more columns than the released struct.
     #[doc(hidden)]
     pub async fn destination_rows(&self, counted_rows: u32) -> Result<Vec<Row>, Error> {
-        self.guarded(sql!("destination_status.sql", i64::from(counted_rows))).await
+        self.guarded(sql!("destination_status.sql", i64::from(counted_rows), FREE_PAGES)).await
+    }
+
+    /// Which of these [`Store::destination_rows`] have due messages, but are in no recent relay's
+    /// settings.
+    #[doc(hidden)]
+    pub async fn unknown_among(&self, rows: &[Row]) -> Result<Vec<String>, Error> {
+        let names: Vec<&str> = rows.iter().map(|row| row.get("destination")).collect();
+        let due_since: Vec<Option<i64>> = rows.iter().map(|row| row.get("due_since_us")).collect();
+        if due_since.iter().all(Option::is_none) {
+            return Ok(Vec::new());
+        }
+        let unknown: Vec<Row> =
+            self.guarded(sql!("unknown_destinations.sql", names, due_since)).await?;
+        Ok(unknown.iter().map(|row| row.get("destination")).collect())
+    }
+
+    /// Like [`Store::backlog`], with the limits of [`Store::destination_status`]. It ignores the
+    /// bookmark, which may be damaged.
+    #[doc(hidden)]
+    pub async fn limited_backlog(&self) -> Result<Vec<Backlog>, Error> {
+        Ok(Vec::from_rows(self.assuming_no_bookmark(true).destination_rows(COUNTED_ROWS).await?))
     }
 
     /// Lists pauses and open breakers, also of destinations without any message.

@@ -125,8 +125,8 @@ fn expired_messages_rank_below_other_dead_messages() {
     let discard = "outbox discard --destination codes --code expired --reason \"...\"";
     assert_eq!(expired.next.as_deref(), Some(discard));
 
-    facts.destinations = vec![with_dead("codes", &[("expired", 1_001)])];
-    facts.destinations[0].backlog.dead = 1_000;
+    facts.destinations = vec![with_dead("codes", &[("expired", 1_000)])];
+    facts.destinations[0].backlog.dead = 60_000;
     let [cut] = &ranked(&facts)[..] else { panic!() };
     assert_eq!(
         (cut.severity, &cut.symptoms[..]),
