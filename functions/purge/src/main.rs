@@ -19,6 +19,9 @@ use outbox_store::{Store, TimeLimits};
 
 use crate::event::PurgeEvent;
 
+/// One or two runs may run out of time after a burst. The third in a row raises the alarm.
+const BEHIND_AFTER: u32 = 3;
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let settings = Settings::from_env(Program::Purge)?;
@@ -33,7 +36,7 @@ async fn main() -> anyhow::Result<()> {
         settings: &settings.purge,
         aws: aws.as_ref(),
         run_by,
-        start: Start::Deployed,
+        start: Start::Deployed { behind_after: BEHIND_AFTER },
     };
 
     let invoke = async |LambdaEvent { payload: event, context }: LambdaEvent<PurgeEvent>| {

@@ -9,6 +9,7 @@
 
 mod batch_size;
 pub(crate) mod deployed;
+pub(crate) mod pass;
 mod report;
 mod retries;
 mod run;
@@ -22,7 +23,9 @@ use outbox_archive::Archive;
 use outbox_store::{BEFORE_FIRST_ID, EndedRun, Function, PurgeableCount, Store, TimeLimits};
 use serde::Serialize;
 
+use crate::meaning::PURGE_BEHIND;
 use deployed::Deployed;
+use pass::Pass;
 pub use report::{PurgeError, PurgeFailure, PurgeReport};
 use run::PurgeRun;
 
@@ -54,7 +57,8 @@ pub struct PurgePreview {
     pub archive: Option<String>,
 }
 
-/// A run's report in `outbox.run`. `purge_history.sql` reads the fields that it adds.
+/// A run's report in `outbox.run`. `purge_history.sql` and `unfinished_runs.sql` read the fields
+/// that it adds.
 #[derive(Debug, Serialize)]
 struct StoredPurgeReport<'a> {
     #[serde(flatten)]
@@ -62,7 +66,12 @@ struct StoredPurgeReport<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     archive: Option<String>,
     deployed: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unfinished_runs: Option<i64>,
 }
+
+/// A deployed purge stops this much earlier, so that a run that uses up its time is still recorded.
+const TIME_TO_RECORD: Duration = Duration::from_secs(1);
 
 /// A preview stops after the window in which it passes this count, because a higher number helps
 /// nobody. That takes a few seconds on a busy machine.
@@ -91,23 +100,29 @@ impl Purge<'_> {
         limits: TimeLimits,
         progress: impl Fn(&PurgeReport),
     ) -> Result<PurgeReport, PurgeError> {
-        self.run_as(None, limits, progress).await
+        self.run_as(None, &mut Pass::new(None), limits, progress).await
     }
 
-    /// A deployed purge first records its settings.
+    /// Continues the pass. A deployed purge first records its settings.
     pub(crate) async fn run_as(
         &self,
         deployed: Option<&Deployed>,
+        pass: &mut Pass,
         limits: TimeLimits,
         progress: impl Fn(&PurgeReport),
     ) -> Result<PurgeReport, PurgeError> {
-        let mut run = PurgeRun::new(self, limits);
+        let reserve =
+            deployed.map_or(Duration::ZERO, |_| TIME_TO_RECORD.min(limits.time_left() / 4));
+        let end_by = limits.end_by.map(|end| end.checked_sub(reserve).unwrap_or(end));
+        let mut run = PurgeRun::new(self, pass, TimeLimits { end_by, ..limits });
         let end = Box::pin(run.until_drained(deployed, progress)).await;
-        run.report.duration_ms = milliseconds(run.started.elapsed());
-        self.record(&run.report, end.as_ref().err(), deployed.is_some(), limits).await;
+        let report = PurgeReport { duration_ms: milliseconds(run.started.elapsed()), ..run.report };
+        pass.n_purged_in_last_turn = report.purged;
+
+        self.record(&report, pass, end.as_ref().err(), deployed.is_some(), limits).await;
         match end {
-            Ok(()) => Ok(run.report),
-            Err(failure) => Err(PurgeError { report: run.report, failure }),
+            Ok(()) => Ok(report),
+            Err(failure) => Err(PurgeError { report, failure }),
         }
     }
 
@@ -146,6 +161,7 @@ impl Purge<'_> {
     async fn record(
         &self,
         report: &PurgeReport,
+        pass: &Pass,
         failure: Option<&PurgeFailure>,
         deployed: bool,
         limits: TimeLimits,
@@ -154,15 +170,16 @@ impl Purge<'_> {
             Some(PurgeFailure::Store(error)) if error.leaves_nothing_to_write_to() => return,
             Some(PurgeFailure::Store(error)) => Some(error.code()),
             Some(PurgeFailure::Archive(error)) => Some(error.code()),
-            None => None,
+            None => pass.is_behind().then_some(PURGE_BEHIND),
         };
+        let unfinished_runs = pass.n_unfinished().filter(|_| failure.is_none());
         let archive = self.archive.map(|archive| archive.location().to_string());
         let run = EndedRun {
             function: Function::Purge,
             run_by: self.run_by,
             duration: Duration::from_millis(report.duration_ms),
             error_code,
-            report: &StoredPurgeReport { report, archive, deployed },
+            report: &StoredPurgeReport { report, archive, deployed, unfinished_runs },
         };
         if let Err(error) = limits.in_time(self.store.record_run(&run)).await {
             tracing::warn!(error.r#type = error.code(), "could not record the purge in outbox.run");

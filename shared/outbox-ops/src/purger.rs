@@ -1,10 +1,10 @@
 //! Drives the purge, for the function, the service and the command. Sources take turns, so that a
 //! large one can't use up the time.
 
+mod purged;
 mod terms;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use outbox_advice::Failure;
@@ -17,7 +17,10 @@ use outbox_store::{Error, Store, TimeLimits};
 use tokio::sync::OnceCell;
 
 use crate::purge::deployed::Deployed;
+use crate::purge::pass::Pass;
 use crate::purge::{Purge, PurgeFailure, PurgeReport};
+use purged::add;
+pub use purged::{Purged, has_more};
 pub use terms::PurgeTerms;
 
 /// A turn begins no batch after `TURN`, and has `MARGIN` to finish it.
@@ -50,28 +53,15 @@ pub struct Purger<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start<'a> {
     /// The function or the service. It uses the defaults, and records its settings in each outbox.
-    Deployed,
+    Deployed {
+        /// It fails once this many runs in a row have run out of time in the same outbox.
+        behind_after: u32,
+    },
     /// An operator. It follows those records, and never changes them.
     ByHand {
         /// The only source to purge.
         only: Option<&'a str>,
     },
-}
-
-/// What a purge did.
-#[derive(Debug, Default)]
-pub struct Purged {
-    /// For each outbox whose purge has begun.
-    pub reports: BTreeMap<String, PurgeReport>,
-    /// For the same outboxes.
-    pub terms: BTreeMap<String, PurgeTerms>,
-    /// For each outbox that failed.
-    pub failures: BTreeMap<String, Failure>,
-    /// Sources that got no turn in time.
-    pub n_unvisited: usize,
-    /// Sources that are defined wrongly. They have their own alarm, and fail no purge.
-    n_invalid: usize,
-    took: Duration,
 }
 
 struct PurgeVisits<'a, D, P> {
@@ -92,7 +82,7 @@ pub fn archive(settings: &settings::PurgeSettings, aws: Option<&SdkConfig>) -> O
     settings.archive.clone().map(|it| Archive::new(aws.expect("an archive needs AWS"), it))
 }
 
-/// Logs why a purge could not begin.
+/// Logs a failure of the purge as a whole.
 pub fn log_failure(failure: &Failure) {
     tracing::error!(error.r#type = failure.code, error = failure.message, "purge failed");
 }
@@ -109,7 +99,8 @@ impl Purger<'_> {
         let started = Instant::now();
         let connections = &self.catalogue.connections;
         let budget = Limits::of_sweep(connections.n_slots);
-        let may_archive = self.settings.archive.is_some() || self.start != Start::Deployed;
+        let may_archive =
+            self.settings.archive.is_some() || matches!(self.start, Start::ByHand { .. });
         let n_shares = if may_archive { ARCHIVING_AT_ONCE } else { budget.n_visits };
         let is_wanted =
             |name: &str| !matches!(self.start, Start::ByHand { only: Some(only) } if only != name);
@@ -137,7 +128,7 @@ impl Purger<'_> {
     /// would go unnoticed.
     ///
     /// # Errors
-    /// If any outbox failed.
+    /// If any outbox failed, or the purge is behind.
     pub fn log(&self, ended: &Purged) -> Result<(), Failure> {
         let archive = self.settings.archive.as_ref().map_or("none".to_owned(), ToString::to_string);
         for (name, Failure { code, message, .. }) in ended.failures.iter().take(MOST_NAMED) {
@@ -173,7 +164,9 @@ impl Purger<'_> {
             duration_ms,
             "purge finished"
         );
-        let Some((name, Failure { code, message, .. })) = first else { return Ok(()) };
+        let Some((name, Failure { code, message, .. })) = first else {
+            return ended.check_keeps_up().inspect_err(log_failure);
+        };
         let message = format!(
             "the purge failed for {n_failed} of the sources. The first is {name}: {message}"
         );
@@ -212,7 +205,7 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
         let Purger { settings, run_by, start, .. } = *self.purger;
         let explain = |error: Error| outbox.database.failure(&error, ROLE);
         let source = (!outbox.is_single()).then(|| outbox.name());
-        let deployed = (start == Start::Deployed).then(|| Deployed {
+        let deployed = matches!(start, Start::Deployed { .. }).then(|| Deployed {
             retention_seconds: settings.retention.as_secs(),
             archive: settings.archive.as_ref().map(ToString::to_string),
             source: source.map(str::to_owned),
@@ -225,9 +218,12 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
             }
             return Ok(VisitOutcome::DONE);
         }
-        let terms = match start {
-            Start::Deployed => PurgeTerms::of(settings),
-            Start::ByHand { .. } => PurgeTerms::by_hand(settings, store, source, explain).await?,
+
+        let (terms, behind_after) = match start {
+            Start::Deployed { behind_after } => (PurgeTerms::of(settings), Some(behind_after)),
+            Start::ByHand { .. } => {
+                (PurgeTerms::by_hand(settings, store, source, explain).await?, None)
+            }
         };
         let archive = match terms.folder(source) {
             Some(folder) => Some(Archive::new(self.aws().await?, folder)),
@@ -236,6 +232,7 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
         if archive.is_some() && source.is_some() {
             self.driver.turn(visit).await;
         }
+
         let Some(limits) = self.turn_limits(outbox) else { return Ok(self.skip(visit)) };
         let (retention, batch_size) = (terms.retention, settings.batch_size);
         let purge = Purge { store, retention, batch_size, archive: archive.as_ref(), run_by };
@@ -244,18 +241,22 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
             let before = counted.replace(*report);
             (self.progress)(report.purged - before.purged, report.archived - before.archived);
         };
-        let result = Box::pin(purge.run_as(deployed.as_ref(), limits, count)).await;
+        let begun = self.ended.borrow().passes.get(outbox.name()).copied();
+        let mut pass = begun.unwrap_or_else(|| Pass::new(behind_after));
+        let result = Box::pin(purge.run_as(deployed.as_ref(), &mut pass, limits, count)).await;
         let report = *result.as_ref().unwrap_or_else(|error| &error.report);
         count(&report);
+
         let mut ended = self.ended.borrow_mut();
         let sum = add(ended.report(outbox.name()), report);
         ended.reports.insert(outbox.name().to_owned(), sum);
         ended.terms.insert(outbox.name().to_owned(), terms);
+        ended.passes.insert(outbox.name().to_owned(), pass);
         result.map_err(|error| match error.failure {
             PurgeFailure::Store(error) => explain(error),
             PurgeFailure::Archive(error) => Failure::new(error.code(), error.to_string()),
         })?;
-        let goes_on = has_more(report.drained, report.purged) && !outbox.is_single();
+        let goes_on = !pass.has_reached_end && !outbox.is_single();
         Ok(if goes_on { VisitOutcome::More } else { VisitOutcome::DONE })
     }
 
@@ -281,49 +282,5 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
     fn skip(&self, visit: &Visit) -> VisitOutcome {
         self.ended.borrow_mut().n_unvisited += usize::from(visit.cause == VisitCause::Sweep);
         VisitOutcome::Skipped
-    }
-}
-
-impl Purged {
-    /// What it did in that outbox.
-    pub fn report(&self, name: &str) -> PurgeReport {
-        self.reports.get(name).copied().unwrap_or_default()
-    }
-
-    /// The sum. It is drained only if every outbox is.
-    pub fn sum(&self) -> PurgeReport {
-        let has_reached_all = self.n_unvisited + self.n_invalid == 0 && self.failures.is_empty();
-        PurgeReport {
-            drained: has_reached_all && self.reports.values().all(|it| it.drained),
-            duration_ms: u64::try_from(self.took.as_millis()).unwrap_or(u64::MAX),
-            ..self.reports.values().copied().fold(PurgeReport::default(), add)
-        }
-    }
-
-    /// For a purge that nobody continues.
-    ///
-    /// # Errors
-    /// If a source got no turn.
-    pub fn check_all_visited(&self) -> Result<(), Failure> {
-        let n = self.n_unvisited;
-        let message = format!(
-            "the purge had no time for {n} of the sources; divide them among several stacks"
-        );
-        if n == 0 { Ok(()) } else { Err(Failure::new("out_of_time", message)) }
-    }
-}
-
-/// Whether another purge would get further. One that deleted nothing has only locked rows left.
-pub fn has_more(is_drained: bool, n_purged: u64) -> bool {
-    !is_drained && n_purged > 0
-}
-
-fn add(earlier: PurgeReport, later: PurgeReport) -> PurgeReport {
-    PurgeReport {
-        purged: earlier.purged + later.purged,
-        archived: earlier.archived + later.archived,
-        objects: earlier.objects + later.objects,
-        drained: later.drained,
-        duration_ms: earlier.duration_ms + later.duration_ms,
     }
 }

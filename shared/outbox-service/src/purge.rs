@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use outbox_advice::Failure;
+use outbox_ops::meaning::PURGE_BEHIND;
 use outbox_ops::purger::{Purger, Start, has_more, log_failure};
 use outbox_runtime::Settings;
 use outbox_runtime::aws_access::sign_in;
@@ -27,6 +28,9 @@ const EVERY: Duration = Duration::from_hours(1);
 const LONGEST: Duration = Duration::from_mins(5);
 const MARGIN: Duration = Duration::from_secs(30);
 const BREATHER: Duration = Duration::from_secs(10);
+
+/// A purge that works this long without finishing counts as failed, but still continues.
+const BEHIND_AFTER: Duration = Duration::from_hours(3);
 
 /// Another replica takes over when the purge is late by one to three times this. It must exceed
 /// [`LONGEST`].
@@ -87,15 +91,17 @@ impl PurgeSchedule {
             not_due.borrow_mut().extend((!wait.is_zero()).then_some((wait, last)));
             Ok(wait.is_zero())
         };
+        // Each turn of a source records its own run.
+        let longest = if catalogue.is_single() { LONGEST } else { EVERY };
+        let behind_after =
+            u32::try_from(BEHIND_AFTER.as_secs() / longest.as_secs()).unwrap_or(u32::MAX);
         let purger = Purger {
             catalogue,
             settings,
             aws: aws.as_ref(),
             run_by: &replica.name,
-            start: Start::Deployed,
+            start: Start::Deployed { behind_after },
         };
-        // Each turn of a source records its own run.
-        let longest = if catalogue.is_single() { LONGEST } else { EVERY };
         let limits = TimeLimits::before(Instant::now() + longest, MARGIN);
         let count = |n_purged, n_archived| metrics.purged(n_purged, n_archived);
         let ended = purger.run(limits, is_due, count).await;
@@ -140,7 +146,7 @@ struct Replica {
 
 impl Replica {
     fn wait_after(&self, last: &LastRun, is_start: bool) -> Duration {
-        let has_failed = last.error_code.is_some();
+        let has_failed = last.error_code.as_deref().is_some_and(|code| code != PURGE_BEHIND);
         let purged = last.report["purged"].as_u64().unwrap_or_default();
         let gap = if has_failed && is_start {
             Duration::ZERO // The restart may have brought the fix.
@@ -193,6 +199,12 @@ mod tests {
         assert_eq!(minutes_after(&last("me", 0, false, 5), false), 0);
         assert_eq!(minutes_after(&last("me", 0, false, 0), false), 60);
         assert_eq!(minutes_after(&last("other", 0, false, 5), false), 70);
+    }
+
+    #[test]
+    fn a_purge_that_is_behind_continues_at_once() {
+        let behind = LastRun { error_code: Some(PURGE_BEHIND.into()), ..last("me", 0, false, 5) };
+        assert_eq!(minutes_after(&behind, false), 0);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The purge function.
 
+mod behind;
+
 use std::time::Duration;
 
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
@@ -145,6 +147,8 @@ async fn a_large_backlog_is_purged_over_several_runs_without_blocking_the_relay(
             break;
         }
         n_beside += n_published;
+        // A third unfinished run in a row would fail, and return no report.
+        db.run("DELETE FROM outbox.run WHERE function = 'purge'").await;
     }
     assert!(n_beside > 0, "nothing was published during {n_runs} runs");
     assert_eq!(purged, 60_000);

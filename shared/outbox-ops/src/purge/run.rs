@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use super::batch_size::PurgeBatchSize;
 use super::deployed::Deployed;
+use super::pass::Pass;
 use super::retries::PurgeRetries;
 use super::upload::Upload;
 use super::{Purge, PurgeFailure, PurgeReport};
@@ -32,12 +33,7 @@ pub(super) struct PurgeRun<'a> {
     limits: TimeLimits,
     pub(super) started: Instant,
     batch_size: PurgeBatchSize,
-    /// Up to this id nothing is left to purge.
-    after: i64,
-    /// Whether the last batch deleted nothing, so that many more rows to keep may follow.
-    is_among_kept: bool,
-    /// Whether it has skipped locked rows.
-    left_some: bool,
+    pass: &'a mut Pass,
     pub(super) report: PurgeReport,
     /// In the archive, and not deleted yet.
     archived: Vec<ArchivedRow>,
@@ -56,25 +52,21 @@ pub(super) struct PurgeRun<'a> {
 enum PurgeStep {
     /// There may be more.
     More,
-    /// Nothing past its retention is left.
-    Drained,
-    /// Only rows are left that were locked or changed, or that another purge was deleting.
-    Stuck,
+    /// Nothing, except rows that were locked or changed, or that another purge was deleting.
+    End,
 }
 
 impl<'a> PurgeRun<'a> {
-    pub(super) fn new(purge: &'a Purge<'a>, limits: TimeLimits) -> Self {
+    pub(super) fn new(purge: &'a Purge<'a>, pass: &'a mut Pass, limits: TimeLimits) -> Self {
         Self {
             purge,
             limits,
             started: Instant::now(),
             batch_size: PurgeBatchSize::up_to(purge.batch_size),
-            after: BEFORE_FIRST_ID,
-            is_among_kept: false,
-            left_some: false,
+            pass,
             report: PurgeReport::default(),
             archived: Vec::new(),
-            has_deleted_some: true,
+            has_deleted_some: false,
             object_end: BEFORE_FIRST_ID,
             object_began: Instant::now(),
             object_took: Duration::ZERO,
@@ -93,17 +85,20 @@ impl<'a> PurgeRun<'a> {
         self.limits.in_time(self.purge.store.check_takes_writes()).await?;
         if let Some(deployed) = deployed {
             self.limits.in_time(deployed.record(self.purge.store)).await?;
+            self.limits.in_time(self.pass.look_up_earlier(self.purge.store)).await?;
         } else if let Some(archive) = self.purge.archive {
             // This confirms the archive even if there is nothing to purge.
             let address = archive.location().to_string();
             self.limits.in_time(self.purge.store.record_archive(&address)).await?;
         }
+
         let mut retries = PurgeRetries::until(self.limits.start_until);
         loop {
             match self.step().await {
                 Ok(PurgeStep::More) => retries.reset(),
-                Ok(step) => {
-                    self.report.drained = step == PurgeStep::Drained;
+                Ok(PurgeStep::End) => {
+                    self.pass.has_reached_end = true;
+                    self.report.drained = !self.pass.left_some;
                     return Ok(());
                 }
                 Err(failure) if self.is_over(&failure) => return Ok(()),
@@ -130,20 +125,14 @@ impl<'a> PurgeRun<'a> {
             PurgeFailure::Store(error) => matches!(error, Error::Timeout(_)),
             PurgeFailure::Archive(error) => error.is_timeout(),
         };
-        is_late && self.limits.time_left().is_zero() && self.report.purged > 0
+        let has_purged = self.report.purged > 0 || self.pass.n_purged_in_last_turn > 0;
+        is_late && self.limits.time_left().is_zero() && has_purged
     }
 
     /// Deletes one batch. If no archived rows are waiting, it first archives the next object.
     async fn step(&mut self) -> Result<PurgeStep, PurgeFailure> {
         let Some(archive) = self.purge.archive else { return Ok(self.delete().await?) };
         if self.archived.is_empty() {
-            if !self.has_deleted_some {
-                // Every message of the object was locked or changed. The next purge tries them
-                // again.
-                self.after = self.object_end;
-                self.left_some = true;
-                self.has_deleted_some = true;
-            }
             self.object_began = Instant::now();
             let first_id = match self.find().await? {
                 PurgeWindow { first_id: Some(first_id), .. } => first_id,
@@ -160,51 +149,60 @@ impl<'a> PurgeRun<'a> {
         self.delete_archived().await?;
         if self.archived.is_empty() {
             self.object_took = self.object_began.elapsed();
+            if !self.has_deleted_some {
+                // Every message of the object was locked or changed. The next purge tries them
+                // again.
+                self.pass.after = self.object_end;
+                self.pass.left_some = true;
+            }
         }
         Ok(PurgeStep::More)
     }
 
     async fn delete(&mut self) -> Result<PurgeStep, Error> {
-        let Purge { store, retention, .. } = *self.purge;
-        if self.is_among_kept {
+        if self.pass.is_among_kept {
             // Searching is cheaper than deleting, so it can pass more rows at once.
             let PurgeWindow { first_id, last_id, is_last } = self.find().await?;
             let Some(first_id) = first_id else { return Ok(self.skip_window(last_id, is_last)) };
-            self.after = first_id.saturating_sub(1);
+            self.pass.after = first_id.saturating_sub(1);
         }
         let n_rows = self.batch_size.get();
         let began = Instant::now();
-        let purged = self.limits.in_time(store.purge(retention, self.after, n_rows)).await?;
+        let purged = self.purge.store.purge(self.expired_at_start(), self.pass.after, n_rows);
+        let purged = self.limits.in_time(purged).await?;
         self.batch_size.took(began.elapsed());
         self.report.purged += purged.n_deleted;
-        self.left_some |= purged.n_left > 0;
+        self.pass.left_some |= purged.n_left > 0;
         // If nothing was deleted, the next step searches further ahead to see whether anything is
         // left.
-        self.is_among_kept = purged.n_deleted == 0;
-        self.after = purged.last_id.unwrap_or(self.after);
+        self.pass.is_among_kept = purged.n_deleted == 0;
+        self.pass.after = purged.last_id.unwrap_or(self.pass.after);
         Ok(PurgeStep::More)
     }
 
     /// Moves past a window that has nothing to purge.
     fn skip_window(&mut self, last_id: Option<i64>, is_last: bool) -> PurgeStep {
-        self.after = last_id.unwrap_or(self.after);
-        match is_last {
-            true if self.left_some => PurgeStep::Stuck,
-            true => PurgeStep::Drained,
-            false => PurgeStep::More,
-        }
+        self.pass.after = last_id.unwrap_or(self.pass.after);
+        if is_last { PurgeStep::End } else { PurgeStep::More }
+    }
+
+    /// The age of a message whose retention ended when this run began. Under steady traffic more
+    /// messages expire during every step, so a run that searched for those too would never end.
+    fn expired_at_start(&self) -> Duration {
+        self.purge.retention.saturating_add(self.started.elapsed())
     }
 
     async fn find(&self) -> Result<PurgeWindow, Error> {
-        let Purge { store, retention, .. } = *self.purge;
-        self.limits.in_time(store.purge_window(retention, self.after, WALKED)).await
+        let window =
+            self.purge.store.purge_window(self.expired_at_start(), self.pass.after, WALKED);
+        self.limits.in_time(window).await
     }
 
     async fn read(&mut self, first_id: i64) -> Result<Vec<PurgeableMessage>, Error> {
         // The rows before it need no second search.
-        self.after = first_id.saturating_sub(1);
-        let Purge { store, retention, .. } = *self.purge;
-        let read = store.purgeable(retention, first_id, WALKED, OBJECT_MESSAGES, OBJECT_BYTES);
+        self.pass.after = first_id.saturating_sub(1);
+        let (store, age) = (self.purge.store, self.expired_at_start());
+        let read = store.purgeable(age, first_id, WALKED, OBJECT_MESSAGES, OBJECT_BYTES);
         self.limits.in_time(read).await
     }
 

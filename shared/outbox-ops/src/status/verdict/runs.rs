@@ -6,7 +6,7 @@ use outbox_store::LastRun;
 use super::waiting::Waiting;
 use super::{Facts, exceeds};
 use crate::advice::drain;
-use crate::meaning::advice_for_run;
+use crate::meaning::{PURGE_BEHIND, PURGE_BEHIND_ADVICE, advice_for_run};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
@@ -80,6 +80,14 @@ pub(super) fn purge_failed(facts: &Facts) -> Option<Problem> {
     let last = facts.last_runs.purge.as_ref()?;
     let code = last.error_code.as_ref()?;
     let age = age_in_words(last.ended_seconds_ago);
+    if code == PURGE_BEHIND {
+        let text = format!(
+            "the purge keeps running out of time, last {age} ago, so messages stay past their retention"
+        );
+        let problem = Problem::new(Warning, Code::PurgeFailed, "Purge is falling behind", text);
+        return Some(problem.advise(PURGE_BEHIND_ADVICE));
+    }
+
     let text = format!("the purge's last run, {age} ago, failed with {code}");
     let next = format!(
         "check the purge's log, or run it with a direct connection: {}",
