@@ -443,7 +443,7 @@ Groups:
       MaxValue: 10240
     PurgeMemorySize:
       Type: Number
-      Description: Purge memory in MB. Raise it to archive large messages.
+      Description: Purge memory in MB, which also buys CPU. With an archive, use 1769.
       Default: 128
       MinValue: 128
       MaxValue: 10240

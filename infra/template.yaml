@@ -429,7 +429,7 @@ Parameters:
     MaxValue: 10240
   PurgeMemorySize:
     Type: Number
-    Description: Purge memory in MB. Raise it to archive large messages.
+    Description: Purge memory in MB, which also buys CPU. With an archive, use 1769.
     Default: 128
     MinValue: 128
     MaxValue: 10240
@@ -1094,7 +1094,7 @@ Resources:
       Role: !GetAtt PurgeRole.Arn
       CodeSigningConfigArn: !If [HasCodeSigning, !Ref CodeSigningConfigArn, !Ref AWS::NoValue]
       MemorySize: !Ref PurgeMemorySize
-      Timeout: 300
+      Timeout: 900
       LoggingConfig:
         LogGroup: !Ref PurgeLogGroup
       Environment:

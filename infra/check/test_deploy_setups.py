@@ -89,6 +89,24 @@ class Switching(Case):
         self.changes_nothing()
 
 
+class PurgeMemory(Case):
+    def test_a_switch_keeps_a_chosen_size(self) -> None:
+        self.deploys(f"{AGREED} {SET} PurgeMemorySize=512")
+        self.config.write_text("")
+        self.deploys(f"{AGREED} --setup fast")
+        self.has(PurgeMemorySize="512")
+
+    def test_a_stack_that_already_has_the_setup_keeps_its_size(self) -> None:
+        self.deploys(f"{AGREED} {SET} Linger=on MemorySize=128 Metrics=lean")
+        self.changes_nothing(f"{FOUR} --setup fast")
+
+    def test_sources_get_more_only_with_an_archive(self) -> None:
+        self.deploys(f"{AGREED} --setup pausing {SOURCES}")
+        self.has(PurgeMemorySize="128")
+        self.deploys(f"{AGREED} --setup cheapest {SET} ArchiveLocation=s3://archive")
+        self.has(PurgeMemorySize="1769")
+
+
 class PlannedPrice(Case):
     def test_it_counts_destinations_secrets_and_endpoints(self) -> None:
         self.aws.remove_nat()
@@ -108,6 +126,11 @@ class Model(unittest.TestCase):
             model = StackModel(SETUPS[name].parameters, n_destinations=50)
             self.assertLessEqual(model.month(rate), budget)
             self.assertEqual(model.billed_metrics(rate), 3)
+
+    def test_the_larger_purge_adds_at_most_ten_cents_to_an_idle_month(self) -> None:
+        for setup in SETUPS.values():
+            smallest = StackModel(setup.parameters | {"PurgeMemorySize": "128"})
+            self.assertLessEqual(StackModel(setup.parameters).month(0), smallest.month(0) + 0.1)
 
     def test_a_rate_beyond_the_capacity_has_no_price(self) -> None:
         small, large, rare = map(StackModel, ({}, {"MemorySize": "1024"}, {"Schedule": "rate(5 minutes)"}))

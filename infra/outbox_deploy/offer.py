@@ -12,7 +12,17 @@ def parameters_for(plan: Plan, name: str) -> dict[str, str]:
     # A period for the old schedule would make the alarms ring falsely, or late.
     if "Schedule" in changes and "Schedule" not in plan.by_hand:
         changes["AlarmPeriodSeconds"] = plan.defaults["AlarmPeriodSeconds"]
+    if keeps_purge_memory(plan, name):
+        changes.pop("PurgeMemorySize", None)
     return {parameter: value for parameter, value in changes.items() if parameter not in plan.by_hand}
+
+
+def keeps_purge_memory(plan: Plan, name: str) -> bool:
+    is_chosen = "PurgeMemorySize" in plan.parameters
+    has_this_setup = plan.stack.is_live and name_of(plan.deployed, plan.defaults) == name
+    # Such a purge mostly waits for its many databases, and more memory would make that wait cost more.
+    mostly_waits = bool(plan["Sources"]) and not plan["ArchiveLocation"]
+    return is_chosen or has_this_setup or mostly_waits
 
 
 def chosen_mb(plan: Plan) -> int:
@@ -54,7 +64,7 @@ def recommendation(plan: Plan) -> tuple[str, str]:
 def speed(plan: Plan, model: StackModel) -> str:
     is_pooled = plan.is_behind_proxy or plan["MigrationSessionPooler"] == "true"
     latency = model.latency(shares_sessions=is_pooled and plan["SessionPooler"] != "true")
-    return f"From commit to queue: {latency}. Up to {model.capacity:,.0f} messages a second"
+    return f"Until the request reaches SQS: {latency}. Up to {model.capacity:,.0f} messages a second"
 
 
 def limits(model: StackModel) -> list[str]:

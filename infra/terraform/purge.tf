@@ -5,7 +5,7 @@ module "purge" {
   description     = "Deletes dispatched messages past their retention.${local.migration_note}"
   zip             = var.zips.purge
   memory_size     = var.purge_memory_size
-  timeout_seconds = 300
+  timeout_seconds = 900
   settings        = local.function_settings
 
   environment = merge(local.environment, local.login_environment.admin, {

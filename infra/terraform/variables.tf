@@ -1211,7 +1211,7 @@ variable "memory_size" {
 }
 
 variable "purge_memory_size" {
-  description = "Purge memory in MB. Raise it to archive large messages."
+  description = "Purge memory in MB, which also buys CPU. With an archive, use 1769."
   type        = number
   default     = 128
   nullable    = false

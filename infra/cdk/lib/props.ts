@@ -306,7 +306,7 @@ export interface OutboxRelayProps {
    */
   readonly memorySize?: number;
   /**
-   * Purge memory in MB. Raise it to archive large messages. Allowed: 128 to 10240.
+   * Purge memory in MB, which also buys CPU. With an archive, use 1769. Allowed: 128 to 10240.
    * @default 128
    */
   readonly purgeMemorySize?: number;

@@ -6,10 +6,13 @@ use aws_sdk_scheduler::operation::get_schedule::GetScheduleError;
 use aws_sdk_scheduler::types::ScheduleState;
 use outbox_publish::stack::aws_failure;
 
+/// The purge function's timeout. A run is recorded only when it ends.
+const LONGEST_PURGE_SECONDS: f64 = 900.0;
+
 pub(super) struct StackSchedule {
     pub(super) is_enabled: bool,
     pub(super) expression: String,
-    /// Scheduler may start a run so much later.
+    /// A run may end this much later, because of Scheduler's flexible window or a long purge.
     pub(super) window_seconds: f64,
     pub(super) changed_seconds_ago: f64,
 }
@@ -33,10 +36,11 @@ pub(super) async fn find(
     };
     let changed = found.last_modification_date.and_then(|at| SystemTime::try_from(at).ok());
     let window = found.flexible_time_window().and_then(|it| it.maximum_window_in_minutes);
+    let run_seconds = if function == "purge" { LONGEST_PURGE_SECONDS } else { 0.0 };
     Ok(Some(StackSchedule {
         is_enabled: found.state != Some(ScheduleState::Disabled),
         expression: found.schedule_expression.unwrap_or_default(),
-        window_seconds: f64::from(window.unwrap_or_default()) * 60.0,
+        window_seconds: f64::from(window.unwrap_or_default()) * 60.0 + run_seconds,
         changed_seconds_ago: changed
             .and_then(|at| at.elapsed().ok())
             .unwrap_or_default()
