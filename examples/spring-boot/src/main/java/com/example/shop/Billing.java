@@ -6,20 +6,23 @@ import java.util.Map;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.messaging.handler.annotation.Headers;
 import org.springframework.stereotype.Component;
+import tools.jackson.databind.ObjectMapper;
 
 @Component
 class Billing {
   private final Inbox inbox;
   private final JdbcClient jdbc;
+  private final ObjectMapper json;
 
-  Billing(Inbox inbox, JdbcClient jdbc) {
+  Billing(Inbox inbox, JdbcClient jdbc, ObjectMapper json) {
     this.inbox = inbox;
     this.jdbc = jdbc;
+    this.json = json;
   }
 
   @SqsListener("${ORDERS_QUEUE_URL}")
-  void on(Order.Placed order, @Headers Map<String, Object> headers) {
-    inbox.handle("billing", headers, () -> bill(order));
+  void on(String body, @Headers Map<String, Object> headers) {
+    inbox.handle("billing", headers, () -> bill(json.readValue(body, Order.Placed.class)));
   }
 
   private void bill(Order.Placed order) {

@@ -4,6 +4,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.Base64;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicLong;
+import javax.sql.DataSource;
 import org.slf4j.LoggerFactory;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.stereotype.Component;
@@ -31,8 +32,8 @@ public class Inbox {
   private final PlatformTransactionManager manager;
   private final AtomicLong handledCount = new AtomicLong();
 
-  Inbox(JdbcClient jdbc, PlatformTransactionManager manager) {
-    this.jdbc = jdbc;
+  Inbox(DataSource dataSource, PlatformTransactionManager manager) {
+    this.jdbc = JdbcClient.create(dataSource); // The JdbcClient bean may use another data source.
     this.manager = manager;
   }
 
@@ -52,6 +53,10 @@ public class Inbox {
     }
     if (headers.get("message_id") == null) {
       throw new IllegalArgumentException("no header message_id: behind SNS, turn on raw delivery");
+    }
+    if (headers.containsKey("ExtendedPayloadSize")) {
+      throw new IllegalArgumentException(
+          "the body is in S3: fetch it, and remove the header ExtendedPayloadSize");
     }
 
     boolean isNew;

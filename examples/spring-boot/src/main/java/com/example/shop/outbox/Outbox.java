@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Objects;
+import javax.sql.DataSource;
 import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.context.annotation.Lazy;
 import org.springframework.context.event.EventListener;
@@ -21,7 +22,7 @@ public class Outbox {
       """
       SELECT outbox.enqueue_strict(
           CAST(:destination AS text), CAST(:type AS text), CAST(:payload AS %s),
-          message_id => CASE WHEN CAST(:key AS text) IS NOT NULL
+          message_id => CASE WHEN CAST(:key AS text) <> ''
               THEN outbox.message_id_for(CAST(:type AS text), CAST(:key AS text)) END,
           message_group => CAST(:group AS text),
           headers => CAST(:headers AS jsonb),
@@ -29,6 +30,7 @@ public class Outbox {
           correlation_id => CAST(:correlationId AS text),
           content_type => CAST(:contentType AS text))
       """;
+  private static final ObjectMapper PLAIN_JSON = new ObjectMapper();
 
   private final JdbcClient jdbc;
   private final ObjectMapper json;
@@ -36,11 +38,11 @@ public class Outbox {
   private final ApplicationEventPublisher events;
 
   Outbox(
-      JdbcClient jdbc,
+      DataSource dataSource,
       ObjectMapper json,
       PlatformTransactionManager manager,
       ApplicationEventPublisher events) {
-    this.jdbc = jdbc;
+    this.jdbc = JdbcClient.create(dataSource); // The JdbcClient bean may use another data source.
     this.json = json;
     this.manager = manager;
     this.events = events;
@@ -67,7 +69,7 @@ public class Outbox {
         .param("payload", isEncoded ? payload : json.writeValueAsString(payload))
         .param("key", message.key)
         .param("group", message.group)
-        .param("headers", json.writeValueAsString(message.headers))
+        .param("headers", PLAIN_JSON.writeValueAsString(message.headers))
         .param("delay", message.delay)
         .param("correlationId", message.correlationId)
         .param("contentType", message.contentType)
@@ -141,7 +143,8 @@ public class Outbox {
         }
       }
     }
-    throw new IllegalTransactionStateException("enqueue inside @Transactional, before the commit");
+    throw new IllegalTransactionStateException(
+        "enqueue inside @Transactional of the primary transaction manager, before the commit");
   }
 
   /** Propagation.MANDATORY is not enough: Spring still reports a transaction after its commit. */

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import com.example.shop.Orders;
 import jakarta.persistence.EntityManager;
 import java.util.UUID;
+import javax.sql.DataSource;
 import org.junit.jupiter.api.BeforeEach;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.test.context.SpringBootTest;
@@ -15,6 +16,7 @@ import org.springframework.transaction.support.TransactionTemplate;
 @SpringBootTest
 abstract class DatabaseTest {
   @Autowired Orders orders;
+  @Autowired DataSource dataSource;
   @Autowired JdbcClient jdbc;
   @Autowired EntityManager entities;
   @Autowired TransactionTemplate transactions;

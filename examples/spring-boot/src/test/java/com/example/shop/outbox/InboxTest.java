@@ -24,7 +24,7 @@ class InboxTest extends DatabaseTest {
 
   @BeforeEach
   void startWithANewInbox() {
-    inbox = new Inbox(jdbc, transactions.getTransactionManager());
+    inbox = new Inbox(dataSource, transactions.getTransactionManager());
   }
 
   @Test
@@ -128,6 +128,14 @@ class InboxTest extends DatabaseTest {
   void springsOwnIdIsNoMessageId() {
     assertThatThrownBy(() -> inbox.handle("billing", Map.of("id", ID), this::work))
         .hasMessageContaining("no header message_id");
+  }
+
+  @Test
+  void aPointerToS3IsNotHandledAsTheBody() {
+    var headers = Map.of("message_id", ID, "ExtendedPayloadSize", 2_000_000);
+
+    assertThatThrownBy(() -> inbox.handle("billing", headers, this::work))
+        .hasMessageContaining("in S3");
   }
 
   @Test

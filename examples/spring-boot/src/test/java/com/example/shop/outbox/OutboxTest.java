@@ -70,6 +70,13 @@ class OutboxTest extends DatabaseTest {
   }
 
   @Test
+  void anEmptyKeyIsNoKey() {
+    var message = new Outbox.Message("orders", "note", Map.of()).key("");
+
+    inTransaction(() -> assertThat(outbox.enqueue(message)).isLessThan(outbox.enqueue(message)));
+  }
+
+  @Test
   void bytesAreStoredInBase64() {
     inTransaction(() -> outbox.enqueue("orders", "proto", new byte[] {8, (byte) 0x96, 1}));
 
