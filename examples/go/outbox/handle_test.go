@@ -134,6 +134,7 @@ func TestAnUnreadableMessageIsRefused(t *testing.T) {
 		"raw delivery": nil,
 		"not a UUID":   {"message_id": "42"},
 		"in S3":        {"message_id": newID(), "ExtendedPayloadSize": "2000000"},
+		"CloudEvent":   {"message_id": newID(), "content_type": "application/cloudevents+json"},
 		"base64":       {"message_id": newID(), "content_transfer_encoding": "base64"},
 	} {
 		message, err := Read("{}", attributes)

@@ -133,6 +133,9 @@ func Read(body string, attributes map[string]string) (Received, error) {
 	if attributes["ExtendedPayloadSize"] != "" {
 		return Received{}, errors.New("outbox: the body is in S3: fetch it, and remove the attribute ExtendedPayloadSize")
 	}
+	if attributes["content_type"] == "application/cloudevents+json" {
+		return Received{}, errors.New("outbox: the body is a CloudEvent: unwrap it, and remove the attribute content_type")
+	}
 
 	message := Received{
 		ID:         attributes["message_id"],

@@ -58,6 +58,10 @@ public class Inbox {
       throw new IllegalArgumentException(
           "the body is in S3: fetch it, and remove the header ExtendedPayloadSize");
     }
+    if ("application/cloudevents+json".equals(headers.get("content_type"))) {
+      throw new IllegalArgumentException(
+          "the body is a CloudEvent: unwrap it, and remove the header content_type");
+    }
 
     boolean isNew;
     var transaction = manager.getTransaction(TransactionDefinition.withDefaults());

@@ -131,6 +131,14 @@ class InboxTest extends DatabaseTest {
   }
 
   @Test
+  void anEnvelopeIsNotHandledAsTheBody() {
+    var headers = Map.of("message_id", ID, "content_type", "application/cloudevents+json");
+
+    assertThatThrownBy(() -> inbox.handle("billing", headers, this::work))
+        .hasMessageContaining("CloudEvent");
+  }
+
+  @Test
   void aPointerToS3IsNotHandledAsTheBody() {
     var headers = Map.of("message_id", ID, "ExtendedPayloadSize", 2_000_000);
 
