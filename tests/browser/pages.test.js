@@ -115,7 +115,10 @@ test("an action takes all that match, beyond the page", async (t) => {
   await ada.sees("t #61 to d61");
   await ada.types("Destination", "d1");
   await ada.presses("Search");
-  await ada.sees("can't be combined with other filters");
+  await ada.sees("No message matches");
+  await ada.types("Message id", "61, #1 2");
+  await ada.presses("Search");
+  await ada.sees("1 message found");
   await ada.follows("Dead letters");
   await ada.sees("41 left");
   await ada.types("Error code", "no_route");

@@ -45,7 +45,7 @@ test("a command needs a POST with the cookie, the key and the origin", async (t)
   for (const other of ["", "null", "http://127.0.0.1", `${origin}0`]) assert.equal(await post(PAUSE, { origin: other }), 403);
   assert.equal((await fetch(`${origin}/command?command=pause&reason=x`, { headers: own })).status, 404);
   for (const body of ["{", "[]", '{"command": "migrate"}']) assert.equal(await post(body), 400);
-  assert.equal(await post(PAUSE.padEnd(65_537)), 413);
+  assert.equal(await post(PAUSE.padEnd(262_145)), 413);
   assert.equal(shop.sql("SELECT count(*) FROM outbox.audit"), "0");
   assert.equal(await post(PAUSE), 200);
 });

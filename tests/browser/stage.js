@@ -84,6 +84,7 @@ export async function visit(t, link, width = 1280, height = 892) {
     follows: (name) => page.getByRole("link", { name, exact: true }).click(),
     presses: (name) => page.getByRole("button", { name, exact: true }).click(),
     types: (label, text) => page.getByLabel(label).fill(text),
+    ticks: (name) => page.getByRole("checkbox", { name, exact: true }).click(),
     async copies(what) {
       await user.presses(`Copy ${what}`);
       await user.sees("Copied");

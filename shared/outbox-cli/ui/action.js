@@ -3,7 +3,7 @@
 import { send, session, useKnownDestinations, useLive } from "./api.js";
 import { Dialog, openDialog, rateField, reasonField, UNANSWERED, Warnings } from "./dialog.js";
 import { html, useLayoutEffect, useRef, useState } from "./libraries.js";
-import { DestinationField, loaded } from "./parts.js";
+import { DestinationField, loaded, selectionPairs } from "./parts.js";
 import { deadIds } from "./result.js";
 import { counted } from "./words.js";
 
@@ -16,11 +16,14 @@ const VERBS = /** @type {const} */ ({
   Retry: { command: "resume", past: "Closed the breaker of", effect: "The relay will try again now. Fix the cause first." },
 });
 
+/** @param {Intent} intent */
+export const openAction = (intent) => openDialog(html`<${Action} ...${intent} />`);
+
 /** Buttons that open the dialog. @param {Button[]} verbs @param {string} what @param {Selected} selected */
 export function buttons(verbs, what, selected, { suffix = "", isLarge = false, destination = selected.destination } = {}) {
   if (session().read_only) return null;
   return verbs.map((verb) => {
-    const open = () => openDialog(html`<${Action} ...${{ verb, what, selected, isLarge, destination }} />`);
+    const open = () => openAction({ verb, what, selected, isLarge, destination });
     return html`<button class=${verb === "Discard" ? "destructive" : ""} aria-label="${verb} ${what}" onClick=${open}>${verb} ${suffix}</button>`;
   });
 }
@@ -36,7 +39,9 @@ export function redriveVerbs(canRedrive, code) {
 function Action({ verb, what, selected, isLarge, destination }) {
   const { command } = VERBS[verb];
   const [tried, setTried] = useState(false);
-  const selection = tried ? { ...selected, tried } : selected;
+  // An age such as 30m would move on while the dialog is open, so the first dry run's times replace it.
+  const [times, setTimes] = useState(/** @type {Selected} */ ({}));
+  const selection = { ...selected, ...times, ...(tried && { tried }) };
   // If even `status` gave up counting, the dry run waits for a click. Nothing is discarded without one.
   const [isCounted, setCounted] = useState(!isLarge);
   const [nMatched, setMatched] = useState(0);
@@ -52,7 +57,7 @@ function Action({ verb, what, selected, isLarge, destination }) {
       warned.current = warning;
       throw new Error(`${warning} Press ${verb} again to go ahead`);
     }
-    const ids = command === "redrive" && !selected.pending ? await deadIds(selected) : [];
+    const ids = command === "redrive" && !selected.pending ? await deadIds(selection) : [];
     if (!isOpen()) return { text: "Cancelled. Nothing changed." };
     begin();
     const outcome = await send(command, { ...selection, ...terms, rate: rate && Number(rate) }, UNANSWERED);
@@ -73,22 +78,37 @@ function Action({ verb, what, selected, isLarge, destination }) {
     <${Dialog} title="${verb} ${what}" effect=${effect} verb=${verb} isDestructive=${verb === "Discard"}
       isReady=${hasDryRun ? nMatched > 0 : verb !== "Discard"} onConfirm=${confirm}>
       ${verb === "Re-route" && html`<${DestinationField} label="New destination" name="to" known=${others} required />`}
-      ${command === "redrive" && !selected.pending && !selected.ids && rateField("Messages a second, per destination", "no limit")}
+      ${command === "redrive" && !selected.pending && selected.ids?.length !== 1 && rateField("Messages a second, per destination", "no limit")}
       ${reasonField()}
       ${selected.pending && html`<label class="check"><input type="checkbox" onChange=${() => setTried(!tried)} />${triedLabel}</label>`}
       ${!isCounted && html`<p>A dry run may take a while. <button type="button" onClick=${() => setCounted(true)}>Count them</button></p>`}
-      ${hasDryRun && html`<${DryRun} selection=${selection} onCount=${setMatched} />`}
+      ${hasDryRun && html`<${DryRun} selection=${selection} onCount=${setMatched} onTimes=${setTimes} />`}
       <${Warnings} destination=${destination} />
     <//>`;
 }
 
-/** @param {{selection: Selected, onCount: (n: number) => void}} props */
-function DryRun({ selection, onCount }) {
+/** @param {{selection: Selected, onCount: (n: number) => void, onTimes: (times: Selected) => void}} props */
+function DryRun({ selection, onCount, onTimes }) {
   // All verbs select alike, and this one needs no new destination yet.
   const live = useLive("discard", { ...selection, dry_run: true }, 0);
   const matched = live.data?.matched ?? 0;
   useLayoutEffect(() => onCount(matched), [matched]);
-  return loaded(live, () => html`<p class="box" role="status">Dry run: this matches <b>${counted(matched)}</b>.</p>`);
+  useLayoutEffect(() => {
+    if (!live.data?.selection) return;
+    const { since, until, dead_after, dead_before } = live.data.selection;
+    onTimes({ since, until, dead_after, dead_before });
+  }, [live.data]);
+
+  const { all, pending, tried, ...filters } = selection;
+  const nLeftOut = (filters.ids?.length ?? 0) - matched;
+  const why = pending ? `${tried ? "" : "already attempted, "}being sent, or no longer pending` : "no longer dead";
+  return loaded(
+    live,
+    () => html`<div class="box" role="status">
+      <p>Dry run: this matches <b>${counted(matched)}</b>.${nLeftOut > 0 && ` It leaves out ${counted(nLeftOut)}: ${why}.`}</p>
+      ${selectionPairs(filters)}
+    </div>`,
+  );
 }
 
 /** @param {Button} verb @param {Selected} selection @param {string | undefined} to @param {number} nShown */

@@ -69,18 +69,21 @@ export function useLive(command, options = {}, seconds = 3) {
 }
 
 /**
- * Runs a command once, however long it takes.
+ * Runs a command once for these options, however long it takes.
  * @template {keyof Replies} C @param {C} command @param {object} options @returns {Live<Replies[C]>}
  */
 export function useOnce(command, options) {
-  const [state, setState] = useState({});
+  const request = JSON.stringify(options);
+  const [answers, setAnswers] = useState(/** @type {Record<string, Live<Replies[C]>>} */ ({}));
+  /** @param {Live<Replies[C]>} answer */
+  const keep = (answer) => setAnswers((others) => ({ ...others, [request]: answer }));
   useLayoutEffect(() => {
     send(command, options).then(
-      (data) => setState({ data }),
-      (error) => setState({ error: error.message }),
+      (data) => keep({ data }),
+      (error) => keep({ error: error.message }),
     );
-  }, []);
-  return state;
+  }, [request]);
+  return answers[request] ?? {};
 }
 
 /** The destinations that relays have recorded. An older admin function knows none. */

@@ -1,7 +1,7 @@
 // The pieces that several pages use.
 
 import { html, useState } from "./libraries.js";
-import { count, link, sentence, time } from "./words.js";
+import { count, exactTime, link, sentence, time, visible } from "./words.js";
 
 /** Shows the data, or why there is none. @template T @param {Live<T>} live @param {(data: T) => View} view */
 export function loaded({ data, error, at }, view) {
@@ -40,7 +40,7 @@ export const field = (label, name, attributes = {}) =>
   html`<label>${label}<input name=${name} autocomplete="off" ...${attributes} /></label>`;
 
 /** @param {string} name */
-export const destinationLink = (name) => html`<a href=${link("destination", { name })}>${name}</a>`;
+export const destinationLink = (name) => html`<a href=${link("destination", { name })}>${visible(name)}</a>`;
 
 /** @param {Record<string, View>} values Empty ones are left out. */
 export const facts = (values) =>
@@ -49,6 +49,21 @@ export const facts = (values) =>
 /** A short list of names and values. @param {Record<string, View>} values Empty ones are left out. */
 export const pairs = (values) =>
   Object.entries(values).map(([name, value]) => value && html`<div><span class="muted">${name}:</span> ${value}</div>`);
+
+/** @type {Record<string, string>} */
+const FILTER_NAMES = { message_type: "type", message_group: "group", since: "enqueued since", until: "enqueued until" };
+
+/** Lists every field of a selection, so that none is hidden from the operator. @param {object} selection */
+export function selectionPairs(selection) {
+  /** @param {string} name @param {unknown} value */
+  function text(name, value) {
+    if (Array.isArray(value)) return value.slice(0, 10).join(", ") + (value.length > 10 ? `, and ${count(value.length - 10)} more` : "");
+    if (value === true) return "included";
+    return /(since|until|after|before)$/.test(name) ? exactTime(String(value)) : visible(String(value));
+  }
+  const given = Object.entries(selection).filter(([, value]) => value);
+  return pairs(Object.fromEntries(given.map(([name, value]) => [FILTER_NAMES[name] ?? name.replaceAll("_", " "), text(name, value)])));
+}
 
 /** @param {{text: string, what: string}} props */
 export function Copy({ text, what }) {
@@ -81,20 +96,25 @@ export function DestinationField({ label, name, known, ...attributes }) {
   </div>`;
 }
 
-/** Reads a submitted form's trimmed, non-empty values. @param {Event} event @returns {Query} */
-export function submitted(event) {
+/** Reads a submitted form's non-empty values, and trims them unless they are literal.
+ * @param {Event} event @param {(name: string, value: string) => boolean} [isLiteral] @returns {Query} */
+export function submitted(event, isLiteral) {
   event.preventDefault();
-  const entries = [...new FormData(/** @type {HTMLFormElement} */ (event.target))];
-  return Object.fromEntries(entries.map(([name, value]) => [name, String(value).trim()]).filter(([, value]) => value));
+  const entries = /** @type {[string, string][]} */ ([...new FormData(/** @type {HTMLFormElement} */ (event.target))]);
+  const trimmed = entries.map(([name, value]) => [name, isLiteral?.(name, value) ? value : value.trim()]);
+  return Object.fromEntries(trimmed.filter(([, value]) => value));
+}
+
+/** Shows that page, or loads it again if it is already shown. @param {string} page @param {Query} query */
+export function go(page, query) {
+  const before = location.href;
+  location.hash = link(page, query);
+  if (location.href === before) dispatchEvent(new Event("hashchange"));
 }
 
 /** A form that puts its values in the address, so that the view can be shared. @param {string} page @param {View} fields */
-export function filters(page, fields, label = "Filter") {
+export function filters(page, fields) {
   /** @param {Event} event */
-  const apply = (event) => {
-    const before = location.href;
-    location.hash = link(page, submitted(event));
-    if (location.href === before) dispatchEvent(new Event("hashchange"));
-  };
-  return html`<form class="filters" role="search" onSubmit=${apply}>${fields}<button class="primary">${label}</button></form>`;
+  const apply = (event) => go(page, submitted(event));
+  return html`<form class="filters" role="search" onSubmit=${apply}>${fields}<button class="primary">Filter</button></form>`;
 }

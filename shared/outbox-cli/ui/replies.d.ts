@@ -178,6 +178,22 @@ type Meaning = {
   can_redrive: boolean;
 };
 
+type MessageSelection = {
+  row_ids?: Array<number>;
+  message_id?: string;
+  destination?: string;
+  message_type?: string;
+  message_group?: string;
+  correlation_id?: string;
+  code?: string;
+  since?: string;
+  until?: string;
+  sent_since?: string;
+  sent_until?: string;
+  dead_after?: string;
+  dead_before?: string;
+};
+
 type OpenBreaker = {
   destination: string;
   since: string;
@@ -230,6 +246,7 @@ type Preview = {
   matched: number;
   dead_letters: Array<DeadCount>;
   pending?: Array<PendingCount>;
+  selection?: MessageSelection;
 };
 
 type Problem = {

@@ -11,11 +11,11 @@ const MAX_REQUESTS = 10;
 const MAX_BARS = 3;
 
 /** The first dead messages of a selection. A failed search must not prevent the redrive. @param {Selected} selected */
-export async function deadIds({ ids, destination, code }) {
+export async function deadIds({ ids, all, pending, ...filters }) {
   if (ids) return ids;
   /** @type {number[]} */
   const found = [];
-  const filter = { status: "dead", destination, code, oldest_first: true, limit: IDS_PER_REQUEST };
+  const filter = { ...filters, status: "dead", oldest_first: true, limit: IDS_PER_REQUEST };
   /** @type {number | undefined} */
   let after;
   for (let n = 0; n < MAX_REQUESTS; n++) {

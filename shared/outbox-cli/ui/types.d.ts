@@ -13,9 +13,25 @@ type Live<T> = { data?: T; error?: string; at?: string };
 type PageProps = { query: Query; status: Live<Status> };
 type Column<T> = [heading: string, cell: (row: T) => View, kind?: "number" | "actions"];
 
+/** The options of a search. */
+type Filter = Omit<ReplaySelection, "row_ids" | "ids" | "archive" | "other_outboxes" | "to"> & {
+  ids?: number[];
+  status?: string;
+  payload_contains?: string;
+};
+/** The ids below `after`, down to and including `downTo`. */
+type Unread = { after?: number; downTo: number };
+type UnreadPart = "older" | "skipped";
+/** What a search has found. It is complete when no part is unread. */
+type Matches = { found: Item[]; nSteps: number; older?: Unread; skipped?: Required<Unread> };
+/** The ids of the ticked rows, or all matches including those not shown. */
+type Ticks = Set<number> | "all";
+
 /** The label of a button that changes something. */
 type Button = "Redrive" | "Re-route" | "Discard" | "Pause" | "Resume" | "Retry";
-type Selected = { ids?: number[]; destination?: string; code?: string; group?: string; all?: boolean; pending?: boolean };
+/** What a change applies to. `group` is the group to resume. */
+type Selected = Omit<Filter, "status" | "payload_contains"> & { group?: string; all?: boolean; pending?: boolean; tried?: boolean };
+type ReplayRequest = Omit<Partial<ReplaySelection>, "ids"> & { ids?: string };
 type Intent = { verb: Button; what: string; selected: Selected; isLarge: boolean; destination?: string };
 
 /** A destination without messages has only a name. */

@@ -22,6 +22,12 @@ export function age(seconds) {
 /** In UTC, like the logs and the command line. @param {string} at */
 export const time = (at) => `${at.slice(0, 19).replace("T", " ")} UTC`;
 
+/** A message's own time has its milliseconds, so that it selects the message as either end of a range. @param {string} at */
+export const exactTime = (at) => at.replace(/^([\d-]+)T(.+)Z$/, "$1 $2 UTC");
+
+/** Quotes a name whose spaces would be invisible. @param {string} name */
+export const visible = (name) => (name === name.trim() ? name : JSON.stringify(name));
+
 /** Leaves a first word alone if it is a code or a name, such as no_route. @param {string} text */
 export const capital = (text) => text.replace(/^[a-z](?=[a-z]*([ ,:]|$))/, (first) => first.toUpperCase());
 

@@ -24,8 +24,8 @@ use crate::args;
 use crate::backend::Backend;
 use crate::source::chosen;
 
-/// The pages' requests hold only filters, ids and a reason.
-const MAX_BODY_BYTES: usize = 64 * 1024;
+/// The pages' requests hold only filters, up to 10,000 ids and a reason.
+const MAX_BODY_BYTES: usize = 256 * 1024;
 
 const JSON: &str = "application/json";
 
@@ -216,7 +216,7 @@ fn with_note(reply: &Reply, warning: String) -> Value {
 
 async fn read(body: Incoming) -> Result<Value, HttpRefusal> {
     let Ok(body) = Limited::new(body, MAX_BODY_BYTES).collect().await else {
-        return refuse(StatusCode::PAYLOAD_TOO_LARGE, "the request is larger than 64 KiB");
+        return refuse(StatusCode::PAYLOAD_TOO_LARGE, "the request is larger than 256 KiB");
     };
     serde_json::from_slice(&body.to_bytes())
         .or_else(|_| refuse(StatusCode::BAD_REQUEST, "the request is not JSON"))

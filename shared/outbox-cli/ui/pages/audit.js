@@ -3,7 +3,7 @@
 import { useLive } from "../api.js";
 import { html } from "../libraries.js";
 import { badge, empty, loaded, pairs, table } from "../parts.js";
-import { count, link, time } from "../words.js";
+import { count, exactTime, link, time } from "../words.js";
 
 /** @type {Column<AuditRow>[]} */
 const COLUMNS = [
@@ -30,5 +30,8 @@ function selection(entry) {
   const parts = Object.entries(entry.selection).filter(([name, value]) => value && !["operation", "unfinished"].includes(name));
   /** @param {unknown} value */
   const brief = (value) => (Array.isArray(value) ? value.slice(0, 10).join(", ") + (value.length > 10 ? ", …" : "") : String(value));
-  return parts.length ? pairs(Object.fromEntries(parts.map(([name, value]) => [name, brief(value)]))) : "all";
+  /** @param {[string, unknown]} part */
+  const readable = ([name, value]) =>
+    name.endsWith("_ms") ? [name.slice(0, -3), exactTime(new Date(Number(value)).toJSON() ?? brief(value))] : [name, brief(value)];
+  return parts.length ? pairs(Object.fromEntries(parts.map(readable))) : "all";
 }

@@ -1,11 +1,12 @@
 // One message: what it waits for, its story, its copies, and its payload on request.
 
 import { buttons, redriveVerbs } from "../action.js";
-import { useLive } from "../api.js";
+import { session, useLive } from "../api.js";
 import { html } from "../libraries.js";
 import { badge, destinationLink, empty, facts, loaded } from "../parts.js";
 import { Payload } from "../payload.js";
-import { counted, link, sentence, time } from "../words.js";
+import { openReplay } from "../replay.js";
+import { counted, exactTime, link, sentence } from "../words.js";
 
 /** @param {{query: Query}} props */
 export function MessagePage({ query }) {
@@ -30,6 +31,7 @@ function summary(message) {
   const error = message.last_error;
   const what = `message #${id}`;
   const isDead = status === "dead";
+  const canReplay = status === "dispatched" && !message.replay_id && !message.erased_at && !session().read_only;
   const selected = isDead ? { ids: [id] } : { ids: [id], pending: true };
   return html`
     <section class="box">
@@ -41,6 +43,8 @@ function summary(message) {
         "What to do": status !== "dispatched" && error && sentence(error.advice),
       })}
       <p class="actions">
+        ${canReplay && html`<button onClick=${() => openReplay(what, { row_ids: [id] }, destination)}>Send again</button>`}
+        ${status === "dispatched" && message.replay_id && html`<span class="muted">This is a replay's copy. Only its original can be sent again.</span>`}
         ${isDead && buttons(verbs, what, selected, { destination, suffix })}
         ${status === "pending" && buttons(["Re-route"], what, selected, { destination })}
         ${holds_group && buttons(["Resume"], `group ${message_group}`, { destination, group: message_group ?? "" }, { suffix: "group" })}
@@ -88,7 +92,7 @@ function story(steps, isCut) {
   const known = steps.flatMap(({ at, ...step }) => (at ? [{ at, ...step }] : [])).sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
   return html`
     ${isCut && html`<p>Only the latest actions are shown. The <a href="#/audit">audit</a> may have older ones.</p>`}
-    <ol class="story">${known.map(({ at, text, isUndated }) => html`<li>${text}<small>${!isUndated && time(at)}</small></li>`)}</ol>`;
+    <ol class="story">${known.map(({ at, text, isUndated }) => html`<li>${text}<small>${!isUndated && exactTime(at)}</small></li>`)}</ol>`;
 }
 
 /** @param {ShownMessage} message */

@@ -1,89 +1,149 @@
-// Finds messages, newest first. Most filters have no index, so a search reads the table in short steps.
+// Finds messages. The filters are in the address, so that a search can be shared. A payload's text is not.
 
-import { session, useLive } from "../api.js";
-import { html, useEffect, useState } from "../libraries.js";
-import { badge, destinationLink, empty, field, filters, loaded, table } from "../parts.js";
-import { counted, link, time } from "../words.js";
+import { session, useEvent } from "../api.js";
+import { BulkActions } from "../bulk.js";
+import { html, useState } from "../libraries.js";
+import { useMatches } from "../matches.js";
+import { badge, destinationLink, empty, field, go, submitted, table } from "../parts.js";
+import { counted, exactTime, link, sentence } from "../words.js";
 import { MessagePage } from "./message.js";
 
+const START = "2h or 2026-11-30T18:00Z";
 const FIELDS = [
+  ["Payload contains", "payload_contains", "exact text"],
   ["Correlation id", "correlation_id"],
-  ["Message id", "message_id", "a UUID or a row id"],
+  ["Message id", "message_id", "a UUID, or row ids"],
   ["Group", "group"],
   ["Type", "type"],
   ["Destination", "destination"],
   ["Error code", "code"],
-  ["Since", "since", "2h or 2026-11-30T18:00Z"],
-  ["Until", "until", "30m"],
+];
+const TIMES = [
+  ["Enqueued since", "since", START],
+  ["Enqueued until", "until", "30m"],
+];
+const MORE_TIMES = [
+  ["Sent since", "sent_since", START],
+  ["Sent until", "sent_until", "30m"],
+  ["Died since", "dead_after", START],
+  ["Died until", "dead_before", "30m"],
 ];
 const STATES = ["pending", "due", "retrying", "scheduled", "claimed", "dispatched", "dead"];
 
-/** A search waits for a click after this many steps, so that a forgotten tab does not read the whole table. */
-const STEPS_PER_CLICK = 20;
+/** The payload texts of this tab's searches. The address has only a random key, so Back works and the browser's history has no text.
+ * @type {Map<string, string>} */
+const payloadTexts = new Map();
+
+/** @param {{query: Query}} props */
+export function Search({ query: { payload: key, ...query } }) {
+  const text = payloadTexts.get(key);
+  const values = text ? { ...query, payload_contains: text } : query;
+  // Without its text, the search would match more than the operator meant.
+  const lost = html`<p class="box warn" role="alert">This search had a payload text, which the address doesn't keep. Type it again.</p>`;
+  return [form(values), key && !text ? lost : outcome(values)];
+}
+
+/** @param {Query} values */
+function form(values) {
+  /** @param {string[]} definition */
+  const input = ([label, name, placeholder]) => field(label, name, { defaultValue: values[name], placeholder, spellcheck: false });
+  const states = STATES.map((state) => html`<option selected=${state === values.status}>${state}</option>`);
+
+  /** @param {Event} event */
+  function search(event) {
+    // A link may have brought a name that really ends in a space.
+    const { payload_contains: text, ...query } = submitted(event, (name, value) => name === "payload_contains" || value === values[name]);
+    const key = text && Math.random().toString(36).slice(2);
+    if (text) payloadTexts.set(key, text);
+    go("search", { ...query, payload: key });
+  }
+
+  return html`
+    <form class="search" role="search" onSubmit=${search}>
+      <div class="filters">
+        ${FIELDS.map(input)}
+        <label>Status<select name="status"><option value="">any</option>${states}</select></label>
+        ${TIMES.map(input)}
+      </div>
+      <details open=${MORE_TIMES.some(([, name]) => values[name])}>
+        <summary>Time of sending or death</summary>
+        <div class="filters">${MORE_TIMES.map(input)}</div>
+      </details>
+      <p class="actions follow-ups"><button class="primary">Search</button>${!session().read_only && followUps(values)}</p>
+    </form>`;
+}
+
+/** Links that take the filters along. @param {Query} values */
+function followUps({ destination, type, group, correlation_id, since, until, sent_since, sent_until, status = "dispatched", ...others }) {
+  const replayed = { destination, message_type: type, message_group: group, correlation_id, since, sent_since };
+  const canReplay = Object.values(replayed).some(Boolean) && status === "dispatched" && Object.keys(others).length === 0;
+  const erased = correlation_id ? "correlation id" : group && "group";
+  return [
+    canReplay && html`<a href=${link("replays", { ...replayed, until, sent_until })}>Replay elsewhere, or from the archive</a>`,
+    erased && html`<a href=${link("erase", correlation_id ? { correlation_id } : { group })}>Erase this ${erased}</a>`,
+  ];
+}
+
+/** A single row id shows its message. @param {Query} values */
+function outcome(values) {
+  const { type, group, message_id, ...others } = values;
+  const ids = /^#?\d{1,15}([ ,]+#?\d{1,15})*$/.test(message_id) ? message_id.match(/\d+/g) : null;
+  if (ids?.length === 1 && Object.keys(values).length === 1) return html`<${MessagePage} query=${{ id: ids[0] }} />`;
+  const filter = { message_type: type, message_group: group, ...others, ...(ids ? { ids: ids.map(Number) } : { message_id }) };
+  return html`<${Results} filter=${filter} />`;
+}
 
 /** @type {Column<Item>[]} */
 const COLUMNS = [
-  ["Message", ({ id, message_type }) => html`<a href=${link("message", { id })}>${message_type} #${id}</a>`],
   ["Status", (item) => html`${badge(item.status)}<small>${item.status !== "dispatched" && item.last_error_code}</small>`],
   ["Destination", (item) => destinationLink(item.destination)],
   ["Correlation id", (item) => item.correlation_id],
   ["Group", (item) => item.message_group],
-  ["Enqueued", (item) => time(item.created_at)],
+  ["Enqueued", (item) => exactTime(item.created_at)],
 ];
 
-/** @param {{query: Query}} props */
-export function Search({ query }) {
-  const states = STATES.map((state) => html`<option selected=${state === query.status}>${state}</option>`);
-  const fields = html`
-    ${FIELDS.map(([label, name, placeholder]) => field(label, name, { defaultValue: query[name], placeholder }))}
-    <label>Status<select name="status"><option value="">any</option>${states}</select></label>`;
-  const id = query.message_id?.match(/^#?(\d{1,18})$/)?.[1];
-  const isCombined = id && Object.entries(query).some(([name, value]) => value && name !== "message_id");
-  const refusal = html`<p class="box bad" role="alert">A message id can't be combined with other filters.</p>`;
+/** @param {{filter: Filter}} props */
+function Results({ filter }) {
+  const [ticks, setTicks] = useState(/** @type {Ticks} */ (new Set()));
+  useEvent("result", () => setTicks(new Set()));
+  const { matches, isBusy, isLive, error, goOn } = useMatches(filter, ticks === "all" || ticks.size > 0);
+  const { found, nSteps } = matches;
+  const canAct = !session().read_only && found.length > 0;
+
+  /** @param {number} id */
+  function toggle(id) {
+    const ticked = new Set(ticks === "all" ? found.map((item) => item.id) : ticks);
+    setTicks(ticked.delete(id) ? ticked : ticked.add(id));
+  }
+  /** @param {Item} item */
+  const name = ({ id, message_type }) => html`<div class="check">
+    ${canAct && html`<input type="checkbox" aria-label="Tick #${id}" checked=${ticks === "all" || ticks.has(id)} onChange=${() => toggle(id)} />`}
+    <a href=${link("message", { id })}>${message_type} #${id}</a>
+  </div>`;
+
   return html`
-    ${filters("search", fields, "Search")}
-    ${!session().read_only && !query.message_id && followUps(query)}
-    ${isCombined ? refusal : html`<${id ? MessagePage : Results} query=${id ? { id } : query} />`}`;
+    ${error && html`<p class="box bad" role="alert">${sentence(error)} ${nSteps > 0 && "What follows may be incomplete or out of date."}</p>`}
+    ${matches.skipped && skippedNote(matches.skipped, () => isBusy || goOn("skipped"))}
+    ${canAct && html`<${BulkActions} filter=${filter} matches=${matches} ticks=${ticks} onTicks=${setTicks} />`}
+    ${found.length > 0 && table("Messages", found, [["Message", name], ...COLUMNS], (item) => item.id)}
+    ${nSteps === 0 ? !error && empty("Loading…") : ending(matches, isBusy, isLive, () => isBusy || goOn("older"))}`;
 }
 
-/** Links that take the filters along. @param {Query} query */
-function followUps({ destination, type, group, correlation_id, since, until, status, code }) {
-  const replayed = { destination, message_type: type, message_group: group, correlation_id, since };
-  const canReplay = Object.values(replayed).some(Boolean) && !code && (status ?? "dispatched") === "dispatched";
-  const erased = correlation_id ? "correlation id" : group && "group";
-  if (!canReplay && !erased) return null;
-  return html`<p class="actions follow-ups">
-    ${canReplay && html`<a href=${link("replays", { ...replayed, until })}>Replay the dispatched ones</a>`}
-    ${erased && html`<a href=${link("erase", correlation_id ? { correlation_id } : { group })}>Erase this ${erased}</a>`}
+/** @param {Required<Unread>} skipped @param {() => void} goOn */
+const skippedNote = ({ after, downTo }, goOn) => html`
+  <p class="box warn heading">
+    <span role="status">To reach your time range, the search skipped #${downTo} to #${after - 1}. Some of those may match.</span>
+    <button onClick=${goOn}>Search the skipped messages</button>
   </p>`;
-}
 
-/** @param {{query: Query}} props */
-function Results({ query }) {
-  const [{ earlier, after, steps }, setProgress] = useState({ earlier: /** @type {Item[]} */ ([]), after: 0, steps: 0 });
-  const live = useLive("search", after ? { ...query, after } : query, after ? 0 : 3);
-  const found = [...earlier, ...(live.data?.messages ?? [])];
-  /** @param {number} steps */
-  const goOn = (steps) => setProgress({ earlier: found, after: Number(live.data?.next), steps });
-  const goesOn = live.data?.ended_early && steps < STEPS_PER_CLICK && (!after || found.length < 50);
-  useEffect(() => {
-    if (goesOn) goOn(steps + 1);
-  }, [live.data]);
-  const searching = after > 0 && !live.error && (!live.data || goesOn) && empty(`Searching older messages, before #${after}…`);
-  return html`
-    ${earlier.length > 0 && html`<small>A long search does not refresh itself. Press Search to repeat it.</small>`}
-    ${found.length > 0 && table("Messages", found, COLUMNS, (item) => item.id)}
-    ${
-      searching ||
-      loaded(live, ({ next }) => {
-        if (!next)
-          return empty(
-            found.length ? `${counted(found.length)} found.` : "No message matches. Filters are exact, and purged messages are gone.",
-          );
-        return html`<p class="actions">
-          <button onClick=${() => goOn(0)}>Search older messages</button>
-          <span role="status">${counted(found.length)} so far. </span>
-        </p>`;
-      })
-    }`;
+/** Only a search that has read everything may say that no message matches.
+ * @param {Matches} matches @param {boolean} isBusy @param {boolean} isLive @param {() => void} goOn */
+function ending({ found, older, skipped }, isBusy, isLive, goOn) {
+  const total = found.length ? `${counted(found.length)} found.` : "No message matches. Filters are exact, and purged messages are gone.";
+  const soFar = `${found.length ? counted(found.length) : "Nothing"} so far.${older ? ` Messages before #${older.after} are unread.` : ""}`;
+  return html`<div class="empty">
+    <p role="status">${isBusy && "Searching… "}${older || skipped ? soFar : total}</p>
+    ${older && html`<p><button aria-disabled=${isBusy} onClick=${goOn}>Search older messages</button></p>`}
+    ${!isLive && html`<small>Press Search to refresh this list.</small>`}
+  </div>`;
 }
