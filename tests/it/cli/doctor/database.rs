@@ -141,6 +141,7 @@ async fn a_login_is_checked_for_its_role_and_only_a_relay_needs_destinations() {
         assert_eq!(ended.code, Some(0), "{}", ended.output);
         let found = read(&ended);
         assert_eq!(severities(&found, "role"), ["ok"], "{found:?}");
+        assert_eq!(severities(&found, "targets"), ["note"], "{found:?}");
         assert!(!ended.stdout.contains("destination "), "{}", ended.output);
     }
     let relay = db.url_as("outbox_relay").await;

@@ -25,6 +25,7 @@ async fn the_read_only_alias_shows_who_receives_the_messages_of_each_source() {
     let problem = ("problem", "outbox --source globex show 1");
     assert_finds(via("doctor --source globex"), &[problem, COMPARED]).await;
     let all = expect_exit(via("doctor"), 1).await.stdout;
+    assert!(all.contains("buses were not checked in 3 sources"), "{all}");
     assert!(all.contains("receivers in 1 source: idle\n3 sources: 2 ok, 1 with"), "{all}");
     for (source, received_by) in [("acme", "somebody"), ("globex", "nobody")] {
         let shown = json_of(via(&format!("show 1 --source {source}")), 0).await;

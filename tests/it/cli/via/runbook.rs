@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use outbox_tests::LambdaAnswer::Run;
-use outbox_tests::{Database, Function, Queue, ScriptedLambda, program};
+use outbox_tests::{Database, Ended, Function, Queue, ScriptedLambda, program};
 use serde_json::{Value, json};
 use tokio::process::Command;
 use uuid::Uuid;
@@ -14,6 +14,8 @@ use uuid::Uuid;
 use super::{admin, laptop, run};
 use crate::cli::{command, outbox};
 use crate::repository::markdown::page;
+
+mod incidents;
 
 /// The code lines under the heading that starts with this text.
 fn commands<const N: usize>(heading: &str) -> [String; N] {
@@ -57,13 +59,20 @@ impl Incident {
     }
 
     /// Runs a command from the page through the admin function. Adds `--yes` if it would prompt.
-    async fn follow(&self, line: &str) {
+    async fn follow(&self, line: &str) -> String {
         let asks = ["redrive", "discard", "replay"].iter().any(|verb| line.contains(verb));
         let yes = if asks { "--yes" } else { "" };
-        self.shell(&format!("export OUTBOX_VIA=shop-admin; {line} {yes}")).await;
+        self.shell(&format!("export OUTBOX_VIA=shop-admin; {line} {yes}")).await
     }
 
-    async fn shell(&self, script: &str) {
+    /// Runs a script that must succeed, and returns what it printed.
+    async fn shell(&self, script: &str) -> String {
+        let ended = self.try_shell(script).await;
+        assert_eq!(ended.code, Some(0), "{script}: {}", ended.output);
+        ended.stdout
+    }
+
+    async fn try_shell(&self, script: &str) -> Ended {
         let cli = laptop(&self.lambda, "").into_std();
         let mut shell = Command::new("bash");
         shell
@@ -71,13 +80,12 @@ impl Incident {
             .arg(cli.get_program());
         shell.env_clear().envs(cli.get_envs().filter_map(|(name, it)| Some((name, it?))));
         shell.env("PATH", std::env::var_os("PATH").unwrap()).current_dir(&self.folder);
-        let ended = run(shell).await;
-        assert_eq!(ended.code, Some(0), "{script}: {}", ended.output);
+        run(shell).await
     }
 
-    async fn as_owner(&self, sql: &str) {
-        let owner = self.db.login_of("owner");
-        self.db.run(&format!("BEGIN; SET LOCAL ROLE \"{owner}\"; {sql} COMMIT")).await;
+    async fn sql_as(&self, job: &str, sql: &str) {
+        let login = self.db.login_of(job);
+        self.db.run(&format!("BEGIN; SET LOCAL ROLE \"{login}\"; {sql} COMMIT")).await;
     }
 
     async fn relay(&self, mut options: Value) {
@@ -115,7 +123,7 @@ async fn a_corrected_payload_arrives_under_its_id_and_the_original_is_saved() {
         let update = update.replace("MESSAGE_ID", message_id);
         let [save, update, redrive] = [&save, &update, &redrive].map(|it| it.replace("ID", id));
         incident.follow(&save).await;
-        incident.as_owner(&update).await;
+        incident.sql_as("owner", &update).await;
         incident.follow(&format!("! {save}")).await; // Repeating it must not overwrite the file.
         let saved = std::fs::read_to_string(incident.folder.join(format!("original-{id}.json")));
         assert!(saved.unwrap().contains(&"1".repeat(2_000)));
@@ -132,7 +140,7 @@ async fn a_correction_that_was_meant_for_another_outbox_changes_nothing() {
     let incident = Incident::new("orders", &["g"]).await;
     incident.relay(json!({"max_bytes": 1_024})).await;
     let update = update.replace("MESSAGE_ID", &Uuid::new_v4().to_string()).replace("ID", "1");
-    incident.as_owner(&update).await;
+    incident.sql_as("owner", &update).await;
     let payload: String = incident.db.value("SELECT payload FROM outbox.message").await;
     assert_eq!(payload, "1".repeat(2_000));
 }
@@ -144,7 +152,7 @@ async fn a_renamed_group_arrives_in_order_whether_one_or_all_of_its_messages_wer
         let incident = Incident::new("orders", &["Acme Ltd"; 3]).await;
         incident.relay(json!({"on_dead": on_dead})).await;
         incident.follow(&save.replace("ID", "1")).await;
-        incident.as_owner(&format!("{update} {condition}")).await;
+        incident.sql_as("owner", &format!("{update} {condition}")).await;
         incident.relay(json!({"on_dead": on_dead})).await;
         incident.follow(&redrive).await;
         incident.assert_delivers(&[1, 2, 3]).await;
@@ -176,9 +184,11 @@ async fn a_resumed_group_arrives_and_its_dead_message_can_follow() {
 }
 
 #[tokio::test]
-async fn a_replay_fills_the_replacement_of_a_deleted_queue() {
+async fn a_replay_fills_the_replacement_of_a_deleted_queue_also_with_delayed_messages() {
     let [replay] = commands("A queue was deleted");
     let mut incident = Incident::new("orders", &["g"; 2]).await;
+    let delay = "UPDATE outbox.message SET created_at = now() - interval '30 days' WHERE id = 1";
+    incident.db.run(delay).await;
     incident.relay(json!({})).await;
     incident.queue = Queue::fifo().await;
     incident.follow(&replay).await;
