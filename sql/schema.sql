@@ -3471,8 +3471,9 @@ BEGIN
     FOREACH name IN ARRAY names LOOP
         room := greatest(n_left, most_groups / cardinality(names) + 1);
 
-        -- Short groups are cheapest to read from the index alone. After those entries, it jumps from head to head.
-        WITH short AS MATERIALIZED (
+        -- Short groups are cheapest to read entry by entry. After those entries, it jumps from head to head.
+        -- Both need only the index, whereas outbox.group_heads would read each head's row.
+        WITH RECURSIVE short AS MATERIALIZED (
             SELECT entry.message_group, min(entry.id) AS id, count(*) AS n_entries
             FROM (
                 SELECT m.message_group, m.id
@@ -3482,14 +3483,27 @@ BEGIN
                 LIMIT room + 1
             ) AS entry
             GROUP BY entry.message_group
+        ),
+        further (message_group, id, n_groups) AS (
+            SELECT max(message_group), NULL::bigint, count(*) FROM short HAVING sum(n_entries) > room
+            UNION ALL
+            SELECT head.message_group, head.id, further.n_groups + 1
+            FROM further
+            CROSS JOIN LATERAL (
+                SELECT m.message_group, m.id
+                FROM outbox.message AS m
+                WHERE m.destination = name AND m.message_group > further.message_group
+                  AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+                ORDER BY m.message_group, m.id
+                LIMIT 1
+            ) AS head
+            WHERE further.n_groups <= room
         )
         SELECT coalesce(jsonb_object_agg(head.message_group, head.id), '{}'), count(*) INTO heads, n_heads
         FROM (
             SELECT message_group, id FROM short
             UNION ALL
-            SELECT further.message_group, further.id
-            FROM (SELECT max(message_group) AS last_group, count(*) AS n_groups FROM short HAVING sum(n_entries) > room) AS seen
-            CROSS JOIN outbox.group_heads(name, '{}', lowest_id, seen.last_group || chr(1), room + 1 - seen.n_groups) AS further
+            SELECT message_group, id FROM further WHERE id IS NOT NULL
         ) AS head;
         n_left := n_left - n_heads;
         IF n_heads <= room THEN

@@ -52,7 +52,7 @@ pub(crate) async fn catch_up(store: &Store) {
     while store.move_bookmark(true).await.unwrap() {}
 }
 
-async fn uncovered(client: &Client) -> Vec<i64> {
+pub(crate) async fn uncovered(client: &Client) -> Vec<i64> {
     let mut ids = Vec::new();
     for most_unread in [200_000_i32, 0] {
         let sql = include_str!("bookmark/uncovered.sql");

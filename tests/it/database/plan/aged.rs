@@ -4,11 +4,11 @@
 //! The comparison of the bookmark with the table (`missed.sql`) is exempt.
 
 use outbox_ops::{Status, StatusOptions};
-use outbox_store::queries;
+use outbox_store::{COUNTED_ROWS, queries};
 use outbox_tests::{Database, eventually};
 
 use crate::database::statement;
-use crate::relay::bookmark::{catch_up, lower_limit, undisturbed_database};
+use crate::relay::bookmark::{catch_up, lower_limit, uncovered, undisturbed_database};
 
 async fn aged_database(n_each: i32) -> Database {
     let db = undisturbed_database().await;
@@ -53,8 +53,9 @@ fn regular_queries() -> Vec<(&'static str, String)> {
         ("purge_window", "1000, 0, 100".to_owned()),
         ("purge", "1000, 0, 100".to_owned()),
         ("destination_status", "100000, 100".to_owned()),
-        ("waits", format!("{both} || ARRAY['failing', 'held'], 100")),
+        ("waits", format!("{both} || ARRAY['failing', 'held', 'unserved'], 100")),
         ("dead_groups", "NULL, 100000, 100".to_owned()),
+        ("hex_payloads", "1000, 100, 4000000".to_owned()),
         ("knows_destination", "'orders'".to_owned()),
     ]
 }
@@ -80,7 +81,8 @@ async fn table_pages(
     pages
 }
 
-/// The pages of each query before and after a vacuum, and those of the bookmark's start.
+/// The pages of each query before and after a vacuum, of the bookmark's start, and of each query
+/// with the bookmark.
 async fn measure(db: &Database) -> Vec<(&'static str, i64)> {
     let mut pages = table_pages(db, &regular_queries()).await;
     vacuum(db).await;
@@ -88,6 +90,10 @@ async fn measure(db: &Database) -> Vec<(&'static str, i64)> {
 
     db.run("SELECT outbox.prepare_bookmark(true)").await;
     pages.extend(table_pages(db, &[("move_bookmark", String::new())]).await);
+
+    catch_up(&db.store()).await;
+    pages.extend(table_pages(db, &regular_queries()).await);
+    assert!(db.value::<bool>("SELECT outbox.drop_bookmark()").await);
     db.run("SELECT setval('outbox.late_below', 0)").await;
     pages
 }
@@ -103,6 +109,24 @@ async fn no_regular_query_reads_more_pages_of_an_aged_table_at_ten_times_its_siz
 
     for ((name, small), (_, large)) in small.into_iter().zip(large) {
         assert!(large <= small + 30 && large <= 500, "{name}: {small} pages, and then {large}");
+    }
+}
+
+/// The bookmark can list 2,000 groups.
+#[tokio::test]
+async fn the_bookmark_starts_from_few_pages_beside_groups_of_several_reminders() {
+    for n_groups in [1_500, 2_000, 2_001] {
+        let db = aged_database(0).await;
+        let values = format!("'reminders', md5((i % {n_groups})::text), now() + interval '1 day'");
+        db.fill(8_000, "destination, message_group, available_at", &values).await;
+        vacuum(&db).await;
+
+        db.run("SELECT outbox.prepare_bookmark(true)").await;
+        let (_, n_pages) = table_pages(&db, &[("move_bookmark", String::new())]).await[0];
+        assert!(n_pages <= 250, "{n_groups} groups: {n_pages} pages");
+
+        catch_up(&db.store()).await;
+        assert_eq!(uncovered(&db.client).await, [0; 0]);
     }
 }
 
@@ -123,8 +147,8 @@ async fn status_marks_cut_counts_hides_no_trouble_and_counts_exactly_from_the_in
 
     let cut = status(&db).await;
     let rows: Vec<_> = cut.destinations.iter().map(|row| &row.counts).collect();
-    let [failing, held, orders, reminders, small] = rows[..] else { panic!("{cut:?}") };
-    assert!([failing, held, orders, reminders].iter().all(|of| of.is_bounded), "{cut:?}");
+    let [failing, held, orders, reminders, small, unserved] = rows[..] else { panic!("{cut:?}") };
+    assert!([failing, held, orders, reminders, unserved].iter().all(|of| of.is_bounded), "{cut:?}");
     assert!(failing.backlog.retrying > 0 && held.backlog.held_groups > 0);
     assert!(reminders.backlog.due == 1 && reminders.backlog.oldest_due_seconds > 3_599.0);
     assert_eq!((small.backlog.dead, small.backlog.held, small.is_bounded), (1, 1, false));
@@ -136,7 +160,31 @@ async fn status_marks_cut_counts_hides_no_trouble_and_counts_exactly_from_the_in
     for exact in [without_bookmark, status(&db).await] {
         assert_eq!((exact.scheduled, exact.dead, exact.held_groups), (4_200, 4_201, 2_101));
         assert_eq!(dead_text(&exact), "2100 messages dead for orders: 999+ timeout");
+        assert_eq!(exact.destinations[5].counts.backlog.due, 2_100);
         assert!(exact.notes.iter().any(|note| note.code == "more_dead_codes"));
+    }
+}
+
+#[tokio::test]
+async fn cheap_counts_stay_exact_after_other_destinations_have_used_up_the_free_pages() {
+    let db = aged_database(2_100).await;
+    db.run(include_str!("aged_cheap.sql")).await;
+    vacuum(&db).await;
+    let store = db.store();
+    let view = store.backlog().await.unwrap();
+
+    let without_bookmark = store.destination_status(COUNTED_ROWS).await.unwrap();
+    catch_up(&store).await;
+    for counted in [without_bookmark, store.destination_status(COUNTED_ROWS).await.unwrap()] {
+        assert_eq!(counted.len(), view.len());
+        for (mut of, expected) in counted.into_iter().zip(&view) {
+            of.backlog.oldest_due_seconds = expected.oldest_due_seconds;
+            match &*expected.destination {
+                "failing" | "unserved" => assert!(of.is_bounded, "{of:?}"),
+                "with-expired" => assert_eq!(of.dead_letters[0].messages, 2_500),
+                _ => assert_eq!((&of.backlog, of.is_bounded), (expected, false)),
+            }
+        }
     }
 }
 

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 
 use outbox_advice::Command;
-use outbox_store::{DeadCount, DestinationStatus, NotSentReason};
+use outbox_store::{Backlog, DeadCount, DestinationStatus, NotSentReason};
 
 use super::Facts;
 use super::waiting::{at_least, first_of, oldest};
@@ -105,12 +105,19 @@ fn holding(dead: Problem, of: &DestinationStatus, facts: &Facts) -> Problem {
     let n_behind = of.backlog.held.max(n_sampled);
     let groups = at_least(n_groups, of.is_bounded && n_groups > 1);
     let groups = format!("{groups} {}", if n_groups == 1 { "group" } else { "groups" });
-    let least = if of.is_bounded { "at least " } else { "" };
-    let behind = format!("{least}{}", messages_in_words(n_behind.unsigned_abs()));
+    let messages = messages_in_words(n_behind.unsigned_abs());
+    let Backlog { due, retrying, scheduled, claimed, .. } = of.backlog;
+    let behind = if of.is_bounded && n_behind > 0 {
+        format!(" with at least {messages} waiting")
+    } else if of.is_bounded && due + retrying + scheduled + claimed > 0 {
+        ", in which messages may be waiting (counting stopped)".to_owned()
+    } else {
+        format!(" with {messages} waiting")
+    };
     let mut problem = Problem {
         code: Code::GroupsHeld.to_string(),
         title: Some("Dead messages hold their groups".to_owned()),
-        text: format!("{name}: dead messages block {groups} with {behind} waiting; {}", dead.text),
+        text: format!("{name}: dead messages block {groups}{behind}; {}", dead.text),
         ..dead
     };
     problem.symptoms.push(format!("{groups} held"));

@@ -111,6 +111,24 @@ fn a_problem_at_many_destinations_does_not_push_other_problems_down_the_list() {
     assert_eq!(codes(&problems[31..]), ["paused"]);
 }
 
+#[test]
+fn a_cut_count_that_found_no_held_message_says_that_some_may_be_waiting() {
+    for (due, held, expected) in [
+        (0, 0, "with 0 messages waiting"),
+        (9, 0, "messages may be waiting"),
+        (9, 2, "with at least 2 messages waiting"),
+    ] {
+        let mut of = with_dead("orders", &[("timeout", 500)]);
+        (of.is_bounded, of.backlog.held_groups) = (true, 500);
+        (of.backlog.due, of.backlog.held) = (due, held);
+        let mut facts = healthy();
+        facts.destinations.push(of);
+
+        let problems = ranked(&facts);
+        assert!(problems[0].text.contains(expected), "{problems:?}");
+    }
+}
+
 /// The advice is to discard the expired messages.
 #[test]
 fn expired_messages_rank_below_other_dead_messages() {
