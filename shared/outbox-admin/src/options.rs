@@ -172,7 +172,7 @@ impl Operation {
         store: &Store,
         reach: &Reach,
     ) -> Result<(Preview, Vec<PendingCount>), Error> {
-        let outbox_ops::Preview { matched, dead_letters, pending } =
+        let outbox_ops::Preview { matched, dead_letters, pending, .. } =
             self.with(reach).count(store).await.map_err(Error::of)?;
         Ok((Preview { matched, dead_letters }, pending))
     }

@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 pub(crate) fn row_id(text: &str) -> Result<i64, &'static str> {
     text.parse().map_err(|_| match Uuid::parse_str(text) {
-        Ok(_) => "that is a message id. Pass the row id, which `outbox show` prints beside it",
+        Ok(_) => "that is a message id. Pass it with --message-id",
         Err(_) => "an id is a number from `outbox list`. For a destination, use --destination NAME",
     })
 }

@@ -74,7 +74,7 @@ pub struct Replay {
     #[cfg_attr(feature = "args", arg(long, value_name = "TEXT", default_value = "", hide_default_value = true,
         required_unless_present_any = ["dry_run", "list", "resume"]))]
     pub reason: String,
-    /// The reply to the previous step of this dry run.
+    /// The reply to the previous step of this dry run. A new replay takes its times from it.
     #[cfg_attr(feature = "args", arg(skip))]
     pub counted: Option<ReplayPreview>,
 }
@@ -113,7 +113,7 @@ impl Replay {
         if let Some(earlier) = self.earlier(store).await? {
             return Ok(Replayed { is_earlier: true, ..Replayed::of(earlier)? });
         }
-        let (plan, _) = ReplayPlan::of(self.request(), store).await?;
+        let (plan, _) = ReplayPlan::of(self.as_counted(), store).await?;
         let rate = self.rate.unwrap_or(DEFAULT_REPLAY_RATE).cast_signed();
         let (request, after_id, plan) = (json!(self.request()), plan.after_id, plan.to_save());
         let start =
@@ -127,6 +127,19 @@ impl Replay {
     async fn earlier(&self, store: &Store) -> Result<Option<StoredReplay>, VerbError> {
         let earlier = StoredReplay::find(store, None, Some(&json!(self.request())), 1).await?;
         Ok(earlier.into_iter().find(|replay| replay.ended_ms.is_none() || !self.again))
+    }
+
+    /// The request with the times that the operator has confirmed. The saved request keeps its
+    /// ages, so that the same command finds it again.
+    fn as_counted(&self) -> ReplaySelection {
+        let mut request = self.request();
+        if let Some(counted) = &self.counted {
+            let MessageSelection { since, until, sent_since, sent_until, .. } =
+                counted.selection.messages;
+            request.messages =
+                MessageSelection { since, until, sent_since, sent_until, ..request.messages };
+        }
+        request
     }
 
     fn request(&self) -> ReplaySelection {

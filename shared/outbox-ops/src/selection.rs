@@ -122,6 +122,20 @@ impl MessageSelection {
         self.ranges_of_a_state().next().map(|(_, state)| state)
     }
 
+    /// Turns its ages into times, so that it still means the same messages later.
+    pub(crate) fn fixed_at(&self, now_ms: i64) -> Self {
+        let fixed = |time: Option<Moment>| time.map(|time| Moment::At(time.in_ms(now_ms)));
+        Self {
+            since: fixed(self.since),
+            until: fixed(self.until),
+            sent_since: fixed(self.sent_since),
+            sent_until: fixed(self.sent_until),
+            dead_after: fixed(self.dead_after),
+            dead_before: fixed(self.dead_before),
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn criteria(&self) -> Criteria {
         // Without `..`, so that the compiler reports a filter that would be ignored.
         let Self {

@@ -138,6 +138,18 @@ async fn a_replay_selects_only_dispatched_originals_that_match_every_filter() {
 }
 
 #[tokio::test]
+async fn a_replay_by_the_time_of_sending_says_that_it_leaves_out_recent_copies() {
+    let db = Database::fresh().await;
+    sent(&db, 1).await;
+    replay(&db, "1 --to audit --ids same").await;
+    for (name, has_note) in [("audit", true), ("orders", false)] {
+        let ended =
+            run(&db, &format!("replay --destination {name} --sent-since 30m --dry-run")).await;
+        assert_eq!(ended.output.contains("leaves out the copies"), has_note, "{}", ended.output);
+    }
+}
+
+#[tokio::test]
 async fn the_search_by_time_skips_old_ids_and_misses_no_message() {
     let db = Database::fresh().await;
     db.run(

@@ -1,16 +1,26 @@
 //! On a terminal, a command's logs are text like its output. In a pipe they are JSON, for a log
-//! collector.
+//! collector. Only a terminal is asked for confirmation.
 
 use outbox_tests::{Database, Process};
 use tokio::process::Command;
 
 use super::command;
 
-/// Runs the command with a pseudo-terminal as its standard output and error.
+const SLOW_OPERATOR: &str = r"
+import os, pty, sys, time
+def read(terminal):
+    text = os.read(terminal, 65536)
+    if b'?' in text:
+        time.sleep(1)
+        os.write(terminal, b'y\n')
+    return text
+pty.spawn(sys.argv[1:], read)";
+
+/// Runs the command on a pseudo-terminal, and confirms its question after a second.
 fn on_a_terminal(command: &Command) -> Command {
     let command = command.as_std();
     let mut python = Command::new("python3");
-    python.args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])"]);
+    python.args(["-c", SLOW_OPERATOR]);
     python.arg(command.get_program()).args(command.get_args());
     python.env_clear().env("PATH", std::env::var_os("PATH").unwrap()).kill_on_drop(true);
     python.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
@@ -42,4 +52,21 @@ async fn a_log_line_is_text_on_a_terminal_and_json_in_a_pipe() {
 
     let piped = Process::start(drain_of_a_message_that_dies(&db).await).ended().await.output;
     assert!(piped.lines().any(|line| is_json(line) && line.contains("too_large")), "{piped}");
+}
+
+#[tokio::test]
+async fn an_age_does_not_move_while_the_operator_reads_the_count() {
+    for (verb, sent_at, question) in
+        [("discard --pending", "NULL", "Delete"), ("replay --ids new", "now()", "would replay")]
+    {
+        let db = Database::fresh().await;
+        let values =
+            format!("'orders', now() - interval '3603 s' + i * interval '0.5 s', {sent_at}");
+        db.fill(300, "destination, created_at, dispatched_at", &values).await;
+        let args = format!("{verb} --destination orders --until 1h --reason r");
+        let asking = on_a_terminal(&command(&db.url(), &args.split(' ').collect::<Vec<_>>()));
+        let shown = Process::start(asking).ended().await.output;
+        let n_done: i64 = db.value("SELECT n_messages::bigint FROM outbox.audit").await;
+        assert!(shown.contains(&format!("{question} {n_done} messages")), "{shown}");
+    }
 }

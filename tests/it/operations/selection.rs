@@ -123,3 +123,51 @@ async fn a_payload_search_takes_its_text_literally_in_every_state() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_payload_search_looks_inside_binary_payloads() {
+    let db = Database::fresh().await;
+    db.run(
+        r#"SELECT outbox.enqueue('orders', 't', convert_to('order 4711', 'UTF8'), content_type => 'application/x-protobuf');
+           INSERT INTO outbox.message (destination, message_type, payload, headers)
+           SELECT 'orders', 't', unnest('{a===, abc, ab!d}'::text[]), '{"content_transfer_encoding": "base64"}'"#,
+    )
+    .await;
+    assert_eq!(listed(&db.store(), &json!({"payload_contains": "4711"})).await, [1]);
+}
+
+#[tokio::test]
+async fn a_backlog_that_is_too_large_for_one_statement_is_listed_in_steps() {
+    let db = Database::fresh().await;
+    db.fill(2_010, "destination", "'orders'").await;
+    db.run(
+        "CREATE FUNCTION times_out_at_1(id bigint) RETURNS boolean LANGUAGE plpgsql COST 0.1 -- So it runs before the filters.
+         AS 'BEGIN IF id = 1 THEN RAISE query_canceled; END IF; RETURN true; END';
+         ALTER TABLE outbox.message ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY slow ON outbox.message USING (times_out_at_1(id));
+         UPDATE outbox.message SET message_type = 'rare' WHERE id = 2005",
+    )
+    .await;
+    let list = json!({"command": "list", "status": "pending", "type": "rare"});
+    let page = query(&db.read_only_store().await, list).await;
+    assert_eq!(
+        json!([page["messages"][0]["id"], page["next"], page["ended_early"]]),
+        json!([2_005, 11, true])
+    );
+}
+
+#[tokio::test]
+async fn a_messages_history_leaves_out_commands_that_did_not_select_it() {
+    let db = Database::fresh().await;
+    let store = db.store();
+    db.fill(2, "destination, correlation_id", "'orders', i").await;
+    for command in [
+        json!({"command": "discard", "pending": true, "correlation_id": "2"}),
+        json!({"command": "replay", "ids": "new", "message_id": uuid::Uuid::from_u128(1), "type": "other"}),
+    ] {
+        query(&store, with(&command, json!({"destination": "orders", "reason": "unrelated"})))
+            .await;
+    }
+    let shown = query(&store, json!({"command": "show", "id": 1})).await.to_string();
+    assert!(!shown.contains("unrelated"), "{shown}");
+}

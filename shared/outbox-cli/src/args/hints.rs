@@ -75,6 +75,12 @@ fn for_argument(typed: &str, verb: &Command) -> Option<String> {
         ("--status", "redrive" | "discard") => {
             Some("'--all' for all dead messages, or '--pending' for waiting ones".to_owned())
         }
+        ("--before" | "--older-than", "redrive" | "discard") => {
+            Some("'--dead-before' for the time of death, or '--until' for the enqueue".to_owned())
+        }
+        ("--after", "redrive" | "discard") => {
+            Some("'--dead-after' for the time of death, or '--since' for the enqueue".to_owned())
+        }
         ("--payload-contains", "redrive" | "discard" | "replay") => {
             Some("the ids that 'list --payload-contains' finds".to_owned())
         }

@@ -105,6 +105,9 @@ fn nothing_found(list: &List, page: &Page) -> String {
         _ if page.next.is_some() => "nothing found so far".to_owned(),
         Some(id) => format!("nothing found after id {id}"),
         None if list.selection.row_ids.is_some() => "nothing found among the given ids".to_owned(),
+        None if list.payload_contains.is_some() => {
+            "no message matches; the text must be exact, with its case and spaces".to_owned()
+        }
         None => "no message matches".to_owned(),
     }
 }

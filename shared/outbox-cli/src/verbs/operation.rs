@@ -84,11 +84,13 @@ async fn execute(
         return summary.of_dry_run(&preview).show(&preview, output);
     }
 
+    let mut agreed = operation.clone();
     let bar = if !is_agreed {
         let preview = count.await?;
         if !agrees(action, &preview, operation.to.as_deref(), is_to_unused)? {
             return Err(Failure::problem(format!("nothing was {}", action.past())));
         }
+        agreed = operation.as_counted(&preview);
         progress_bar(&preview)
     } else if io::stderr().is_terminal() && operation.selection.row_ids.is_none() {
         // Only the bar needs this count, so the command runs even if counting fails.
@@ -96,7 +98,7 @@ async fn execute(
     } else {
         ProgressBar::hidden()
     };
-    let request = request(action, operation.clone());
+    let request = request(action, agreed);
     match action {
         Action::Redrive => {
             let reply: Redriven = backend.send_as(request, who, &bar).await?;

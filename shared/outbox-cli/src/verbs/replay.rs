@@ -60,6 +60,7 @@ async fn start(
         let is_whole = has_every_id(&preview.selection, n_matched) && preview.matched > 0;
         return Ok(if is_whole { Exit::Ok } else { Exit::Problem });
     }
+    let mut agreed = replay.clone();
     if is_agreed {
         // A dry run's first step has the notes, and counts nothing yet.
         let first_step = Request::Replay(Replay { dry_run: true, ..replay.clone() }.into());
@@ -74,9 +75,10 @@ async fn start(
         if !is_repeat && !ask(&format!("{}\nSend them?", preview_text(&preview)))? {
             return Err(Failure::problem("nothing was replayed"));
         }
+        agreed.counted = Some(preview);
     }
 
-    let started = backend.start_replay(replay, actor).await?;
+    let started = backend.start_replay(&agreed, actor).await?;
     let id = started.id;
     if !started.has_ended() {
         let begins = if started.is_earlier {

@@ -32,7 +32,7 @@ pub struct List {
     #[cfg_attr(feature = "args", command(flatten))]
     pub selection: MessageSelection,
     /// Only messages whose payload contains exactly this text
-    #[cfg_attr(feature = "args", arg(long, value_name = "TEXT", allow_hyphen_values = true))]
+    #[cfg_attr(feature = "args", arg(long, value_name = "TEXT", allow_negative_numbers = true))]
     pub payload_contains: Option<PayloadText>,
     /// List the oldest first
     #[cfg_attr(feature = "args", arg(long))]

@@ -110,6 +110,10 @@ pub struct Preview {
     /// The pending ones by destination.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending: Vec<PendingCount>,
+    /// If the selection has ages: the same with the times that were counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(optional))]
+    pub selection: Option<MessageSelection>,
 }
 
 impl Operation {
@@ -185,15 +189,26 @@ impl Operation {
     pub async fn count(&self, store: &Store) -> Result<Preview, VerbError> {
         store.check_version().await?;
         self.selection.check_now(store).await?;
-        let criteria = self.selected().criteria();
+        let fixed = self.selected().fixed_at(store.now_ms().await?);
+        let criteria = fixed.criteria();
+        let selection = (fixed != self.selected()).then_some(fixed);
+
         if self.pending {
             let pending = store.preview_pending(&criteria, self.tried).await?;
             let matched = pending.iter().map(|count| count.messages).sum();
-            return Ok(Preview { matched, dead_letters: Vec::new(), pending });
+            return Ok(Preview { matched, dead_letters: Vec::new(), pending, selection });
         }
         let dead_letters = store.preview_dead(&criteria).await?;
         let matched = dead_letters.iter().map(|count| count.messages).sum();
-        Ok(Preview { matched, dead_letters, pending: Vec::new() })
+        Ok(Preview { matched, dead_letters, pending: Vec::new(), selection })
+    }
+
+    /// The operation with the times of its dry run. Otherwise an age would move on to other
+    /// messages while the operator reads the count.
+    #[must_use]
+    pub fn as_counted(&self, preview: &Preview) -> Self {
+        let selection = preview.selection.as_ref().unwrap_or(&self.selection).clone();
+        Self { selection, ..self.clone() }
     }
 
     fn reach(&self) -> Reach {

@@ -10,10 +10,13 @@ use serde::{Deserialize, Serialize};
 use super::selection::ReplayPlan;
 use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed, StoredReplay};
 use crate::failure::VerbError;
-use crate::moment::time;
+use crate::moment::{Moment, time};
 use crate::walk::rest_ms;
 
 const MOST_IN_A_STEP: usize = 50_000;
+
+/// As many as `outbox replay --list` shows.
+const LATEST_REPLAYS: i64 = 50;
 
 /// What a replay would do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,6 +96,7 @@ impl Replay {
         let mut notes = notes(&plan.selection, first_created_ms, &identity, store).await?;
         notes.extend(self.selection.day_left_out());
         notes.extend(other_unfinished(unfinished, store).await?);
+        notes.extend(copies_left_out(&plan.selection, store).await?);
         Ok(ReplayPreview {
             selection: plan.selection.clone(),
             matched: 0,
@@ -118,6 +122,33 @@ async fn other_unfinished(
     Ok(first_two.iter().find(is_other).map(|StoredReplay { id, .. }| {
         let list = Command::new("replay").flag("list");
         format!("Another replay, {id}, is unfinished and may select the same messages. See {list}.")
+    }))
+}
+
+/// A lost queue has also lost the copies of recent replays, whose originals may be much older.
+async fn copies_left_out(
+    selection: &ReplaySelection,
+    store: &Store,
+) -> Result<Option<String>, VerbError> {
+    let Some(Moment::At(since_ms)) = selection.messages.sent_since else { return Ok(None) };
+    let has_copied = |replay: &&StoredReplay| {
+        let Ok(ReplayPlan { selection: other, .. }) = replay.plan() else { return true };
+        let sent_to = other.to.as_ref().or(other.messages.destination.as_ref());
+        other != *selection
+            && replay.n_messages > 0
+            && replay.ended_ms.is_none_or(|ended_ms| ended_ms >= since_ms)
+            && sent_to.zip(selection.messages.destination.as_ref()).is_none_or(|(a, b)| a == b)
+    };
+
+    let latest = StoredReplay::find(store, None, None, LATEST_REPLAYS).await?;
+    let ids: Vec<_> = latest.iter().filter(has_copied).map(|it| it.id.to_string()).collect();
+    Ok((!ids.is_empty()).then(|| {
+        format!(
+            "This leaves out the copies of other replays ({}). If those were lost too, repeat \
+             their replays with --again. See {}.",
+            ids.join(", "),
+            Command::new("replay").flag("list")
+        )
     }))
 }
 

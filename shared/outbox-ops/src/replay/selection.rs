@@ -118,15 +118,12 @@ impl ReplayPlan {
         let started_ms = store.now_ms().await?;
         let messages = &mut selection.messages;
         messages.check_times(Some(started_ms))?;
-        let fixed = |time: Option<Moment>| time.map(|time| Moment::At(time.in_ms(started_ms)));
         let since_ms = messages.since.map(|since| since.in_ms(started_ms));
         if messages.until.is_none() && since_ms > Some(started_ms) {
             return usage("the start time (`since`) is ahead of the database's clock");
         }
-        messages.since = fixed(messages.since);
-        messages.until = fixed(messages.until).or(Some(Moment::At(started_ms)));
-        messages.sent_since = fixed(messages.sent_since);
-        messages.sent_until = fixed(messages.sent_until);
+        *messages = messages.fixed_at(started_ms);
+        messages.until.get_or_insert(Moment::At(started_ms));
 
         if selection.archive.is_some() {
             let plan = Self { selection, started_ms, after_id: BEFORE_FIRST_ID, last_id: i64::MAX };
@@ -137,7 +134,7 @@ impl ReplayPlan {
             store.id_range(since_ms).await?;
         if let Some(ids) = store.named_ids(&selection.messages.criteria()).await? {
             last_id = last_id.min(ids.iter().copied().max().unwrap_or(after_id));
-            after_id = after_id.max(ids.iter().min().map_or(after_id, |first| first - 1));
+            after_id = ids.iter().min().map_or(after_id, |first| first - 1);
         }
         Ok((Self { selection, started_ms, after_id, last_id }, first_created_ms))
     }

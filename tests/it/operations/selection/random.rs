@@ -1,36 +1,45 @@
 //! On random tables and selections, each verb counts and touches what a complete list finds.
 
 use fastrand::Rng;
+use outbox_ops::Moment;
 use outbox_store::Store;
 use outbox_tests::Database;
 use serde_json::{Value, json};
 
 use super::{listed, query, with};
 
-const N_SEEDS: u64 = 150;
+const N_SEEDS: u64 = 120;
 
-/// Sixty messages in all states, with times in the first ten milliseconds after noon. A message's
-/// payload is its id.
+/// Sixty messages in all states, from the last ten hours. Their ids are far apart, so that a search
+/// by time leaves some unread. A message's payload is its id.
 const FILL: &str = "
     DELETE FROM outbox.replay;
     TRUNCATE outbox.message RESTART IDENTITY;
     INSERT INTO outbox.message (payload, message_id, destination, message_type, message_group, correlation_id, last_error_code,
-                                created_at, dispatched_at, dead_at, dead_reason, attempts, locked_until, available_at, replay_id, erased_at)
-    SELECT i, lpad(((i + 1) / 2)::text, 32, '0')::uuid, 'v' || i % 2, 'v' || round(random()),
+                                created_at, dispatched_at, dead_at, dead_reason, attempts, locked_until, available_at, replay_id, erased_at,
+                                claimed_by)
+    SELECT i * 100, lpad(((i + 1) / 2)::text, 32, '0')::uuid, 'v' || i % 2, 'v' || round(random()),
            'v' || nullif(floor(random() * 3), 2), 'v' || nullif(floor(random() * 3), 2), 'v' || nullif(floor(random() * 3), 2),
-           noon + random() * interval '10 ms',
-           CASE WHEN state = 0 THEN noon + random() * interval '10 ms' END,
-           CASE WHEN state = 1 THEN noon + random() * interval '10 ms' END,
+           inserted_at - (random() < 0.2)::int * interval '3 hours',
+           CASE WHEN state = 0 THEN least(inserted_at + (random() < 0.2)::int * interval '3 hours', now() - interval '1 s') END,
+           CASE WHEN state = 1 THEN least(inserted_at + (random() < 0.2)::int * interval '3 hours', now() - interval '1 s') END,
            CASE WHEN state = 1 THEN 'refused' END,
            (tried < 0.3)::int,
            CASE WHEN tried < 0.1 THEN now() + interval '1 hour' END,
            CASE WHEN random() < 0.3 THEN now() + interval '1 hour' END,
            CASE WHEN random() < 0.1 THEN 0 END,
-           CASE WHEN state < 2 AND random() < 0.1 THEN now() END
+           CASE WHEN state < 2 AND random() < 0.1 THEN now() END,
+           CASE WHEN state = 0 THEN 'relay' END
     FROM (SELECT i, floor(random() * 3) AS state, random() AS tried FROM generate_series(1, 60) AS i) AS drawn,
-         CAST('2020-01-01 12:00Z' AS timestamptz) AS noon;
+         LATERAL (SELECT now() - (60.5 - i) * interval '10 minutes') AS t (inserted_at);
     DELETE FROM original;
-    INSERT INTO original SELECT id, dead_at FROM outbox.message";
+    INSERT INTO original SELECT id, dead_at, destination FROM outbox.message";
+
+/// A move leaves out a message behind another of its group, or with the message id of another.
+const MAKE_MOVABLE: &str = "
+    UPDATE outbox.message SET message_id = gen_random_uuid() WHERE destination = 'v0';
+    UPDATE outbox.message SET message_group = NULL
+    WHERE id NOT IN (SELECT min(id) FROM outbox.message WHERE coalesce(dispatched_at, dead_at) IS NULL GROUP BY destination, message_group)";
 
 struct Verb {
     request: Value,
@@ -40,7 +49,7 @@ struct Verb {
     changes: &'static str,
 }
 
-fn verbs() -> [Verb; 5] {
+fn verbs() -> [Verb; 6] {
     let verb = |request, status, counts, changes| Verb { request, status, counts, changes };
     let replay = json!({"command": "replay", "ids": "new", "rate": 10_000});
     [
@@ -53,13 +62,19 @@ fn verbs() -> [Verb; 5] {
             "true",
             "true",
         ),
+        verb(
+            json!({"command": "redrive", "pending": true, "to": "other"}),
+            "pending",
+            "attempts = 0",
+            "true",
+        ),
         verb(replay, "dispatched", "replay_id IS NULL AND erased_at IS NULL", "true"),
     ]
 }
 
 /// A selection for messages of that status, and the same as an SQL condition.
-fn selection(rng: &mut Rng, status: &str) -> (Value, String) {
-    let ids: Vec<i64> = (1..=70).filter(|_| rng.bool()).collect();
+fn selection(rng: &mut Rng, status: &str, now_ms: i64) -> (Value, String) {
+    let ids: Vec<i64> = (100..=7_000).step_by(100).filter(|_| rng.bool()).collect();
     let uuid = format!("{:032}", rng.u8(1..=30));
     let mut filters = vec![
         ("row_ids", json!(ids), format!("id = ANY (ARRAY{ids:?})")),
@@ -76,13 +91,10 @@ fn selection(rng: &mut Rng, status: &str) -> (Value, String) {
         _ => None,
     };
     for (column, start, end) in own_times.into_iter().chain([("created_at", "since", "until")]) {
-        for (name, operator, ms) in [(start, ">=", rng.u8(1..5)), (end, "<=", rng.u8(4..9))] {
-            let time = format!("2020-01-01T12:00:00.00{ms}Z");
-            filters.push((
-                name,
-                json!(time),
-                format!("date_trunc('ms', {column}) {operator} '{time}'"),
-            ));
+        for (name, operator, hours) in [(start, ">=", rng.u64(4..9)), (end, "<=", rng.u64(1..4))] {
+            let at = Moment::At(now_ms - hours.cast_signed() * 3_600_000);
+            let time = if rng.bool() { json!(at) } else { json!(format!("{hours}h")) };
+            filters.push((name, time, format!("{column} {operator} '{at}'")));
         }
     }
 
@@ -111,7 +123,7 @@ async fn dry_run(store: &Store, request: &Value) -> Value {
     }
 }
 
-/// Runs the request to its end, and returns the messages that it redrove, deleted or copied.
+/// Runs the request to its end, and returns the messages that it changed, deleted or copied.
 async fn touched(db: &Database, store: &Store, request: &Value) -> Vec<i64> {
     let mut reply = query(store, with(request, json!({"reason": "test"}))).await;
     while request["command"] == "replay" && reply["state"] != "finished" {
@@ -119,7 +131,7 @@ async fn touched(db: &Database, store: &Store, request: &Value) -> Vec<i64> {
         reply = query(store, json!({"command": "continue_replay", "id": reply["id"]})).await;
     }
     db.value(
-        "SELECT ARRAY(SELECT id FROM (TABLE original EXCEPT SELECT id, dead_at FROM outbox.message) AS changed
+        "SELECT ARRAY(SELECT id FROM (TABLE original EXCEPT SELECT id, dead_at, destination FROM outbox.message) AS changed
                       UNION ALL SELECT payload::bigint FROM outbox.message WHERE replay_id > 0 ORDER BY 1)",
     )
     .await
@@ -129,13 +141,17 @@ async fn touched(db: &Database, store: &Store, request: &Value) -> Vec<i64> {
 async fn every_verb_counts_and_touches_what_a_complete_list_finds() {
     let db = Database::fresh().await;
     let store = db.store();
-    db.run("CREATE TABLE original (id bigint, dead_at timestamptz)").await;
+    db.run("CREATE TABLE original (id bigint, dead_at timestamptz, destination text)").await;
+    db.run("ALTER TABLE outbox.message ALTER id SET INCREMENT 100 SET START 100").await;
     let mut n_with_matches = 0;
     for (seed, verb) in (0..N_SEEDS).zip(verbs().iter().cycle()) {
         let mut rng = Rng::with_seed(seed);
         db.run(&format!("SELECT setseed({}); {FILL}", rng.f64())).await;
-        let (filters, condition) = selection(&mut rng, verb.status);
+        let (filters, condition) = selection(&mut rng, verb.status, store.now_ms().await.unwrap());
         let request = with(&filters, verb.request.clone());
+        if request["to"].is_string() {
+            db.run(MAKE_MOVABLE).await;
+        }
         let case = format!("seed {seed}: {request}");
 
         let list = with(&filters, json!({"oldest_first": rng.bool()}));

@@ -69,7 +69,8 @@ pub(super) async fn run(
 
     let redrive = async |backend: &Backend, preview: &Preview| {
         let rate = rate.as_ref().map(|rate| rate.share(preview));
-        let request = Request::Redrive(Box::new(Operation { rate, ..operation.clone() }));
+        let request =
+            Request::Redrive(Box::new(Operation { rate, ..operation.as_counted(preview) }));
         let reply = backend.send_as(request, &terms.who, &ProgressBar::hidden()).await?;
         let summary = OperationSummary::new(Action::Redrive, operation, false).of_redrive(&reply);
         Ok(SourceRedrive { reply, left_out: summary.left_out() })

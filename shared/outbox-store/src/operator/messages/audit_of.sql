@@ -12,14 +12,14 @@
 -- The message's own row shows which replay inserted it. An erasure names every message that it changed.
 -- Uses message_pkey.
 WITH marks AS MATERIALIZED (
-    SELECT array_agg(m.replay_id) AS replay_ids
+    SELECT array_agg(m.replay_id) AS replay_ids, array_agg(m.message_type) AS types, array_agg(m.correlation_id) AS correlation_ids
     FROM outbox.message AS m
     WHERE m.id = ANY ($1::bigint[])
 )
 SELECT (extract(epoch FROM a.acted_at) * 1000)::bigint AS acted_ms,
        a.actor, a.db_user, a.action, a.reason, named.names_it
 FROM (
-    SELECT id, acted_at, actor, db_user, action, selection, reason, details,
+    SELECT id, acted_at, actor, db_user, action, selection, n_messages, reason, details,
            sum(pg_column_size(details)) OVER (ORDER BY id DESC ROWS UNBOUNDED PRECEDING) AS bytes_so_far
     FROM outbox.audit
     ORDER BY id DESC
@@ -30,10 +30,12 @@ CROSS JOIN LATERAL (
     SELECT (a.id = ANY (marks.replay_ids)) IS TRUE
            OR EXISTS (
                SELECT FROM unnest($1::bigint[]) AS of (id)
-               WHERE coalesce(a.selection -> 'row_ids', a.selection -> 'ids') @> to_jsonb(of.id)
+               WHERE a.selection -> 'ids' @> to_jsonb(of.id)
+                  OR (a.n_messages > 0 AND a.selection -> 'row_ids' @> to_jsonb(of.id))
                   OR a.details ? of.id::text
            )
-           OR (a.selection ->> 'message_id' = ANY ($2::text[]) AND coalesce(a.selection ->> 'destination' = ANY ($3::text[]), true)) IS TRUE
+           OR (a.n_messages > 0 AND a.selection ->> 'message_id' = ANY ($2::text[])
+               AND coalesce(a.selection ->> 'destination' = ANY ($3::text[]), true)) IS TRUE
            OR EXISTS (
                SELECT FROM unnest($2::text[]) AS of (message_id)
                WHERE CASE WHEN $5::bigint IS NULL OR pg_column_size(a.details) <= 4000 OR a.bytes_so_far <= 2000000
@@ -48,6 +50,8 @@ WHERE named.names_it
         AND coalesce(a.selection -> 'ids', a.selection -> 'message_id') IS NULL
         AND coalesce(a.selection ->> 'destination', '*') = ANY (ARRAY['*'] || $3::text[])
         AND (a.selection ->> 'message_group' IS NULL OR a.selection ->> 'message_group' = ANY ($4::text[]))
+        AND (a.selection ->> 'message_type' IS NULL OR a.selection ->> 'message_type' = ANY (marks.types))
+        AND (a.selection ->> 'correlation_id' IS NULL OR a.selection ->> 'correlation_id' = ANY (marks.correlation_ids))
    )
 ORDER BY a.id DESC
 LIMIT 20

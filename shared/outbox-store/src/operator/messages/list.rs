@@ -132,8 +132,7 @@ impl Store {
     /// payload.
     ///
     /// # Errors
-    /// [`Error::is_cancelled`] is true if there are too many dead or unfinished messages to read in
-    /// time.
+    /// [`Error::is_cancelled`] is true if not even the first rows can be read in time.
     pub async fn list(&self, filter: &Filter) -> Result<Listed, Error> {
         self.listing(filter).list().await.map(ListedRows::into_released)
     }

@@ -91,17 +91,24 @@ impl Listing<'_> {
     }
 
     pub async fn list(&self) -> Result<ListedRows, Error> {
-        if self.has_index() {
-            return self.by_index(self.state == Some(State::Dead)).await;
-        }
-        self.walk(LIST).await
+        let is_by_index =
+            self.has_index() && (self.payload_contains.is_none() || !self.is_too_many().await?);
+        self.find(is_by_index, LIST).await
     }
 
     pub async fn search(&self) -> Result<ListedRows, Error> {
-        if self.has_index() && !self.is_too_many().await? {
-            return self.by_index(self.state == Some(State::Dead)).await;
+        self.find(self.has_index() && !self.is_too_many().await?, SEARCH).await
+    }
+
+    async fn find(&self, is_by_index: bool, walk: Walk) -> Result<ListedRows, Error> {
+        if is_by_index {
+            match self.by_index(self.state == Some(State::Dead)).await {
+                // There are too many for one statement, but a walk can be continued.
+                Err(error) if error.is_cancelled() => {}
+                listed => return listed,
+            }
         }
-        self.walk(SEARCH).await
+        self.walk(walk).await
     }
 
     /// Whether the state's index is the shortest way. A walk over named ids reads only those.
@@ -160,7 +167,7 @@ impl Listing<'_> {
 
     async fn walk(&self, walk: Walk) -> Result<ListedRows, Error> {
         let (condition, now_us) = self.condition().await?;
-        let floor = match self.criteria.since {
+        let floor = match self.criteria.since.filter(|_| condition.ids.is_none()) {
             Some(since) => {
                 self.store.id_range(Some(since.first_us(now_us) / 1_000)).await?.after_id
             }

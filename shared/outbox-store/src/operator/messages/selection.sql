@@ -27,8 +27,12 @@ AND ($2 ->> 'state' IS NULL OR $2 ->> 'state' = ANY (
         ELSE ARRAY['pending', 'scheduled']
     END
 ))
--- Only a search by payload has this line, so that no other needs the privilege to read payloads.
+-- Only a search by payload has these lines, so that no other needs the privilege to read payloads.
 -- begin payload
-AND ($2 ->> 'payload_contains' IS NULL OR strpos(m.payload, $2 ->> 'payload_contains') > 0)
+AND ($2 ->> 'payload_contains' IS NULL OR strpos(m.payload, $2 ->> 'payload_contains') > 0 OR CASE
+    -- A producer can set the header by hand, so the payload may not be base64.
+    WHEN m.headers ->> 'content_transfer_encoding' = 'base64' AND octet_length(m.payload) % 4 = 0 AND m.payload ~ '^[A-Za-z0-9+/]*={0,2}$'
+    THEN position(convert_to($2 ->> 'payload_contains', 'UTF8') IN decode(m.payload, 'base64')) > 0
+END)
 -- end payload
 -- end selection
