@@ -80,7 +80,11 @@ async fn purge(
             new_stack::has_worked();
             run.purged(report.purged);
         }
-        Err(failure) if report.purged == 0 && new_stack::excuses(&failure.code) => run.discard(),
+        Err(failure) if report.purged > 0 => {
+            run.failed_after_purging(report.purged);
+            return Err(failure);
+        }
+        Err(failure) if new_stack::excuses(&failure.code) => run.discard(),
         Err(failure) => return Err(failure),
     }
     Ok(Reply::new(&report))

@@ -272,6 +272,26 @@ async fn metric_lines_stay_valid_with_many_oddly_named_destinations() {
 }
 
 #[tokio::test]
+async fn a_purge_that_is_behind_still_counts_what_it_purged() {
+    let db = Database::fresh().await;
+    db.pending(9).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
+    let mut command = program("purge");
+    command.env("OUTBOX_DATABASE_URL", db.url());
+    // A run that starts within its margin has time for one batch.
+    command.envs([("OUTBOX_DEADLINE_MARGIN_MS", "20000"), ("OUTBOX_PURGE_BATCH_SIZE", "1")]);
+    let purge = Function::start(command).await;
+    for _ in 0..3 {
+        _ = purge.invoke(&json!({}), Duration::from_secs(19)).await;
+    }
+
+    let names = ["outbox.run.failed", "outbox.purged.messages"];
+    let lines = metric_lines(&purge).await;
+    let found: Vec<_> = lines.iter().map(|line| values(line, names)).collect();
+    assert_eq!(found, [[0, 1], [0, 1], [1, 1]].map(|run| run.map(Value::from)));
+}
+
+#[tokio::test]
 async fn each_purge_and_each_admin_command_writes_its_metrics() {
     let db = Database::fresh().await;
     db.pending(3).await;

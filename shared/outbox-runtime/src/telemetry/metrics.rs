@@ -206,6 +206,11 @@ impl MeasuredRun<'_> {
         self.end(false, &[(&table::PURGED, Count(n_messages))]);
     }
 
+    /// Ends a purge that failed after it had deleted messages.
+    pub fn failed_after_purging(mut self, n_messages: u64) {
+        self.end(true, &[(&table::PURGED, Count(n_messages))]);
+    }
+
     /// Ends a command of an operator.
     pub fn answered(mut self) {
         self.end(false, &[]);
