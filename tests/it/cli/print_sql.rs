@@ -96,6 +96,23 @@ async fn flyway_files_are_numbered_after_the_existing_ones_and_apply_one_by_one(
 }
 
 #[tokio::test]
+async fn a_flyway_version_with_several_parts_is_raised_in_its_last_part() {
+    for (existing, expected) in [
+        (
+            &["V1__a.sql", "V2025.12.30.1700__b.sql", "V2026.01.05.0900__c.sql"][..],
+            "V2026.01.05.0901",
+        ),
+        (&["V1_9__a.sql", "V1_10__2fa.sql"], "V1_11"),
+        (&["V1.1__a.sql", "V1.2__b.sql", "V2__c.sql"], "V3"),
+    ] {
+        let folder = folder_with(existing);
+        let files = write_into(&folder, &[]).await;
+        assert_eq!(files, [format!("{expected}__outbox_v{SCHEMA_VERSION}_install.sql")]);
+        fs::remove_dir_all(folder).unwrap();
+    }
+}
+
+#[tokio::test]
 async fn a_new_folder_gets_the_install_and_a_folder_with_an_older_version_gets_the_upgrade() {
     let new = folder_with(&[]);
     assert_eq!(write_into(&new, &[]).await, [format!("V1__outbox_v{SCHEMA_VERSION}_install.sql")]);

@@ -77,11 +77,11 @@ impl MigrationFolder {
 
     /// Writes one file for each script, and returns their paths.
     pub(super) fn write(&self, scripts: &[MigrationScript]) -> Result<Vec<String>, Failure> {
-        let (first, width) = self.next_number();
+        let NextVersion { lead, number: first, width } = self.next_version();
         let write = |(number, MigrationScript { name, sql }): (u128, &MigrationScript)| {
             let name = name.replacen('V', "outbox_v", 1).replacen("__", "_", 1) + &self.suffix;
             let path = self.path.join(match self.layout {
-                Layout::Flyway => format!("V{number:0width$}__{name}.sql"),
+                Layout::Flyway => format!("V{lead}{number:0width$}__{name}.sql"),
                 Layout::Prisma => format!("{number}_{name}/migration.sql"),
             });
             let folder = path.parent().unwrap_or(&self.path);
@@ -93,17 +93,46 @@ impl MigrationFolder {
         (first..).zip(scripts).map(write).collect()
     }
 
-    /// The number that sorts after all others, and the digits to which the folder pads its numbers.
-    fn next_number(&self) -> (u128, usize) {
-        let prefix = if self.layout == Layout::Flyway { "V" } else { "" };
-        let number = |name: &String| {
-            let digits = name.strip_prefix(prefix)?.split(|c: char| !c.is_ascii_digit()).next()?;
-            Some((digits.parse::<u128>().ok()?.saturating_add(1), digits.len()))
-        };
-        let (next, width) = self.names.iter().filter_map(number).max().unwrap_or((1, 1));
+    fn next_version(&self) -> NextVersion {
+        let names = self.names.iter();
         match self.layout {
-            Layout::Flyway => (next, width),
-            Layout::Prisma => (next.max(timestamp()), width),
+            Layout::Flyway => NextVersion::after(names.filter_map(|it| it.strip_prefix('V'))),
+            Layout::Prisma => {
+                let numbers = names.filter_map(|it| it.split(|c: char| !c.is_ascii_digit()).next());
+                let next = NextVersion::after(numbers);
+                NextVersion { number: next.number.max(timestamp()), ..next }
+            }
+        }
+    }
+}
+
+/// A version that sorts after all others. In `1.4.03`, the lead is `1.4.` and the width is 2.
+struct NextVersion {
+    lead: String,
+    number: u128,
+    width: usize,
+}
+
+impl NextVersion {
+    /// It gets as many parts as the folder's versions usually have. Raising the first part of a date
+    /// would put the team's later migrations out of order.
+    fn after<'a>(names: impl Iterator<Item = &'a str>) -> Self {
+        let parts = |name: &'a str| name.split(|c: char| !c.is_ascii_digit());
+        let mut versions: Vec<(Vec<u128>, &str)> = names
+            .map(|name| (parts(name).map_while(|it| it.parse().ok()).collect(), name))
+            .collect();
+        versions.retain(|(numbers, _)| !numbers.is_empty());
+        versions.sort_by_key(|(numbers, _)| numbers.len());
+        let Some((latest, name)) = versions.iter().max() else {
+            return Self { lead: String::new(), number: 1, width: 1 };
+        };
+
+        let (median, _) = &versions[(versions.len() - 1) / 2];
+        let n_kept = median.len().min(latest.len()) - 1;
+        Self {
+            lead: name.split_inclusive(|c: char| !c.is_ascii_digit()).take(n_kept).collect(),
+            number: latest[n_kept].saturating_add(1),
+            width: parts(name).nth(n_kept).map_or(1, str::len),
         }
     }
 }
