@@ -135,7 +135,8 @@ impl Doctor {
                 }
             }
             if matches!(role, Login::Relay | Login::Admin) {
-                backlog = or_finding(store.limited_backlog().await, &mut findings)?.unwrap_or_default();
+                backlog =
+                    or_finding(store.limited_backlog().await, &mut findings)?.unwrap_or_default();
                 // A login that may not read this has its finding above.
                 findings.extend(commit_order::judge(
                     &with_commit_order(store).await.unwrap_or_default(),
