@@ -47,12 +47,14 @@ impl<'a> Logins<'a> {
                 }
                 Err(error) => return Err(error),
             }
+
             match wanted.let_connect(client, dry_run).await? {
                 AccessStep::Nothing => {}
                 AccessStep::Run(sql) => statements.push(sql),
                 AccessStep::Refused(advice) => problems.push(advice),
             }
         }
+
         Ok((statements, problems))
     }
 

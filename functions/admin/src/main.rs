@@ -107,9 +107,11 @@ impl AdminHandler {
         let run = self.metrics.start();
         let Event { request, operator, source, is_via, is_deploy, .. } = event.payload;
         let request = request.map_err(|error| self.failure(&error, &self.settings.database))?;
+
         // Lambda sets this to the ARN that IAM has authorized.
         let invoked = &event.context.invoked_function_arn;
         check_alias(invoked, &request).inspect_err(log::failed)?;
+
         let mut deadline = outbox_runtime::deadline(event.context.deadline);
         if is_via && !matches!(request, Request::Migrate(_)) {
             deadline = deadline.min(Instant::now() + TIME_LIMIT);
@@ -122,9 +124,11 @@ impl AdminHandler {
             queue: self.queue.as_ref().filter(|_| !invoked.ends_with(READ_ONLY)),
             deadline,
         };
+
         if is_deploy {
             deploy::require_destinations(self.destinations_error.as_deref())?;
         }
+
         let reply = match (&self.sources, call.source, &request) {
             (None, _, _) if is_deploy => Box::pin(deploy::single(self.job(&call))).await?,
             (Some(sources), _, _) if is_deploy => {
@@ -152,6 +156,7 @@ impl AdminHandler {
                 Box::pin(logs::of_source(name, answered)).await?
             }
         };
+
         run.answered();
         Ok(reply)
     }

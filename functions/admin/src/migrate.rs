@@ -179,6 +179,7 @@ impl MigrationJob<'_> {
         if !has_secret && (has_iam || mode == Mode::Deploy) {
             trials.push((self.own, Login::Admin));
         }
+
         let mut connectors = Connectors::default();
         let mut problems = Vec::new();
         for (database, role) in trials {
@@ -190,12 +191,14 @@ impl MigrationJob<'_> {
                 };
                 tried.map_err(|error| database.failure(&error, Some(role.group())))
             };
+
             if let Err(Failure { message, .. }) = self.with_retries(mode, trial).await {
                 problems
                     .push(format!("a trial with the {} login failed: {message}", role.as_str()));
             }
             pool.close().await;
         }
+
         Ok(problems)
     }
 

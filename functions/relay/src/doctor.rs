@@ -36,6 +36,7 @@ async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &m
     if !settings.relay.enabled {
         findings.push(Finding::note("relay", "OUTBOX_ENABLED is false, so runs send nothing"));
     }
+
     let destinations = &settings.relay.destinations;
     let mut allowed_bytes = None;
     let examined = Doctor::examine_as(store, Some(Login::Relay)).await;
@@ -55,6 +56,7 @@ async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &m
         }
         Err(error) => findings.push(Finding::problem("database", error.to_string())),
     }
+
     let publisher = AwsPublisher::new(aws);
     let allowed = allowed_bytes.as_ref();
     let schema = &settings.schema;
@@ -69,6 +71,7 @@ async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &m
         }
     );
     findings.extend(of_destinations.into_iter().chain(of_probe_queue));
+
     if let Some(url) = wake_queue() {
         let queue = WakeQueue::new(&outbox_runtime::with_fresh_connections(aws), url);
         findings.push(Doctor::examine_wake_queue(&queue).await);

@@ -194,6 +194,7 @@ impl FullCommand {
             }
             _ => {}
         }
+
         let request: outbox_ops::Request = convert(&applicable.to_json());
         let reply = Box::pin(request.run(store, actor, limits)).await.map_err(Error::of)?;
         Ok(self.read_reply(reply.json()).expect("the reply has the released JSON"))

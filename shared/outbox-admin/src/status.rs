@@ -94,6 +94,7 @@ impl Serialize for Status {
                 counts: counts.clone(),
                 is_unknown: self.problems.contains(&convert(&unknown_destination(counts))),
             });
+
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("healthy", &self.healthy)?;
         map.serialize_entry("problems", &self.problems)?;

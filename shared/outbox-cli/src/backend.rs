@@ -114,6 +114,7 @@ impl Backend {
         if let Some(reply) = Box::pin(self.replay_or_erase(&request, &actor)).await? {
             return Ok((reply, None));
         }
+
         let mut progress = Progress::default();
         let mut needs_wake = false;
         let ended = loop {
@@ -130,6 +131,7 @@ impl Backend {
             bar.set_position(progress.n_messages);
         };
         bar.finish_and_clear();
+
         let warning = match self {
             Self::Database { store, .. } if needs_wake => {
                 wake_or_check_timer(store, self.source()).await

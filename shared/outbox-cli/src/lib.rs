@@ -90,12 +90,14 @@ async fn execute(
     let via = via::choose(&verb, via)?;
     let via = via.as_deref();
     source::choose(&verb, source, via.is_some())?;
+
     // These stop gracefully, with their own handlers.
     if !matches!(verb, Verb::Relay(_) | Verb::Bench(_) | Verb::Tail(_) | Verb::Enqueue(_))
         && std::process::id() == 1
     {
         signals::exit_at_signal()?;
     }
+
     // One future with all verbs in it would be slow to compile: see `backend.rs`.
     let work = match verb {
         Verb::Migrate(ref args) => migrate::run(args, via, output).boxed_local(),

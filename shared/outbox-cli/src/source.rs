@@ -25,12 +25,14 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>, is_via: bool) -> Result<
         let refusal = Failure::usage("this command uses no database: leave out --source");
         return flag.map_or(Ok(()), |_| Err(refusal));
     }
+
     // A producer has its own database and no list. It sets OUTBOX_SOURCE only to name itself in
     // wakes.
     let has_one_database = !is_via
         && Sources::from_env().is_none()
         && !matches!(verb, Verb::Verify(_) | Verb::Relay(_));
     let is_only_for_wakes = flag.is_none() && has_one_database;
+
     let Some(name) = flag.or_else(chosen_source) else { return Ok(()) };
     // The value is not shown, because it may be a database URL.
     if !SourceEntry::is_name(&name) {
@@ -38,6 +40,7 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>, is_via: bool) -> Result<
             "--source and OUTBOX_SOURCE take a name of 1 to 63 letters, digits, - and _",
         ));
     }
+
     if is_only_for_wakes {
         NAME_IN_WAKES.get_or_init(|| name);
     } else {

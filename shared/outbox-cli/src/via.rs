@@ -11,12 +11,14 @@ use crate::args::{MigrateArgs, Verb};
 pub(crate) fn choose(verb: &Verb, flag: Option<String>) -> Result<Option<String>, Failure> {
     let is_flag = flag.is_some();
     let Some(function) = flag.or_else(settings::via) else { return Ok(None) };
+
     let refuse = |name: &str, or: &str| {
         let undo = if is_flag { "leave out --via" } else { "unset OUTBOX_VIA" };
         Err(Failure::usage(format!(
             "{name} cannot go through the admin function: {undo} and set OUTBOX_DATABASE_URL{or}"
         )))
     };
+
     match verb {
         Verb::Enqueue(_) => refuse("enqueue", ""),
         Verb::Bench(_) => refuse("bench", ""),

@@ -268,6 +268,7 @@ impl Inbox {
             Ok(Err(error)) => Failure::of(error.as_ref()),
             Err(_panic) => Failure::panicked(),
         };
+
         // If this fails, the connection is gone, and the next messages would fail too.
         transaction.rollback().await?;
         Ok(Outcome::Failed(failure))

@@ -193,6 +193,7 @@ impl Inbox {
             transaction.rollback().await?;
             return Ok(Outcome::Duplicate);
         }
+
         let ended = AssertUnwindSafe(handler(&mut transaction, message)).catch_unwind().await;
         let failure = match ended {
             Ok(Ok(())) => match transaction.execute(self.consumer.end_of_handler()).await {
@@ -205,6 +206,7 @@ impl Inbox {
             Ok(Err(error)) => Failure::of(error.as_ref()),
             Err(_panic) => Failure::panicked(),
         };
+
         transaction.rollback().await?;
         Ok(Outcome::Failed(failure))
     }

@@ -65,6 +65,7 @@ impl<P: Publish, S: RelayStore> Calls<P, S> {
         let mut unused = claim.probes.clone();
         unused.retain(|name| !claim.has_any_of(name));
         mark::release_trials(&self.store, claim.token, &unused, times.claim_until).await;
+
         let deadlines = Deadlines::of(&claim.messages, &ages, &self.destinations, started);
         let cutoff = times.cutoff(claim.leased_until.into());
         match within(Some(cutoff.answer), Box::pin(self.record_places(&claim))).await {

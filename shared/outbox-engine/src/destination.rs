@@ -298,6 +298,7 @@ impl DestinationState {
     ) -> Option<(i64, Mark)> {
         let batch = end_call(&mut self.queue, token, carried);
         self.bucket.finish(&self.settings.name, &permit, result.as_ref(), SystemTime::now());
+
         let mut mark = match result {
             Some(Ok(())) => {
                 batch.stored(entry, Instant::now());
@@ -313,6 +314,7 @@ impl DestinationState {
             }
             None => Mark::Released,
         };
+
         batch.packer.not_stored(entry.message.message_group.as_deref());
         batch.deadlines.shorten_retry(entry.message.id, &mut mark, Instant::now());
         logs::failure(&entry.message, &mark);

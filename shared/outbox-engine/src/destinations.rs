@@ -168,6 +168,7 @@ impl RunDestinations {
         for message in claim.messages.iter().filter(|message| message.message_group.is_none()) {
             *counts.entry(&message.destination).or_default() += 1;
         }
+
         let n_grouped = claim.messages.iter().filter(|it| it.message_group.is_some()).count();
         let is_full =
             wanted.groups.iter().map(|it| it.n_messages as usize).sum::<usize>() <= n_grouped;
@@ -178,6 +179,7 @@ impl RunDestinations {
             groups.has_backlog = is_full;
             groups.may_have_more |= is_full || claim.is_cut || n_grouped != 1;
         }
+
         for quota in &wanted.ungrouped {
             let name = quota.destination.as_str();
             let state = &mut self.all[self.indexes[name]];

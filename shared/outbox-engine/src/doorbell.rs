@@ -115,6 +115,7 @@ impl DoorbellWatch {
         // Opening needs a query on the pool. Beside the first scan, that would cost a second
         // connection.
         self.is_awaited.notified().await;
+
         let (mut open_in, mut was_lost) = (Duration::ZERO, false);
         loop {
             // The old session listens until its successor is open. Opening is never cut short,
@@ -129,6 +130,7 @@ impl DoorbellWatch {
                 }
                 Err(lost) => Err(lost),
             };
+
             open_in = if opened.is_ok() { LIFETIME } else { PAUSE_AFTER_FAILURE };
             match opened {
                 Ok(successor) => {

@@ -36,6 +36,7 @@ pub(crate) fn failure(message: &Message, mark: &Mark) {
             "message is dead"
         );
     }
+
     let Mark::Retry { delay, gives_attempt_back, code, .. } = mark else { return };
     macro_rules! log {
         ($level:ident) => {
@@ -51,6 +52,7 @@ pub(crate) fn failure(message: &Message, mark: &Mark) {
             )
         };
     }
+
     let mut recent = RECENT_WARNINGS.lock().unwrap_or_else(PoisonError::into_inner);
     if may_warn(&mut recent, &message.destination, code, Instant::now()) {
         log!(warn);

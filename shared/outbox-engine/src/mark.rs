@@ -88,6 +88,7 @@ async fn write_with_retries(
     // A frozen process may wake too late. The token guards the mark, so it is still worth a try.
     let until = cutoff.mark.max(Instant::now() + FIRST_TRY);
     let until = earlier(until, cutoff.end);
+
     let mut pause = FIRST_PAUSE;
     loop {
         let try_until = until.min(Instant::now() + LONGEST_TRY);
@@ -110,6 +111,7 @@ async fn write_with_retries(
                 tracing::warn!(error.r#type = error.code(), "marking failed and is tried again");
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(LONGEST_PAUSE);
+
                 // Keep half of the time for the mark itself, in case the whole table is locked.
                 let half = before(until, until.saturating_duration_since(Instant::now()) / 2);
                 if store.is_lock_timeout(&error)
@@ -149,6 +151,7 @@ pub(crate) async fn write_breakers(
         }
         Ok(())
     };
+
     if let Err(error) = within(until, write).await {
         tracing::warn!(error.r#type = error.code(), "could not write the state of the breakers");
     }

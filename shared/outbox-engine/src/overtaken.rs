@@ -15,12 +15,14 @@ pub(crate) fn log_and_count(
     if !destination.target.is_fifo() {
         return 0;
     }
+
     let mut n_overtaken = 0;
     let mut rest = entries.iter().map(|entry| &entry.message).zip(outcomes);
     while let Some((message, outcome)) = rest.next() {
         let (Some(_), Outcome::Failed(failure)) = (&message.message_group, outcome) else {
             continue;
         };
+
         let accepted = rest.clone().find(|(later, outcome)| {
             later.message_group == message.message_group
                 && matches!(outcome, Outcome::Accepted { .. })

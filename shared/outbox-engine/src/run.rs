@@ -108,6 +108,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         while !self.is_over() || self.extend_turn().await {
             self.follow_table_check();
             self.doorbell.mute_until(self.pace.busy_until());
+
             let started = Instant::now();
             let result = match self.next_step(started) {
                 Step::MoveBookmark => self.move_bookmark().await,
@@ -126,6 +127,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
                     break;
                 }
             };
+
             if let Err(error) = result
                 && !self.mend_bookmark(&error).await
             {
@@ -136,6 +138,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
                 }
             }
         }
+
         self.sender.work_until(Sender::is_idle, None).await;
         self.finish_table_check().await;
         for destination in &mut self.sender.destinations.all {
@@ -159,6 +162,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         if !self.sender.may_claim() {
             return Step::Wait(None);
         }
+
         let room = self.sender.room();
         let can_claim = self.sender.destinations.any(|it| it.wants_claim(room));
         let can_find = self.sender.destinations.any(|it| it.wants_groups(room));
@@ -188,6 +192,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         if situation.sending != Sending::BackedUp {
             self.pace.end_round(now);
         }
+
         let is_finished = situation.is_finished();
         if is_finished && std::mem::take(&mut self.suspects.may_exist) {
             return Step::Suspects;
@@ -195,11 +200,13 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
         if is_finished {
             self.sender.batch_size.drained();
         }
+
         self.retries.succeeded();
         let is_any_blocked =
             self.sender.destinations.any(|it| it.is_late || !it.breaker.allows(false));
         self.sender.report.counts.drained =
             is_finished && !is_any_blocked && self.bookmark.hides_nothing();
+
         match self.pace.next(situation, now) {
             Next::Answer => Step::Answer,
             Next::Scan(at) => {

@@ -189,11 +189,13 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         if claim.messages.is_empty() {
             return;
         }
+
         let mut open = OpenClaim::new(&claim, self.times.cutoff(claim.leased_until.into()));
         let mut sorted: BTreeMap<usize, Vec<Message>> = BTreeMap::new();
         for message in claim.messages {
             sorted.entry(self.destinations.index(&message.destination)).or_default().push(message);
         }
+
         for (to, messages) in sorted {
             let state = &mut self.destinations.all[to];
             let (mut batch, marks) = Batch::new(
@@ -211,6 +213,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             if state.batches_groups {
                 batch.packer.batch_groups();
             }
+
             self.report.count(&state.settings.name, &marks);
             open.add(marks);
             if state.queue.is_empty() {
@@ -218,6 +221,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             }
             state.queue.push(batch);
         }
+
         self.claims.insert(claim.token, open);
         self.start_calls();
     }
@@ -273,6 +277,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
                 if was_retried {
                     state.breaker.request_retried(Instant::now());
                 }
+
                 let n_overtaken = overtaken::log_and_count(&state.settings, &entries, &outcomes);
                 self.report.overtaken += n_overtaken;
                 (self.calls.observer)(RunProgress::Overtaken(n_overtaken));
@@ -291,6 +296,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
                 if let Some(error) = error {
                     self.fail(error);
                 }
+
                 for (to, groups) in freed {
                     self.destinations.all[to].groups.freed(groups);
                 }
@@ -344,6 +350,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         // A quarter is kept for the others, in case one destination stops answering.
         let is_shared = self.destinations.all.len() > 1;
         let limit_each = |limit| if is_shared { limit - limit / 4 } else { limit };
+
         let mut n_passed = 0;
         while self.n_requests < calls.policy.concurrency && n_passed < self.rotation.len() {
             let to = self.rotation[0];
@@ -352,12 +359,14 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             // Large requests that hang must not block the other destinations, so each may still
             // have one.
             let limit = if self.n_requests < limit { limit_each(limit) } else { 1 };
+
             let state = &mut self.destinations.all[to];
             let Some(OutgoingRequest { token, until, entries }) = state.next_request(limit, now)
             else {
                 n_passed += 1;
                 continue;
             };
+
             n_passed = 0;
             self.n_requests += 1;
             self.n_request_bytes += entries.iter().map(|it| it.bytes).sum::<usize>();

@@ -71,6 +71,7 @@ impl RelayFunction {
             settings.relay.clone();
         let metrics = FunctionMetrics::new(settings, Program::Relay);
         let catalogue = Catalogue::new(Sources::from_env(), settings, SourceRole::Relay)?;
+
         let wake_sender = wake_queue().map(|url| {
             let queue = WakeQueue::new(&outbox_runtime::with_fresh_connections(aws), url);
             WakeSender::new(queue, metrics.clone())
@@ -79,6 +80,7 @@ impl RelayFunction {
         let sends_retries = wake_sender.is_some() && !catalogue.is_single();
         let retries = if sends_retries { RETRIES } else { WakeRetries::default() };
         let limits = Limits::of_relay(catalogue.connections.n_slots, policy.concurrency, retries);
+
         let publisher = AwsPublisher::new(aws);
         let mut visitor = Visitor::new(
             publisher,
@@ -88,6 +90,7 @@ impl RelayFunction {
         );
         visitor.probe = probe::destination(&destinations)?;
         visitor.outlasts_trouble = true;
+
         let has_found_work = watch::Sender::new(false);
         let found = has_found_work.clone();
         visitor.observer = Arc::new(move |progress| {
@@ -95,6 +98,7 @@ impl RelayFunction {
                 found.send_replace(true);
             }
         });
+
         Ok(Self {
             instance: Instance {
                 catalogue,
@@ -235,6 +239,7 @@ impl RelayFunction {
         if self.catalogue().is_single() {
             return Report { sum: totals.of_single(), sources: None };
         }
+
         let listing = self.catalogue().last();
         let failed = self.instance.driver.with(|it, now| it.health().unvisited(None, now));
         let invalid = listing.broken.keys().filter(|_| is_timer).cloned();
@@ -249,6 +254,7 @@ impl RelayFunction {
                 .take(MOST_NAMED)
                 .collect(),
         };
+
         let mut sum = totals.of_sources();
         sum.counts.drained &= sources.sources_handed_on + sources.sources_unvisited == 0
             && sources.failed_sources.is_empty();

@@ -20,6 +20,7 @@ pub(crate) fn measured(full: &FullReport, destinations: &[String]) -> RelayMetri
     });
     let paused = || due().filter(|due| due.paused);
     let unpaused = || due().filter(|due| !due.paused);
+
     RelayMetrics {
         claimed: report.claimed,
         published: report.dispatched,

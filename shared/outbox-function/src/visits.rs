@@ -93,6 +93,7 @@ impl<'a> Visits<'a> {
         self.renew_connections().await;
         let read = catalogue.read_for_sweep().await;
         self.use_latest_list();
+
         let mut names = driver.with(|scheduler, now| scheduler.sweep_order(now));
         names.retain(|name| catalogue.is_single() || only.is_none_or(|only| only == &**name));
         let valid_for = visitor.run_interval.unwrap_or(MINUTE) + MINUTE;
@@ -102,6 +103,7 @@ impl<'a> Visits<'a> {
             }
             _ => 0,
         };
+
         let ended = CancellationToken::new();
         let run = async {
             self.run(names, now_ms() + valid_for.as_secs() * 1_000).await;
@@ -123,6 +125,7 @@ impl<'a> Visits<'a> {
         self.renew_connections().await;
         let listing = catalogue.recent(self.received.due()).await?;
         self.use_latest_list();
+
         for (name, wakes) in self.received.wakes.iter().filter(|(_, wakes)| wakes.needs_run) {
             match driver
                 .with(|scheduler, now| scheduler.wake(&name.as_str().into(), wakes.n_failures, now))
@@ -135,6 +138,7 @@ impl<'a> Visits<'a> {
                 }),
             }
         }
+
         let mut names = Vec::new();
         let mut until_ms = 0;
         for slice in &self.received.slices {
@@ -147,6 +151,7 @@ impl<'a> Visits<'a> {
             }
             self.n_left_out.update(|n| n + slice.sources.len() - (names.len() - n_before));
         }
+
         self.run(names, until_ms).await;
         Ok(())
     }
@@ -332,6 +337,7 @@ impl Host for Visits<'_> {
                 .extend((visit.cause == VisitCause::Sweep).then(|| visit.source.clone()));
             return VisitOutcome::Skipped;
         }
+
         let reserve = if outbox.is_single() { Duration::ZERO } else { TIME_TO_FINISH };
         let terms = VisitTerms {
             visit,
@@ -348,6 +354,7 @@ impl Host for Visits<'_> {
         let plan = async |store: &Store, visited: &VisitReport| {
             self.plan(&visit.source, store, visited).await
         };
+
         let visited = visitor.visit(&outbox, terms, plan).await;
         self.totals.borrow_mut().add(&visit.source, &visited);
         visited.outcome

@@ -91,6 +91,7 @@ pub fn advice_for_any(next: &str) -> String {
             [.., "--group"] => Some("GROUP"),
             _ => None,
         };
+
         let joined = ["--destination", "--group"]
             .into_iter()
             .find_map(|option| Some((option, rest.strip_prefix(option)?.strip_prefix('=')?)));
@@ -99,6 +100,7 @@ pub fn advice_for_any(next: &str) -> String {
             (None, Some(joined)) => joined,
             (None, None) => rest.split_once(' ').unwrap_or((rest, "")),
         };
+
         words.push(word);
         rest = after;
     }

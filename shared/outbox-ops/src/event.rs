@@ -74,6 +74,7 @@ impl Event {
         if is_deploy {
             take("deploy");
         }
+
         let is_via = take("via") == Some(json!(true));
         let suggest_via = take("suggest_via").and_then(|name| name.as_str().map(str::to_owned));
         let operator = take("operator").map(|name| match name {
@@ -85,6 +86,7 @@ impl Event {
             Some(Value::String(name)) => Some(name),
             Some(other) => Some(other.to_string()), // Tenants often have numbers for names.
         };
+
         match operator.transpose() {
             Ok(operator) => Self {
                 request: request_of(event),

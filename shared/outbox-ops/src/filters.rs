@@ -117,6 +117,7 @@ impl TimeRange {
             (Moment::At(start), Moment::At(end)) => start > end,
             _ => now_ms.is_some_and(|now| start.in_ms(now) > end.in_ms(now)),
         };
+
         let problem = if let Some(end) = end.filter(is_reversed) {
             format!(
                 "the start time (`{from}` {start}) is after the end time (`{to}` {end}): swap them. \

@@ -117,6 +117,7 @@ impl fmt::Display for Migrated {
         let mut list = |label: &str, names: &[String]| {
             lines.extend(names.iter().map(|name| format!("{label} {name}")));
         };
+
         match self {
             Self::Checked { pending, missing, unrepaired } => {
                 list("pending", pending);
@@ -137,6 +138,7 @@ impl fmt::Display for Migrated {
                 }
             }
         }
+
         let text = lines.join("\n");
         f.write_str(if text.is_empty() { "up to date" } else { &text })
     }

@@ -129,6 +129,7 @@ impl Purge<'_> {
     /// Counts what a purge would delete. Deletes, archives and writes nothing.
     pub async fn preview(&self) -> Result<PurgePreview, outbox_store::Error> {
         self.store.check_version().await?;
+
         let mut counts = BTreeMap::<String, PurgeableCount>::new();
         let mut matched = 0;
         let mut after = BEFORE_FIRST_ID;
@@ -142,12 +143,14 @@ impl Purge<'_> {
                     add(&mut counts, of);
                 }
             }
+
             is_bounded = matched >= PREVIEWED && !window.is_last;
             if window.is_last || is_bounded {
                 break;
             }
             after = last_id;
         }
+
         Ok(PurgePreview {
             matched,
             is_bounded,
@@ -172,6 +175,7 @@ impl Purge<'_> {
             Some(PurgeFailure::Archive(error)) => Some(error.code()),
             None => pass.is_behind().then_some(PURGE_BEHIND),
         };
+
         let unfinished_runs = pass.n_unfinished().filter(|_| failure.is_none());
         let archive = self.archive.map(|archive| archive.location().to_string());
         let run = EndedRun {
@@ -181,6 +185,7 @@ impl Purge<'_> {
             error_code,
             report: &StoredPurgeReport { report, archive, deployed, unfinished_runs },
         };
+
         if let Err(error) = limits.in_time(self.store.record_run(&run)).await {
             tracing::warn!(error.r#type = error.code(), "could not record the purge in outbox.run");
         }

@@ -102,6 +102,7 @@ impl Purger<'_> {
         let may_archive =
             self.settings.archive.is_some() || matches!(self.start, Start::ByHand { .. });
         let n_shares = if may_archive { ARCHIVING_AT_ONCE } else { budget.n_visits };
+
         let is_wanted =
             |name: &str| !matches!(self.start, Start::ByHand { only: Some(only) } if only != name);
         let driver = Driver::new(Limits { n_shares, ..budget });
@@ -110,6 +111,7 @@ impl Purger<'_> {
                 .list(self.catalogue.last().addresses().filter(|(name, _)| is_wanted(name)), now);
             scheduler.sweep_all(now);
         });
+
         let visits = PurgeVisits {
             purger: self,
             driver,
@@ -120,6 +122,7 @@ impl Purger<'_> {
             ended: RefCell::default(),
         };
         visits.driver.run(&visits, Some(connections)).await;
+
         let n_invalid = self.catalogue.last().broken.len();
         Purged { n_invalid, took: started.elapsed(), ..visits.ended.take() }
     }
@@ -146,11 +149,13 @@ impl Purger<'_> {
                 );
             });
         }
+
         let has_sources = !self.catalogue.is_single();
         let first = ended.failures.first_key_value();
         if let (Some((_, failure)), false) = (first, has_sources) {
             return Err(failure.clone().and(&ended.sum().before_failure()));
         }
+
         let PurgeReport { purged, archived, objects, drained, duration_ms } = ended.sum();
         let n_failed = ended.failures.len();
         tracing::info!(
@@ -164,6 +169,7 @@ impl Purger<'_> {
             duration_ms,
             "purge finished"
         );
+
         let Some((name, Failure { code, message, .. })) = first else {
             return ended.check_keeps_up().inspect_err(log_failure);
         };

@@ -104,17 +104,20 @@ impl ReceiverCheck {
             Ok(sample) => sample,
             Err(cause) => return vec![note(&format!("not checked: {cause}"))],
         };
+
         let no_messages = || note("no waiting or recent message to compare with the filters");
         let has_subscribers = destination.target.bus().is_some_and(|bus| !bus.is_classic());
         if sample.messages.is_empty() && !has_subscribers {
             return vec![no_messages()];
         }
+
         let time = TIME_FOR_ONE.min(outbox.deadline.saturating_duration_since(Instant::now()));
         let Some(mut receivers) = self.read(destination, time).await else { return Vec::new() };
         let gap = receivers.gap().map(with_permission_advice);
         if let (Some(gap), []) = (&gap, receivers.list()) {
             return vec![note(&format!("can't tell who would receive its messages: {gap}"))];
         }
+
         let mut findings = if sample.messages.is_empty() {
             vec![no_messages()]
         } else {
@@ -126,6 +129,7 @@ impl ReceiverCheck {
             Comparison { subject, destination, shape, sample, receivers, messages, stopped_by }
                 .judge()
         };
+
         if let Some(gap) = gap {
             findings.push(note(&format!("can't tell whether there are other receivers: {gap}")));
         }
@@ -169,6 +173,7 @@ impl CheckedOutbox<'_> {
                 .map(|it| (it.id, it.message_type.clone(), self.destinations.wire(it, None)))
                 .collect();
             drop(store);
+
             for (id, message_type, wire) in wires {
                 self.check_time()?;
                 let reception = match wire {

@@ -153,6 +153,7 @@ impl MessageSelection {
             dead_after,
             dead_before,
         } = self.clone();
+
         Criteria {
             ids: row_ids,
             message_id,

@@ -136,6 +136,7 @@ async fn gather(
         Some(BookmarkTrouble::Unreadable) => Counted::default(),
         _ => Counted::count(store).await?,
     };
+
     let stuck = verdict::need_explaining(&counted.destinations, options.limit_seconds());
     let has_failed =
         !states.breakers.is_empty() || counted.failures.values().any(|of| !of.is_empty());
@@ -144,6 +145,7 @@ async fn gather(
     // If this lookup fails, an unrecorded destination still gets its note.
     let is_relay_listening = !counted.unrecorded.is_empty()
         && matches!(store.doorbell_state().await, Ok(DoorbellState::Armed));
+
     let last_run = last_runs.relay.as_ref();
     Ok(Facts {
         waits: Wait::of(store, &stuck).await?,
@@ -190,6 +192,7 @@ impl Status {
             is_unknown: facts.unknown.contains(&counts.backlog.destination),
             counts,
         };
+
         Self {
             healthy: problems.is_empty(),
             problems,

@@ -72,6 +72,7 @@ impl WalkFilter<'_> {
             let rows: Vec<Row> = store.select(&self.condition, walk).await?;
             let is_match = |row: &&Row| row.get::<_, Option<i64>>("id").is_some();
             walked.found.extend(rows.iter().filter(is_match).map(Found::from_row));
+
             if let Some(last) = walked.found.get(most - 1) {
                 return Ok(Walked { to_id: last.id, ..walked });
             }

@@ -242,6 +242,7 @@ impl AwsPublisher {
     ) -> Result<Vec<Outcome>, RequestError> {
         let target = &destination.target;
         self.check_signing(target)?;
+
         let sent = match target {
             Target::Queue { url, region } => {
                 sqs::send(&self.sqs, url, region.as_deref(), request).await
@@ -256,6 +257,7 @@ impl AwsPublisher {
                 None => sns::send(&self.sns, target, arn, region, request).await,
             },
         };
+
         sent.map_err(
             |error| if address::is_well_formed(target) { error.blaming_settings() } else { error },
         )

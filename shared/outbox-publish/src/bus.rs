@@ -47,6 +47,7 @@ impl Buses {
         request: &[Entry],
     ) -> Result<Vec<Outcome>, RequestError> {
         self.check_exists(bus).await?;
+
         let mut call = self.client.put_events();
         for entry in request {
             let event = PutEventsRequestEntry::builder()
@@ -58,10 +59,12 @@ impl Buses {
                 .set_trace_header(entry.trace_header.clone());
             call = call.entries(event.build());
         }
+
         let mut call = call.customize();
         if self.client.config().region().map(AsRef::as_ref) != Some(bus.region) {
             call = call.config_override(in_region(bus));
         }
+
         let output = call.send().await;
         record_request_id(output.request_id());
         Ok(outcomes(output?.entries(), request.len()))

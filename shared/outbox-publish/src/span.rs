@@ -20,6 +20,7 @@ pub(crate) fn of(destination: &Destination, request: &[Entry]) -> Span {
         Target::Topic { .. } if is_bus => ("aws.eventbridge", "put_events"),
         Target::Topic { .. } => ("aws.sns", "publish"),
     };
+
     let span = info_span!(
         "send",
         otel.name = format_args!("send {}", destination.name),
@@ -36,6 +37,7 @@ pub(crate) fn of(destination: &Destination, request: &[Entry]) -> Span {
         { attribute::REQUEST_ID } = Empty,
         { attribute::ERROR_TYPE } = Empty,
     );
+
     match &destination.target {
         Target::Queue { url, .. } => span.record(attribute::QUEUE_URL, url),
         Target::Topic { .. } if is_bus => &span,

@@ -86,12 +86,14 @@ impl StackQueues {
             .message_system_attribute_names(MessageSystemAttributeName::SentTimestamp);
         let answer = Box::pin(call.send()).await;
         let answer = answer.map_err(|error| aws_failure("sqs:ReceiveMessage", &error))?;
+
         let mut taken = Vec::new();
         for message in answer.messages() {
             let Some(body) = message.body().filter(|body| is_wanted(body)) else { continue };
             let delete = self.sqs.delete_message().queue_url(url);
             // If this fails, the queue drops the message after its retention.
             _ = Box::pin(delete.set_receipt_handle(message.receipt_handle.clone()).send()).await;
+
             let sent = message
                 .attributes()
                 .and_then(|it| it.get(&MessageSystemAttributeName::SentTimestamp));

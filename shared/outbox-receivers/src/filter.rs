@@ -73,11 +73,13 @@ impl ReceiverFilter {
         if let Some(repeated) = terms.iter().find(|term| !paths.insert(&term.path)) {
             return self.cant_tell(repeated, "is in the filter twice");
         }
+
         let root = match parts.at(self.place) {
             Ok(root) => root,
             Err(_) if terms.is_empty() => return Verdict::Matches,
             Err(verdict) => return verdict.clone(),
         };
+
         let (mut verdict, mut matching) = (Verdict::Matches, Vec::new());
         for term in terms {
             if parts.is_set_by_aws(self.place, &term.path) {
@@ -89,6 +91,7 @@ impl ReceiverFilter {
                 Err(failed) => verdict = verdict.and(failed),
             }
         }
+
         if verdict == Verdict::Matches && !fields::share_array_items(matching) {
             return Verdict::CantTell("the fields match in different items of an array".to_owned());
         }

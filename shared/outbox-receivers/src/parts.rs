@@ -39,6 +39,7 @@ impl Parts {
                 "detail": body,
             }),
         });
+
         Self {
             attributes: message
                 .attributes

@@ -97,6 +97,7 @@ impl Deadline {
                 }
                 Err(reason) => return ListedItems { items, gap: Some(reason) },
             }
+
             if items.len() > MAX_RECEIVERS {
                 items.truncate(MAX_RECEIVERS);
                 break;
@@ -105,6 +106,7 @@ impl Deadline {
                 return ListedItems { items, gap: None };
             }
         }
+
         ListedItems {
             gap: Some(format!("only the first {} receivers were read", items.len())),
             items,

@@ -157,16 +157,19 @@ impl Settings {
             logs: logs(&mut reader),
             metrics_namespace: metrics_namespace(&mut reader),
         };
+
         stack::check(&mut reader);
         wake::check(&mut reader);
         migration::check(&mut reader);
         Sources::read(&mut reader);
+
         let calls_aws = program == Program::Relay
             || (program == Program::Purge && settings.purge.archive.is_some())
             || !matches!(settings.database.auth, Auth::Password);
         if calls_aws {
             reader.check_aws();
         }
+
         reader.finish()?;
         Ok(settings)
     }

@@ -78,6 +78,7 @@ impl Objects {
         let list = self.client.list_object_versions().bucket(bucket).prefix(wanted.prefix);
         let mut list = list.set_delimiter(wanted.delimiter.map(str::to_owned));
         let mut listing = VersionListing::default();
+
         loop {
             let page = list.clone().send().await.map_err(|error| cause(&error))?;
             for it in page.versions.into_iter().flatten() {
@@ -99,6 +100,7 @@ impl Objects {
                     });
                 }
             }
+
             list = match (page.is_truncated, page.next_key_marker) {
                 (Some(false), _) => return Ok(listing),
                 (Some(true), Some(key)) => {

@@ -166,12 +166,14 @@ impl PrometheusMetrics {
         for family in by_destination {
             family.clear();
         }
+
         let KnownBacklog { configured, due: Some(due) } = backlog else { return };
         for name in configured.iter().map(String::as_str).chain([UNKNOWN]) {
             for family in by_destination {
                 family.get_or_create(&destination_label(name)).set(0.0);
             }
         }
+
         let n_unknown = table.unknown_destinations.get_or_create_owned(NO_LABELS);
         for due in due {
             let is_known = configured.contains(&due.destination);
@@ -182,6 +184,7 @@ impl PrometheusMetrics {
                 let age = family.get_or_create_owned(&labels);
                 age.set(age.get().max(due.oldest_due_seconds));
             }
+
             let is_open = due.breaker.is_open();
             table.held_groups.get_or_create(&labels).inc_by(gauge(due.held_groups));
             table.breaker_open.get_or_create(&labels).inc_by(f64::from(is_open));

@@ -53,6 +53,7 @@ pub(crate) fn start(
         replica: Replica { name, grace: GRACE.mul_f64(1.0 + 2.0 * fastrand::f64()) },
         metrics,
     };
+
     own_thread::spawn(async move || {
         let mut is_start = true;
         loop {

@@ -87,6 +87,7 @@ impl RelayParts {
             fatal: Cell::default(),
             stop: stop.child_token(),
         };
+
         let inputs = Box::pin(async {
             tokio::join!(
                 relay.sweep(),
@@ -100,6 +101,7 @@ impl RelayParts {
                 relay.driver.run(&relay, Some(&relay.parts.catalogue.connections)).await;
             }
         };
+
         tokio::join!(relay.stop.run_until_cancelled(inputs), visits);
         relay.fatal.take().map_or(Ok(()), Err)
     }
@@ -133,6 +135,7 @@ impl ServiceHost {
             self.driver.with(|scheduler, now| scheduler.list(catalogue.last().addresses(), now));
             return self.wake(&UNNAMED.into(), 0);
         };
+
         let mut has_had_list = false;
         loop {
             let next_at = tokio::time::Instant::now() + every;
@@ -142,12 +145,14 @@ impl ServiceHost {
             if !listing.outboxes.is_empty() {
                 self.parts.heartbeat.keep_only(|name| listing.outboxes.contains_key(name));
             }
+
             self.totals.borrow_mut().start_sweep(&listing);
             self.has_warned_of_wake.set(false);
             self.driver.with(|scheduler, now| {
                 scheduler.list(listing.addresses(), now);
                 scheduler.sweep_all(now);
             });
+
             let failure = unread.or_else(|| self.total_failure());
             self.follow_destinations();
             self.report_sources(every);
@@ -157,6 +162,7 @@ impl ServiceHost {
                 Some(failure) => log_retry(&failure, every),
                 None => {}
             }
+
             _ = tokio::time::timeout_at(next_at, self.sweep_now.notified()).await;
         }
     }
@@ -285,6 +291,7 @@ impl ServiceHost {
             deadline: None,
             stop,
         };
+
         let plan = async |store: &Store, visited: &VisitReport| {
             let Some(every) =
                 self.parts.sweep_every().filter(|_| visited.outcome != VisitOutcome::More)
@@ -299,6 +306,7 @@ impl ServiceHost {
                 due_in: next.map(|it| it.delay).filter(|delay| *delay <= 2 * every),
             })
         };
+
         visitor.visit(outbox, terms, plan).await
     }
 }
@@ -310,6 +318,7 @@ impl Host for ServiceHost {
         let Some(outbox) = outbox.filter(|_| !self.stop.is_cancelled()) else {
             return VisitOutcome::Skipped;
         };
+
         let mut visited = if outbox.is_single() {
             self.follow_destinations();
             let visited = self.run_for_a_minute(&outbox, visit).await;
@@ -323,6 +332,7 @@ impl Host for ServiceHost {
         } else {
             self.visit_until(&outbox, visit, &self.stop).await
         };
+
         if let Some(fault) = &visited.report.own_fault {
             let failure = Box::pin(own_fault(fault)).await;
             if !failure.is_transient {
@@ -330,6 +340,7 @@ impl Host for ServiceHost {
             }
             visited.outcome = VisitOutcome::Failed(failure);
         }
+
         let evidence = Evidence::of(&visited);
         self.had_trouble.set(evidence != Some(Evidence::Wrote));
         if let Some(evidence) = evidence {

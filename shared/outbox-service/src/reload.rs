@@ -41,10 +41,12 @@ pub(crate) fn watch(
     let Some(path) = path.filter(|path| path.is_file()) else {
         return Ok(Watched { destinations: watch::channel(of_settings.clone()).1, reader: None });
     };
+
     // The file may have changed since the settings were read.
     let refuse = |problem| Failure::usage(format!("OUTBOX_DESTINATIONS_FILE: {problem}"));
     let text = read(&path).map_err(refuse)?;
     let (sender, receiver) = watch::channel(parse(&text, of_settings, &aws).map_err(refuse)?);
+
     let mut file = File {
         path,
         of_settings: of_settings.clone(),
@@ -53,6 +55,7 @@ pub(crate) fn watch(
         in_force: text,
         last_problem: None,
     };
+
     let reader = thread::spawn(move || {
         loop {
             thread::park_timeout(READ_EVERY);

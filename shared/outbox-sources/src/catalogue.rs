@@ -96,6 +96,7 @@ impl Catalogue {
     ) -> Result<Self, Failure> {
         let database = settings.database.clone();
         let schema = Schema::new(&settings.schema).map_err(|it| Failure::usage(it.to_string()))?;
+
         let has_doorbell = settings.relay.has_doorbell;
         let open = match role {
             SourceRole::Relay if has_doorbell && listed.is_none() => {
@@ -106,6 +107,7 @@ impl Catalogue {
         };
         let store = open(&database, schema.clone())?.with_doorbell_setting(has_doorbell);
         let permanent_store = Some(store.for_source(listed.clone()));
+
         let (source, resembles) = (SourceEntry::default(), Resembles::default());
         let outbox =
             Arc::new(Outbox { source, database, schema, listed, resembles, permanent_store });
@@ -185,12 +187,14 @@ impl Catalogue {
         let Some(CachedListing { listing, read_at, failed_at, waited_at }) = known else {
             return self.read().await;
         };
+
         let keep_for = if names.all(|name| listing.has(name)) { KEEP_FOR } else { SHORTEST_GAP };
         if is_within(read_at, keep_for)
             || failed_at.is_some_and(|at| is_within(at, PAUSE_AFTER_FAILURE))
         {
             return Ok(listing);
         }
+
         let waits_in_full = !is_within(waited_at, WAIT_IN_FULL_EVERY);
         let patience = if waits_in_full { Duration::MAX } else { PATIENCE };
         let error = match tokio::time::timeout(patience, self.read()).await {
@@ -198,6 +202,7 @@ impl Catalogue {
             Ok(Err(failure)) => failure.message,
             Err(_) => "no answer within a second".to_owned(),
         };
+
         tracing::warn!(error, "could not list the sources, so the last list is used");
         if let Some(known) = &mut *self.known.borrow_mut() {
             known.failed_at = Some(SystemTime::now());

@@ -137,6 +137,7 @@ fn note_resemblances(outboxes: &mut [Outbox], base: &Database, schema: &str) {
     {
         meant.insert(first.source.blanks().to_vec());
     }
+
     let default = outboxes.iter().find(|it| it.name() == DEFAULT_SOURCE);
     let default = default.map(|it| (it.database.clone(), it.schema.clone()));
     for outbox in outboxes {
@@ -172,6 +173,7 @@ impl Listing {
             }
         }
         note_resemblances(&mut outboxes, base, schema);
+
         let main = place(base, schema);
         let complete = outboxes.iter().filter(|it| !it.has_blanks());
         let taken: HashMap<_, _> = complete.map(|it| (it.place(), it.name().to_owned())).collect();
@@ -191,6 +193,7 @@ impl Listing {
                 listing.add(outbox, owners.insert(place, name));
             }
         }
+
         listing
     }
 

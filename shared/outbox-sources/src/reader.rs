@@ -46,6 +46,7 @@ impl ListReader {
                 })?
             }
         };
+
         if entries.len() > Sources::MAX {
             let limit = Sources::MAX;
             return Err(Failure::usage(format!(

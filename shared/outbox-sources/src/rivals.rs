@@ -146,6 +146,7 @@ impl Candidate {
             let refused = Refused { problem, is_transient };
             if outbox.source.is_some() { Err(refused) } else { Ok(Admitted::Unrivalled) }
         };
+
         let listing = self.rivals.fresh_listing().await.map_err(unchecked)?;
         if listing.outboxes.get(name).is_none_or(|it| it.place() != self.place) {
             let problem = format!(
@@ -156,6 +157,7 @@ impl Candidate {
         } else if !listing.has(rival) {
             return Ok(Admitted::Unrivalled);
         }
+
         let other = match listing.find(rival) {
             Ok(other) => self.rivals.look_at(&other.database, other.schema.clone()).await,
             Err(failure) => Err(failure),

@@ -326,6 +326,7 @@ impl Scheduler {
         let was_repeated = std::mem::take(&mut source.is_repeated);
         source.was_skipped = matches!(outcome, VisitOutcome::Skipped);
         source.has_backlog = matches!(outcome, VisitOutcome::More);
+
         if matches!(
             outcome,
             VisitOutcome::Done { .. } | VisitOutcome::More | VisitOutcome::Failed(_)
@@ -338,6 +339,7 @@ impl Scheduler {
             source.n_failures = 0;
             self.health.served(name, now);
         }
+
         match outcome {
             VisitOutcome::Done { due_in: Some(after) } => {
                 self.ask_for_wake(name, after, after, 0, now);

@@ -149,6 +149,7 @@ impl<P: Publish + Clone> Visitor<P> {
             Err(outcome) => return VisitReport::without_work(outcome),
         };
         terms.driver.with(|scheduler, now| scheduler.connected(&terms.visit.source, now));
+
         let store = slot.store.clone().with_run_interval(self.run_interval);
         store.record_runs_as_woken(terms.is_woken);
         let served = Box::pin(self.serve(outbox, &store, &terms)).await;
@@ -156,10 +157,12 @@ impl<P: Publish + Clone> Visitor<P> {
             is_read_only: error.is_read_only(),
             ..VisitReport::without_work(failed(outbox, &error))
         });
+
         if matches!(visited.outcome, VisitOutcome::Done { .. } | VisitOutcome::More) {
             let planned = self.query(&terms, Box::pin(plan(&store, &visited))).await;
             visited.outcome = planned.unwrap_or_else(|error| failed(outbox, &error));
         }
+
         store.finish_cancels(self.time_left(&terms).min(TIME_TO_CANCEL)).await;
         slot.leave(visited.failure()).await;
         visited
@@ -193,6 +196,7 @@ impl<P: Publish + Clone> Visitor<P> {
         if terms.skips_slow && self.query(terms, store.has_slow_claim(self.policy.lease)).await? {
             return Ok(VisitReport::without_work(VisitOutcome::Skipped));
         }
+
         let mut engine = match self.engine(outbox, store) {
             Ok(engine) => engine,
             Err(failure) => return Ok(VisitReport::without_work(VisitOutcome::Failed(failure))),
@@ -205,6 +209,7 @@ impl<P: Publish + Clone> Visitor<P> {
         } else {
             self.take_turn(&mut engine, outbox, store, terms).await
         };
+
         let mut engines = self.engines.borrow_mut();
         engines.push_back(CachedEngine {
             outbox: Arc::clone(outbox),
@@ -234,6 +239,7 @@ impl<P: Publish + Clone> Visitor<P> {
             poll: TURN,
             ..self.policy.clone()
         });
+
         let deadline = self.deadline(terms);
         let mut length = TURN;
         loop {
@@ -244,6 +250,7 @@ impl<P: Publish + Clone> Visitor<P> {
             );
             let was_cut = !visited.report.counts.drained && started.elapsed() >= length;
             length *= 2;
+
             if visited.failure().is_some() {
                 return visited;
             } else if visited.report.counts.oldest_due_seconds.is_none() {
@@ -288,6 +295,7 @@ impl<P: Publish + Clone> Visitor<P> {
         if let Some(cached) = cached.filter(|cached| cached.seen == last_seen(store)) {
             return Ok(cached.engine);
         }
+
         let mut destinations = if outbox.is_single() {
             self.destinations.clone()
         } else {
@@ -297,6 +305,7 @@ impl<P: Publish + Clone> Visitor<P> {
         if let Some(probe) = &self.probe {
             destinations = destinations.clone().with(probe.clone()).unwrap_or(destinations);
         }
+
         let observer = Arc::clone(&self.observer);
         let (publisher, policy) = (self.publisher.clone(), self.policy.clone());
         let mut engine =

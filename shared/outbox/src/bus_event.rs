@@ -68,6 +68,7 @@ impl<'a> Bus<'a> {
                  \"source\": \"shop.orders\"",
             ));
         }
+
         let is_detail_type = |it: &str| {
             !it.trim().is_empty() && it.chars().count() <= 128 && !it.contains(char::is_control)
         };
@@ -78,6 +79,7 @@ impl<'a> Bus<'a> {
                 "1 to 128 printable characters, for example \"detail_type\": \"Order Changed\"",
             ));
         }
+
         let arn = self.stored(source, detail_type);
         Ok(Target::Topic { arn, region: self.region.to_owned() })
     }

@@ -49,6 +49,7 @@ pub(crate) fn wrap(message: &Message, source: &Source) -> Result<String, Defect>
     fn given(text: Option<&String>) -> Option<&str> {
         text.map(String::as_str).filter(|text| !text.is_empty())
     }
+
     let traceparent = given(message.traceparent.as_ref());
     let context = EventContext {
         specversion: "1.0",
@@ -63,6 +64,7 @@ pub(crate) fn wrap(message: &Message, source: &Source) -> Result<String, Defect>
         correlationid: given(message.correlation_id.as_ref()),
         partitionkey: given(message.message_group.as_ref()),
     };
+
     for (place, text) in [
         ("the message type", Some(context.message_type)),
         ("the content type", context.datacontenttype),
@@ -73,6 +75,7 @@ pub(crate) fn wrap(message: &Message, source: &Source) -> Result<String, Defect>
     ] {
         attribute(place, text.unwrap_or_default())?;
     }
+
     let is_base64 = bytes::is_base64(message);
     let is_json = match context.datacontenttype {
         _ if is_base64 => false,
@@ -83,6 +86,7 @@ pub(crate) fn wrap(message: &Message, source: &Source) -> Result<String, Defect>
         // The JSON format says that data without a type is JSON. Anything else goes as a string.
         None => check_json(&message.payload).is_ok(),
     };
+
     let mut event = Vec::with_capacity(message.payload.len() + 640);
     serde_json::to_writer(&mut event, &context).expect("texts are JSON, and a Vec takes them");
     event.pop();

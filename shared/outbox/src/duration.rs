@@ -5,6 +5,7 @@
 #[doc(hidden)]
 pub fn ambiguous_duration(text: &str) -> Option<String> {
     humantime::parse_duration(text).ok()?;
+
     let text = text.trim();
     let (mut rest, mut unit_before) = (text, "");
     while let Some(unit_start) = rest.find(char::is_alphabetic) {
@@ -12,18 +13,21 @@ pub fn ambiguous_duration(text: &str) -> Option<String> {
         let number = number.trim();
         rest = after.trim_start_matches(char::is_alphabetic);
         let unit = &after[..after.len() - rest.len()];
+
         // The parser ignores spaces in a number.
         if let Some((first, last)) = number.split_once(char::is_whitespace) {
             return Some(format!(
                 "could mean {first}{last}{unit} (remove the space) or {first} of another unit plus {last}{unit} (add that unit)"
             ));
         }
+
         if unit == "M" || (unit == "m" && ["y", "yr", "yrs"].contains(&unit_before)) {
             let before = &text[..text.len() - after.len()];
             return Some(format!(
                 "could mean {number} minutes (write {before}min{rest}) or {number} months (write {before}months{rest})"
             ));
         }
+
         unit_before = unit;
     }
     None

@@ -162,12 +162,14 @@ impl Entry {
         if let Some(bus) = destination.target.bus() {
             return Self::event_parts(context, message, destination, bus);
         }
+
         let content_type = match destination.envelope {
             Envelope::Raw => &message.content_type,
             Envelope::CloudEvents { .. } => cloud_event::CONTENT_TYPE,
         };
         let mut attributes = Attributes::of(context, message, content_type)?;
         attributes.make_room()?;
+
         let envelope = match &destination.envelope {
             Envelope::Raw => None,
             Envelope::CloudEvents { source } => Some(cloud_event::wrap(message, source)?),
@@ -177,6 +179,7 @@ impl Entry {
         // AWS doesn't say whether a subject counts, so the relay leaves room for it.
         let subject_bytes = subject.as_ref().map_or(0, String::len);
         let mut bytes = body_bytes + subject_bytes + attributes.bytes();
+
         let mut pointer = None;
         if let Some(claim_check) = &destination.claim_check {
             check::no_reserved_attributes(&attributes.headers)?;
@@ -193,6 +196,7 @@ impl Entry {
             }
         }
         check::size(bytes, destination)?;
+
         if let Some(tracestate) = attributes.tracestate(message) {
             let has_room = attributes.own.len() + attributes.headers.len() < MAX_ATTRIBUTES;
             if has_room && bytes + tracestate.bytes() <= destination.max_bytes {
@@ -200,6 +204,7 @@ impl Entry {
                 attributes.own.push(tracestate);
             }
         }
+
         context.shape.make_binary(&mut attributes.headers);
         Ok(EntryParts { envelope, pointer, attributes: attributes.into_vec(), subject, bytes })
     }
@@ -224,6 +229,7 @@ impl Entry {
                 bytes,
             })
         };
+
         let attributes = Attributes::of(context, message, &message.content_type)?;
         let Some(tracestate) = attributes.tracestate(message) else { return with(attributes) };
         let mut traced = attributes.clone();
@@ -291,6 +297,7 @@ impl Attributes {
                 own.push(Attribute::string(name, value));
             }
         }
+
         let mut headers = check::headers(&message.headers)?;
         // The type attribute and the source count as headers, so that they are never dropped.
         context.shape.add_type_attribute(message, &mut headers)?;
@@ -299,6 +306,7 @@ impl Attributes {
             headers.retain(|header| header.name != SOURCE_ATTRIBUTE);
             headers.push(Attribute::string(SOURCE_ATTRIBUTE, source));
         }
+
         check::attributes(own.iter().chain(&headers))?;
         Ok(Self { own, headers })
     }

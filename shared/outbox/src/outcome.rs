@@ -181,6 +181,7 @@ pub fn decide(
         Outcome::Failed(failure) if failure.is_relay_fault() => return Mark::Released,
         Outcome::Failed(failure) => failure,
     };
+
     let gives_attempt_back = failure.gives_attempt_back();
     let Failure { class, code, detail, .. } = failure;
     let attempt = u32::try_from(attempts).unwrap_or(0);

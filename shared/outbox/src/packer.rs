@@ -111,6 +111,7 @@ impl Packer {
                 unsendable(&message, Mark::Released);
                 continue;
             }
+
             match prepare(context, message, destination, max_attempts) {
                 Ok(entry) => entries.push(entry),
                 Err(rejected) => {
@@ -122,6 +123,7 @@ impl Packer {
                 }
             }
         }
+
         let max_entries = destination.target.max_entries();
         Self { max_entries, ..Self::new(destination.max_bytes, first_tries_first(entries)) }
     }

@@ -38,9 +38,11 @@ impl S3Location {
         let shown =
             || if is_shown { format!("{given:?}") } else { "the value (not shown)".to_owned() };
         let refuse = |problem| S3LocationError { given: shown(), problem };
+
         let address = given.strip_prefix("s3://").ok_or_else(|| refuse("not an s3:// address"))?;
         let (bucket, prefix) = address.split_once('/').unwrap_or((address, ""));
         let prefix = prefix.strip_suffix('/').unwrap_or(prefix);
+
         if !is_bucket(bucket) {
             return Err(refuse(
                 "an address with an invalid bucket name (use 3 to 63 lower-case letters, digits, \
@@ -56,6 +58,7 @@ impl S3Location {
                  slashes)",
             ));
         }
+
         Ok(Self { bucket: bucket.to_owned(), prefix: prefix.to_owned() })
     }
 

@@ -72,6 +72,7 @@ impl Target {
             "events" => bus::name_in_arn(account, name)?,
             _ => name,
         };
+
         if region.is_empty() || account.is_empty() || name.is_empty() {
             return Err("an ARN without region, account or name");
         }
@@ -79,6 +80,7 @@ impl Target {
         if ![partition, service, region, account, name].concat().chars().all(is_of_names) {
             return Err("an ARN with a character other than letters, digits and \"-_.\"");
         }
+
         match service {
             "sns" | "events" => Ok(Self::Topic { arn: arn.to_owned(), region: region.to_owned() }),
             "sqs" => {

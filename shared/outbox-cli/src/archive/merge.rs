@@ -59,6 +59,7 @@ impl Merge {
     ) -> Result<Self, Failure> {
         let named = selection.archive.as_deref().unwrap_or_default();
         let (mut folders, folder_notes) = folders::list(named, &identity, source.is_some()).await?;
+
         // A message is dispatched on the day it was enqueued, or on any later one.
         let first_day = selection.earliest_sent_ms().map(day).unwrap_or_default();
         let mut objects = BTreeMap::new();
@@ -73,6 +74,7 @@ impl Merge {
                 }
             }
         }
+
         Ok(Self {
             left_out: vec![0; folders.len()],
             folders,
@@ -107,6 +109,7 @@ impl Merge {
             if found.first().is_some_and(|line| line.id < from_id) {
                 break;
             }
+
             let mut input = entry.remove();
             if let Some(line) = input.lines.pop_front() {
                 self.open_bytes -= size(&line);
@@ -121,6 +124,7 @@ impl Merge {
                 self.read(&mut input, from_id).await.map_err(Failure::problem)?;
                 self.open_bytes += input.lines.iter().map(size).sum::<usize>();
             }
+
             if let Some(next) = input.lines.front() {
                 self.objects.insert((next.id, number), input);
             }
@@ -184,6 +188,7 @@ fn is_selected(line: &ArchiveLine<'_>, selection: &MessageSelection) -> bool {
     else {
         return false;
     };
+
     line.replay_id.is_none()
         && line.destination != PROBE_DESTINATION
         && line.payload.get() != r#""""#

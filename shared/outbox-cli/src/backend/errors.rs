@@ -54,6 +54,7 @@ pub(super) async fn not_invoked(
     {
         return Failure::usage(advice);
     }
+
     let cause = cause(error);
     let mut failure = match (status, error.code()) {
         (_, Some("ExpiredTokenException" | "UnrecognizedClientException")) => Failure::usage(
@@ -80,6 +81,7 @@ pub(super) async fn not_invoked(
         (Some(401..500), _) => Failure::unreachable(format!("cannot invoke {name}: {cause}")),
         _ => in_doubt(Failure::unreachable(format!("no reply from {name}: {cause}")), effect),
     };
+
     failure.is_transient = matches!(status, None | Some(200 | 409 | 429 | 500..));
     failure
 }

@@ -60,6 +60,7 @@ impl AdminFunction {
         if name.split(':').any(|part| part.ends_with("-relay") || part.ends_with("-purge")) {
             return Err(Failure::usage(format!("{name} is not the admin function")).and(WHICH));
         }
+
         let aws = match name.strip_prefix("arn:").and_then(|arn| arn.split(':').nth(2)) {
             Some(region) if !region.is_empty() => {
                 let aws = Box::pin(aws_config_in(region)).await;
@@ -71,6 +72,7 @@ impl AdminFunction {
                     .await?
             }
         };
+
         Ok(Self {
             name: name.to_owned(),
             source: None,
@@ -161,6 +163,7 @@ impl AdminFunction {
         }
         let invoke =
             self.client.invoke().function_name(&self.name).payload(Blob::new(event.to_string()));
+
         let mut waiting_since = None;
         let output = loop {
             let send = invoke.clone().customize().config_override(config.clone()).send();
@@ -173,6 +176,7 @@ impl AdminFunction {
                 Err(error) => return Err(not_invoked(&self.name, &self.aws, &error, effect).await),
             }
         };
+
         let payload = output.payload().map(Blob::as_ref).unwrap_or_default();
         if output.function_error().is_some() {
             return Err(crashed(&self.name, payload, effect));

@@ -91,6 +91,7 @@ impl Backend {
             sleep(Duration::from_millis(wait_ms)).await;
             counted = Some(preview);
         };
+
         if replay.archive.is_some() {
             let unfinished = preview.earlier.as_ref().filter(|earlier| !earlier.has_ended());
             let after_id = unfinished.map_or(BEFORE_FIRST_ID, |earlier| earlier.position);
@@ -106,6 +107,7 @@ impl Backend {
             }
             preview.notes.extend(merge.notes());
         }
+
         Ok(preview)
     }
 
@@ -140,6 +142,7 @@ impl Backend {
         let mut feed = None::<ArchiveFeed>;
         let mut archived = None;
         let mut n_replayed = None;
+
         loop {
             let next_step = async {
                 let step = ContinueReplay { id, rate, archived: archived.take() };
@@ -148,6 +151,7 @@ impl Backend {
                 if let (Self::Database { store, .. }, true) = (self, needs_wake) {
                     waker.wake(store, self.source()).await;
                 }
+
                 // Another program may end it, which is no reason to call this run a repeat.
                 replay.is_earlier &= n_replayed.is_none();
                 n_replayed = Some(replay.replayed);
@@ -156,6 +160,7 @@ impl Backend {
                     replay.notes.extend(feed.iter().flat_map(|feed| feed.merge.notes()));
                     return Ok(Some(replay));
                 }
+
                 if replay.selection.archive.is_some() {
                     let read = async {
                         let feed = match &mut feed {
@@ -168,9 +173,11 @@ impl Backend {
                     };
                     archived = Some(self.keeping_alive(&replay, actor, read).await?);
                 }
+
                 sleep(Duration::from_millis(replay.wait_ms)).await;
                 Ok::<_, Failure>(None)
             };
+
             match Box::pin(next_step).await {
                 Ok(Some(ended)) => return Ok(ended),
                 Ok(None) => {}

@@ -127,21 +127,25 @@ async fn command(console: Rc<Console>, mut body: Value) -> HttpAnswer {
     if body["command"] == "survey" {
         return survey(&console, &body);
     }
+
     let source = match body.as_object_mut().and_then(|fields| fields.remove("source")) {
         None => None,
         Some(Value::String(name)) if SourceEntry::is_name(&name) => Some(name),
         Some(_) => return refuse(StatusCode::BAD_REQUEST, "no source can have that name"),
     };
+
     if body["command"] == "address" {
         let name = async |backend: &Backend| Ok(backend.name());
         // A backend of its own waits for no slot, so a dead server's address is shown too.
         let name = Box::pin(console.outboxes.with(source.as_deref(), true, name)).await;
         return Ok(ok(JSON, json!(name.ok()).to_string()));
     }
+
     let request = read_request(body).or_else(|error| refuse(StatusCode::BAD_REQUEST, &error))?;
     allow(&console, &request, source.as_deref()).await?;
     let is_long =
         matches!(request, Request::Replay(_) | Request::ContinueReplay(_) | Request::Erase(_));
+
     // In its own task, so that closing the tab does not stop a redrive halfway.
     let task = spawn_local(async move {
         let run = async |backend: &Backend| {
@@ -153,6 +157,7 @@ async fn command(console: Rc<Console>, mut body: Value) -> HttpAnswer {
             None => work.await,
         }
     });
+
     match task.await {
         Ok(Ok((reply, None))) => Ok(ok(JSON, reply.json().to_owned())),
         Ok(Ok((reply, Some(warning)))) => Ok(ok(JSON, with_note(&reply, warning).to_string())),

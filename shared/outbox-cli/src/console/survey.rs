@@ -102,12 +102,14 @@ impl Survey {
         let mut found: Vec<&SurveyRow> =
             rows.values().filter(|row| row.name.to_lowercase().contains(&search)).collect();
         found.sort_by_key(|row| (row.rank.is_none(), row.rank, Reverse(row.weight), &row.name));
+
         let causes = by_cause(found.iter().copied(), |row| &row.troubles);
         let mut others: Vec<&SurveyRow> =
             found.iter().copied().filter(|row| row.troubles.is_empty()).collect();
         others.sort_by_key(|row| !row.is_paused);
         let troubled = causes.iter().map(|cause| group(Some(cause.first), &cause.sources));
         let groups = troubled.chain(others.iter().map(|row| group(None, &[row])));
+
         let count = |test: fn(&SurveyRow) -> bool| rows.values().filter(|row| test(row)).count();
         json!({
             "groups": groups.take(MOST_ROWS).collect::<Vec<_>>(),

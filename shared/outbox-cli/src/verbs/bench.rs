@@ -135,6 +135,7 @@ async fn remove(context: &Context, bench: &mut Bench) -> Result<(), Failure> {
     if let Ok(Ok(())) = within(bench.remove()).await {
         return Ok(());
     }
+
     let again = async {
         let client = connect_directly(&context.settings.database).await?;
         let again = async {
@@ -147,6 +148,7 @@ async fn remove(context: &Context, bench: &mut Bench) -> Result<(), Failure> {
         Ok(removed) => removed,
         Err(_) => Err(Failure::problem("the database does not answer")),
     };
+
     removed.map_err(|failure| {
         let still_there = format!(
             "the schema {} may still exist: drop it with {}",

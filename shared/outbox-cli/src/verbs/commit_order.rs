@@ -21,6 +21,7 @@ pub(crate) async fn run(
     let args::CommitOrderArgs { state, request, all_sources, who } = args;
     let switch = CommitOrder { on: state == Switch::On, ..request };
     switch.check().map_err(|error| Failure::usage(error.to_string()))?;
+
     let send = async |backend: &Backend| {
         let request = Request::CommitOrder(switch.clone());
         let mut reply: CommitOrderSet =
@@ -33,10 +34,12 @@ pub(crate) async fn run(
         }
         Ok::<_, Failure>(reply)
     };
+
     if all_sources {
         let all = Steering::open(via).await?.each(send).await;
         return all.show(output, Some(totals(&switch, &all)));
     }
+
     let reply = send(&Backend::open(via).await?).await?;
     output.show(&reply, || text(&switch, &reply))?;
     Ok(Exit::Ok)

@@ -24,6 +24,7 @@ pub(crate) async fn run(args: Doctor, via: Option<&str>, output: Output) -> Resu
         Some(_) => (None, None),
         None => context(args.role).map(|(base, lacks)| (Some(base), lacks))?,
     };
+
     let examiner = Examiner { role: args.role, lacks_destinations, ..Examiner::default() };
     let of = async |backend: &Backend| Box::pin(examiner.examine(backend)).await;
     let backend = async {
@@ -32,6 +33,7 @@ pub(crate) async fn run(args: Doctor, via: Option<&str>, output: Output) -> Resu
             None => Backend::open(via).await,
         }
     };
+
     let report = match Box::pin(async { of(&backend.await?).await }).await {
         Err(failure) if failure.needs_source() => {
             let sources = match via {
@@ -44,6 +46,7 @@ pub(crate) async fn run(args: Doctor, via: Option<&str>, output: Output) -> Resu
         }
         report => report?,
     };
+
     output.show_list(&report, &report.findings, || text(&report.findings, width()))?;
     Ok(if report.healthy { Exit::Ok } else { Exit::Problem })
 }
@@ -119,6 +122,7 @@ impl Examiner {
             (Err(_), Some(failure)) => return Err(failure.clone()),
             (Err(error), None) => return Err(context.failure(error)),
         };
+
         let mut findings = examined.findings;
         if examined.role == Role::Relay {
             let known = &context.settings.relay.destinations;
@@ -127,12 +131,14 @@ impl Examiner {
             findings
                 .extend(self.inspect_destinations(context, examined.allowed_bytes.as_ref()).await);
         }
+
         let reads_messages = matches!(examined.role, Role::Relay | Role::Admin);
         let sign_in_failed = self.publisher.get().is_some_and(Result::is_err);
         if reads_messages && !sign_in_failed {
             let destinations = &context.settings.relay.destinations;
             findings.extend(self.receivers.examine(store, destinations).await);
         }
+
         if let Some(url) = wake_queue() {
             let examine = async || {
                 let queue = WakeQueue::new(&Box::pin(aws_config()).await, url);
@@ -140,6 +146,7 @@ impl Examiner {
             };
             findings.push(self.wake_queue.get_or_init(examine).await.clone());
         }
+
         if examined.role != Role::Relay {
             findings.push(targets_not_checked());
         }
@@ -205,6 +212,7 @@ pub(super) fn text(findings: &[Finding], width: usize) -> String {
         };
         lines = findings.iter().map(paragraph).collect();
     }
+
     let count = |of: Severity| findings.iter().filter(|finding| finding.severity == of).count();
     let n_problems = count(Severity::Problem);
     let n_notes = count(Severity::Note);

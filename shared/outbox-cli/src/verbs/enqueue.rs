@@ -112,6 +112,7 @@ async fn enqueue(
         Ok(connect(&context.settings.database).await?)
     };
     let mut client = unless_stopped(stop, open()).await?;
+
     let mut can_wake = true;
     let started = Instant::now();
     while let Some(chunk) = unless_stopped(stop, feed.first()).await? {
@@ -125,12 +126,14 @@ async fn enqueue(
             enqueued.last_line = chunk.lines_read;
             continue;
         }
+
         // The server may close a connection that waits long for a pipe.
         if client.is_closed() {
             client = unless_stopped(stop, open()).await?;
         }
         writer.write(&mut client, chunk, &mut feed, enqueued).await?;
         progress.set_message(enqueued.with_rate(started));
+
         // A slow pipe may never end, so its messages can't wait for the last wake.
         if feed.is_slow
             && can_wake

@@ -19,16 +19,19 @@ pub(crate) async fn run(
     let reason = terms.reason.unwrap_or_default();
     let erase = Erase { dry_run: terms.dry_run, reason, ..request };
     erase.check().map_err(|error| Failure::usage(error.to_string()))?;
+
     let must_ask = !terms.yes && !erase.dry_run;
     if must_ask && !can_ask() {
         return Err(Failure::usage("not a terminal: pass --yes to confirm the erasure"));
     }
+
     let backend = Backend::open(via).await?;
     let execute = async |erase: &Erase| {
         let progress = progress_line();
         let show = |line| progress.set_message(line);
         Box::pin(backend.erase(erase, &actor(&terms.who), &show)).await
     };
+
     if must_ask {
         let dry_run = Erase { dry_run: true, ..erase.clone() };
         let preview = text(&execute(&dry_run).await?, &dry_run);
@@ -36,6 +39,7 @@ pub(crate) async fn run(
             return Err(Failure::problem("nothing was erased"));
         }
     }
+
     let erased = execute(&erase).await?;
     output.show(&erased, || text(&erased, &erase))?;
     Ok(if erased.is_complete() { Exit::Ok } else { Exit::Problem })
@@ -56,6 +60,7 @@ fn text(erased: &Erased, erase: &Erase) -> String {
             "left {others} in other destinations: drop --destination to erase those too"
         ));
     }
+
     if let Some(in_s3) = &erased.in_s3 {
         lines.extend(done_in_s3(erased, in_s3, erase.dry_run));
     } else {
@@ -69,6 +74,7 @@ fn text(erased: &Erased, erase: &Erase) -> String {
             "no archive or place of large bodies is known; name any with --archive or --bodies";
         lines.push(unknown.to_owned());
     }
+
     lines.extend(erased.notes.iter().map(|note| format!("note: {note}")));
     lines.extend(erased.left.iter().map(|problem| format!("not erased: {problem}")));
     let n_in_s3 = erased.in_s3.as_ref().map_or(0, |in_s3| in_s3.archived_messages + in_s3.bodies);
@@ -76,6 +82,7 @@ fn text(erased: &Erased, erase: &Erase) -> String {
     if n_found == 0 && erased.notes.is_empty() && erased.is_complete() {
         lines.push("no message has this group or correlation id: check its spelling".to_owned());
     }
+
     if erased.waiting > 0 {
         let ids = &erased.waiting_ids;
         let first = if erased.waiting > ids.len() as u64 { "the first of them" } else { "them" };
@@ -84,6 +91,7 @@ fn text(erased: &Erased, erase: &Erase) -> String {
         let discard = Command::new("discard").flag("pending").flag("tried");
         lines.push(format!("  {}", ids.iter().fold(discard, Command::arg).reason()));
     }
+
     lines.iter().map(|line| plain(line)).collect::<Vec<_>>().join("\n")
 }
 

@@ -21,6 +21,7 @@ pub(crate) async fn pause(
     let args::PauseArgs { request: mut pause, destination_flag, all_sources, who } = args;
     pause.destination = pause.destination.or(destination_flag);
     pause.check().map_err(|error| Failure::usage(error.to_string()))?;
+
     let send = async |backend: &Backend| {
         let request = Request::Pause(pause.clone());
         let mut reply: Paused = backend.send_as(request, &who, &ProgressBar::hidden()).await?;
@@ -32,11 +33,13 @@ pub(crate) async fn pause(
         }
         Ok::<_, Failure>(reply)
     };
+
     let what = what(pause.destination.as_deref());
     if all_sources {
         let all = Steering::open(via).await?.each(send).await;
         return all.show(output, Some(totals(&all, &what)));
     }
+
     let reply = send(&Backend::open(via).await?).await?;
     let text =
         if reply.paused { format!("paused {what}") } else { format!("{what}: already paused") };
@@ -69,12 +72,14 @@ pub(crate) async fn resume(
     if let Some(group) = &resume.message_group {
         what = format!("group {} of {what}", plain(group));
     }
+
     if !args.dry_run {
         resume.check().map_err(|error| Failure::usage(error.to_string()))?;
     }
     if args.all_sources {
         return Box::pin(resume_all::run(&what, &args, via, output)).await;
     }
+
     let backend = Backend::open(via).await?;
     let reply: Resumed =
         backend.send_as(Request::Resume(resume.clone()), who, &ProgressBar::hidden()).await?;

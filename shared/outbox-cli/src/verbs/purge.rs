@@ -32,6 +32,7 @@ pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, 
     if args.dry_run {
         return Box::pin(preview(context, output)).await;
     }
+
     let only = chosen();
     let catalogue = &match (context.catalogue(SourceRole::Admin), only) {
         (Some(catalogue), _) => catalogue,
@@ -43,10 +44,12 @@ pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, 
         Some(_) => Some(sign_in(Some("OUTBOX_ARCHIVE")).await?),
         None => None,
     };
+
     let listing = catalogue.read().await?;
     if let Some(name) = only {
         listing.find(name)?;
     }
+
     let (run_by, start) = (&process_name(), Start::ByHand { only });
     let purger = Purger { catalogue, settings, aws: aws.as_ref(), run_by, start };
     let (progress, started, n_purged) = (progress_line(), Instant::now(), Cell::new(0));
@@ -56,9 +59,11 @@ pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, 
     };
     let mut ended = purger.run(TimeLimits::default(), async |_: &Store| Ok(true), count).await;
     progress.finish_and_clear();
+
     if !catalogue.is_single() && only.is_none() {
         return show_sources(&purger, &ended, output);
     }
+
     let name = only.unwrap_or(UNNAMED);
     let (report, failure) = (ended.report(name), ended.failures.remove(name));
     // A failure before anything was done has nothing to show.
@@ -102,12 +107,14 @@ async fn preview(context: Context, output: Output) -> Result<Exit, Failure> {
         all_terms.borrow_mut().push(terms);
         Ok::<_, Failure>(PurgePreview { archive, ..counted })
     };
+
     let used = || UsedTerms::of(settings, &*all_terms.borrow(), chosen());
     if chosen().is_some() || context.catalogue(SourceRole::Admin).is_none() {
         let preview = of(&Backend::of(context.on_one_outbox(SourceRole::Admin).await?)?).await?;
         output.show(&preview, || preview_text(&preview, &used()))?;
         return Ok(Exit::Ok);
     }
+
     let all = Summary::of(AllSources::direct(context, SourceRole::Admin)?.each(of).await?);
     let sum = PurgePreview {
         matched: all.results().map(|it| it.matched).sum(),

@@ -120,13 +120,16 @@ async fn finish(
         let waits = waits.map(|waits| format!(", {waits}")).unwrap_or_default();
         progress.set_message(format!("replayed {}{waits}", messages(replay.replayed)));
     };
+
     let replay = Box::pin(backend.finish_replay(id, rate, actor, &show)).await;
     progress.finish_and_clear();
     let replay = replay?;
+
     output.show(&replay, || outcome(&replay))?;
     for note in &replay.notes {
         warn(Some(&plain(note)));
     }
+
     let is_done = replay.state == ReplayState::Finished
         && has_every_id(&replay.selection, replay.replayed)
         && replay.replayed > 0;
@@ -166,6 +169,7 @@ fn preview_text(preview: &ReplayPreview) -> String {
         let rows = preview.destinations.iter().map(|(name, n)| vec![name.clone(), n.to_string()]);
         parts.push(table(&["destination", "messages"], rows) + "\n");
     }
+
     let seconds = u32::try_from(preview.matched.div_ceil(preview.rate.into())).unwrap_or(u32::MAX);
     parts.push(format!("selected: {}", selected(&preview.selection)));
     parts.push(match preview.matched {
@@ -177,6 +181,7 @@ fn preview_text(preview: &ReplayPreview) -> String {
             preview.rate
         ),
     });
+
     parts.extend(preview.earlier.as_ref().map(|earlier| {
         let Replayed { id, replayed, started_at, .. } = earlier;
         let does =
@@ -213,6 +218,7 @@ fn selected(selection: &ReplaySelection) -> String {
         ("to", selection.to.clone()),
         ("ids", selection.ids.map(|ids| format!("{ids:?}").to_lowercase())),
     ];
+
     let given = parts.into_iter().filter_map(|(name, value)| Some(format!("{name} {}", value?)));
     plain(&given.collect::<Vec<_>>().join(", "))
 }

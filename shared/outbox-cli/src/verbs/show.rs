@@ -68,6 +68,7 @@ fn write_payload(shown: &Shown) -> Result<Exit, Failure> {
             )));
         }
     };
+
     let mut stdout = io::stdout();
     match stdout.write_all(payload.as_bytes()).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
@@ -117,6 +118,7 @@ fn of_message(message: &ShownMessage, width: usize, colour: Colour) -> String {
         }
     };
     let or_none = |text: &Option<String>| text.clone().unwrap_or_default();
+
     say("message", &format!("{} ({})", message.id, message.message_id));
     if let Some(replay) = message.replay_id {
         say("copied by", &format!("replay {replay}"));
@@ -124,6 +126,7 @@ fn of_message(message: &ShownMessage, width: usize, colour: Colour) -> String {
     if let Some(original) = message.sent_as {
         say("sent as", &format!("{original}, the original's message id"));
     }
+
     say("destination", &message.destination);
     say("type", &message.message_type);
     say("group", &or_none(&message.message_group));
@@ -135,6 +138,7 @@ fn of_message(message: &ShownMessage, width: usize, colour: Colour) -> String {
         Some(at) => say("payload", &format!("erased at {at}, with the headers")),
         None => say("payload", &format!("{} bytes", message.payload_bytes)),
     }
+
     say("enqueued", &message.created_at);
     say("available", &or_none(&message.available_at));
     say("attempts", &message.attempts.to_string());
@@ -150,9 +154,11 @@ fn of_message(message: &ShownMessage, width: usize, colour: Colour) -> String {
     say("broker's id", &or_none(&message.broker_message_id));
     say("dead since", &or_none(&message.dead_at));
     say("dead reason", &or_none(&message.dead_reason));
+
     let status = colour.by_status(&message.status, &message.status);
     lines.insert(1, format!("{} {status}", label("status")));
     lines.extend(error_and_what_to_do(message, width));
+
     if let Some(headers) = &message.headers {
         lines.push(format!("\nheaders:\n{}", plain(headers.get())));
     }

@@ -61,6 +61,7 @@ async fn follow(args: &TailArgs, via: Option<&str>, form: Form) -> Result<Exit, 
     let colour = Colour::for_stdout();
     let mut pause = interval;
     let mut cut_note = Some(format!("{CUT_NOTE}: see {}", Command::new("list")));
+
     loop {
         warn(cut_note.take_if(|_| following.is_cut).as_deref());
         match poll(&backend, &following).await {
@@ -84,6 +85,7 @@ async fn follow(args: &TailArgs, via: Option<&str>, form: Form) -> Result<Exit, 
             }
             Err(failure) => return Err(failure),
         }
+
         tokio::time::sleep(pause).await;
     }
 }

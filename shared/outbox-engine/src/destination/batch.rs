@@ -54,6 +54,7 @@ impl Batch {
     ) -> (Self, Vec<(i64, Mark)>) {
         let deadlines = deadlines.only(&messages);
         let has_groups = messages.iter().any(|it| it.message_group.is_some());
+
         let mut marks = Vec::new();
         let packer = Packer::of_claim_from(
             context,
@@ -65,6 +66,7 @@ impl Batch {
                 marks.push((it.id, mark));
             },
         );
+
         let batch = Self {
             token,
             cutoff,

@@ -126,9 +126,11 @@ impl RunBreaker {
         } else if outcomes.iter().all(|it| failure(it).is_none()) {
             self.limit.raise(self.n_requests, now);
         }
+
         self.n_requests -= 1;
         self.is_backing_off = false;
         self.changed_at = Some(now);
+
         let Some(failures) = outcomes.iter().map(failure).collect::<Option<Vec<_>>>() else {
             // At least one entry was accepted.
             let has_recovered = self.unwritten.has_recovered || self.has_shared_failures;
@@ -138,6 +140,7 @@ impl RunBreaker {
             self.accepted_at = Some(now);
             return true;
         };
+
         if let Some(&fault) = failures.iter().find(|it| it.is_relay_fault()) {
             self.own_fault = Some(fault.clone());
             return false;
@@ -148,10 +151,12 @@ impl RunBreaker {
             self.unwritten.n_failed = 0;
             return false;
         }
+
         if is_throttled && trial.is_none() && self.limit.was_too_high(now) {
             self.is_backing_off = true;
             return false;
         }
+
         self.failed_in_row += 1;
         self.is_open |= self.failed_in_row >= FAILURES_TO_OPEN;
         self.unwritten.n_failed += 1;

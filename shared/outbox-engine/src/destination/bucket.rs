@@ -69,6 +69,7 @@ impl Bucket {
     ) {
         self.n_uploads -= 1;
         self.is_on_trial &= *permit != UploadPermit::Trial;
+
         match result.filter(|_| permit.refusal().is_none()) {
             Some(Ok(())) => self.failed_in_row = 0,
             Some(Err(failure)) if !failure.is_relay_fault() => {

@@ -119,6 +119,7 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         let is_stale = self.bookmark.is_stale(n_claimed, started);
         let is_behind = self.catch_up(is_stale).await;
         let took = started.elapsed();
+
         let pace = &mut self.bookmark;
         match is_behind {
             Ok(true) => {
@@ -141,6 +142,7 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
             }
             Err(error) => return Err(error),
         }
+
         pace.n_claimed = n_claimed;
         Ok(())
     }

@@ -139,6 +139,7 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         if !is_clear || self.is_over() {
             return false;
         }
+
         let suspect = &claim.messages[0];
         if suspect.lost_claims >= LOST_TO_BE_ALONE {
             tracing::warn!(
@@ -146,6 +147,7 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
                 "sending a message alone after lost claims"
             );
         }
+
         if attempt == Attempt::Last {
             let until = self.times.cutoff(claim.leased_until.into()).send;
             let note = self.calls.store.isolate(claim.token, suspect.id);

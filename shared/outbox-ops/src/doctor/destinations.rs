@@ -66,6 +66,7 @@ impl Doctor {
             let of_bucket = Box::pin(examine_bucket(publisher, destination, account.is_some()));
             let (inspected, send_check, of_bucket) =
                 future::join3(inspected, send_check, of_bucket).await;
+
             let ungranted =
                 account.and_then(|account| target::ungranted(destination, &inspected, account));
             let mut findings = match ungranted {
@@ -75,6 +76,7 @@ impl Doctor {
             if let (Err(_), Some(source)) = (&inspected, destinations.source()) {
                 findings.extend(target::custom_bus_of_source(destination, source));
             }
+
             findings.extend(of_bucket);
             findings.extend(allowed_bytes.and_then(|allowed| {
                 let allowed = allowed.get(&destination.name).copied();
@@ -85,6 +87,7 @@ impl Doctor {
             }));
             findings
         });
+
         let judged: Vec<_> = stream::iter(judged).buffered(CONCURRENCY).collect().await;
         judged.into_iter().flatten().collect()
     }

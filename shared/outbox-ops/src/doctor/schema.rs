@@ -24,6 +24,7 @@ pub(super) fn judge(differences: &[Difference]) -> Vec<Finding> {
             None => groups.push((key, vec![text])),
         }
     }
+
     let finding = |((subject, is_harmful, advice), texts): ((&str, bool, String), Vec<&str>)| {
         let named = texts[..texts.len().min(FEW)].join("; ");
         let advice = match texts.len().saturating_sub(FEW) {
@@ -33,6 +34,7 @@ pub(super) fn judge(differences: &[Difference]) -> Vec<Finding> {
         if is_harmful { Finding::problem(subject, advice) } else { Finding::note(subject, advice) }
     };
     let mut findings: Vec<_> = groups.into_iter().map(finding).collect();
+
     if !differences.iter().any(|difference| difference.subject == Difference::INDEXES) {
         findings.insert(0, Finding::ok(Difference::INDEXES, "all indexes are in place and valid"));
     }

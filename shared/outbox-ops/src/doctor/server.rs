@@ -23,6 +23,7 @@ pub(super) fn judge(examination: &Examination, here: RangeInclusive<Duration>) -
             "connected to {database} as {role}; PostgreSQL {server_version}, encoding {encoding}"
         ),
     )];
+
     if encoding != "UTF8" {
         findings.push(Finding::problem(
             subjects::DATABASE,
@@ -39,6 +40,7 @@ pub(super) fn judge(examination: &Examination, here: RangeInclusive<Duration>) -
              OUTBOX_DATABASE_URL to the primary",
         ));
     }
+
     findings.push(clock(&here, examination.clock));
     findings
 }

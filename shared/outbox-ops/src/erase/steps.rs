@@ -36,6 +36,7 @@ impl Erase {
     pub(crate) async fn step(&self, store: &Store, actor: &str) -> Result<Erased, VerbError> {
         self.check()?;
         store.check_version().await?;
+
         let mut erased = match &self.so_far {
             Some(so_far) => so_far.clone(),
             None => self.begin(store, actor).await?,
@@ -45,6 +46,7 @@ impl Erase {
             self.answer_the_program(store, actor, &mut erased).await?;
             return Ok(erased);
         };
+
         let erasure = Erasure { operation, actor };
         let started = Instant::now();
         let (emptied, next) = match place {
@@ -59,6 +61,7 @@ impl Erase {
                 (rows.iter().map(|row| (row.get("id"), row.get("message_id"))).collect(), next)
             }
         };
+
         if !erased.bodies.is_empty() {
             let ids: Vec<_> = emptied.iter().map(|&(id, _)| id).collect();
             erased.body_names = former_body_names(store, &ids).await?;
@@ -66,6 +69,7 @@ impl Erase {
                 .body_names
                 .extend(emptied.iter().map(|&(id, message_id)| body_name(message_id, id)));
         }
+
         erased.next = next.map(|place| NextSearch { operation, place, wait_ms: rest_ms(started) });
         erased.is_finished = erased.next.is_none();
         if erased.is_finished {
@@ -223,12 +227,14 @@ impl Erase {
             let tables: Vec<String> = store.guarded(sql!("erase_samples.sql", self.key())).await?;
             erased.left.extend(tables.iter().map(|it| old_samples(it)));
         }
+
         // A purge or a relay may have begun to use another place since the first step.
         let uploads = uploads(store).await?;
         let mut identity = store.own_past().await?;
         erased.add_places(&identity);
         let (_, named_earlier) = self.unfinished_places(store).await?;
         identity.confirmed.extend(named_earlier);
+
         // Releases before 0.3 did not record where they archived. A copy has a known age, and its
         // original's purges don't count.
         if erased.archives.is_empty()
@@ -240,6 +246,7 @@ impl Erase {
                     .to_owned(),
             );
         }
+
         erased.handover =
             Some(Box::new(Handover { operation, identity, uploads, rows: Vec::new() }));
         if erased.is_complete() && !self.dry_run {

@@ -126,6 +126,7 @@ impl Operation {
         self.check(Action::Redrive)?;
         store.check_version().await?;
         self.selection.check_now(store).await?;
+
         let redrive = Redrive {
             rate: self.rate.and_then(|rate| u32::try_from(rate).ok()).and_then(NonZeroU32::new),
             new_dedup_id: self.new_dedup_id,
@@ -137,6 +138,7 @@ impl Operation {
         let mut progress = self.progress.clone();
         let ended =
             store.run_redrive(&redrive, &criteria, &self.reach(), limits, progress.as_mut()).await;
+
         let already_there = ended.as_ref().map_or(0, |ended| ended.n_already_there);
         let (done, progress) = outcome(ended.map(|ended| ended.done), Action::Redrive, progress)?;
         Ok(Redriven {
@@ -157,6 +159,7 @@ impl Operation {
         self.check(Action::Discard)?;
         store.check_version().await?;
         self.selection.check_now(store).await?;
+
         let discard = Discard {
             actor: actor.to_owned(),
             reason: self.reason.trim().to_owned(),
@@ -166,6 +169,7 @@ impl Operation {
         let mut progress = self.progress.clone();
         let ended =
             store.run_discard(&discard, &criteria, &self.reach(), limits, progress.as_mut()).await;
+
         let (done, progress) = outcome(ended, Action::Discard, progress)?;
         Ok(Discarded {
             discarded: done.n_messages,

@@ -132,6 +132,7 @@ impl<'a> PurgeRun<'a> {
     /// Deletes one batch. If no archived rows are waiting, it first archives the next object.
     async fn step(&mut self) -> Result<PurgeStep, PurgeFailure> {
         let Some(archive) = self.purge.archive else { return Ok(self.delete().await?) };
+
         if self.archived.is_empty() {
             self.object_began = Instant::now();
             let first_id = match self.find().await? {
@@ -146,6 +147,7 @@ impl<'a> PurgeRun<'a> {
                 return Ok(PurgeStep::More);
             }
         }
+
         self.delete_archived().await?;
         if self.archived.is_empty() {
             self.object_took = self.object_began.elapsed();

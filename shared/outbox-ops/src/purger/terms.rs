@@ -86,12 +86,14 @@ impl PurgeTerms {
             }
             Some(record) => return Self::following(given, record, source),
         };
+
         let may_have_archived = history.is_none_or(|it| it.has_archived)
             || !(identity.archives.is_empty() && identity.unsure_archives.is_empty())
             || record.is_some_and(|it| it.settings.archive.is_some());
         if given.is_retention_given && (given.is_archive_given || !may_have_archived) {
             return Ok(Self::of(given));
         }
+
         let mut sentences = vec![format!("the purge won't guess what to keep: {why_unknown}")];
         if !given.is_retention_given {
             sentences.push(SET_RETENTION.to_owned());

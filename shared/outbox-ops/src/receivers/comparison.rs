@@ -117,6 +117,7 @@ impl Comparison<'_> {
         let mut findings = self.unreceived_types();
         findings.extend(self.starved_receivers());
         findings.extend(self.doubts().into_iter().map(|it| Finding::note(self.subject, it)));
+
         let compared = format!(
             "compared {} of {} (waiting or recent), covering {} of {} types",
             self.messages.len(),
@@ -124,6 +125,7 @@ impl Comparison<'_> {
             types_of(&self.messages).len(),
             self.sample.n_types
         );
+
         // Their filters may be meant for other messages, so only the operator can judge this.
         let served = self.served();
         let names = self.receivers.iter().map(|it| &it.name);
@@ -133,6 +135,7 @@ impl Comparison<'_> {
         } else {
             format!(". Found no match for {}", first(MAX_NAMES, idle.iter()))
         };
+
         findings.push(if findings.is_empty() && idle.is_empty() {
             let result = "each has a receiver whose filter accepts it. Delivery was not tested";
             Finding::ok(self.subject, format!("{compared}: {result}"))
@@ -156,6 +159,7 @@ impl Comparison<'_> {
                 groups.entry((trouble, is_partly)).or_default().push(message);
             }
         }
+
         let findings = groups.into_iter().map(|((trouble, is_partly), messages)| {
             let some = if is_partly { "some " } else { "" };
             let which = format!("{some}{}", describe(&messages));
@@ -245,6 +249,7 @@ impl Comparison<'_> {
             }
             _ => return None,
         };
+
         let name = &field.name;
         let is_outside_wrapper = name
             .strip_prefix("detail.")

@@ -20,6 +20,7 @@ pub(super) fn judge(subject: &str, subscriber: &Receiver) -> Vec<Finding> {
         let cause = subscriber.unread.as_deref().unwrap_or("AWS did not return its settings");
         return vec![note(format!("can't tell whether {name} drops events in an outage: {cause}"))];
     };
+
     let mut findings = Vec::from_iter(in_an_outage(subject, name, delivery));
     if delivery.is_lambda && !delivery.is_synchronous {
         findings.push(note(format!(

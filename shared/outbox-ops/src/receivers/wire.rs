@@ -122,6 +122,7 @@ impl ReceiverCheck {
         store.check_version().await?;
         let no_content = WantedContent { headers: false, payload: false };
         let rows = store.show(show.id, show.message_id, no_content).await?;
+
         if destinations.iter().next().is_none() {
             let why = self.settings_error.as_deref().unwrap_or(NO_DESTINATIONS);
             let with_receivers = recorded_topics_and_buses(store).await;
@@ -132,6 +133,7 @@ impl ReceiverCheck {
             });
             return Ok(notes.collect());
         }
+
         let outbox = store.identity().await?.id;
         let deadline = Instant::now() + TIME_LIMIT;
         let mut shown = Vec::new();
@@ -163,6 +165,7 @@ impl ReceiverCheck {
                 return WireMessage::unavailable(id, why);
             }
         };
+
         let shape = destinations.shape(&destination.name);
         let form = WireForm::new(&wire, &message, shape, show);
         let shown = WireMessage { id, form: Some(form), ..WireMessage::default() };

@@ -92,11 +92,13 @@ impl Replay {
             None => ReplayPlan::of(self.request(), store).await?,
         };
         let rate = self.rate.or(unfinished.map(|replay| replay.rate.unsigned_abs()));
+
         let identity = store.own_past().await?;
         let mut notes = notes(&plan.selection, first_created_ms, &identity, store).await?;
         notes.extend(self.selection.day_left_out());
         notes.extend(other_unfinished(unfinished, store).await?);
         notes.extend(copies_left_out(&plan.selection, store).await?);
+
         Ok(ReplayPreview {
             selection: plan.selection.clone(),
             matched: 0,
@@ -160,6 +162,7 @@ async fn notes(
 ) -> Result<Vec<String>, VerbError> {
     let choices = selection.ids.map_or(vec![ReplayIds::Same, ReplayIds::New], |ids| vec![ids]);
     let mut notes: Vec<_> = choices.into_iter().map(|ids| ids.consequences().to_owned()).collect();
+
     if let Some(to) = &selection.to
         && !store.knows_destination(to).await?
     {
@@ -168,6 +171,7 @@ async fn notes(
             for_a_shell(to)
         ));
     }
+
     let since_ms = selection.earliest_sent_ms();
     if selection.archive.is_none() && first_created_ms.is_none_or(|first| since_ms < Some(first)) {
         if let Some(archive) = identity.archives.first() {

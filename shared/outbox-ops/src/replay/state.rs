@@ -122,6 +122,7 @@ impl Replayed {
             None if stored.idle_seconds > INTERRUPTED_AFTER_SECONDS => ReplayState::Interrupted,
             None => ReplayState::Running,
         };
+
         Ok(Self {
             id: stored.id,
             state,

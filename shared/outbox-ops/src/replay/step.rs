@@ -153,6 +153,7 @@ impl StepFacts<'_> {
         if !lines.is_sorted_by_key(|line| line.id) || lines.iter().any(|line| line.id <= *after) {
             return usage("the archive's lines must follow the position, in order of id");
         }
+
         let candidates: Vec<_> = (lines.iter())
             .map(|line| NextCopy {
                 destination: self.destination_of(&line.destination),
@@ -165,6 +166,7 @@ impl StepFacts<'_> {
         // An archive can have an id twice if the ids were restarted, and the position can't lie
         // between the two.
         let (copied, waiting) = lines.split_at(lines.partition_point(|it| it.id <= to_position));
+
         Ok(PlannedStep {
             to_position,
             is_last: *is_last && waiting.is_empty(),

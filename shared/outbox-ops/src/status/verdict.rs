@@ -145,12 +145,14 @@ fn what_is_cut(facts: &Facts) -> Vec<Problem> {
     let [bounded, more_unknown, more_states, more_codes] = CUT_NOTES;
     let schema = &facts.schema;
     let mut notes = Vec::new();
+
     if facts.last_runs.relay.as_ref().is_some_and(unknown::names_ten) {
         let text = "there may be more unknown destinations, because a run records only ten";
         let doctor = Command::new("doctor").option("as", "relay");
         let next = format!("list them all, with the relay's settings: {doctor}");
         notes.push(Problem::note(more_unknown, text).advise(next));
     }
+
     let paused = facts.pauses.iter().map(|pause| &pause.destination);
     let open = facts.breakers.iter().map(|breaker| &breaker.destination);
     if paused.chain(open).collect::<BTreeSet<_>>().len() >= MOST_STATES {
@@ -159,10 +161,12 @@ fn what_is_cut(facts: &Facts) -> Vec<Problem> {
             Problem::note(more_states, text).advise(format!("SELECT * FROM {schema}.destination")),
         );
     }
+
     if facts.destinations.iter().any(|of| of.is_bounded) {
         let text = format!("a + means \"at least\"; the view {schema}.backlog has exact counts");
         notes.push(Problem::note(bounded, text));
     }
+
     if facts.destinations.iter().any(dead::are_codes_cut) {
         let text = format!(
             "only the first dead messages were counted by code; the view {schema}.dead_letter has all"

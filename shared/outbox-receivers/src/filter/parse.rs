@@ -39,6 +39,7 @@ fn flatten(filter: &Value, prefix: &str) -> Option<Vec<Alternative>> {
             Value::Array(conditions) => term(conditions),
             _ => return None,
         };
+
         if alternatives.len() * choices.len() > MAX_ALTERNATIVES {
             return None;
         }

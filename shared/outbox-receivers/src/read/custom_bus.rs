@@ -51,11 +51,13 @@ async fn describe(client: &Client, subscriber: SubscriberSummary, deadline: Dead
         },
         ..Receiver::default()
     };
+
     let call = client.describe_subscriber().set_subscriber_arn(subscriber.subscriber_arn);
     let settings = match deadline.call("events:DescribeSubscriber", Box::pin(call.send())).await {
         Ok(settings) => settings,
         Err(reason) => return Receiver { unread: Some(reason), ..receiver },
     };
+
     receiver.delivery = Some(delivery(&settings));
     if settings.point_in_time_configuration().is_some_and(|it| it.end_point.is_some()) {
         receiver.unread = Some("it gets only the events before its EndPoint".to_owned());

@@ -31,11 +31,13 @@ async fn describe(client: &Client, subscription: Subscription, deadline: Deadlin
     let Some(arn) = arn(&subscription) else {
         return Receiver { inactive: Some(Inactive::Unconfirmed), ..receiver };
     };
+
     let call = Box::pin(client.get_subscription_attributes().subscription_arn(arn).send());
     let attributes = match deadline.call("sns:GetSubscriptionAttributes", call).await {
         Ok(output) => output.attributes.unwrap_or_default(),
         Err(reason) => return Receiver { unread: Some(reason), ..receiver },
     };
+
     let get = |name: &str| attributes.get(name).map(String::as_str).filter(|it| !it.is_empty());
     if get("PendingConfirmation") == Some("true") {
         receiver.inactive = Some(Inactive::Unconfirmed);

@@ -66,12 +66,14 @@ pub async fn sign_in(config: &SdkConfig) -> Result<(), String> {
     if let Some(problem) = crate::settings::aws::problems(&vars.collect()).pop() {
         return Err(problem);
     }
+
     let Some(provider) = config.credentials_provider() else {
         return Err(advice().await);
     };
     let Ok(credentials) = provider.provide_credentials().await else {
         return Err(advice().await);
     };
+
     // Characters that a tool has left in the value, or that would end the key in a signature.
     let is_stray = |c: char| c.is_whitespace() || c.is_control() || "\"'/,=".contains(c);
     if credentials.access_key_id().contains(is_stray) {

@@ -92,6 +92,7 @@ pub(super) fn check_before_use(
             if is_closed {
                 return Err(HookError::message("closed"));
             }
+
             if let Some((lifetime, when_old)) = lifetime {
                 if when_old == WhenOld::Close && lifetime.is_due() {
                     return Err(HookError::message("open for too long"));
@@ -104,6 +105,7 @@ pub(super) fn check_before_use(
                     return Err(HookError::message("replaced"));
                 }
             }
+
             if was_idle && !is_alive(client).await {
                 return Err(HookError::message("no answer"));
             }

@@ -101,6 +101,7 @@ fn of_driver(database: &Database, error: &tokio_postgres::Error) -> Option<Error
     if outbox_store::found_no_writer(error) {
         return Some(busy(database, format!("it is read-only; {USE_THE_PRIMARY}")));
     }
+
     let cause = error.source()?;
     if let Some(failure) = cause.downcast_ref::<Unopened>() {
         return Some(of_unopened(database, failure));
@@ -108,6 +109,7 @@ fn of_driver(database: &Database, error: &tokio_postgres::Error) -> Option<Error
     if let Some(cause) = cause.downcast_ref::<io::Error>() {
         return Some(of_network(database, cause));
     }
+
     // The driver has no codes for these, and its texts may change with its version.
     // `tests/it/database/connect.rs` and `connect/tls.rs` check that they still match.
     match cause.to_string().as_str() {
@@ -206,6 +208,7 @@ fn of_tls(database: &Database, error: &rustls::Error) -> Error {
         BadSignature, Expired, ExpiredContext, NotValidForName, NotValidForNameContext,
         UnknownIssuer,
     };
+
     let advice = match error {
         // A bad signature means an authority with the same name but another key, so it is unknown
         // too.

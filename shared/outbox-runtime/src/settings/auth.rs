@@ -25,6 +25,7 @@ impl Auth {
             "secret" => Self::Secret { arn: arn.clone().unwrap_or_default() },
             _ => Self::Password,
         };
+
         match (&auth, &arn) {
             (Self::Secret { .. }, None) => {
                 let problem = "is not set, but OUTBOX_DATABASE_AUTH=secret needs it";
@@ -39,6 +40,7 @@ impl Auth {
             }
             _ => {}
         }
+
         if auth != Self::Password && reader.text(&table::DATABASE_PASSWORD).is_some() {
             let problem =
                 format!("conflicts with OUTBOX_DATABASE_AUTH={} (unset the password)", auth.word());

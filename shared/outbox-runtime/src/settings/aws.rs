@@ -42,6 +42,7 @@ pub(crate) fn problems(vars: &BTreeMap<String, String>) -> Vec<String> {
              comment after them; for example {name}=eu-west-1"
         ));
     }
+
     if vars.get(IGNORE).is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         return problems;
     }

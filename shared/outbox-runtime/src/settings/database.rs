@@ -152,6 +152,7 @@ impl Database {
         let own = Auth::read(reader);
         let arn = reader.text(&table::PURGE_SECRET_ARN).map(str::to_owned);
         let url = reader.text(&table::PURGE_DATABASE_URL).map(str::to_owned);
+
         let (auth, given) = match (arn, url) {
             (None, None) => return None,
             (Some(arn), None) => {
@@ -174,6 +175,7 @@ impl Database {
                 return None;
             }
         };
+
         Some(Self::new(reader, Program::Purge, auth, given))
     }
 
@@ -188,6 +190,7 @@ impl Database {
             None if idle_timeout.is_some() => RESUME_TIMEOUT,
             _ => Duration::from_secs(reader.whole(&table::CONNECT_TIMEOUT).into()),
         };
+
         let security = Security::read(reader, &given, &auth);
         let mut connection = given.connection;
         connection
@@ -203,6 +206,7 @@ impl Database {
         if connection.get_application_name().is_none() {
             connection.application_name(format!("outbox-{}", program.name()));
         }
+
         let is_session_pooler = reader.word(&table::SESSION_POOLER) == "true";
         let migrates_through_pooler =
             reader.word(&table::MIGRATION_SESSION_POOLER) == "true" || is_session_pooler;
@@ -227,6 +231,7 @@ fn read_connection(reader: &mut Reader, auth: &Auth) -> GivenConnection {
         &table::DATABASE_USER,
     ];
     let has_parts = parts.iter().any(|part| reader.text(part).is_some());
+
     if reader.text(&table::DATABASE_URL).is_some() {
         for part in parts {
             if reader.text(part).is_some() {
@@ -281,6 +286,7 @@ fn from_parts(reader: &mut Reader, auth: &Auth) -> GivenConnection {
         let port = reader.whole(&table::DATABASE_PORT);
         connection.port(u16::try_from(port).unwrap_or_default());
     }
+
     if let Some(name) = part(reader, &table::DATABASE_NAME, auth) {
         connection.dbname(name);
     }
@@ -292,6 +298,7 @@ fn from_parts(reader: &mut Reader, auth: &Auth) -> GivenConnection {
     {
         connection.password(password);
     }
+
     auth.check_host(reader, &table::DATABASE_HOST, &connection);
     GivenConnection { connection, ..GivenConnection::default() }
 }

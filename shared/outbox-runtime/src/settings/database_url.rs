@@ -115,6 +115,7 @@ pub(super) fn parse(url: &str, auth: &Auth) -> Result<GivenConnection, String> {
     if address.matches('@').count() > 1 {
         return Err("has more than one @ (write %40 for an @ in the user or password)".to_owned());
     }
+
     // A password may hold a ?, so the options begin behind the @.
     let credentials_end = address.find('@').unwrap_or(0);
     let options_start = address[credentials_end..].find('?').map(|at| credentials_end + at);
@@ -122,10 +123,12 @@ pub(super) fn parse(url: &str, auth: &Auth) -> Result<GivenConnection, String> {
         Some(start) => (&address[..start], &address[start + 1..]),
         None => (address, ""),
     };
+
     let mut read = Options::default();
     for (number, option) in options.split('&').enumerate().filter(|(_, it)| !it.is_empty()) {
         read.take(number + 1, option)?;
     }
+
     let Options { of_the_driver, sslmode, ca_file, .. } = read;
     let url = format!("postgres://{place}?{}", of_the_driver.join("&"));
     let connection: Config = url.parse().map_err(|error| what_the_driver_says(&error))?;
@@ -157,6 +160,7 @@ impl<'a> Options<'a> {
         let Some((name, value)) = form_urlencoded::parse(decoded.as_bytes()).next() else {
             return Ok(());
         };
+
         let plain_name = plain(&name);
         match plain_name.as_str() {
             _ if OF_THE_DRIVER.contains(&&*name) => self.of_the_driver.push(option),

@@ -55,6 +55,7 @@ impl Migration {
             Some(arn) => Database::for_migration(reader, arn),
             None => return Ok(None),
         };
+
         let mut iam_logins = Vec::new();
         let roles = [
             (SourceRole::Relay, Login::Relay, reader.text(&table::MIGRATION_RELAY_USER)),
@@ -66,6 +67,7 @@ impl Migration {
                 iam_logins.extend(name.map(|name| (name.to_owned(), login)));
             }
         }
+
         let database = source.database(&base, SourceRole::Owner)?;
         Ok(Some(Self::new(reader, database, iam_logins, secret_logins(reader, own, source)?)))
     }

@@ -71,6 +71,7 @@ fn destinations(reader: &mut Reader, program: Program) -> Destinations {
             return Destinations::default();
         }
     };
+
     let parse = if Sources::are_set(reader) {
         Destinations::shared_from_json
     } else {

@@ -108,6 +108,7 @@ impl SourceEntry {
             admin: fields.login("admin")?,
             owner: fields.login("owner")?,
         };
+
         if !source.host.as_deref().is_none_or(is_host) {
             return Err("host is not a single host without port or path".to_owned());
         }
@@ -181,6 +182,7 @@ impl SourceEntry {
         if let Some(name) = &self.database {
             database.connection.dbname(name);
         }
+
         let OwnLogin { user, password, secret_arn } = self.login(role);
         // Without a host, the secret of the settings would lead to the catalogue's server instead
         // of the source's.
@@ -192,6 +194,7 @@ impl SourceEntry {
                     .to_owned(),
             );
         }
+
         if let Some(user) = user {
             database.connection.user(user);
         }
@@ -219,6 +222,7 @@ impl SourceEntry {
         if let Some(port) = self.port.or(base.get_ports().first().copied()) {
             config.port(port);
         }
+
         _ = base.get_user().map(|it| config.user(it));
         _ = base.get_password().map(|it| config.password(it));
         _ = base.get_dbname().map(|it| config.dbname(it));

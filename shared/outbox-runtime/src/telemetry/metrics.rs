@@ -178,6 +178,7 @@ impl MeasuredRun<'_> {
             (&table::LOST_LEASES, Count(run.lease_lost)),
             (&table::RELEASED, Count(run.released)),
         ];
+
         // Writing 0 would make every relay pay for these metrics.
         let rare = [
             (&table::OVERTAKEN, Count(run.overtaken)),
@@ -191,6 +192,7 @@ impl MeasuredRun<'_> {
         values.extend(run.held_groups.map(|n| (&table::HELD_GROUPS, Count(n))));
         values.extend(run.open_breakers.map(|n| (&table::OPEN_BREAKERS, Count(n))));
         self.end(has_failed, &values);
+
         let (lines, n_left_out) = self.metrics.destination_lines(&run.destinations);
         if n_left_out > 0 && !lines.is_empty() {
             tracing::info!(

@@ -58,6 +58,7 @@ impl Store {
                     continue;
                 }
             }
+
             let answered = OptionFuture::from(ping.map(Ping::gets_answer));
             let pinged = answered.map(|it| if it == Some(false) { Err(()) } else { Ok(()) });
             let answer = within_time(Box::pin(self.run_prepared(&mut connection, &statements)));
@@ -92,12 +93,14 @@ impl Store {
         if connection.statement_cache.size() > MAX_PREPARED {
             connection.statement_cache.clear();
         }
+
         if connection.session.is_busy && connection.session.route.is_none() {
             connection.session.route = Some(Route::of(connection, &self.sessions).await?);
         }
         let Some(route) = connection.session.route.filter(|it| *it != Route::OtherPooler) else {
             return self.plan_and_run(connection, statements).await;
         };
+
         if self.has_session_to_itself(connection)
             && self.owns_pool
             && !connection.session.has_settings
@@ -105,6 +108,7 @@ impl Store {
             connection.batch_execute(SESSION_SETTINGS).await?;
             connection.session.has_settings = true;
         }
+
         match self.prepare_and_run(connection, statements).await {
             Err(error) if is_about_the_name(&error) => {
                 connection.statement_cache.clear();
@@ -135,6 +139,7 @@ impl Store {
         let preparing: Vec<_> = std::iter::zip(&texts, &params)
             .map(|(sql, (_, types))| connection.prepare_typed_cached(sql, types))
             .collect();
+
         // With the settings in force, a lone statement can be its own transaction.
         let begin = match (connection.session.has_settings, statements.len()) {
             (true, 1) => None,
@@ -142,6 +147,7 @@ impl Store {
             (false, _) => Some(format!("{BEGIN_GUARDED}; {KEEP_PLANS}")),
         };
         let begin = begin.as_deref();
+
         let mut preparing = future::join_all(preparing).map(Result::<Vec<_>, _>::from_iter);
         let commit = || begin.map(|_| connection.batch_execute("COMMIT"));
         let run = async {
@@ -154,12 +160,14 @@ impl Store {
                 // that failure is the cause.
                 return rows.map_err(|error| prepared.err().map_or(error, Error::from));
             };
+
             let prepared = prepared?;
             let queries = std::iter::zip(&prepared, &params)
                 .map(|(statement, (values, _))| connection.query(statement, values))
                 .collect();
             run_then(queries, commit()).await
         };
+
         let begin = OptionFuture::from(begin.map(|sql| connection.batch_execute(sql)));
         let (opened, rows) = future::join(begin, run).await;
         opened.transpose()?;

@@ -149,6 +149,7 @@ impl Store {
     ) -> Result<bool, Error> {
         let former_home = sql!("former_home.sql", home.database_oid, home.schema, home.table_oid);
         let (has_database, schemas): (bool, Vec<String>) = self.query(former_home).await?;
+
         let has_new_name = !keeps_source && home.schema != seen.here.schema;
         for name in &schemas {
             let Ok(schema) = Schema::new(name) else { continue };
@@ -164,6 +165,7 @@ impl Store {
                 return Ok(true);
             }
         }
+
         Ok(!keeps_source && home.is_template_of(&seen.here) && has_database)
     }
 }

@@ -103,6 +103,7 @@ impl Identity {
             }
             _ => self.doubt_places(source.filter(|_| source != self.source.as_deref())),
         };
+
         if change == IdentityChange::Copy {
             self.unsure_ids.push(std::mem::take(&mut self.id));
             self.names.clear();
@@ -110,6 +111,7 @@ impl Identity {
             self.created_ms = Some(now_ms);
             self.is_new_copy = true;
         }
+
         if let Some(name) = source {
             let since = if self.names.is_empty() { self.created_ms } else { Some(now_ms) };
             self.names.entry(name.to_owned()).or_insert(since);

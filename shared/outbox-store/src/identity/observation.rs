@@ -81,6 +81,7 @@ impl Observation {
         let first_use = |row: &&Row| row.get::<_, Option<SystemTime>>("first_used_at");
         let row = rows.iter().min_by_key(first_use).expect("the view always has a row");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+
         let id: Option<Uuid> = row.get("id");
         let home = id.map(|_| Location {
             server: row.get("server"),
@@ -89,12 +90,14 @@ impl Observation {
             schema: text(row.get("schema_name")),
             table_oid: row.get("table_oid"),
         });
+
         // A socket and all loopback addresses count as one address.
         let address = row.get::<_, Option<IpAddr>>("live_address").filter(|it| !it.is_loopback());
         let address = address.map_or("localhost".to_owned(), |it| it.to_string());
         let server = format!("{address}:{}", row.get::<_, &str>("live_port"));
         let (database_oid, table_oid) = (row.get("live_database_oid"), row.get("live_table_oid"));
         let server_since = row.get("live_since");
+
         Self {
             id,
             is_standby: row.get("is_standby"),

@@ -123,6 +123,7 @@ impl Store {
         let Some((new, disowned)) = self.history_after(seen, Some(change)).await? else {
             return Ok(());
         };
+
         let id = if new.id.is_nil() { Uuid::new_v4() } else { new.id };
         let [old_source, source] =
             [&seen.source, &new.source].map(|it| it.as_deref().map(str::as_bytes));
@@ -146,6 +147,7 @@ impl Store {
             unsure
         );
         let is_recorded = self.guarded::<Option<bool>>(record).await?.ok_or(Error::ReadOnly)?;
+
         let former_source = seen.source.as_deref();
         if is_recorded && new.is_new_copy {
             tracing::info!(former_source, "the outbox is a copy, and got an id of its own");
@@ -167,6 +169,7 @@ impl Store {
             Some(_) => self.guarded_briefly(&[history]).await?,
             None => self.guarded(history).await?,
         };
+
         let row = &rows[0];
         let mut identity = Identity {
             id: seen.id.unwrap_or_default(),
@@ -185,6 +188,7 @@ impl Store {
             purge: row.try_get("purge")?,
             is_new_copy: false,
         };
+
         let disowned = change.map(|it| identity.apply(it, self.source_name(), row.get("now_ms")));
         let is_current = row.get::<_, Option<Uuid>>("id") == seen.id;
         Ok(is_current.then(|| (identity, disowned.unwrap_or_default())))

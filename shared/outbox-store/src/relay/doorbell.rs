@@ -105,6 +105,7 @@ impl Store {
         {
             return Ok(None);
         }
+
         let (sender, payloads) = mpsc::unbounded_channel();
         let (client, task) = (doorbell.connect)(sender).await?;
         let session = Session { client, task: Task(task) };
@@ -119,6 +120,7 @@ impl Store {
             session.close().await;
             return Ok(None);
         };
+
         doorbell.log(None);
         let disarm = self.schema.statement(include_str!("doorbell_disarm.sql"));
         Ok(Some(Listener {

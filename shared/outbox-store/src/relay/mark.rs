@@ -104,6 +104,7 @@ impl Store {
         let columns = MarkArrays::from(marks);
         let token = token.as_uuid();
         let MarkArrays { dispatched, retried, dead, released } = &columns;
+
         // Write retries and deaths before releases, so that a released message can't overtake an
         // earlier one of its group.
         let all = [
@@ -128,11 +129,13 @@ impl Store {
             ),
             sql!("release.sql", token, released.ids),
         ];
+
         let counts = [dispatched.ids.len(), retried.ids.len(), dead.ids.len(), released.ids.len()];
         // Skip the statements without rows. Usually only the first has any.
         let places: Vec<usize> = (0..4).filter(|&place| counts[place] > 0).collect();
         let statements: Vec<_> = places.iter().map(|&place| all[place]).collect();
         let marked = self.prepared_all(&statements, IfAbandoned::LetFinish).await?;
+
         let mut written = [0; 4];
         for (&place, rows) in places.iter().zip(&marked) {
             written[place] = n_distinct(rows);

@@ -21,6 +21,7 @@ impl Store {
             destinations.iter().map(|it| Some(it.claim_check.as_ref()?.location.to_string()));
         let places: Vec<_> = places.collect();
         let unordered: Vec<_> = unordered_names(destinations).collect();
+
         // The places come first and in order, so that this can't deadlock with another relay or
         // with `record_identity`.
         let distinct_places: BTreeSet<_> = places.iter().flatten().collect();
@@ -34,6 +35,7 @@ impl Store {
         if !unordered.is_empty() {
             statements.push(end_holds);
         }
+
         let answers = match self.guarded_all(&statements).await {
             Err(error) if error.is_read_only() => return Ok(false),
             answer => answer?,

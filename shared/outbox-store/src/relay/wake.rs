@@ -32,6 +32,7 @@ impl Store {
         if arrived.is_none() && self.is_idle().await? {
             return Ok(None);
         }
+
         let arrived = arrived.unwrap_or(0);
         let wait_seconds = (1_i64 << n_futile.min(13)) / 8;
         let (_, unordered) = self.split_by_order(destinations);
@@ -41,6 +42,7 @@ impl Store {
         if !unordered.is_empty() {
             statements.push((&NEXT_WAKE_UNORDERED, of_unordered));
         }
+
         let answers = self.prepared_all(&statements, IfAbandoned::Cancel).await?;
         let earliest = answers.iter().flatten().min_by_key(|row| row.get::<_, i64>("key"));
         Ok(earliest.map(|row| NextWake {

@@ -72,6 +72,7 @@ impl LocalBreaker {
     ) -> bool {
         self.n_requests -= 1;
         self.changed_at = Some(now);
+
         let Some(failures) = outcomes.iter().map(failure).collect::<Option<Vec<_>>>() else {
             let has_recovered = self.unwritten.has_recovered || self.has_shared_failures;
             self.unwritten = UnwrittenChanges { has_recovered, ..UnwrittenChanges::default() };
@@ -80,6 +81,7 @@ impl LocalBreaker {
             self.accepted_at = Some(now);
             return true;
         };
+
         if let Some(&fault) = failures.iter().find(|it| it.is_relay_fault()) {
             self.own_fault = Some(fault.clone());
             return false;
@@ -90,6 +92,7 @@ impl LocalBreaker {
             self.unwritten.n_failed = 0;
             return false;
         }
+
         self.failed_in_row += 1;
         self.is_open |= self.failed_in_row >= FAILURES_TO_OPEN;
         self.unwritten.n_failed += 1;

@@ -88,6 +88,7 @@ async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Er
     if found != "UTF8" {
         return Err(Error::Encoding { found });
     }
+
     let found = version(client, schema).await?;
     let mut done = UpToDate::default();
     if found == 0 {

@@ -104,6 +104,7 @@ pub fn upgrade_sql(schema: &Schema, from: i32, to: i32) -> String {
     if let [(FIRST_SELF_CONTAINED.., only)] = pending.as_slice() {
         return only.sql.clone();
     }
+
     let mut steps: Vec<_> =
         pending.iter().map(|(number, file)| step(schema, *number, file)).collect();
     if from < LOCKS_INBOX && LOCKS_INBOX <= to {
@@ -120,6 +121,7 @@ pub fn upgrade_sql(schema: &Schema, from: i32, to: i32) -> String {
         let is_waiting = format!("outbox.schema_version() = {SUBSCRIBER_WAITS_AT}");
         steps.push(schema.render(&format!("IF {is_waiting} THEN\n{PREPARE_SUBSCRIBER}END IF;\n")));
     }
+
     let frame = script!("upgrade/script").replace("{from}", &from.to_string());
     let frame = frame.replace("{to}", &to.to_string());
     let (start, end) = frame.split_once("{migrations}").expect("the frame has a place for them");

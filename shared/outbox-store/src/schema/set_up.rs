@@ -68,11 +68,13 @@ pub async fn ensure_login(
     // setting came with Postgres 16.
     const NO_SELF_GRANT: &str = "SELECT set_config(name, '', true) FROM pg_catalog.pg_settings
                                  WHERE name = 'createrole_self_grant'";
+
     let group = role.group();
     let facts = client.query_one(include_str!("set_up/login.sql"), &[&name, &group]).await?;
     if facts.get("has_rights") {
         return Ok(LoginStep::Nothing);
     }
+
     let login: &str = facts.get("login");
     let grant = format!("GRANT {group} TO {login}");
     let create = |literal: &str| format!("CREATE ROLE {login} LOGIN PASSWORD {literal}; {grant}");
@@ -90,6 +92,7 @@ pub async fn ensure_login(
         }
         _ => return Ok(LoginStep::Missing),
     };
+
     if !dry_run {
         client.batch_execute(&format!("{NO_SELF_GRANT}; {sql}")).await?;
     }

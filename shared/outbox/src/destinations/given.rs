@@ -85,6 +85,7 @@ pub(super) fn read(name: String, value: &RawValue) -> Result<Configured, Destina
     if name.is_empty() || name == "*" || name.chars().count() > 128 {
         return Err(DestinationError::Name { name });
     }
+
     let given = Given::read(value).ok_or_else(|| DestinationError::Malformed {
         problem: format!("destination {name:?}: {}", keys::problem_in(value)),
     })?;
@@ -95,6 +96,7 @@ pub(super) fn read(name: String, value: &RawValue) -> Result<Configured, Destina
     let max_age = given.max_age().map_err(of_target)?;
     let envelope = if target.bus().is_some() { Envelope::Raw } else { given.envelope(&name)? };
     given.check_placeholders(&target).map_err(of_target)?;
+
     let destination = Destination::new(name, target);
     let max_bytes = given.max_bytes(&destination)?;
     let claim_check = given.claim_check(&destination.name, max_bytes)?;

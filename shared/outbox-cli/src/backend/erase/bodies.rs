@@ -63,6 +63,7 @@ impl<'a> BodyEraser<'a> {
             let former_names: HashSet<_> = reply.body_names.into_iter().collect();
             let rows = reply.handover.into_iter().flat_map(|handover| handover.rows);
             let rows: HashMap<_, _> = rows.map(|row| (row.id, row)).collect();
+
             let mut matches = Vec::new();
             for mut body in batch {
                 body.was_redriven = former_names.contains(&start_of(&body.name));
@@ -75,6 +76,7 @@ impl<'a> BodyEraser<'a> {
                     self.orphans.entry(body.name.id).or_default().push(body);
                 }
             }
+
             self.delete(matches, findings).await;
         }
         Ok(())
@@ -124,6 +126,7 @@ impl<'a> BodyEraser<'a> {
         if self.erased_names.contains(&start_of(&body.name)) {
             return true;
         }
+
         let Some(tags) = body.name.tags else { return false };
         let destination = self.job.erase.destination.as_deref();
         let is_here = match row {
@@ -135,6 +138,7 @@ impl<'a> BodyEraser<'a> {
                 .note(format!("left bodies of other destinations at {}", body.place.location()));
             return false;
         }
+
         let is_needed =
             row.is_some_and(|row| !row.is_erased) && self.job.takes(body.place, body.whose);
         if is_needed {

@@ -104,6 +104,7 @@ impl BenchReport {
         let ratio = |round: &RoundFigures| {
             round.relay.figures.messages_per_second / round.database.figures.messages_per_second
         };
+
         Self {
             server: ServerFigures {
                 version,
@@ -159,6 +160,7 @@ impl BenchReport {
             load.payload_bytes,
             load.batch_size,
         );
+
         let rate = |rate: f64| format!("{rate:.0}");
         let ms = |ms: f64| format!("{ms:.1}");
         let wal =
@@ -178,6 +180,7 @@ impl BenchReport {
         ];
         let rows = rows.map(|(name, database, relay)| vec![name.to_owned(), database, relay]);
         let figures = table(&["", "database alone", "relay"], rows);
+
         let mut parts = vec![header, figures, self.ratio_text()];
         parts.extend(self.notes.iter().map(|note| hanging("note: ", note, width())));
         parts.join("\n")
@@ -240,6 +243,7 @@ fn notes(server: &BenchServer, round_trip_ms: f64, measured: &Measurements) -> V
          within one run"
             .to_owned(),
     );
+
     if cfg!(debug_assertions) {
         notes.push(
             "this is a debug build, which is several times slower. For real figures, use cargo \
@@ -265,6 +269,7 @@ fn notes(server: &BenchServer, round_trip_ms: f64, measured: &Measurements) -> V
             server.missing_roles.join(", ")
         ));
     }
+
     let others: Option<u64> = measured.rounds.iter().map(|round| round.other_transactions).sum();
     match others {
         None => notes.push("the server does not report how much WAL it writes".to_owned()),

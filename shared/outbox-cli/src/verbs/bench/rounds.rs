@@ -84,6 +84,7 @@ impl BenchSetup<'_> {
         let mut measured =
             Measurements { round_trips: self.round_trips().await?, ..Measurements::default() };
         self.warm_up(&relay, &payload).await?;
+
         for number in 1..=self.load.rounds {
             let of = format!("round {number} of {}", self.load.rounds);
             // The two parts alternate in going first, so that a rising or falling load favours
@@ -98,6 +99,7 @@ impl BenchSetup<'_> {
                 Some(drained) => drained,
                 None => self.through_relay(&relay, &payload, &of).await?,
             };
+
             let claims = done.claims;
             let marks = done.marks;
             measured.rounds.push(BenchRound { database, claims, marks, other_transactions, relay });

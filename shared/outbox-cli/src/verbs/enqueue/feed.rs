@@ -129,6 +129,7 @@ fn spool(
     let failed = move |error: io::Error| {
         refuse(format!("cannot keep this long line in {}: {error}", env::temp_dir().display()))
     };
+
     let mut file = BufWriter::new(nameless_file().map_err(failed)?);
     let mut n_bytes = 0;
     loop {
@@ -142,6 +143,7 @@ fn spool(
         }
         chunk = rest.next().ok_or_else(reader_stopped)??;
     }
+
     file.flush().and_then(|()| file.rewind()).map_err(failed)?;
     let chunks = serde_json::Deserializer::from_reader(BufReader::new(file.into_parts().0));
     Ok(chunks.into_iter().map(move |chunk| chunk.map_err(|error| failed(error.into()))))

@@ -139,6 +139,7 @@ pub(super) fn other_format(text: &[u8], is_first_line: bool) -> Option<String> {
     let line = text.lines().next().unwrap_or_default().trim_end();
     let starts = |starts: &[&str]| starts.iter().any(|start| line.starts_with(start));
     let is_name = line.chars().all(|c| c.is_ascii_alphanumeric() || "_?".contains(c));
+
     let cause = if starts(&["\"{\"\"", "\"[{\"\""]) {
         "this is JSON quoted as CSV, as psql's \\copy writes it"
     } else if starts(&["\\N"]) {

@@ -133,6 +133,7 @@ impl<R: BufRead> FileReader<R> {
         if !std::mem::replace(&mut self.is_in_gap, true) {
             self.cursor.begin(MAX_GAP_BYTES);
         }
+
         loop {
             let Some(byte) = self.cursor.peek().map_err(|error| self.unread(&error))? else {
                 return match self.nesting {
@@ -142,6 +143,7 @@ impl<R: BufRead> FileReader<R> {
                     }
                 };
             };
+
             self.nesting = match (byte, self.nesting) {
                 // A byte order mark stands where files were joined, a record separator in a JSON
                 // sequence.
@@ -167,6 +169,7 @@ impl<R: BufRead> FileReader<R> {
                     return Ok(None);
                 }
             };
+
             self.cursor.next().map_err(|error| self.unread(&error))?;
             if byte == b'\n' {
                 // COPY would have escaped a line break in an array.
@@ -212,18 +215,21 @@ impl<R: BufRead> FileReader<R> {
         if error.is_io() {
             return BadLine { line, problem: unreadable(error) };
         }
+
         let evidence = seen.backslashes.evidence;
         let is_doubled = evidence == PsqlEvidence::PairBeforeQuote
             || (evidence < PsqlEvidence::NotDoubled && self.cursor.last == Some(b'\\'));
         if is_doubled && error.is_syntax() && self.cursor.line == line && !self.is_plain_json {
             return BadLine { line, problem: psql::doubled() };
         }
+
         let mut problem = json_problem(error, self.cursor.last);
         if seen.start.first() != Some(&b'{') {
             problem += "; a message is a JSON object: {\"destination\": \"orders\", ...}";
         } else if problem.contains("unicode code point") {
             problem = String::from("a character that is not UTF-8; save the file as UTF-8");
         }
+
         if error.line() == 0 {
             return BadLine { line, problem };
         }
@@ -235,6 +241,7 @@ impl<R: BufRead> FileReader<R> {
             let column = column + error.column();
             return BadLine { line, problem: format!("{problem} (column {column})") };
         }
+
         // The beginning may be what is wrong: a line that was cut off goes on in the next.
         let column = error.column();
         let problem =
@@ -253,6 +260,7 @@ impl<R: BufRead> FileReader<R> {
         if clues.stated_size == StatedSize::FitsIfUnescaped && !self.keep_backslashes {
             return Err(BadLine { line, problem: psql::doubled_by_size() });
         }
+
         let evidence = seen.backslashes.evidence;
         self.is_plain_json |= evidence > PsqlEvidence::Ambiguous
             || self.cursor.line > line
@@ -260,6 +268,7 @@ impl<R: BufRead> FileReader<R> {
         if self.is_plain_json || evidence == PsqlEvidence::None {
             return Ok(());
         }
+
         if Backslashes::rule_out_copy(self.cursor.buffered()) {
             self.is_plain_json = true;
         } else if clues.point_to_postgres(&seen.start) {

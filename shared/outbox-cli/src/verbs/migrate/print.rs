@@ -17,6 +17,7 @@ pub(super) fn run(args: &MigrateArgs, output: Output) -> Result<Exit, Failure> {
         output.show_list(&script, &script, || roles_sql().trim_end().to_owned())?;
         return Ok(Exit::Ok);
     }
+
     let schema = schema()?;
     let folder = args
         .into
@@ -31,6 +32,7 @@ pub(super) fn run(args: &MigrateArgs, output: Output) -> Result<Exit, Failure> {
             "cannot upgrade from schema version {from}: this program knows versions up to {SCHEMA_VERSION}"
         )));
     }
+
     let scripts = scripts(&schema, from);
     if let Some(folder) = folder {
         let paths = folder.write(&scripts)?;

@@ -90,6 +90,7 @@ impl<'a> OperationSummary<'a> {
         if self.is_to_unused && self.n_messages > 0 {
             lines.push(UNUSED_DESTINATION.to_owned());
         }
+
         let n_unmatched_ids = self.n_unmatched_ids();
         let is_empty = self.n_messages + self.n_already_there == 0 && self.n_skipped == Some(0);
         if n_unmatched_ids > 0 {
@@ -98,6 +99,7 @@ impl<'a> OperationSummary<'a> {
             let list = Command::new("list").option("status", state);
             lines.push(format!("no {state} message matches: see {list}"));
         }
+
         let takes_pending = self.action == Action::Discard || to.is_some();
         if (n_unmatched_ids > 0 || is_empty) && takes_pending && !is_pending {
             lines.push("to select messages that are still waiting, add --pending".to_owned());

@@ -38,22 +38,26 @@ pub(super) async fn run(
     if !args.dry_run && !args.yes && !can_ask() {
         return Err(Failure::usage("not a terminal: pass --yes to confirm the resume"));
     }
+
     let show = |all: Summary<SourceResume>, verb: &str| {
         let totals = totals(&all, verb, what);
         let all = all.expecting_any(|it| it.resumed, "no source has anything to resume");
         all.show(output, Some(totals))
     };
+
     let steering = Steering::open(via).await?;
     let previews = steering.each(async |backend: &Backend| preview(backend, resume).await).await;
     if args.dry_run {
         return show(previews, "dry run: would resume");
     }
+
     if !args.yes && previews.results().any(|it| it.resumed) {
         let text = previews.text(Some(totals(&previews, "would resume", what)));
         if !ask(&format!("{text}\nResume them?"))? {
             return Err(Failure::problem("nothing was resumed"));
         }
     }
+
     let change = async |backend: &Backend, preview: &SourceResume| {
         if !preview.resumed {
             return Ok(preview.clone());

@@ -28,9 +28,11 @@ impl UsedTerms {
             Some((least, most)) if least == most => format!(" dispatched over {least} h ago"),
             Some((least, most)) => format!(" dispatched over {least} to {most} h ago"),
         };
+
         let but = if folders.contains(&None) { " (some sources have no archive)" } else { "" };
         let archives: Vec<_> = folders.into_iter().flatten().collect();
         let archive = (!archives.is_empty()).then(|| archives.join(" and ") + but);
+
         let follows_retention = !given.is_retention_given && !hours.is_empty();
         let followed = match (follows_retention, !given.is_archive_given && archive.is_some()) {
             (true, true) => Some("the retention and the archive are those of the deployed purge"),
@@ -38,6 +40,7 @@ impl UsedTerms {
             (false, true) => Some("the archive is that of the deployed purge"),
             (false, false) => None,
         };
+
         let why_no_archive = match (hours.is_empty(), given.is_archive_given) {
             (true, _) => "there is no source to purge",
             (false, true) => "OUTBOX_ARCHIVE is off",

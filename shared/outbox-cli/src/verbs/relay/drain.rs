@@ -229,6 +229,7 @@ fn text(DrainReport { sum, left, rows_hidden, .. }: &DrainReport) -> String {
     if sum.expired > 0 {
         lines.push(format!("expired: {} of the dead, older than max_age", sum.expired));
     }
+
     for of in left {
         lines.push(hanging("left: ", &left::sentence(of), width()));
         let next = left::next_step(of).unwrap_or_default();
@@ -239,6 +240,7 @@ fn text(DrainReport { sum, left, rows_hidden, .. }: &DrainReport) -> String {
             .push("row security hides messages from this login, so more may be waiting".to_owned());
         lines.push(format!("    {}", plain(statement)));
     }
+
     lines.push(match (sum.counts.drained, left.is_empty()) {
         (false, true) => "cannot tell whether everything was sent".to_owned(),
         (true, true) => "nothing is left to send".to_owned(),

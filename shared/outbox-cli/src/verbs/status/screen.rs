@@ -93,6 +93,7 @@ fn waiting(status: &Status) -> String {
             row(name, waiting, stuck, *is_bounded, of.oldest_due_seconds)
         })
         .collect();
+
     if rows.len() > 1 {
         let Status { due, retrying, scheduled, claimed, dead, held_groups, .. } = *status;
         let is_bounded = status.destinations.iter().any(|row| row.counts.is_bounded);
@@ -100,6 +101,7 @@ fn waiting(status: &Status) -> String {
         let waiting = [due, retrying, scheduled, claimed];
         rows.push(row("total".to_owned(), waiting, stuck, is_bounded, status.oldest_due_seconds));
     }
+
     let mut header = vec!["destination", "due", "retrying", "scheduled", "claimed", "dead"];
     header.extend(has_held.then_some("held"));
     header.push("oldest due");
@@ -107,6 +109,7 @@ fn waiting(status: &Status) -> String {
     if whole.lines().all(|line| line.chars().count() <= WIDTH) {
         return whole;
     }
+
     // Next to long names there is no room for columns that say nothing.
     let says_something = |column: &usize| rows.iter().any(|row| row[*column] != "0");
     let kept: Vec<usize> = (0..header.len()).filter(says_something).collect();
@@ -144,6 +147,7 @@ fn footer(status: &Status, colour: Colour) -> String {
             .collect::<Vec<_>>()
             .join("\n")
     };
+
     let mut lines: Vec<String> =
         status.pauses.iter().map(|pause| line("paused", &paused(pause))).collect();
     let relay = ["dispatched", "retried", "dead"];
@@ -196,6 +200,7 @@ fn database(database: &DatabaseStatus) -> String {
             )
         }
     };
+
     let mut parts =
         vec![format!("schema version {}", database.schema_version), writes.to_owned(), transaction];
     if let Some(prepared) = &database.prepared_transaction {

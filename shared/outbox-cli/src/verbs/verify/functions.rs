@@ -75,6 +75,7 @@ pub(super) async fn invoke(
     if let Some(source) = source {
         event["source"] = source.into();
     }
+
     let invoke = stack.lambda.invoke().function_name(name).payload(Blob::new(event.to_string()));
     let deadline = Instant::now() + WAIT_FOR_CONCURRENCY;
     let output = loop {
@@ -95,6 +96,7 @@ pub(super) async fn invoke(
             }
         }
     };
+
     let reply: Value =
         serde_json::from_slice(output.payload().map(Blob::as_ref).unwrap_or_default())
             .unwrap_or_default();
@@ -123,6 +125,7 @@ impl CheckedFunctions {
         let has_outbox = matches!(&admin, Some(Ok(it)) if it.findings.iter().all(is_harmless));
         let lacks_sqs =
             relay.iter().flat_map(|it| &it.findings).any(|it| it.subject == subjects::PROBE_QUEUE);
+
         let mut checked = Self { has_outbox, lacks_sqs, ..Self::default() };
         for (function, diagnosis) in
             [("admin", admin), ("relay", Some(relay)), ("purge", Some(purge))]
@@ -139,6 +142,7 @@ impl CheckedFunctions {
             Ok(diagnosis) => diagnosis,
             Err(cause) => return self.findings.push(Finding::problem(function, cause)),
         };
+
         let named = findings.into_iter().map(|finding| Finding {
             subject: function.to_owned(),
             advice: format!("{}: {}", finding.subject, finding.advice),
@@ -146,12 +150,14 @@ impl CheckedFunctions {
         });
         let (passed, mut others): (Vec<_>, Vec<_>) =
             named.partition(|it| it.severity == Severity::Ok);
+
         if healthy {
             self.findings.push(Finding::ok(
                 function,
                 format!("{} checks of its access passed", passed.len()),
             ));
         }
+
         // All three see the same database, and would repeat its findings.
         others.retain(|new| self.findings.iter().all(|known| known.advice != new.advice));
         if !healthy && others.iter().all(|it| it.severity != Severity::Problem) {

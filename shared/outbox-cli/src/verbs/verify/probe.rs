@@ -52,11 +52,13 @@ pub(super) async fn send(stack: &Stack, admin: &Backend, is_woken: bool) -> (Fin
         Ok(Some(schedule)) if schedule.fires_every_minute() => Trigger::Timer,
         _ => Trigger::Program,
     };
+
     let began = Instant::now();
     let latency_ms = match measure_latency(stack, admin, trigger).await {
         Ok(latency_ms) => latency_ms,
         Err(cause) => return (Finding::problem(SUBJECT, cause), None),
     };
+
     if trigger == Trigger::Wake && !was_woken_since(stack, admin, began).await {
         let advice = format!(
             "the timer sent it, and its wake started no run. Check that the admin function reaches SQS, and see the event source's \
@@ -65,6 +67,7 @@ pub(super) async fn send(stack: &Stack, admin: &Backend, is_woken: bool) -> (Fin
         );
         return (Finding::problem(SUBJECT, advice), Some(latency_ms));
     }
+
     let arrived = format!(
         "it went from the database to the queue in {latency_ms} ms, {}",
         trigger.in_words()
@@ -139,10 +142,12 @@ async fn why_not(stack: &Stack, admin: &Backend, probe: &Probe) -> String {
         Ok(shown) => shown.messages.into_iter().next(),
         Err(failure) => return failure.message,
     };
+
     let log = format!("aws logs tail /aws/lambda/{}-relay", stack.name);
     let Some(message) = message.filter(|it| it.dispatched_at.is_none()) else {
         return "It was sent to another queue, or something else reads this one. Check that no other stack uses this outbox".to_owned();
     };
+
     if let Some(code) = message.last_error.and_then(|error| error.code) {
         let need = if code.starts_with("connect_") || code == "timeout" {
             "each of the relay's subnets reaches SQS, through a VPC endpoint or NAT".to_owned()
@@ -151,6 +156,7 @@ async fn why_not(stack: &Stack, admin: &Backend, probe: &Probe) -> String {
         };
         return format!("Sending it failed with {code}. Check that {need}, and see {log}");
     }
+
     // The first command ends a pause or closes a breaker. If nothing holds the probe back, the log
     // says more than `status`.
     let is_cure =

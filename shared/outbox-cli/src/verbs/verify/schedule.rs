@@ -34,6 +34,7 @@ pub(super) async fn find(
         }
         Err(error) => return Err(aws_failure("scheduler:GetSchedule", &error)),
     };
+
     let changed = found.last_modification_date.and_then(|at| SystemTime::try_from(at).ok());
     let window = found.flexible_time_window().and_then(|it| it.maximum_window_in_minutes);
     let run_seconds = if function == "purge" { LONGEST_PURGE_SECONDS } else { 0.0 };

@@ -85,6 +85,7 @@ fn judge_runs(
     let last = last_seconds.map_or("no run is recorded".to_owned(), |seconds| {
         format!("the last run ended {} ago", age_in_words(seconds))
     });
+
     if schedule.has_fired(last_seconds) {
         Finding::ok(subject, format!("{expression}, and {last}"))
     } else if schedule.longest_gap_seconds().is_none() {

@@ -42,11 +42,13 @@ impl Stack {
                 "that is not a stack's name. Give the name or the NamePrefix, in letters, digits, - and _",
             ));
         }
+
         let began = Instant::now();
         let timeouts = TimeoutConfig::builder().connect_timeout(Duration::from_secs(5));
         let aws = (sign_in(Some("the stack")).await?.into_builder())
             .timeout_config(timeouts.operation_timeout(CALL_TIME).build())
             .build();
+
         let (queues, scheduler) = (StackQueues::new(&aws), aws_sdk_scheduler::Client::new(&aws));
         let queue = async |kind| queues.find(&format!("{name}-{kind}")).await;
         let (failure_queue, wake_queue, probe_queue, relay_schedule, purge_schedule) = tokio::join!(
@@ -56,6 +58,7 @@ impl Stack {
             schedule::find(&scheduler, name, "relay"),
             schedule::find(&scheduler, name, "purge"),
         );
+
         let stack = Self {
             name: name.to_owned(),
             began,
@@ -70,6 +73,7 @@ impl Stack {
             failure_queue,
             wake_queue,
         };
+
         let lacks_probe_queue = stack.probe_queue == Ok(None);
         match (&stack.failure_queue, &stack.relay_schedule) {
             // A policy for one stack may deny the look-up of another name's schedule.
@@ -102,12 +106,14 @@ impl Stack {
             Ok(queue) => _ = queue.as_ref()?,
             Err(cause) => return problem(cause.clone()),
         }
+
         let Self { name, .. } = self;
         let list = self.lambda.list_event_source_mappings().function_name(format!("{name}-relay"));
         let listed = match Box::pin(list.send()).await {
             Ok(listed) => listed.event_source_mappings.unwrap_or_default(),
             Err(error) => return problem(aws_failure("lambda:ListEventSourceMappings", &error)),
         };
+
         let queue = format!(":{name}-wake");
         let source =
             listed.iter().find(|it| it.event_source_arn().is_some_and(|arn| arn.ends_with(&queue)));
@@ -117,6 +123,7 @@ impl Stack {
                  and then on again"
             ));
         };
+
         match source.state().unwrap_or_default() {
             "Enabled" => Some(Finding::ok(SUBJECT, format!("{name}-wake starts the relay"))),
             "Disabled" | "Disabling" => problem(format!(

@@ -30,6 +30,7 @@ pub(super) fn judge_producers(
              (name) DO UPDATE SET max_bytes = excluded.max_bytes`"
         )
     };
+
     if destination.claim_check.is_some() {
         let advice = format!(
             "it has a claim_check, but outbox.enqueue still refuses messages over {USUAL_BYTES} \
@@ -39,6 +40,7 @@ pub(super) fn judge_producers(
         );
         return allowed.is_none().then(|| Finding::note(subject(destination), advice));
     }
+
     let sent = real.map_or(destination.max_bytes, |real| real.min(destination.max_bytes));
     let enqueued = allowed.unwrap_or(USUAL_BYTES);
     if enqueued > sent {
@@ -57,6 +59,7 @@ pub(super) fn judge_producers(
             None => Finding::note(subject(destination), advice),
         });
     }
+
     (enqueued < sent).then(|| {
         let advice = format!(
             "outbox.enqueue refuses messages of more than {enqueued} bytes, but the relay could \
@@ -102,6 +105,7 @@ pub(super) fn judge_bucket(
     let Err(Failure { code, detail, .. }) = looked else {
         return Finding::ok(subject, format!("the bucket {bucket} for large messages exists"));
     };
+
     match code.trim_start_matches("S3.") {
         "AccessDenied" | "Forbidden" | "http_403" => Finding::note(
             subject,

@@ -25,6 +25,7 @@ pub(super) fn judge(message: &Message, status: Option<&Status>) -> (Vec<String>,
                 _ => "discard",
             };
             let mut waits = vec![format!("an operator to {verbs} it")];
+
             let redrive = Command::new("redrive").arg(id).reason();
             let mut next = match DeadCure::of(code) {
                 DeadCure::Redrive => vec![redrive.to_string()],
@@ -42,6 +43,7 @@ pub(super) fn judge(message: &Message, status: Option<&Status>) -> (Vec<String>,
                 DeadCure::Discard => Vec::new(),
             };
             next.push(Command::new("discard").arg(id).flag("yes").reason().to_string());
+
             if let (true, Some(group)) = (message.holds_group, &message.message_group) {
                 waits.push("until then it blocks the rest of its group".to_owned());
                 next.push(resume_group(&message.destination, group).to_string());
@@ -63,6 +65,7 @@ fn pending(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<Stri
     let mut waits = Vec::new();
     let mut next = Vec::new();
     let destination = for_a_shell(&message.destination);
+
     if let Some(PauseOf { name, paused_ms, paused_by, reason }) = &message.pause {
         let what = if name == "*" { "all destinations" } else { &message.destination };
         let since = time(*paused_ms);
@@ -70,6 +73,7 @@ fn pending(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<Stri
         waits.push(format!("the end of a pause of {what}, since {since} by {paused_by}{why}"));
         next.push(resume(name).to_string());
     }
+
     if let Some(BreakerOf { opened_ms, probe_ms, code }) = &message.breaker {
         let code = code.as_deref().unwrap_or("no code");
         let since = time(*opened_ms);
@@ -83,11 +87,13 @@ fn pending(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<Stri
         let retry = resume(&message.destination);
         next.push(format!("{retry}   # retries now; fix the cause first"));
     }
+
     if let Some(GroupHead { id, is_dead }) = message.head {
         let what = if is_dead { ", which is dead and blocks the group" } else { "" };
         waits.push(format!("the earlier message {id} of its group{what}"));
         next.push(show(id).to_string());
     }
+
     if let Some(at) = message.available_ms.filter(|&at| at > message.now_ms) {
         let what = if message.first_failed_ms.is_some() {
             "its next attempt"
@@ -96,6 +102,7 @@ fn pending(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<Stri
         };
         waits.push(format!("{what}, at {}", time(at)));
     }
+
     let mut causes = status.map(|it| causes(message, it, waits.is_empty())).unwrap_or_default();
     if waits.is_empty() && causes.is_empty() {
         causes.push(format!(

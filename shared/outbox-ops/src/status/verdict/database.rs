@@ -153,6 +153,7 @@ pub(super) fn notes(Facts { database, schema, .. }: &Facts) -> Vec<Problem> {
             ),
         ).advise("GRANT pg_read_all_stats TO the owner of the schema"));
     }
+
     if storage.dead_rows > DEAD_ROWS_LIMIT.max(storage.live_rows) {
         let n_dead = storage.dead_rows;
         notes.push(
@@ -163,6 +164,7 @@ pub(super) fn notes(Facts { database, schema, .. }: &Facts) -> Vec<Problem> {
             .advise(format!("end any old transactions, then: VACUUM {schema}.message")),
         );
     }
+
     if *schema_version > SCHEMA_VERSION {
         let text = format!(
             "the schema (version {schema_version}) is newer than this program (version \

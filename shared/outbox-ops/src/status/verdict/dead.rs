@@ -70,6 +70,7 @@ fn advice(of: &DestinationStatus, code: Option<&str>, id: Option<i64>) -> String
     let name = &of.backlog.destination;
     let those =
         |verb, code: &str| Command::new(verb).option("destination", name).option("code", code);
+
     match (DeadCure::of(code), code, id) {
         (DeadCure::Redrive, Some(code), _) => {
             format!("once the target works again: {}", those("redrive", code).reason())
@@ -103,6 +104,7 @@ fn holding(dead: Problem, of: &DestinationStatus, facts: &Facts) -> Problem {
     // A count that stopped early may not have reached the groups in which messages wait.
     let n_sampled = wait.filter(|_| of.is_bounded).map_or(0, |wait| wait.messages);
     let n_behind = of.backlog.held.max(n_sampled);
+
     let groups = at_least(n_groups, of.is_bounded && n_groups > 1);
     let groups = format!("{groups} {}", if n_groups == 1 { "group" } else { "groups" });
     let messages = messages_in_words(n_behind.unsigned_abs());
@@ -120,11 +122,13 @@ fn holding(dead: Problem, of: &DestinationStatus, facts: &Facts) -> Problem {
         text: format!("{name}: dead messages block {groups}{behind}; {}", dead.text),
         ..dead
     };
+
     problem.symptoms.push(format!("{groups} held"));
     if n_behind > 0 {
         problem.severity = Some(Critical);
         problem.symptoms.push(format!("{} waiting", at_least(n_behind, of.is_bounded)));
     }
+
     // Resuming helps only a group in which a message is due.
     if let Some(wait) = wait
         && let Some(group) = &wait.message_group

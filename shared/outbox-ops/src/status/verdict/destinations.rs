@@ -24,6 +24,7 @@ pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
         if of.backlog.breaker_open && !facts.has_listed_breaker(name) {
             problems.push(breaker_open(name, None, "", facts));
         }
+
         if !may_be_overdue(of, limit) {
             continue;
         }
@@ -35,6 +36,7 @@ pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
             problems.push(paused(of, ""));
         }
     }
+
     problems.extend(pause_of_all(&Waiting::sum(under_pause_of_all), facts));
     problems
 }

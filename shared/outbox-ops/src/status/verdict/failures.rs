@@ -70,6 +70,7 @@ pub(super) fn failing(
     let title = code.and_then(title).unwrap_or("Messages keep failing");
     let text =
         format!("{name}: message {id} failed with {}{details}", code.unwrap_or("an unknown code"));
+
     let problem = match code.filter(|code| is_lasting(code)) {
         Some(code) => {
             Problem::new(Critical, Code::Retrying, title, text + &its_target(name, facts)).advise(format!(

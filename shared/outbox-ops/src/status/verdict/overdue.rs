@@ -45,12 +45,14 @@ pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
             late.push(Late { of, waits, waiting });
         }
     }
+
     if let Some(cause) = stops_everything(facts, !late.is_empty()) {
         let waiting = Waiting::sum(late.into_iter().map(|late| late.waiting));
         let text = cause.text.clone() + &waiting.sentence();
         problems.push(Problem { text, ..cause }.showing(waiting.symptoms()));
         return problems;
     }
+
     let last_run = facts.last_runs.relay.as_ref();
     let (unseen, seen): (Vec<_>, Vec<_>) = late.into_iter().partition(|late| {
         let is_newer =
@@ -63,6 +65,7 @@ pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
         let waiting = Waiting::sum(unseen.into_iter().map(|late| late.waiting));
         problems.push(runs::waiting_for_run(last_run, &waiting));
     }
+
     problems.extend(seen.iter().flat_map(|late| despite_a_relay(late, facts, limit)));
     problems
 }
@@ -89,6 +92,7 @@ fn despite_a_relay(late: &Late<'_>, facts: &Facts, limit: f64) -> Vec<Problem> {
             due_too_long(of, None, waiting, facts)
         }];
     }
+
     let (failing, others): (Vec<&Wait>, Vec<&Wait>) =
         waits.iter().partition(|wait| wait.reason == Retrying);
     let mut problems = Vec::new();
@@ -120,6 +124,7 @@ fn behind_scheduled(of: &DestinationStatus, wait: &Wait, facts: &Facts) -> Probl
     };
     let text =
         format!("{name}: message {id} {due}, and the rest of its group {group} waits for it");
+
     let problem = Problem::new(
         Warning,
         Code::BehindScheduled,
@@ -155,6 +160,7 @@ fn due_too_long(
     let is_behind = facts.last_runs.relay.as_ref().is_some_and(|run| {
         run.report["drained"] == false && run.report["dispatched"].as_u64() > Some(0)
     });
+
     let (title, why, next) = match wait {
         Some(Wait { reason: Claimed, id, .. }) => (
             "Claimed, but not sent yet",
@@ -176,6 +182,7 @@ fn due_too_long(
             format!("check that a running relay has this destination, or {}", send_now()),
         ),
     };
+
     let age = age_in_words(waiting.oldest_seconds);
     let text = format!("{name}: a message has been due for {age}; {why}");
     let problem = Problem::new(Critical, Code::DueTooLong, title, text);

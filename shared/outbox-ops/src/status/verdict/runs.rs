@@ -31,6 +31,7 @@ pub(super) fn relay_is_down(facts: &Facts, has_overdue: bool) -> Option<Problem>
         Problem::new(Critical, Code::RelayNotRunning, "No relay is running", text)
             .advise(format!("check the relay's schedule and logs, or {}", send_now()))
     };
+
     let Some(last) = &facts.last_runs.relay else {
         let ages = facts.destinations.iter().map(|of| of.oldest_waiting_seconds);
         let waiting = ages.fold(0.0, f64::max);
@@ -39,12 +40,14 @@ pub(super) fn relay_is_down(facts: &Facts, has_overdue: bool) -> Option<Problem>
             not_running(format!("no relay has run yet, and a message was enqueued {age} ago"))
         });
     };
+
     let age = age_in_words(last.ended_seconds_ago);
     let interval = last.interval_seconds().unwrap_or_default();
     if exceeds(last.ended_seconds_ago, RELAY_LIMIT_SECONDS + interval + last.duration_seconds) {
         let failure = last.error_code.iter().map(|code| format!("last run failed with {code}"));
         return Some(not_running(format!("no relay has run for {age}")).showing(failure));
     }
+
     let code = last.error_code.as_ref()?;
     let text = format!("the relay's last run, {age} ago, failed with {code}");
     let next = advice_for_run(code);

@@ -84,6 +84,7 @@ fn same_command(verb: &'static str, selection: &Value) -> Option<Command> {
     if filters.iter().all(|key| selection[key].is_null()) {
         command = command.flag("all");
     }
+
     for (key, value) in selection.as_object()? {
         let unerased = value.as_str().filter(|it| !it.starts_with("erased:"));
         command = match key.as_str() {

@@ -35,6 +35,7 @@ fn advice_for(profiles: &ProfileSet) -> String {
             )
         };
     };
+
     let source = source(profiles, profile);
     let has = |key| source.get(key).is_some();
     let login = source.name();

@@ -113,6 +113,7 @@ fn sign_token(
         .build()
         .expect("all that must be given is")
         .into();
+
     let unsigned = format!("{address}/?{}", query([("Action", "connect"), ("DBUser", user)]));
     let url = format!("https://{unsigned}");
     let request = SignableRequest::new("GET", url, std::iter::empty(), SignableBody::Bytes(&[]))?;

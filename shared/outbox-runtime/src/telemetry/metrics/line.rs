@@ -55,6 +55,7 @@ pub(super) fn render(
     if line.values.is_empty() {
         return None;
     }
+
     // Each line needs its own writer, because the dimensions differ.
     let set = line.dimensions.iter().map(|(name, _)| (*name).to_owned()).collect();
     let mut written = Vec::new();

@@ -83,6 +83,7 @@ impl Store {
         let to = reach.to.as_deref();
         let rate = redrive.rate.map(|rate| i32::try_from(rate.get()).unwrap_or(i32::MAX));
         let n_before = batches.progress.n_before(batch);
+
         let mut for_audit = batches.for_audit();
         if for_audit.get("next_id").is_some() {
             // The command that finishes the redrive needs these too.
@@ -93,6 +94,7 @@ impl Store {
                 for_audit["new_dedup_id"] = true.into();
             }
         }
+
         let destination = to.unwrap_or(&batch.destination);
         let dead_until = (!reach.pending).then_some(batches.progress.began_us);
         let Redrive { new_dedup_id, actor, reason, .. } = redrive;
@@ -119,6 +121,7 @@ impl Store {
             reason,
             to
         );
+
         let statements = match (reach.pending, to) {
             (true, _) => vec![reroute],
             (false, Some(_)) => vec![reroute, revive],
@@ -126,6 +129,7 @@ impl Store {
         };
         let batch = self.guarded_all(&statements);
         let answers = batches.limits.in_time(batch).await?;
+
         let first = &answers[0][0];
         let last = &answers[answers.len() - 1][0];
         let is_rerouted = reach.pending || to.is_some();

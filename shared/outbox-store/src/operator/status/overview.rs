@@ -248,6 +248,7 @@ impl Store {
                     reason: row.get::<_, Option<_>>("pause_reason").unwrap_or_default(),
                 });
             }
+
             if let Some(since) = row.get("opened_at") {
                 states.breakers.push(OpenBreaker {
                     destination,

@@ -55,6 +55,7 @@ pub(super) fn changed(
     let CatalogObject { kind, name, definition, .. } = expected;
     let table = table_of(expected, schema);
     let object = qualified(name, schema);
+
     let (is_harmful, cure) = match kind {
         ObjectKind::Grant | ObjectKind::NotNull | ObjectKind::Sequence => return None,
         ObjectKind::Statistics => return Some(sampled(expected, "have old samples")),
@@ -74,6 +75,7 @@ pub(super) fn changed(
         ObjectKind::Trigger => (true, create_trigger(expected, schema)),
         ObjectKind::Index => (true, drop_and_migrate(&format!("INDEX CONCURRENTLY {object}"))),
     };
+
     let what = match kind {
         ObjectKind::Table | ObjectKind::Column | ObjectKind::Default => {
             format!("is {}", found.definition)

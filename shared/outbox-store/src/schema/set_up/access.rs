@@ -116,6 +116,7 @@ pub async fn become_owner(client: &Client, schema: &Schema) -> Result<Option<Str
     if !facts.get::<_, bool>("lacks_owner") || facts.get("is_superuser") {
         return Ok(None);
     }
+
     let [owner, login]: [&str; 2] = ["owner", "session_login"].map(|it| facts.get(it));
     // As above, the membership ends before the transaction does. A session keeps its role, but a
     // parallel worker may check it again.
@@ -127,6 +128,7 @@ pub async fn become_owner(client: &Client, schema: &Schema) -> Result<Option<Str
              REVOKE {owner} FROM {login}; SET max_parallel_workers = 0"
         )
     };
+
     let switched = async {
         // The owner may not be allowed to create them.
         client.batch_execute(roles_sql()).await?;

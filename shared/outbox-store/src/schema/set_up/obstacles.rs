@@ -48,6 +48,7 @@ pub async fn obstacles_to_new_logins(client: &Client) -> Result<Vec<String>, Err
             ));
         }
     }
+
     if let Some(facts) = database_right(client, Access::LoginConnects(NEW_LOGIN)).await?
         && !may_grant_right(client, &facts).await?
     {

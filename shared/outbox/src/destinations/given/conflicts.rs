@@ -40,6 +40,7 @@ impl Given {
         let Ok(given) = serde_json::from_str::<Map<String, Value>>(entry.get()) else {
             return Ok(());
         };
+
         let fact = |name: &str| -> Value {
             match name {
                 "bus" => target.bus().is_some().into(),
@@ -54,6 +55,7 @@ impl Given {
                 _ => given.get(name).cloned().unwrap_or_default(),
             }
         };
+
         let found = CONFLICTS.iter().find(|Conflict { option, when, .. }| {
             !fact(option).is_null() && when.iter().all(|(name, value)| fact(name) == *value)
         });

@@ -17,6 +17,7 @@ pub(super) fn sentence(of: &NotSent) -> String {
     let next = in_time(of.next_seconds);
     let last = in_time(of.last_seconds);
     let id = of.id;
+
     let why = match of.reason {
         Reason::NotInSettings => "this relay's settings don't have the destination".to_owned(),
         Reason::Paused => "the destination is paused".to_owned(),

@@ -94,6 +94,7 @@ async fn check_endpoint(stack: &Stack, topic: &str, receiver: &Receiver) -> Opti
     if name.starts_with("email") || name.starts_with("http") {
         return None;
     }
+
     let unchecked = format!("delivery to {name} was not checked");
     let resource = receiver.endpoint_arn.as_deref().unwrap_or_default();
     let (action, access) = match service_in(resource) {
@@ -104,6 +105,7 @@ async fn check_endpoint(stack: &Stack, topic: &str, receiver: &Receiver) -> Opti
         Some("lambda") => ("lambda:InvokeFunction", function_access(stack, resource).await),
         _ => return Some(Obstacle::Possible(unchecked)),
     };
+
     match access {
         Ok(Some(AccessRules { policy, key })) => {
             let call = ServiceCall { service: SNS, source_arn: topic, action, resource };

@@ -24,11 +24,13 @@ pub(super) async fn check(
     let mut obstacles =
         find_obstacles(stack, topic, alarms, history).await.unwrap_or_else(|it| vec![it]);
     obstacles.extend(history.obstacle(topic));
+
     if obstacles.is_empty() {
         let passed =
             format!("{topic} admits CloudWatch, and has a confirmed subscriber for each alarm");
         return vec![Finding::ok(SUBJECT, passed)];
     }
+
     let findings = obstacles.into_iter().map(|obstacle| match obstacle {
         Obstacle::Certain(cause) => Finding::problem(SUBJECT, cause),
         Obstacle::Possible(doubt) => Finding::note(

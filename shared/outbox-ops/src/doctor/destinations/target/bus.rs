@@ -28,6 +28,7 @@ pub(super) fn judge(
             return vec![Finding::problem(subject(destination), problem)];
         }
     };
+
     let fine = "the event bus exists; events:PutEvents was not tested, as that would send an event";
     let advice = match rules {
         Some(0) => Some("the event bus has no enabled rule, so an event sent to it reaches nobody"),

@@ -131,6 +131,7 @@ fn subscriptions(destination: &Destination, properties: &Properties) -> Vec<Stri
     if properties.body_filters > 0 {
         notes.extend(body_filters(destination, properties.body_filters));
     }
+
     match properties.raw_queues {
         Some(0) => {}
         Some(n_queues) => notes.push(format!(
