@@ -100,8 +100,14 @@ export function useEvent(name, listener) {
   }, []);
 }
 
-/** @param {string} path @param {object} body */
+/** @param {string} path @param {Record<string, unknown>} body */
 async function post(path, body, advice = "") {
+  // JavaScript has rounded such an id, so it may name another message.
+  const ids = [body.id, body.after, body.ids, body.row_ids].flat();
+  if (ids.some((id) => Number.isInteger(id) && !Number.isSafeInteger(id))) {
+    throw new Error(`the console can't handle ids above ${Number.MAX_SAFE_INTEGER}. Use the command line`);
+  }
+
   const headers = { "content-type": "application/json", "outbox-key": session().key ?? "" };
   const response = await fetch(path, { method: "POST", headers, body: JSON.stringify(body) }).catch(() => {
     throw new Error(`the program outbox ui does not answer. Start it again, and open the link that it prints${advice}`);

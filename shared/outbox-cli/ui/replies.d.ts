@@ -215,6 +215,7 @@ type Page = {
   next: number | null;
   ended_early: boolean;
   skip_to?: number;
+  selection?: MessageSelection;
 };
 
 type PastAction = {

@@ -22,8 +22,8 @@ type Filter = Omit<ReplaySelection, "row_ids" | "ids" | "archive" | "other_outbo
 /** The ids below `after`, down to and including `downTo`. */
 type Unread = { after?: number; downTo: number };
 type UnreadPart = "older" | "skipped";
-/** What a search has found. It is complete when no part is unread. */
-type Matches = { found: Item[]; nSteps: number; older?: Unread; skipped?: Required<Unread> };
+/** What a search has found. It is complete when no part is unread. `fixed` has the times that its ages stood for. */
+type Matches = { found: Item[]; nSteps: number; older?: Unread; skipped?: Required<Unread>; fixed?: Filter };
 /** The ids of the ticked rows, or all matches including those not shown. */
 type Ticks = Set<number> | "all";
 

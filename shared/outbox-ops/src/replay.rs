@@ -113,7 +113,12 @@ impl Replay {
         if let Some(earlier) = self.earlier(store).await? {
             return Ok(Replayed { is_earlier: true, ..Replayed::of(earlier)? });
         }
-        let (plan, _) = ReplayPlan::of(self.as_counted(), store).await?;
+
+        let mut plan = ReplayPlan::of(self.as_counted(), store).await?;
+        if let Some(counted_ms) = self.counted.as_ref().and_then(|counted| counted.sent_by_ms) {
+            plan.started_ms = plan.started_ms.min(counted_ms);
+        }
+
         let rate = self.rate.unwrap_or(DEFAULT_REPLAY_RATE).cast_signed();
         let (request, after_id, plan) = (json!(self.request()), plan.after_id, plan.to_save());
         let start =

@@ -14,7 +14,7 @@ def read(terminal):
         time.sleep(1)
         os.write(terminal, b'y\n')
     return text
-pty.spawn(sys.argv[1:], read)";
+sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:], read)))";
 
 /// Runs the command on a pseudo-terminal, and confirms its question after a second.
 fn on_a_terminal(command: &Command) -> Command {
@@ -69,4 +69,39 @@ async fn an_age_does_not_move_while_the_operator_reads_the_count() {
         let n_done: i64 = db.value("SELECT n_messages::bigint FROM outbox.audit").await;
         assert!(shown.contains(&format!("{question} {n_done} messages")), "{shown}");
     }
+}
+
+/// Nobody is asked then, so a change could take a message that has arrived since the count.
+#[tokio::test]
+async fn a_count_of_zero_starts_no_change_and_still_reports_skipped_messages() {
+    let db = Database::fresh().await;
+    db.fill(2, "destination, attempts", "'orders', 1").await;
+    db.run(
+        "UPDATE outbox.message SET claim_token = gen_random_uuid(), claimed_by = 'relay', locked_until = now() + interval '1 hour' WHERE id = 2;
+         CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'unconfirmed'; END $$;
+         CREATE TRIGGER refuse BEFORE UPDATE OR DELETE ON outbox.message EXECUTE FUNCTION public.refuse()",
+    )
+    .await;
+
+    for (args, expected) in [
+        ("discard --pending 1 2 3", ["skipped 2 messages", "1 of the ids matched no pending"]),
+        ("redrive --pending --destination orders --to new", ["moved 0", "skipped 2 messages"]),
+        ("discard --all", ["discarded 0", "no dead message matches"]),
+    ] {
+        let args: Vec<_> = args.split(' ').chain(["--reason", "r"]).collect();
+        let ended = Process::start(on_a_terminal(&command(&db.url(), &args))).ended().await;
+        assert!(expected.iter().all(|text| ended.output.contains(text)), "{}", ended.output);
+        assert_eq!(ended.code, Some(1), "{}", ended.output);
+    }
+}
+
+#[tokio::test]
+async fn a_replay_leaves_out_what_is_sent_while_the_operator_reads_the_count() {
+    let db = Database::fresh().await;
+    let values = "'orders', now() - interval '1 hour', now() + (i - 6) * interval '0.5 s'";
+    db.fill(300, "destination, created_at, dispatched_at", values).await;
+    let args = ["replay", "--ids", "new", "--destination", "orders", "--reason", "r"];
+    let shown = Process::start(on_a_terminal(&command(&db.url(), &args))).ended().await.output;
+    let n_done: i64 = db.value("SELECT n_messages::bigint FROM outbox.audit").await;
+    assert!(shown.contains(&format!("would replay {n_done} messages")), "{shown}");
 }

@@ -178,6 +178,7 @@ mod tests {
             next: Some(4),
             ended_early: false,
             skip_to: None,
+            selection: None,
         };
         let text = |width| text(&List::default(), &page, cut(&page).as_deref(), width, Colour::Off);
         let narrow = text(80);

@@ -6,7 +6,9 @@ mod summary;
 use std::io::{self, IsTerminal};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use outbox_ops::{Action, Discarded, Failure, Operation, Preview, Redriven, Request};
+use outbox_ops::{Action, Discarded, Failure, List, Operation, Page, Preview, Redriven, Request};
+use outbox_store::State;
+use uuid::Uuid;
 
 use crate::args::{self, ChangeArgs, Who};
 use crate::backend::Backend;
@@ -87,10 +89,15 @@ async fn execute(
     let mut agreed = operation.clone();
     let bar = if !is_agreed {
         let preview = count.await?;
+        agreed = operation.as_counted(&preview);
+        // Without a match nobody is asked, so a message that arrives now must stay as it is.
+        if preview.matched == 0 {
+            let skipped = count_skipped(&backend, action, agreed).await;
+            return show_no_change(action, skipped, summary, output);
+        }
         if !agrees(action, &preview, operation.to.as_deref(), is_to_unused)? {
             return Err(Failure::problem(format!("nothing was {}", action.past())));
         }
-        agreed = operation.as_counted(&preview);
         progress_bar(&preview)
     } else if io::stderr().is_terminal() && operation.selection.row_ids.is_none() {
         // Only the bar needs this count, so the command runs even if counting fails.
@@ -106,6 +113,39 @@ async fn execute(
         }
         Action::Discard => {
             let reply: Discarded = backend.send_as(request, who, &bar).await?;
+            summary.of_discard(&reply).show(&reply, output)
+        }
+    }
+}
+
+/// Counts what a dry run without matches has left out: attempted and claimed messages.
+async fn count_skipped(backend: &Backend, action: Action, operation: Operation) -> Option<u64> {
+    if !operation.pending {
+        return Some(0);
+    }
+    let (status, selection) = (Some(State::Claimed), operation.selection.clone());
+    let list = List { status, selection, limit: Some(1_000), ..List::default() };
+    let claimed: Page = backend.send(Request::List(list.into())).await.ok()?;
+
+    let dry_run = request(action, Operation { dry_run: true, tried: true, ..operation });
+    let tried: Preview = backend.send(dry_run).await.ok()?;
+    claimed.next.is_none().then_some(tried.matched.unsigned_abs() + claimed.messages.len() as u64)
+}
+
+fn show_no_change(
+    action: Action,
+    skipped: Option<u64>,
+    summary: OperationSummary<'_>,
+    output: Output,
+) -> Result<Exit, Failure> {
+    let (operation, progress) = (Uuid::new_v4(), None);
+    match action {
+        Action::Redrive => {
+            let reply = Redriven { redriven: 0, skipped, operation, already_there: 0, progress };
+            summary.of_redrive(&reply).show(&reply, output)
+        }
+        Action::Discard => {
+            let reply = Discarded { discarded: 0, skipped, operation, progress };
             summary.of_discard(&reply).show(&reply, output)
         }
     }
@@ -131,9 +171,6 @@ fn agrees(
     to: Option<&str>,
     is_to_unused: bool,
 ) -> Result<bool, Failure> {
-    if preview.matched == 0 {
-        return Ok(true);
-    }
     let matched = messages(preview.matched.unsigned_abs());
     let question = match (action, to) {
         (Action::Redrive, None) => format!("Redrive {matched}?"),

@@ -36,15 +36,16 @@ const payloadTexts = new Map();
 
 /** @param {{query: Query}} props */
 export function Search({ query: { payload: key, ...query } }) {
+  const [isEdited, setEdited] = useState(false);
   const text = payloadTexts.get(key);
   const values = text ? { ...query, payload_contains: text } : query;
   // Without its text, the search would match more than the operator meant.
   const lost = html`<p class="box warn" role="alert">This search had a payload text, which the address doesn't keep. Type it again.</p>`;
-  return [form(values), key && !text ? lost : outcome(values)];
+  return [form(values, () => setEdited(true)), key && !text ? lost : outcome(values, isEdited)];
 }
 
-/** @param {Query} values */
-function form(values) {
+/** @param {Query} values @param {() => void} onEdit */
+function form(values, onEdit) {
   /** @param {string[]} definition */
   const input = ([label, name, placeholder]) => field(label, name, { defaultValue: values[name], placeholder, spellcheck: false });
   const states = STATES.map((state) => html`<option selected=${state === values.status}>${state}</option>`);
@@ -59,7 +60,7 @@ function form(values) {
   }
 
   return html`
-    <form class="search" role="search" onSubmit=${search}>
+    <form class="search" role="search" onSubmit=${search} onInput=${onEdit}>
       <div class="filters">
         ${FIELDS.map(input)}
         <label>Status<select name="status"><option value="">any</option>${states}</select></label>
@@ -84,13 +85,13 @@ function followUps({ destination, type, group, correlation_id, since, until, sen
   ];
 }
 
-/** A single row id shows its message. @param {Query} values */
-function outcome(values) {
+/** A single row id shows its message. @param {Query} values @param {boolean} isEdited */
+function outcome(values, isEdited) {
   const { type, group, message_id, ...others } = values;
-  const ids = /^#?\d{1,15}([ ,]+#?\d{1,15})*$/.test(message_id) ? message_id.match(/\d+/g) : null;
+  const ids = /^#?\d{1,18}([ ,]+#?\d{1,18})*$/.test(message_id) ? message_id.match(/\d+/g) : null;
   if (ids?.length === 1 && Object.keys(values).length === 1) return html`<${MessagePage} query=${{ id: ids[0] }} />`;
   const filter = { message_type: type, message_group: group, ...others, ...(ids ? { ids: ids.map(Number) } : { message_id }) };
-  return html`<${Results} filter=${filter} />`;
+  return html`<${Results} filter=${filter} isEdited=${isEdited} />`;
 }
 
 /** @type {Column<Item>[]} */
@@ -102,8 +103,8 @@ const COLUMNS = [
   ["Enqueued", (item) => exactTime(item.created_at)],
 ];
 
-/** @param {{filter: Filter}} props */
-function Results({ filter }) {
+/** @param {{filter: Filter, isEdited: boolean}} props */
+function Results({ filter, isEdited }) {
   const [ticks, setTicks] = useState(/** @type {Ticks} */ (new Set()));
   useEvent("result", () => setTicks(new Set()));
   const { matches, isBusy, isLive, error, goOn } = useMatches(filter, ticks === "all" || ticks.size > 0);
@@ -121,10 +122,14 @@ function Results({ filter }) {
     <a href=${link("message", { id })}>${message_type} #${id}</a>
   </div>`;
 
+  const actions = isEdited
+    ? html`<p class="box" role="status">You changed the filters. Press Search before you act on the matches.</p>`
+    : html`<${BulkActions} filter=${{ ...filter, ...matches.fixed }} matches=${matches} ticks=${ticks} onTicks=${setTicks} />`;
+
   return html`
     ${error && html`<p class="box bad" role="alert">${sentence(error)} ${nSteps > 0 && "What follows may be incomplete or out of date."}</p>`}
     ${matches.skipped && skippedNote(matches.skipped, () => isBusy || goOn("skipped"))}
-    ${canAct && html`<${BulkActions} filter=${filter} matches=${matches} ticks=${ticks} onTicks=${setTicks} />`}
+    ${canAct && actions}
     ${found.length > 0 && table("Messages", found, [["Message", name], ...COLUMNS], (item) => item.id)}
     ${nSteps === 0 ? !error && empty("Loading…") : ending(matches, isBusy, isLive, () => isBusy || goOn("older"))}`;
 }

@@ -63,6 +63,10 @@ pub struct Page {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(optional))]
     pub skip_to: Option<i64>,
+    /// For a search whose selection has ages: the same with the times that were searched.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(optional))]
+    pub selection: Option<MessageSelection>,
 }
 
 /// A listed message, without payload and headers. Times are in UTC, by the database's clock.
@@ -131,11 +135,13 @@ impl List {
         self.check()?;
         store.check_version().await?;
         self.selection.check_now(store).await?;
+
+        let fixed = self.selection.fixed_at(store.now_ms().await?);
         let listed = match self.only_message_id() {
             Some(message_id) => Listing::copies(store, message_id).await?,
-            None => self.listing(store).search().await?,
+            None => Listing { criteria: fixed.criteria(), ..self.listing(store) }.search().await?,
         };
-        Ok(listed.into())
+        Ok(Page { selection: (fixed != self.selection).then_some(fixed), ..listed.into() })
     }
 
     /// A message id alone lists all its destinations, on one page and in order of id.
@@ -147,7 +153,7 @@ impl List {
         message_id.filter(|_| *self == alone)
     }
 
-    fn listing<'a>(&'a self, store: &'a Store) -> Listing<'a> {
+    pub(crate) fn listing<'a>(&'a self, store: &'a Store) -> Listing<'a> {
         Listing {
             store,
             criteria: self.selection.criteria(),
@@ -162,7 +168,7 @@ impl List {
 
 impl From<ListedRows> for Page {
     fn from(ListedRows { rows, next, ended_early, skip_to }: ListedRows) -> Self {
-        Self { messages: Vec::from_rows(rows), next, ended_early, skip_to }
+        Self { messages: Vec::from_rows(rows), next, ended_early, skip_to, selection: None }
     }
 }
 

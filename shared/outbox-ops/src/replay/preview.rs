@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use outbox_advice::{Command, for_a_shell};
-use outbox_store::{Identity, Store};
+use outbox_store::{Identity, State, Store};
 use serde::{Deserialize, Serialize};
 
 use super::selection::ReplayPlan;
 use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed, StoredReplay};
 use crate::failure::VerbError;
+use crate::messages::list::List;
 use crate::moment::{Moment, time};
 use crate::walk::rest_ms;
 
@@ -39,6 +40,10 @@ pub struct ReplayPreview {
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<Identity>,
+    /// It counts the messages that were sent by this time. An older admin function doesn't say.
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) sent_by_ms: Option<i64>,
     /// Set while the counts are incomplete. Send this reply back as `counted`.
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -87,14 +92,14 @@ impl Replay {
         store.check_version().await?;
         let earlier = self.earlier(store).await?;
         let unfinished = earlier.as_ref().filter(|earlier| earlier.ended_ms.is_none());
-        let (plan, first_created_ms) = match unfinished {
-            Some(replay) => (ReplayPlan { after_id: replay.position, ..replay.plan()? }, None),
+        let plan = match unfinished {
+            Some(replay) => ReplayPlan { after_id: replay.position, ..replay.plan()? },
             None => ReplayPlan::of(self.request(), store).await?,
         };
         let rate = self.rate.or(unfinished.map(|replay| replay.rate.unsigned_abs()));
 
         let identity = store.own_past().await?;
-        let mut notes = notes(&plan.selection, first_created_ms, &identity, store).await?;
+        let mut notes = notes(&plan.selection, &identity, store).await?;
         notes.extend(self.selection.day_left_out());
         notes.extend(other_unfinished(unfinished, store).await?);
         notes.extend(copies_left_out(&plan.selection, store).await?);
@@ -107,6 +112,7 @@ impl Replay {
             notes,
             earlier: earlier.map(Replayed::of).transpose()?,
             identity: self.archive.is_some().then_some(identity),
+            sent_by_ms: Some(plan.started_ms),
             rest: self.archive.is_none().then_some(Rest { plan, wait_ms: 0 }),
         })
     }
@@ -156,7 +162,6 @@ async fn copies_left_out(
 
 async fn notes(
     selection: &ReplaySelection,
-    first_created_ms: Option<i64>,
     identity: &Identity,
     store: &Store,
 ) -> Result<Vec<String>, VerbError> {
@@ -172,17 +177,30 @@ async fn notes(
         ));
     }
 
-    let since_ms = selection.earliest_sent_ms();
-    if selection.archive.is_none() && first_created_ms.is_none_or(|first| since_ms < Some(first)) {
-        if let Some(archive) = identity.archives.first() {
-            let start = first_created_ms.map(|ms| format!("The table starts at {}. ", time(ms)));
-            notes.push(format!(
-                "{}Purged messages need a replay of their own, from the archive {archive}. Run that one first.",
-                start.unwrap_or_default()
-            ));
-        } else if let (Some(first), Some(_)) = (first_created_ms, since_ms) {
-            notes.push(format!("The table starts at {}.", time(first)));
-        }
+    if selection.archive.is_none() {
+        notes.extend(purged(selection.earliest_sent_ms(), identity, store).await?);
     }
     Ok(notes)
+}
+
+/// The purge goes by the time of sending, so it has taken nothing that was sent after a message
+/// that is still there. A time of enqueue proves nothing: delayed and dead messages stay longer.
+async fn purged(
+    since_ms: Option<i64>,
+    identity: &Identity,
+    store: &Store,
+) -> Result<Option<String>, VerbError> {
+    let oldest = List { status: Some(State::Dispatched), oldest_first: true, ..List::default() };
+    let rows = oldest.listing(store).search().await?.rows;
+    let first_ms = rows.iter().filter_map(|row| row.get::<_, Option<i64>>("dispatched_ms")).min();
+    if first_ms.is_some() && since_ms >= first_ms {
+        return Ok(None);
+    }
+
+    let start = first_ms.map(|ms| format!("The table starts with messages sent at {}.", time(ms)));
+    let Some(archive) = identity.archives.first() else { return Ok(since_ms.and(start)) };
+    Ok(Some(format!(
+        "{}Purged messages need a replay of their own, from the archive {archive}. Run that one first.",
+        start.map(|start| start + " ").unwrap_or_default()
+    )))
 }

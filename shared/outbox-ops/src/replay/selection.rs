@@ -110,11 +110,10 @@ pub(super) struct ReplayPlan {
 }
 
 impl ReplayPlan {
-    /// Also returns when the table's first original was enqueued.
     pub(super) async fn of(
         mut selection: ReplaySelection,
         store: &Store,
-    ) -> Result<(Self, Option<i64>), VerbError> {
+    ) -> Result<Self, VerbError> {
         let started_ms = store.now_ms().await?;
         let messages = &mut selection.messages;
         messages.check_times(Some(started_ms))?;
@@ -126,17 +125,20 @@ impl ReplayPlan {
         messages.until.get_or_insert(Moment::At(started_ms));
 
         if selection.archive.is_some() {
-            let plan = Self { selection, started_ms, after_id: BEFORE_FIRST_ID, last_id: i64::MAX };
-            return Ok((plan, None));
+            return Ok(Self {
+                selection,
+                started_ms,
+                after_id: BEFORE_FIRST_ID,
+                last_id: i64::MAX,
+            });
         }
 
-        let IdRange { mut after_id, mut last_id, first_created_ms } =
-            store.id_range(since_ms).await?;
+        let IdRange { mut after_id, mut last_id, .. } = store.id_range(since_ms).await?;
         if let Some(ids) = store.named_ids(&selection.messages.criteria()).await? {
             last_id = last_id.min(ids.iter().copied().max().unwrap_or(after_id));
             after_id = ids.iter().min().map_or(after_id, |first| first - 1);
         }
-        Ok((Self { selection, started_ms, after_id, last_id }, first_created_ms))
+        Ok(Self { selection, started_ms, after_id, last_id })
     }
 
     /// Release 0.6 and earlier ignore unknown filters in a plan, and would replay too much. They

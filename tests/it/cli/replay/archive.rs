@@ -146,3 +146,21 @@ async fn a_probe_is_replayed_neither_from_the_table_nor_from_the_archive() {
     replay(&db, &format!("{args} --archive {}", bucket.archive_url())).await;
     assert_eq!(copies(&db).await, "1 1");
 }
+
+#[tokio::test]
+async fn an_old_delayed_or_dead_message_does_not_hide_that_others_were_purged() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    sent(&db, 2).await;
+    purge(&db, &bucket).await;
+    let values = "'orders', now() - interval '30 days', CASE i WHEN 1 THEN now() END,
+        CASE i WHEN 1 THEN 'refused' END, CASE i WHEN 2 THEN now() - interval '30 minutes' END";
+    db.fill(2, "destination, created_at, dead_at, dead_reason, dispatched_at", values).await;
+
+    for (filter, code, has_note) in
+        [("--sent-since 2h", 0, true), ("--since 2h", 1, true), ("--sent-since 10m", 1, false)]
+    {
+        let notes =
+            reply(&db, &format!("replay --dry-run {filter}"), code).await["notes"].to_string();
+        assert_eq!(notes.contains(&bucket.archive_url()), has_note, "{filter}: {notes}");
+    }
+}
