@@ -133,7 +133,7 @@ impl ReplayPlan {
             });
         }
 
-        let IdRange { mut after_id, mut last_id, .. } = store.id_range(since_ms).await?;
+        let IdRange { mut after_id, mut last_id } = store.id_range(since_ms).await?;
         if let Some(ids) = store.named_ids(&selection.messages.criteria()).await? {
             last_id = last_id.min(ids.iter().copied().max().unwrap_or(after_id));
             after_id = ids.iter().min().map_or(after_id, |first| first - 1);

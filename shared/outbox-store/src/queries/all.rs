@@ -196,7 +196,7 @@
         name: "id_range",
         sql: include_str!("../operator/messages/id_range.sql"),
         params: &[Type::INT8],
-        columns: &["after_id", "last_id", "first_created_ms"],
+        columns: &["after_id", "last_id"],
     },
     Query {
         name: "list",

@@ -1,10 +1,10 @@
 -- outbox.id_range
 -- Find the range of ids that a list or a replay has to search.
 --   $1 bigint  it wants messages that were enqueued since this time, in milliseconds since 1970; NULL for all
--- Returns after_id and last_id, which are 0 if there are no messages, and when the first original was enqueued.
+-- Returns after_id and last_id, which are 0 if there are no messages.
 -- created_at does not rise with the id, so the search bisects by dispatched_at: if a relay dispatched a message before $1, every lower id
 -- was drawn before $1 too. Imported rows have no claimed_by and prove nothing. The margin allows for a clock that was set back.
--- Uses message_pkey. Walks it on purpose, for twenty rows at each halving and 10,000 at its start.
+-- Uses message_pkey. Walks it on purpose, for twenty rows at each halving.
 WITH RECURSIVE first AS MATERIALIZED (
     SELECT id FROM outbox.message ORDER BY id LIMIT 1
 ),
@@ -23,10 +23,5 @@ search (low, high) AS (
     WHERE high - low > 1000 AND $1 IS NOT NULL
 )
 SELECT coalesce(max(low), 0)::bigint AS after_id,
-       coalesce(max(high), 0)::bigint AS last_id,
-       (SELECT floor(extract(epoch FROM created_at) * 1000)::bigint
-        FROM (SELECT id, created_at, replay_id FROM outbox.message ORDER BY id LIMIT 10000) AS oldest
-        WHERE replay_id IS NULL
-        ORDER BY id
-        LIMIT 1) AS first_created_ms
+       coalesce(max(high), 0)::bigint AS last_id
 FROM search

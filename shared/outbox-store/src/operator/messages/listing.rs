@@ -60,8 +60,6 @@ pub struct ListedRows {
 pub struct IdRange {
     pub after_id: i64,
     pub last_id: i64,
-    /// When the table's first original was enqueued.
-    pub first_created_ms: Option<i64>,
 }
 
 #[doc(hidden)]
