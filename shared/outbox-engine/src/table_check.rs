@@ -18,6 +18,10 @@ const PAUSE_FACTOR: u32 = 30;
 const SHORTEST_PAUSE: Duration = Duration::from_secs(5);
 const LONGEST_PAUSE: Duration = Duration::from_mins(5);
 
+/// A delayed message lies among sent ones, on a page of its own. Frequent checks would be quick only
+/// because they keep all those pages in the cache, in place of the application's.
+const PAUSE_MS_PER_DELAYED: u64 = 1;
+
 /// If a check fails twice, or after this long, the table is checked in parts, newest first. Each
 /// later check goes on for this long.
 const LONG_CHECK: Duration = Duration::from_secs(5);
@@ -44,6 +48,8 @@ struct Schedule {
     next_at: Option<(Instant, SystemTime)>,
     next_part: Option<i64>,
     has_failed: bool,
+    /// The delayed messages that the last check of the whole table read.
+    n_delayed: u64,
 }
 
 impl TableChecker {
@@ -66,9 +72,10 @@ impl TableChecker {
         if checked.is_err() && (had_failed || took >= LONG_CHECK) {
             schedule.next_part.get_or_insert(i64::MAX);
         }
+        let for_delayed = Duration::from_millis(schedule.n_delayed * PAUSE_MS_PER_DELAYED);
         let pause = match schedule.next_part {
             Some(_) => PAUSE_BETWEEN_PARTS,
-            None => (took * PAUSE_FACTOR).clamp(SHORTEST_PAUSE, LONGEST_PAUSE),
+            None => (took * PAUSE_FACTOR).max(for_delayed).clamp(SHORTEST_PAUSE, LONGEST_PAUSE),
         };
         schedule.next_at = Some((Instant::now() + pause, SystemTime::now() + pause));
         checked.unwrap_or_else(|error| {
@@ -102,7 +109,9 @@ impl TableChecker {
 
     async fn read_table(&self, store: &impl RelayStore) -> StoreResult<TableCheck> {
         let Some(mut first_id) = self.schedule().next_part else {
-            return store.check_table().await;
+            let check = store.check_table().await?;
+            self.schedule().n_delayed = check.n_delayed;
+            return Ok(check);
         };
         let until = Instant::now() + LONG_CHECK;
         loop {

@@ -104,6 +104,17 @@ async fn a_slow_check_delays_no_message_and_is_repeated_after_five_minutes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_quick_check_of_many_delayed_messages_is_repeated_rarely_but_within_five_minutes() {
+    for (n_delayed, n_checks) in [(60_000, 7), (10_000_000, 2)] {
+        let mut rig = rig_with(Bookmark::InUse);
+        rig.policy.linger = 400 * SECOND;
+        rig.store.tables().n_delayed = n_delayed;
+        assert!(rig.run().await.error.is_none());
+        assert_eq!(rig.store.n_queries(StoreQuery::CheckTable), n_checks, "{n_delayed}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_table_that_is_too_large_for_one_check_is_checked_in_parts() {
     let mut rig = rig_with(Bookmark::InUse);
     rig.policy.linger = 90 * SECOND;

@@ -97,6 +97,8 @@ pub(super) struct Tables {
     pub(super) is_bookmark_wrong: bool,
     pub(super) scans_are_quick: bool,
     pub(super) check_takes: Duration,
+    /// How many delayed messages a check reports.
+    pub(super) n_delayed: u64,
     pub(super) is_woken: bool,
     pub(super) has_message_for_tomorrow: bool,
     /// `None` simulates a pooler, where the doorbell is off.
@@ -263,6 +265,7 @@ impl Tables {
         TableCheck {
             n_missed: missed.count() as u64,
             scans_are_quick: self.scans_are_quick,
+            n_delayed: self.n_delayed,
             ..TableCheck::default()
         }
     }

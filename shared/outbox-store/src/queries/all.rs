@@ -502,7 +502,7 @@
         name: "missed",
         sql: include_str!("../relay/missed.sql"),
         params: &[Type::INT8, Type::INT8],
-        columns: &["n_missed", "first_id", "next_id"],
+        columns: &["n_missed", "first_id", "next_id", "n_delayed"],
     },
     Query {
         name: "move_bookmark",

@@ -61,6 +61,8 @@ pub struct TableCheck {
     pub scans_are_quick: bool,
     /// Where the next part starts, unless the check has reached the oldest row.
     pub next_part: Option<i64>,
+    /// The messages that it read and that are scheduled for later or hold a group.
+    pub n_delayed: u64,
 }
 
 #[doc(hidden)]
@@ -118,6 +120,7 @@ impl Store {
             first_missed_id: missed[0].get("first_id"),
             scans_are_quick: first_id.is_none() && wasted < QUICK,
             next_part: missed[0].get("next_id"),
+            n_delayed: missed[0].get::<_, i64>("n_delayed").unsigned_abs(),
         })
     }
 }

@@ -3,6 +3,7 @@
 --   $1 bigint NULL to read all of them. Or the highest id of a part of the table, where that would take too long.
 --   $2 bigint how many rows such a part has
 -- Returns n_missed, first_id of those, and next_id: the start of the next part, or NULL after the last.
+-- n_delayed counts the rows read that are scheduled for later or hold a group.
 -- Uses message_fresh_idx, message_age_idx and message_held_idx, or message_pkey for a part. Walks it on purpose.
 WITH in_table AS (
     (SELECT m.id, m.destination, m.message_group, m.created_at, m.available_at, m.first_failed_at, true AS is_pending, m.holds_group
@@ -36,6 +37,7 @@ bounds AS MATERIALIZED (
 ),
 compared AS (
     SELECT id,
+           available_at > now() OR holds_group AS is_delayed,
            CASE
                WHEN NOT is_pending AND NOT holds_group THEN true
                -- A held group matters only where a message waits.
@@ -53,5 +55,6 @@ compared AS (
 )
 SELECT count(*) FILTER (WHERE is_covered IS NOT TRUE) AS n_missed,
        min(id) FILTER (WHERE is_covered IS NOT TRUE) AS first_id,
-       CASE WHEN $1 IS NOT NULL AND count(*) = $2 THEN min(id) END AS next_id
+       CASE WHEN $1 IS NOT NULL AND count(*) = $2 THEN min(id) END AS next_id,
+       count(*) FILTER (WHERE is_delayed) AS n_delayed
 FROM compared
