@@ -63,8 +63,10 @@ up: ## Start Postgres and LocalStack (PG_VERSION=14..19, STACK=docker)
 	@infra/local/up
 
 # The targets share this build. A narrower one would give the dependencies other features, and compile them again.
-build: ## Compile all programs and tests
+build: ## Compile all programs and tests (SKIP_BUILD=1 uses the last build)
+ifndef SKIP_BUILD
 	@cargo build --workspace --all-targets
+endif
 
 setup: ## Install cargo-lambda for the demo, if it is missing
 	@infra/local/cargo-lambda
