@@ -63,7 +63,8 @@ up: ## Start Postgres and LocalStack (PG_VERSION=14..19, STACK=docker)
 	@infra/local/up
 
 # The targets share this build. A narrower one would give the dependencies other features, and compile them again.
-build: ## Compile all programs and tests (SKIP_BUILD=1 uses the last build)
+# .ci/run sets SKIP_BUILD once it has built.
+build: ## Compile all programs and tests
 ifndef SKIP_BUILD
 	@cargo build --workspace --all-targets
 endif
