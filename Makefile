@@ -63,11 +63,8 @@ up: ## Start Postgres and LocalStack (PG_VERSION=14..19, STACK=docker)
 	@infra/local/up
 
 # The targets share this build. A narrower one would give the dependencies other features, and compile them again.
-# .ci/run sets SKIP_BUILD once it has built.
 build: ## Compile all programs and tests
-ifndef SKIP_BUILD
 	@cargo build --workspace --all-targets
-endif
 
 setup: ## Install cargo-lambda for the demo, if it is missing
 	@infra/local/cargo-lambda
