@@ -50,7 +50,7 @@ endif
 check: cargo-nextest lint ## Check the Rust code: formatting, lints, layering and generated files
 	@cargo nextest run --workspace --no-tests fail layering generated_files
 
-check-all: ## Run the full set of checks that a release waits for (over an hour)
+check-all: ## Run the full set of checks that a release waits for (up to two hours)
 	@.ci/run full
 
 down: ## Stop the local servers (CLEAN=1 removes their data, CLEAN=all also the tools)
