@@ -7,7 +7,7 @@ use super::set_up;
 #[tokio::test]
 async fn with_very_many_held_groups_status_reports_a_lower_bound_for_the_held_messages() {
     let (db, store) = set_up().await;
-    // A small table is always counted exactly, and so is a vacuumed one.
+    // The page limit would not cut this count in a small table, or after a vacuum.
     db.run("ALTER TABLE outbox.message SET (fillfactor = 10, autovacuum_enabled = off)").await;
     let columns = "destination, message_group, dead_at, dead_reason, holds_group";
     db.fill(12_000, columns, "'queue-' || i % 100, i, now(), 'refused', true").await;
