@@ -47,7 +47,7 @@ ifndef ONLY
 	@python3 tests/timings.py target/nextest/default/junit.xml
 endif
 
-check: cargo-nextest lint ## Check the Rust code: formatting, lints, layering and generated files
+check: cargo-nextest lint check-rustdoc ## Check the Rust code: formatting, lints, doc comments, layering and generated files
 	@cargo nextest run --workspace --no-tests fail layering generated_files
 
 check-all: ## Run the full set of checks that a release waits for (up to two hours)
@@ -118,15 +118,14 @@ check-console: setup up build ## Lint the console, and test it in Chromium (UPDA
 	@$(WITH_SERVERS) tests/browser/check
 
 ##@ Check the code and the manual
-.PHONY: lint lint-examples check-scripts check-types check-site check-deny audit
+.PHONY: lint lint-examples check-scripts check-types check-rustdoc check-site check-deny audit
 .PHONY: check-semver check-released check-all-released check-alone check-macos
 
-lint: ## Run rustfmt, clippy and rustdoc, with warnings as errors
+lint: ## Run rustfmt and clippy, with warnings as errors
 	@cargo fmt --all --check
 	@cargo clippy --workspace --all-targets -- --deny warnings
 	@cargo clippy --workspace $(OTEL) --bin relay --test otel -- --deny warnings
 	@cargo clippy --package outbox-producer --package outbox-consumer --features sqlx -- --deny warnings
-	@RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --document-private-items
 
 lint-examples: ## Lint and type-check the examples of each language (needs Maven and Go)
 	@examples/producers/check lint
@@ -143,6 +142,9 @@ check-types: ## Lint and type-check the console, the CDK construct, the Terrafor
 	@infra/cdk/check lint
 	@infra/terraform/check lint
 	@infra/e2e/run lint
+
+check-rustdoc: ## Build the crates' documentation, with warnings as errors
+	@RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --document-private-items
 
 check-site: ## Check the manual's links and navigation
 	@tools/site/site check
