@@ -10,7 +10,7 @@ import { inCheckout, run } from "./support/environment.js";
 
 /** The commands that can't run as written, and what runs in their place. install.test.ts covers the installs. */
 const SUBSTITUTES: [RegExp, string][] = [
-  [/^npm install /, "true"],
+  [/^npm (config|install) /, "true"],
   [/^npx prisma migrate deploy$/, "node ../../dist/support/apply.js prisma/migrations/*_outbox_*/migration.sql"],
 ];
 

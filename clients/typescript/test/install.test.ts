@@ -35,9 +35,13 @@ async function main(): Promise<void> {
 main();
 `;
 
-// Node 20 comes with npm 10, which ignores the path in a git URL.
-const NPM = ["--yes", "--prefer-offline", "npm@11.19.1"];
-const npm = (cwd: string, ...args: string[]) => run("npx", [...NPM, ...args, "--prefer-offline", "--no-audit", "--no-fund"], { cwd });
+// Node 20 comes with npm 10, which ignores the path in a git URL. npm 12 refuses git URLs unless the project allows them.
+const OLDEST_NPM = "npm@11.19.1";
+const NEWEST_NPM = "npm@12.2.3";
+
+function npm(version: string, cwd: string, ...args: string[]): Promise<string> {
+  return run("npx", ["--yes", "--prefer-offline", version, ...args, "--prefer-offline", "--no-audit", "--no-fund"], { cwd });
+}
 
 const OTHER_PACKAGES = ["pg@8.23.1", "@types/pg@8.23.1", "@types/node@20.19.25"];
 
@@ -89,8 +93,9 @@ test("a git URL installs and delivers, also from the lock file, and installs wit
   const url = `git+file://${repository}#${(await git("rev-parse", "HEAD")).trim()}::path:clients/typescript`;
 
   const cwd = createProject("from-git");
-  await npm(cwd, "install", url, ...OTHER_PACKAGES);
-  await npm(cwd, "ci");
+  await npm(OLDEST_NPM, cwd, "config", "set", "allow-git=root", "--location=project");
+  await npm(OLDEST_NPM, cwd, "install", url, ...OTHER_PACKAGES);
+  await npm(NEWEST_NPM, cwd, "ci");
   await assertDelivers(t, cwd);
 
   const withPnpm = { cwd: createProject("from-git-with-pnpm"), env: { npm_config_prefer_offline: "true", npm_config_audit: "false" } };
