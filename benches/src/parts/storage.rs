@@ -12,6 +12,11 @@ use crate::{child, load};
 /// The last size is 1 MiB minus room for the attributes.
 pub(super) const PAYLOAD_BYTES: [u64; 8] = [100, 300, 700, 1_200, 1_900, 5_000, 65_536, 1_048_000];
 
+/// The payload size that is also measured under an open snapshot.
+const SNAPSHOT_PAYLOAD_BYTES: u64 = 1_200;
+
+const DATABASE: &str = "storage";
+
 const DISK_BYTES: &str = "SELECT sum(pg_total_relation_size(oid))::float8 FROM pg_class
                           WHERE relnamespace = 'outbox'::regnamespace AND relname IN ('message', 'payload')";
 
@@ -38,6 +43,14 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         "Disk includes all indexes, before any vacuum. WAL is Postgres's write-ahead log, without the full pages that it writes after \
          a checkpoint.",
     );
+
+    let more_bytes = servers.more_disk_under_snapshot(bench).await?;
+    results.figure("disk_more_under_snapshot", more_bytes.round());
+    results.note(format!(
+        "Under an open snapshot, a message of {} bytes takes {} bytes more on disk.",
+        count(SNAPSHOT_PAYLOAD_BYTES as f64),
+        count(more_bytes),
+    ));
     Ok(results)
 }
 
@@ -63,9 +76,24 @@ impl Servers {
         size: u64,
         n_relays: usize,
     ) -> anyhow::Result<[(&'static str, f64); 3]> {
+        earlier::database(&self.replica, DATABASE, checkout).await?;
+        earlier::database(&self.logical, DATABASE, checkout).await?;
+
         let (disk, wal) = disk_and_wal(bench, &self.replica, checkout, size, n_relays).await?;
         let (_, wal_logical) = disk_and_wal(bench, &self.logical, checkout, size, n_relays).await?;
         Ok([("disk", disk), ("wal", wal), ("wal_logical", wal_logical)])
+    }
+
+    /// Bytes per message. The snapshot keeps Postgres from reusing the space of old row versions.
+    async fn more_disk_under_snapshot(&self, bench: &Bench) -> anyhow::Result<f64> {
+        let (cluster, size) = (&self.replica, SNAPSHOT_PAYLOAD_BYTES);
+        cluster.fresh(DATABASE).await?;
+        let (without, _) = disk_and_wal(bench, cluster, None, size, 1).await?;
+
+        cluster.fresh(DATABASE).await?;
+        let _snapshot = cluster.hold_snapshot(DATABASE).await?;
+        let (with, _) = disk_and_wal(bench, cluster, None, size, 1).await?;
+        Ok(with - without)
     }
 }
 
@@ -73,6 +101,7 @@ fn most_messages(bench: &Bench) -> u64 {
     bench.size(20_000, 10_000)
 }
 
+/// Fills the empty outbox in [`DATABASE`], and sends its messages.
 async fn disk_and_wal(
     bench: &Bench,
     cluster: &Cluster,
@@ -81,10 +110,10 @@ async fn disk_and_wal(
     n_relays: usize,
 ) -> anyhow::Result<(f64, f64)> {
     let n = most_messages(bench).min(most_messages(bench) * 2_000 / size);
-    let client = earlier::database(cluster, "storage", checkout).await?;
+    let client = cluster.client_of(DATABASE).await?;
     let wal_before = wal_bytes(&client).await?;
     load::enqueue(&client, n, size).await?;
-    let args = bench.worker_args("drain", &cluster.url("storage"), n);
+    let args = bench.worker_args("drain", &cluster.url(DATABASE), n);
     let program = checkout.map(earlier::program);
     let relays = (0..n_relays).map(|_| child::worker(program.as_deref(), &args));
     let n_sent: u64 = try_join_all(relays).await?.iter().map(|figures| figures.messages).sum();
