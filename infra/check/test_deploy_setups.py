@@ -135,5 +135,5 @@ class Model(unittest.TestCase):
     def test_a_rate_beyond_the_capacity_has_no_price(self) -> None:
         small, large, rare = map(StackModel, ({}, {"MemorySize": "1024"}, {"Schedule": "rate(5 minutes)"}))
         self.assertIn("$", large.in_dollars(small.capacity + 1))
-        self.assertNotIn("$", small.in_dollars(small.capacity + 1))
+        self.assertNotIn("$", small.in_dollars(small.capacity))
         self.assertNotIn("$", rare.in_dollars(small.capacity / 4))

@@ -176,5 +176,5 @@ class StackModel:
         return sum(self.parts(rate).values())
 
     def in_dollars(self, rate: float, extra: float = 0) -> str:
-        """A rate that the stack can't reach has no price."""
-        return f"${self.month(rate) + extra:,.2f}" if rate <= self.capacity else "too slow"
+        """Only a rate below the capacity has a price. At the capacity, the relay would never clear a backlog."""
+        return f"${self.month(rate) + extra:,.2f}" if rate < self.capacity else "too slow"
