@@ -132,7 +132,7 @@ class Model(unittest.TestCase):
             smallest = StackModel(setup.parameters | {"PurgeMemorySize": "128"})
             self.assertLessEqual(StackModel(setup.parameters).month(0), smallest.month(0) + 0.1)
 
-    def test_a_rate_beyond_the_capacity_has_no_price(self) -> None:
+    def test_a_rate_at_or_beyond_the_capacity_has_no_price(self) -> None:
         small, large, rare = map(StackModel, ({}, {"MemorySize": "1024"}, {"Schedule": "rate(5 minutes)"}))
         self.assertIn("$", large.in_dollars(small.capacity + 1))
         self.assertNotIn("$", small.in_dollars(small.capacity))
