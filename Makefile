@@ -13,7 +13,7 @@ TARGET_DIR := $${CARGO_TARGET_DIR:-target}
 WITH_SERVERS := set -a; source .local/env; NO_PROXY=127.0.0.1,$${NO_PROXY:-$${no_proxy:-}}; no_proxy=$$NO_PROXY;
 
 # Gives it Postgres's programs, so that it can start more servers.
-WITH_POSTGRES := set -a; POSTGRES_BIN=$$(infra/local/postgres-bin);
+WITH_POSTGRES := set -a; POSTGRES_BIN=$$(tools/local/postgres-bin);
 
 # Puts the debug build of the program outbox on its PATH.
 WITH_OUTBOX := PATH=$$(realpath "$(TARGET_DIR)/debug"):$$PATH;
@@ -34,7 +34,7 @@ help:
 # The servers install while the programs compile. --examples gives dependencies the features of make test, which reuses them.
 demo: ## Show the relay at work on this machine (UI=1 ends in the console)
 	@cargo build --workspace --bin demo --bin outbox --bin relay --bin purge --examples & build=$$!; \
-		trap 'kill $$build 2>/dev/null || true' EXIT; infra/local/up --demo; infra/local/cargo-lambda; wait $$build
+		trap 'kill $$build 2>/dev/null || true' EXIT; tools/local/up --demo; tools/local/cargo-lambda; wait $$build
 	@$(WITH_SERVERS) exec "$(TARGET_DIR)/debug/demo" $(if $(UI),--ui)
 
 quick: cargo-nextest up build ## Run the fast tests, in about a minute once built
@@ -54,23 +54,23 @@ check-all: ## Run the full set of checks that a release waits for (up to two hou
 	@.ci/run full
 
 down: ## Stop the local servers (CLEAN=1 removes their data, CLEAN=all also the tools)
-	@infra/local/down
+	@tools/local/down
 
 ##@ Set up (other targets do this for you)
 .PHONY: up build setup cargo-nextest
 
 up: ## Start Postgres and LocalStack (PG_VERSION=14..19, STACK=docker)
-	@infra/local/up
+	@tools/local/up
 
 # The targets share this build. A narrower one would give the dependencies other features, and compile them again.
 build: ## Compile all programs and tests
 	@cargo build --workspace --all-targets
 
 setup: ## Install cargo-lambda for the demo, if it is missing
-	@infra/local/cargo-lambda
+	@tools/local/cargo-lambda
 
 cargo-nextest: ## Install cargo-nextest for the tests, if it is missing
-	@infra/local/cargo-nextest
+	@tools/local/cargo-nextest
 
 ##@ Generate
 .PHONY: docs schema site
@@ -98,7 +98,7 @@ test-otel: cargo-nextest up build ## Build the relay with OpenTelemetry, and tes
 IS_RELEASE := $(filter release,$(PROFILE))
 
 fault: $(if $(IS_RELEASE),,build) ## Inject faults into the real programs, and check the guarantees (SECONDS=120)
-	@env -u STACK infra/local/up
+	@env -u STACK tools/local/up
 	@$(if $(IS_RELEASE),cargo build --release --package outbox-fault --package relay --package outbox-admin --bins)
 	@$(WITH_SERVERS) $(WITH_POSTGRES) exec "$(TARGET_DIR)/$(if $(IS_RELEASE),release,debug)/fault" \
 		$(if $(SEED),--seed $(SEED)) $(if $(MESSAGES),--messages $(MESSAGES),--seconds $(or $(SECONDS),120)) \
@@ -109,10 +109,10 @@ defects: cargo-nextest up ## Plant known bugs, and check that each is caught (ON
 	@$(WITH_SERVERS) $(WITH_POSTGRES) exec tests/defects/run $(ONLY)
 
 fuzz: cargo-nextest ## Run each fuzz target with libFuzzer (SECONDS=60, ONLY=NAME)
-	@infra/check/fuzz "$(or $(SECONDS),60)" "$(ONLY)"
+	@tests/fuzz/run "$(or $(SECONDS),60)" "$(ONLY)"
 
 mutants: ## Run mutation tests, for over an hour
-	@infra/check/mutants
+	@tests/mutants/run
 
 check-console: setup up build ## Lint the console, and test it in Chromium (UPDATE=1 formats it and takes pictures)
 	@$(WITH_SERVERS) tests/browser/check
@@ -128,20 +128,20 @@ lint: ## Run rustfmt and clippy, with warnings as errors
 	@cargo clippy --package outbox-producer --package outbox-consumer --features sqlx -- --deny warnings
 
 lint-examples: ## Lint and type-check the examples of each language (needs Maven and Go)
-	@examples/producers/check lint
-	@examples/testing/check lint
-	@examples/migrations/check lint
-	@examples/spring-boot/check lint
-	@examples/go/check lint
+	@tests/examples/producers/check lint
+	@tests/examples/testing/check lint
+	@tests/examples/migrations/check lint
+	@tests/examples/spring-boot/check lint
+	@tests/examples/go/check lint
 
 check-scripts: ## Lint the shell, Python, JavaScript and TypeScript files added after 0.1.0
-	@infra/check/scripts
+	@tools/lint/scripts
 
 check-types: ## Lint and type-check the console, the CDK construct, the Terraform module and make e2e
 	@tests/browser/check lint
 	@infra/cdk/check lint
 	@infra/terraform/check lint
-	@infra/e2e/run lint
+	@tests/e2e/run lint
 
 check-rustdoc: ## Build the crates' documentation, with warnings as errors
 	@RUSTDOCFLAGS="--deny warnings" cargo doc --workspace --no-deps --document-private-items
@@ -152,25 +152,25 @@ check-site: ## Check the manual's links and navigation
 # cargo-deny also reads the dependencies of other platforms, which no build has fetched.
 check-deny: ## Check the dependencies' licences, sources and versions
 	@cargo fetch --locked --quiet
-	@infra/check/cargo-deny --offline check --hide-inclusion-graph bans licenses sources
+	@tools/lint/cargo-deny --offline check --hide-inclusion-graph bans licenses sources
 
 audit: ## Also check them for known vulnerabilities (needs the network)
-	@infra/check/cargo-deny check
+	@tools/lint/cargo-deny check
 
 check-semver: ## Check that the crates still have the last release's API
-	@infra/check/semver
+	@tests/released/semver
 
 check-released: ## Compile the last release's tests and examples against today's crates
-	@infra/check/released
+	@tests/released/compile
 
 check-all-released: ## Do that for every release
-	@infra/check/released --all
+	@tests/released/compile --all
 
 check-alone: ## Check that each function compiles without the others, as in sam build
 	@for function in relay purge admin; do cargo check --locked --package $$function; done
 
 check-macos: ## Check that the program outbox compiles for macOS (needs micromamba)
-	@infra/check/macos
+	@tools/lint/macos
 
 ##@ Check the packages and examples
 .PHONY: check-clients check-python-lowest check-typescript-lowest
@@ -186,34 +186,34 @@ check-typescript-lowest: up ## Test the TypeScript package with the lowest suppo
 	@$(WITH_SERVERS) clients/typescript/check-lowest
 
 examples: up build ## Run the example producers and tests in SQL, Rust, Python and TypeScript
-	@$(WITH_SERVERS) examples/producers/check; $(WITH_OUTBOX) examples/testing/check
+	@$(WITH_SERVERS) tests/examples/producers/check; $(WITH_OUTBOX) tests/examples/testing/check
 
 check-spring-boot: up build ## Test the Spring Boot example (needs Java and Maven)
-	@$(WITH_SERVERS) $(WITH_OUTBOX) examples/spring-boot/check
+	@$(WITH_SERVERS) $(WITH_OUTBOX) tests/examples/spring-boot/check
 
 check-go: up build ## Follow the Go page, and test its example (needs Go)
-	@$(WITH_SERVERS) $(WITH_OUTBOX) examples/go/check
+	@$(WITH_SERVERS) $(WITH_OUTBOX) tests/examples/go/check
 
 check-consumers: up build ## Test the example consumers and their template
-	@$(WITH_SERVERS) $(WITH_POSTGRES) examples/consumer/check
+	@$(WITH_SERVERS) $(WITH_POSTGRES) tests/examples/consumer/check
 
 check-migrations: up build ## Install and upgrade the schema with psql, Alembic, Django and Drizzle
-	@$(WITH_SERVERS) examples/migrations/check
+	@$(WITH_SERVERS) tests/examples/migrations/check
 
 check-service: up build ## Test the service's metrics and alerts in Prometheus, and check its manifests
-	@$(WITH_SERVERS) examples/service/check
+	@$(WITH_SERVERS) tests/examples/service/check
 
 check-rust-guide: up build ## Follow the Rust guide outside the checkout, with the last commit's crates
-	@$(WITH_SERVERS) examples/guides/check-rust
+	@$(WITH_SERVERS) tests/examples/rust-guide/check
 
 ##@ Check the deployments (without an AWS account)
 .PHONY: check-infra check-deploy check-cdk check-terraform check-local e2e e2e-upgrade
 
 check-infra: ## Lint the template
-	@infra/check/check-infra
+	@tests/template/check
 
 check-deploy: up build ## Test the deploy command
-	@$(WITH_SERVERS) infra/check/deploy
+	@$(WITH_SERVERS) infra/tests/check
 
 check-cdk: ## Compare the CDK construct with the template (UPDATE=1 after a template change)
 	@infra/cdk/check
@@ -222,13 +222,13 @@ check-terraform: ## Compare the Terraform module with the template (after check-
 	@infra/terraform/check
 
 check-local: up build ## Check compose.yaml, the workflows, and that users' scripts suit macOS
-	@$(WITH_SERVERS) infra/compose/check
+	@$(WITH_SERVERS) tests/local/check
 
 e2e: up build ## Deploy the zips of make package to emulators (PROFILE=dev: the debug build)
-	@$(WITH_SERVERS) infra/e2e/run
+	@$(WITH_SERVERS) tests/e2e/run
 
 e2e-upgrade: build ## Compile the last release, and upgrade its stack on an emulator (PROFILE=dev)
-	@infra/e2e/run upgrade
+	@tests/e2e/run upgrade
 
 ##@ Measure (contributing/benchmarks.md has the options)
 .PHONY: bench bench-hour bench-clients bench-peers bench-zip bench-baseline
@@ -243,7 +243,7 @@ NEEDS_ZIP := $(findstring lambda,$(or $(ONLY),lambda))
 bench: $(if $(QUICK)$(ONLY),,bench-peers) bench-zip $(if $(BASELINE),bench-baseline) ## Measure the relay and its peers (QUICK=1, ONLY=lambda,live)
 	@$(BENCH_BUILD)
 	@$(BENCH) $(if $(ONLY),--only $(ONLY)) $(if $(BASELINE),--baseline target/baseline/$(BASELINE)) || status=$$?; \
-		benches/overview.py && infra/cost/cost.py && exit $${status:-0}
+		benches/overview.py && tools/cost/cost.py && exit $${status:-0}
 
 bench-hour: ## Measure live traffic while a snapshot stays open for an hour (PEERS=1)
 	@$(BENCH_BUILD)
@@ -256,7 +256,7 @@ bench-peers: ## Install the peers (needs apt-get, and Node 22 or micromamba)
 	@benches/peers/install
 
 bench-zip:
-	@$(if $(NEEDS_ZIP),ARCH=$$(uname -m) infra/package/package --zips-only)
+	@$(if $(NEEDS_ZIP),ARCH=$$(uname -m) tools/package/package --zips-only)
 
 # A commit without a .cargo/config.toml would inherit ours. bench-zip has installed cargo-lambda.
 bench-baseline: target/baseline/$(BASELINE)/Cargo.toml bench-zip
@@ -274,16 +274,16 @@ deploy: ## Build the functions and deploy them (ARGS= goes to infra/deploy)
 	@infra/deploy $(ARGS)
 
 package: ## Build the functions' zips, in target/package (ARCH=arm64 or x86_64)
-	@infra/package/package
+	@tools/package/package
 
 check-zips: up ## Build the arm64 zips, and run them under qemu (ZIPS=FOLDER skips the build)
-	@$(WITH_SERVERS) $(WITH_POSTGRES) infra/package/check-zips $(ZIPS)
+	@$(WITH_SERVERS) $(WITH_POSTGRES) tools/package/check-zips $(ZIPS)
 
 release: ## Build every file of a release, in target/release-files (needs buildah and npm)
-	@infra/release/release
+	@tools/release/release
 
 # Its builds share one folder and are not optimised, which saves half an hour.
 check-release: up ## Install each of those files in an empty folder, and use it (ONLY="wheel image")
 	@$(WITH_SERVERS) built=$$(realpath "$(TARGET_DIR)"); CARGO_TARGET_DIR=$$built/installs; \
 		CARGO_PROFILE_RELEASE_OPT_LEVEL=0; CARGO_PROFILE_RELEASE_DEBUG=false; \
-		infra/release/try "$$built/release-files" "file://$(CURDIR)" $(ONLY)
+		tools/release/try "$$built/release-files" "file://$(CURDIR)" $(ONLY)

@@ -74,7 +74,7 @@ services:
     entrypoint: [/opt/code/localstack/.venv/bin/python, /resources.py]
     environment: *aws
     volumes:
-      - ./infra/local/resources.py:/resources.py:ro,z
+      - ./tools/local/resources.py:/resources.py:ro,z
     depends_on:
       localstack: { condition: service_healthy }
 

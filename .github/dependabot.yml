@@ -17,7 +17,7 @@ updates:
       - /examples/*/typescript
       - /examples/migrations/drizzle
       - /infra/cdk
-      - /infra/check
+      - /tests/template
       - /tests/browser
     versioning-strategy: increase-if-necessary
     schedule:
@@ -30,11 +30,11 @@ updates:
     directories:
       - /clients/python
       - /examples/consumer/python
-      - /examples/migrations
-      - /examples/producers
-      - /examples/service/tests
+      - /examples/producers/python
       - /infra/*
-      - /tools/site
+      - /tests/*
+      - /tests/examples/*
+      - /tools/*
     exclude-paths:
       - "**/lowest-requirements.txt"
       - "**/localstack-requirements.txt" # LocalStack's free edition has ended.

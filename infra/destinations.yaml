@@ -1,6 +1,6 @@
 # A destination's options, and the values that the relay's parsers accept. `make docs` joins this file with the relay's own table,
 # shared/outbox/src/destinations/given/conflicts.json, and writes the checks of the deploy command, the CDK and Terraform.
-# All three are tested against the relay's verdicts on check/destination-samples.yaml.
+# All three are tested against the relay's verdicts on tests/template/destination-samples.yaml.
 #
 # A pattern must match the whole text, and a dot matches a line break too. Use only what Python, JavaScript and Go all understand,
 # which excludes lookaheads. <NAME> stands for an entry of Patterns.

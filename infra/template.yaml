@@ -1457,7 +1457,7 @@ Resources:
 
   # The admin function can't answer CloudFormation itself. The answer goes to S3, which its subnets may not reach, and a
   # rollback may bring back code that doesn't know the protocol. This function has no name, because a ServiceToken must
-  # never change. infra/check/test_migration.py tests the code.
+  # never change. tests/template/test_migration.py tests the code.
   MigrationFunction:
     Type: AWS::Lambda::Function
     # checkov:skip=CKV_AWS_115: Only a deploy invokes it, and reserved concurrency would take from the account's other functions.

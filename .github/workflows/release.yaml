@@ -43,12 +43,12 @@ jobs:
           MACOSX_DEPLOYMENT_TARGET: "11.0"
         run: |
           rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-          pip install --constraint infra/package/requirements.txt maturin
+          pip install --constraint tools/package/requirements.txt maturin
           maturin build --manifest-path shared/outbox-admin/Cargo.toml --profile lambda --out target/macos-wheels
       - name: Send a message with it
         run: |
           pip install target/macos-wheels/*.whl
-          infra/local/up --demo
+          tools/local/up --demo
           set -a
           source .local/env
           outbox migrate

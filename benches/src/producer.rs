@@ -1,5 +1,5 @@
 //! The application in the part `wake`: it installs the schema, and commits 1,000 messages a second.
-//! `infra/e2e/wake_bench.py` starts it, with the database and the emulator in its environment.
+//! `tests/e2e/wake_bench.py` starts it, with the database and the emulator in its environment.
 
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 # shellcheck shell=bash
 # The environment that check and bench run in. Sourced by them.
 
-# shellcheck source=infra/local/common.sh
-source "$(dirname "${BASH_SOURCE[0]}")/../../infra/local/common.sh"
-# shellcheck source=infra/local/python.sh
+# shellcheck source=tools/local/common.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../../tools/local/common.sh"
+# shellcheck source=tools/local/python.sh
 source "$here/python.sh"
 
 package=$checkout/clients/python

@@ -70,7 +70,7 @@ def build_functions(architecture: str) -> Path:
     # uv may have brought the only Python on this machine.
     path = os.pathsep.join([*os.get_exec_path(), str(Path(sys.executable).parent)])
     settings = {"ARCH": architecture, "VENV_PYTHON": sys.executable, "PATH": path, "CARGO_TARGET_DIR": str(built(""))}
-    if subprocess.call([ROOT / "infra/package/package", "--zips-only"], env=os.environ | settings):
+    if subprocess.call([ROOT / "tools/package/package", "--zips-only"], env=os.environ | settings):
         raise build_failure("the functions")
     return built("deploy")
 

@@ -1,6 +1,6 @@
 """What a stack costs and can do, for the plan and for the manual. A rate is in messages a second, and a cost in dollars a month.
 
-infra/cost/cost.py writes prices.json, from the providers' prices and the function's benchmark. tests/it/function/cost.rs compares the
+tools/cost/cost.py writes prices.json, from the providers' prices and the function's benchmark. tests/it/function/cost.rs compares the
 metrics and requests here with those of the real functions.
 """
 

@@ -47,7 +47,7 @@ fn find(name: &str) -> Option<String> {
     word.map(unquoted)
 }
 
-/// Removes the shell quoting that `infra/local/env.sh` adds.
+/// Removes the shell quoting that `tools/local/env.sh` adds.
 fn unquoted(word: &str) -> String {
     match word.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')) {
         Some(quoted) => quoted.replace(r"'\''", "'"),

@@ -7,7 +7,7 @@ import subprocess
 from manual import ROOT
 
 SHIPPED = ["shared", "functions", "clients", "sql", "infra", "examples"]
-NOT_SHIPPED = ["*.md", "*/test/*", "*/tests/*", "infra/check", "infra/cost", "infra/e2e"]
+NOT_SHIPPED = ["*.md", "*/test/*", "*/tests/*"]
 COMMENT = re.compile(r'\s*(//|# |-- |/?\*|""")')
 ONLY_IN_UNIT_TESTS = {"outcomes.md"}  # Of the first release.
 ADDRESS = re.compile(r"(?<![\w/])docs/([\w/-]+\.md(?:#[\w-]+)?)")

@@ -26,7 +26,7 @@ const SIZES_MB: [u32; 3] = [128, 256, 1_769];
 /// The stacks linger concurrently. This offset keeps their commits and cold starts from coinciding.
 const STAGGER: Duration = Duration::from_millis(700);
 
-/// The figures that the page shows. infra/cost/cost.py finds them by these labels.
+/// The figures that the page shows. tools/cost/cost.py finds them by these labels.
 const ROWS: [(&str, &str); 17] = [
     ("linger_p50_ms", "Lingering at 5 a second: median latency, ms"),
     ("linger_p99_ms", "Lingering at 5 a second: 99th percentile, ms"),

@@ -1,5 +1,5 @@
 //! How soon a woken relay delivers, with the real template on an emulator.
-//! `infra/e2e/wake_bench.py` measures it.
+//! `tests/e2e/wake_bench.py` measures it.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -54,12 +54,12 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
 /// Deploys the functions that were built beside this program.
 async fn measure(quick: bool) -> anyhow::Result<BTreeMap<String, f64>> {
     let this = std::env::current_exe()?;
-    let mut command = Command::new("infra/e2e/run");
+    let mut command = Command::new("tests/e2e/run");
     command.arg("wake").arg(this.parent().context("this program has no folder")?);
     command.args(quick.then_some("--quick")).stdout(Stdio::piped());
-    let child = command.spawn().context("could not start infra/e2e/run from this directory")?;
+    let child = command.spawn().context("could not start tests/e2e/run from this directory")?;
     let output = child.wait_with_output().await?;
-    anyhow::ensure!(output.status.success(), "infra/e2e/run ended with {}", output.status);
+    anyhow::ensure!(output.status.success(), "tests/e2e/run ended with {}", output.status);
     let text = String::from_utf8(output.stdout)?;
-    Ok(serde_json::from_str(text.lines().last().context("infra/e2e/run printed no figures")?)?)
+    Ok(serde_json::from_str(text.lines().last().context("tests/e2e/run printed no figures")?)?)
 }

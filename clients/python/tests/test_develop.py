@@ -22,7 +22,7 @@ def test_a_local_relay_sends_a_message_to_the_emulator(tmp_path: Path, empty_url
     # Only what the page sets may lead to a database or an emulator. make check-release tests installing the CLI.
     project.environment = {name: value for name, value in project.environment.items() if not name.startswith(("AWS_", "DATABASE_"))}
     project.environment |= {
-        "PIP_CONSTRAINT": str(CHECKOUT / "infra/e2e/requirements.txt"),
+        "PIP_CONSTRAINT": str(CHECKOUT / "tests/e2e/requirements.txt"),
         "PIP_COMPILE": "false",
     }
 

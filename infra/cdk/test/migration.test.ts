@@ -1,4 +1,4 @@
-// When the deploy migrates. infra/check/test_migration.py tests what it does then.
+// When the deploy migrates. tests/template/test_migration.py tests what it does then.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,9 +1,9 @@
 # shellcheck shell=bash
 # Finds or installs the tools for check and e2e. TF=tofu selects OpenTofu.
 
-# shellcheck source=infra/local/common.sh
-source "$(dirname "${BASH_SOURCE[0]}")/../../local/common.sh"
-# shellcheck source=infra/local/python.sh
+# shellcheck source=tools/local/common.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../../../tools/local/common.sh"
+# shellcheck source=tools/local/python.sh
 source "$here/python.sh"
 
 module=$checkout/infra/terraform

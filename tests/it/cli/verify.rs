@@ -1,4 +1,4 @@
-//! `outbox verify` checks that alarms can reach their subscribers. `infra/e2e` runs it on whole
+//! `outbox verify` checks that alarms can reach their subscribers. `tests/e2e` runs it on whole
 //! stacks.
 //!
 //! A *probe* is the test message of `outbox verify`.

@@ -61,7 +61,7 @@ fn main() -> anyhow::Result<()> {
         ("infra/cdk/lib/destination-rules.json", rules.json()?),
         ("infra/outbox_deploy/destination_rules.json", rules.json()?),
         (
-            "infra/check/destination-verdicts.ndjson",
+            "tests/template/destination-verdicts.ndjson",
             verdicts::lines(&rules).context(verdicts::SOURCE)?,
         ),
         ("docs/reference/sql.md", public_sql),

@@ -11,7 +11,7 @@ interface Case {
   refused: Value[];
 }
 
-const cases: Case[] = JSON.parse(fs.readFileSync(`${PACKAGE}/../check/destination-options.json`, 'utf8'));
+const cases: Case[] = JSON.parse(fs.readFileSync(`${PACKAGE}/../../tests/template/destination-options.json`, 'utf8'));
 
 function destinations(verdict: 'accepted' | 'refused'): Pick<Case, 'option' | 'destination'>[] {
   return cases.flatMap(({ option, destination, ...values }) =>
@@ -32,7 +32,7 @@ export interface Verdict {
 
 /** Generated destinations, and whether the relay starts with each if sources are set. */
 export function verdicts(): Verdict[] {
-  const text = fs.readFileSync(`${PACKAGE}/../check/destination-verdicts.ndjson`, 'utf8');
+  const text = fs.readFileSync(`${PACKAGE}/../../tests/template/destination-verdicts.ndjson`, 'utf8');
   const [targets, ...lines] = text.trimEnd().split('\n').map((line) => JSON.parse(line));
   return lines.flatMap(({ name, options, accepted }) =>
     Object.entries(targets).map(([label, target]) => ({ name, destination: { target, ...options }, isAccepted: accepted.includes(label) })),

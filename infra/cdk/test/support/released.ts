@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { PACKAGE } from './sam';
 
-/** The released commits, oldest first. The check scripts pass those of infra/check/releases.sh. */
+/** The released commits, oldest first. The check scripts pass those of tests/released/releases.sh. */
 export function releases(): string[] {
   const commits = process.env.RELEASES;
   if (!commits) throw new Error('RELEASES is not set: run make check-cdk or make check-terraform');

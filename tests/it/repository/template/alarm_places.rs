@@ -51,7 +51,7 @@ fn places_for_the_service(id: &str) -> Vec<Place> {
     let alert = format!("Outbox{}", id.trim_end_matches("Alarm"));
     vec![
         ("examples/service/alerts.yaml", "its Prometheus rule", alert.clone()),
-        ("examples/service/tests/alerts.yaml", "a test of that rule", alert.clone()),
+        ("tests/examples/service/alerts.yaml", "a test of that rule", alert.clone()),
         ("docs/deploying/service.md", "a row for that rule", alert),
     ]
 }

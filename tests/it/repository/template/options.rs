@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 #[test]
 fn the_relay_accepts_and_refuses_the_same_options_as_the_deployments() {
-    let text = include_str!("../../../../infra/check/destination-options.json");
+    let text = include_str!("../../../../tests/template/destination-options.json");
     for case in serde_json::from_str::<Vec<Value>>(text).unwrap() {
         for verdict in ["accepted", "refused"] {
             for value in case[verdict].as_array().unwrap() {

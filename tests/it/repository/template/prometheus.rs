@@ -100,7 +100,7 @@ fn every_rule_reads_metrics_that_exist_and_has_a_test_and_a_row_in_the_manual() 
     assert!(unknown.is_empty(), "{unknown:?}");
     for rule in rules() {
         let alert = rule["alert"].as_str().unwrap();
-        assert!(page("examples/service/tests/alerts.yaml").contains(alert), "{alert}");
+        assert!(page("tests/examples/service/alerts.yaml").contains(alert), "{alert}");
         assert!(page("docs/deploying/service.md").contains(&format!("|`{alert}`|")), "{alert}");
     }
 }

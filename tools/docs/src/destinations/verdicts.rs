@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use super::{NAME, Rules};
 use crate::yaml::deserialize;
 
-pub(crate) const SOURCE: &str = "infra/check/destination-samples.yaml";
+pub(crate) const SOURCE: &str = "tests/template/destination-samples.yaml";
 
-const SAMPLES: &str = include_str!("../../../../infra/check/destination-samples.yaml");
+const SAMPLES: &str = include_str!("../../../../tests/template/destination-samples.yaml");
 
 type Options = BTreeMap<String, Value>;
 

@@ -1,0 +1,74 @@
+#!/usr/bin/env python3
+"""Writes every price, and each setup's latency and capacity: for the deploy command, the README and the manual.
+
+They follow from prices.json and the function's benchmark, by the deploy command's cost_model.py.
+
+    tools/cost/cost.py            write them
+    tools/cost/cost.py --check    fail if a page has others
+"""
+
+import json
+import pathlib
+import re
+import sys
+
+HERE = pathlib.Path(__file__).resolve().parent
+ROOT = HERE.parent.parent
+PERFORMANCE = ROOT / "docs/concepts/performance.md"
+TEMPLATE = HERE.parent / "template.yaml"
+DEPLOY_PRICES = ROOT / "infra" / "outbox_deploy" / "prices.json"
+BEGIN, END = "<!-- Written by tools/cost/cost.py. -->\n", "<!-- End of what it writes. -->\n"
+PRICE = json.loads((HERE / "prices.json").read_text())
+
+# Each type of resource in the template is either in the tables or free.
+PRICED = {"CloudWatch::Alarm", "CloudWatch::Dashboard", "Lambda::EventSourceMapping", "Logs::LogGroup", "Serverless::Function", "SQS::Queue"}
+FREE = {"EC2::SecurityGroup", "IAM::ManagedPolicy", "IAM::Role", "Lambda::Alias", "Scheduler::ScheduleGroup", "SQS::QueuePolicy"}
+# The function that starts the migration runs only during a deploy.
+FREE |= {"Lambda::EventInvokeConfig", "Lambda::Function"}
+
+
+def measured() -> dict[str, dict[int, float]]:
+    """The table that `make bench` writes, by row and memory size."""
+    _, rest = PERFORMANCE.read_text().split("<!-- Written by make bench ONLY=lambda. -->")
+    lines = rest.partition("<!-- End of what")[0].splitlines()
+    head, _, *rows = (line.split("|")[1:-1] for line in lines if line.startswith("|"))
+    sizes = [int(re.sub(r"\D", "", cell)) for cell in head[1:]]
+    return {label: {mb: float(cell.replace(",", "")) for mb, cell in zip(sizes, cells, strict=True)} for label, *cells in rows}
+
+
+def check_template() -> None:
+    types = re.findall(r"^    Type: AWS::(\S+)$", TEMPLATE.read_text(), re.MULTILINE)
+    if unknown := set(types) - PRICED - FREE:
+        sys.exit(f"tools/cost/cost.py has no price for {', '.join(sorted(unknown))}")
+
+
+def write(page: pathlib.Path, figures: str) -> None:
+    text = page.read_text()
+    before, rest = text.split(BEGIN)
+    _, after = rest.split(END)
+    update(page, f"{before}{BEGIN}\n{figures}\n{END}{after}")
+
+
+def update(page: pathlib.Path, written: str) -> None:
+    if sys.argv[1:] == ["--check"]:
+        if written != page.read_text():
+            sys.exit(f"{page.parent.name}/{page.name} has other figures than tools/cost/cost.py computes: run it")
+    else:
+        page.write_text(written)
+
+
+def main():
+    check_template()
+    update(DEPLOY_PRICES, json.dumps(PRICE | {"measured": measured()}, indent=2) + "\n")
+    # Only now, because the model reads that file when it is imported.
+    sys.dont_write_bytecode = True
+    sys.path.append(str(ROOT / "infra"))
+    import tables
+
+    write(ROOT / "README.md", tables.for_readme())
+    write(ROOT / "docs/concepts/cost.md", tables.for_cost_page())
+    write(ROOT / "docs/guides/deploy.md", tables.parameters_of_setups())
+    write(ROOT / "docs/deploying/stack.md", tables.memory_sizes())
+
+
+main()
