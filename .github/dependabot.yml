@@ -3,7 +3,7 @@
 version: 2
 updates:
   - package-ecosystem: cargo
-    directories: [/, /examples/producers/rust]
+    directory: /
     schedule:
       interval: monthly
     groups:

@@ -287,7 +287,7 @@ class Deploying(Case):
     def test_the_release_brings_its_own_outbox(self) -> None:
         program = self.outbox.rename(self.folder / "elsewhere")
         self.stops(AGREED, "not on the PATH")
-        with tarfile.open(self.folder / "outbox-0.7.0-macos-arm64.tar.gz", "w:gz") as archive:
+        with tarfile.open(self.folder / "outbox-0.8.0-macos-arm64.tar.gz", "w:gz") as archive:
             archive.add(program, "outbox")
         with patch.object(platform, "system", return_value="Darwin"), patch.object(platform, "machine", return_value="arm64"):
             self.deploys()

@@ -5,11 +5,14 @@
 source "$(dirname "${BASH_SOURCE[0]}")/../../tools/local/common.sh"
 
 # Oldest first.
-releases=(3535810 73e9e41 51b13cb 99d54bd cb4087b 1773b0c)
+releases=(3535810 73e9e41 51b13cb 99d54bd cb4087b 1773b0c c9ab96c4)
 
 # A release builds in the project's target folder, and so reuses its compiled dependencies.
 CARGO_TARGET_DIR=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-$checkout/target}")
 export CARGO_TARGET_DIR
+
+# .ci/run compiles with clippy, whose lints are only for today's code.
+unset RUSTC_WORKSPACE_WRAPPER
 
 require_commit() {
     if [[ $(git -C "$checkout" rev-parse --is-shallow-repository) == true ]]; then

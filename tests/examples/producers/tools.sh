@@ -65,7 +65,6 @@ built_by() {
 
 lint() {
     built_by tsc build_typescript
-    lint_rust
 }
 
 # Prisma fetches an engine for migrations even to generate the client, which uses none, unless it is told where one is.

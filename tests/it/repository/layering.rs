@@ -239,8 +239,10 @@ fn no_function_depends_on_the_sso_or_signin_sdk() {
 }
 
 #[test]
-fn no_member_enables_the_feature_sqlx() {
-    assert!(!tree_of(&["--workspace"]).lines().any(|line| line.starts_with("sqlx")));
+fn the_ordinary_build_has_neither_sqlx_nor_diesel() {
+    let tree = tree_of(&["--workspace"]);
+    assert!(!tree.contains("\nsqlx v") && !tree.contains("\nsqlx-core v"), "{tree}");
+    assert!(!tree.contains("\ndiesel"), "{tree}");
 }
 
 #[test]
@@ -279,12 +281,12 @@ fn no_crate_may_have_unsafe_code() {
     let lints = workspace.split("[workspace.lints.rust]\n").nth(1).unwrap();
     assert!(lints.lines().next() == Some("unsafe_code = \"forbid\""), "{lints}");
 
-    let folders = ["shared", "functions", "examples"].map(|folder| root.join(folder));
+    let folders = ["shared", "functions", "examples", "examples/producers/rust", "tests"]
+        .map(|folder| root.join(folder));
     let crates = folders.iter().flat_map(|folder| std::fs::read_dir(folder).unwrap());
     let mut crates: Vec<_> = crates.map(|found| found.unwrap().path()).collect();
     crates.retain(|folder| folder.join("Cargo.toml").exists()); // Not every example is a crate.
-    let tests = ["tests", "tests/facades", "tests/fault", "tests/fuzz", "tests/model"];
-    crates.extend(tests.map(|folder| root.join(folder)));
+    crates.push(root.join("tests"));
     assert!(crates.len() >= 12, "{crates:?}");
     for folder in crates {
         let manifest = std::fs::read_to_string(folder.join("Cargo.toml")).unwrap();

@@ -54,6 +54,11 @@ async fn the_data_of_the_sixth_release_can_be_replayed_and_erased() {
     assert_replays_and_erases(22, None).await;
 }
 
+#[tokio::test]
+async fn the_data_of_the_seventh_release_can_be_replayed_and_erased() {
+    assert_replays_and_erases(23, None).await;
+}
+
 async fn assert_replays_and_erases(version: usize, source: Option<&'static str>) {
     let (db, bucket) = tokio::join!(at_version(version), Bucket::versioned());
     let released = Released { version, source, db, bucket };

@@ -3,7 +3,7 @@
 use outbox_producer::NewMessage;
 use serde_json::Value;
 
-/// `make examples` builds a copy of this workspace, and names the checkout.
+/// `make check-examples ONLY=producers` builds a copy of this workspace, and names the checkout.
 fn file() -> Value {
     let checkout = std::env::var("CHECKOUT").unwrap_or_else(|_| "../../../..".to_owned());
     serde_json::from_slice(&std::fs::read(checkout + "/clients/cases.json").unwrap()).unwrap()
