@@ -30,26 +30,25 @@ step() {
     return "$status"
 }
 
-# side_by_side "LANE..."...: runs each argument in a process group of its own, until all have passed or one has failed.
-# The lanes of one argument run in turn.
-side_by_side() {
-    local sequence lane
+# lane "COMMAND"...: starts the commands, one after the other, in a process group of their own.
+lane() {
+    local command
     set -m
-    for sequence in "$@"; do
-        for lane in $sequence; do "$lane"; done &
-        lanes+=($!)
-    done
+    for command in "$@"; do
+        # shellcheck disable=SC2086 # The words of a command.
+        step $command
+    done &
+    lanes+=($!)
     set +m
-    wait_for_lanes
-    stop_lanes
 }
 
-# Lowers the priority of the lanes that follow it, so that they hardly slow the others.
-in_spare_time() {
-    local lane=$BASHPID
-    renice --priority "$(($(nice) + 10))" --pid "$lane" >/dev/null
+# A lane of lower priority, which hardly slows the others.
+spare_time_lane() {
+    lane "$@"
+    renice --priority "$(($(nice) + 10))" --pgrp "${lanes[-1]}" >/dev/null
 }
 
+# Returns when all lanes have passed, and exits when one has failed.
 wait_for_lanes() {
     local pid running=("${lanes[@]}") left
     while ((${#running[@]} > 0)); do
@@ -60,6 +59,7 @@ wait_for_lanes() {
         done
         running=("${left[@]}")
     done
+    stop_lanes
 }
 
 # Ends what is left in each lane's process group. A step gets ten seconds to stop its own servers.

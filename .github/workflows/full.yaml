@@ -1,4 +1,4 @@
-# The checks of make check-all, and make audit. They run every week, and a release waits for them.
+# The checks of .ci/run full, and make audit. They run every week, and a release waits for them.
 name: Full run
 
 on:

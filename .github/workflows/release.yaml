@@ -1,4 +1,4 @@
-# Builds a release from a tag such as v0.7.0, tries it, waits for the full run, and publishes it on the repository's release page.
+# Builds a release from a tag such as v0.8.0, tries it, waits for the full run, and publishes it on the repository's release page.
 # A run that you start by hand does all but the publishing.
 name: Release
 
@@ -94,11 +94,11 @@ jobs:
         run: |
           sudo apt-get update
           sudo apt-get install --yes qemu-user libc6-arm64-cross libgcc-s1-arm64-cross
-          make check-zips ZIPS=target/release-files
+          make check-release ONLY=zips ZIPS=target/release-files
       - name: Compile each function alone
-        run: make check-alone
+        run: make check-release ONLY=functions
       - name: Try the packages
-        run: make check-release ONLY="wheel archive cdk"
+        run: make check-release ONLY=files FILES="wheel archive cdk"
       # A release page keeps neither folders nor file modes, so `deploy` and compose.yaml come only in the archive of the whole folder.
       - name: Collect the page's files
         run: |

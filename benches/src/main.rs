@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! make bench         every part but the hour      QUICK=1   the same with less data
-//! make bench-hour    an hour under one open snapshot
+//! make bench ONLY=hour    an hour under one open snapshot
 //! ```
 //!
 //! The program that is measured is always a process of its own, so that its CPU time and memory can

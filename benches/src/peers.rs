@@ -1,4 +1,4 @@
-//! Other systems that do the relay's job. `make bench-peers` installs them, and
+//! Other systems that do the relay's job. `benches/peers/install` installs them, and
 //! benches/peers/README.md describes their programs.
 
 pub(crate) mod pgq;
@@ -116,7 +116,7 @@ pub(crate) fn require_all() -> anyhow::Result<()> {
     for peer in Peer::ALL {
         anyhow::ensure!(
             peer.is_installed(),
-            "a full run needs {}, which is not installed: run make bench-peers",
+            "a full run needs {}, which is not installed: run benches/peers/install",
             peer.name()
         );
     }
@@ -128,7 +128,8 @@ pub(crate) fn installed(wanted: &[Peer], results: &mut Results) -> Vec<Peer> {
     let (installed, missing): (Vec<Peer>, Vec<Peer>) =
         wanted.iter().partition(|peer| peer.is_installed());
     for peer in missing {
-        let note = format!("{} was not measured. Install it with `make bench-peers`.", peer.name());
+        let note =
+            format!("{} was not measured. Install it with `benches/peers/install`.", peer.name());
         eprintln!("  {note}");
         results.note(note);
     }

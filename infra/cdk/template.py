@@ -2,7 +2,7 @@
 
     python template.py ../template.yaml > template.json
 
-What SAM would make of the template at each deployment is made once, by SAM's own translator. `make check-cdk` fails if
+What SAM would make of the template at each deployment is made once, by SAM's own translator. `make check-infra ONLY=cdk` fails if
 template.json is not what this prints.
 """
 

@@ -1,4 +1,4 @@
-"""make e2e-upgrade: a stack with the last release's template, script and functions is upgraded while producers run."""
+"""make e2e UPGRADE=1: a stack with the last release's template, script and functions is upgraded while producers run."""
 
 import base64
 import hashlib

@@ -14,7 +14,7 @@ use super::{About, Args};
 use crate::cluster::connect;
 use crate::worker::wire::{self, Outgoing};
 
-/// `make bench-peers` writes these two.
+/// `benches/peers/install` writes these two.
 pub(super) const SCHEMA_FILE: &str = ".local/bench/pgq.sql";
 const VERSION_FILE: &str = ".local/bench/pgq-version";
 

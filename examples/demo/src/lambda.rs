@@ -45,7 +45,7 @@ impl Emulator {
             watch.env("CARGO_NET_OFFLINE", "true");
             logs.take_output(&mut watch, "emulator")?;
             let process =
-                watch.spawn().context("cargo lambda is not installed: run `make setup`")?;
+                watch.spawn().context("cargo lambda is not installed: run `make demo`")?;
             let mut emulator = Self { port, process, logs: logs.clone() };
             if emulator.answers().await? {
                 return Ok(emulator);

@@ -23,7 +23,7 @@ pub(crate) fn own(name: &str) -> Result<Command> {
     Ok(command(path.as_os_str()))
 }
 
-/// A command for `cargo lambda ...`: the one that `make setup` has installed, else the machine's
+/// A command for `cargo lambda ...`: the one that `make demo` has installed, else the machine's
 /// own.
 pub(crate) fn cargo_lambda() -> Command {
     let installed = checkout().join(".local/cargo-lambda/bin/cargo-lambda");

@@ -1,4 +1,4 @@
-//! `outbox migrate --print-sql`. `make check-migrations` runs its output through other tools.
+//! `outbox migrate --print-sql`. `make check-examples ONLY=migrations` runs its output through other tools.
 
 use std::fs;
 use std::path::{Path, PathBuf};

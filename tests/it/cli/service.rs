@@ -1,4 +1,4 @@
-//! `outbox relay --listen`: its metrics and health checks. `make check-service` has a real
+//! `outbox relay --listen`: its metrics and health checks. `make check-examples ONLY=service` has a real
 //! Prometheus scrape it.
 
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
 //! Each function does its job over TLS, to the database and to AWS.
 //!
-//! `make check-zips` runs this test on the arm64 zips. `SHIPPED_FUNCTIONS` then names a folder with
+//! `make check-release ONLY=zips` runs this test on the arm64 zips. `SHIPPED_FUNCTIONS` then names a folder with
 //! a program for each function, in place of this build's.
 
 use std::path::Path;

@@ -112,7 +112,7 @@ fn each_release_and_schema_version_changes_the_migration_resource() {
     assert_eq!(
         template()["Resources"]["Migration"]["Properties"]["Code"],
         format!("release {release}, schema {schema}"),
-        "update Migration in infra/template.yaml, then run make check-cdk UPDATE=1"
+        "update Migration in infra/template.yaml, then run make check-infra ONLY=cdk UPDATE=1"
     );
 }
 

@@ -1,4 +1,4 @@
-//! Fails `make check` and `make test` when a file that `make docs` writes is stale.
+//! Fails `make test` when a file that `make docs` writes is stale.
 //! Also checks that it refuses mistakes in `infra/parameters.yaml` and `sql/reference.yaml`.
 
 use std::fs;

@@ -218,7 +218,7 @@ export function synthesized(props: OutboxRelayProps): Template {
   return app.synth().getStackByName('outbox').template as Template;
 }
 
-/** For cfn-lint, which make check-cdk runs on them. */
+/** For cfn-lint, which make check-infra ONLY=cdk runs on them. */
 export function keep(name: string, template: Template): void {
   const folder = path.join(PACKAGE, 'dist/synthesized');
   fs.mkdirSync(folder, { recursive: true });

@@ -4,7 +4,7 @@ import { PACKAGE } from './sam';
 /** The released commits, oldest first. The check scripts pass those of tests/released/releases.sh. */
 export function releases(): string[] {
   const commits = process.env.RELEASES;
-  if (!commits) throw new Error('RELEASES is not set: run make check-cdk or make check-terraform');
+  if (!commits) throw new Error('RELEASES is not set: run make check-infra ONLY=cdk or make check-infra ONLY=terraform');
   return commits.split(' ');
 }
 

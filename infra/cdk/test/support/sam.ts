@@ -16,7 +16,7 @@ export interface Sam {
 
 export function translate(sets: Record<string, string>[]): Sam {
   const python = process.env.SAM_PYTHON;
-  if (!python) throw new Error('SAM_PYTHON is not set: run make check-cdk, which installs a Python with aws-sam-translator');
+  if (!python) throw new Error('SAM_PYTHON is not set: run make check-infra ONLY=cdk, which installs a Python with aws-sam-translator');
   const script = path.join(PACKAGE, 'test/support/translate.py');
   const output = execFileSync(python, [script, TEMPLATE], { input: JSON.stringify(sets), maxBuffer: 1 << 26 });
   return JSON.parse(output.toString()) as Sam;

@@ -41,7 +41,11 @@ fn places_of_every_alarm(id: &str, name: &str) -> Vec<Place> {
         ("infra/template.yaml", "its ARN on the dashboard", format!("${{{id}.Arn}}")),
         ("infra/terraform/alarms.tf", "its resource", format!("\"{kind}\" \"{label}\"")),
         ("infra/terraform/alarms.tf", "its ARN in alarm_arns", format!("{kind}.{label}")),
-        ("infra/cdk/template.json", "its copy (make check-cdk UPDATE=1)", format!("\"{id}\"")),
+        (
+            "infra/cdk/template.json",
+            "its copy (make check-infra ONLY=cdk UPDATE=1)",
+            format!("\"{id}\""),
+        ),
         ("shared/outbox-cli/src/verbs/verify/alarms.rs", "its name", format!("\"{name}\",")),
         ("docs/operations.md", "a link to its section", format!("(#{name})")),
     ]

@@ -1,4 +1,4 @@
-//! The service's alert rules and dashboard match the template's alarms. `make check-service` runs
+//! The service's alert rules and dashboard match the template's alarms. `make check-examples ONLY=service` runs
 //! them in Prometheus.
 
 use std::collections::{BTreeMap, BTreeSet};
