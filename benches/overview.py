@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the origin of the figures and the comparison with peers in docs/concepts/performance.md, from that page's measured tables.
+"""Writes the origin of the figures and the comparison with peers in docs/reference/performance.md, from that page's measured tables.
 
 `make bench` runs it. test_overview.py fails if it is stale, or if a measured section was edited by hand.
 """
@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-PAGE = ROOT / "docs/concepts/performance.md"
+PAGE = ROOT / "docs/reference/performance.md"
 
 PEERS = ["pg-boss", "graphile-worker", "outbox-core", "PgQ"]
 WITHOUT_GROUPS = ["outbox-core"]

@@ -1,4 +1,4 @@
-# Deploys the relay, purge and admin functions to your AWS account. See docs/guides/deploy.md.
+# Deploys the relay, purge and admin functions to your AWS account. See docs/deploying/deploy.md.
 #
 # Relay runs may overlap, because each claim has a lease and a fencing token. So no concurrency is reserved by default. The mapping
 # `Run` below makes each lease outlast its function.

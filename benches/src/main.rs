@@ -1,5 +1,5 @@
 //! Measures the relay, and other systems that do its job, in one run on one machine. It writes each
-//! part's table to target/bench, and the published ones also to docs/concepts/performance.md. From
+//! part's table to target/bench, and the published ones also to docs/reference/performance.md. From
 //! those, benches/overview.py writes the comparison with peers.
 //!
 //! ```text

@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn the_page_has_a_section_for_each_published_part_and_no_other() -> anyhow::Result<()> {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/concepts/performance.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/performance.md");
         let mut page = std::fs::read_to_string(path)?;
         for &part in Part::PUBLISHED.iter().chain(Part::PUBLISHED) {
             page = replace_section(&page, part, "NEW TABLE")?;

@@ -1,4 +1,4 @@
-# Deploy this beside template.yaml, or for any other queue. See docs/sending/event-buses.md.
+# Deploy this beside template.yaml, or for any other queue. See docs/guides/event-buses.md.
 #
 # To change the bus or the queue, deploy a second stack and then delete the first. In an update, CloudFormation deletes the
 # subscriber before it creates the new one, and nobody receives the events in between.
@@ -89,7 +89,7 @@ Resources:
   UndeliveredAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: The bus gave up on some events. Replay them (docs/sending/event-buses.md#when-the-bus-gives-up).
+      AlarmDescription: The bus gave up on some events. Replay them (docs/guides/event-buses.md#when-the-bus-gives-up).
       Namespace: AWS/SQS
       MetricName: ApproximateNumberOfMessagesVisible
       Dimensions: [{ Name: QueueName, Value: !GetAtt UndeliveredQueue.QueueName }]
@@ -106,7 +106,7 @@ Resources:
   DroppedAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: The bus dropped events without a record. Replay them (docs/sending/event-buses.md#when-the-bus-gives-up).
+      AlarmDescription: The bus dropped events without a record. Replay them (docs/guides/event-buses.md#when-the-bus-gives-up).
       Namespace: AWS/EventsV2
       MetricName: OnFailureDestinationFailed
       # CloudWatch has each as NAME/ID, although AWS's user guide says ARN.

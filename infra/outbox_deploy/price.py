@@ -23,7 +23,7 @@ def show(plan: Plan) -> None:
     for name, dollars in model.parts(0).items():
         if dollars:
             print(f"  {f'${dollars:.2f}':>7}  {name}")
-    print(f"  These are the prices of {PRICES['region']} on {PRICES['read_on']}, without free tiers (docs/concepts/cost.md).")
+    print(f"  These are the prices of {PRICES['region']} on {PRICES['read_on']}, without free tiers (docs/reference/cost.md).")
     print(f"  Assumed: {'; '.join(assumptions(plan, model))}.")
     print(f"  Not included: {'; '.join(left_out(plan))}.\n")
 

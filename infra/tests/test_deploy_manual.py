@@ -45,7 +45,7 @@ class Manual(unittest.TestCase):
 
     def test_the_first_examples_have_the_parameters_of_fast(self) -> None:
         self.assertRegex((ROOT / "README.md").read_text(), "deploy .*--setup fast")
-        for path in ("cdk/README.md", "cdk/bin/example.ts", "terraform/README.md", "terraform/examples/minimal/main.tf"):
+        for path in ("../docs/deploying/cdk.md", "cdk/bin/example.ts", "../docs/deploying/terraform.md", "terraform/examples/minimal/main.tf"):
             example = re.sub("[_'\" ]", "", (INFRA / path).read_text().partition("\n```\n")[0].lower())
             for name, value in SETUPS["fast"].parameters.items():
                 self.assertRegex(example, rf"\n{name.lower()}[:=]{'true' if value == 'on' else value}\b", path)

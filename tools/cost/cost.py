@@ -14,7 +14,7 @@ import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
-PERFORMANCE = ROOT / "docs/concepts/performance.md"
+PERFORMANCE = ROOT / "docs/reference/performance.md"
 TEMPLATE = HERE.parent / "template.yaml"
 DEPLOY_PRICES = ROOT / "infra" / "outbox_deploy" / "prices.json"
 BEGIN, END = "<!-- Written by tools/cost/cost.py. -->\n", "<!-- End of what it writes. -->\n"
@@ -66,8 +66,8 @@ def main():
     import tables
 
     write(ROOT / "README.md", tables.for_readme())
-    write(ROOT / "docs/concepts/cost.md", tables.for_cost_page())
-    write(ROOT / "docs/guides/deploy.md", tables.parameters_of_setups())
+    write(ROOT / "docs/reference/cost.md", tables.for_cost_page())
+    write(ROOT / "docs/deploying/deploy.md", tables.parameters_of_setups())
     write(ROOT / "docs/deploying/stack.md", tables.memory_sizes())
 
 

@@ -12,13 +12,13 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 import yaml
-from manual import CONFIG, DOCS, HERE, PICTURES, ROOT, WORK, pages, redirects, staged_path
+from manual import CONFIG, HERE, PICTURES, ROOT, WORK, pages, redirects, staged_path
 from render import code_block, render
 
 STAGE = WORK / "pages"
 NOT_SEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 # Other pages are for contributors, or mention every feature, and would crowd the search.
-SEARCHED = ["docs", "SECURITY.md", "clients/transactions.md", "examples", "infra/cdk", "infra/terraform", "sql/migrate-in"]
+SEARCHED = ["docs", "SECURITY.md", "examples"]
 
 
 class Stage:
@@ -57,9 +57,6 @@ class Stage:
         target = (file.parent / unquote(url.path)).resolve()
         if target not in self.known:
             self.problems.append(f"{file.relative_to(ROOT)}: {link} is not in the repository")
-            return link
-        if target.parent == DOCS and target.name in redirects():
-            self.problems.append(f"{file.relative_to(ROOT)}: {link} only forwards. Link to the page itself")
             return link
         if target not in self.reached:
             self.reached.append(target)

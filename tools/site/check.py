@@ -96,14 +96,14 @@ def printed_address_problems() -> Iterator[str]:
             yield f"today's code prints docs/{address}, which has moved. Print the page's real path"
         built = address.replace("README", "index").replace(".md", ".html")
         if not leads_somewhere(HTML, HTML, moved_sections.get(built, built)):
-            yield f"today's code or a release prints docs/{address}, which leads nowhere. If it has moved, list it in UPGRADING.md"
+            yield f"today's code or a release prints docs/{address}, which leads nowhere. If it has moved, list it in redirects.yml"
 
 
 def state_problems() -> Iterator[str]:
     """The page of commands is generated, so it has the values that --status takes."""
     commands = (DOCS / "reference/commands.md").read_text("utf-8")
     states = set(re.findall(r"`([a-z_]+)`", "".join(re.findall(r"^\|`--status .*", commands, re.MULTILINE))))
-    for name, pattern in (("concepts/states.md", r"^\| `(\w+)` \|"), ("pictures/states.svg", r'class="state"[^>]*>(\w+)<')):
+    for name, pattern in (("guides/states.md", r"^\| `(\w+)` \|"), ("pictures/states.svg", r'class="state"[^>]*>(\w+)<')):
         shown = set(re.findall(pattern, (DOCS / name).read_text("utf-8"), re.MULTILINE))
         if shown != states:
             yield f"{name} shows {sorted(shown)}, but --status takes {sorted(states)}"

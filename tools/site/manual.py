@@ -1,12 +1,12 @@
 """Where the manual's pages are, in the repository and on the site.
 
-Each part of the manual has a folder. Only the index, the runbook that alarms name, and the files that released migrations name
-lie in docs/ itself.
+Each folder is one tab of the site. Only the index and the runbook, which deployed alarms name, lie in docs/ itself.
 """
 
-import re
 from functools import cache
 from pathlib import Path
+
+import yaml
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
@@ -15,7 +15,7 @@ CONFIG = HERE / "mkdocs.yml"
 WORK = ROOT / "target/site"
 HTML = WORK / "html"
 PICTURES = {".png", ".svg"}
-MOVED = re.compile(r"^`([^`]+\.md[^`]*)` \| \[.+\]\(docs/(.+)\)$", re.MULTILINE)
+REDIRECTS = HERE / "redirects.yml"
 
 
 def pages() -> list[Path]:
@@ -25,8 +25,8 @@ def pages() -> list[Path]:
 
 @cache
 def redirects() -> dict[str, str]:
-    """Each former address below docs/ with today's, from the table in the upgrade notes."""
-    return dict(MOVED.findall((ROOT / "UPGRADING.md").read_text("utf-8")))
+    """Each former address below docs/ with today's."""
+    return dict(yaml.safe_load(REDIRECTS.read_text("utf-8")))
 
 
 def staged_path(file: Path) -> Path:

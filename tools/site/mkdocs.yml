@@ -1,4 +1,4 @@
-# Zensical's settings. build.py writes the folder "pages", and adds the redirects that UPGRADING.md lists.
+# Zensical's settings. build.py writes the folder "pages", and adds the redirects that redirects.yml lists.
 site_name: Outbox relay
 site_description: A transactional outbox for Postgres and Amazon SQS, SNS and EventBridge.
 docs_dir: pages
@@ -34,16 +34,21 @@ nav:
       - Quickstart: start/tutorial.md
       - Local development: start/develop.md
   - Guides:
-      - Enqueue messages: guides/producers.md
-      - Message ordering: guides/order.md
-      - Consume messages: guides/consumers.md
-      - Configure destinations: guides/destinations.md
-      - Retries and dead letters: guides/retries.md
-      - Deployment: guides/deploy.md
-      - Monitoring: operating/telemetry.md
-      - Production checklist: guides/production.md
-      - Troubleshooting: operations.md
-  - Your library:
+      - The basics:
+          - Enqueue messages: guides/producers.md
+          - Message ordering: guides/order.md
+          - Consume messages: guides/consumers.md
+          - Configure destinations: guides/destinations.md
+          - Retries and dead letters: guides/retries.md
+      - Further:
+          - Message lifecycle: guides/states.md
+          - Large messages: guides/large-messages.md
+          - EventBridge: guides/event-buses.md
+          - Messages that expire: guides/expiry.md
+          - Check receivers: guides/receivers.md
+          - Enqueue a file: guides/enqueue-file.md
+          - Recipes: guides/recipes.md
+  - Libraries:
       - Python: libraries/python.md
       - Django: libraries/django.md
       - SQLAlchemy: libraries/sqlalchemy.md
@@ -55,49 +60,52 @@ nav:
       - Spring Boot: libraries/spring-boot.md
       - Go: libraries/go.md
       - Other stacks: libraries/other-stacks.md
-  - When you need it:
-      - Sending:
-          - Large messages: sending/large-messages.md
-          - EventBridge: sending/event-buses.md
-          - Messages that expire: sending/expiry.md
-          - Check receivers: sending/receivers.md
-          - Enqueue a file: sending/enqueue-file.md
-          - Recipes: sending/recipes.md
-      - Deploying:
+      - Transaction checks: libraries/transactions.md
+  - Deploying:
+      - Ways to deploy:
+          - The deploy command: deploying/deploy.md
+          - SAM: deploying/deploy-by-hand.md
+          - CDK: deploying/cdk.md
+          - Terraform: deploying/terraform.md
+          - Kubernetes, ECS or systemd: deploying/service.md
+      - Configure:
           - Connect to the database: deploying/database.md
           - Schema migrations: deploying/migration-tools.md
           - Tuning the stack: deploying/stack.md
-          - Wake the relay: guides/wake-ups.md
+          - Wake the relay: deploying/wake-ups.md
+      - Go live:
           - Verify a stack: deploying/verify.md
-          - Deploy by hand: deploying/deploy-by-hand.md
-          - CDK: repository/infra/cdk/README.md
-          - Terraform: repository/infra/terraform/README.md
-          - Run as a service: deploying/service.md
+          - Production checklist: deploying/production.md
           - Upgrade: deploying/upgrade.md
           - Uninstall: deploying/uninstall.md
-      - Operating:
-          - Web console: operating/console.md
-          - Replay messages: operating/replay.md
-          - Purge and archive: operating/archive.md
-          - Erase personal data: operating/erasure.md
-          - Failover and restore: operating/restore.md
-      - Multi-tenant:
-          - Many outboxes: many-outboxes/sources.md
-          - Producers and consumers: many-outboxes/applications.md
-          - Manage tenants: many-outboxes/tenants.md
-          - How sources share a relay: many-outboxes/scheduling.md
-          - Rules for sources: many-outboxes/source-rules.md
-      - Migrating from:
-          - A publish call: sending/direct-publish.md
-          - Another outbox: repository/sql/migrate-in/README.md
-  - Concepts:
-      - Message lifecycle: concepts/states.md
-      - Guarantees: concepts/guarantees.md
-      - Long transactions: concepts/long-transactions.md
-      - Performance: concepts/performance.md
-      - Cost: concepts/cost.md
-      - Security: repository/SECURITY.md
+  - Operating:
+      - Monitoring: operating/telemetry.md
+      - Troubleshooting: operations.md
+      - Web console: operating/console.md
+      - Replay messages: operating/replay.md
+      - Purge and archive: operating/archive.md
+      - Erase personal data: operating/erasure.md
+      - Failover and restore: operating/restore.md
+      - Long transactions: operating/long-transactions.md
+  - Multi-tenant:
+      - Many outboxes: many-outboxes/sources.md
+      - Producers and consumers: many-outboxes/applications.md
+      - Manage tenants: many-outboxes/tenants.md
+      - How sources share a relay: many-outboxes/scheduling.md
+      - Rules for sources: many-outboxes/source-rules.md
+  - Migrating:
+      - From a publish call: migrating/direct-publish.md
+      - From another outbox: migrating/another-outbox.md
   - Reference:
+      - How it behaves:
+          - Guarantees: reference/guarantees.md
+          - Performance: reference/performance.md
+          - Cost: reference/cost.md
+          - Limits and format: reference/limits.md
+          - Received messages: reference/received-messages.md
+          - Locking: reference/locks.md
+          - Status and alarms: reference/status.md
+          - The schema: reference/schema.md
       - Names and options:
           - Glossary: reference/glossary.md
           - CLI: reference/commands.md
@@ -106,16 +114,9 @@ nav:
           - SQL: reference/sql.md
           - Error codes: reference/codes.md
           - Metrics and spans: reference/metrics.md
-      - Applications:
-          - Limits and format: reference/limits.md
-          - Received messages: reference/received-messages.md
-          - Transactions in the packages: repository/clients/transactions.md
-          - Locking: reference/locks.md
-      - Operations:
-          - Status and alarms: reference/status.md
-          - The schema: reference/schema.md
       - The project:
           - Changelog: repository/CHANGELOG.md
           - Upgrade notes: repository/UPGRADING.md
+          - Security: repository/SECURITY.md
           - Architecture: repository/ARCHITECTURE.md
           - Contributing: repository/CONTRIBUTING.md

@@ -25,7 +25,7 @@ _ids = itertools.count(1)
 
 
 def kinds_for(client: Client) -> list[str]:
-    """Leaves out what clients/transactions.md lists as undetectable for the library."""
+    """Leaves out what docs/libraries/transactions.md lists as undetectable for the library."""
     kinds = ["enqueue"] * 3 + ["enqueue_many", "savepoint", "savepoint", "raise", "swallow"]
     if client.is_async or not isinstance(client, SqlAlchemyClient):
         kinds += ["late", "late", "resume", "resume"]

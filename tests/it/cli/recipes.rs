@@ -1,4 +1,4 @@
-//! Runs the commands and settings of each recipe in `docs/sending/recipes.md`.
+//! Runs the commands and settings of each recipe in `docs/guides/recipes.md`.
 
 use outbox_tests::{Database, Process, Queue, Topic};
 
@@ -8,7 +8,7 @@ use crate::repository::markdown::page;
 
 /// The code lines of the recipe whose heading starts with `heading`.
 fn recipe<const N: usize>(heading: &str) -> [String; N] {
-    let page = page("docs/sending/recipes.md");
+    let page = page("docs/guides/recipes.md");
     let section = page.split("\n## ").find(|section| section.starts_with(heading)).unwrap();
     let code = section.lines().filter_map(|line| line.strip_prefix("    "));
     let lines: Vec<_> = code.map(|line| line.trim_start_matches("outbox ").to_owned()).collect();

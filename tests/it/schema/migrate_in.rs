@@ -1,4 +1,4 @@
-//! Moving from another outbox (sql/migrate-in/README.md). A view replaces the old table, so
+//! Moving from another outbox (docs/migrating/another-outbox.md). A view replaces the old table, so
 //! producers don't change, and the backlog is imported.
 
 use outbox_tests::Database;

@@ -1,4 +1,4 @@
-//! The promises of `docs/concepts/guarantees.md` that the model checks.
+//! The promises of `docs/reference/guarantees.md` that the model checks.
 
 use crate::scenario::Outbox;
 use crate::step::Step;

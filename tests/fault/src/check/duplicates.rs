@@ -16,7 +16,7 @@ use super::unmarked::Reports;
 use super::{Findings, Traces};
 use crate::history::{Change, ChangeKind, Fault, History, Receipt};
 
-/// The windows as docs/concepts/guarantees.md names them.
+/// The windows as docs/reference/guarantees.md names them.
 const NO_ANSWER: &str = "no usable answer";
 const CRASH: &str = "crash after acceptance, before the mark";
 const LEASE: &str = "lease ran out while publishing";

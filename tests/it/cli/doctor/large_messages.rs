@@ -90,7 +90,7 @@ async fn a_versioned_bucket_needs_a_lifecycle_rule_that_expires_all_old_versions
         tokio::join!(Database::fresh(), Queue::standard(), Bucket::versioned());
     let destinations =
         json!({ "orders": { "target": queue.url(), "claim_check": bucket.archive_url() } });
-    let manual = page("docs/sending/large-messages.md");
+    let manual = page("docs/guides/large-messages.md");
     let rules = manual.split('\'').find(|part| part.starts_with(r#"{"Rules""#)).unwrap();
     let rules: Value = serde_json::from_str(rules).unwrap();
     let days = rules["Rules"][0]["NoncurrentVersionExpiration"]["NoncurrentDays"].as_i64().unwrap();

@@ -145,7 +145,7 @@ pub(super) fn judge_deletion(
         Ok(None) => format!(
             "the bucket {bucket} keeps large messages forever. Add a lifecycle rule that deletes \
              them after 60 days. With versioning, it needs NoncurrentVersionExpiration too \
-             (docs/sending/large-messages.md)"
+             (docs/guides/large-messages.md)"
         ),
         Ok(Some(days)) if *days < MOST_DAYS_IN_QUEUES => format!(
             "the bucket {bucket} deletes large messages after {days} days, but consumers may need \
