@@ -66,7 +66,8 @@ DECLARE
         [22, "function", ["due_groups"]],
         [23, "column", ["inbox.expires_at"]],
         [23, "function", ["bound_groups", "do_purge_inbox", "do_receive_for", "first_bounds", "purge_inbox"]],
-        [23, "function", ["receive_for"]]
+        [23, "function", ["receive_for"]],
+        [24, "function", ["limit_time"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN
@@ -77,16 +78,16 @@ END IF;
 IF NOT is_new THEN
     BEGIN
         found_version := outbox.schema_version();
-        IF found_version >= 23 THEN
+        IF found_version >= 24 THEN
             RETURN;
         END IF;
     EXCEPTION WHEN SQLSTATE 'OB003' THEN -- The schema was renamed or copied.
         found_version := outbox.installed_version();
-        IF found_version > 23 THEN
+        IF found_version > 24 THEN
             RAISE;
         END IF;
     END;
-    IF found_version < 23 THEN
+    IF found_version < 24 THEN
         RAISE object_not_in_prerequisite_state USING
             MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', found_version),
             HINT = format(E'`outbox migrate -\-print-sql -\-from %s` prints the upgrade.', found_version);
@@ -604,7 +605,7 @@ END IF;
 --
 -- Both checks are IMMUTABLE, so they run only while a statement is planned. Postgres discards all plans when a schema is created or renamed.
 
-CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 23;
+CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 24;
 COMMENT ON FUNCTION outbox.installed_version IS 'Part of outbox.schema_version. It also works in a schema that was renamed or copied.';
 
 CREATE OR REPLACE FUNCTION outbox.check_schema(neighbour regprocedure DEFAULT 'outbox.installed_version()') RETURNS text
@@ -1311,15 +1312,25 @@ COMMENT ON FUNCTION outbox.enqueue(text, outbox.fallback_text, bytea, anycompati
 -- What consumers call.
 
 CREATE OR REPLACE FUNCTION outbox.do_receive(consumer text, message_id uuid) RETURNS boolean
-LANGUAGE sql
+LANGUAGE plpgsql
 AS $function$
-    WITH taken AS (
-        INSERT INTO outbox.inbox (consumer, message_id)
-        VALUES (do_receive.consumer, do_receive.message_id)
-        ON CONFLICT DO NOTHING
-        RETURNING 1
-    )
-    SELECT EXISTS (SELECT FROM taken)
+BEGIN
+    INSERT INTO outbox.inbox (consumer, message_id)
+    VALUES (do_receive.consumer, do_receive.message_id)
+    ON CONFLICT DO NOTHING;
+    IF FOUND THEN
+        RETURN true;
+    END IF;
+
+    -- A handler that finds the row which do_receive_for guards would skip its work, and the message would count as handled.
+    IF current_setting('outbox_locks.guarded', true) = concat_ws(' ', 'outbox.inbox'::regclass::oid, message_id, consumer) THEN
+        PERFORM FROM pg_catalog.pg_cursors WHERE name = 'outbox_inbox';
+        IF FOUND THEN
+            RAISE SQLSTATE 'OB004' USING MESSAGE = 'the inbox has already received this message: remove the call of receive from the handler';
+        END IF;
+    END IF;
+    RETURN false;
+END
 $function$;
 COMMENT ON FUNCTION outbox.do_receive IS 'Part of outbox.receive: all but the check of the schema.';
 
@@ -1330,6 +1341,8 @@ RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_receive(consumer, 
 CREATE OR REPLACE FUNCTION outbox.do_receive_for(consumer text, message_id uuid, keep interval, guard boolean) RETURNS boolean
 LANGUAGE plpgsql
 AS $function$
+DECLARE
+    row_key CONSTANT text := concat_ws(' ', 'outbox.inbox'::regclass::oid, message_id, consumer);
 BEGIN
     IF keep <= interval '0' THEN
         RAISE invalid_parameter_value USING MESSAGE = 'keep must be longer than zero, or NULL to keep the row forever';
@@ -1339,12 +1352,25 @@ BEGIN
     VALUES (do_receive_for.consumer, do_receive_for.message_id, now() + keep)
     ON CONFLICT DO NOTHING;
     IF NOT FOUND THEN
+        -- As in do_receive.
+        IF current_setting('outbox_locks.guarded', true) = row_key THEN
+            PERFORM FROM pg_catalog.pg_cursors WHERE name = 'outbox_inbox';
+            IF FOUND THEN
+                RAISE SQLSTATE 'OB004' USING MESSAGE = 'the inbox has already received this message: remove the call of receive_for from the handler';
+            END IF;
+        END IF;
         RETURN false;
     END IF;
 
     -- Postgres runs a held cursor at the commit, and this one fails. So a handler cannot commit the row with half of its work.
+    -- The setting says which row the cursor guards.
     IF guard THEN
         EXECUTE 'DECLARE outbox_inbox CURSOR WITH HOLD FOR SELECT pg_catalog.current_setting(''a handler of the inbox must not commit'')';
+        IF has_function_privilege('set_config(text, text, boolean)'::regprocedure, 'EXECUTE') THEN
+            PERFORM set_config('outbox_locks.guarded', row_key, true);
+        ELSE
+            EXECUTE format('SET LOCAL outbox_locks.guarded = %L', row_key);
+        END IF;
     END IF;
     RETURN true;
 END
@@ -1354,7 +1380,30 @@ COMMENT ON FUNCTION outbox.do_receive_for IS 'Part of outbox.receive_for: all bu
 CREATE OR REPLACE FUNCTION outbox.receive_for(consumer text, message_id uuid, keep interval, guard boolean DEFAULT false) RETURNS boolean
 LANGUAGE sql
 RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_receive_for(consumer, message_id, keep, guard) END;
-COMMENT ON FUNCTION outbox.receive_for IS 'Like outbox.receive, but outbox.purge_inbox may delete the row after that interval. NULL keeps it forever. With guard, a result of true makes any commit fail until you run CLOSE outbox_inbox.';
+COMMENT ON FUNCTION outbox.receive_for IS 'Like outbox.receive, but outbox.purge_inbox may delete the row after that interval. NULL keeps it forever. With guard, a result of true makes any commit fail until you run CLOSE outbox_inbox. Until then, receiving the same message under the same name raises the error OB004.';
+
+-- RDS Proxy pins a connection whose client sends SET or set_config, but not one that calls a function.
+-- SET LOCAL is only for logins that may not call set_config, because pg_stat_statements can keep an entry for each of its values.
+CREATE OR REPLACE FUNCTION outbox.limit_time(milliseconds integer) RETURNS void
+LANGUAGE plpgsql STRICT
+AS $function$
+DECLARE
+    setting text;
+    most    integer;
+BEGIN
+    FOREACH setting IN ARRAY ARRAY['statement_timeout', 'idle_in_transaction_session_timeout', 'lock_timeout'] LOOP
+        -- A duplicate that waits for a lock must leave time for the other messages. Zero would mean no limit.
+        most := greatest(CASE setting WHEN 'lock_timeout' THEN milliseconds / 2 ELSE milliseconds END, 1);
+        CONTINUE WHEN extract(epoch FROM current_setting(setting)::interval) * 1000 BETWEEN 1 AND most;
+        IF has_function_privilege('set_config(text, text, boolean)'::regprocedure, 'EXECUTE') THEN
+            PERFORM set_config(setting, most::text, true);
+        ELSE
+            EXECUTE format('SET LOCAL %I = %s', setting, most);
+        END IF;
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.limit_time IS 'Gives the transaction of an Inbox a deadline. It lowers the timeouts for statements and pauses to that time, and the one for locks to half of it. It raises none.';
 
 -- Picking pages at random needs neither an index nor a stored position. A call reads about 3,500 rows. So with one call for 100 new
 -- rows, deletes keep up with inserts once 3% of the rows have expired, however large the table is.
@@ -3966,9 +4015,10 @@ GRANT EXECUTE ON FUNCTION
     TO outbox_producer;
 
 -- A consumer records what it has handled. It can delete only expired rows, through purge_inbox.
-REVOKE EXECUTE ON FUNCTION outbox.receive_for, outbox.do_receive_for, outbox.purge_inbox, outbox.do_purge_inbox FROM PUBLIC;
+REVOKE EXECUTE ON FUNCTION outbox.receive_for, outbox.do_receive_for, outbox.purge_inbox, outbox.do_purge_inbox, outbox.limit_time FROM PUBLIC;
 GRANT INSERT ON outbox.inbox TO outbox_consumer;
-GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive, outbox.receive_for, outbox.do_receive_for, outbox.purge_inbox TO outbox_consumer;
+GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive, outbox.receive_for, outbox.do_receive_for, outbox.purge_inbox, outbox.limit_time
+    TO outbox_consumer;
 -- Only a new install gets the last sentence. Without it, `outbox migrate` restores the right that producers had in version 8.
 COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes a message, false for a copy. Call it in the transaction of the effect. Not for producers.';
 

@@ -36,9 +36,13 @@ SELECT to_regprocedure('outbox.installed_version()') IS NOT NULL AS is_next \gse
     \if :is_pending
         \ir migrations/V22__release_0_6.sql
     \endif
-    \ir migrations/V23__release_0_7.sql
+    SELECT outbox.installed_version() < 23 AS is_pending \gset
+    \if :is_pending
+        \ir migrations/V23__release_0_7.sql
+    \endif
+    \ir migrations/V24__release_0_8.sql
 \endif
 
-SELECT CASE WHEN outbox.schema_version() >= 23 THEN 'up to date' ELSE 'not finished: see the warning above' END AS outcome \gset
+SELECT CASE WHEN outbox.schema_version() >= 24 THEN 'up to date' ELSE 'not finished: see the warning above' END AS outcome \gset
 \echo :outcome
 SELECT pg_advisory_unlock(x'006f7574626f7821'::bigint) AS unlocked \gset

@@ -58,9 +58,10 @@ GRANT EXECUTE ON FUNCTION
     TO outbox_producer;
 
 -- A consumer records what it has handled. It can delete only expired rows, through purge_inbox.
-REVOKE EXECUTE ON FUNCTION outbox.receive_for, outbox.do_receive_for, outbox.purge_inbox, outbox.do_purge_inbox FROM PUBLIC;
+REVOKE EXECUTE ON FUNCTION outbox.receive_for, outbox.do_receive_for, outbox.purge_inbox, outbox.do_purge_inbox, outbox.limit_time FROM PUBLIC;
 GRANT INSERT ON outbox.inbox TO outbox_consumer;
-GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive, outbox.receive_for, outbox.do_receive_for, outbox.purge_inbox TO outbox_consumer;
+GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive, outbox.receive_for, outbox.do_receive_for, outbox.purge_inbox, outbox.limit_time
+    TO outbox_consumer;
 -- Only a new install gets the last sentence. Without it, `outbox migrate` restores the right that producers had in version 8.
 COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes a message, false for a copy. Call it in the transaction of the effect. Not for producers.';
 

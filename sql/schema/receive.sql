@@ -1,15 +1,25 @@
 -- What consumers call.
 
 CREATE OR REPLACE FUNCTION outbox.do_receive(consumer text, message_id uuid) RETURNS boolean
-LANGUAGE sql
+LANGUAGE plpgsql
 AS $function$
-    WITH taken AS (
-        INSERT INTO outbox.inbox (consumer, message_id)
-        VALUES (do_receive.consumer, do_receive.message_id)
-        ON CONFLICT DO NOTHING
-        RETURNING 1
-    )
-    SELECT EXISTS (SELECT FROM taken)
+BEGIN
+    INSERT INTO outbox.inbox (consumer, message_id)
+    VALUES (do_receive.consumer, do_receive.message_id)
+    ON CONFLICT DO NOTHING;
+    IF FOUND THEN
+        RETURN true;
+    END IF;
+
+    -- A handler that finds the row which do_receive_for guards would skip its work, and the message would count as handled.
+    IF current_setting('outbox_locks.guarded', true) = concat_ws(' ', 'outbox.inbox'::regclass::oid, message_id, consumer) THEN
+        PERFORM FROM pg_catalog.pg_cursors WHERE name = 'outbox_inbox';
+        IF FOUND THEN
+            RAISE SQLSTATE 'OB004' USING MESSAGE = 'the inbox has already received this message: remove the call of receive from the handler';
+        END IF;
+    END IF;
+    RETURN false;
+END
 $function$;
 COMMENT ON FUNCTION outbox.do_receive IS 'Part of outbox.receive: all but the check of the schema.';
 
@@ -20,6 +30,8 @@ RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_receive(consumer, 
 CREATE OR REPLACE FUNCTION outbox.do_receive_for(consumer text, message_id uuid, keep interval, guard boolean) RETURNS boolean
 LANGUAGE plpgsql
 AS $function$
+DECLARE
+    row_key CONSTANT text := concat_ws(' ', 'outbox.inbox'::regclass::oid, message_id, consumer);
 BEGIN
     IF keep <= interval '0' THEN
         RAISE invalid_parameter_value USING MESSAGE = 'keep must be longer than zero, or NULL to keep the row forever';
@@ -29,12 +41,25 @@ BEGIN
     VALUES (do_receive_for.consumer, do_receive_for.message_id, now() + keep)
     ON CONFLICT DO NOTHING;
     IF NOT FOUND THEN
+        -- As in do_receive.
+        IF current_setting('outbox_locks.guarded', true) = row_key THEN
+            PERFORM FROM pg_catalog.pg_cursors WHERE name = 'outbox_inbox';
+            IF FOUND THEN
+                RAISE SQLSTATE 'OB004' USING MESSAGE = 'the inbox has already received this message: remove the call of receive_for from the handler';
+            END IF;
+        END IF;
         RETURN false;
     END IF;
 
     -- Postgres runs a held cursor at the commit, and this one fails. So a handler cannot commit the row with half of its work.
+    -- The setting says which row the cursor guards.
     IF guard THEN
         EXECUTE 'DECLARE outbox_inbox CURSOR WITH HOLD FOR SELECT pg_catalog.current_setting(''a handler of the inbox must not commit'')';
+        IF has_function_privilege('set_config(text, text, boolean)'::regprocedure, 'EXECUTE') THEN
+            PERFORM set_config('outbox_locks.guarded', row_key, true);
+        ELSE
+            EXECUTE format('SET LOCAL outbox_locks.guarded = %L', row_key);
+        END IF;
     END IF;
     RETURN true;
 END
@@ -44,7 +69,30 @@ COMMENT ON FUNCTION outbox.do_receive_for IS 'Part of outbox.receive_for: all bu
 CREATE OR REPLACE FUNCTION outbox.receive_for(consumer text, message_id uuid, keep interval, guard boolean DEFAULT false) RETURNS boolean
 LANGUAGE sql
 RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_receive_for(consumer, message_id, keep, guard) END;
-COMMENT ON FUNCTION outbox.receive_for IS 'Like outbox.receive, but outbox.purge_inbox may delete the row after that interval. NULL keeps it forever. With guard, a result of true makes any commit fail until you run CLOSE outbox_inbox.';
+COMMENT ON FUNCTION outbox.receive_for IS 'Like outbox.receive, but outbox.purge_inbox may delete the row after that interval. NULL keeps it forever. With guard, a result of true makes any commit fail until you run CLOSE outbox_inbox. Until then, receiving the same message under the same name raises the error OB004.';
+
+-- RDS Proxy pins a connection whose client sends SET or set_config, but not one that calls a function.
+-- SET LOCAL is only for logins that may not call set_config, because pg_stat_statements can keep an entry for each of its values.
+CREATE OR REPLACE FUNCTION outbox.limit_time(milliseconds integer) RETURNS void
+LANGUAGE plpgsql STRICT
+AS $function$
+DECLARE
+    setting text;
+    most    integer;
+BEGIN
+    FOREACH setting IN ARRAY ARRAY['statement_timeout', 'idle_in_transaction_session_timeout', 'lock_timeout'] LOOP
+        -- A duplicate that waits for a lock must leave time for the other messages. Zero would mean no limit.
+        most := greatest(CASE setting WHEN 'lock_timeout' THEN milliseconds / 2 ELSE milliseconds END, 1);
+        CONTINUE WHEN extract(epoch FROM current_setting(setting)::interval) * 1000 BETWEEN 1 AND most;
+        IF has_function_privilege('set_config(text, text, boolean)'::regprocedure, 'EXECUTE') THEN
+            PERFORM set_config(setting, most::text, true);
+        ELSE
+            EXECUTE format('SET LOCAL %I = %s', setting, most);
+        END IF;
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.limit_time IS 'Gives the transaction of an Inbox a deadline. It lowers the timeouts for statements and pauses to that time, and the one for locks to half of it. It raises none.';
 
 -- Picking pages at random needs neither an index nor a stored position. A call reads about 3,500 rows. So with one call for 100 new
 -- rows, deletes keep up with inserts once 3% of the rows have expired, however large the table is.

@@ -54,5 +54,6 @@
         [22, "function", ["due_groups"]],
         [23, "column", ["inbox.expires_at"]],
         [23, "function", ["bound_groups", "do_purge_inbox", "do_receive_for", "first_bounds", "purge_inbox"]],
-        [23, "function", ["receive_for"]]
+        [23, "function", ["receive_for"]],
+        [24, "function", ["limit_time"]]
     ]';

@@ -214,6 +214,7 @@ async fn the_upgrade_repairs_a_copy_of_each_earlier_release() {
         (20, true),
         (21, true),
         (22, true),
+        (23, true),
     ];
     for (version, by_program) in releases {
         let db = Database::empty().await;

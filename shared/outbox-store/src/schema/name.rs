@@ -9,7 +9,7 @@ use tokio_postgres::GenericClient;
 use crate::statement::{FromRows, Statement};
 
 /// The number of the latest migration.
-pub const SCHEMA_VERSION: i32 = 23;
+pub const SCHEMA_VERSION: i32 = 24;
 
 /// The schema that holds the outbox; `outbox` unless configured.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

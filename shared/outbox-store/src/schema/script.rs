@@ -43,6 +43,7 @@ pub(crate) const FILES: &[(&str, &str)] = &[
     migration!("V21__release_0_5"),
     migration!("V22__release_0_6"),
     migration!("V23__release_0_7"),
+    migration!("V24__release_0_8"),
 ];
 
 /// From this migration on, a file is one `DO` statement that takes its own locks.
