@@ -324,16 +324,18 @@ CREATE OR REPLACE FUNCTION outbox.receive_for(consumer text, message_id uuid, ke
 LANGUAGE sql
 RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_receive_for(consumer, message_id, keep, guard) END;
 COMMENT ON FUNCTION outbox.receive_for IS 'Like outbox.receive, but outbox.purge_inbox may delete the row after that interval. NULL keeps it forever. With guard, a result of true makes any commit fail until you run CLOSE outbox_inbox. Until then, receiving the same message under the same name raises the error OB004.';
-CREATE OR REPLACE FUNCTION outbox.limit_time(milliseconds integer) RETURNS void
+CREATE OR REPLACE FUNCTION outbox.limit_time(statement_ms integer, lock_ms integer, idle_ms integer) RETURNS void
 LANGUAGE plpgsql STRICT
 AS $function$
 DECLARE
     setting text;
     most    integer;
 BEGIN
-    FOREACH setting IN ARRAY ARRAY['statement_timeout', 'idle_in_transaction_session_timeout', 'lock_timeout'] LOOP
-        -- A duplicate that waits for a lock must leave time for the other messages. Zero would mean no limit.
-        most := greatest(CASE setting WHEN 'lock_timeout' THEN milliseconds / 2 ELSE milliseconds END, 1);
+    FOR setting, most IN
+        SELECT name, greatest(milliseconds, 1) -- Zero would mean no limit.
+        FROM (VALUES ('statement_timeout', statement_ms), ('lock_timeout', lock_ms), ('idle_in_transaction_session_timeout', idle_ms))
+            AS limits (name, milliseconds)
+    LOOP
         CONTINUE WHEN extract(epoch FROM current_setting(setting)::interval) * 1000 BETWEEN 1 AND most;
         IF has_function_privilege('set_config(text, text, boolean)'::regprocedure, 'EXECUTE') THEN
             PERFORM set_config(setting, most::text, true);
@@ -343,7 +345,7 @@ BEGIN
     END LOOP;
 END
 $function$;
-COMMENT ON FUNCTION outbox.limit_time IS 'Gives the transaction of an Inbox a deadline. It lowers the timeouts for statements and pauses to that time, and the one for locks to half of it. It raises none.';
+COMMENT ON FUNCTION outbox.limit_time IS 'Gives the transaction of an Inbox a deadline. It lowers the timeouts for a statement, a lock and a pause until the transaction ends, and raises none.';
 -- end sql/schema/receive.sql
 
 -- ---------------------------------------------------------------------------------------------------------

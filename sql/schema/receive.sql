@@ -73,16 +73,18 @@ COMMENT ON FUNCTION outbox.receive_for IS 'Like outbox.receive, but outbox.purge
 
 -- RDS Proxy pins a connection whose client sends SET or set_config, but not one that calls a function.
 -- SET LOCAL is only for logins that may not call set_config, because pg_stat_statements can keep an entry for each of its values.
-CREATE OR REPLACE FUNCTION outbox.limit_time(milliseconds integer) RETURNS void
+CREATE OR REPLACE FUNCTION outbox.limit_time(statement_ms integer, lock_ms integer, idle_ms integer) RETURNS void
 LANGUAGE plpgsql STRICT
 AS $function$
 DECLARE
     setting text;
     most    integer;
 BEGIN
-    FOREACH setting IN ARRAY ARRAY['statement_timeout', 'idle_in_transaction_session_timeout', 'lock_timeout'] LOOP
-        -- A duplicate that waits for a lock must leave time for the other messages. Zero would mean no limit.
-        most := greatest(CASE setting WHEN 'lock_timeout' THEN milliseconds / 2 ELSE milliseconds END, 1);
+    FOR setting, most IN
+        SELECT name, greatest(milliseconds, 1) -- Zero would mean no limit.
+        FROM (VALUES ('statement_timeout', statement_ms), ('lock_timeout', lock_ms), ('idle_in_transaction_session_timeout', idle_ms))
+            AS limits (name, milliseconds)
+    LOOP
         CONTINUE WHEN extract(epoch FROM current_setting(setting)::interval) * 1000 BETWEEN 1 AND most;
         IF has_function_privilege('set_config(text, text, boolean)'::regprocedure, 'EXECUTE') THEN
             PERFORM set_config(setting, most::text, true);
@@ -92,7 +94,7 @@ BEGIN
     END LOOP;
 END
 $function$;
-COMMENT ON FUNCTION outbox.limit_time IS 'Gives the transaction of an Inbox a deadline. It lowers the timeouts for statements and pauses to that time, and the one for locks to half of it. It raises none.';
+COMMENT ON FUNCTION outbox.limit_time IS 'Gives the transaction of an Inbox a deadline. It lowers the timeouts for a statement, a lock and a pause until the transaction ends, and raises none.';
 
 -- Picking pages at random needs neither an index nor a stored position. A call reads about 3,500 rows. So with one call for 100 new
 -- rows, deletes keep up with inserts once 3% of the rows have expired, however large the table is.
