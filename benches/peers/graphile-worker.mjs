@@ -19,7 +19,7 @@ await client.query(`
 await client.end();
 
 // A job waits for its request, so 64 full requests need 640 jobs. The local queue should be larger than that number.
-const [concurrentJobs, size] = workload === "instant" ? [100, 500] : [640, 641];
+const [concurrentJobs, size] = [640, 641];
 const worker = {
   connectionString: databaseUrl,
   concurrentJobs,

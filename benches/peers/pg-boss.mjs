@@ -5,11 +5,11 @@ import pg from "pg";
 import { PgBoss } from "pg-boss";
 import { databaseUrl, purgeSeconds, sendAll, whenStarted, workload } from "./common.mjs";
 
-const [isLive, hasGroups] = [workload !== "instant", workload === "groups"];
+const hasGroups = workload === "groups";
 const boss = new PgBoss({
   connectionString: databaseUrl,
   schedule: false,
-  supervise: isLive,
+  supervise: true,
   superviseIntervalSeconds: purgeSeconds,
   maintenanceIntervalSeconds: purgeSeconds,
 });
@@ -40,14 +40,14 @@ await client.query(`
   END $$`);
 await client.end();
 
-const settings = ["batchSize 500", "four workers", isLive && "no pause after a batch", hasGroups && "key_strict_fifo for groups"];
+const settings = ["batchSize 500", "four workers", "no pause after a batch", hasGroups && "key_strict_fifo for groups"];
 whenStarted("pg-boss", settings.filter(Boolean).join(", "), async () => {
   for (let worker = 0; worker < 4; worker++) {
     const options = { batchSize: 500, burstWhenBatchFull: true, pollingIntervalSeconds: 0.5 };
     const id = await boss.work("send", options, async (jobs) => {
       await sendAll(jobs.map(({ id, data: { body, group } }) => ({ id, body, group })));
       // Else a worker waits for its interval after a short batch, although more jobs have come meanwhile.
-      if (isLive) boss.notifyWorker(id);
+      boss.notifyWorker(id);
     });
   }
 });

@@ -1,5 +1,4 @@
-//! A mock of SQS that notes when each message arrives. It accepts every message whose body is not
-//! [`REFUSED`].
+//! A mock of SQS that notes when each message arrives. It accepts every message.
 //!
 //! It does as little as it can, to leave the CPUs to the program that is measured.
 //!
@@ -8,11 +7,11 @@
 use std::borrow::Cow;
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use aws_sdk_sqs::config::{Credentials, SharedCredentialsProvider};
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::service::service_fn;
@@ -25,7 +24,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use uuid::Uuid;
 
-use crate::load::{self, REFUSED};
+use crate::load;
 
 /// About what SQS takes to answer a request from its own region.
 pub(crate) const LIKE_SQS: Duration = Duration::from_millis(20);
@@ -66,8 +65,7 @@ impl Endpoint {
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let url = format!("http://{}", listener.local_addr()?);
-        let server =
-            Arc::new(Server { delay, wakes, arrivals: Mutex::default(), n_unnumbered: 0.into() });
+        let server = Arc::new(Server { delay, wakes, arrivals: Mutex::default() });
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let stop = CancellationToken::new();
         let serve = stop.clone().run_until_cancelled_owned(Arc::clone(&server).serve(listener));
@@ -92,11 +90,6 @@ impl Endpoint {
         self.server.arrivals().by_number.get(..n).is_some_and(|it| it.iter().all(Option::is_some))
     }
 
-    /// How many messages without a number it has accepted since its start.
-    pub(crate) fn n_unnumbered(&self) -> usize {
-        self.server.n_unnumbered.load(Ordering::Relaxed)
-    }
-
     /// Waits for `n_messages`, but not beyond the deadline. Returns what has arrived, and starts a
     /// new count.
     pub(crate) async fn collect(&self, n_messages: u64, deadline: Instant) -> Arrivals {
@@ -105,6 +98,17 @@ impl Endpoint {
         }
         std::mem::take(&mut self.server.arrivals())
     }
+}
+
+/// An SDK configuration for the endpoint of that queue. It ignores the environment.
+pub(crate) fn sdk_config(queue_url: &str) -> aws_config::SdkConfig {
+    let credentials = Credentials::new("bench", "bench", None, None, "bench");
+    aws_config::SdkConfig::builder()
+        .behavior_version(aws_config::BehaviorVersion::latest())
+        .endpoint_url(queue_url.split("/000000000000").next().unwrap_or(queue_url))
+        .region(aws_config::Region::from_static("us-east-1"))
+        .credentials_provider(SharedCredentialsProvider::new(credentials))
+        .build()
 }
 
 impl Arrivals {
@@ -132,7 +136,6 @@ struct Server {
     delay: Duration,
     wakes: Option<UnboundedSender<String>>,
     arrivals: Mutex<Arrivals>,
-    n_unnumbered: AtomicUsize,
 }
 
 impl Server {
@@ -202,17 +205,14 @@ impl Server {
 
     fn take_batch(&self, batch: &Batch<'_>) -> anyhow::Result<Vec<u8>> {
         anyhow::ensure!(batch.entries.len() <= 10, "a request has at most ten entries");
-        let (refused, accepted): (Vec<_>, Vec<_>) =
-            batch.entries.iter().partition(|entry| entry.message_body == REFUSED);
+        let accepted = &batch.entries;
         let numbers = accepted.iter().filter_map(|entry| load::number_of(&entry.message_body));
-        self.n_unnumbered.fetch_add(accepted.len() - numbers.clone().count(), Ordering::Relaxed);
         self.arrivals().note_request(numbers, Instant::now());
         let n_misrouted =
             accepted.iter().filter(|entry| entry.is_misrouted(&batch.queue_url)).count();
         self.arrivals().n_misrouted += n_misrouted;
         let successful = accepted.iter().map(|it| accept(it.id, &it.message_body)).collect();
-        let failed = refused.into_iter().map(refuse).collect();
-        Ok(serde_json::to_vec(&BatchResponse { successful, failed })?)
+        Ok(serde_json::to_vec(&BatchResponse { successful, failed: [] })?)
     }
 }
 
@@ -270,7 +270,7 @@ impl Entry<'_> {
 #[serde(rename_all = "PascalCase")]
 struct BatchResponse<'a> {
     successful: Vec<Accepted<'a>>,
-    failed: Vec<Refused<'a>>,
+    failed: [(); 0],
 }
 
 #[derive(Serialize)]
@@ -282,22 +282,10 @@ struct Accepted<'a> {
     md5_of_message_body: String,
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Refused<'a> {
-    id: &'a str,
-    code: &'static str,
-    sender_fault: bool,
-}
-
 fn accept<'a>(id: &'a str, body: &str) -> Accepted<'a> {
     let md5 = Md5::digest(body.as_bytes());
     let md5_of_message_body = format!("{:032x}", u128::from_be_bytes(md5.into()));
     Accepted { id, message_id: Uuid::new_v4().to_string(), md5_of_message_body }
-}
-
-fn refuse<'a>(entry: &Entry<'a>) -> Refused<'a> {
-    Refused { id: entry.id, code: "InternalError", sender_fault: false }
 }
 
 #[cfg(test)]

@@ -7,17 +7,8 @@ use uuid::Uuid;
 
 pub(crate) const PAYLOAD_BYTES: usize = 300;
 
-/// Large inserts are split, so that other sessions can work between the statements.
-const ROWS_PER_INSERT: u64 = 50_000;
-
 /// The only destination.
 pub(crate) const DESTINATION: &str = "bench";
-
-/// The body of a message that fails at every attempt.
-pub(crate) const REFUSED: &str = "not now";
-
-/// SQL for a payload of 300 hexadecimal digits. It differs in each row, as real payloads do.
-const PAYLOAD: &str = "left(md5(i::text) || md5((-i)::text) || repeat(md5((i * 7)::text), 8), 300)";
 
 /// How messages are spread over groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,20 +91,6 @@ pub(crate) async fn backlog(client: &Client, n: u64, groups: Groups) -> anyhow::
     Ok(client.batch_execute("VACUUM ANALYZE").await?)
 }
 
-/// Commits `n` messages of one group at once, with `bench_enqueue`. They have no numbers.
-pub(crate) async fn import(client: &Client, group: &str, n: u64) -> anyhow::Result<()> {
-    let sql = format!("SELECT bench_enqueue({PAYLOAD}, $1) FROM generate_series(1, {n}) AS i");
-    client.execute(&sql, &[&group]).await?;
-    Ok(())
-}
-
-/// Inserts `n` pending messages without a group.
-pub(crate) async fn fill(client: &Client, n: u64) -> anyhow::Result<()> {
-    let of = format!("'{DESTINATION}', 'bench.made.v1', {PAYLOAD}");
-    insert(client, n, &format!("outbox.message (destination, message_type, payload) SELECT {of}"))
-        .await
-}
-
 /// Calls `outbox.enqueue` `n` times, with a payload of `size` bytes that Postgres cannot compress.
 pub(crate) async fn enqueue(client: &Client, n: u64, size: u64) -> anyhow::Result<()> {
     let payload = incompressible(size);
@@ -124,43 +101,4 @@ pub(crate) async fn enqueue(client: &Client, n: u64, size: u64) -> anyhow::Resul
 
 pub(crate) fn incompressible(size: u64) -> String {
     (0..size).map(|_| fastrand::alphanumeric()).collect()
-}
-
-/// Inserts a group whose first message always fails, with `n` messages behind it.
-pub(crate) async fn fill_blocked_group(client: &Client, n: u64) -> anyhow::Result<()> {
-    let head = format!("CASE i WHEN 1 THEN '{REFUSED}' ELSE {PAYLOAD} END");
-    let columns = "destination, message_group, message_type, payload";
-    let of = format!("'{DESTINATION}', 'blocked', 'bench.made.v1', {head}");
-    insert(client, n + 1, &format!("outbox.message ({columns}) SELECT {of}")).await
-}
-
-/// Like [`fill`], for the naive outbox's table.
-pub(crate) async fn fill_naive(client: &Client, n: u64) -> anyhow::Result<()> {
-    let of = format!("'{DESTINATION}', 'bench.made.v1', {PAYLOAD}");
-    insert(client, n, &format!("naive.message (destination, message_type, payload) SELECT {of}"))
-        .await
-}
-
-async fn insert(client: &Client, n: u64, what: &str) -> anyhow::Result<()> {
-    let mut first = 1;
-    while first <= n {
-        let last = n.min(first + ROWS_PER_INSERT - 1);
-        let sql = format!("INSERT INTO {what} FROM generate_series({first}, {last}) AS i");
-        client.batch_execute(&sql).await?;
-        first = last + 1;
-    }
-    Ok(())
-}
-
-/// Inserts `n` minimal messages that were dispatched an hour ago. It uses a fillfactor of 100, so
-/// that ten million take only about three gigabytes.
-pub(crate) async fn fill_history(client: &Client, n: u64) -> anyhow::Result<()> {
-    client.batch_execute("ALTER TABLE outbox.message SET (fillfactor = 100)").await?;
-    let columns = "destination, message_type, payload, attempts, dispatched_at, broker_message_id";
-    let of =
-        "'bench', 'old', 'x', 1, now() - interval '1 hour' + i * interval '1 microsecond', 'x'";
-    insert(client, n, &format!("outbox.message ({columns}) SELECT {of}")).await?;
-    client.batch_execute("ALTER TABLE outbox.message SET (fillfactor = 40)").await?;
-    client.batch_execute("VACUUM (ANALYZE) outbox.message").await?;
-    Ok(())
 }

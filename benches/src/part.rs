@@ -14,40 +14,18 @@ pub(crate) enum Part {
     Live,
     /// How fast each of them clears a backlog.
     CatchUp,
-    /// The latency of quiet groups beside busy ones.
-    Uneven,
     /// The database's CPU under live traffic, and for a woken run.
     Load,
     /// Millions of messages under one open snapshot.
     Pinned,
-    /// One group with a backlog.
-    BusyGroup,
-    /// How soon a message is out after a wake, with the template on an emulator.
-    Wake,
-    /// The relay and its peers with an endpoint that answers at once.
-    Throughput,
-    /// A large table, a blocked group, the purge, and several relays.
-    Slowdowns,
     /// What `outbox.enqueue` adds to a transaction.
     Enqueue,
     /// What commit order costs producers.
     CommitOrder,
-    /// What the doorbell costs producers.
-    Doorbell,
     /// Disk and WAL per message, by payload size.
     Storage,
-    /// Cold start, size and memory of the function.
-    Start,
-    /// A replay and an erasure in a large table, beside live traffic.
-    Replay,
     /// One relay for a thousand outboxes: its sweep, its wakes, and sources in trouble.
     Sources,
-    /// The console's commands on a large outbox.
-    Console,
-    /// Throughput and storage against an earlier commit.
-    Baseline,
-    /// Live traffic with a snapshot that is open for an hour. It runs only if it is named.
-    Hour,
 }
 
 impl Part {

@@ -1,39 +1,27 @@
 //! The parts of the benchmark, and how they are run.
 
-mod baseline;
-mod busy_group;
 mod catch_up;
 mod commit_order;
-pub(crate) mod console;
 mod database_load;
-mod doorbell;
 mod earlier;
 mod enqueue;
 mod lambda;
 mod live;
 mod pinned;
-mod replay;
-mod slowdowns;
 mod sources;
-mod start;
 mod storage;
 mod system;
-mod throughput;
-mod uneven;
-mod wake;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
 use clap::ValueEnum;
 
 use crate::cluster::{Cluster, LITTLE_WAL, NO_CHECKPOINTS};
 use crate::endpoint::Endpoint;
 use crate::figures::Results;
 use crate::part::Part;
-use crate::worker::Figures;
-use crate::{child, peers, report};
+use crate::{peers, report};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -49,20 +37,16 @@ pub(crate) struct Options {
     /// Write the published tables into this page, and their plots into `../pictures` from there.
     #[arg(long)]
     page: Option<PathBuf>,
-    /// A checkout of an earlier commit to compare with. Its `bench`, `outbox` and `relay` must be
+    /// A checkout of an earlier commit to compare with. Its `outbox` and `relay` must be
     /// built. Comparisons go only into summary.json.
     #[arg(long)]
     baseline: Option<PathBuf>,
-    /// Also run the hour-long part for each peer, one after the other.
-    #[arg(long)]
-    hour_with_peers: bool,
 }
 
 /// The options, server and endpoint that a part uses.
 pub(crate) struct Bench {
     quick: bool,
     baseline: Option<PathBuf>,
-    hour_with_peers: bool,
     cluster: Cluster,
     /// It answers at once.
     endpoint: Endpoint,
@@ -72,18 +56,6 @@ impl Bench {
     /// Picks a number of messages, repetitions or seconds, for a full or a quick run.
     fn size(&self, whole: u64, quick: u64) -> u64 {
         if self.quick { quick } else { whole }
-    }
-
-    /// Runs a worker on that database.
-    async fn worker(&self, kind: &str, database: &str, n_messages: u64) -> anyhow::Result<Figures> {
-        child::worker(None, &self.worker_args(kind, &self.cluster.url(database), n_messages)).await
-    }
-
-    fn worker_args(&self, kind: &str, url: &str, n_messages: u64) -> Vec<String> {
-        let (queue, n_messages) = (self.endpoint.queue_url(), n_messages.to_string());
-        [kind, "--database", url, "--queue", &queue, "--messages", &n_messages]
-            .map(str::to_owned)
-            .into()
     }
 }
 
@@ -126,12 +98,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
 
 impl Options {
     fn parts(&self) -> Vec<Part> {
-        let is_wanted = |part: &Part| match part {
-            _ if !self.only.is_empty() => self.only.contains(part),
-            Part::Hour => false,
-            Part::Baseline => self.baseline.is_some(),
-            _ => true,
-        };
+        let is_wanted = |part: &Part| self.only.is_empty() || self.only.contains(part);
         Part::value_variants().iter().copied().filter(is_wanted).collect()
     }
 }
@@ -139,43 +106,27 @@ impl Options {
 /// Each part has a new server, so that the disk never holds the data of two.
 async fn measure(part: Part, options: &Options) -> anyhow::Result<Results> {
     let settings = match part {
-        Part::Pinned | Part::Slowdowns | Part::Replay | Part::Console => LITTLE_WAL,
+        Part::Pinned => LITTLE_WAL,
         Part::Lambda => lambda::SERVER,
-        Part::Doorbell => doorbell::SERVER,
         Part::Sources => sources::SERVER,
         _ => NO_CHECKPOINTS,
     };
     let bench = &Bench {
         quick: options.quick,
         baseline: options.baseline.clone(),
-        hour_with_peers: options.hour_with_peers,
         cluster: Cluster::start(settings).await,
         endpoint: Endpoint::start(Duration::ZERO)?,
     };
     match part {
         Part::Lambda => lambda::run(bench).await,
         Part::LambdaPurge => lambda::purge::run(bench).await,
-        Part::Live => live::short(bench).await,
+        Part::Live => live::run(bench).await,
         Part::CatchUp => catch_up::run(bench).await,
-        Part::Uneven => uneven::run(bench).await,
         Part::Load => database_load::run(bench).await,
         Part::Pinned => pinned::run(bench).await,
-        Part::BusyGroup => busy_group::run(bench).await,
-        Part::Wake => wake::run(bench).await,
-        Part::Throughput => throughput::run(bench).await,
-        Part::Slowdowns => slowdowns::run(bench).await,
         Part::Enqueue => enqueue::run(bench).await,
         Part::CommitOrder => commit_order::run(bench).await,
-        Part::Doorbell => doorbell::run(bench).await,
         Part::Storage => storage::run(bench).await,
-        Part::Start => start::run(bench).await,
-        Part::Replay => replay::run(bench).await,
         Part::Sources => sources::run(bench).await,
-        Part::Console => console::run(bench).await,
-        Part::Baseline => {
-            let checkout = bench.baseline.as_deref().context("pass BASELINE=COMMIT")?;
-            baseline::run(bench, checkout).await
-        }
-        Part::Hour => live::hour(bench).await,
     }
 }

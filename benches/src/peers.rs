@@ -3,6 +3,7 @@
 
 pub(crate) mod pgq;
 pub(crate) mod poller;
+mod wire;
 
 use std::path::Path;
 use std::process::Stdio;
@@ -41,11 +42,9 @@ pub(crate) struct Args {
 /// The workload that a peer tunes its settings for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Workload {
-    /// A backlog, and an endpoint that answers at once.
-    Instant,
-    /// An endpoint that takes as long as SQS.
+    /// Messages without groups.
     Day,
-    /// The same, with order in each group.
+    /// Messages with order in each group.
     Groups,
 }
 
@@ -154,10 +153,6 @@ pub(crate) struct Process {
 impl Process {
     pub(crate) async fn start_sending(&mut self) -> anyhow::Result<()> {
         Ok(self.stdin.write_all(b"start\n").await?)
-    }
-
-    pub(crate) fn id(&self) -> anyhow::Result<String> {
-        Ok(self.child.id().context("the peer has ended")?.to_string())
     }
 
     /// Kills the peer. Fails if it had already exited, which would make its figures invalid.

@@ -1,15 +1,5 @@
 //! Reads a process's CPU time and peak memory.
 
-use std::time::Duration;
-
-use rustix::time::{ClockId, clock_gettime};
-
-/// The CPU time of all threads of this process.
-pub(crate) fn cpu_time() -> Duration {
-    let spent = clock_gettime(ClockId::ProcessCPUTime);
-    Duration::new(spent.tv_sec.unsigned_abs(), u32::try_from(spent.tv_nsec).unwrap_or(0))
-}
-
 /// CPU seconds of another process so far. Linux counts them in hundredths.
 pub(crate) fn cpu_seconds_of(process: &str) -> anyhow::Result<f64> {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat"))?;

@@ -174,16 +174,16 @@ mod tests {
     fn an_unpublished_table_is_saved_with_its_plot_until_the_next_run() -> anyhow::Result<()> {
         let folder = std::env::temp_dir().join(format!("bench-{}", fastrand::u64(..)));
         std::fs::create_dir(&folder)?;
-        let mut results = Results::new("An hour", &["system"]);
+        let mut results = Results::new("Sources", &["system"]);
         results.row(&["Relay".to_owned()]);
         results.plot = Some("<svg/>".to_owned());
 
-        save(&folder, Part::Hour, &results)?;
-        let table = std::fs::read_to_string(folder.join("hour.md"))?;
-        assert!(table.contains("|Relay|") && table.contains("(hour.svg)"), "{table}");
-        assert!(folder.join("hour.svg").exists());
+        save(&folder, Part::Sources, &results)?;
+        let table = std::fs::read_to_string(folder.join("sources.md"))?;
+        assert!(table.contains("|Relay|") && table.contains("(sources.svg)"), "{table}");
+        assert!(folder.join("sources.svg").exists());
 
-        forget(&folder, Part::Hour)?;
+        forget(&folder, Part::Sources)?;
         assert_eq!(std::fs::read_dir(&folder)?.count(), 1, "only summary.json stays");
         Ok(std::fs::remove_dir_all(folder)?)
     }

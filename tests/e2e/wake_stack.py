@@ -1,4 +1,4 @@
-"""The template with wake-ups, an hourly timer and no subnets, on its own database. The checks and the benchmark use it."""
+"""The template with wake-ups, an hourly timer and no subnets, on its own database."""
 
 import json
 import time

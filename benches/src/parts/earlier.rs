@@ -1,16 +1,11 @@
-//! A checkout of an earlier commit: its program and its schema.
+//! The schema of an earlier commit.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use outbox_store::{Schema, migrations};
 use tokio_postgres::Client;
 
 use crate::cluster::Cluster;
-
-/// That commit's `bench` program, which runs its workers.
-pub(super) fn program(checkout: &Path) -> PathBuf {
-    checkout.join("target/release/bench")
-}
 
 /// A database with the checkout's schema, or with today's.
 pub(super) async fn database(

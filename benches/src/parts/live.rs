@@ -1,6 +1,5 @@
 //! Live producers, the purge and autovacuum, an endpoint as slow as SQS, and a snapshot that stays
-//! open for a while. The short form compares the relay with its peers. The hour-long form shows
-//! whether the relay keeps up.
+//! open for a while. It compares the relay with its peers.
 
 mod measure;
 
@@ -16,30 +15,18 @@ use crate::peers::{self, Peer};
 use crate::plot::{Line, Panel, Plot, Scale};
 use crate::traffic::GRACE;
 
-const SHORT: Schedule =
+const WHOLE: Schedule =
     Schedule { before: 2..10, snapshot: 10..28, after: 31..35, purge_seconds: 4, step: 1 };
 const QUICK: Schedule =
     Schedule { before: 1..4, snapshot: 4..7, after: 8..9, purge_seconds: 2, step: 1 };
 
-/// `after` is the tenth minute after the snapshot's end.
-const HOUR: Schedule = Schedule {
-    before: 20..140,
-    snapshot: 140..3_740,
-    after: 4_280..4_340,
-    purge_seconds: 60,
-    step: 20,
-};
-
 /// A message counts for a system's rate if it arrives within this time.
 const ON_TIME: Duration = Duration::from_secs(1);
 
-/// The backlog is bounded if it never exceeds this many seconds of traffic.
-const BOUND_SECONDS: u64 = 10;
-
 /// The figures' names begin with `day`, as in the summaries of earlier commits.
-pub(super) async fn short(bench: &Bench) -> anyhow::Result<Results> {
-    let schedule = if bench.quick { &QUICK } else { &SHORT };
-    let mut results = table("Live traffic and an open snapshot", schedule);
+pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
+    let schedule = if bench.quick { &QUICK } else { &WHOLE };
+    let mut results = table(schedule);
     let peers = peers::installed(&Peer::ALL, &mut results);
     let mut runs = Vec::new();
     for groups in [Groups::None, Groups::THOUSAND] {
@@ -63,34 +50,6 @@ pub(super) async fn short(bench: &Bench) -> anyhow::Result<Results> {
     Ok(results)
 }
 
-pub(super) async fn hour(bench: &Bench) -> anyhow::Result<Results> {
-    let schedule = if bench.quick { &QUICK } else { &HOUR };
-    let mut results = table("An hour with a long transaction", schedule);
-    let wanted: &[Peer] = if bench.hour_with_peers { &Peer::ALL } else { &[] };
-    let peers = peers::installed(wanted, &mut results);
-    let runs = measure_all(schedule, &peers, Groups::THOUSAND).await?;
-    for run in &runs {
-        let name = match run.system {
-            System::Relay => "hour".to_owned(),
-            peer => format!("hour_{}", peer.key()),
-        };
-        add_run(&mut results, &name, schedule, run);
-    }
-    results.plot = Some(plot(schedule, &runs));
-
-    let relay = &runs[0].deliveries;
-    let is_bounded = most_waiting(&runs[0]) <= BOUND_SECONDS * PER_SECOND && relay.n_missing() == 0;
-    results.figure("hour_backlog_bounded", f64::from(is_bounded));
-    let [before, after] = [&schedule.before, &schedule.after].map(|it| relay.latency(it.clone()));
-    results.figure("hour_after_p50_ratio", after.p50_ms / before.p50_ms);
-    results.figure("hour_after_p99_ratio", after.p99_ms / before.p99_ms);
-    results.note(format!(
-        "The relay's largest backlog was {:.1} seconds of traffic.",
-        most_waiting(&runs[0]) as f64 / PER_SECOND as f64
-    ));
-    Ok(results)
-}
-
 /// The relay's run comes first.
 async fn measure_all(
     schedule: &Schedule,
@@ -106,7 +65,7 @@ async fn measure_all(
     Ok(runs)
 }
 
-fn table(title: &str, schedule: &Schedule) -> Results {
+fn table(schedule: &Schedule) -> Results {
     let head = [
         "system",
         "groups",
@@ -118,21 +77,17 @@ fn table(title: &str, schedule: &Schedule) -> Results {
         "largest size, MB",
         "late producers, unsent messages",
     ];
-    let mut results = Results::new(title, &head);
+    let mut results = Results::new("Live traffic and an open snapshot", &head);
     let Schedule { before, snapshot, .. } = schedule;
     results.about = format!(
         "Producers commit {PER_SECOND} messages a second, and the endpoint answers in {} ms. Sent messages are purged. \
-         After {} of clean traffic, a transaction keeps a snapshot open for {}. The rate counts the messages that arrive within {}.",
+         After {} s of clean traffic, a transaction keeps a snapshot open for {} s. The rate counts the messages that arrive within {} s.",
         LIKE_SQS.as_millis(),
-        in_words(before.end - before.start),
-        in_words(snapshot.end - snapshot.start),
-        in_words(ON_TIME.as_secs()),
+        before.end - before.start,
+        snapshot.end - snapshot.start,
+        ON_TIME.as_secs(),
     );
     results
-}
-
-fn in_words(seconds: u64) -> String {
-    if seconds >= 120 { format!("{} minutes", seconds / 60) } else { format!("{seconds} s") }
 }
 
 /// Adds the run's row, and its figures under `name`.

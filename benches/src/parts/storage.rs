@@ -1,16 +1,17 @@
 //! Disk and WAL per message, by payload size.
 
-use std::path::Path;
+mod drain;
 
 use futures_util::future::try_join_all;
 
-use super::{Bench, earlier};
+use self::drain::drain;
+use super::Bench;
 use crate::cluster::{Cluster, NO_CHECKPOINTS, number, wal_bytes};
 use crate::figures::{Results, count};
-use crate::{child, load};
+use crate::load;
 
 /// The last size is 1 MiB minus room for the attributes.
-pub(super) const PAYLOAD_BYTES: [u64; 8] = [100, 300, 700, 1_200, 1_900, 5_000, 65_536, 1_048_000];
+const PAYLOAD_BYTES: [u64; 8] = [100, 300, 700, 1_200, 1_900, 5_000, 65_536, 1_048_000];
 
 /// The payload size that is also measured under an open snapshot.
 const SNAPSHOT_PAYLOAD_BYTES: u64 = 1_200;
@@ -30,12 +31,12 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     );
     for size in PAYLOAD_BYTES {
         let mut row = vec![count(size as f64)];
-        for (name, bytes) in servers.measure(bench, None, size, 1).await? {
+        for (name, bytes) in servers.measure(bench, size, 1).await? {
             results.figure(&format!("{name}_{size}"), bytes.round());
             row.push(count(bytes));
         }
         results.row(&row);
-        for (name, bytes) in servers.measure(bench, None, size, 4).await? {
+        for (name, bytes) in servers.measure(bench, size, 4).await? {
             results.figure(&format!("{name}_{size}_relays_4"), bytes.round());
         }
     }
@@ -55,32 +56,31 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
 }
 
 /// WAL is counted for a whole server, so the other parts' databases must not be on these.
-pub(super) struct Servers {
+struct Servers {
     replica: Cluster,
     logical: Cluster,
 }
 
 impl Servers {
-    pub(super) async fn start() -> anyhow::Result<Self> {
+    async fn start() -> anyhow::Result<Self> {
         let replica = Cluster::start(&[NO_CHECKPOINTS, &["autovacuum=off"]].concat()).await;
         let logical = [NO_CHECKPOINTS, &["autovacuum=off", "wal_level=logical"]].concat();
         let logical = Cluster::start(&logical).await;
         Ok(Self { replica, logical })
     }
 
-    /// Bytes per message by name, with the checkout's schema and relay or with today's.
-    pub(super) async fn measure(
+    /// Bytes per message by name.
+    async fn measure(
         &self,
         bench: &Bench,
-        checkout: Option<&Path>,
         size: u64,
         n_relays: usize,
     ) -> anyhow::Result<[(&'static str, f64); 3]> {
-        earlier::database(&self.replica, DATABASE, checkout).await?;
-        earlier::database(&self.logical, DATABASE, checkout).await?;
+        self.replica.fresh(DATABASE).await?;
+        self.logical.fresh(DATABASE).await?;
 
-        let (disk, wal) = disk_and_wal(bench, &self.replica, checkout, size, n_relays).await?;
-        let (_, wal_logical) = disk_and_wal(bench, &self.logical, checkout, size, n_relays).await?;
+        let (disk, wal) = disk_and_wal(bench, &self.replica, size, n_relays).await?;
+        let (_, wal_logical) = disk_and_wal(bench, &self.logical, size, n_relays).await?;
         Ok([("disk", disk), ("wal", wal), ("wal_logical", wal_logical)])
     }
 
@@ -88,11 +88,11 @@ impl Servers {
     async fn more_disk_under_snapshot(&self, bench: &Bench) -> anyhow::Result<f64> {
         let (cluster, size) = (&self.replica, SNAPSHOT_PAYLOAD_BYTES);
         cluster.fresh(DATABASE).await?;
-        let (without, _) = disk_and_wal(bench, cluster, None, size, 1).await?;
+        let (without, _) = disk_and_wal(bench, cluster, size, 1).await?;
 
         cluster.fresh(DATABASE).await?;
         let _snapshot = cluster.hold_snapshot(DATABASE).await?;
-        let (with, _) = disk_and_wal(bench, cluster, None, size, 1).await?;
+        let (with, _) = disk_and_wal(bench, cluster, size, 1).await?;
         Ok(with - without)
     }
 }
@@ -105,7 +105,6 @@ fn most_messages(bench: &Bench) -> u64 {
 async fn disk_and_wal(
     bench: &Bench,
     cluster: &Cluster,
-    checkout: Option<&Path>,
     size: u64,
     n_relays: usize,
 ) -> anyhow::Result<(f64, f64)> {
@@ -113,10 +112,9 @@ async fn disk_and_wal(
     let client = cluster.client_of(DATABASE).await?;
     let wal_before = wal_bytes(&client).await?;
     load::enqueue(&client, n, size).await?;
-    let args = bench.worker_args("drain", &cluster.url(DATABASE), n);
-    let program = checkout.map(earlier::program);
-    let relays = (0..n_relays).map(|_| child::worker(program.as_deref(), &args));
-    let n_sent: u64 = try_join_all(relays).await?.iter().map(|figures| figures.messages).sum();
+    let (database_url, queue_url) = (cluster.url(DATABASE), bench.endpoint.queue_url());
+    let relays = (0..n_relays).map(|_| drain(&database_url, &queue_url));
+    let n_sent: u64 = try_join_all(relays).await?.iter().sum();
     anyhow::ensure!(n_sent == n, "{n_sent} of {n} messages of {size} bytes were sent");
     let wal = wal_bytes(&client).await? - wal_before;
     Ok((number(&client, DISK_BYTES).await? / n as f64, wal / n as f64))

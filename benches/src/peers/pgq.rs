@@ -10,9 +10,9 @@ use futures_util::stream::FuturesUnordered;
 use tokio_postgres::Client;
 use uuid::Uuid;
 
+use super::wire::{self, Outgoing};
 use super::{About, Args};
 use crate::cluster::connect;
-use crate::worker::wire::{self, Outgoing};
 
 /// `benches/peers/install` writes these two.
 pub(super) const SCHEMA_FILE: &str = ".local/bench/pgq.sql";

@@ -6,9 +6,9 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use tokio::time::MissedTickBehavior;
 
+use super::wire::{self, Outgoing};
 use super::{About, Args};
 use crate::cluster::connect;
-use crate::worker::wire::{self, Outgoing};
 
 const INTERVAL: Duration = Duration::from_millis(25);
 

@@ -18,12 +18,8 @@ use serde_json::{Value, json};
 use sqlx::postgres::PgPoolOptions;
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// Workers and their batch size, for an endpoint that answers at once.
-const INSTANT: (u32, u32) = (40, 500);
-
-/// For a slow endpoint: enough workers to fill 64 requests. A large batch would wait for its one
-/// worker.
-const DAY: (u32, u32) = (640, 10);
+/// Enough workers to fill 64 requests. A large batch would wait for its one worker.
+const WORKERS_AND_BATCH: (u32, u32) = (640, 10);
 
 const CONNECTIONS: u32 = 42;
 
@@ -116,7 +112,7 @@ fn text(value: &str) -> Result<MessageAttributeValue, aws_sdk_sqs::error::BuildE
 async fn main() -> anyhow::Result<()> {
     let mut arguments = std::env::args().skip(1);
     let mut next = || arguments.next().context("usage: DATABASE_URL QUEUE_URL WORKLOAD PURGE_SECONDS");
-    let (database, queue, workload, purge_seconds) = (next()?, next()?, next()?, next()?.parse()?);
+    let (database, queue, _workload, purge_seconds) = (next()?, next()?, next()?, next()?.parse()?);
     let pool = PgPoolOptions::new().max_connections(CONNECTIONS).connect(&database).await?;
     sqlx::raw_sql(SCHEMA).execute(&pool).await?;
     sqlx::raw_sql(ENQUEUE).execute(&pool).await?;
@@ -131,8 +127,7 @@ async fn main() -> anyhow::Result<()> {
     let (sender, events) = mpsc::unbounded_channel();
     tokio::spawn(gather(Client::from_conf(config), queue.clone(), events));
     let (_stop, stopped) = watch::channel(false);
-    let is_instant = workload == "instant";
-    let (n_workers, batch) = if is_instant { INSTANT } else { DAY };
+    let (n_workers, batch) = WORKERS_AND_BATCH;
     let mut settings = OutboxConfig::<Value>::default();
     (settings.batch_size, settings.poll_interval_secs) = (batch, 1);
     (settings.retention_days, settings.gc_interval_secs) = (0, purge_seconds);

@@ -1,46 +1,22 @@
-//! The highest rate that the plain SDK allows, with batches of ten and sixteen requests in flight.
+//! Sends with the plain SDK, for the peers that are part of this program.
 
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::types::{MessageAttributeValue, SendMessageBatchRequestEntry};
-use futures_util::{StreamExt, TryStreamExt, stream};
 use uuid::Uuid;
 
-use super::{Args, CONCURRENCY, Figures, Stopwatch};
-use crate::load::PAYLOAD_BYTES;
-
-const ENTRIES: u64 = 10;
-
-pub(super) async fn run(args: &Args) -> anyhow::Result<Figures> {
-    let client = client(&args.queue);
-    send(&client, &args.queue, 2_000).await?;
-    let watch = Stopwatch::without_database();
-    send(&client, &args.queue, args.messages).await?;
-    watch.stop(args.messages, &[]).await
-}
-
-pub(crate) fn client(queue: &str) -> Client {
-    Client::new(&super::aws(queue))
-}
-
-async fn send(client: &Client, queue: &str, n_messages: u64) -> anyhow::Result<()> {
-    let body = "0123456789".repeat(PAYLOAD_BYTES / 10);
-    let requests = stream::iter(0..n_messages / ENTRIES).map(|_| {
-        let message = Outgoing { message_id: Uuid::new_v4(), body: &body, group: None };
-        send_batch(client, queue, std::iter::repeat_n(message, ENTRIES as usize))
-    });
-    requests.buffer_unordered(CONCURRENCY).try_collect::<Vec<_>>().await?;
-    Ok(())
+pub(super) fn client(queue: &str) -> Client {
+    Client::new(&crate::endpoint::sdk_config(queue))
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct Outgoing<'a> {
-    pub(crate) message_id: Uuid,
-    pub(crate) body: &'a str,
-    pub(crate) group: Option<&'a str>,
+pub(super) struct Outgoing<'a> {
+    pub(super) message_id: Uuid,
+    pub(super) body: &'a str,
+    pub(super) group: Option<&'a str>,
 }
 
 /// Sends one request, with the attributes that the relay would set. Returns the broker's ids.
-pub(crate) async fn send_batch<'a>(
+pub(super) async fn send_batch<'a>(
     client: &Client,
     queue: &str,
     messages: impl Iterator<Item = Outgoing<'a>>,
