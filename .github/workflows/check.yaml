@@ -1,11 +1,11 @@
-# Runs one lane of .ci/run as a job. The lane installs its own tools.
-name: Lane
+# Runs one check as a job. The check installs its own tools.
+name: Check
 
 on:
   workflow_call:
     inputs:
-      lane:
-        description: A function of .ci/run
+      check:
+        description: A make command, as .ci/run has it
         type: string
         required: true
       postgres:
@@ -22,7 +22,7 @@ defaults:
 
 jobs:
   run:
-    name: ${{ inputs.lane }}
+    name: ${{ inputs.check }}
     runs-on: ubuntu-24.04
     container:
       image: rust:1.95.0-bookworm
@@ -30,9 +30,10 @@ jobs:
     timeout-minutes: 90
     env:
       AWS_EC2_METADATA_DISABLED: "true"
+      CARGO_PROFILE_DEV_DEBUG: "false"
+      CHECK: ${{ inputs.check }}
       DEBIAN_FRONTEND: noninteractive
-      LANE: ${{ inputs.lane }}
-      NEEDS_JAVA_AND_GO: ${{ inputs.lane == 'example_lints' || inputs.lane == 'java_and_go' }}
+      NEEDS_JAVA_AND_GO: ${{ endsWith(inputs.check, '=examples') || endsWith(inputs.check, '=go') || endsWith(inputs.check, '=spring-boot') }}
       PG_VERSION: ${{ inputs.postgres }}
     steps:
       - uses: actions/checkout@v5
@@ -63,6 +64,6 @@ jobs:
           cache-dependency-path: examples/go/go.sum
       - uses: Swatinem/rust-cache@v2
         with:
-          shared-key: ${{ inputs.lane }}
+          shared-key: ${{ inputs.check }}
           save-if: ${{ github.ref == 'refs/heads/main' }}
-      - run: .ci/run "$LANE"
+      - run: bash -c "$CHECK"

@@ -21,19 +21,33 @@ jobs:
       fail-fast: false
       matrix:
         postgres: ["14", "19"] # The oldest and the newest supported version.
-    uses: ./.github/workflows/lane.yaml
+        check:
+          - make test
+          - make fault SECONDS=30 STACK=localstack
+    uses: ./.github/workflows/check.yaml
     with:
-      lane: tests
+      check: ${{ matrix.check }}
       postgres: ${{ matrix.postgres }}
 
   checks:
     strategy:
       fail-fast: false
       matrix:
-        lane: [rust, scripts, packages, service, deploy, example_lints]
-    uses: ./.github/workflows/lane.yaml
+        check:
+          - make lint ONLY=rust
+          - make lint ONLY=scripts
+          - make lint ONLY=types
+          - make lint ONLY=examples
+          - make check-deny
+          - make check-infra ONLY=template
+          - make check-infra ONLY=deploy
+          - make check-clients
+          - make check-examples ONLY=consumer
+          - make check-examples ONLY=service
+          - make check-local
+    uses: ./.github/workflows/check.yaml
     with:
-      lane: ${{ matrix.lane }}
+      check: ${{ matrix.check }}
 
   oldest-rust:
     runs-on: ubuntu-24.04

@@ -18,10 +18,23 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        lane: [end_to_end, java_and_go, cdk_and_terraform, site_and_api]
-    uses: ./.github/workflows/lane.yaml
+        check:
+          - make check-features
+          - make e2e PROFILE=dev
+          - make check-console
+          - make check-examples ONLY=migrations
+          - make check-examples ONLY=producers
+          - make check-examples ONLY=testing
+          - make check-examples ONLY=spring-boot
+          - make check-examples ONLY=go
+          - make check-infra ONLY=cdk
+          - make check-infra ONLY=terraform
+          - make site
+          - make lint ONLY=rustdoc
+          - make check-released
+    uses: ./.github/workflows/check.yaml
     with:
-      lane: ${{ matrix.lane }}
+      check: ${{ matrix.check }}
 
   campaign:
     name: Postgres ${{ matrix.postgres }}
@@ -29,9 +42,9 @@ jobs:
       fail-fast: false
       matrix:
         postgres: ["14", "19"]
-    uses: ./.github/workflows/lane.yaml
+    uses: ./.github/workflows/check.yaml
     with:
-      lane: campaign
+      check: make fault SECONDS=300
       postgres: ${{ matrix.postgres }}
 
   audit:
