@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{LazyLock, Mutex, PoisonError};
+use std::time::Duration;
 
 use deadpool_postgres::{Manager, ManagerConfig, Pool, RecyclingMethod};
 use outbox::NewMessage;
@@ -13,6 +14,10 @@ use tokio_postgres::{Client, Config, NoTls, Transaction};
 use crate::eventually;
 use crate::local;
 use crate::teardown;
+
+/// The password `secret`, hashed once. Postgres would hash it 4,096 times, and so would every
+/// sign-in.
+const CHEAP_SECRET: &str = "SCRAM-SHA-256$1:b3V0Ym94LXRlc3Rz$GyU3yug28Q9Qgdd3sEWeFpEQKu2lah+kIgZdyD+I2vo=:+uu9KkD4MdGiU4l4aqoD+0sq3gumN4+6ZAXo4Tmq6yk=";
 
 /// A fresh database with an empty outbox, dropped at the end.
 pub struct Database {
@@ -79,7 +84,7 @@ impl Database {
 
     /// Its URL, for `DATABASE_URL`.
     pub fn url(&self) -> String {
-        let mut url = url::Url::parse(&local::var("DATABASE_URL")).unwrap();
+        let mut url = url::Url::parse(&local::database_url()).unwrap();
         url.set_path(&self.name);
         url.into()
     }
@@ -87,7 +92,7 @@ impl Database {
     /// Creates a temporary login that is a member of `role`, and returns its URL.
     pub async fn url_as(&self, role: &str) -> String {
         let login = format!("login_{}", uuid::Uuid::new_v4().simple());
-        let sql = format!("CREATE ROLE {login} LOGIN PASSWORD 'secret' IN ROLE {role}");
+        let sql = format!("CREATE ROLE {login} LOGIN PASSWORD '{CHEAP_SECRET}' IN ROLE {role}");
         self.client.batch_execute(&sql).await.unwrap();
         self.logins.lock().unwrap_or_else(PoisonError::into_inner).push(login.clone());
         self.url_with(&login)
@@ -355,6 +360,7 @@ impl Drop for Database {
             std::mem::take(&mut *self.logins.lock().unwrap_or_else(PoisonError::into_inner));
         teardown::wait_for(async move {
             let client = connect(&server).await;
+            end_sessions(&client, &name).await;
             let _ = client.batch_execute(&format!("DROP DATABASE {name} WITH (FORCE)")).await;
             for login in logins {
                 let _ = client.batch_execute(&format!("DROP ROLE IF EXISTS {login}")).await;
@@ -363,8 +369,19 @@ impl Drop for Database {
     }
 }
 
+/// DROP DATABASE would end them too, but then sleep for 100 ms. It gets those that are left.
+async fn end_sessions(admin: &Client, database: &str) {
+    let end = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = $1";
+    for _ in 0..20 {
+        if admin.query(end, &[&database]).await.unwrap_or_default().is_empty() {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(3)).await;
+    }
+}
+
 fn server() -> Config {
-    local::var("DATABASE_URL").parse().unwrap()
+    local::database_url().parse().unwrap()
 }
 
 /// The option that makes CREATE DATABASE copy files. Since Postgres 15 it copies through the WAL by

@@ -30,6 +30,13 @@ pub fn tracking_pgbouncer() -> PathBuf {
     given.or_else(|| built.exists().then_some(built)).unwrap_or_else(pgbouncer)
 }
 
+/// A superuser's URL. On the server of `make up`, the tests have a login that signs in faster.
+pub(crate) fn database_url() -> String {
+    let url = var("DATABASE_URL");
+    let server = |url: &str| url.rsplit('@').next().map(str::to_owned);
+    find("TESTS_DATABASE_URL").filter(|ours| server(ours) == server(&url)).unwrap_or(url)
+}
+
 /// A variable of the local stack.
 pub(crate) fn var(name: &str) -> String {
     find(name).unwrap_or_else(|| {

@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # The Postgres server of this checkout. Sourced by up and down. In .local/postgres-<major>:
 #   login, password, port   of this version's server
+#   tester           exists if the server has that login, with the same password
 #   server/          what belongs to the server's user: data/ and socket/
 #   elsewhere        where that is instead, if the server can't get into this checkout
 
@@ -27,6 +28,7 @@ postgres_up() {
     fi
     port=$(<"$folder/port")
     database_url=postgres://$(login_of "$folder"):$(<"$folder/password")@127.0.0.1:$port/outbox
+    [[ ! -e $folder/tester ]] || tests_database_url=postgres://tester:${database_url#*//*:}
     report "Postgres $postgres_version" "$how on 127.0.0.1:$port ($postgres_origin)"
 }
 
@@ -124,10 +126,17 @@ initialise() {
         as_server "$postgres_bin/initdb" --pgdata="$home/data.new" --no-sync \
             --username="$new_login" --auth=scram-sha-256 --pwfile="$home/password" \
             --encoding=UTF8 --locale="$postgres_locale" &&
-        as_server "$postgres_bin/postgres" --single -D "$home/data.new" postgres \
-            <<<'CREATE DATABASE outbox' &&
+        first_statements | as_server "$postgres_bin/postgres" --single -c exit_on_error=on -D "$home/data.new" postgres &&
+        touch "$folder/tester" &&
         rm "$home/password" &&
         mv "$home/data.new" "$home/data"
+}
+
+# The Rust tests sign in thousands of times, so their superuser's password is hashed once, and not 4,096 times.
+# Some drivers refuse that, so the ordinary login keeps the default.
+first_statements() {
+    say 'CREATE DATABASE outbox'
+    say "CREATE ROLE tester LOGIN SUPERUSER PASSWORD '$(python3 -I -S "$here/cheap_verifier.py" <"$folder/password")'"
 }
 
 # Three tries: somebody may take the port between our look and the start; and the children of a
