@@ -1,4 +1,4 @@
-"""Each example takes a real relay's messages from the emulator's queue, while its database restarts. Run `make check-examples ONLY=consumer`."""
+"""Each example takes a real relay's messages from the emulator's queue, while its database restarts."""
 
 import json
 import os
