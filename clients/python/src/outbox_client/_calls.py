@@ -9,7 +9,7 @@ from typing import Any, Generic, Literal, TypeVar, cast
 from uuid import UUID
 
 from ._consumer import ReceivedMessage
-from ._errors import MessageRefused, SetupError
+from ._errors import RECEIVED_AGAIN, MessageRefused, SetupError
 from ._json import to_json
 from ._message import Message, arguments_of, current_trace, message_id_text, storable, timestamp
 
@@ -122,8 +122,9 @@ def _selection(id: int | None, destination: str | None, message_id: UUID | str |
 
 def receive(consumer: str, message: ReceivedMessage | UUID | str) -> Call[bool]:
     arguments = _inbox_row(consumer, message)
-    if arguments.items() <= being_handled.get({}).items():  # It would look like a duplicate, and the handler would skip its work.
-        raise SetupError("the inbox has already recorded this message, so remove `receive` from its handler")
+    # Postgres refuses this too, but not in schema version 23. And on a second connection, the call would wait for the handler.
+    if arguments.items() <= being_handled.get({}).items():
+        raise SetupError(RECEIVED_AGAIN)
     return Call("receive", arguments, lambda text: text == "true", "true|false", role="outbox_consumer")
 
 

@@ -2,6 +2,8 @@
 
 from typing import Any
 
+RECEIVED_AGAIN = "the inbox has already recorded this message, so remove `receive` from its handler"
+
 
 class OutboxError(Exception):
     """The base of this package's errors. None of them quotes a payload."""
@@ -80,6 +82,8 @@ def raise_as_ours(error: BaseException, role: str, how_to_install: str) -> None:
         raise MessageRefused(text, column) from None
     if sqlstate == "OB003":
         raise SetupError(text) from None
+    if sqlstate == "OB004":
+        raise SetupError(RECEIVED_AGAIN) from None
     if sqlstate in ("3F000", "42883", "42P01"):
         renamed = "If it was renamed or copied, run `outbox migrate`"
         raise SetupError(f"the outbox's schema is missing or too old, so {how_to_install} ({text}). {renamed}") from None

@@ -5,8 +5,11 @@ from typing import Any
 import pytest
 
 from .libraries import LIBRARIES, TABLE, Library
+from .scoped import SCOPED
 
 Effects = Callable[[], list[str]]
+
+WITH_SCOPED: dict[str, Callable[[str, bool], Library]] = {**LIBRARIES, **SCOPED}
 
 
 def only(*names: str) -> pytest.MarkDecorator:
@@ -20,7 +23,7 @@ def name(request: pytest.FixtureRequest) -> str:
 
 @pytest.fixture
 def library(name: str, producer_url: str) -> Iterator[Library]:
-    with closing(LIBRARIES[name](producer_url, False)) as library:
+    with closing(WITH_SCOPED[name](producer_url, False)) as library:
         yield library
 
 

@@ -1,7 +1,7 @@
 """What an inbox takes as its database, how it reconnects, and how it cleans up."""
 
 import asyncio
-from contextlib import closing
+from contextlib import ExitStack, closing
 from datetime import timedelta
 from random import Random
 from typing import Any
@@ -9,6 +9,7 @@ from unittest.mock import MagicMock, create_autospec
 from urllib.parse import urlsplit
 
 import psycopg
+import psycopg2
 import pytest
 import sqlalchemy
 
@@ -46,6 +47,50 @@ def test_a_restart_or_a_failover_between_messages_fails_none(name: str, owner: A
 
             owner.execute("SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE usename = %s", [login])
             assert library.handle(inbox, new_record()) == "handled"
+
+
+@only("psycopg_function", "asyncpg_function", "sqlalchemy_psycopg2", "sqlalchemy_asyncpg", "django")
+def test_the_log_says_why_connecting_failed(name: str, producer_url: str, caplog: pytest.LogCaptureFixture) -> None:
+    url = urlsplit(producer_url)
+    with closing(LIBRARIES[name](url._replace(path="/misspelt").geturl(), False)) as library:
+        wait(library.inbox().consume({"Records": [new_record()]}, None, print))
+    assert "misspelt" in caplog.text
+    assert str(url.password) not in caplog.text
+
+
+@pytest.mark.parametrize("connect", [psycopg.connect, psycopg2.connect])
+@pytest.mark.parametrize("url", ["postgres://app:s3cret%@127.0.0.1/shop", "app:s3cret", "postgres://app:s3cret@[::1/shop"])
+def test_the_log_never_quotes_a_malformed_url(connect: Any, url: str, caplog: pytest.LogCaptureFixture) -> None:
+    Inbox(lambda: connect(url), "billing").consume({"Records": [new_record()]}, None, print)
+    assert "URL is invalid" in caplog.text
+    assert "s3cret" not in caplog.text
+
+
+@only("psycopg_function", "psycopg2", "asyncpg", "sqlalchemy_psycopg", "sqlalchemy_asyncpg", "django")
+@pytest.mark.parametrize("has_function", [True, False])
+def test_the_deadline_only_lowers_timeouts(
+    name: str, has_function: bool, owner: Any, owner_url: str, effects: Effects, caplog: pytest.LogCaptureFixture
+) -> None:
+    """Where the function is there, the login may not call set_config, which would pin a connection of RDS Proxy."""
+    settings = """INSERT INTO effect SELECT concat_ws(' ', current_setting('statement_timeout'),
+        current_setting('lock_timeout')::interval BETWEEN '1 ms' AND '30 s',
+        current_setting('idle_in_transaction_session_timeout')::interval BETWEEN '1 ms' AND '60 s')"""
+    change, undo = (
+        ("REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC", "GRANT EXECUTE ON FUNCTION set_config TO PUBLIC")
+        if has_function
+        else ("ALTER FUNCTION outbox.limit_time RENAME TO missing", "ALTER FUNCTION outbox.missing RENAME TO limit_time")
+    )
+    with servers.login(owner_url, "outbox_consumer") as url, ExitStack() as stack:
+        for setting in ("statement_timeout = '20s'", "lock_timeout = '1d'", "default_transaction_isolation = serializable"):
+            owner.execute(f"ALTER ROLE {urlsplit(url).username} SET {setting}")
+        library = stack.enter_context(closing(LIBRARIES[name](url, False)))
+        library.handle(library.inbox(keep=None), new_record())  # Django calls set_config to connect.
+        owner.execute(change)
+        stack.callback(owner.execute, undo)
+
+        handler = library.native(lambda tx, _: library.execute(tx, settings))
+        wait(library.inbox().consume({"Records": [new_record()]}, lambda_context(60_000), handler))
+    assert (effects(), caplog.messages) == (["20s t t", "a"], [])
 
 
 @only("asyncpg_function")

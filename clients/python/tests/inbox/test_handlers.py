@@ -10,6 +10,7 @@ from typing import Any
 
 import psycopg
 import pytest
+from django.db import transaction
 from opentelemetry import trace
 
 from outbox_client import Inbox, NotCommitted, ReceivedMessage, SetupError, UnreadableMessage, read_message
@@ -131,6 +132,10 @@ def test_a_handler_whose_work_has_not_run_is_refused(library: Library) -> None:
 def test_a_receive_that_was_left_in_the_handler_is_refused(library: Library) -> None:
     with pytest.raises(SetupError, match="remove `receive`"):
         library.handle(library.inbox(), new_record(), lambda tx, message: resolved(library.outbox.receive(tx, "billing", message)))
+    with pytest.raises(SetupError, match="remove `receive`"):
+        library.handle(
+            library.inbox(), new_record(), lambda tx, it: library.execute(tx, f"SELECT outbox.receive('billing', '{it.inbox_id}')")
+        )
 
 
 @only(*ASYNC)
@@ -203,6 +208,29 @@ def test_each_failure_is_logged_without_its_payload(library: Library, caplog: py
         library.handle(inbox, record | {"messageAttributes": {}})
     assert "no_message_id" in caplog.text
     assert "s3cret" not in str([vars(it) for it in caplog.records])
+
+
+@pytest.mark.parametrize(
+    ("name", "mistake", "cause"),
+    [
+        ("psycopg", lambda tx: tx.commit(), "commit() forbidden"),
+        ("psycopg", lambda tx: tx.execute("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"), "before any query"),
+        ("psycopg2", lambda tx: tx.__enter__(), "cannot be re-entered"),
+        ("asyncpg", lambda tx: tx.transaction(isolation="serializable").start(), "different isolation level"),
+        ("sqlalchemy_psycopg", lambda tx: [tx.begin(), tx.begin()], "already begun"),
+        ("django", lambda tx: transaction.atomic(tx.alias, durable=True).__enter__(), "durable atomic block"),
+        ("django", lambda tx: tx.close_if_unusable_or_obsolete(), "close_old_connections"),
+        ("django", lambda tx: [tx.close_if_unusable_or_obsolete(), tx.cursor()], "close_old_connections"),
+    ],
+)
+def test_a_handler_that_does_not_fit_its_transaction_is_logged_with_the_cause(
+    library: Library, mistake: Any, cause: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def handler(tx: Any, _: ReceivedMessage) -> None:
+        await resolved(mistake(tx))
+
+    wait(library.inbox().consume({"Records": [new_record()]}, None, library.native(handler)))
+    assert cause in caplog.text
 
 
 @only("psycopg", "sqlalchemy_asyncpg", "django")

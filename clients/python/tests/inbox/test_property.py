@@ -11,17 +11,18 @@ from functools import partial
 from random import Random
 from typing import Any
 
+from sqlalchemy import select
+
 from outbox_client import ReceivedMessage
 from outbox_client._coroutines import resolved
 
 from ..clients import Undo
 from ..proxy import FaultyProxy
-from .conftest import Effects, only
+from .conftest import WITH_SCOPED, Effects, only
 from .libraries import (
     DISCONNECTS,
     FAILS,
     FAILS_AT_COMMIT,
-    LIBRARIES,
     N_CONNECTIONS,
     WITH_POOLS,
     Library,
@@ -30,11 +31,14 @@ from .libraries import (
     lambda_context,
     new_record,
 )
+from .scoped import Scoped
 
 N_MESSAGES = 40
 LATE_MILLISECONDS = 50
 HARMLESS = ["write", "write", "enqueue", "kept savepoint", "undone savepoint"]
 HARMFUL = ["raise", "catch", "run late", "COMMIT", "ROLLBACK", "fail at commit"]
+OLD_RECEIVE = ["receive", "receive in SQL"]
+JOBS = ["job that commits", "job that commits", "job that reads", "job that rolls back", "job that leaves its work"]
 DISCONNECTING = ["disconnect", "disconnect at commit", "lose the commit's answer"]
 SQL = {
     "COMMIT": "COMMIT",
@@ -58,7 +62,7 @@ class Run:
     is_acknowledged: bool = False
     error: str | None = None
 
-    async def handler(self, library: Library, tx: Any, _: ReceivedMessage) -> None:
+    async def handler(self, library: Library, tx: Any, message: ReceivedMessage) -> None:
         committed: list[str] = []
         for index, step in enumerate(self.steps):
             effect = f"{self.name}.{index}"
@@ -81,6 +85,21 @@ class Run:
                 case "session rollback":
                     await resolved(tx.rollback())
                     self.meant = list(committed)
+                case "receive":
+                    if not await resolved(library.outbox.receive(tx, "billing", message)):
+                        return
+                case "receive in SQL":
+                    await library.execute(tx, f"INSERT INTO effect SELECT '{effect}' WHERE outbox.receive('billing', '{message.inbox_id}')")
+                    self.meant.append(effect)
+                case _ if step in JOBS:
+                    assert isinstance(library, Scoped)
+                    await library.run_job(partial(job, library, step, effect))
+                    if step in ("job that commits", "job that leaves its work"):
+                        self.meant.append(effect)
+                    if step == "job that commits":
+                        committed = list(self.meant)
+                    elif step == "job that rolls back" and type(library) is Scoped:  # A thread has no inner scope.
+                        self.meant = list(committed)
                 case "raise":
                     raise Undo
                 case "catch":
@@ -93,8 +112,18 @@ class Run:
         self.has_returned = True
 
 
+async def job(library: Scoped, step: str, effect: str) -> None:
+    session = library.database
+    await (resolved(session.execute(select(1))) if step == "job that reads" else library.write(session, effect))
+    if step == "job that commits":
+        await resolved(session.commit())
+    elif step == "job that rolls back":
+        await resolved(session.rollback())
+
+
 def random_steps(random: Random, library: Library, faults: list[str]) -> list[str]:
     harmless = HARMLESS + (["session commit", "session rollback"] if isinstance(library, SqlAlchemy) else [])
+    harmless += JOBS if isinstance(library, Scoped) else []
     steps = ["write", *(random.choice(faults if random.random() < 0.35 else harmless) for _ in range(random.randrange(5)))]
     # Statements after a ROLLBACK in SQL are outside the transaction, where nothing can protect them.
     return steps[: steps.index("ROLLBACK") + 1] if "ROLLBACK" in steps else steps
@@ -136,8 +165,9 @@ def is_right(runs: list[Run], found: list[str]) -> bool:
     return any(run.meant == found for run in finished) and all(run.meant == found for run in finished if run.is_acknowledged)
 
 
+@only(*WITH_SCOPED)
 def test_an_acknowledged_message_has_its_effects_exactly_once(name: str, library: Library, producer_url: str, effects: Effects) -> None:
-    with closing(FaultyProxy(producer_url, 0)) as proxy, closing(LIBRARIES[name](proxy.url, False)) as proxied:
+    with closing(FaultyProxy(producer_url, 0)) as proxy, closing(WITH_SCOPED[name](proxy.url, False)) as proxied:
         inbox, proxied_inbox = library.inbox(margin=timedelta(seconds=30)), proxied.inbox()
 
         async def deliver(run: Run) -> None:
@@ -150,7 +180,7 @@ def test_an_acknowledged_message_has_its_effects_exactly_once(name: str, library
             if response["batchItemFailures"]:
                 raise Undo
 
-        assert wrong_messages(library, effects, deliver, HARMFUL + DISCONNECTING) == []
+        assert wrong_messages(library, effects, deliver, HARMFUL + OLD_RECEIVE + DISCONNECTING) == []
         assert proxy.n_lost_answers > 0
 
 

@@ -16,7 +16,7 @@ from .._coroutines import resolved
 from .._wake import flush
 from . import logs
 from .batch import BatchFailed, BatchResponse, Counts, Item, LambdaContext, items_of_bus, items_of_queue
-from .database import Database
+from .database import Database, is_from
 from .deadline import Deadline
 from .delivery import Delivery, HandleOutcome
 from .handler import Handler, in_trace_of
@@ -120,7 +120,8 @@ class Consumer:
         except Exception as error:
             event = "no connection to the database" if delivery.stage == "connecting" else "message failed"
             about = {"consumer": self.name, "outbox.message.id": str(message.message_id) if message else None}
-            logs.write(logging.ERROR, event, about | logs.of_record(record) | logs.of_error(error))
+            may_quote_payload = delivery.stage == "handling" or (delivery.stage == "reading" and not is_from(error, "botocore"))
+            logs.write(logging.ERROR, event, about | logs.of_record(record) | logs.of_error(error, may_quote_payload=may_quote_payload))
             await self._call_on_error(error, record)
             raise
 
@@ -155,7 +156,9 @@ class Consumer:
                 self._n_cleanings_due -= 1
                 await self._within(deadline, Delivery(self.database, deadline).clean())
         except Exception as error:
-            logs.write(logging.WARNING, "could not clean the inbox", {"consumer": self.name} | logs.of_error(error))
+            logs.write(
+                logging.WARNING, "could not clean the inbox", {"consumer": self.name} | logs.of_error(error, may_quote_payload=False)
+            )
 
     async def _flush_wakes(self, deadline: Deadline) -> None:
         """Lambda freezes the process after the response."""

@@ -74,14 +74,14 @@ def plain_sql(name: str) -> str:
     return statement(name, {}, "", "dollar")[0]
 
 
-def allow_commit(driver_connection: Any, *, commit: str = "COMMIT AND CHAIN") -> str:
+def allow_commit(driver_connection: Any) -> str:
     """Returns the SQL that checks the handler's transaction.
 
     psycopg 3 and 2 queue statements. A stray thread's could fail just after the check, and turn the COMMIT into a silent rollback.
     So both go in one request, and AND CHAIN leaves an empty transaction for the library to end. asyncpg refuses such a statement.
     """
     check = plain_sql("allow_commit")
-    return f"{check}; {commit}" if is_from(driver_connection, "psycopg", "psycopg2") else check
+    return f"{check}; COMMIT AND CHAIN" if is_from(driver_connection, "psycopg", "psycopg2") else check
 
 
 @contextmanager

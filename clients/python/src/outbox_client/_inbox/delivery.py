@@ -12,7 +12,7 @@ from typing import Literal
 
 from .._calls import Call, being_handled
 from .._consumer import ReceivedMessage
-from .._errors import NotCommitted, is_forbidden_commit, sqlstate_of
+from .._errors import RECEIVED_AGAIN, NotCommitted, SetupError, is_forbidden_commit, sqlstate_of
 from .database import ENDED, Checkout, Database, plain_sql
 from .deadline import Deadline
 from .handler import Handler, call_handler
@@ -48,7 +48,8 @@ class Delivery:
 
     async def clean(self) -> None:
         async with self._connection() as checkout, checkout.transaction():
-            await checkout.execute(plain_sql("read_committed"))
+            if await checkout.run(Call("isolation_level", {}, str)) != "read committed":  # RDS Proxy pins a connection after a SET.
+                await checkout.execute(plain_sql("read_committed"))
             await self._limit_time(checkout)
             await checkout.run(Call("purge_inbox", {}, int, r"\d+", role="outbox_consumer"))
 
@@ -62,6 +63,8 @@ class Delivery:
             except Exception as error:
                 if is_forbidden_commit(error):
                     raise NotCommitted(ENDED) from error
+                if sqlstate_of(error) == "OB004":
+                    raise SetupError(RECEIVED_AGAIN) from error
                 raise
             finally:
                 being_handled.reset(token)
@@ -94,5 +97,7 @@ class Delivery:
         seconds = self.deadline.seconds_left()
         if seconds is not None and not checkout.is_in_test:  # The limits would last for the rest of a test.
             left = min(max(math.ceil(seconds * 1000), 2), _MOST_MILLISECONDS)  # Zero is no limit.
+            has_function = await checkout.run(Call("has_limit_time", {}, str, "true|false", role="outbox_consumer")) == "true"
             # A duplicate that waits for a lock must leave time for the other messages.
-            await checkout.run(Call("limit_time", {"left": str(left), "half": str(left // 2)}, str, role="outbox_consumer"))
+            limits = {"left": str(left), "half": str(left // 2)}
+            await checkout.run(Call("limit_time" if has_function else "limit_time_directly", limits, str, role="outbox_consumer"))

@@ -1,6 +1,7 @@
-"""The inbox's log lines. They never have the text of a foreign error, because that may quote the payload."""
+"""The inbox's log lines. They have the text of a foreign error only if that can't quote the payload."""
 
 import json
+import re
 import traceback
 from collections.abc import Mapping
 from typing import Any
@@ -11,6 +12,36 @@ from .._wake import log
 from .deadline import OutOfTime
 
 _MOST_FRAMES = 10
+_HIDDEN = "text hidden, as it may quote the payload; on_error gets the whole error"
+# A driver also quotes the parts of a URL that it has split in the wrong place.
+_MAY_BE_SECRET = re.compile(r"\w+://.*|password\s*=.*|[^\s\"']*@[^\s\"']*|(?<=invalid integer value ).*", re.DOTALL)
+# What Postgres and the libraries say to a handler that doesn't fit its transaction. Only these words are logged.
+_CAUSES = (
+    "SET TRANSACTION ISOLATION LEVEL must be called before any query",
+    "SET TRANSACTION ISOLATION LEVEL must not be called in a subtransaction",
+    "canceling statement due to statement timeout",
+    "canceling statement due to lock timeout",
+    "Explicit commit() forbidden within a Transaction context",
+    "Explicit rollback() forbidden within a Transaction context",
+    "the connection cannot be re-entered recursively",
+    "set_session cannot be used inside a transaction",
+    "connection.transaction() context in progress",
+    "the connection is closed",
+    "connection already closed",
+    "nested transaction has a different isolation level",
+    "another operation is in progress",
+    "A durable atomic block cannot be nested within another atomic block",
+    "This is forbidden when an 'atomic' block is active",
+    "You can't execute queries until the end of the 'atomic' block",
+    "A transaction is already begun on this Session",
+    "isolation_level may not be altered",
+    "concurrent operations are not permitted",
+    "Session is already flushing",
+    "Scoped session is already present",
+    "Working outside of application context",
+    "attached to a different loop",
+    "Event loop is closed",
+)
 
 
 def write(level: int, event: str, fields: Mapping[str, object]) -> None:
@@ -20,18 +51,40 @@ def write(level: int, event: str, fields: Mapping[str, object]) -> None:
         log.log(level, "%s %s", event, json.dumps(known, ensure_ascii=False, default=str), extra=known)
 
 
-def of_error(error: BaseException) -> dict[str, object]:
-    kind, from_database = type(error).__name__, database_error_in(error)
+def of_error(error: BaseException, *, may_quote_payload: bool = True) -> dict[str, object]:
+    code = type(error).__name__
     if isinstance(error, OutboxError) and type(error).__module__.startswith("outbox_client."):
-        code = error.code if isinstance(error, UnreadableMessage) else "out_of_time" if isinstance(error, OutOfTime) else kind
+        code = error.code if isinstance(error, UnreadableMessage) else "out_of_time" if isinstance(error, OutOfTime) else code
         text = str(error)
-    elif code := sqlstate_of(error):
+    else:
+        code = sqlstate_of(error) or code
+        text = (None if may_quote_payload else _text_without_secrets(error)) or _safe_words(error)
+    return {"error.type": code, "error": text, "stack": _stack(error) or _stack(error.__cause__) or None}
+
+
+def _text_without_secrets(error: BaseException) -> str:
+    original = database_error_in(error) or error
+    if not sqlstate_of(error) and (isinstance(original, ValueError) or type(original).__name__ == "ProgrammingError"):
+        return "a setting such as the database's URL is invalid; text hidden, as it may quote the password"
+    return _MAY_BE_SECRET.sub("(hidden)", _text_of(original)).strip()
+
+
+def _safe_words(error: BaseException) -> str:
+    text = _text_of(error)
+    words = [cause for cause in _CAUSES if cause in text]
+    if sqlstate_of(error):
+        from_database = database_error_in(error)
         details = getattr(from_database, "diag", from_database)
         names = [f"{what} {name}" for what in ("constraint", "table", "column") if (name := getattr(details, f"{what}_name", None))]
-        text = ", ".join([type(from_database).__name__, *names])
-    else:
-        code, text = kind, "text hidden, as it may quote the payload; on_error gets the whole error"
-    return {"error.type": code, "error": text, "stack": _stack(error) or _stack(error.__cause__) or None}
+        words = [type(from_database).__name__, *words, *names]
+    return ", ".join(words) or _HIDDEN
+
+
+def _text_of(error: BaseException) -> str:
+    try:
+        return str(error)
+    except Exception:  # The application's own `__str__` may fail.
+        return ""
 
 
 def of_record(record: object) -> dict[str, object]:

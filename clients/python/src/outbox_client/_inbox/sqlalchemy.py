@@ -1,19 +1,20 @@
 """An inbox's transaction on SQLAlchemy. The inbox holds the connection, and the handler gets a session inside it."""
 
-from collections.abc import AsyncGenerator, Callable, Generator
-from contextlib import asynccontextmanager, closing, contextmanager, suppress
+from collections.abc import AsyncGenerator, Callable
+from contextlib import AbstractContextManager, asynccontextmanager, nullcontext, suppress
 from copy import copy
 from typing import Any
 
 from sqlalchemy import Connection, Engine, Transaction
-from sqlalchemy.exc import DBAPIError, PendingRollbackError, UnboundExecutionError
+from sqlalchemy.exc import PendingRollbackError, UnboundExecutionError
 
 from .._adapters.base import Adapter
 from .._adapters.sqlalchemy_transactions import of_inboxes, top_of
-from .._calls import Call, T, only_value
+from .._calls import Call, T
 from .._errors import NotCommitted, SetupError
 from .._statements import Style, statement
-from .database import ABORTED, ENDED, OUTER_TRANSACTION, Checkout, Database, Work, allow_commit, explaining_failed_check, is_from, plain_sql
+from .database import ABORTED, ENDED, OUTER_TRANSACTION, Checkout, Database, Work, allow_commit, explaining_failed_check, plain_sql
+from .sqlalchemy_scoped import HandlerRegistry
 from .sqlalchemy_session import HandlerSession, handler_session_class
 
 
@@ -24,10 +25,10 @@ class Sessions(Database):
         self.is_async = is_async
         self._schema = schema
         self._factory = getattr(given, "session_factory", given)
-        self._registry = getattr(given, "registry", None)
         if not hasattr(self._factory, "class_"):
             raise TypeError(f"pass sessionmaker(engine) or async_sessionmaker(engine), not a {type(self._factory).__name__}")
         self.require_kind(is_async=hasattr(self._factory.class_, "sync_session_class"))
+        self._registry = None if given is self._factory else HandlerRegistry.of(given)
 
     async def check_out(self, timeout: float | None) -> Checkout:
         checkout = _SessionCheckout(self._new_session(), self._registry, self._schema)
@@ -49,7 +50,7 @@ class Sessions(Database):
 class _SessionCheckout(Checkout):
     _connection: Connection
 
-    def __init__(self, session: Any, registry: Any, schema: str) -> None:
+    def __init__(self, session: Any, registry: HandlerRegistry | None, schema: str) -> None:
         self.schema = schema
         self._given = session
         self._session: HandlerSession = getattr(session, "sync_session", session)
@@ -78,7 +79,7 @@ class _SessionCheckout(Checkout):
         style: Style = "dollar" if self._connection.dialect.paramstyle == "numeric_dollar" else "percent"
         sql, values = statement(call.name, call.make_arguments(), self.schema, style)
         with Adapter(self._connection).translating_errors(call):
-            return call.result(await self._call(lambda: self._fetch(sql, values)))
+            return call.result(await self._call(lambda: self._connection.exec_driver_sql(sql, tuple(values)).scalar()))
 
     async def execute(self, sql: str) -> None:
         await self._call(lambda: self._connection.exec_driver_sql(sql))
@@ -88,8 +89,7 @@ class _SessionCheckout(Checkout):
         of_inboxes.add(self._connection)
         with self._as_scoped_session():
             await work(self._given)
-            if self._registry is not None and self._registry.has() and self._registry() is not self._given:
-                raise NotCommitted("the handler removed its scoped session, and the next one is outside the inbox's transaction")
+        with self._as_scoped_session():  # For the commit's listeners. Tasks that the handler has started are left out.
             await self._call(self._check)
 
     def is_lost(self) -> bool:
@@ -107,18 +107,6 @@ class _SessionCheckout(Checkout):
         result: T = function() if self._given is self._session else await self._given.run_sync(lambda _: function())
         return result
 
-    def _fetch(self, sql: str, values: list[Any]) -> object:
-        """Uses the driver's cursor, which saves a tenth of a message's time. Errors are still SQLAlchemy's."""
-        pooled, dialect = self._connection.connection, self._connection.dialect
-        try:
-            with closing(pooled.cursor()) as cursor:
-                cursor.execute(sql, values)
-                return only_value(tuple(cursor.fetchone() or ()))
-        except dialect.loaded_dbapi.Error as error:
-            if dialect.is_disconnect(error, pooled, None):
-                self._connection.invalidate(error)
-            raise DBAPIError.instance(sql, None, error, dialect.loaded_dbapi.Error, dialect=dialect) from error
-
     def _begin(self) -> Transaction:
         if getattr(self._connection.connection.dbapi_connection, "autocommit", False):
             raise SetupError("the inbox needs an engine whose isolation level is not AUTOCOMMIT")
@@ -135,21 +123,16 @@ class _SessionCheckout(Checkout):
             raise NotCommitted(ENDED)
         with explaining_failed_check():
             try:
-                self._session.commit_to_inbox(is_commit_next=not self.is_in_test)
+                self._session.commit_to_inbox()
             except PendingRollbackError:  # The handler caught the error of a flush.
                 raise NotCommitted(ABORTED) from None
             self._session.leave_inbox()
             if level := top_of(self._connection):
                 level.check_complete()
                 level.root().check_complete()
-            self._connection.exec_driver_sql(self._check_sql())
-
-    def _check_sql(self) -> str:
-        driver = self._connection.connection.driver_connection
-        if self.is_in_test or getattr(driver, "prepare_threshold", None) == 0:  # Two statements can't be prepared.
-            return plain_sql("allow_commit")
-        # psycopg 3 notices the COMMIT and sends no other, which saves a round trip.
-        return allow_commit(driver, commit="COMMIT") if is_from(driver, "psycopg") else allow_commit(driver)
+            driver = self._connection.connection.driver_connection
+            prepares_all = getattr(driver, "prepare_threshold", None) == 0  # Two statements can't be prepared.
+            self._connection.exec_driver_sql(plain_sql("allow_commit") if self.is_in_test or prepares_all else allow_commit(driver))
 
     def _roll_back(self) -> None:
         """Raises nothing, because that would hide the handler's error."""
@@ -164,17 +147,5 @@ class _SessionCheckout(Checkout):
         except Exception:
             self._connection.invalidate()
 
-    @contextmanager
-    def _as_scoped_session(self) -> Generator[None]:
-        """Code that uses the scoped session, such as Flask's `db.session`, must get the handler's."""
-        if self._registry is None:
-            yield
-            return
-        before = self._registry() if self._registry.has() else None
-        self._registry.set(self._given)
-        try:
-            yield
-        finally:
-            self._registry.clear()
-            if before is not None:
-                self._registry.set(before)
+    def _as_scoped_session(self) -> AbstractContextManager[None]:
+        return nullcontext() if self._registry is None else self._registry.lending(self._given, self._session)

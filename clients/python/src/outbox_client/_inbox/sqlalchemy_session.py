@@ -1,35 +1,58 @@
 """The session that a handler gets. It is a subclass of the application's own, so that class and its events stay as they are."""
 
+from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, cast
 
-from sqlalchemy import ClauseElement, Connection, Engine, NestedTransaction, event
+from sqlalchemy import ClauseElement, Connection, Engine, event, inspect
 from sqlalchemy.orm import Session, SessionTransaction
 
 from .._adapters.sqlalchemy_transactions import kind_of
 from .._errors import NotCommitted, NotInTransaction, OutboxError, SetupError
 from .database import CAUGHT_INSIDE
 
+_CLOSED = (
+    "the handler closed its session without a commit, as remove() and the end of a Flask app context do; "
+    "commit first, or leave it open for the inbox to commit"
+)
+_ROLLED_BACK = "an inner app context or task rolled back the handler's session, and with it other work; use begin_nested() there"
+
+
+@dataclass(eq=False)
+class _Statement:
+    select: ClauseElement | None = None
+
 
 class HandlerSession(Session):
-    """It works in a savepoint on the inbox's connection, so its commit and rollback can't touch the inbox row."""
+    """It works in a savepoint on the inbox's connection, so its commit and rollback can't touch the inbox row.
+
+    With a scoped session, inner scopes such as an app context or a task share it. They must not discard another scope's work.
+    """
 
     _inbox_connection: Connection | None = None
     _inbox_failure: OutboxError | None = None  # It fails the message, even if the handler catches it.
     _inbox_has_left = False
-    _inbox_may_have_written = False
+    _inbox_is_flushing = False
+    _inbox_scope: object = None  # None is the handler's own.
+    _inbox_scope_found_it_in_use = False
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        self._inbox_work: dict[object, object] = {}  # The scope of each statement and changed row, since the last commit or rollback
+        super().__init__(*args, **kwargs)
 
     def join_inbox(self, connection: Connection) -> None:
         self.bind = self._inbox_connection = connection
         self.join_transaction_mode = "create_savepoint"
-        self._inbox_selects: list[ClauseElement] = []  # Since the last commit or rollback
 
-    def commit_to_inbox(self, *, is_commit_next: bool) -> None:
+    def enter_scope(self, scope: object) -> None:
+        if scope != self._inbox_scope:
+            self._inbox_note_rows()
+            self._inbox_scope = scope
+            self._inbox_scope_found_it_in_use = self.in_transaction() or len(self.identity_map) > 0
+
+    def commit_to_inbox(self) -> None:
         if self._inbox_failure:
             raise self._inbox_failure
-        if is_commit_next and self.is_active:
-            self.flush()
-            _skip_release(self.get_transaction())
         self.commit()
 
     def leave_inbox(self) -> None:
@@ -38,6 +61,9 @@ class HandlerSession(Session):
             self.rollback()  # A close alone would skip the application's rollback listeners, and send waiting Celery tasks.
         finally:
             super().close()
+
+    def has_left_inbox(self) -> bool:
+        return self._inbox_has_left
 
     def get_bind(self, *args: Any, **kwargs: Any) -> Engine | Connection:
         if self._inbox_has_left:
@@ -50,10 +76,19 @@ class HandlerSession(Session):
             raise self._inbox_failure
 
         if getattr(kwargs.get("clause"), "is_select", False):
-            self._inbox_selects.append(kwargs["clause"])
-        elif args or kwargs:
-            self._inbox_may_have_written = True
+            self._inbox_work[_Statement(kwargs["clause"])] = self._inbox_scope
+        elif (args or kwargs) and not self._inbox_is_flushing:
+            self._inbox_work[_Statement()] = self._inbox_scope
         return self._inbox_connection
+
+    def flush(self, *args: Any, **kwargs: Any) -> None:
+        """The rows count as the work of the scope that changed them, and not of the one whose query flushes them."""
+        self._inbox_note_rows()
+        was_flushing, self._inbox_is_flushing = self._inbox_is_flushing, True
+        try:
+            super().flush(*args, **kwargs)
+        finally:
+            self._inbox_is_flushing = was_flushing
 
     def begin(self, nested: bool = False) -> SessionTransaction:
         transaction = super().begin(nested)
@@ -61,27 +96,48 @@ class HandlerSession(Session):
         return transaction
 
     def connection(self, *args: Any, **kwargs: Any) -> Connection:
-        self._inbox_may_have_written = True
+        self._inbox_work[_Statement()] = self._inbox_scope
         return super().connection(*args, **kwargs)
 
+    def rollback(self) -> None:
+        if self._inbox_scope is not None and self._inbox_scopes_with_changes() - {self._inbox_scope}:
+            self._inbox_failure = NotCommitted(_ROLLED_BACK)
+        super().rollback()
+
     def close(self) -> None:
-        """`with session:` discards uncommitted changes, which is usually an accident."""
-        self._inbox_refuse_lost_changes()
-        super().close()
+        if self._inbox_prepare_close():
+            super().close()
 
     def reset(self) -> None:
-        self._inbox_refuse_lost_changes()
-        super().reset()
+        if self._inbox_prepare_close():
+            super().reset()
 
-    def _inbox_refuse_lost_changes(self) -> None:
-        if self.in_transaction() and self._inbox_may_have_changes():
-            self._inbox_failure = NotCommitted("the handler closed its session without a commit; leave it open for the inbox to commit")
+    def _inbox_prepare_close(self) -> bool:
+        """Fails the message if closing discards changes, which is usually an accident. Returns False if another scope needs the session."""
+        with_changes = self._inbox_scopes_with_changes()
+        is_inner = self._inbox_scope is not None
+        if is_inner and self._inbox_scope not in with_changes:
+            return not (with_changes or self._inbox_scope_found_it_in_use)
 
-    def _inbox_may_have_changes(self) -> bool:
-        if self._inbox_may_have_written or self.new or self.deleted or any(map(self.is_modified, self.dirty)):
+        if with_changes:
+            self._inbox_failure = NotCommitted(_CLOSED)
+        return True
+
+    def _inbox_note_rows(self) -> None:
+        for row in (*self.new, *self.deleted, *filter(self.is_modified, self.dirty)):
+            self._inbox_work.setdefault(inspect(row), self._inbox_scope)
+
+    def _inbox_scopes_with_changes(self) -> set[object]:
+        if not self.in_transaction():
+            return set()
+        self._inbox_note_rows()
+        return {scope for work, scope in self._inbox_work.items() if self._inbox_may_change(work)}
+
+    def _inbox_may_change(self, work: object) -> bool:
+        if not isinstance(work, _Statement) or work.select is None:
             return True
         # A SELECT can write through a function or a WITH clause.
-        return any(kind_of(str(it.compile(self._inbox_connection))) not in ("read", "lock") for it in self._inbox_selects)
+        return kind_of(str(work.select.compile(self._inbox_connection))) not in ("read", "lock")
 
 
 class _CheckedBlock(SessionTransaction):
@@ -97,19 +153,10 @@ class _CheckedBlock(SessionTransaction):
 @lru_cache  # Bounded, because each sessionmaker() creates a class.
 def handler_session_class(own: type[Session]) -> type[HandlerSession]:
     subclass = type(own.__name__, (HandlerSession, own), {})
-    event.listen(subclass, "after_transaction_end", _forget_writes)
+    event.listen(subclass, "after_transaction_end", _forget_work)
     return subclass
 
 
-def _skip_release(transaction: SessionTransaction | None) -> None:
-    """COMMIT releases the savepoint too, so this saves a round trip. The flag is private, and without it RELEASE just runs."""
-    connections = getattr(transaction, "_connections", {})
-    for key, entry in connections.items():
-        match entry:
-            case (connection, NestedTransaction() as savepoint, True, False):  # The flags mean "commit it" and "close it".
-                connections[key] = (connection, savepoint, False, False)
-
-
-def _forget_writes(session: HandlerSession, transaction: SessionTransaction) -> None:
+def _forget_work(session: HandlerSession, transaction: SessionTransaction) -> None:
     if transaction.parent is None:
-        session._inbox_may_have_written, session._inbox_selects = False, []
+        session._inbox_work.clear()

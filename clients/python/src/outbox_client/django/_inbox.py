@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 from typing import Any
 
-from django.db import DEFAULT_DB_ALIAS, connections, transaction
+from django.db import DEFAULT_DB_ALIAS, Error, connections, transaction
 
 from .._adapters.django import Django, is_from_test
 from .._calls import Call, T
@@ -20,6 +20,8 @@ from .._inbox.delivery import HandleOutcome
 from ._settings import schema
 
 Handler = Callable[[ReceivedMessage], object]
+
+_CLOSED = "the handler closed its connection, as close_old_connections() does; call that outside the handler"
 
 
 class Inbox:
@@ -93,12 +95,18 @@ class _DjangoCheckout(Checkout):
         try:
             with self._connection.execute_wrapper(rollbacks):
                 await work()
+        except Error as error:
+            if self._connection.closed_in_transaction:
+                raise NotCommitted(_CLOSED) from error
+            raise
         finally:
             # An unfinished generator can leave a block open. Django would then end that block in place of the inbox's.
             left_open = self._connection.atomic_blocks[depth:]
             for block in reversed(left_open):
                 block.__exit__(NotCommitted, None, None)
 
+        if self._connection.closed_in_transaction:
+            raise NotCommitted(_CLOSED)
         if left_open:
             raise NotCommitted("the handler left an atomic block open")
         if rollbacks.has_seen_one:
