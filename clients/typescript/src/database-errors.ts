@@ -13,6 +13,8 @@ interface DriverError {
   meta?: DriverError & { driverAdapterError?: { cause?: { originalCode?: string; originalMessage?: string } } };
 }
 
+export const RECEIVED_AGAIN = "the inbox has already received this message: remove the call of receive from the handler";
+
 const BROKEN_SOCKET: unknown[] = ["ECONNRESET", "EPIPE", "ETIMEDOUT"];
 
 /** Returns the error to throw. Any that is not about the outbox, such as a deadlock, stays the driver's own. */
@@ -31,6 +33,7 @@ export function translate(error: unknown, schema: string): unknown {
   if (code === "OB003") {
     return new SetupError(`the outbox's schema ${JSON.stringify(schema)} was renamed or copied: run \`outbox migrate\` for it`);
   }
+  if (code === "OB004") return new SetupError(RECEIVED_AGAIN);
   if (code === "42883" || code === "3F000" || code === "42P01") {
     return new SetupError(
       `the outbox's schema ${JSON.stringify(schema)} is missing or too old (SQLSTATE ${code}): ` +

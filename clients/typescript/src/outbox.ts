@@ -4,10 +4,12 @@ import type { ReceivedMessage } from "./consumer/read.js";
 import { type MessageOf, toArguments } from "./message.js";
 import { schemaName } from "./schema-name.js";
 import { type Source, wakeBody } from "./source.js";
-import { cancel, enqueue, enqueueMany, type MessageRef, receive, reschedule } from "./statements.js";
+import { cancel, enqueue, enqueueMany, inboxRow, type MessageRef, receive, reschedule } from "./statements.js";
 import { activeTrace } from "./trace.js";
 import { transact } from "./transaction/begin.js";
 import { call, type Run } from "./transaction/call.js";
+import { refuseSecondReceive } from "./transaction/handler-rules.js";
+import { handlersAround } from "./transaction/lookup.js";
 import { requireAwait } from "./transaction/unread-answer.js";
 import { type Logger, Waker, warn } from "./waker.js";
 
@@ -20,11 +22,14 @@ export interface OutboxOptions {
   wakeQueueUrl?: string | undefined;
   /** The `SQSClient` for wakes. The default is a new one for the queue's region. */
   sqs?: AwsClient | undefined;
-  /** Gets the warnings about wakes, and the log of an `Inbox`. The default is `console`. */
+  /** Gets the warnings, and the log of an `Inbox`. The default is `console`. */
   logger?: Logger | undefined;
 }
 
 const OPTIONS: string[] = ["schema", "source", "wakeQueueUrl", "sqs", "logger"] satisfies (keyof OutboxOptions)[];
+const SEPARATE_COMMIT =
+  "outbox.transaction inside a handler commits separately, so each retry of the message repeats its work: " +
+  "pass on the handler's tx, or nest with createOutbox(tx).transaction(...)";
 
 /** Create one for each database, with `createOutbox` from your library's module, such as `outbox-relay-client/prisma`. */
 export class Outbox<Tx, Options = never, Events = unknown> {
@@ -35,7 +40,7 @@ export class Outbox<Tx, Options = never, Events = unknown> {
   /** Undefined if the source's name is invalid. */
   #wakeBody: string | undefined;
   /** Shared with the outboxes of `forSource`. */
-  #warned = { ofLostWake: false };
+  #warned = { ofLostWake: false, ofSeparateCommit: false };
   /** Always the same function, so that a transaction notes it once. */
   readonly #wake = () => this.wake();
 
@@ -75,7 +80,7 @@ export class Outbox<Tx, Options = never, Events = unknown> {
    */
   async transaction<T>(work: (tx: Tx) => Promise<T>, options?: Options): Promise<T> {
     if (typeof work !== "function") throw new TypeError("outbox.transaction takes a function, such as async (tx) => ..., and no array");
-    return transact(this.adapter, "package", work, options);
+    return transact(this.adapter, "package", work, options, () => this.#warnInHandler());
   }
 
   /** Returns the row's id. If the destination already has this `messageId` and type, it adds nothing and returns the first id. */
@@ -110,9 +115,11 @@ export class Outbox<Tx, Options = never, Events = unknown> {
    */
   receive(tx: Tx, consumer: string, message: Pick<ReceivedMessage, "inboxId"> | string): Promise<boolean> {
     const messageId = typeof message === "string" ? message : message?.inboxId;
-    return requireAwait(this.adapter, tx, (onFirst) =>
+    return requireAwait(tx, (onFirst) =>
       this.#call(tx, async (run) => {
-        const isFirst = (await run(receive(consumer, messageId))) === "true";
+        const statement = receive(consumer, messageId);
+        refuseSecondReceive(this.adapter, tx, inboxRow(this.schema, statement));
+        const isFirst = (await run(statement)) === "true";
         if (isFirst) onFirst();
         return isFirst;
       }),
@@ -138,6 +145,12 @@ export class Outbox<Tx, Options = never, Events = unknown> {
   flushAfter<Args extends unknown[], T>(handler: (...args: Args) => T): (...args: Args) => Promise<Awaited<T>> {
     const run = async (args: Args): Promise<Awaited<T>> => await handler(...args);
     return (...args) => run(args).finally(() => this.flush());
+  }
+
+  #warnInHandler(): void {
+    if (this.#warned.ofSeparateCommit || handlersAround().length === 0) return;
+    this.#warned.ofSeparateCommit = true;
+    warn(this.logger, SEPARATE_COMMIT);
   }
 
   #call<T>(tx: Tx, body: (run: Run) => Promise<T>): Promise<T> {

@@ -8,7 +8,7 @@ import type { NodePgDatabase } from "drizzle-orm/node-postgres";
 import { pgTable, text } from "drizzle-orm/pg-core";
 import type { Knex } from "knex";
 import type { Kysely } from "kysely";
-import { Inbox, Outbox } from "outbox-relay-client";
+import { type Handler, Inbox, Outbox, SetupError } from "outbox-relay-client";
 import { createOutbox } from "outbox-relay-client/pg";
 import { withRollback } from "outbox-relay-client/testing";
 import pg from "pg";
@@ -192,28 +192,90 @@ for (const [name, connect] of Object.entries(libraries)) {
       assert.deepEqual(await database.effects(), ["a", "b"]);
     });
 
-    test("a receive without await commits no duplicate, whoever began the transaction", async (t) => {
+    test("a receive without await commits no duplicate in the package's transaction", async (t) => {
+      const { outbox, write } = await database.consumer(t, connect);
+      const id = randomUUID();
+      const careless = async (tx: unknown) => {
+        if (!outbox.receive(tx, "billing", id)) return;
+        await write(tx, "a");
+      };
+      await outbox.transaction(careless);
+      await assert.rejects(outbox.transaction(careless), /add the missing await/);
+      assert.deepEqual(await database.effects(), ["a"]);
+    });
+
+    test("a receive may be awaited later, whoever began the transaction", async (t) => {
       const { library, outbox, write } = await database.consumer(t, connect);
       for (const transaction of [outbox.transaction.bind(outbox), library.ownTransaction]) {
         const id = randomUUID();
-        const careless = async (tx: unknown) => {
-          if (!outbox.receive(tx, "billing", id)) return;
-          for (const text of ["a", "b", "c", "d"]) await write(tx, text);
+        const patient = async (tx: unknown) => {
+          const isFirst = outbox.receive(tx, "billing", id);
+          await new Promise(setImmediate);
+          if (await isFirst) await write(tx, "a");
         };
-        const lacksAwait = (error: unknown) => /add the missing await/.test(inspect(error));
-        // The application's own COMMIT can overtake the answer. The first delivery then fails whole, and the queue repeats it.
-        const deliver = async (retries: number): Promise<unknown> =>
-          transaction(careless).catch((error) => (retries > 0 && lacksAwait(error) ? deliver(retries - 1) : Promise.reject(error)));
-        await deliver(transaction === library.ownTransaction ? 10 : 0);
-        await assert.rejects(transaction(careless), lacksAwait);
-
-        await transaction(async (tx) => {
-          const answer = outbox.receive(tx, "billing", id);
-          await write(tx, "late");
-          assert.equal(await answer, false);
-        });
-        assert.deepEqual(await database.column("DELETE FROM effect RETURNING text"), ["a", "b", "c", "d", "late"]);
+        await transaction(patient);
+        await transaction(patient);
       }
+      assert.deepEqual(await database.effects(), ["a", "a"]);
+    });
+
+    test("a receive that was left in the handler fails the message, and the log says to remove it", async (t) => {
+      const { inbox, outbox, sql, log } = await database.consumer(t, connect, { poolSize: 2 });
+      const handlers: Handler<unknown>[] = [
+        (tx, message) => swallow(() => outbox.receive(tx, "billing", message)),
+        (tx, message) => sql(tx)`SELECT outbox.receive('billing', ${message.inboxId}::text::uuid)::text`,
+      ];
+      for (const handler of handlers) {
+        await assert.rejects(inbox.handle(recordOf(), handler));
+        assert.match(String(log.pop()?.error), /remove the call of receive/);
+      }
+      // This call would wait for its own handler's row.
+      const inSecond: Handler<unknown> = (_, message) => outbox.transaction((tx) => outbox.receive(tx, "billing", message));
+      await assert.rejects(inbox.handle(recordOf(), inSecond), SetupError);
+      assert.equal(await inbox.handle(recordOf(), (tx, message) => outbox.receive(tx, "mail", message)), "handled");
+    });
+
+    test("a second transaction in a handler commits separately and warns once, and the advised way nests", async (t) => {
+      const { library, write } = await database.consumer(t, connect, { poolSize: 2 });
+      const warnings: string[] = [];
+      const options = { logger: { warn: (line: string) => warnings.push(line), error() {} } };
+      const outbox = library.createOutbox(options);
+      const inbox = new Inbox(outbox, "billing");
+      const failAfter = (work: Handler<unknown>) => assert.rejects(inbox.handle(recordOf(), (...given) => work(...given).then(decline)), /declined/);
+
+      await failAfter((tx) => library.createOutbox(options, tx).transaction((inner) => write(inner, "nested")));
+      await outbox.transaction((tx) => write(tx, "outside"));
+      assert.equal(warnings.length, 0);
+
+      for (const text of ["a", "b"]) await failAfter(() => outbox.transaction((tx) => write(tx, text)));
+      assert.deepEqual(await database.effects(), ["a", "b", "outside"]);
+      assert.equal(warnings.length, 1);
+      assert.match(String(warnings), /commits separately.*createOutbox\(tx\)\.transaction/);
+    });
+
+    test("the deadline only lowers timeouts, and sends no SET if the schema has its function", async (t) => {
+      const { owner } = database;
+      const login = new URL(database.applicationUrl).username;
+      await owner.query(`ALTER ROLE ${login} SET statement_timeout = '20s'; ALTER ROLE ${login} SET lock_timeout = '1d'`);
+      t.after(() => owner.query(`ALTER ROLE ${login} RESET statement_timeout; ALTER ROLE ${login} RESET lock_timeout`));
+      let hasSet = false;
+      const proxy = await countingProxy(database.applicationUrl, (data) => {
+        hasSet ||= /set_config|\bSET (LOCAL|TRANSACTION)/.test(data.toString("latin1"));
+      });
+      t.after(proxy.close);
+      const { outbox, sql, log } = await database.consumer(t, connect, { url: proxy.url });
+      const noteSettings = (tx: unknown) => sql(tx)`
+        INSERT INTO effect SELECT concat_ws(' ', current_setting('statement_timeout'),
+          current_setting('lock_timeout')::interval BETWEEN '1 ms' AND '30 s',
+          current_setting('idle_in_transaction_session_timeout')::interval BETWEEN '1 ms' AND '60 s') RETURNING text`;
+      const consume = () => new Inbox(outbox, "billing").consume({ Records: [recordOf()] }, contextWith(60_000), noteSettings);
+
+      await consume();
+      assert.equal(hasSet, false);
+      await owner.query("ALTER FUNCTION outbox.limit_time RENAME TO missing");
+      await consume().finally(() => owner.query("ALTER FUNCTION outbox.missing RENAME TO limit_time"));
+      assert.deepEqual([await database.effects(), hasSet], [["20s t t", "20s t t"], true]);
+      assert.deepEqual(log.map(({ message }) => message), ["batch consumed", "batch consumed"]);
     });
   });
 }

@@ -1,6 +1,7 @@
 // Whatever a handler does, an acknowledged message has its effects exactly once. SEED and ROUNDS work as in property.test.ts.
 
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
@@ -25,8 +26,12 @@ await database.owner.query(`
 
 const decline = () => Promise.reject(new Error("declined"));
 
+/** Makes the handler return early, without an error. */
+const SKIP = Symbol("skip");
+const skipUnless = (isFirst: boolean) => (isFirst ? undefined : SKIP);
+
 /** What a handler may do between its effects. */
-function mishapsOf({ sql, write, savepoint }: Consumer) {
+function mishapsOf({ outbox, sql, write, savepoint }: Consumer) {
   const disconnect = (tx: unknown) => sql(tx)`SELECT pg_terminate_backend(pg_backend_pid())::text`;
   return {
     throw: decline,
@@ -36,12 +41,15 @@ function mishapsOf({ sql, write, savepoint }: Consumer) {
     "commit and throw": async (tx) => sql(tx)`COMMIT`.then(decline),
     "roll back and go on": (tx) => swallow(() => sql(tx)`ROLLBACK`),
     "break a deferred constraint": (tx) => sql(tx)`INSERT INTO note SELECT txid_current() FROM generate_series(1, 2) RETURNING text`,
+    // As the first line of a callback from before `Inbox`.
+    "receive again": (tx, id) => outbox.receive(tx, "billing", id).then(skipUnless),
+    "receive again in SQL": (tx, id) => sql(tx)`SELECT outbox.receive('billing', ${id}::text::uuid)::text`.then(() => skipUnless(false)),
     "run late": () => sleep(LATE_MS),
     "lose the connection": disconnect,
     "lose the connection and go on": (tx) => swallow(() => disconnect(tx)),
     "lose the connection before the commit": (tx) => sql(tx)`INSERT INTO note VALUES ('fatal' || txid_current()) RETURNING text`,
     "lose the commit's answer": (tx) => sql(tx)`SELECT ${"cut at the end"}::text`,
-  } satisfies Record<string, (tx: unknown) => PromiseLike<unknown>>;
+  } satisfies Record<string, (tx: unknown, inboxId: string) => PromiseLike<unknown>>;
 }
 
 /** Resolves to whether the message was acknowledged. */
@@ -50,15 +58,16 @@ type Deliver = (record: object, handler: (tx: unknown) => Promise<void>, isLate:
 /** Delivers one message to random handlers, in two waves of parallel copies, and then to a correct one. Returns what went wrong. */
 async function play(consumer: Consumer, deliver: Deliver, seed: number, mishaps = Object.entries(mishapsOf(consumer))) {
   const { below, pick } = seeded(seed);
-  const record = recordOf();
+  const id = randomUUID();
+  const record = recordOf({}, id);
   const effects = [
     (tx: unknown) => consumer.write(tx, "first"),
     (tx: unknown) => consumer.outbox.enqueue(tx, messageOf({ payload: "follow-up" })),
     (tx: unknown) => consumer.savepoint(tx, (inner) => consumer.write(inner, "last")),
   ];
   const story: string[] = [];
-  const inOrder = (steps: ((tx: unknown) => PromiseLike<unknown>)[]) => async (tx: unknown) => {
-    for (const step of steps) await step(tx);
+  const inOrder = (steps: ((tx: unknown, inboxId: string) => PromiseLike<unknown>)[]) => async (tx: unknown) => {
+    for (const step of steps) if ((await step(tx, id)) === SKIP) return;
   };
   const deliverCopy = () => {
     const [name, mishap] = pick(mishaps);
@@ -115,7 +124,7 @@ for (const [name, connect] of Object.entries({ ...libraries, ...olderLibraries }
       const message = await readMessage(record);
       return resolves(outbox.transaction(async (tx) => (await outbox.receive(tx, "billing", message)) && handler(tx)));
     };
-    const whileConnected = Object.entries(mishapsOf(consumer)).filter(([mishap]) => !mishap.startsWith("lose"));
+    const whileConnected = Object.entries(mishapsOf(consumer)).filter(([mishap]) => !/^(lose|receive)/.test(mishap));
     for (let seed = 0; !(await play(consumer, deliver, seed, whileConnected)); seed++) assert(seed < 50, "the test finds no fault");
   });
 }

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { context, SpanKind, type SpanOptions, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import { PrismaPg } from "@prisma/adapter-pg";
+import type { Kysely } from "kysely";
 import { Inbox, readMessage } from "outbox-relay-client";
 import { createOutbox as forPg } from "outbox-relay-client/pg";
 import { createOutbox as forPrisma } from "outbox-relay-client/prisma";
@@ -87,6 +88,22 @@ test("the log says why connecting failed, and hides a URL", async () => {
   await assert.rejects(new Inbox(forPg(pool as never, { logger }), "billing").handle(recordOf(), nothing));
   assert.deepEqual(logger.lines.map((line) => [line["error.type"], line.error]), [["connection", "no SSL at (URL hidden)"]]);
   assert.doesNotMatch(JSON.stringify(logger.lines), /s3cret/);
+});
+
+test("the log names the cause if a handler doesn't fit its transaction", async (t) => {
+  const { inbox, sql, log } = await database.consumer(t, libraries.Kysely ?? assert.fail());
+  await assert.rejects(inbox.handle(recordOf(), async (tx) => (tx as Kysely<unknown>).transaction()));
+  await assert.rejects(inbox.handle(recordOf(), (tx) => sql(tx)`SET TRANSACTION ISOLATION LEVEL SERIALIZABLE`));
+  assert.match(String(log[0]?.error), /transaction method for a Transaction is not supported/);
+  assert.match(String(log[1]?.error), /must be called before any query/);
+});
+
+test("the inbox cleans itself if transactions are serializable by default", async (t) => {
+  const url = `${database.applicationUrl}?options=${encodeURIComponent("-c default_transaction_isolation=serializable")}`;
+  const { inbox, log } = await database.consumer(t, pg, { url, keepDays: ONE_MICROSECOND });
+  await database.owner.query("TRUNCATE outbox.inbox"); // One step covers only a small table.
+  await inbox.handle(recordOf(), nothing);
+  assert.deepEqual([await consumers(), log], [[], []]);
 });
 
 test("Lambda's deadline replaces Prisma's default timeout, but not the inbox's own", async (t) => {

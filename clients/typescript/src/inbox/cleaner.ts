@@ -2,17 +2,18 @@
 
 import { translate } from "../database-errors.js";
 import { STATEMENTS } from "../generated/statements.js";
+import { queryText } from "../result.js";
 import { render } from "../schema-name.js";
 import { transact } from "../transaction/begin.js";
 import { scopeOf } from "../transaction/lookup.js";
 import type { Scope } from "../transaction/scope.js";
 import type { Library } from "../transaction/traits.js";
-import { type TimeLeft, within } from "./time-limit.js";
+import { lowerTimeouts, type TimeLeft, within } from "./time-limit.js";
 
 /** A step examines about 3,500 rows. */
 const MESSAGES_PER_STEP = 100;
-/** For a statement, a lock, and a pause such as a frozen function's. */
-const LIMITS_MS = ["1000", "1000", "60000"];
+/** A pause may be a frozen function's, but also a busy process's. */
+const LIMITS_MS = { statement: 1000, lock: 1000, pause: 60_000 };
 
 export class Cleaner<Tx> {
   /** The first message makes a step due, because a process may handle only one. */
@@ -35,9 +36,12 @@ export class Cleaner<Tx> {
   async #step(): Promise<void> {
     await transact(this.library, "package", async (tx) => {
       const scope = scopeOf(tx) as Scope;
-      const query = (sql: string, values: string[] = []) => scope.track(this.library.query(scope.tx as Tx, sql, values));
-      await query(STATEMENTS.read_committed);
-      await query(STATEMENTS.limit_time, LIMITS_MS);
+      const query = (sql: string, values?: string[]) => scope.track(queryText(this.library, scope.tx as Tx, sql, values));
+      // RDS Proxy pins a connection after a SET.
+      if ((await query(STATEMENTS.isolation_level)) !== "read committed") {
+        await scope.track(this.library.query(scope.tx as Tx, STATEMENTS.read_committed, []));
+      }
+      await lowerTimeouts(query, this.schema, LIMITS_MS);
       await query(render(STATEMENTS.purge_inbox, this.schema));
     }).catch((error) => {
       throw translate(error, this.schema);

@@ -4,11 +4,11 @@
 //                                           false: COMMIT, with nothing written
 
 import { types } from "node:util";
-import { isSocketBroken } from "../database-errors.js";
+import { isSocketBroken, translate } from "../database-errors.js";
 import { OutboxError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
 import { queryText } from "../result.js";
-import type { Statement } from "../statements.js";
+import { inboxRow, type Statement } from "../statements.js";
 import { transact } from "../transaction/begin.js";
 import { call } from "../transaction/call.js";
 import { endHandler } from "../transaction/confirm.js";
@@ -18,7 +18,7 @@ import { inSavepoint } from "../transaction/savepoint.js";
 import type { Scope } from "../transaction/scope.js";
 import type { Library } from "../transaction/traits.js";
 import { isDisconnected, OutOfTimeError, ReadOnlyError } from "./failure.js";
-import { asTimeout, type TimeLeft, within } from "./time-limit.js";
+import { asTimeout, lowerTimeouts, type TimeLeft, within } from "./time-limit.js";
 
 /** After a failover, all connections of a pool are stale. The libraries' pools have ten by default. */
 const MOST_RECONNECTS = 10;
@@ -62,6 +62,8 @@ function refuseOuterTransaction<Tx>(library: Library<Tx>): void {
 export class Delivery<Tx, Options> {
   /** While this is true, a failure says nothing about the message. */
   isConnecting = false;
+  /** Until then, no error can quote the payload. */
+  hasCalledHandler = false;
   readonly #plan: Plan<Tx, Options>;
   #scope: Scope | undefined;
   #isOutOfTime = false;
@@ -125,13 +127,15 @@ export class Delivery<Tx, Options> {
 
   /** The server gets the deadline too. Otherwise an abandoned statement would keep the inbox row locked for every further delivery. */
   async #checkServer(scope: Scope): Promise<void> {
-    const { library, timeLeft } = this.#plan;
+    const { library, schema, timeLeft } = this.#plan;
     const query = (sql: string, values?: string[]) => scope.track(queryText(library, scope.tx as Tx, sql, values));
 
     // A duplicate that waits for a lock must leave time for the other messages.
     const left = timeLeft();
-    const limits = [left + ROLLBACK_MS / 2, left / 2, left + ROLLBACK_MS].map((ms) => String(asTimeout(ms)));
-    const readOnly = await (left === Infinity ? query(STATEMENTS.read_only) : query(STATEMENTS.limit_time, limits));
+    const limits = { statement: left + ROLLBACK_MS / 2, lock: left / 2, pause: left + ROLLBACK_MS };
+    const readOnly = await (left === Infinity ? query(STATEMENTS.read_only) : lowerTimeouts(query, schema, limits)).catch((error) => {
+      throw translate(error, schema);
+    });
     if (readOnly !== "on") return;
 
     this.#foundReadOnly = true;
@@ -147,7 +151,7 @@ export class Delivery<Tx, Options> {
     this.isConnecting = false;
     if ((await call(library, schema, tx, async (run) => run(receive))) === "false") return "duplicate";
 
-    scope.transaction.rules = new HandlerRules(scope);
+    scope.transaction.rules = new HandlerRules(scope, inboxRow(schema, receive));
     // This takes the place of the first check. More follow only if the handler has left work running.
     const usualCheck = scope.check;
     scope.check = () => {
@@ -156,6 +160,7 @@ export class Delivery<Tx, Options> {
     };
     if (!scope.live) throw new OutOfTimeError();
 
+    this.hasCalledHandler = true;
     const returned = await handler(tx);
     if (types.isGeneratorObject(returned)) throw new OutboxError("the handler is a generator, so it never ran: pass an async function");
     // A mock's result or knex's `tx` can be a function too, but both are proxies.

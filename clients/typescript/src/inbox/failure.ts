@@ -1,6 +1,6 @@
 // Describes a failure for the log. The text of an error may quote the payload, so it is logged only if it is known to be safe.
 
-import { postgresError } from "../database-errors.js";
+import { postgresError, RECEIVED_AGAIN } from "../database-errors.js";
 import { OutboxError } from "../errors.js";
 
 export class OutOfTimeError extends OutboxError {
@@ -24,6 +24,25 @@ const DISCONNECTED_CODE = /^(25006|25P0[34]|57P..|08(?!P01)...|CONNECTION_(CLOSE
 /** pg and TypeORM have no code for it. */
 const DISCONNECTED_TEXT = /Connection terminated unexpectedly|and is not queryable|^Query runner already released/;
 const CONSTANT = /^(\d[\dA-Z]{4}|[A-Z]\d{4}|[A-Z]{2}\d{3}|[A-Z_]{3,40})$/;
+/** What Postgres and the libraries say to a handler that doesn't fit its transaction. Only these words are logged. */
+const CAUSES = [
+  RECEIVED_AGAIN,
+  "remove the call of receive_for from the handler",
+  "a handler of the inbox must not commit",
+  "SET TRANSACTION ISOLATION LEVEL must be called before any query",
+  "SET TRANSACTION ISOLATION LEVEL must not be called in a subtransaction",
+  "canceling statement due to statement timeout",
+  "canceling statement due to lock timeout",
+  "current transaction is aborted",
+  "permission denied",
+  "calling the transaction method for a Transaction is not supported",
+  "calling the controlled transaction method for a Transaction is not supported",
+  "calling the connection method for a Transaction is not supported",
+  "Client has already been connected",
+  "timeout exceeded when trying to connect",
+  "Timeout acquiring a connection",
+  "cannot be executed on an expired transaction",
+];
 
 /** A broken socket doesn't count, because it may be that of another service which the handler called. */
 export function isDisconnected(error: unknown): boolean {
@@ -38,14 +57,25 @@ export function describe(error: unknown): Record<string, string | undefined> {
     return { "error.type": Reflect.get(error, "code") ?? code ?? error.name, error: error.message, ...origin };
   }
   if (isDisconnected(error)) return { "error.type": code ?? "connection", error: "the database connection was lost", ...origin };
-  return { "error.type": code ?? "handler", error: "text hidden, as it may quote the payload; the option onError gets it", ...origin };
+  const text = textOf(error);
+  const cause = CAUSES.find((words) => text.includes(words)) ?? "text hidden, as it may quote the payload; the option onError gets it";
+  return { "error.type": code ?? "handler", error: cause, ...origin };
 }
 
-/** No payload has reached the library yet. Many of these errors have no code, so only the text explains them. */
-export function describeConnecting(error: unknown): Record<string, string | undefined> {
+/** For an error from before any payload has reached the library. Many of these have no code, so only the text explains them. */
+export function describeWithText(error: unknown, defaultType: string): Record<string, string | undefined> {
   if (error instanceof OutboxError) return describe(error);
-  const text = String(postgresError(error).message || Object(error).message || "could not connect");
-  return { ...describe(error), "error.type": codeOf(error) ?? "connection", error: text.replace(/\w+:\/\/.*/s, "(URL hidden)") };
+  const text = textOf(error) || "could not connect";
+  return { ...describe(error), "error.type": codeOf(error) ?? defaultType, error: text.replace(/\w+:\/\/.*/s, "(URL hidden)") };
+}
+
+/** An error of the AWS SDK, which has failed to fetch a body. */
+export function isFromAws(error: unknown): boolean {
+  return "$metadata" in Object(error) || Object(error).name === "CredentialsProviderError";
+}
+
+function textOf(error: unknown): string {
+  return String(postgresError(error).message || Object(error).message || "");
 }
 
 /** A SQLSTATE, or a library's or the system's code. */

@@ -8,7 +8,7 @@ import type { Library } from "../transaction/traits.js";
 import { BatchFailedError, type BatchResponse, type Counts, type GroupOf, groupInQueue, groupOnBus, type Outcome, runBatch, sqsRecordsIn } from "./batch.js";
 import { Cleaner } from "./cleaner.js";
 import { Delivery, type Result, testScope } from "./delivery.js";
-import { describe, describeConnecting } from "./failure.js";
+import { describe, describeWithText, isFromAws } from "./failure.js";
 import { countDown, type TimeLeft, within } from "./time-limit.js";
 
 /** Writes a message's effect through `tx`. It returns to commit, and throws to roll back. */
@@ -129,8 +129,9 @@ export class Inbox<Tx, Options = never> {
       const result = await delivery.run();
       return { result, count: result === "handled" ? "handled" : "copies" };
     } catch (error) {
-      if (delivery?.isConnecting) this.#log("error", "no connection to the database", { ...describeConnecting(error), ...identify(record) });
-      else this.#log("error", "message failed", { ...describe(error), ...identify(record) });
+      const mayQuotePayload = delivery ? delivery.hasCalledHandler : !isFromAws(error);
+      const cause = mayQuotePayload ? describe(error) : describeWithText(error, delivery ? "connection" : "body_in_s3");
+      this.#log("error", delivery?.isConnecting ? "no connection to the database" : "message failed", { ...cause, ...identify(record) });
       await this.#callOnError(error, record, timeLeft);
 
       return { error, count: delivery?.isConnecting ? "notTried" : "failed", endsBatch: delivery?.endsBatch(error) };
@@ -147,7 +148,9 @@ export class Inbox<Tx, Options = never> {
 
   async #clean(handled: number, timeLeft: TimeLeft): Promise<void> {
     if (handled === 0 || testScope(this.#outbox.adapter)) return;
-    await this.#cleaner?.after(handled, timeLeft).catch((error) => this.#log("warn", "could not clean the inbox", describe(error)));
+    await this.#cleaner?.after(handled, timeLeft).catch((error) => {
+      this.#log("warn", "could not clean the inbox", describeWithText(error, "connection"));
+    });
   }
 
   #log(level: "info" | "warn" | "error", message: string, fields: object = {}): void {

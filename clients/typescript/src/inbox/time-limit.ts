@@ -1,10 +1,15 @@
 // The time that is left of a Lambda invocation. Outside Lambda it never runs out.
 
+import { STATEMENTS } from "../generated/statements.js";
+import { render } from "../schema-name.js";
 import { deadline, LONGEST_MS, until } from "../timer.js";
 import { OutOfTimeError } from "./failure.js";
 
 /** Returns milliseconds, or `Infinity`. */
 export type TimeLeft = () => number;
+
+/** Runs a statement that returns one text. */
+type Query = (sql: string, values?: string[]) => Promise<string>;
 
 export function countDown(ms: number): TimeLeft {
   const end = performance.now() + ms;
@@ -23,4 +28,11 @@ export function within<T>(ms: number, work: Promise<T>): Promise<T> {
 /** Postgres and Prisma take whole numbers, and zero would mean no limit. */
 export function asTimeout(ms: number): number {
   return Math.min(Math.max(Math.ceil(ms), 1), LONGEST_MS);
+}
+
+/** Gives Postgres these limits in milliseconds, unless the application's are lower. Returns "on" if the server is read-only. */
+export async function lowerTimeouts(query: Query, schema: string, limits: { statement: number; lock: number; pause: number }) {
+  const hasFunction = (await query(render(STATEMENTS.has_limit_time, schema))) === "true";
+  const values = [limits.statement, limits.lock, limits.pause].map((ms) => String(asTimeout(ms)));
+  return query(hasFunction ? render(STATEMENTS.limit_time, schema) : STATEMENTS.limit_time_directly, values);
 }

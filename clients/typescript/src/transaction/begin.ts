@@ -13,7 +13,14 @@ const MOCKED = "the client runs no transaction: if it is a mock, use a test data
 /** The single connections on which a transaction of ours is beginning, open or ending. */
 const busy = new WeakSet<object>();
 
-export async function transact<Tx, Options, T>(library: Library<Tx, Options>, begunBy: BegunBy, work: Work<Tx, T>, options?: Options) {
+/** `onBegin` is called before a new transaction, but not before a savepoint. */
+export async function transact<Tx, Options, T>(
+  library: Library<Tx, Options>,
+  begunBy: BegunBy,
+  work: Work<Tx, T>,
+  options?: Options,
+  onBegin?: () => void,
+) {
   const client = library.db as Tx;
   const connection = library.traits?.onlyConnection;
 
@@ -32,6 +39,7 @@ export async function transact<Tx, Options, T>(library: Library<Tx, Options>, be
     throw new OutboxError(`outbox.transaction would commit separately from the open transaction: ${advice}`);
   }
 
+  onBegin?.();
   if (connection) busy.add(connection);
   try {
     return await commit(library, begunBy, work, (body) => (framework ?? library).transaction(body, options));

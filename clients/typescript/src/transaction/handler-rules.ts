@@ -2,8 +2,11 @@
 //
 // - It must not end its transaction. Postgres refuses its COMMIT anyway, but its later writes would commit by themselves.
 // - It must run each write that it builds. Most libraries send nothing without an await, and the message would have no effect.
+// - It must not receive its own message again. That would look like a duplicate, and the handler would skip its work.
 
-import { OutboxError } from "../errors.js";
+import { RECEIVED_AGAIN } from "../database-errors.js";
+import { OutboxError, SetupError } from "../errors.js";
+import { handlersAround, scopeOf } from "./lookup.js";
 import { isPlainPromise } from "./own-statements.js";
 import { intercept, type Method } from "./proxy.js";
 import type { Rules, Scope } from "./scope.js";
@@ -25,7 +28,10 @@ interface Query {
 export class HandlerRules implements Rules {
   readonly #unusedWrites = new Set<Query>();
 
-  constructor(readonly scope: Scope) {
+  constructor(
+    readonly scope: Scope,
+    readonly inboxRow: string,
+  ) {
     scope.objections.push(() => (this.#unusedWrites.size > 0 ? new OutboxError(NEVER_RAN) : undefined));
   }
 
@@ -96,6 +102,16 @@ export class HandlerRules implements Rules {
     this.scope.fail(error);
     throw error;
   }
+}
+
+/** Postgres refuses this too, but not in schema version 23. And in a second transaction, the call would wait for its own handler. */
+export function refuseSecondReceive({ db }: { db: unknown }, tx: unknown, inboxRow: string): void {
+  const ofSameClient = handlersAround().filter(({ scope }) => scope.transaction.library.db === db);
+  const handler = [scopeOf(tx)?.transaction.activeRules, ...ofSameClient].find((rules) => rules?.inboxRow === inboxRow);
+  if (!handler) return;
+  const error = new SetupError(RECEIVED_AGAIN);
+  handler.scope.fail(error);
+  throw error;
 }
 
 /** `thenDoNothing` marks a step of Kysely's MERGE. */

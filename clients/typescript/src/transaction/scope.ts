@@ -13,6 +13,8 @@ export type BegunBy = "package" | "test" | "application";
 /** Checks what an inbox's handler does in its scope. The checks throw. */
 export interface Rules {
   readonly scope: Scope;
+  /** Identifies the row that the inbox has written for the message. */
+  readonly inboxRow: string;
   checkSql(sql: string): void;
   /** Wraps the call of a method on the handle of `scope`. */
   checkCall(scope: Scope, name: string, args: unknown[], call: () => unknown): unknown;

@@ -12,7 +12,7 @@ export const contextWith = (remainingMs: number) => ({ getRemainingTimeInMillis:
 
 export function recordingLogger() {
   const lines: Record<string, unknown>[] = [];
-  const note = (line: string) => lines.push(JSON.parse(line));
+  const note = (line: string) => lines.push(line.startsWith("outbox: ") ? { message: line } : JSON.parse(line));
   return { lines, info: note, warn: note, error: note };
 }
 

@@ -1,0 +1,2 @@
+-- Unlike a SELECT, this may come before read_committed.sql.
+SHOW transaction_isolation
