@@ -58,7 +58,7 @@ DECLARE
 BEGIN
     IF problem IS NOT NULL THEN
         PERFORM migrate_in.reject(old_table, column_name, problem,
-                                  format('1 to %s bytes of characters that XML 1.0 has', most_bytes),
+                                  format('1 to %s bytes of characters that SQS accepts', most_bytes),
                                   format('For example %L', example));
     END IF;
 END

@@ -38,9 +38,9 @@ BEGIN
             WHEN 'message_group' THEN
                 ARRAY['message_group', outbox.length_problem(message_group), '1 to 1024 bytes, or NULL for no order', $$'customer-7'$$]
             WHEN 'available_at' THEN
-                ARRAY['available_at', format('is %s', available_at), 'a finite time, past ones included', $$now() + interval '1 hour'$$]
+                ARRAY['available_at', format('is %s', available_at), 'any finite time, also in the past', $$now() + interval '1 hour'$$]
             WHEN 'character' THEN (
-                SELECT ARRAY[argument, wording, 'tab, line feed, carriage return, and all from U+0020 but U+FFFE and U+FFFF', example]
+                SELECT ARRAY[argument, wording, 'tab, line feed, carriage return, and U+0020 and above except U+FFFE and U+FFFF', example]
                 FROM (VALUES (1, 'payload', payload, $$'{"id": 42}'$$),
                              (2, 'message_type', message_type, $$'order.placed.v1'$$),
                              (3, 'correlation_id', correlation_id, $$'order-42'$$),
@@ -86,15 +86,15 @@ BEGIN
                 END IF;
                 problem := outbox.header_value_problem(header.kind, header.value);
                 IF problem IS NOT NULL THEN
-                    RETURN ARRAY['headers', format('has under %s a value that %s', to_json(header.key), problem),
-                                 'strings of 1 or more characters that XML 1.0 has, and numbers of up to 38 digits between '
-                                     || '1e-128 and 1e126', $$'{"tenant": "acme", "amount": 1.10}'$$];
+                    RETURN ARRAY['headers', format('entry %s %s', to_json(header.key), problem),
+                                 'a non-empty string, or a number of up to 38 digits between 1e-128 and 1e126',
+                                 $$'{"tenant": "acme", "amount": 1.10}'$$];
                 END IF;
                 n_headers := n_headers + 1;
             END LOOP;
             IF n_headers > 8 THEN
                 RETURN ARRAY['headers', format('has %s entries', n_headers),
-                             '8, as SQS takes 10 attributes and message_id and message_type are two of them',
+                             '8, because SQS takes 10 attributes, and message_id and message_type use two',
                              $$'{"tenant": "acme"}'$$];
             END IF;
         END IF;
@@ -129,9 +129,9 @@ BEGIN
 
     IF n_bytes > max_bytes THEN
         RETURN ARRAY['payload', format('has %s bytes, %s with all attributes', octet_length(payload), n_bytes),
-                     format('%s bytes with all attributes, as outbox.destination.max_bytes has it. ', max_bytes)
+                     format('%s bytes with all attributes (outbox.destination.max_bytes). ', max_bytes)
                          || 'A queue or topic can get a larger body through S3: give the destination a claim_check, then raise that limit '
-                         || '(docs/sending/large-messages.md)',
+                         || '(docs/guides/large-messages.md)',
                      $$'{"s3_key": "exports/2031.json"}'$$];
     END IF;
     -- Above 1 MiB the body goes to S3, and the attributes are sent with a pointer to it. One of the ten holds the body's size.
@@ -140,7 +140,7 @@ BEGIN
                      '1046528 bytes together; only a payload can go to S3', $$'{"tenant": "acme"}'$$];
     END IF;
     IF n_bytes > 1048576 AND n_headers > 7 THEN
-        RETURN ARRAY['headers', format('has %s entries', n_headers), '7 where the message has more than 1048576 bytes',
+        RETURN ARRAY['headers', format('has %s entries', n_headers), '7 if the message has more than 1048576 bytes',
                      $$'{"tenant": "acme"}'$$];
     END IF;
     RETURN accepted;

@@ -118,10 +118,23 @@ async fn refusal(db: &Database, values: &[Option<String>; 9]) -> Option<String> 
     let error =
         db.client.execute(enqueue, &values.each_ref().map(|value| value as _)).await.err()?;
     assert_eq!(error.code(), Some(&SqlState::INVALID_PARAMETER_VALUE), "{values:?}");
-    // The advice that follows the size limit names S3 since version 21.
     let text = error.as_db_error().unwrap().to_string();
-    text.split_inclusive("max_bytes has it").next().map(str::to_owned)
+    let text = REWORDED.iter().fold(text, |text, (earlier, today)| text.replace(earlier, today));
+    // The advice that follows the size limit names S3 since version 21.
+    text.split_inclusive(".destination.max_bytes").next().map(str::to_owned)
 }
+
+/// The words of the earlier version's refusals, with today's.
+const REWORDED: [(&str, &str); 5] = [
+    ("has under ", "entry "),
+    (" a value that ", " "),
+    (
+        "strings of 1 or more characters that XML 1.0 has, and numbers",
+        "a non-empty string, or a number",
+    ),
+    ("all from U+0020 but", "U+0020 and above except"),
+    (", as \"outbox\".destination", " (\"outbox\".destination"),
+];
 
 async fn assert_breaks(db: &Database, sql: &str, rule: &str) {
     let error = db.client.batch_execute(sql).await.expect_err(sql);
