@@ -33,10 +33,8 @@ help:
 ##@ Start here
 .PHONY: demo test lint up down build
 
-# The servers install while the programs compile. --examples gives dependencies the features of make test, which reuses them.
 demo: ## Show the relay at work on this machine (UI=1 ends in the console)
-	@cargo build --workspace --bin demo --bin outbox --bin relay --bin purge --examples & build=$$!; \
-		trap 'kill $$build 2>/dev/null || true' EXIT; tools/local/up --demo; tools/local/cargo-lambda; wait $$build
+	@tools/local/demo
 	@$(WITH_SERVERS) exec "$(TARGET_DIR)/debug/demo" $(if $(UI),--ui)
 
 # If every name starts with a subject of tests/it, such as cli::, no other test binary is built.
@@ -88,7 +86,7 @@ check-clients: up build ## Test the packages and their guides (ONLY=python or ty
 
 EXAMPLES := $(patsubst tests/examples/%/check,%,$(wildcard tests/examples/*/check))
 
-check-examples: up build ## Test the examples (ONLY=a folder of tests/examples)
+check-examples: up build ## Test the examples (ONLY=a folder of tests/examples, UPDATE=1 renews the manual's outputs)
 	@$(WITH_SERVERS) $(WITH_POSTGRES) $(WITH_OUTBOX) $(call for_each,$(EXAMPLES),tests/examples/$$part/check)
 
 # Only the deploy command's tests need the servers and the programs.

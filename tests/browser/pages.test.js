@@ -11,7 +11,7 @@ const dead = (destination, n) => `
 test("the demo ends in a console on its data", async (t) => {
   const ada = await visit(t, await start(t, "demo", ["--ui", "--port", "0"]).link());
   await ada.sees("2 problems");
-  await ada.sees("Sent 404");
+  await ada.sees("Sent 405");
   await ada.inspects("demo");
   await ada.follows("See why");
   await ada.sees("1 message, 1 cause");

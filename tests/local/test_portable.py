@@ -12,7 +12,7 @@ CHECKOUT = Path(__file__).resolve().parents[2]
 LOCAL = CHECKOUT / "tools/local"
 SCRIPTS = [
     *LOCAL.glob("*.sh"),
-    *(LOCAL / name for name in ["up", "down", "cargo-lambda", "cargo-nextest", "postgres-bin"]),
+    *(LOCAL / name for name in ["up", "down", "demo", "cargo-lambda", "cargo-nextest", "postgres-bin"]),
     *(CHECKOUT / "tools" / name for name in ["package/package", "release/try"]),
     *(CHECKOUT / "clients" / name for name in ["python/build", "typescript/build", "typescript/install-into"]),
 ]

@@ -131,8 +131,9 @@ impl Console {
         let (n_checks, seconds) = (self.n_checks, self.started.elapsed().as_secs_f64());
         let verdict = format!("All {n_checks} checks passed in {seconds:.1} s.");
         self.line(&format!("\n{}\n", style(verdict).green().bold()));
-        self.line("Next: `make test` proves each guarantee, crashes and outages included.");
+        self.line("To see this shop in the web console, run `make demo UI=1`.");
         self.line("To send a message of your own, follow docs/start/tutorial.md.");
+        self.line("`make test` checks each guarantee, and `make down` stops the servers.");
         ExitCode::SUCCESS
     }
 

@@ -102,7 +102,6 @@ impl Emulator {
             let _spinner = console.spinner("waiting for its answer");
             self.answer_of(function).await?
         };
-        console.note(answer.trim());
         serde_json::from_str(&answer).with_context(|| format!("{name} answered {answer:?}"))
     }
 

@@ -1,4 +1,5 @@
-//! `make demo`: follows an order's event from its transaction to its consumers.
+//! `make demo`: follows one order from its commit to its invoice, and then shows what happens
+//! when things go wrong.
 //!
 //! It uses no mocks. The CLI installs the schema, the real functions run under Lambda's runtime
 //! protocol, and the messages travel through the local stack's SQS and SNS. The demo checks every
@@ -88,6 +89,10 @@ async fn run_until_stopped(scratch: &Scratch, console: &mut Console) -> Result<(
 
 async fn run_steps(scratch: &Scratch, console: &mut Console) -> Result<Operator> {
     let mut stage = Stage::set(scratch, console).await?;
+    console.title("One order, from its commit to its invoice");
+    steps::first_order::gets_its_invoice(&mut stage, console).await?;
+
+    console.title("A busy day, on which things go wrong");
     let orders = steps::orders::are_placed_with_their_events(&mut stage, console).await?;
     steps::orders::are_enqueued_once(&mut stage, &orders, console).await?;
     let waiting = steps::relay::publishes_what_is_due(&mut stage, console).await?;

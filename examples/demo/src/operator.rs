@@ -25,11 +25,15 @@ impl Operator {
         self.ask(&["migrate"]).await.map(drop)
     }
 
-    /// Shows `outbox status` as an operator sees it, and returns how many messages are dead.
+    /// Shows `outbox status`, and returns its verdict.
+    pub(crate) async fn is_healthy(&self, console: &Console) -> Result<bool> {
+        let status = self.status(console).await?;
+        status["healthy"].as_bool().with_context(|| format!("outbox status answered {status}"))
+    }
+
+    /// Shows `outbox status`, and returns how many messages are dead.
     pub(crate) async fn n_dead(&self, console: &Console) -> Result<i64> {
-        console.command("outbox status");
-        console.note(&self.run(&["status"]).await?);
-        let status = self.ask(&["status"]).await?;
+        let status = self.status(console).await?;
         status["dead"].as_i64().with_context(|| format!("outbox status answered {status}"))
     }
 
@@ -45,6 +49,13 @@ impl Operator {
         let mut outbox = programs::own("outbox")?;
         outbox.arg("ui").args(options).env("OUTBOX_DATABASE_URL", &self.database_url);
         bail!("outbox ui ended ({})", outbox.status().await?)
+    }
+
+    /// Prints the status as an operator sees it, and returns it as JSON.
+    async fn status(&self, console: &Console) -> Result<Value> {
+        console.command("outbox status");
+        console.note(&self.run(&["status"]).await?);
+        self.ask(&["status"]).await
     }
 
     async fn ask(&self, arguments: &[&str]) -> Result<Value> {

@@ -36,7 +36,8 @@ pub(crate) struct Received {
 /// How long to wait for the next message before it counts as lost.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-const QUEUES: [&str; 4] = ["orders.fifo", "events-audit", "events-billing", "invoices"];
+const QUEUES: [&str; 5] =
+    ["new-orders", "orders.fifo", "events-audit", "events-billing", "invoices"];
 const TOPIC: &str = "events";
 
 impl Broker {

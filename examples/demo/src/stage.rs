@@ -27,6 +27,8 @@ pub(crate) struct Stage<'a> {
     pub(crate) scratch: &'a Scratch,
     /// A connection for checking rows, and for simulating the passing of time.
     pub(crate) client: Client,
+    /// The queue of the first order.
+    pub(crate) new_orders: Queue,
     pub(crate) orders: Queue,
     pub(crate) audit: Queue,
     pub(crate) billing: Queue,
@@ -65,14 +67,16 @@ impl<'a> Stage<'a> {
     /// Makes the database, the queues and the topic, and starts the relay function.
     pub(crate) async fn set(scratch: &'a Scratch, console: &Console) -> Result<Self> {
         let Scratch { database, broker, logs, endpoint } = scratch;
-        console.title("A transactional outbox: from an order's transaction to its consumers");
-        console.note(&format!("Postgres database {}, made by `outbox migrate`", database.name()));
-        console.note(&format!("queues and a topic at {endpoint}, functions under cargo lambda"));
+        console.title("Outbox relay: the demo");
+        console
+            .note(&format!("A shop keeps its data in the Postgres database {}.", database.name()));
+        console.note(&format!("Its queues and its topic are at {endpoint}."));
         let _spinner = console.spinner("setting up");
 
         database.create().await?;
         let operator = Operator::new(database.url());
         operator.migrate().await?;
+        let new_orders = broker.create_queue("new-orders").await?;
         let orders = broker.create_queue("orders.fifo").await?;
         let audit = broker.create_queue("events-audit").await?;
         let billing = broker.create_queue("events-billing").await?;
@@ -80,6 +84,7 @@ impl<'a> Stage<'a> {
         let events = broker.create_topic([&audit, &billing]).await?;
 
         let mut destinations = serde_json::Map::new();
+        destinations.insert("billing".to_owned(), new_orders.url.clone().into());
         destinations.insert("orders".to_owned(), orders.url.clone().into());
         destinations.insert("events".to_owned(), events.into());
         // A fair queue, which takes message groups.
@@ -91,6 +96,7 @@ impl<'a> Stage<'a> {
         Ok(Self {
             scratch,
             client,
+            new_orders,
             orders,
             audit,
             billing,

@@ -1,4 +1,4 @@
-//! Step 5: a message that can't be sent stays dead until an operator redrives it.
+//! A message that can't be sent stays dead until an operator redrives it.
 
 use anyhow::{Context, Result};
 
@@ -13,7 +13,7 @@ pub(crate) async fn is_redriven(
     invoice: &Invoice,
     console: &mut Console,
 ) -> Result<()> {
-    console.step("A message that cannot be sent is kept until an operator redrives it");
+    console.step("The operator finds the dead invoice, fixes the cause and sends it again");
     let n_dead = stage.operator.n_dead(console).await?;
     console.count(2, "dead, while all others went out", n_dead)?;
     let sql = "SELECT last_error_code, last_error FROM outbox.dead_letter WHERE id = $1";
@@ -31,7 +31,7 @@ pub(crate) async fn is_redriven(
     let n_redriven = stage.operator.redrive(invoice.id, REASON, console).await?;
     console.count(1, "redriven", n_redriven)?;
     let report: RunReport = stage.emulator.invoke(&mut stage.relay, console).await?;
-    console.count(1, "dispatched", report.dispatched)?;
+    console.count(1, "sent", report.dispatched)?;
 
     let received = {
         let bar = console.bar("receiving", 1);
@@ -46,7 +46,7 @@ pub(crate) async fn is_redriven(
     let reason: String =
         stage.value("SELECT reason FROM outbox.audit WHERE action = 'redrive'").await?;
     console.check("reason in the audit", REASON, &reason)?;
-    console.promise("A poison message blocks nobody", "2 dead, all others sent in that run");
+    console.promise("An invalid message blocks nobody", "2 dead, all others sent in that run");
     console.promise("A dead message is kept for redrive", "invalid_message_group, then delivered");
     Ok(())
 }

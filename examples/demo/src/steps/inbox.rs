@@ -1,4 +1,4 @@
-//! Step 6: duplicates are sent, and the inbox skips them.
+//! Duplicates are sent, and the inbox skips them.
 
 use anyhow::Result;
 
@@ -27,11 +27,11 @@ pub(crate) async fn takes_copies_once(
     orders: &[Placed],
     console: &mut Console,
 ) -> Result<()> {
-    console.step("A consumer with an inbox ignores duplicates");
+    console.step("A crash sends five messages twice, and billing counts each once");
     stage.client.execute(FORGET_FIVE_MARKS, &[]).await?;
     console.note("Five messages are reset, as if the relay had crashed right after sending.");
     let report: RunReport = stage.emulator.invoke(&mut stage.relay, console).await?;
-    console.count(5, "dispatched a second time", report.dispatched)?;
+    console.count(5, "sent a second time", report.dispatched)?;
 
     let mut billing = Billing::new(stage.scratch.connect().await?).await?;
     let (mut n_first, mut n_copies) = (0, 0);

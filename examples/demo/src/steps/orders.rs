@@ -1,4 +1,4 @@
-//! Steps 1 and 2: the producer's side.
+//! The producer's side: a rollback, and a repeated enqueue.
 
 use anyhow::{Result, bail};
 
@@ -19,11 +19,10 @@ pub(crate) async fn are_placed_with_their_events(
     stage: &mut Stage<'_>,
     console: &mut Console,
 ) -> Result<Vec<Placed>> {
-    console.step("The order service commits orders and their events together");
+    console.step(&format!("{N_ORDERS} orders come in, and one payment is declined"));
     console.note(&format!(
         "Each order has one event for a queue and one for a topic.\n\
-         Order {UNLUCKY}'s payment is declined after its events were enqueued,\n\
-         so its transaction is rolled back."
+         Order {UNLUCKY} fails after its events were enqueued, so they roll back with it."
     ));
     let mut service = OrderService::new(stage.scratch.connect().await?).await?;
     let mut placed = Vec::new();
@@ -71,7 +70,7 @@ pub(crate) async fn are_enqueued_once(
     orders: &[Placed],
     console: &mut Console,
 ) -> Result<()> {
-    console.step("Enqueueing the same message again changes nothing, from plain SQL too");
+    console.step("A retry enqueues the same message again, which changes nothing");
     let Some(order) = orders.iter().find(|order| order.id == REPEATED) else {
         bail!("order {REPEATED} was not placed")
     };

@@ -1,4 +1,4 @@
-//! Step 7: the purge function deletes only old messages that were sent.
+//! The purge function deletes only old messages that were sent.
 
 use anyhow::Result;
 use serde::Deserialize;
@@ -32,7 +32,7 @@ pub(crate) async fn deletes_what_is_old_and_sent(
     stage: &mut Stage<'_>,
     console: &mut Console,
 ) -> Result<()> {
-    console.step("The purge function deletes only messages sent over seven days ago");
+    console.step("A month later, the purge job deletes only what was sent over a week ago");
     let n_dispatched: i64 = stage.n_with_status("dispatched").await?;
     stage.client.execute(TIME_PASSES, &[]).await?;
     console.note(

@@ -1,4 +1,4 @@
-//! Steps 3 and 4: the relay function sends the messages, and they arrive in the queues.
+//! The relay function sends the messages, and they arrive in the queues.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -32,8 +32,9 @@ pub(crate) async fn publishes_what_is_due(
     stage: &mut Stage<'_>,
     console: &mut Console,
 ) -> Result<Invoice> {
-    console.step("The relay function publishes what is due");
+    console.step("The relay sends the events, although other messages can't be sent");
     let n_events: i64 = stage.n_with_status("pending").await?;
+    let n_sent_before = stage.n_with_status("dispatched").await?;
     let invoice = enqueue_others(stage).await?;
     console.note(
         "Four more messages are pending:\n\
@@ -44,11 +45,11 @@ pub(crate) async fn publishes_what_is_due(
 
     let report: RunReport = stage.emulator.invoke(&mut stage.relay, console).await?;
     console.count(n_events + 2, "messages claimed", report.claimed)?;
-    console.count(n_events, "dispatched: the events", report.dispatched)?;
+    console.count(n_events, "sent: the events", report.dispatched)?;
     console.count(2, "dead: the invoice and the fax", report.dead)?;
     console.check("nothing is left to claim", "true", &report.drained.to_string())?;
-    let n_dispatched = stage.n_with_status("dispatched").await?;
-    console.count(n_events, "marked as dispatched in the database", n_dispatched)?;
+    let n_dispatched = stage.n_with_status("dispatched").await? - n_sent_before;
+    console.count(n_events, "marked as sent in the database", n_dispatched)?;
     let n_waiting = stage.n_with_status("pending").await?;
     console.count(2, "waiting: the letter and the reminder", n_waiting)?;
     Ok(invoice)
@@ -117,7 +118,7 @@ pub(crate) async fn messages_arrive(
     let seen = format!("{} of {}, bodies intact", queued.len() + announced.len(), 2 * n_orders);
     console.promise("Committed events arrive, byte for byte", &seen);
     let seen = format!("{n_unlucky} messages of order {UNLUCKY}");
-    console.promise("What was rolled back is never published", &seen);
+    console.promise("What was rolled back is never sent", &seen);
     let seen = format!("{n_in_order} of {n_customers} customers");
     console.promise("A message group arrives in order", &seen);
     Ok(())
