@@ -77,6 +77,7 @@ nav:
           - Verify a stack: deploying/verify.md
           - Production checklist: deploying/production.md
           - Upgrade: deploying/upgrade.md
+          - Upgrade from 0.1 to 0.4: deploying/early-releases.md
           - Uninstall: deploying/uninstall.md
   - Operating:
       - Monitoring: operating/telemetry.md
