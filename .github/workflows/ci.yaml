@@ -44,6 +44,7 @@ jobs:
           - make check-clients
           - make check-examples ONLY=consumer
           - make check-examples ONLY=service
+          - make check-examples ONLY=manual
           - make check-local
     uses: ./.github/workflows/check.yaml
     with:

@@ -170,7 +170,7 @@ async fn equal_ids_of_two_sources_are_not_duplicates_and_plain_sql_derives_the_s
     assert_eq!(again.counts, counts(0, cases.len(), 0, 0));
 
     let (_, from_statement) = include_str!("../../../docs/many-outboxes/applications.md")
-        .split_once("    SELECT outbox.receive($1,")
+        .split_once("\nSELECT outbox.receive($1,")
         .unwrap();
     let sql = format!("SELECT outbox.receive($1,{}", from_statement.split_once(';').unwrap().0);
     let client = db.connect().await;

@@ -10,7 +10,7 @@ use crate::repository::markdown::page;
 fn recipe<const N: usize>(heading: &str) -> [String; N] {
     let page = page("docs/guides/recipes.md");
     let section = page.split("\n## ").find(|section| section.starts_with(heading)).unwrap();
-    let code = section.lines().filter_map(|line| line.strip_prefix("    "));
+    let code = section.split("```").skip(1).step_by(2).flat_map(|block| block.lines().skip(1));
     let lines: Vec<_> = code.map(|line| line.trim_start_matches("outbox ").to_owned()).collect();
     lines.try_into().unwrap()
 }

@@ -1,0 +1,97 @@
+# shellcheck shell=bash
+# The states that pages start from. A page calls one of these functions with the comment <!-- Given: NAME -->.
+
+trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
+
+aws() { command aws --endpoint-url "$AWS_ENDPOINT_URL" "$@"; }
+sql() { psql "$DATABASE_URL" -Xq -v ON_ERROR_STOP=1 -v SHOW_CONTEXT=never -P footer=off "$@"; }
+
+# call SERVICE FIELD=VALUE...: a request to the emulator, without the second that the AWS CLI needs to start.
+call() {
+    local service=$1 field fields=()
+    shift
+    for field; do fields+=(--data-urlencode "$field"); done
+    curl -fsS "$AWS_ENDPOINT_URL" "${fields[@]}" \
+        -H "Authorization: AWS4-HMAC-SHA256 Credential=$AWS_ACCESS_KEY_ID/20270101/$AWS_REGION/$service/aws4_request, SignedHeaders=host, Signature=0"
+}
+
+queues=arn:aws:sqs:eu-west-1:111122223333
+topic=arn:aws:sns:eu-west-1:111122223333:events
+
+an_empty_database() {
+    call sqs Action=CreateQueue QueueName=orders
+    export QUEUE_URL=$AWS_ENDPOINT_URL/111122223333/orders
+}
+
+an_outbox() {
+    an_empty_database
+    export OUTBOX_DESTINATIONS="{\"orders\": \"$queues:orders\"}"
+    outbox migrate
+}
+
+a_shop() {
+    an_outbox
+    sql -c "CREATE TABLE orders (id bigint PRIMARY KEY, customer_id bigint, expires_at timestamptz)"
+}
+
+two_expired_orders() { sql -c "INSERT INTO orders VALUES (7, 1, '2026-01-01'), (8, 2, '2026-01-01')"; }
+
+a_second_queue() { call sqs Action=CreateQueue QueueName=invoices; }
+
+a_wake_queue() {
+    call sqs Action=CreateQueue QueueName=outbox-wake
+    export OUTBOX_WAKE_QUEUE_URL=$AWS_ENDPOINT_URL/111122223333/outbox-wake
+}
+
+three_sent_messages() {
+    an_outbox
+    sql -c "SELECT outbox.enqueue('orders', 'order.placed.v1', json_build_object('id', n), 'customer-7') FROM generate_series(1, 3) AS n"
+    the_relay_has_run
+}
+
+# The command exits with 1 if a message has died.
+the_relay_has_run() { outbox relay --until-drained || (($? == 1)); }
+
+a_month_has_passed() {
+    sql -c "UPDATE outbox.message SET created_at = created_at - interval '30 days', dispatched_at = dispatched_at - interval '30 days'"
+}
+
+a_dead_message() {
+    export OUTBOX_DESTINATIONS="{\"orders\": {\"target\": \"$queues:orders\", \"max_bytes\": 262144}}"
+    sql -c "SELECT outbox.enqueue('orders', 'order.placed.v1', repeat('x', 300000))"
+    the_relay_has_run
+}
+
+an_expired_code() {
+    an_outbox
+    call sqs Action=CreateQueue QueueName=codes
+    export OUTBOX_DESTINATIONS="{\"codes\": {\"target\": \"$queues:codes\", \"max_age\": \"1s\"}}"
+    sql -c "SELECT outbox.enqueue('codes', 'login.code.v1', '{}')" -c "SELECT pg_sleep(1.1)"
+    the_relay_has_run
+}
+
+a_topic_whose_filter_drops_a_message() {
+    an_outbox
+    call sns Action=CreateTopic Name=events
+    call sns Action=Subscribe "TopicArn=$topic" Protocol=sqs "Endpoint=$queues:orders" \
+        Attributes.entry.1.key=FilterPolicy 'Attributes.entry.1.value={"eventType": ["order.placed.v1"]}'
+    export OUTBOX_DESTINATIONS="{\"events\": \"$topic\"}"
+    sql -c "SELECT outbox.enqueue('events', 'order.placed.v1', '{\"id\": 42}')"
+}
+
+the_service_has_sent_a_message() {
+    sql -c "SELECT outbox.enqueue('orders', 'order.placed.v1', '{\"id\": 42}')"
+    until [[ $(curl -s 127.0.0.1:9464/metrics) == *'outbox_sent_messages_total{destination="orders",outcome="accepted"} 1'* ]]; do
+        kill -0 $! # Fails if the service has ended.
+        sleep 0.2
+    done
+}
+
+two_sources() {
+    an_empty_database
+    export OUTBOX_DESTINATIONS="{\"orders\": \"$queues:orders\"}"
+    export OUTBOX_SOURCES='[{"name": "acme", "schema": "acme_outbox"}, {"name": "globex", "schema": "globex_outbox"}]'
+    outbox migrate
+    outbox --source acme relay --until-drained
+    outbox --source globex relay --until-drained
+}
