@@ -112,7 +112,7 @@ def idle_parts() -> str:
 def by_sources() -> str:
     schedules = ("rate(1 minute)", "rate(1 hour)")
     rows = [[f"{n:,}", *(dollars(idle_month_with_sources(n, schedule)) for schedule in schedules)] for n in (30, 1_000, 10_000)]
-    return table(["sources", "timer every minute", "hourly timer"], rows)
+    return table(["sources", "a run every minute", "a run every hour"], rows)
 
 
 def idle_month_with_sources(n_sources: int, schedule: str) -> float:

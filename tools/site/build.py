@@ -1,6 +1,7 @@
-"""Builds the site from docs/, and from every other file of the repository that its links reach.
+"""Builds the site from docs/, and from the other files of the repository that a reader needs.
 
-Those files become pages under repository/, so the site needs no address of a hosted repository.
+Those files become pages under repository/, so the site needs no address of a hosted repository. A link to any other source file
+becomes plain text.
 """
 
 import os
@@ -12,13 +13,14 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 import yaml
-from manual import CONFIG, HERE, PICTURES, ROOT, WORK, pages, redirects, staged_path
+from manual import CONFIG, DOCS, HERE, PICTURES, ROOT, WORK, pages, redirects, staged_path
 from render import code_block, render
 
 STAGE = WORK / "pages"
 NOT_SEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 # Other pages are for contributors, or mention every feature, and would crowd the search.
 SEARCHED = ["docs", "SECURITY.md", "examples"]
+FOR_USERS_TO_COPY = ["examples", "sql/migrate-in"]
 
 
 class Stage:
@@ -50,7 +52,7 @@ class Stage:
             return ("" if is_searched else NOT_SEARCHED) + render(text, relink)
         return NOT_SEARCHED + title + code_block(text, file.suffix.removeprefix("."))
 
-    def relink(self, file: Path, link: str) -> str:
+    def relink(self, file: Path, link: str) -> str | None:
         url = urlsplit(link)
         if url.scheme or url.netloc or not url.path:
             return link
@@ -58,9 +60,17 @@ class Stage:
         if target not in self.known:
             self.problems.append(f"{file.relative_to(ROOT)}: {link} is not in the repository")
             return link
+        if not is_needed(target, file):
+            return None
         if target not in self.reached:
             self.reached.append(target)
         return url._replace(path=os.path.relpath(staged_path(target), staged_path(file).parent)).geturl()
+
+
+def is_needed(target: Path, linked_from: Path) -> bool:
+    """Readers need every page and picture, but source code only if the manual names it or they are meant to copy it."""
+    is_to_copy = any(target.is_relative_to(ROOT / path) for path in FOR_USERS_TO_COPY)
+    return target.suffix in {".md", *PICTURES} or linked_from.is_relative_to(DOCS) or is_to_copy
 
 
 def repository_paths() -> set[Path]:

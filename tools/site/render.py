@@ -21,12 +21,15 @@ GITHUB = MarkdownIt("commonmark").enable(["table", "strikethrough"]).use(tasklis
 HEADING = re.compile("^h[1-6]$")
 
 
-def render(markdown: str, relink: Callable[[str], str]) -> str:
-    """`relink` gives the new address for each link and picture."""
+def render(markdown: str, relink: Callable[[str], str | None]) -> str:
+    """`relink` gives the new address for each link and picture, or None to keep only a link's text."""
     page = BeautifulSoup(GITHUB.render(markdown), "html.parser")
     for attribute in ("href", "src", "srcset"):
         for tag in page.select(f"[{attribute}]"):
-            tag[attribute] = relink(str(tag[attribute]))
+            if (address := relink(str(tag[attribute]))) is None:
+                tag.unwrap()
+            else:
+                tag[attribute] = address
     for code in page.select("pre > code"):
         colour(code)
     for table in page.select("table"):

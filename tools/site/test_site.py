@@ -25,6 +25,9 @@ class Rendering(unittest.TestCase):
     def test_anchors_keep_their_hyphens_and_repeated_ones_are_numbered(self) -> None:
         self.assertRegex(render("## Use `--via`?\n## Use `--via`?\n", str), r"(?s)\{#use---via\}.*\{#use---via-1\}")
 
+    def test_a_link_without_an_address_keeps_its_text(self) -> None:
+        self.assertEqual(render("See [the loop](run.rs).", lambda _: None).strip(), "<p>See the loop.</p>")
+
 
 class Links(unittest.TestCase):
     def test_a_missing_page_or_anchor_is_reported(self) -> None:

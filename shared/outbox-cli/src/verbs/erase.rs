@@ -70,8 +70,7 @@ fn text(erased: &Erased, erase: &Erase) -> String {
         );
     }
     if erased.archives.is_empty() && erased.bodies.is_empty() {
-        let unknown =
-            "no archive or place of large bodies is known; name any with --archive or --bodies";
+        let unknown = "no S3 location is recorded; to search one, pass --archive or --bodies";
         lines.push(unknown.to_owned());
     }
 
