@@ -4,6 +4,7 @@ concepts/cost.md: reference/cost.md
 concepts/guarantees.md: reference/guarantees.md
 concepts/long-transactions.md: operating/long-transactions.md
 concepts/performance.md: reference/performance.md
+concepts/scheduling.md: many-outboxes/scheduling.md
 concepts/states.md: guides/states.md
 console.md: operating/console.md
 consumers.md: guides/consumers.md
