@@ -15,7 +15,7 @@ import sys
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 PERFORMANCE = ROOT / "docs/reference/performance.md"
-TEMPLATE = HERE.parent / "template.yaml"
+TEMPLATE = ROOT / "infra/template.yaml"
 DEPLOY_PRICES = ROOT / "infra" / "outbox_deploy" / "prices.json"
 BEGIN, END = "<!-- Written by tools/cost/cost.py. -->\n", "<!-- End of what it writes. -->\n"
 PRICE = json.loads((HERE / "prices.json").read_text())
