@@ -28,7 +28,7 @@ class Sessions(Database):
         if not hasattr(self._factory, "class_"):
             raise TypeError(f"pass sessionmaker(engine) or async_sessionmaker(engine), not a {type(self._factory).__name__}")
         self.require_kind(is_async=hasattr(self._factory.class_, "sync_session_class"))
-        self._registry = None if given is self._factory else HandlerRegistry.of(given)
+        self._registry = HandlerRegistry.of(given) if hasattr(given, "registry") else None
 
     async def check_out(self, timeout: float | None) -> Checkout:
         checkout = _SessionCheckout(self._new_session(), self._registry, self._schema)

@@ -30,7 +30,8 @@ class HandlerRegistry:
         self._by_home: dict[object, _Loan] = {}  # A thread inherits no context, but it may be in the handler's scope.
 
     @classmethod
-    def of(cls, scoped: Any) -> "HandlerRegistry":
+    def of(cls, given: Any) -> "HandlerRegistry":
+        scoped = getattr(given.remove, "__self__", given)  # It may be behind the application's proxy.
         registry = scoped.registry if isinstance(scoped.registry, cls) else cls(scoped.registry)
         scoped.registry = registry
         return registry
