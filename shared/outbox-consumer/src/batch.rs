@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt;
 use tokio::time::timeout_at;
 
-use crate::expiry::{Expiry, ExpirySql, Purge};
+use crate::expiry::{Expiry, Purge};
 use crate::failure::Failure;
 use crate::order::HeldGroups;
 use crate::pointer::Fetch;
+use crate::statements::Support;
 use crate::{BatchResponse, BusEvents, Counts, DEADLINE_MARGIN, Message, SqsEvent, SqsRecord};
 
 /// An inbox's options.
@@ -26,13 +27,15 @@ impl Consumer {
         Self { name, margin: DEADLINE_MARGIN, fetch: None, expiry: None }
     }
 
-    /// SQL that fails if the handler has ended or aborted the transaction.
-    pub(crate) fn end_of_handler(&self) -> &'static str {
-        match self.expiry {
-            // The cursor is the guard of `outbox.receive_for`.
-            Some(_) => "CLOSE outbox_inbox; RELEASE SAVEPOINT outbox_consumer",
-            None => "RELEASE SAVEPOINT outbox_consumer",
-        }
+    /// `None` keeps the rows forever.
+    pub(crate) fn keep_seconds(&self) -> Option<f64> {
+        self.expiry.as_ref().map(|expiry| expiry.keep_seconds)
+    }
+
+    /// An inbox whose rows expire can't do without `outbox.receive_for`. If that is missing, its
+    /// own error says best why.
+    pub(crate) fn support(&self, (has_guard, has_limit_time): (bool, bool)) -> Support {
+        Support { has_guard: has_guard || self.expiry.is_some(), has_limit_time }
     }
 }
 
@@ -70,21 +73,22 @@ impl<'a> Batch<'a> {
         Self { held, ..Self::of_queue(consumer, SqsEvent { records: events.records }, deadline) }
     }
 
-    /// Connects, if there is a message and time for it. The error is a code for the log.
+    /// Connects, if there is a message and time for it.
     pub(crate) async fn connect<C>(
         &self,
-        connecting: impl Future<Output = Result<C, String>>,
+        connecting: impl Future<Output = Result<C, Failure>>,
     ) -> Option<C> {
         if self.records.as_slice().is_empty() || Instant::now() >= self.until {
             return None;
         }
-        let code = match timeout_at(self.until.into(), connecting).await {
+        let failure = match timeout_at(self.until.into(), connecting).await {
             Ok(Ok(connection)) => return Some(connection),
-            Ok(Err(code)) => code,
-            Err(_) => "timeout".to_owned(),
+            Ok(Err(failure)) => failure,
+            Err(_) => Failure::timeout(),
         };
         tracing::error!(
-            error.r#type = code,
+            error.r#type = failure.code,
+            error = failure.error,
             consumer = self.consumer.name,
             "no connection to the database"
         );
@@ -121,10 +125,10 @@ impl<'a> Batch<'a> {
     }
 
     /// The purge to run after a message with this outcome, if one is due.
-    pub(crate) fn purge_after(&self, outcome: &Outcome, sql: &ExpirySql) -> Option<Purge> {
+    pub(crate) fn purge_after(&self, outcome: &Outcome) -> Option<Purge> {
         let expiry =
             self.consumer.expiry.as_ref().filter(|_| matches!(outcome, Outcome::Handled))?;
-        expiry.count(sql, self.until)
+        expiry.count(self.until)
     }
 
     /// Reports the remaining messages as not tried.

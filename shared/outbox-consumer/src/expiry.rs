@@ -18,23 +18,6 @@ const LONGEST_PURGE: Duration = Duration::from_secs(1);
 /// A thousand years. `Duration::MAX` would overflow a timestamp.
 const LONGEST_KEEP: Duration = Duration::from_hours(1_000 * 365 * 24);
 
-/// The statements of an inbox whose rows expire, for one schema.
-#[derive(Clone, Debug)]
-pub(crate) struct ExpirySql {
-    /// Takes the consumer, the message id as text, and the seconds to keep the row.
-    pub(crate) receive_for: String,
-    purge: String,
-}
-
-impl ExpirySql {
-    pub(crate) fn new(render: impl Fn(&str) -> String) -> Self {
-        Self {
-            receive_for: render(include_str!("expiry/receive_for.sql")),
-            purge: render(include_str!("expiry/purge_inbox.sql")),
-        }
-    }
-}
-
 #[derive(Clone, Debug)]
 pub(crate) struct Expiry {
     pub(crate) keep_seconds: f64,
@@ -51,7 +34,7 @@ impl Expiry {
     }
 
     /// Counts a handled message. Returns a purge if one is due, and there is time for it.
-    pub(crate) fn count(&self, sql: &ExpirySql, until: Instant) -> Option<Purge> {
+    pub(crate) fn count(&self, until: Instant) -> Option<Purge> {
         let n_handled = self.n_handled.fetch_add(1, Ordering::Relaxed) + 1;
         let limit = (until.saturating_duration_since(Instant::now()) / 4).min(LONGEST_PURGE);
         if n_handled < MESSAGES_PER_PURGE || limit < SHORTEST_PURGE {
@@ -59,16 +42,13 @@ impl Expiry {
         }
 
         self.n_handled.store(0, Ordering::Relaxed);
-        let sql = format!("SET LOCAL statement_timeout = {};\n{}", limit.as_millis(), sql.purge);
-        Some(Purge { sql, limit })
+        Some(Purge { limit })
     }
 }
 
 /// One call of `outbox.purge_inbox`.
 pub(crate) struct Purge {
-    /// Several statements. Sent together, they are one transaction.
-    pub(crate) sql: String,
-    limit: Duration,
+    pub(crate) limit: Duration,
 }
 
 impl Purge {
@@ -78,12 +58,16 @@ impl Purge {
         &self,
         running: impl Future<Output = Result<T, E>>,
     ) -> bool {
-        let code = match timeout(self.limit * 2, running).await {
+        let failure = match timeout(self.limit * 2, running).await {
             Ok(Ok(_)) => return true,
-            Ok(Err(error)) => Failure::of(&error).code,
-            Err(_) => "timeout".to_owned(),
+            Ok(Err(error)) => Failure::without_payload(&error),
+            Err(_) => Failure::timeout(),
         };
-        tracing::warn!(error.r#type = code, "could not purge the inbox");
+        tracing::warn!(
+            error.r#type = failure.code,
+            error = failure.error,
+            "could not purge the inbox"
+        );
         false
     }
 }
@@ -94,11 +78,11 @@ mod tests {
 
     #[test]
     fn a_purge_follows_the_first_message_with_time_left_and_then_every_hundredth() {
-        let (expiry, sql) = (Expiry::after(Duration::MAX), ExpirySql::new(str::to_owned));
-        assert!(expiry.count(&sql, Instant::now()).is_none());
+        let expiry = Expiry::after(Duration::MAX);
+        assert!(expiry.count(Instant::now()).is_none());
 
         let later = Instant::now() + Duration::from_hours(1);
-        let purged = (0..250).filter(|_| expiry.clone().count(&sql, later).is_some());
+        let purged = (0..250).filter(|_| expiry.clone().count(later).is_some());
         assert_eq!(purged.collect::<Vec<_>>(), [0, 100, 200]);
     }
 }

@@ -41,7 +41,7 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
-    fn new(code: &str, error: impl Into<String>) -> Self {
+    pub(crate) fn new(code: &str, error: impl Into<String>) -> Self {
         Self { code: code.to_owned(), error: error.into() }
     }
 
@@ -55,6 +55,21 @@ impl Failure {
             "the handler did not finish before the function's deadline and was rolled back; \
              raise the timeout or lower the batch size",
         )
+    }
+
+    /// Explains why the check after a handler has failed.
+    pub(crate) fn of_check(error: &(dyn Error + 'static)) -> Self {
+        let Self { code, error } = Self::of(error);
+        let cause = match &*code {
+            "25P02" => "the handler ignored a database error; put that statement in a savepoint",
+            "25P01" | "3B001" => "the handler ended the inbox's transaction",
+            _ => &error,
+        };
+        Self::new(&code, cause)
+    }
+
+    pub(crate) fn timeout() -> Self {
+        Self::new("timeout", "the database did not answer in time")
     }
 
     pub(crate) fn body_in_s3() -> Self {
@@ -81,6 +96,12 @@ impl Failure {
                          payload); return a Reason to log a text";
             Self::new("handler", error)
         })
+    }
+
+    /// Describes an error that no payload has reached, by the text of its innermost cause.
+    pub(crate) fn without_payload(error: &(dyn Error + 'static)) -> Self {
+        let chain = std::iter::successors(Some(error), |&error| error.source());
+        Self { error: chain.last().unwrap_or(error).to_string(), ..Self::of(error) }
     }
 }
 
@@ -154,6 +175,17 @@ fn of_driver(is_disconnected: bool) -> Failure {
     }
 }
 
+/// What Postgres says to a handler that doesn't fit its transaction. Only these words are logged.
+const CAUSES: [&str; 7] = [
+    "the inbox has already received this message: remove the call of receive from the handler",
+    "the inbox has already received this message: remove the call of receive_for from the handler",
+    "a handler of the inbox must not commit",
+    "SET TRANSACTION ISOLATION LEVEL must be called before any query",
+    "canceling statement due to statement timeout",
+    "canceling statement due to lock timeout",
+    "current transaction is aborted",
+];
+
 /// An error from Postgres, whichever driver has read it.
 struct ServerError<'a> {
     code: &'a str,
@@ -169,6 +201,9 @@ struct ServerError<'a> {
 fn of_server(error: &ServerError<'_>) -> Failure {
     if has_only_names(error) {
         return Failure::new(error.code, error.message);
+    }
+    if let Some(cause) = CAUSES.into_iter().find(|cause| error.message.contains(cause)) {
+        return Failure::new(error.code, cause);
     }
     let about =
         [("constraint", error.constraint), ("table", error.table), ("column", error.column)];

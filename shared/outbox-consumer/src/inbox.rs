@@ -22,11 +22,12 @@ use tokio_postgres::types::{ToSql, Type};
 use crate::batch::{Batch, Consumer, Outcome};
 use crate::bus::BusEvents;
 use crate::event::SqsEvent;
-use crate::expiry::{Expiry, ExpirySql};
+use crate::expiry::Expiry;
 use crate::failure::{Failure, HandlerError};
 use crate::message::Message;
 use crate::pointer::{Fetch, Pointer};
 use crate::response::{BatchFailed, BatchResponse, Counts};
+use crate::statements::{Statements, Support};
 
 /// This long before the deadline, nothing new starts and running work is abandoned. That leaves
 /// time to respond.
@@ -38,7 +39,7 @@ pub struct Inbox {
     pool: Pool,
     consumer: Consumer,
     calls: Producer,
-    expiry_sql: ExpirySql,
+    statements: Statements,
 }
 
 impl Inbox {
@@ -47,15 +48,15 @@ impl Inbox {
     /// not repeat that effect. The pool's role needs `outbox_consumer`. It doesn't connect yet.
     pub fn new(pool: Pool, consumer: impl Into<String>) -> Self {
         let calls = Producer::new(&Schema::default());
-        let expiry_sql = ExpirySql::new(str::to_owned);
-        Self { pool, consumer: Consumer::named(consumer.into()), calls, expiry_sql }
+        let statements = Statements::new(str::to_owned);
+        Self { pool, consumer: Consumer::named(consumer.into()), calls, statements }
     }
 
     /// The same with an outbox in another schema.
     #[must_use]
     pub fn in_schema(self, schema: &Schema) -> Self {
-        let expiry_sql = ExpirySql::new(|sql| schema.statement(sql));
-        Self { calls: Producer::new(schema), expiry_sql, ..self }
+        let statements = Statements::new(|sql| schema.statement(sql));
+        Self { calls: Producer::new(schema), statements, ..self }
     }
 
     /// The same, but the rows that it writes expire after this time. Without it, they stay forever.
@@ -63,8 +64,7 @@ impl Inbox {
     /// dead-letter queue and a redrive. It needs schema version 23.
     ///
     /// The inbox deletes some expired rows after its first message, and then after every hundredth.
-    /// If that fails, it only logs a warning. Postgres also refuses a `COMMIT` that the handler
-    /// sends as SQL.
+    /// If that fails, it only logs a warning.
     ///
     /// # Panics
     /// If the time is zero.
@@ -102,6 +102,9 @@ impl Inbox {
     /// in the inbox. It should write its effect there, and must not commit. Anything that it does
     /// elsewhere, such as an HTTP call, may happen again.
     ///
+    /// Postgres refuses a `COMMIT` that the handler sends as SQL, and a `receive` of its own
+    /// message. That needs schema version 24, and a login that may call `outbox.receive_for`.
+    ///
     /// Behind a transaction pooler, use `query_typed` and `execute_typed`, which prepare nothing.
     /// Put work that may fail without failing the message into a savepoint:
     /// `transaction.transaction()`. The handler's error is a [`HandlerError`] or an
@@ -131,8 +134,8 @@ impl Inbox {
     ///
     /// The handler's future is also dropped when time runs out, so it must hold nothing that needs
     /// releasing by hand. The server ends a statement that is still running. Each statement's limit
-    /// is the time that was left when its transaction began, whatever the role's
-    /// `statement_timeout` is.
+    /// is the time that was left when its transaction began, unless the connection's
+    /// `statement_timeout` is lower.
     pub async fn consume<H, E>(
         &self,
         event: SqsEvent,
@@ -172,8 +175,9 @@ impl Inbox {
         E: AsRef<dyn Error + Send + Sync>,
     {
         let Some(mut client) = batch.connect(self.connect()).await else { return batch.finish() };
+        let mut support = None;
         while let Some((record, message)) = batch.next().await {
-            let attempt = self.attempt(&mut client, &message, batch.until, &handler);
+            let attempt = self.attempt(&mut client, &mut support, &message, batch.until, &handler);
             let outcome = match timeout_at(batch.until.into(), attempt).await {
                 Ok(Ok(outcome)) => outcome,
                 Ok(Err(error)) if client.is_closed() || error.condemns_connection() => {
@@ -188,8 +192,9 @@ impl Inbox {
                 break;
             }
 
-            if let Some(purge) = batch.purge_after(&outcome, &self.expiry_sql)
-                && !purge.succeeds(client.batch_execute(&purge.sql)).await
+            if let Some(purge) = batch.purge_after(&outcome)
+                && let Some(sql) = support.map(|it| self.statements.purge(it, purge.limit))
+                && !purge.succeeds(client.batch_execute(&sql)).await
             {
                 self.discard(client);
                 let Some(another) = batch.connect(self.connect()).await else { break };
@@ -199,9 +204,12 @@ impl Inbox {
         batch.finish()
     }
 
-    async fn connect(&self) -> Result<Object, String> {
+    async fn connect(&self) -> Result<Object, Failure> {
         let client = self.pool.get().await;
-        client.map_err(|source| outbox_store::Error::Connection { source }.code().to_owned())
+        client.map_err(|source| {
+            let error = outbox_store::Error::Connection { source };
+            Failure { code: error.code().to_owned(), ..Failure::without_payload(&error) }
+        })
     }
 
     /// Closes a connection instead of returning it to the pool, because a statement may still be
@@ -212,27 +220,37 @@ impl Inbox {
         self.pool.retain(|_, _| false);
     }
 
+    async fn support(
+        &self,
+        transaction: &Transaction<'_>,
+    ) -> Result<Support, tokio_postgres::Error> {
+        let row = transaction.query_typed_one(&self.statements.support, &[]).await?;
+        Ok(self.consumer.support((row.try_get(0)?, row.try_get(1)?)))
+    }
+
     /// Records the message, and returns false for a duplicate.
     async fn receive(
         &self,
         transaction: &Transaction<'_>,
+        support: Support,
         message: &Message,
     ) -> Result<bool, outbox_store::Error> {
         let (name, id) = (&self.consumer.name, message.inbox_id());
-        let Some(expiry) = &self.consumer.expiry else {
+        if !support.has_guard {
             return self.calls.receive(transaction, name, id).await;
-        };
+        }
         let params: [(&(dyn ToSql + Sync), Type); 3] = [
             (name, Type::TEXT),
             (&id.to_string(), Type::TEXT),
-            (&expiry.keep_seconds, Type::FLOAT8),
+            (&self.consumer.keep_seconds(), Type::FLOAT8),
         ];
-        Ok(transaction.query_typed_one(&self.expiry_sql.receive_for, &params).await?.try_get(0)?)
+        Ok(transaction.query_typed_one(&self.statements.receive_for, &params).await?.try_get(0)?)
     }
 
     async fn attempt<H, E>(
         &self,
         client: &mut Object,
+        known_support: &mut Option<Support>,
         message: &Message,
         until: Instant,
         handler: &H,
@@ -243,11 +261,18 @@ impl Inbox {
     {
         let client: &mut tokio_postgres::Client = client;
         let mut transaction = client.transaction().await?;
-        let limits = limits(until.saturating_duration_since(Instant::now()));
+        let support = match *known_support {
+            Some(support) => support,
+            None => *known_support.insert(self.support(&transaction).await?),
+        };
+        let left = until.saturating_duration_since(Instant::now());
+        let limits = self.statements.start_of_message(support, left);
         // Both are sent at once, in this order.
-        let (limited, received) =
-            future::join(transaction.batch_execute(&limits), self.receive(&transaction, message))
-                .await;
+        let (limited, received) = future::join(
+            transaction.batch_execute(&limits),
+            self.receive(&transaction, support, message),
+        )
+        .await;
         limited?;
         if !received? {
             transaction.rollback().await?;
@@ -258,12 +283,12 @@ impl Inbox {
             // The handler may have ignored a failed statement. COMMIT would then roll back and
             // still report success. Or the handler may have ended the transaction, and with it the
             // savepoint.
-            Ok(Ok(())) => match transaction.batch_execute(self.consumer.end_of_handler()).await {
+            Ok(Ok(())) => match transaction.batch_execute(support.end_of_handler()).await {
                 Ok(()) => {
                     transaction.commit().await?;
                     return Ok(Outcome::Handled);
                 }
-                Err(error) => Failure::of(&error),
+                Err(error) => Failure::of_check(&error),
             },
             Ok(Err(error)) => Failure::of(error.as_ref()),
             Err(_panic) => Failure::panicked(),
@@ -273,19 +298,4 @@ impl Inbox {
         transaction.rollback().await?;
         Ok(Outcome::Failed(failure))
     }
-}
-
-/// The server's time limits for a transaction with this much time left. The server doesn't notice
-/// when a client abandons a statement. That would keep running and lock the message's inbox row,
-/// and every further delivery would wait behind it.
-pub(crate) fn limits(left: Duration) -> String {
-    // Zero is no limit.
-    let left_ms = left.as_millis().clamp(2, i32::MAX.unsigned_abs().into());
-    format!(
-        "SET LOCAL statement_timeout = {left_ms}; \
-         SET LOCAL idle_in_transaction_session_timeout = {left_ms}; \
-         SET LOCAL lock_timeout = {}; \
-         SAVEPOINT outbox_consumer",
-        left_ms / 2 // A duplicate that waits for a lock must leave time for the other messages.
-    )
 }

@@ -48,6 +48,7 @@ mod raw_json;
 mod response;
 #[cfg(feature = "sqlx")]
 pub mod sqlx;
+mod statements;
 mod transport;
 
 pub use bus::BusEvents;

@@ -13,10 +13,10 @@ use tokio::time::timeout_at;
 use tokio_postgres::error::SqlState;
 
 use crate::batch::{Batch, Consumer, Outcome};
-use crate::expiry::{Expiry, ExpirySql};
+use crate::expiry::Expiry;
 use crate::failure::Failure;
-use crate::inbox::limits;
 use crate::pointer::Fetch;
+use crate::statements::{Statements, Support};
 use crate::{
     BatchFailed, BatchResponse, BusEvents, Counts, HandlerError, Message, Pointer, SqsEvent,
 };
@@ -27,22 +27,22 @@ pub struct Inbox {
     pool: PgPool,
     consumer: Consumer,
     calls: Producer,
-    expiry_sql: ExpirySql,
+    statements: Statements,
 }
 
 impl Inbox {
     /// The inbox of the consumer with this name. See [`crate::Inbox::new`].
     pub fn new(pool: PgPool, consumer: impl Into<String>) -> Self {
         let calls = Producer::new(&Schema::default());
-        let expiry_sql = ExpirySql::new(str::to_owned);
-        Self { pool, consumer: Consumer::named(consumer.into()), calls, expiry_sql }
+        let statements = Statements::new(str::to_owned);
+        Self { pool, consumer: Consumer::named(consumer.into()), calls, statements }
     }
 
     /// The same with an outbox in another schema.
     #[must_use]
     pub fn in_schema(self, schema: &Schema) -> Self {
-        let expiry_sql = ExpirySql::new(|sql| schema.render(sql));
-        Self { calls: Producer::new(schema), expiry_sql, ..self }
+        let statements = Statements::new(|sql| schema.render(sql));
+        Self { calls: Producer::new(schema), statements, ..self }
     }
 
     /// The same, but its rows expire after this time. See [`crate::Inbox::keeping`].
@@ -113,8 +113,10 @@ impl Inbox {
         let Some(mut connection) = batch.connect(self.connect()).await else {
             return batch.finish();
         };
+        let mut support = None;
         while let Some((record, message)) = batch.next().await {
-            let attempt = self.attempt(&mut connection, &message, batch.until, &handler);
+            let attempt =
+                self.attempt(&mut connection, &mut support, &message, batch.until, &handler);
             let outcome = match timeout_at(batch.until.into(), attempt).await {
                 Ok(Ok(outcome)) => outcome,
                 Ok(Err(error)) => {
@@ -128,8 +130,9 @@ impl Inbox {
                 break;
             }
 
-            if let Some(purge) = batch.purge_after(&outcome, &self.expiry_sql)
-                && !purge.succeeds(connection.execute(AssertSqlSafe(&*purge.sql))).await
+            if let Some(purge) = batch.purge_after(&outcome)
+                && let Some(sql) = support.map(|it| self.statements.purge(it, purge.limit))
+                && !purge.succeeds(connection.execute(AssertSqlSafe(sql))).await
             {
                 self.discard(connection);
                 let Some(another) = batch.connect(self.connect()).await else { break };
@@ -139,11 +142,11 @@ impl Inbox {
         batch.finish()
     }
 
-    async fn connect(&self) -> Result<PoolConnection<Postgres>, String> {
+    async fn connect(&self) -> Result<PoolConnection<Postgres>, Failure> {
         self.pool.acquire().await.map_err(|error| match error {
-            sqlx::Error::Database(_) => Failure::of(&error).code,
-            sqlx::Error::PoolTimedOut => "timeout".to_owned(),
-            _ => "connection".to_owned(),
+            sqlx::Error::Database(_) => Failure::without_payload(&error),
+            sqlx::Error::PoolTimedOut => Failure::new("timeout", error.to_string()),
+            _ => Failure::new("connection", error.to_string()),
         })
     }
 
@@ -155,22 +158,28 @@ impl Inbox {
         }
     }
 
+    async fn support(&self, transaction: &mut PgConnection) -> Result<Support, sqlx::Error> {
+        let query = sqlx::query_as(AssertSqlSafe(&*self.statements.support)).persistent(false);
+        Ok(self.consumer.support(query.fetch_one(transaction).await?))
+    }
+
     /// Records the message, and returns false for a duplicate.
     async fn receive(
         &self,
         transaction: &mut PgConnection,
+        support: Support,
         message: &Message,
     ) -> Result<bool, outbox_producer::Error> {
         let (name, id) = (&self.consumer.name, message.inbox_id());
-        let Some(expiry) = &self.consumer.expiry else {
+        if !support.has_guard {
             return self.calls.receive(transaction, name, id).await;
-        };
+        }
         let query =
-            sqlx::query_scalar(AssertSqlSafe(&*self.expiry_sql.receive_for)).persistent(false);
+            sqlx::query_scalar(AssertSqlSafe(&*self.statements.receive_for)).persistent(false);
         Ok(query
             .bind(name)
             .bind(id.to_string())
-            .bind(expiry.keep_seconds)
+            .bind(self.consumer.keep_seconds())
             .fetch_one(transaction)
             .await?)
     }
@@ -178,6 +187,7 @@ impl Inbox {
     async fn attempt<H, E>(
         &self,
         connection: &mut PgConnection,
+        known_support: &mut Option<Support>,
         message: &Message,
         until: Instant,
         handler: &H,
@@ -187,21 +197,26 @@ impl Inbox {
         E: AsRef<dyn Error + Send + Sync>,
     {
         let mut transaction = connection.begin().await?;
-        let limits = limits(until.saturating_duration_since(Instant::now()));
+        let support = match *known_support {
+            Some(support) => support,
+            None => *known_support.insert(self.support(&mut transaction).await?),
+        };
+        let left = until.saturating_duration_since(Instant::now());
+        let limits = self.statements.start_of_message(support, left);
         transaction.execute(AssertSqlSafe(limits)).await?;
-        if !self.receive(&mut transaction, message).await? {
+        if !self.receive(&mut transaction, support, message).await? {
             transaction.rollback().await?;
             return Ok(Outcome::Duplicate);
         }
 
         let ended = AssertUnwindSafe(handler(&mut transaction, message)).catch_unwind().await;
         let failure = match ended {
-            Ok(Ok(())) => match transaction.execute(self.consumer.end_of_handler()).await {
+            Ok(Ok(())) => match transaction.execute(support.end_of_handler()).await {
                 Ok(_) => {
                     transaction.commit().await?;
                     return Ok(Outcome::Handled);
                 }
-                Err(error) => Failure::of(&error),
+                Err(error) => Failure::of_check(&error),
             },
             Ok(Err(error)) => Failure::of(error.as_ref()),
             Err(_panic) => Failure::panicked(),

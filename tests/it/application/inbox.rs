@@ -4,7 +4,9 @@
 //! A message is *reported* if the response lists it as a batch item failure, for redelivery.
 
 mod expiry;
+mod guard;
 mod shared_batches;
+mod timeouts;
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -249,6 +251,9 @@ async fn a_failure_is_logged_with_its_code_and_object_names_but_never_with_value
         ("DO $$BEGIN RAISE 's3cret' USING ERRCODE = '42501'; END$$", "42501", "refused"),
         ("SELECT s3cret s3cret s3cret", "42601", "refused"),
         ("SELECT 's3cret'::integer", "22P02", "refused"),
+        ("COMMIT", "42704", "must not commit"),
+        ("ROLLBACK", "25P01", "ended the inbox's transaction"),
+        ("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", "25001", "before any query"),
     ];
     let records = batch(failures.map(|(sql, ..)| sql));
     let response = inbox.consume(event(&records), in_a_minute(), execute).await;
@@ -262,6 +267,20 @@ async fn a_failure_is_logged_with_its_code_and_object_names_but_never_with_value
         assert!(logged["error"].as_str().unwrap().contains(error), "{sql}: {logged}");
     }
     assert_eq!(logged.len(), failures.len());
+}
+
+#[tokio::test]
+async fn a_failure_to_connect_is_logged_with_its_cause() {
+    let db = Database::fresh().await;
+    let inbox = inbox(&db.url().replace(db.name(), "misspelt"));
+    let buffer = LogBuffer::default();
+    let (errors, writer) =
+        (Logs { level: LevelFilter::ERROR, format: LogFormat::Json }, buffer.clone());
+    let _guard = logs::subscriber(&errors, move || writer.clone()).set_default();
+
+    inbox.consume(event(&batch(["a"])), in_a_minute(), handler).await;
+    let text = buffer.text();
+    assert!(text.contains("3D000") && text.contains("misspelt"), "{text}");
 }
 
 #[derive(Clone, Default)]

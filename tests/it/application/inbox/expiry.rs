@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio_postgres::error::SqlState;
 
-use super::{batch, counts, effects, event, execute, handler, in_a_minute, set_up};
+use super::{batch, counts, event, handler, in_a_minute, set_up};
 
 const MOMENT: Duration = Duration::from_micros(1);
 const N_ROWS: &str = "SELECT count(*) FROM outbox.inbox";
@@ -87,16 +87,4 @@ async fn a_purge_that_fails_or_hangs_or_loses_its_connection_fails_no_message() 
         let response = inbox.consume(event(&batch(["a", "b"])), in_a_minute(), handler).await;
         assert_eq!(response.counts, counts(2, 0, 0, 0), "{fault}");
     }
-}
-
-#[tokio::test]
-async fn a_handler_cannot_commit_half_of_its_work() {
-    let (db, inbox) = set_up().await;
-    let inbox = inbox.keeping(Duration::from_hours(1));
-    let records = batch(["INSERT INTO effect VALUES ('half'); COMMIT; SELECT 1 / 0"]);
-    for _ in 0..2 {
-        let response = inbox.consume(event(&records), in_a_minute(), execute).await;
-        assert_eq!(response.counts, counts(0, 0, 1, 0));
-    }
-    assert!(effects(&db).await.is_empty());
 }

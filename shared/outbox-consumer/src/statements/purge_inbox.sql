@@ -1,4 +1,6 @@
 -- outbox.purge_inbox
 -- At SERIALIZABLE, the scan could abort other consumers' transactions.
-SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
-SELECT outbox.purge_inbox()
+BEGIN ISOLATION LEVEL READ COMMITTED;
+{limit_time};
+SELECT outbox.purge_inbox();
+COMMIT
