@@ -25,6 +25,12 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+/// The error message of [`Way::Fatal`], with its type and length.
+const FATAL: &[u8] = b"E\0\0\0\x27SFATAL\0VFATAL\0CXX000\0Mserver lost\0\0";
+
+/// How [`requests`] reports a statement that gets that answer. No socket returns this kind.
+const FATAL_IS_DUE: io::ErrorKind = io::ErrorKind::Other;
+
 /// A proxy on the loopback interface. Dropping it closes its connections.
 pub struct Proxy {
     /// Where it listens.
@@ -44,6 +50,9 @@ pub enum Way {
     Slow(Duration),
     /// New connections are accepted and closed at once.
     Closed,
+    /// Logins pass, but each Postgres statement is answered with `FATAL` and the code `XX000`, and
+    /// its connection is closed. Supabase's pooler reports its own failures like that.
+    Fatal,
 }
 
 /// What a program gets when it uses a connection that has died unnoticed.
@@ -72,6 +81,7 @@ struct Shared {
     cuts: watch::Sender<u64>,
     losses: watch::Sender<Loss>,
     n_lost_requests: AtomicUsize,
+    n_fatal_answers: AtomicUsize,
     armed: Mutex<Option<Arc<TrapState>>>,
     seen: Mutex<Option<Vec<String>>>,
 }
@@ -109,11 +119,22 @@ impl Proxy {
             cuts: watch::Sender::default(),
             losses: watch::Sender::new(Loss::Silence),
             n_lost_requests: AtomicUsize::new(0),
+            n_fatal_answers: AtomicUsize::new(0),
             armed: Mutex::default(),
             seen: Mutex::default(),
         });
         let listening = tokio::spawn(listen(listener, Arc::clone(&shared)));
         Self { port, shared, listening }
+    }
+
+    /// Starts a proxy to the server of a database URL. Also returns the URL that leads through it.
+    pub async fn to_database(url: &str) -> (Self, String) {
+        let mut url = url::Url::parse(url).unwrap();
+        let server = format!("{}:{}", url.host().unwrap(), url.port().unwrap_or(5432));
+        let proxy = Self::to(server).await;
+        url.set_host(Some("127.0.0.1")).unwrap();
+        url.set_port(Some(proxy.port)).unwrap();
+        (proxy, url.into())
     }
 
     /// Sets how bytes are forwarded, also on open connections.
@@ -152,6 +173,11 @@ impl Proxy {
     /// How many lost connections the program has tried to use.
     pub fn n_lost_requests(&self) -> usize {
         self.shared.n_lost_requests.load(Ordering::Relaxed)
+    }
+
+    /// How many statements it has answered because of [`Way::Fatal`].
+    pub fn n_fatal_answers(&self) -> usize {
+        self.shared.n_fatal_answers.load(Ordering::Relaxed)
     }
 
     /// Holds the connection that reaches the `nth` such step from now, counted from 1. It replaces
@@ -229,7 +255,7 @@ impl Shared {
     async fn passable(&self) {
         let way = *self.way.borrow();
         match way {
-            Way::Open | Way::Closed => {}
+            Way::Open | Way::Closed | Way::Fatal => {}
             Way::Slow(delay) => tokio::time::sleep(delay).await,
             Way::Silent => {
                 let mut way = self.way.subscribe();
@@ -291,7 +317,16 @@ async fn pass(client: TcpStream, upstream: TcpStream, shared: &Shared) {
         )
     };
     tokio::select! {
-        _ = both => return,
+        ended = both => {
+            if ended.is_err_and(|error| error.kind() == FATAL_IS_DUE) {
+                shared.n_fatal_answers.fetch_add(1, Ordering::Relaxed);
+                _ = to_program.write_all(FATAL).await;
+                _ = to_program.shutdown().await;
+                // Closing a socket with unread bytes sends a reset, which could overtake the answer.
+                _ = tokio::io::copy(&mut from_program, &mut tokio::io::sink()).await;
+            }
+            return;
+        }
         _ = cuts.changed() => return,
         _ = losses.changed() => {}
     }
@@ -320,6 +355,10 @@ async fn requests(
             return to.shutdown().await;
         }
         shared.passable().await;
+        // Parse, Bind and Query begin a statement.
+        if *shared.way.borrow() == Way::Fatal && b"PBQ".contains(&buffer[0]) {
+            return Err(FATAL_IS_DUE.into());
+        }
         if let Some((from, to)) = &*lock(&shared.swap)
             && steps::is_start(&buffer[..n])
         {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use deadpool_postgres::PoolError;
 use outbox_producer::sql::describe;
 use thiserror::Error;
-use tokio_postgres::error::SqlState;
+use tokio_postgres::error::{Severity, SqlState};
 
 /// The SQLSTATEs of `outbox.refuse_source`.
 const WRONG_SOURCE: &str = "OB010";
@@ -101,6 +101,7 @@ impl Error {
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Connection { .. } | Self::Timeout(_) => true,
+            Self::Database(_) if self.has_ended_session() => true,
             Self::Database(error) => match error.code() {
                 Some(state) => is_transient_state(state) || state.code() == UNCHECKED_SOURCE,
                 None => error.is_closed() || error.as_db_error().is_none(),
@@ -121,7 +122,7 @@ impl Error {
         let Self::Database(error) = self else { return false };
         // A pooler reports a lost server with a code of class 08.
         error.as_db_error().is_some_and(|error| {
-            error.parsed_severity() == Some(tokio_postgres::error::Severity::Error)
+            error.parsed_severity() == Some(Severity::Error)
                 && !error.code().code().starts_with("08")
         })
     }
@@ -194,13 +195,25 @@ impl Error {
         }
     }
 
+    /// Whether a statement was answered with `FATAL`, which ends the session. The code says little
+    /// then: Supabase's pooler reports all its own failures as `XX000`.
+    #[doc(hidden)]
+    pub fn has_ended_session(&self) -> bool {
+        let Self::Database(error) = self else { return false };
+        error.as_db_error().is_some_and(|answer| match answer.parsed_severity() {
+            Some(severity) => matches!(severity, Severity::Fatal | Severity::Panic),
+            // Poolers may send only the field that Postgres translates.
+            None => answer.severity() == "FATAL",
+        })
+    }
+
     /// Whether the connection must not be used again: it is lost, or leads to a server that can't
     /// serve us.
     pub fn condemns_connection(&self) -> bool {
         match self {
             Self::Timeout(_) => true,
             Self::Database(error) => match error.code() {
-                Some(state) => leads_nowhere(state),
+                Some(state) => self.has_ended_session() || leads_nowhere(state),
                 None => true,
             },
             _ => false,
@@ -231,12 +244,9 @@ fn refusal(error: &tokio_postgres::Error) -> Option<&str> {
 }
 
 /// Whether the connection is useless after this error. A failover leaves connections to a read-only
-/// server (25006). A shutdown (class 57P) and `transaction_timeout` (25P04) end the session.
+/// server (25006), and a pooler reports a lost server with class 08.
 fn leads_nowhere(state: &SqlState) -> bool {
-    *state == SqlState::READ_ONLY_SQL_TRANSACTION
-        || state.code() == "25P04"
-        || state.code().starts_with("57P")
-        || state.code().starts_with("08")
+    *state == SqlState::READ_ONLY_SQL_TRANSACTION || state.code().starts_with("08")
 }
 
 fn is_transient_state(state: &SqlState) -> bool {

@@ -8,8 +8,11 @@ use outbox::RunPolicy;
 use outbox_engine::{Relay, RunReport};
 use outbox_publish::AwsPublisher;
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
-use outbox_tests::{Database, destinations, eventually, queue_at, relay};
+use outbox_tests::proxy::{Proxy, Way};
+use outbox_tests::{Database, Function, destinations, eventually, queue_at, relay};
 use tokio_util::sync::CancellationToken;
+
+use crate::function::set_up;
 
 const LINGER: Duration = Duration::from_secs(4);
 
@@ -110,6 +113,34 @@ async fn a_lingering_run_survives_losing_all_its_sessions() {
     };
     let (report, ()) = tokio::join!(relay.run(None, &stop), meanwhile);
     assert_eq!((report.unwrap().dispatched, endpoint.calls()), (4, 4));
+}
+
+/// The pooler fails from the moment when the queue accepts the group's first message.
+#[tokio::test]
+async fn a_mark_outlasts_a_poolers_fatal_errors_so_that_its_group_goes_on() {
+    let (db, endpoint, gate) = (Database::fresh().await, Endpoint::start(), Gate::closed());
+    let (proxy, url) = Proxy::to_database(&db.url()).await;
+    db.insert(1, "'orders'", "'g'").await;
+    endpoint.answer_next([Answer::Accept.behind(&gate)]);
+    let mut command = set_up("relay", &url, &endpoint);
+    command.env("OUTBOX_LINGER_SECONDS", "80");
+    let function = Function::start(command).await;
+    let meanwhile = async {
+        endpoint.calls_reached(1).await;
+        proxy.way(Way::Fatal);
+        gate.open();
+        let has_failed = async || (proxy.n_fatal_answers() >= 5).then_some(());
+        eventually("statements to fail", has_failed).await;
+        proxy.way(Way::Open);
+        db.insert(1, "'orders'", "'g'").await;
+        let sent = async || (db.count("dispatched").await == 2).then_some(());
+        eventually("the group's next message", sent).await;
+    };
+    let event = serde_json::json!({});
+    tokio::select! {
+        answer = function.invoke(&event, Duration::from_secs(110)) => panic!("the run has ended: {answer:?}"),
+        () = meanwhile => assert_eq!(endpoint.calls(), 2),
+    }
 }
 
 /// Another session locks a row that the relay needs to mark. The run must keep polling.

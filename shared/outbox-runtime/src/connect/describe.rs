@@ -20,7 +20,10 @@ pub enum Cause<'a> {
 
 /// Why the store failed, with the advice of [`explain()`] if it has any.
 pub fn describe<'a>(database: &Database, error: &'a outbox_store::Error) -> Cause<'a> {
-    explain(database, error).map_or(Cause::Statement(error), Cause::Connection)
+    // A session that has ended was signed in, so its error is no refused login, whatever its code.
+    let explained = explain(database, error);
+    let explained = explained.filter(|it| it.is_transient() || !error.has_ended_session());
+    explained.map_or(Cause::Statement(error), Cause::Connection)
 }
 
 impl Cause<'_> {

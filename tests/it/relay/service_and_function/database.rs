@@ -32,6 +32,19 @@ async fn runs_fail_while_the_database_is_unreachable_and_then_catch_up(scene: &S
     scene.drain(&host).await;
 }
 
+check!(a_poolers_fatal_error_does_not_stop_the_service: service_with_one, service_with_many);
+async fn a_poolers_fatal_error_does_not_stop_the_service(scene: &Scene) {
+    let host = scene.start(scene.command()).await;
+    host.service().becomes_ready().await;
+    scene.proxy.way(Way::Fatal);
+    let has_failed = async || (scene.proxy.n_fatal_answers() >= 3).then_some(());
+    outbox_tests::eventually("statements to fail", has_failed).await;
+
+    scene.enqueue(3).await;
+    scene.proxy.way(Way::Open);
+    scene.drain(&host).await;
+}
+
 check!(runs_fail_and_send_nothing_while_the_database_is_read_only);
 async fn runs_fail_and_send_nothing_while_the_database_is_read_only(scene: &Scene) {
     set_read_only(scene, true).await;
