@@ -6,6 +6,17 @@ use outbox_s3::{ProvideErrorMetadata, SdkError, error_text};
 
 const TIMEOUT: &str = "timeout";
 
+/// The codes with which S3 throttles, or reports its own failure.
+const TRANSIENT_CODES: [&str; 7] = [
+    "InternalError",
+    "KMS.KMSInternalException",
+    "KMS.ThrottlingException",
+    "OperationAborted",
+    "RequestTimeout",
+    "ServiceUnavailable",
+    "SlowDown",
+];
+
 /// S3 refused an object, or did not confirm it. The error names the object, but never its contents.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot write s3://{bucket}/{key}: {code}{text}")]
@@ -46,6 +57,12 @@ impl Error {
     #[doc(hidden)]
     pub fn may_be_stored(&self) -> bool {
         matches!(&*self.code, TIMEOUT | "request_failed" | "unreadable_answer")
+    }
+
+    /// Whether the same request may succeed a moment later.
+    #[doc(hidden)]
+    pub fn is_transient(&self) -> bool {
+        self.may_be_stored() || TRANSIENT_CODES.contains(&&*self.code)
     }
 
     /// S3's own code, such as `AccessDenied`, or a word of ours: `timeout`, `request_failed`,

@@ -249,7 +249,14 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
         };
         let begun = self.ended.borrow().passes.get(outbox.name()).copied();
         let mut pass = begun.unwrap_or_else(|| Pass::new(behind_after));
-        let result = Box::pin(purge.run_as(deployed.as_ref(), &mut pass, limits, count)).await;
+        // An operator gets the error at once, and may have mistyped the address.
+        let waits_for = |error: &Error| {
+            deployed.is_some()
+                && !error.is_read_only()
+                && outbox.database.failure(error, ROLE).is_transient
+        };
+        let run = purge.run_as(deployed.as_ref(), &mut pass, limits, waits_for, count);
+        let result = Box::pin(run).await;
         let report = *result.as_ref().unwrap_or_else(|error| &error.report);
         count(&report);
 

@@ -5,10 +5,11 @@ mod behind;
 use std::time::Duration;
 
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
+use outbox_tests::proxy::{Proxy, Way};
 use outbox_tests::{Bucket, Database, Function, Process, ScriptedS3, eventually, program};
 use serde_json::{Value, json};
 
-use super::{MINUTE, set_up};
+use super::{MINUTE, PASSWORD, set_up, with_password};
 use crate::operations::purge::{left, one_to_purge_and_four_to_keep};
 
 /// No batch but the first starts in the last twenty seconds before the deadline, and the last five
@@ -64,6 +65,38 @@ async fn the_purge_function_meets_its_deadline_when_a_query_hangs() {
     lock.batch_execute("LOCK TABLE outbox.message").await.unwrap();
     let answer = function.invoke(&json!({}), Duration::from_secs(5)).await;
     assert!(answer.is_err(), "{answer:?}");
+}
+
+#[tokio::test]
+async fn the_purge_function_waits_for_a_database_that_is_away_at_its_start() {
+    let db = Database::fresh().await;
+    let (proxy, url) = Proxy::to_database(&db.url()).await;
+    let mut command = program("purge");
+    command.env("OUTBOX_DATABASE_URL", url);
+    let purge = Function::start(command).await;
+    let n_retries = || purge.process.output().matches("purge failed, retrying").count();
+    for way in [Way::Closed, Way::Fatal] {
+        crate::operations::archive::old(&db, 3).await;
+        proxy.way(way);
+        let (event, n_before) = (json!({}), n_retries());
+        let comes_back = async {
+            eventually("two retries", async || (n_retries() >= n_before + 2).then_some(())).await;
+            proxy.way(Way::Open);
+        };
+        let (report, ()) = tokio::join!(purge.invoke(&event, MINUTE), comes_back);
+        assert_eq!(report.unwrap()["purged"], 3, "{way:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_purge_function_does_not_retry_a_refused_login() {
+    let db = Database::fresh().await;
+    let mut command = program("purge");
+    command.env("OUTBOX_DATABASE_URL", with_password(&db.url(), PASSWORD));
+    let purge = Function::start(command).await;
+    let error = purge.invoke(&json!({}), MINUTE).await.unwrap_err();
+    assert_eq!(error["errorType"], "database_sign_in");
+    assert!(!purge.process.output().contains("retrying"), "{}", purge.process.output());
 }
 
 /// A trigger function that simulates slow storage. Its argument is the delay in seconds.

@@ -181,7 +181,7 @@ async fn fails_then_succeeds(answers: &[Answer], code: &str, is_stored: bool) {
     with_enough_time(Duration::from_secs(1), test).await;
 }
 
-/// `time` limits the purge only if the expected `code` is `timeout`.
+/// The purge has no time to retry. `time` limits it only if the expected `code` is `timeout`.
 async fn fails_within(time: Duration, answers: &[Answer], code: &str, is_stored: bool) -> Limit {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
@@ -189,7 +189,7 @@ async fn fails_within(time: Duration, answers: &[Answer], code: &str, is_stored:
     db.run("UPDATE outbox.message SET payload = 's3cret'").await;
     s3.answer_next(answers.iter().cloned());
     let soon = (code == "timeout").then(|| Instant::now() + time);
-    let limits = TimeLimits { start_until: soon, end_by: soon };
+    let limits = TimeLimits { start_until: Some(Instant::now()), end_by: soon };
     let PurgeError { report, failure } =
         purge_within(&db.store(), &s3.archive(), limits).await.unwrap_err();
     if s3.calls() == 0 {
@@ -244,7 +244,9 @@ async fn nothing_is_deleted_if_s3_is_down() {
         let s3 = ScriptedS3::start();
         s3.archive()
     };
-    let text = purge(&db.store(), &archive).await.unwrap_err().to_string();
+    let limits =
+        TimeLimits { start_until: Some(Instant::now() + Duration::from_secs(3)), end_by: None };
+    let text = purge_within(&db.store(), &archive, limits).await.unwrap_err().to_string();
     assert!(text.contains("s3://archive/outbox/") && text.contains("request_failed"), "{text}");
     assert_eq!(left(&db).await, ids);
 }
@@ -257,6 +259,19 @@ async fn a_transient_s3_failure_is_retried_within_the_run() {
     s3.answer_next([Answer::error(503, "SlowDown", ""), Answer::Drop]);
     let report = purge(&db.store(), &s3.archive()).await.unwrap();
     assert_eq!((counts(&report), s3.calls()), ((3, 3, 1), 3));
+}
+
+/// The SDK gives up after three tries.
+#[tokio::test]
+async fn a_purge_outlasts_throttling_by_s3_but_not_a_refusal() {
+    let (db, s3) = (Database::fresh().await, ScriptedS3::start());
+    old(&db, 3).await;
+    s3.answer_next([Answer::error(403, "AccessDenied", "")]);
+    purge(&db.store(), &s3.archive()).await.unwrap_err();
+
+    s3.answer_next((0..4).map(|_| Answer::error(503, "SlowDown", "")));
+    let report = purge(&db.store(), &s3.archive()).await.unwrap();
+    assert_eq!((counts(&report), s3.calls()), ((3, 3, 1), 6));
 }
 
 /// Runs a purge, and calls `meanwhile` after S3 has stored the object and before it responds.

@@ -94,7 +94,12 @@ async fn run_programs_with(
     set_up: impl Fn(&str) -> Command,
 ) {
     for name in ["relay", "purge", "admin"] {
-        let function = Function::start(set_up(name)).await;
+        let mut command = set_up(name);
+        if name == "purge" {
+            // It would retry an unreachable database for most of its minute.
+            command.env("OUTBOX_DEADLINE_MARGIN_MS", "58000");
+        }
+        let function = Function::start(command).await;
         outputs.add(format!("the process list of {name}"), process_list(&function.process));
         let answer = function.invoke(&event(name), MINUTE).await;
         outputs.add(format!("{name} in its response"), answer.unwrap_or_else(|error| error));

@@ -40,6 +40,15 @@ pub enum PurgeFailure {
     Archive(#[from] outbox_archive::Error),
 }
 
+impl PurgeFailure {
+    pub(super) fn code(&self) -> &str {
+        match self {
+            Self::Store(error) => error.code(),
+            Self::Archive(error) => error.code(),
+        }
+    }
+}
+
 impl PurgeReport {
     /// What a failed purge adds to its failure: `purged 4000 messages before that`.
     pub fn before_failure(&self) -> String {

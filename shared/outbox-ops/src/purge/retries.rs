@@ -1,8 +1,8 @@
-//! How long a purge retries while the database fails.
+//! How long a purge retries while the database or the archive fails.
 
 use std::time::{Duration, Instant};
 
-use outbox_store::Error;
+use super::PurgeFailure;
 
 /// How long to retry without a time limit. A failover takes one or two minutes.
 const LONGEST: Duration = Duration::from_mins(2);
@@ -31,7 +31,7 @@ impl PurgeRetries {
     }
 
     /// Waits before the next try, or returns the failure if there is no time for one.
-    pub(super) async fn wait_after(&mut self, failure: Error) -> Result<(), Error> {
+    pub(super) async fn wait_after(&mut self, failure: PurgeFailure) -> Result<(), PurgeFailure> {
         let now = Instant::now();
         let failing_since = *self.failing_since.get_or_insert(now);
         if now + self.pause >= self.until.unwrap_or(failing_since + LONGEST) {

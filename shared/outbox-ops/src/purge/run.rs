@@ -73,26 +73,23 @@ impl<'a> PurgeRun<'a> {
         }
     }
 
-    /// Takes steps until nothing is left or the time is up.
+    /// Takes steps until nothing is left or the time is up. At its start, it retries only the errors
+    /// that it `waits_for`.
     pub(super) async fn until_drained(
         &mut self,
         deployed: Option<&Deployed>,
+        waits_for: impl Fn(&Error) -> bool,
         progress: impl Fn(&PurgeReport),
     ) -> Result<(), PurgeFailure> {
-        self.limits.in_time(self.purge.store.adopt()).await?;
-        // A read-only database would otherwise be retried until the time is up, and the final error
-        // would name no cause.
-        self.limits.in_time(self.purge.store.check_takes_writes()).await?;
-        if let Some(deployed) = deployed {
-            self.limits.in_time(deployed.record(self.purge.store)).await?;
-            self.limits.in_time(self.pass.look_up_earlier(self.purge.store)).await?;
-        } else if let Some(archive) = self.purge.archive {
-            // This confirms the archive even if there is nothing to purge.
-            let address = archive.location().to_string();
-            self.limits.in_time(self.purge.store.record_archive(&address)).await?;
+        let mut retries = PurgeRetries::until(self.limits.start_until);
+        while let Err(error) = self.start(deployed).await {
+            if !waits_for(&error) {
+                return Err(error.into());
+            }
+            retries.wait_after(error.into()).await?;
         }
 
-        let mut retries = PurgeRetries::until(self.limits.start_until);
+        retries.reset();
         loop {
             match self.step().await {
                 Ok(PurgeStep::More) => retries.reset(),
@@ -105,7 +102,11 @@ impl<'a> PurgeRun<'a> {
                 Err(PurgeFailure::Store(error)) if error.is_transient() => {
                     // It may have failed because it took too long.
                     self.batch_size.halve();
-                    retries.wait_after(error).await?;
+                    retries.wait_after(error.into()).await?;
+                    continue;
+                }
+                Err(PurgeFailure::Archive(error)) if error.is_transient() => {
+                    retries.wait_after(error.into()).await?;
                     continue;
                 }
                 Err(failure) => return Err(failure),
@@ -116,6 +117,23 @@ impl<'a> PurgeRun<'a> {
                 return Ok(());
             }
         }
+    }
+
+    /// Checks the database, and records the purge's settings there.
+    async fn start(&mut self, deployed: Option<&Deployed>) -> Result<(), Error> {
+        self.limits.in_time(self.purge.store.adopt()).await?;
+        // A read-only database would otherwise be retried until the time is up, and the final error
+        // would name no cause.
+        self.limits.in_time(self.purge.store.check_takes_writes()).await?;
+        if let Some(deployed) = deployed {
+            self.limits.in_time(deployed.record(self.purge.store)).await?;
+            self.limits.in_time(self.pass.look_up_earlier(self.purge.store)).await?;
+        } else if let Some(archive) = self.purge.archive {
+            // This confirms the archive even if there is nothing to purge.
+            let address = archive.location().to_string();
+            self.limits.in_time(self.purge.store.record_archive(&address)).await?;
+        }
+        Ok(())
     }
 
     /// Whether the run only ran out of time, after deleting something. A run that deleted nothing
