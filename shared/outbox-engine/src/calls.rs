@@ -1,8 +1,9 @@
 //! The run's calls to the database, the broker and S3, each with its time limit. Marks are in
 //! `mark.rs`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use outbox::{
     Destination, Destinations, Entry, Failure, FailureClass, Mark, Outcome, RunPolicy, Scope,
@@ -36,6 +37,8 @@ pub(crate) struct Calls<P, S> {
 pub(crate) struct Leased {
     pub(crate) claim: Claim,
     pub(crate) deadlines: Deadlines,
+    /// The time since the first failure, for each message that has failed before.
+    pub(crate) failing_for: BTreeMap<i64, Duration>,
     pub(crate) busy: BusyGroups,
     /// The outbox's id, if any message has a large body.
     pub(crate) outbox: Option<Uuid>,
@@ -70,7 +73,8 @@ impl<P: Publish, S: RelayStore> Calls<P, S> {
         let cutoff = times.cutoff(claim.leased_until.into());
         match within(Some(cutoff.answer), Box::pin(self.record_places(&claim))).await {
             Ok(outbox) => {
-                Ok(Leased { busy: busy_groups(wanted, &claim), claim, deadlines, outbox })
+                let busy = busy_groups(wanted, &claim);
+                Ok(Leased { claim, deadlines, failing_for: ages.failing_for, busy, outbox })
             }
             Err(error) => {
                 let marks = claim.messages.iter().map(|it| (it.id, Mark::Released)).collect();

@@ -6,12 +6,11 @@ mod breaker;
 mod bucket;
 mod expiry;
 mod groups;
-mod outage;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use outbox::{Backoff, ClaimToken, Destination, Entry, Failure, Mark, Outcome, RunPolicy};
+use outbox::{Backoff, ClaimToken, Destination, Entry, Failure, Mark, Outcome, RunPolicy, decide};
 use outbox_store::{Breaker, DueDestination, Quota, Wanted};
 use tokio::time::Instant;
 
@@ -19,12 +18,11 @@ use crate::logs;
 use crate::room::{Amount, Room};
 
 pub(crate) use batch::Batch;
-use breaker::RequestLimit;
 pub(crate) use breaker::RunBreaker;
+use breaker::{RequestLimit, Trial, is_aws_fault_of_entry};
 pub(crate) use bucket::{Bucket, UploadPermit};
 pub(crate) use expiry::{Deadlines, Expiry};
 pub(crate) use groups::{BusyGroups, Groups, Level, NOT_SUSPECT, busy_groups};
-use outage::OutageWatch;
 
 /// An older request limit says nothing about what the destination takes now.
 const REQUEST_LIMIT_HOLDS: Duration = Duration::from_mins(1);
@@ -47,7 +45,6 @@ pub(crate) struct DestinationState {
     /// Claimed messages. The first batch that has an entry ready gets the next request.
     pub(crate) queue: Vec<Batch>,
     pub(crate) breaker: RunBreaker,
-    pub(crate) outage: OutageWatch,
     pub(crate) bucket: Bucket,
     pub(crate) expiry: Expiry,
 }
@@ -56,7 +53,6 @@ pub(crate) struct DestinationState {
 #[derive(Default)]
 pub(crate) struct Inherited {
     group_position: String,
-    outage: OutageWatch,
     bucket: Bucket,
     /// With the time when its run ended. That is the wall clock's, because the monotonic one may
     /// stand still in a frozen function.
@@ -83,7 +79,7 @@ pub(crate) struct BodyUpload {
 /// Filling the queue.
 impl DestinationState {
     pub(crate) fn new(settings: Arc<Destination>, inherited: Inherited) -> Self {
-        let Inherited { group_position, outage, bucket, request_limit } = inherited;
+        let Inherited { group_position, bucket, request_limit } = inherited;
         let is_recent = |at: &SystemTime| at.elapsed().is_ok_and(|age| age < REQUEST_LIMIT_HOLDS);
         let request_limit = request_limit.filter(|(_, at)| is_recent(at)).map(|(limit, _)| limit);
         Self {
@@ -96,7 +92,6 @@ impl DestinationState {
             batches_groups: false,
             is_late: false,
             breaker: RunBreaker::with_limit(request_limit.unwrap_or_default()),
-            outage,
             bucket,
             expiry: Expiry::default(),
         }
@@ -104,12 +99,7 @@ impl DestinationState {
 
     pub(crate) fn into_inherited(self) -> Inherited {
         let request_limit = self.breaker.into_limit().map(|limit| (limit, SystemTime::now()));
-        Inherited {
-            group_position: self.groups.position,
-            outage: self.outage,
-            bucket: self.bucket,
-            request_limit,
-        }
+        Inherited { group_position: self.groups.position, bucket: self.bucket, request_limit }
     }
 
     /// Applies a scan. Nothing is claimed for a destination that is paused, or whose breaker is
@@ -117,6 +107,10 @@ impl DestinationState {
     pub(crate) fn scanned(&mut self, due: &DueDestination, started: Instant) {
         self.due = (!due.paused && due.breaker != Breaker::Open).then(|| due.clone());
         self.cursor = before_first(due);
+        if due.breaker == Breaker::Open {
+            // The trial must choose among all groups that are free by then.
+            self.groups.forget_free();
+        }
         self.groups.scanned(Instant::now());
         self.breaker.scanned(due, started);
     }
@@ -184,7 +178,7 @@ impl DestinationState {
     /// each kind gets half.
     pub(crate) fn ask(&self, share: u32, room: Room, wanted: &mut Wanted) {
         let Some(due) = &self.due else { return };
-        let share = request_trial(due, wanted).unwrap_or(share);
+        let share = if request_trial(due, wanted) { self.breaker.trial_size() } else { share };
         let n_grouped = match (due.has_groups && self.groups.has_free(), due.has_ungrouped) {
             // The odd message goes to a random kind.
             (true, true) => share / 2 + fastrand::u32(..=share % 2),
@@ -213,7 +207,7 @@ impl DestinationState {
     /// without a group.
     pub(crate) fn ask_suspects(&mut self, groups: Option<&Level>, share: u32, wanted: &mut Wanted) {
         let Some(due) = &self.due else { return };
-        let n_messages = request_trial(due, wanted).unwrap_or(share);
+        let n_messages = if request_trial(due, wanted) { 1 } else { share };
         let destination = due.destination.clone();
         let after = before_first(due);
         match groups {
@@ -254,25 +248,32 @@ impl DestinationState {
         let batch = end_call(&mut self.queue, token, Amount::of_all(&entries));
         self.groups.sent(entries.len());
         let now = Instant::now();
-        if self.breaker.answered(&outcomes, batch.is_trial.then_some(token), now) {
+        let trial = batch.is_trial.then(|| Trial { token, has_more: batch.packer.is_ready() });
+        if self.breaker.answered(&entries, &outcomes, trial, now) {
             batch.is_trial = false;
         }
-        let causes = self.outage.answered(&entries, &outcomes, batch.n_successes_at_claim);
+        let aws_faults: Vec<bool> = outcomes.iter().map(is_aws_fault_of_entry).collect();
         self.breaker.assign_blame(&mut outcomes, now);
 
         let on_dead = self.settings.on_dead;
-        let mark = |((Entry { message, .. }, outcome), cause)| {
+        // Entries that AWS failed together return together, so that their requests stay full.
+        let shared_jitter = fastrand::f64();
+        let mark = |((Entry { message, .. }, outcome), is_aws_fault): (_, bool)| {
             match (&message.message_group, &outcome) {
                 (Some(group), Outcome::Accepted { .. }) => batch.packer.accepted(group),
                 (Some(group), Outcome::Failed(_)) => batch.packer.stopped(group),
                 (None, _) => {}
             }
-            let mut mark = outage::decide(&message, outcome, cause, policy, on_dead);
+            let mut mark = decide(outcome, message.attempts, policy, on_dead, fastrand::f64());
+            if is_aws_fault && let Mark::Retry { delay, .. } = &mut mark {
+                let failing_for = batch.failing_for.get(&message.id).copied().unwrap_or_default();
+                *delay = policy.backoff.aws_fault_delay(failing_for, shared_jitter);
+            }
             batch.deadlines.shorten_retry(message.id, &mut mark, now);
             logs::failure(&message, &mark);
             (message.id, mark)
         };
-        entries.into_iter().zip(outcomes).zip(causes).map(mark).collect()
+        entries.into_iter().zip(outcomes).zip(aws_faults).map(mark).collect()
     }
 
     pub(crate) fn next_upload(&mut self, now: Instant) -> Option<BodyUpload> {
@@ -352,12 +353,13 @@ fn nothing_due(name: &str) -> DueDestination {
     }
 }
 
-/// Adds a breaker trial to the claim if one is due, and returns its size: one message.
-fn request_trial(due: &DueDestination, wanted: &mut Wanted) -> Option<u32> {
-    (due.breaker == Breaker::ProbeDue).then(|| {
+/// Adds a breaker trial to the claim if one is due, and returns whether it is.
+fn request_trial(due: &DueDestination, wanted: &mut Wanted) -> bool {
+    let is_due = due.breaker == Breaker::ProbeDue;
+    if is_due {
         wanted.probes.push(due.destination.clone());
-        1
-    })
+    }
+    is_due
 }
 
 /// The id before the first fresh message. If there is none, the claim skips the index, which may be

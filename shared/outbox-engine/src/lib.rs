@@ -36,7 +36,7 @@
 //! ```text
 //! destination/batch.rs       no send starts too close to the end of its lease
 //! destination/breaker.rs     when the circuit breaker opens, and whom a failure counts against
-//! destination/outage.rs      whether an entry that AWS failed uses up an attempt
+//! breaker/failed_entries.rs  when entries that AWS fails open the breaker, and how a trial gets past bad messages
 //! breaker/request_limit.rs   how many requests a destination gets at once (sender.rs: in total)
 //! destination/bucket.rs      the wait after a failed upload to S3
 //! destinations.rs            a destination outside the settings is skipped

@@ -185,7 +185,8 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
     }
 
     /// Puts claimed messages into their destinations' queues.
-    pub(crate) fn enqueue(&mut self, Leased { claim, deadlines, mut busy, outbox }: Leased) {
+    pub(crate) fn enqueue(&mut self, leased: Leased) {
+        let Leased { claim, deadlines, mut failing_for, mut busy, outbox } = leased;
         if claim.messages.is_empty() {
             return;
         }
@@ -198,6 +199,8 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
 
         for (to, messages) in sorted {
             let state = &mut self.destinations.all[to];
+            let failed =
+                messages.iter().filter_map(|it| failing_for.remove_entry(&it.id)).collect();
             let (mut batch, marks) = Batch::new(
                 self.calls.destinations.entry_context(&state.settings.name, outbox),
                 messages,
@@ -208,7 +211,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
                 &deadlines,
             );
             batch.is_trial = claim.probes.contains(&state.settings.name);
-            batch.n_successes_at_claim = state.outage.n_successes();
+            batch.failing_for = failed;
             batch.busy_groups = busy.remove(&state.settings.name).unwrap_or_default();
             if state.batches_groups {
                 batch.packer.batch_groups();

@@ -155,7 +155,8 @@ pub const CLASSES: &[Class] = &[
                 codes: "ConcurrentAccess Internal InternalError InternalFailure InternalServer InternalServerError \
                         RequestAborted RequestTimeout ServerUnavailable ServiceUnavailable",
                 meaning: "AWS failed temporarily",
-                advice: "wait, and check the AWS health page. Redrive the message if it is dead",
+                advice: "wait, and check the AWS health page. These codes use up no attempts, so discard a message \
+                         that AWS always fails. Redrive the message if it is dead",
             },
             Row {
                 codes: "NotAuthorizedForDetailType",

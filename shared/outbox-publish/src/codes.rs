@@ -5,24 +5,9 @@
 //! `PutEvents`, from all versions of the pages "Common errors" for SQS, SNS and STS, and from the
 //! SDK's list of throttling codes. `classify.rs` recognises KMS codes by their prefix.
 
-use outbox::{FailureClass, RELAY_FAULT_CODES};
+use outbox::{AWS_FAULT_CODES, FailureClass, RELAY_FAULT_CODES};
 
 use FailureClass::{DestinationFault, Permanent, Throttled, Transient};
-
-/// The codes with which AWS reports its own failure, for a request or for one entry.
-#[doc(hidden)]
-pub const AWS_FAULT_CODES: &[&str] = &[
-    "ConcurrentAccess",
-    "Internal",
-    "InternalError",
-    "InternalFailure",
-    "InternalServer",
-    "InternalServerError",
-    "RequestAborted",
-    "RequestTimeout",
-    "ServerUnavailable",
-    "ServiceUnavailable",
-];
 
 /// Error codes of SQS, SNS and event buses by class, without their namespace and without a final
 /// `Exception`.

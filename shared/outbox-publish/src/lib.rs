@@ -47,8 +47,10 @@ use std::future::Future;
 use outbox::{ClaimCheck, Destination, Entry, Failure, Outcome, StoredBody};
 
 pub use aws::AwsPublisher;
-pub use codes::{AWS_FAULT_CODES, CODES};
+pub use codes::CODES;
 pub use inspect::{CustomBus, Inspection, Keeping, Properties};
+#[doc(hidden)]
+pub use outbox::AWS_FAULT_CODES;
 #[doc(hidden)]
 pub use retries::watch_retries;
 

@@ -16,6 +16,9 @@ impl Backoff {
     /// going by the real count would send a whole backlog to a dead destination once a second.
     const OUTAGE_ATTEMPT: u32 = 5;
 
+    /// Just under a minute, so that a relay which runs every minute finds the retry due.
+    const LONGEST_AFTER_AWS_FAULT: Duration = Duration::from_secs(55);
+
     /// The wait after failed attempt number `attempt` (1 is the first).
     ///
     /// `jitter` is a random number from 0 to 1. It spreads the wait over the whole exponential
@@ -33,6 +36,15 @@ impl Backoff {
     #[must_use]
     pub fn outage_delay(&self, jitter: f64) -> Duration {
         self.delay(Self::OUTAGE_ATTEMPT, jitter)
+    }
+
+    /// The wait after AWS failed an entry through its own fault. That uses up no attempt, so the
+    /// wait is as long as the message has been failing: it doubles, up to about a minute.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn aws_fault_delay(&self, failing_for: Duration, jitter: f64) -> Duration {
+        let step = failing_for.min(Self::LONGEST_AFTER_AWS_FAULT).max(self.base).min(self.max);
+        step.mul_f64(0.8 + 0.2 * jitter.clamp(0.0, 1.0))
     }
 
     /// The longest wait, for messages that are skipped while S3 is down.
@@ -59,6 +71,18 @@ mod tests {
         let backoff = Backoff::default();
         let steps: Vec<u64> = (1..=11).map(|n| backoff.delay(n, 1.0).as_secs()).collect();
         assert_eq!(steps, [1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300]);
+    }
+
+    #[test]
+    fn the_wait_after_awss_own_failure_grows_to_a_minute_within_the_base_and_the_cap() {
+        let waits = |base, max| {
+            let [base, max] = [base, max].map(Duration::from_secs);
+            let wait = |failing_for| Backoff { base, max }.aws_fault_delay(failing_for, 1.0);
+            [0, 8, u64::MAX].map(|seconds| wait(Duration::from_secs(seconds)).as_secs())
+        };
+        assert_eq!(waits(1, 300), [1, 8, 55]);
+        assert_eq!(waits(1, 2), [1, 2, 2]);
+        assert_eq!(waits(100, 300), [100, 100, 100]);
     }
 
     proptest! {

@@ -70,8 +70,8 @@ pub use json::json_problem;
 pub use limits::{MAX_ATTRIBUTES, MAX_GROUP_CHARS};
 pub use message::{ClaimToken, Message, NewMessage};
 pub use outcome::{
-    DeadReason, Failure, FailureClass, Mark, Outcome, RELAY_FAULT_CODES, Scope, blame_request,
-    decide,
+    AWS_FAULT_CODES, DeadReason, Failure, FailureClass, Mark, Outcome, RELAY_FAULT_CODES, Scope,
+    blame_request, decide,
 };
 pub use packer::Packer;
 pub use policy::{FAILURES_TO_OPEN, RunPolicy};

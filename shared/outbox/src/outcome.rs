@@ -89,6 +89,21 @@ pub const RELAY_FAULT_CODES: &[&str] = &[
     "no_region",
 ];
 
+/// The codes with which AWS reports its own failure, for a request or for one entry.
+#[doc(hidden)]
+pub const AWS_FAULT_CODES: &[&str] = &[
+    "ConcurrentAccess",
+    "Internal",
+    "InternalError",
+    "InternalFailure",
+    "InternalServer",
+    "InternalServerError",
+    "RequestAborted",
+    "RequestTimeout",
+    "ServerUnavailable",
+    "ServiceUnavailable",
+];
+
 impl Failure {
     /// Whether the relay itself is at fault, as with missing or expired credentials. Another relay
     /// may send the message.
@@ -97,10 +112,19 @@ impl Failure {
             && RELAY_FAULT_CODES.contains(&self.code.as_str())
     }
 
+    /// Whether AWS answered the request, and failed this entry with a code for its own failure.
+    /// An outage and a message that AWS always fails both look like that.
+    #[doc(hidden)]
+    pub fn is_aws_fault_of_entry(&self) -> bool {
+        (self.class, self.scope) == (FailureClass::Transient, Scope::Entry)
+            && AWS_FAULT_CODES.contains(&self.code.as_str())
+    }
+
     /// Whether the failure uses up no attempt. Only a message's own failures count, so that even a
     /// long outage kills no message.
     pub fn gives_attempt_back(&self) -> bool {
         match self.class {
+            FailureClass::Transient if self.is_aws_fault_of_entry() => true,
             FailureClass::Throttled | FailureClass::DestinationFault => true,
             FailureClass::Transient | FailureClass::Unknown => self.scope == Scope::Request,
             FailureClass::Permanent => false,
@@ -317,6 +341,15 @@ mod tests {
         ] {
             let mark = failed(class, scope, 1_000);
             assert!(matches!(mark, Mark::Retry { gives_attempt_back: true, .. }), "{mark:?}");
+        }
+    }
+
+    #[test]
+    fn awss_own_failure_of_an_entry_never_makes_a_message_dead() {
+        for &code in AWS_FAULT_CODES {
+            let (class, scope) = (FailureClass::Transient, Scope::Entry);
+            let failure = Failure { class, scope, code: code.into(), detail: String::new() };
+            assert!(failure.gives_attempt_back(), "{code}");
         }
     }
 

@@ -331,7 +331,7 @@ fn prepare(
     Entry::prepare_in(context, message, destination)
 }
 
-/// Puts retries last. They then meet a destination that is known to work, so their failures count
+/// Puts retries last. They then meet a destination that is known to work, so their own failures count
 /// against them. A group moves as a whole, by its first message.
 fn first_tries_first(entries: Vec<Entry>) -> impl Iterator<Item = Entry> {
     let mut groups: HashMap<String, bool> = HashMap::new();

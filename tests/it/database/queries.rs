@@ -30,9 +30,9 @@ fn a_claim_returns_its_columns_at_the_positions_where_the_store_reads_them() {
     let message = "id message_id destination message_type message_group payload content_type headers \
                    correlation_id traceparent attempts lost_claims was_alone has_failed created_at tracestate";
     for (name, rest) in [
-        ("claim", " is_fresh is_cut age_seconds"),
-        ("claim_unordered", " is_fresh is_cut age_seconds"),
-        ("claim_groups", " is_cut age_seconds"),
+        ("claim", " is_fresh is_cut failing_seconds age_seconds"),
+        ("claim_unordered", " is_fresh is_cut failing_seconds age_seconds"),
+        ("claim_groups", " is_cut failing_seconds age_seconds"),
         ("as_claimed", ""),
     ] {
         let query = statement::named(name);

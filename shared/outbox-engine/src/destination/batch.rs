@@ -1,6 +1,7 @@
 //! A batch: the messages of one claim for one destination, checked and ready to be packed into
 //! requests.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,8 +35,8 @@ pub(crate) struct Batch {
     has_made_pass: bool,
     /// Whether it is an open breaker's trial request and has no result yet.
     pub(crate) is_trial: bool,
-    /// See `outage.rs`.
-    pub(crate) n_successes_at_claim: u64,
+    /// The time since the first failure, for each message that has failed before.
+    pub(crate) failing_for: HashMap<i64, Duration>,
     pub(crate) has_groups: bool,
     /// Groups to claim again without searching for them.
     pub(crate) busy_groups: Vec<String>,
@@ -78,7 +79,7 @@ impl Batch {
             n_left_in_pass: 0,
             has_made_pass: false,
             is_trial: false,
-            n_successes_at_claim: 0,
+            failing_for: HashMap::new(),
             has_groups,
             busy_groups: Vec::new(),
         };

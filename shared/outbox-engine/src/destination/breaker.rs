@@ -4,14 +4,16 @@
 //! its trial requests. The SQL and the store's released items call those *probes*. The copy reacts
 //! to answers at once, and keeps the changes that are still to be written.
 
+mod failed_entries;
 mod request_limit;
 
 use std::time::Duration;
 
-use outbox::{ClaimToken, FAILURES_TO_OPEN, Failure, FailureClass, Outcome, blame_request};
+use outbox::{ClaimToken, Entry, FAILURES_TO_OPEN, Failure, FailureClass, Outcome, blame_request};
 use outbox_store::{DueDestination, FailedRequests};
 use tokio::time::Instant;
 
+use failed_entries::FailedEntries;
 pub(super) use request_limit::RequestLimit;
 
 /// A destination counts as working for this long after it accepted a message.
@@ -31,12 +33,21 @@ pub(crate) struct RunBreaker {
     own_fault: Option<Failure>,
     is_open: bool,
     failed_in_row: u32,
+    failed_entries: FailedEntries,
     accepted_at: Option<Instant>,
     unwritten: Changes,
     /// Whether the shared breaker counts failures, which the next accepted message must reset.
     has_shared_failures: bool,
     is_writing: bool,
     changed_at: Option<Instant>,
+}
+
+/// The trial that a request belongs to.
+#[derive(Clone, Copy)]
+pub(crate) struct Trial {
+    pub(crate) token: ClaimToken,
+    /// Whether its claim has messages for another request.
+    pub(crate) has_more: bool,
 }
 
 #[derive(Debug, Default)]
@@ -63,6 +74,11 @@ impl RunBreaker {
     /// Whether requests may be sent at all. Only a trial passes an open breaker.
     pub(crate) fn allows(&self, is_trial: bool) -> bool {
         self.own_fault.is_none() && (is_trial || !self.is_open)
+    }
+
+    /// How many messages to claim for the next trial.
+    pub(crate) fn trial_size(&self) -> u32 {
+        self.failed_entries.trial_size()
     }
 
     /// Why this relay can't send there for the rest of the run.
@@ -115,8 +131,9 @@ impl RunBreaker {
     /// it is down.
     pub(crate) fn answered(
         &mut self,
+        entries: &[Entry],
         outcomes: &[Outcome],
-        trial: Option<ClaimToken>,
+        trial: Option<Trial>,
         now: Instant,
     ) -> bool {
         let is_throttled =
@@ -130,6 +147,12 @@ impl RunBreaker {
         self.n_requests -= 1;
         self.is_backing_off = false;
         self.changed_at = Some(now);
+
+        if !outcomes.iter().all(is_aws_fault_of_entry) {
+            self.failed_entries = FailedEntries::default();
+        } else if !self.failed_entries.note(entries, trial) {
+            return false;
+        }
 
         let Some(failures) = outcomes.iter().map(failure).collect::<Option<Vec<_>>>() else {
             // At least one entry was accepted.
@@ -161,13 +184,13 @@ impl RunBreaker {
         self.is_open |= self.failed_in_row >= FAILURES_TO_OPEN;
         self.unwritten.n_failed += 1;
         self.unwritten.code.clone_from(&failures[0].code);
-        self.unwritten.failed_trial = trial.or(self.unwritten.failed_trial);
+        self.unwritten.failed_trial = trial.map(|it| it.token).or(self.unwritten.failed_trial);
         true
     }
 
     /// If every entry failed, that costs the messages no attempt unless the destination is known to
     /// work. One failed entry is too little to blame a destination that has accepted nothing in
-    /// this run. For AWS's own failures, `outage.rs` overrules this.
+    /// this run.
     pub(crate) fn assign_blame(&self, outcomes: &mut [Outcome], now: Instant) {
         match self.accepted_at {
             Some(at) if now < at + KNOWN_TO_WORK => {}
@@ -210,6 +233,10 @@ impl RunBreaker {
         self.is_writing = false;
         self.changed_at = Some(now);
     }
+}
+
+pub(super) fn is_aws_fault_of_entry(outcome: &Outcome) -> bool {
+    failure(outcome).is_some_and(Failure::is_aws_fault_of_entry)
 }
 
 fn failure(outcome: &Outcome) -> Option<&Failure> {

@@ -25,7 +25,7 @@ impl Deadlines {
     /// For a claim that started at that time. The database took the ages a moment later.
     pub(crate) fn of(messages: &[Message], ages: &Ages, all: &Destinations, at: Instant) -> Self {
         let deadline = |message: &Message| {
-            let age = ages.get(&message.id)?;
+            let age = ages.due_for.get(&message.id)?;
             Some((message.id, at + all.max_age(&message.destination)?.saturating_sub(*age)))
         };
         messages.iter().filter_map(deadline).collect()

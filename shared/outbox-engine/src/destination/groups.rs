@@ -101,6 +101,12 @@ impl Groups {
         }
     }
 
+    /// Leaves the free groups to the next search.
+    pub(crate) fn forget_free(&mut self) {
+        self.found.clear();
+        self.busy.clear();
+    }
+
     pub(crate) fn sent(&mut self, n_messages: usize) {
         self.n_sent_since_search += n_messages;
     }

@@ -1,6 +1,6 @@
-//! A store in memory whose queries can be made to fail. It has no pauses or breakers: `tests/it`
-//! covers those.
+//! A store in memory whose queries can be made to fail. It has no pauses: `tests/it` covers those.
 
+mod breakers;
 mod claims;
 
 use std::collections::{BTreeMap, HashSet};
@@ -74,6 +74,7 @@ pub(super) struct MemoryRow {
     /// The time that the message, or its latest retry, was scheduled for.
     pub(super) due_at: Instant,
     enqueued_at: Instant,
+    first_failed_at: Option<Instant>,
     token: Option<ClaimToken>,
     /// The end of a lease, or of the wait for a retry.
     claimable_at: Instant,
@@ -97,12 +98,16 @@ pub(super) struct Tables {
     pub(super) is_bookmark_wrong: bool,
     pub(super) scans_are_quick: bool,
     pub(super) check_takes: Duration,
+    /// If set, a move takes this long, only to find that no bookmark is needed.
+    pub(super) futile_move_takes: Option<Duration>,
     /// How many delayed messages a check reports.
     pub(super) n_delayed: u64,
     pub(super) is_woken: bool,
     pub(super) has_message_for_tomorrow: bool,
     /// `None` simulates a pooler, where the doorbell is off.
     pub(super) doorbell: Option<MemoryDoorbell>,
+    /// Only these destinations have a shared breaker.
+    breakers: BTreeMap<String, breakers::SharedBreaker>,
     script: Option<Script>,
 }
 
@@ -131,6 +136,7 @@ impl MemoryStore {
             status: RowStatus::Pending,
             is_locked: false,
             enqueued_at: Instant::now(),
+            first_failed_at: None,
             token: None,
             due_at: Instant::now() + delay,
             claimable_at: Instant::now() + delay,
@@ -150,6 +156,14 @@ impl MemoryStore {
     pub(super) fn fail_once(&self, failing: StoreQuery, fault: Fault) {
         let mut fault = Some(fault);
         self.script(move |query| fault.take_if(|_| query == failing));
+    }
+
+    pub(super) fn add_breaker(&self, destination: &str) {
+        self.tables().breakers.entry(destination.to_owned()).or_default();
+    }
+
+    pub(super) fn is_breaker_open(&self, destination: &str) -> bool {
+        self.tables().breakers[destination].state().is_open()
     }
 
     pub(super) fn n_queries(&self, query: StoreQuery) -> usize {
@@ -226,6 +240,7 @@ impl MemoryRow {
                 self.message.attempts -= i32::from(*gives_attempt_back);
                 self.message.lost_claims = 0;
                 self.message.has_failed = true;
+                self.first_failed_at.get_or_insert_with(Instant::now);
             }
             Mark::Released => {
                 self.status = RowStatus::Pending;
@@ -258,6 +273,13 @@ impl Tables {
         }
         self.remove_finished_ids();
         tally
+    }
+
+    fn breakers_of(
+        &mut self,
+        names: &[String],
+    ) -> impl Iterator<Item = &mut breakers::SharedBreaker> {
+        self.breakers.iter_mut().filter(|(name, _)| names.contains(name)).map(|(_, it)| it)
     }
 
     fn check(&self) -> TableCheck {
@@ -293,6 +315,11 @@ impl RelayStore for MemoryStore {
     }
 
     async fn move_bookmark(&self, _: bool) -> StoreResult<bool> {
+        let futile = self.tables().futile_move_takes;
+        if let Some(time) = futile {
+            tokio::time::sleep(time).await;
+            return self.answer(StoreQuery::MoveBookmark, |_| false).await;
+        }
         self.answer(StoreQuery::MoveBookmark, |tables| {
             tables.bookmark =
                 if tables.scans_are_quick { Bookmark::Unneeded } else { Bookmark::InUse };
@@ -365,8 +392,12 @@ impl RelayStore for MemoryStore {
     ) -> StoreResult<(Claim, Ages)> {
         self.answer(StoreQuery::Claim, |tables| {
             let claim = tables.claim(wanted, &lost_claims, terms);
-            let age = |it: &Message| (it.id, tables.rows[&it.id].enqueued_at.elapsed());
-            let ages = claim.messages.iter().map(age).collect();
+            let mut ages = Ages::default();
+            for &Message { id, .. } in &claim.messages {
+                let row = &tables.rows[&id];
+                ages.due_for.insert(id, row.enqueued_at.elapsed());
+                ages.failing_for.extend(row.first_failed_at.map(|at| (id, at.elapsed())));
+            }
             (claim, ages)
         })
         .await
@@ -415,16 +446,31 @@ impl RelayStore for MemoryStore {
         self.answer(StoreQuery::Unlocked, |tables| tables.unlocked(marks)).await
     }
 
-    async fn recovered(&self, _: &[String]) -> StoreResult<Vec<String>> {
-        self.answer(StoreQuery::Breakers, |_| Vec::new()).await
+    async fn recovered(&self, names: &[String]) -> StoreResult<Vec<String>> {
+        self.answer(StoreQuery::Breakers, |tables| {
+            tables.breakers_of(names).for_each(|it| *it = breakers::SharedBreaker::default());
+            Vec::new()
+        })
+        .await
     }
 
-    async fn requests_failed(&self, _: &[FailedRequests]) -> StoreResult<Vec<String>> {
-        self.answer(StoreQuery::Breakers, |_| Vec::new()).await
+    async fn requests_failed(&self, failed: &[FailedRequests]) -> StoreResult<Vec<String>> {
+        self.answer(StoreQuery::Breakers, |tables| {
+            for requests in failed {
+                if let Some(breaker) = tables.breakers.get_mut(&requests.destination) {
+                    breaker.count(requests);
+                }
+            }
+            Vec::new()
+        })
+        .await
     }
 
-    async fn probe_unused(&self, _: ClaimToken, _: &[String]) -> StoreResult<()> {
-        self.answer(StoreQuery::Breakers, |_| ()).await
+    async fn probe_unused(&self, token: ClaimToken, names: &[String]) -> StoreResult<()> {
+        self.answer(StoreQuery::Breakers, |tables| {
+            tables.breakers_of(names).for_each(|it| it.release_trial(token));
+        })
+        .await
     }
 
     async fn record_run(&self, run: &EndedRun<'_, FullReport>) -> StoreResult<bool> {

@@ -1,5 +1,6 @@
 //! An engine on an in-memory store, with a fake broker whose response depends on the payload.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use outbox::{ClaimCheck, Destinations, Entry, RunPolicy, StoredBody};
@@ -32,6 +33,14 @@ pub(super) const SLOW_POISON: &str = "slowly deadly";
 
 pub(super) const CALL_LIMIT: Duration = Duration::from_secs(25);
 
+/// How the broker fails messages that it would otherwise accept.
+pub(super) enum Outage {
+    /// It fails each request as a whole, as with HTTP 500.
+    OfRequests,
+    /// It accepts this share of the entries at random, and fails the others with [`INTERNAL_ERROR`].
+    OfEntries { accepted_percent: u32, rng: fastrand::Rng },
+}
+
 #[derive(Default)]
 pub(super) struct Rig {
     pub(super) store: MemoryStore,
@@ -40,6 +49,8 @@ pub(super) struct Rig {
     /// Replaces the destinations `a` and `b`.
     pub(super) destinations: Option<Destinations>,
     sent: Arc<Mutex<Vec<(i64, Instant)>>>,
+    n_requests: Arc<AtomicUsize>,
+    outage: Arc<Mutex<Option<Outage>>>,
 }
 
 impl Rig {
@@ -78,6 +89,15 @@ impl Rig {
         sent.iter().filter(|(sent_id, _)| *sent_id == id).map(|(_, at)| *at).collect()
     }
 
+    /// How many requests the broker got since the last call.
+    pub(super) fn take_n_requests(&self) -> usize {
+        self.n_requests.swap(0, Ordering::Relaxed)
+    }
+
+    pub(super) fn set_outage(&self, outage: Option<Outage>) {
+        *self.outage.lock().unwrap() = outage;
+    }
+
     /// A run that has no deadline, and must not crash.
     pub(super) async fn run(&self) -> FinishedRun {
         self.run_until(None).await.expect("the relay crashed")
@@ -86,7 +106,12 @@ impl Rig {
     pub(super) fn engine(&self, crash: &CancellationToken) -> Engine<Broker, MemoryStore> {
         Engine::new(Calls {
             store: self.store.clone(),
-            publisher: Broker { sent: Arc::clone(&self.sent), crash: crash.clone() },
+            publisher: Broker {
+                sent: Arc::clone(&self.sent),
+                n_requests: Arc::clone(&self.n_requests),
+                outage: Arc::clone(&self.outage),
+                crash: crash.clone(),
+            },
             destinations: self
                 .destinations
                 .clone()
@@ -110,6 +135,8 @@ impl Rig {
 
 pub(super) struct Broker {
     sent: Arc<Mutex<Vec<(i64, Instant)>>>,
+    n_requests: Arc<AtomicUsize>,
+    outage: Arc<Mutex<Option<Outage>>>,
     crash: CancellationToken,
 }
 
@@ -131,8 +158,18 @@ impl Broker {
             }
             POISON => self.crash_after(Duration::ZERO).await,
             SLOW_POISON => self.crash_after(3 * SECOND).await,
-            _ => accepted(),
+            _ => self.fail_in_outage().map_or_else(accepted, Outcome::Failed),
         }
+    }
+
+    fn fail_in_outage(&self) -> Option<Failure> {
+        let scope = match self.outage.lock().unwrap().as_mut()? {
+            Outage::OfRequests => Scope::Request,
+            Outage::OfEntries { accepted_percent, rng } => {
+                (rng.u32(..100) >= *accepted_percent).then_some(Scope::Entry)?
+            }
+        };
+        Some(Failure { scope, code: INTERNAL_ERROR.into(), ..failure(FailureClass::Transient) })
     }
 
     async fn crash_after(&self, time: Duration) -> Outcome {
@@ -146,6 +183,7 @@ impl Publish for Broker {
     async fn publish(&self, _: &Destination, request: &[Entry]) -> Vec<Outcome> {
         let sent = request.iter().map(|entry| (entry.message.id, Instant::now()));
         self.sent.lock().unwrap().extend(sent);
+        self.n_requests.fetch_add(1, Ordering::Relaxed);
         sleep(Duration::from_millis(5)).await;
         let answers = request.iter().map(|entry| self.answer(&entry.message.payload));
         futures_util::future::join_all(answers).await

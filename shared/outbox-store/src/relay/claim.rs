@@ -108,10 +108,15 @@ impl Claim {
     }
 }
 
-/// How long each claimed message had been due at its claim, by id. Empty unless
-/// [`Terms::for_envelopes`] is set.
+/// The ages of a claim's messages at the time of the claim, by id.
 #[doc(hidden)]
-pub type Ages = BTreeMap<i64, Duration>;
+#[derive(Debug, Default)]
+pub struct Ages {
+    /// How long each has been due. Empty unless [`Terms::for_envelopes`] is set.
+    pub due_for: BTreeMap<i64, Duration>,
+    /// The time since the first failure, for those that have failed.
+    pub failing_for: BTreeMap<i64, Duration>,
+}
 
 /// How long a relay may take to try a destination: one call with all its attempts, and one more
 /// call for each entry.
@@ -197,7 +202,7 @@ impl Store {
         let is_cut = claimed.iter().any(|rows| rows.first().is_some_and(|row| row.get("is_cut")));
         let mut messages: Vec<Message> = claimed.iter().flatten().map(Message::from_row).collect();
         messages.sort_unstable_by_key(|message| message.id);
-        let ages = claimed.iter().flatten().filter(|_| terms.for_envelopes).map(age).collect();
+        let ages = ages(claimed.iter().flatten());
         Ok((Claim { token, messages, probes, ends, is_cut, leased_until }, ages))
     }
 }
@@ -292,10 +297,18 @@ impl FromRow for Message {
     }
 }
 
-/// The message's id and age. The age is the last column of each statement.
-fn age(row: &Row) -> (i64, Duration) {
-    let seconds: f64 = cell(row, row.len() - 1);
-    (cell(row, 0), Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX))
+/// Reads the last two columns of each statement.
+fn ages<'a>(rows: impl Iterator<Item = &'a Row>) -> Ages {
+    let mut ages = Ages::default();
+    for row in rows {
+        let age = |place| {
+            let seconds = cell::<Option<f64>>(row, place)?.max(0.0);
+            Some((cell(row, 0), Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)))
+        };
+        ages.failing_for.extend(age(row.len() - 2));
+        ages.due_for.extend(age(row.len() - 1));
+    }
+    ages
 }
 
 /// A column's value. A wrong type means a bug or a changed schema, so it panics with the column's

@@ -17,6 +17,7 @@
 --   has_failed   an attempt has failed since it was enqueued or redriven
 --   is_fresh     it was never put back
 --   is_cut       the limit on bytes has left messages out (the same in every row)
+--   failing_seconds  the time since its first failure, or NULL
 -- A NULL payload, which only a load with disabled triggers leaves, is returned empty, so that only its message becomes dead.
 -- Uses message_fresh_idx, message_scheduled_idx, message_pkey.
 -- Never leases more than the quotas, nor a row that another relay holds, nor one of a destination that is paused or whose
@@ -101,6 +102,7 @@ RETURNING m.id, coalesce(m.sent_as, m.message_id) AS message_id,
           m.tracestate,
           m.message_group IS NULL AND m.available_at IS NULL AS is_fresh,
           EXISTS (SELECT FROM chosen WHERE NOT fits) AS is_cut,
+          date_part('epoch', now()) - date_part('epoch', m.first_failed_at) AS failing_seconds,
           CASE WHEN $10 THEN date_part('epoch', now()) - date_part('epoch',
               CASE WHEN m.first_failed_at IS NULL THEN greatest(m.created_at, m.available_at)
                    ELSE coalesce(m.first_due_at, m.first_failed_at) END)

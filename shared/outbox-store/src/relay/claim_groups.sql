@@ -105,6 +105,7 @@ RETURNING m.id, coalesce(m.sent_as, m.message_id) AS message_id,
           CASE WHEN $10::boolean THEN m.created_at END AS created_at,
           m.tracestate,
           EXISTS (SELECT FROM unbroken WHERE NOT fits) AS is_cut,
+          date_part('epoch', now()) - date_part('epoch', m.first_failed_at) AS failing_seconds,
           CASE WHEN $10 THEN date_part('epoch', now()) - date_part('epoch',
               CASE WHEN m.first_failed_at IS NULL THEN greatest(m.created_at, m.available_at)
                    ELSE coalesce(m.first_due_at, m.first_failed_at) END)

@@ -165,6 +165,25 @@ async fn status_names_the_failing_head_of_a_destinations_only_group_and_its_cure
     assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["dispatched"], 2);
 }
 
+#[tokio::test]
+async fn status_names_a_message_and_its_cure_if_failed_entries_have_opened_the_breaker() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    endpoint.answer_always(|request| Answer::fail(request.ids(), "InternalError"));
+    let mut relay = set_up("relay", &db.url(), &endpoint);
+    relay.envs(LATE_RETRIES);
+    let relay = Function::start(relay).await;
+    for _ in 0..3 {
+        db.pending(1).await;
+        assert_eq!(relay.invoke(&json!({}), MINUTE).await.unwrap()["retried"], 1);
+    }
+
+    let (found, problems) = status(&db).await;
+    assert_eq!(problems, ["breaker_open"], "{found}");
+    let cure = found["problems"][0]["next"].as_str().unwrap().split('`').nth(1);
+    follow(&db, &json!({ "next": cure })).await;
+    assert_eq!(db.count("pending").await, 2);
+}
+
 /// `status` examines only a sample of the waiting messages, and the oldest group alone would fill
 /// it. There is no bookmark.
 #[tokio::test]

@@ -157,6 +157,18 @@ async fn an_hour_of_throttling_only_delays_that_destination() {
     stage.an_hour_of(Answer::error(403, "RequestThrottled", "too fast")).await;
 }
 
+/// The SDK doesn't repeat these requests, so a trial may make as many as it does after an error.
+#[tokio::test]
+async fn an_hour_of_failed_entries_only_delays_that_destination() {
+    let stage = Stage::new(RunPolicy::default()).await;
+    stage.failing.answer_always(|request| Answer::fail(request.ids(), "InternalError"));
+    stage.minutes_pass(60).await;
+    let open = "SELECT name FROM outbox.destination WHERE breaker_opened_at IS NOT NULL";
+    assert_eq!(stage.db.value::<String>(open).await, "dead");
+    stage.failing.answer_always(|_| Answer::Accept);
+    stage.recovers().await;
+}
+
 /// A load balancer without a backend responds like this.
 #[tokio::test]
 async fn an_hour_of_html_error_pages_only_delays_that_destination() {

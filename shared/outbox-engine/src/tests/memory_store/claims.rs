@@ -28,7 +28,11 @@ impl Tables {
             let has_ungrouped = has_any(None);
             let has_groups = groups.keys().flatten().map(Some).any(has_any);
             let has_suspects = self.unfinished(name, None).any(|it| it.message.lost_claims > 0);
-            let found = DueDestination { has_ungrouped, has_groups, has_suspects, ..due(name) };
+            let mut found = DueDestination { has_ungrouped, has_groups, has_suspects, ..due(name) };
+            if let Some(breaker) = self.breakers.get(name) {
+                found.breaker = breaker.state();
+                found.failed_requests = breaker.n_failed_requests();
+            }
             (has_ungrouped || has_groups).then_some(found)
         };
         self.ids.iter().filter(|_| !self.is_bookmark_wrong).filter_map(scan).collect()
@@ -56,7 +60,14 @@ impl Tables {
         lost_claims: &RangeInclusive<i32>,
         terms: Terms<'_>,
     ) -> Claim {
-        let is_claimable = |row: &&MemoryRow| row.is_claimable(lost_claims);
+        let token = ClaimToken::new(Uuid::from_u128(self.queries.len() as u128));
+        let mut probes = wanted.probes.clone();
+        probes.retain(|name| self.breakers.get_mut(name).is_some_and(|it| it.take_trial(token)));
+
+        let is_claimable = |row: &&MemoryRow| {
+            let breaker = self.breakers.get(&row.message.destination);
+            row.is_claimable(lost_claims) && breaker.is_none_or(|it| it.admits(token))
+        };
         let mut ungrouped = Vec::new();
         for quota in &wanted.ungrouped {
             let rows = self.unfinished(&quota.destination, None).filter(is_claimable);
@@ -76,13 +87,12 @@ impl Tables {
         ids.sort_unstable();
         let is_cut = ids.len() < ungrouped.len() + grouped.len();
 
-        let token = ClaimToken::new(Uuid::from_u128(self.queries.len() as u128));
         let until = Instant::now() + terms.lease;
         let lease = |id| self.rows.get_mut(id).unwrap().lease(token, until);
         Claim {
             token,
             messages: ids.iter().map(lease).collect(),
-            probes: Vec::new(),
+            probes,
             ends: BTreeMap::new(),
             is_cut,
             leased_until: until.into_std(),

@@ -6,7 +6,7 @@ use outbox_store::{ALL_DESTINATIONS, ActivePause, Backlog, DestinationStatus, Op
 use super::waiting::Waiting;
 use super::{Facts, exceeds, failures};
 use crate::advice::resume;
-use crate::meaning::{class_of, is_lasting, meaning};
+use crate::meaning::{class_of, is_lasting, is_like, meaning};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
@@ -117,7 +117,16 @@ fn breaker_open(name: &str, code: Option<&str>, details: &str, facts: &Facts) ->
     let title = code.and_then(failures::title).unwrap_or("Requests keep failing");
     // The advice for other classes is about single messages.
     let fix = code.filter(|code| is_lasting(code) || class_of(code) == Some("DestinationFault"));
-    let fix = fix.map_or("check the target and the network".to_owned(), |code| meaning(code).1);
+    let mut failed = facts.failures.get(name).into_iter().flatten();
+    let is_aws_fault = |code: &str| is_like(code, "InternalError");
+    let maybe_bad = failed.find(|(code, _)| is_aws_fault(code)).map(|(_, id)| *id);
+    let fix = match (fix, maybe_bad.filter(|_| code.is_some_and(is_aws_fault))) {
+        (Some(code), _) => meaning(code).1,
+        (None, Some(id)) => {
+            format!("check the AWS health page. {}", failures::cure_for_bad_message(id))
+        }
+        (None, None) => "check the target and the network".to_owned(),
+    };
     // `resume` would also end a pause.
     let retry = if has_pause(name, facts) {
         "The relay tries again after the pause".to_owned()

@@ -82,9 +82,8 @@ pub(super) fn failing(
         }
         None if code.is_some_and(|code| is_like(code, "InternalError")) => {
             Problem::new(Warning, Code::Retrying, title, text).advise(format!(
-                "check the AWS health page. The message is retried without limit while its destination accepts \
-                 no other. If AWS is healthy, save its payload and delete it with `{}`. To see the error: {}",
-                Command::new("discard").flag("pending").flag("tried").arg(id).reason(),
+                "check the AWS health page. {}. To see the error: {}",
+                cure_for_bad_message(id),
                 show(id)
             ))
         }
@@ -92,6 +91,15 @@ pub(super) fn failing(
             .advise(format!("see the error and its fix: {}", show(id))),
     };
     Problem { message_id: Some(id), ..problem.about(name) }
+}
+
+/// A message that AWS always fails looks like an outage, so only an operator can give it up.
+pub(super) fn cure_for_bad_message(id: i64) -> String {
+    format!(
+        "If AWS is healthy, it may always fail message {id}, which is retried without limit. Save its \
+         payload and delete it with `{}`",
+        Command::new("discard").flag("pending").flag("tried").arg(id).reason()
+    )
 }
 
 /// A sentence to append, which shows a misspelt target. It is empty if no relay has recorded one.
