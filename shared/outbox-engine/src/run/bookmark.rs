@@ -19,6 +19,11 @@ use crate::table_check::{self, Checked};
 const BUSY_PAUSE: Duration = Duration::from_millis(250);
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 
+/// A fast backlog makes scans look slow without any long transaction. The test for that visits all
+/// groups and stops the claims, so the next one waits this many times as long as it took.
+const TEST_FACTOR: u32 = 100;
+const LONGEST_TEST_PAUSE: Duration = Duration::from_secs(5);
+
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_mins(1);
 
 /// While the bookmark is far behind, each pause is this many times as long as the move before it.
@@ -77,6 +82,11 @@ impl BookmarkPace {
     /// A slow scan means that a bound has stayed behind, so a move should come before the next
     /// query.
     pub(super) fn scanned(&mut self, state: Bookmark, took: Duration) {
+        if (self.state, state) == (Bookmark::Wanted, Bookmark::InUse) {
+            // The test has started a bookmark, whose moves don't wait for the next test.
+            self.busy_at = self.busy_at.min(self.paused_at + IDLE_PAUSE);
+            self.idle_at = self.busy_at;
+        }
         self.state = state;
         if took >= SLOW_SCAN {
             self.idle_at = self.busy_at;
@@ -126,7 +136,10 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
                 pace.pause(took * BEHIND_FACTOR, took * BEHIND_FACTOR);
                 pace.stale_after(Duration::ZERO, n_claimed);
             }
-            Ok(false) if pace.state == Bookmark::Wanted => pace.pause(IDLE_PAUSE, IDLE_PAUSE),
+            Ok(false) if pace.state == Bookmark::Wanted => {
+                let pause = (took * TEST_FACTOR).clamp(IDLE_PAUSE, LONGEST_TEST_PAUSE);
+                pace.pause(pause, pause);
+            }
             Ok(false) => {
                 pace.pause(BUSY_PAUSE, IDLE_PAUSE);
                 if is_stale {

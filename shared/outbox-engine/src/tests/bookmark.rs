@@ -32,6 +32,19 @@ async fn a_run_whose_scan_is_slow_starts_the_bookmark_before_it_claims() {
     );
 }
 
+/// A fast backlog makes scans look slow, although no bookmark is needed.
+#[tokio::test(start_paused = true)]
+async fn a_costly_test_for_the_bookmark_is_repeated_only_every_five_seconds() {
+    for (test_ms, expected) in [(2, 12), (57, 3), (500, 3)] {
+        let mut rig = rig_with(Bookmark::Wanted);
+        rig.policy.linger = 11 * SECOND + 9 * SECOND / 10;
+        rig.policy.poll = SECOND / 50;
+        rig.store.tables().futile_move_takes = Some(Duration::from_millis(test_ms));
+        assert!(rig.run().await.error.is_none());
+        assert_eq!(n_moves(&rig), expected, "{test_ms} ms");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_idle_run_moves_the_bookmark_only_once_a_second() {
     let mut rig = rig_with(Bookmark::InUse);
