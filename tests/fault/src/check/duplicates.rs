@@ -39,6 +39,7 @@ const OPENS: &[(&str, &str)] = &[
     ("database_cut", CRASH),
     ("database_silent", CRASH),
     ("database_slow", CRASH),
+    ("pooler_fatal", CRASH),
     ("rows_locked", CRASH),
     ("stalled", LEASE),
     ("stalled_at_step", LEASE),

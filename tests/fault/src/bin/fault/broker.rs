@@ -42,6 +42,16 @@ pub(crate) enum Backend {
     Local(Local),
 }
 
+/// How a target fails while it is down.
+#[derive(Clone, Copy)]
+pub(crate) enum Outage {
+    Missing,
+    /// It accepts this share of the entries, and fails the others with a code for its own failure.
+    Partial {
+        accepted_percent: u32,
+    },
+}
+
 /// Decides how the scripted endpoint responds.
 #[derive(Default)]
 pub(crate) struct Responder {
@@ -50,7 +60,7 @@ pub(crate) struct Responder {
     /// The ids of poison messages that it now accepts.
     cured: Mutex<HashSet<String>>,
     /// The targets that are down, and when each recovers.
-    down: Mutex<HashMap<String, Instant>>,
+    down: Mutex<HashMap<String, (Outage, Instant)>>,
     last_unanswered: Mutex<Option<Instant>>,
     pub(crate) n_accepted: AtomicUsize,
 }
@@ -122,15 +132,16 @@ impl Responder {
         self.cured.lock().unwrap_or_else(PoisonError::into_inner).insert(message_id);
     }
 
-    pub(crate) fn take_down(&self, target: &str, time: Duration) {
+    pub(crate) fn take_down(&self, target: &str, outage: Outage, time: Duration) {
         let mut down = self.down.lock().unwrap_or_else(PoisonError::into_inner);
-        down.insert(target.to_owned(), Instant::now() + time);
+        down.insert(target.to_owned(), (outage, Instant::now() + time));
     }
 
     fn answer(&self, request: &Request, rng: &mut Rng) -> Answer {
         let target = last_part(&request.target);
         let down = self.down.lock().unwrap_or_else(PoisonError::into_inner);
-        if down.get(target).is_some_and(|until| Instant::now() < *until) {
+        let outage = down.get(target).filter(|(_, until)| Instant::now() < *until).map(|it| it.0);
+        if matches!(outage, Some(Outage::Missing)) {
             return match request.protocol {
                 Protocol::Json => Answer::error(400, "QueueDoesNotExist", "for now"),
                 Protocol::Query => Answer::error(404, "NotFound", "for now"),
@@ -150,6 +161,9 @@ impl Responder {
             );
         }
         drop(cured);
+        if let Some(Outage::Partial { accepted_percent }) = outage {
+            return accept_only(accepted_percent, request, "InternalError", rng);
+        }
         if self.is_reliable.load(Ordering::Relaxed) {
             return Answer::Accept;
         }
@@ -254,10 +268,15 @@ fn id_of(entry: &Received) -> String {
     qualified(source.unwrap_or_default(), entry.message_id())
 }
 
+/// Accepts that share of the entries at random, and fails the others with the code.
+pub(crate) fn accept_only(percent: u32, request: &Request, code: &str, rng: &mut Rng) -> Answer {
+    Answer::fail(request.ids().into_iter().filter(|_| rng.u32(..100) >= percent), code)
+}
+
 /// Fails each entry with a probability of 50%.
 fn fail_some(request: &Request, rng: &mut Rng) -> Answer {
-    let failing: Vec<&str> = request.ids().into_iter().filter(|_| rng.bool()).collect();
-    Answer::fail(failing, ["InternalError", "ServiceUnavailable"][rng.usize(..2)])
+    let code = ["InternalError", "ServiceUnavailable"][rng.usize(..2)];
+    accept_only(50, request, code, rng)
 }
 
 /// Whether a request has two entries with the same group id, which only FIFO targets are sent.

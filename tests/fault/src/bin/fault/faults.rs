@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use fastrand::Rng;
 use tokio::task::JoinSet;
 
+use crate::broker::Outage;
 use crate::log::now;
 use crate::operator::outbox;
 use crate::outbox::Outbox;
@@ -37,16 +38,18 @@ enum Kind {
     CutDatabase,
     SilenceDatabase,
     SlowDatabase,
+    PoolerFatal,
     CutEndpoint,
     SilenceEndpoint,
     SlowEndpoint,
     RefuseEndpoint,
     TakeDestinationDown,
+    FailMostEntries,
     Pause,
 }
 
 /// The relative frequency of each kind.
-const WEIGHTS: [(Kind, u32); 20] = [
+const WEIGHTS: [(Kind, u32); 22] = [
     (Kind::Kill, 50),
     (Kind::KillAtStep, 90),
     (Kind::Stall, 30),
@@ -61,11 +64,13 @@ const WEIGHTS: [(Kind, u32); 20] = [
     (Kind::CutDatabase, 60),
     (Kind::SilenceDatabase, 10),
     (Kind::SlowDatabase, 20),
+    (Kind::PoolerFatal, 25),
     (Kind::CutEndpoint, 50),
     (Kind::SilenceEndpoint, 8),
     (Kind::SlowEndpoint, 20),
     (Kind::RefuseEndpoint, 15),
     (Kind::TakeDestinationDown, 10),
+    (Kind::FailMostEntries, 10),
     (Kind::Pause, 15),
 ];
 
@@ -156,6 +161,7 @@ async fn inject_one(world: Arc<World>, kind: Kind, slot: Arc<Slot>, mut rng: Rng
         Kind::SlowDatabase => {
             network::slow(world, slot, network::Side::Database, rng).await;
         }
+        Kind::PoolerFatal => network::answer_fatal(world, slot, seconds(rng, 0.2, 2.0)).await,
         Kind::CutEndpoint => network::cut(world, slot, network::Side::Endpoint).await,
         Kind::SilenceEndpoint => {
             network::silence(world, slot, network::Side::Endpoint, seconds(rng, 1.0, 8.0)).await;
@@ -165,17 +171,28 @@ async fn inject_one(world: Arc<World>, kind: Kind, slot: Arc<Slot>, mut rng: Rng
         }
         Kind::RefuseEndpoint => network::refuse(world, slot, seconds(rng, 0.2, 2.0)).await,
         Kind::TakeDestinationDown if world.broker.rejects_poison() => {
-            let of = world.outboxes.any(rng);
-            let target =
-                world.destinations[rng.usize(..world.destinations.len())].target(&of.source);
-            let (time, from) = (seconds(rng, 0.5, 3.0), now());
-            world.broker.responder.take_down(&target, time);
-            tokio::time::sleep(time).await;
-            world.log.fault("destination_down", &target, from, now());
+            take_down(world, Outage::Missing, seconds(rng, 0.5, 3.0), rng).await;
+        }
+        Kind::FailMostEntries if world.broker.rejects_poison() => {
+            let outage = Outage::Partial { accepted_percent: [1, 10, 50][rng.usize(..3)] };
+            take_down(world, outage, seconds(rng, 0.5, 3.0), rng).await;
         }
         // LocalStack can't be scripted to go down, so pause a destination instead.
-        Kind::TakeDestinationDown | Kind::Pause => pause(world, rng).await,
+        Kind::TakeDestinationDown | Kind::FailMostEntries | Kind::Pause => pause(world, rng).await,
     }
+}
+
+async fn take_down(world: &World, outage: Outage, time: Duration, rng: &mut Rng) {
+    let of = world.outboxes.any(rng);
+    let target = world.destinations[rng.usize(..world.destinations.len())].target(&of.source);
+    let from = now();
+    world.broker.responder.take_down(&target, outage, time);
+    tokio::time::sleep(time).await;
+    let kind = match outage {
+        Outage::Missing => "destination_down",
+        Outage::Partial { .. } => "partial_outage",
+    };
+    world.log.fault(kind, &target, from, now());
 }
 
 /// The operator pauses a destination, and resumes it.

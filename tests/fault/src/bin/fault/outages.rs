@@ -1,8 +1,10 @@
-//! Outages in which AWS answers each request, but fails every entry. They must use up no attempts.
+//! Outages in which AWS answers each request, but fails all or most entries. They must use up no
+//! attempts.
 //!
 //! Only light traffic is sent one message at a time. So these trials run beside the main campaign,
 //! with a server of their own. A service and a lingering function each have an outbox there.
 
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -13,6 +15,7 @@ use serde_json::json;
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
+use crate::broker::accept_only;
 use crate::cluster::{Cluster, MAIN};
 use crate::switchover::{FUNCTION, OUTBOXES, SERVICE, enqueue, invoke_every_second, wait_for};
 
@@ -22,6 +25,10 @@ const SETTINGS: [(&str, &str); 3] = [
     ("OUTBOX_BACKOFF_MAX_MS", "2000"),
     ("OUTBOX_LINGER_SECONDS", "2"),
 ];
+
+/// The code of each outage, and the percentage of the entries that it accepts.
+const OUTAGES: [(&str, u32); 3] =
+    [("InternalError", 0), ("InternalFailure", 10), ("ServiceUnavailable", 50)];
 
 const MESSAGES_PER_OUTAGE: usize = 6;
 
@@ -47,10 +54,10 @@ pub(crate) async fn run(mut rng: fastrand::Rng) -> anyhow::Result<()> {
         Function::start(relay("relay", &[], FUNCTION, endpoint.queue_url("orders"))).await;
 
     let outages = async {
-        for code in ["InternalError", "InternalFailure", "ServiceUnavailable"] {
-            outage(&client, &endpoint, code, &mut rng).await?;
+        for (code, accepted_percent) in OUTAGES {
+            outage(&client, &endpoint, code, accepted_percent, &mut rng).await?;
         }
-        println!("no outage that failed each entry has used up an attempt");
+        println!("no outage that failed entries has used up an attempt");
         Ok(())
     };
     tokio::select! {
@@ -63,13 +70,18 @@ async fn outage(
     client: &Client,
     endpoint: &Endpoint,
     code: &'static str,
+    accepted_percent: u32,
     rng: &mut fastrand::Rng,
 ) -> anyhow::Result<()> {
     let waiting = "dispatched_at IS NULL AND dead_at IS NULL";
     enqueue_in_each(client).await?;
     wait_for("the messages before an outage", || has_none(client, waiting)).await?;
 
-    endpoint.answer_always(move |request| Answer::fail(request.ids(), code));
+    let luck = Mutex::new(rng.fork());
+    endpoint.answer_always(move |request| {
+        let mut luck = luck.lock().unwrap_or_else(PoisonError::into_inner);
+        accept_only(accepted_percent, request, code, &mut luck)
+    });
     for _ in 0..MESSAGES_PER_OUTAGE {
         enqueue_in_each(client).await?;
         sleep(Duration::from_millis(rng.u64(500..2_000))).await;
@@ -77,8 +89,7 @@ async fn outage(
     let untried = "dispatched_at IS NULL AND last_error_code IS NULL";
     wait_for("each message to fail", || has_none(client, untried)).await?;
 
-    // A failure that is answered after the first success would count, so let none be in flight.
-    endpoint.answer_always(|_| Answer::Accept.after(Duration::from_secs(1)));
+    endpoint.answer_always(|_| Answer::Accept);
     wait_for("the messages after an outage", || has_none(client, waiting)).await?;
     ensure!(has_none(client, "dead_at IS NOT NULL").await?, "messages died in an outage: {code}");
     Ok(())

@@ -69,6 +69,16 @@ pub(super) async fn slow(world: &World, slot: &Slot, side: Side, rng: &mut Rng) 
     record(world, slot, &side.fault("slow"), login, from).await;
 }
 
+/// Ends each session at its next statement, as a pooler does that has lost its server.
+pub(super) async fn answer_fatal(world: &World, slot: &Slot, time: Duration) {
+    let Some(login) = login(slot).await else { return };
+    let from = now();
+    slot.database.way(Way::Fatal);
+    tokio::time::sleep(time).await;
+    slot.database.way(Way::Open);
+    record(world, slot, "pooler_fatal", login, from).await;
+}
+
 /// Refuses new connections to the endpoint, and closes the open ones.
 pub(super) async fn refuse(world: &World, slot: &Slot, time: Duration) {
     let Some(login) = login(slot).await else { return };
