@@ -2,7 +2,7 @@
 //! line.
 
 pub(crate) mod archive;
-mod console;
+pub(crate) mod console;
 mod discard;
 pub(crate) mod purge;
 mod redaction;

@@ -1,6 +1,6 @@
 //! The released read-only commands of the console.
 
-use outbox_ops::{Filters, Request};
+use outbox_ops::{Request, check_destination};
 use outbox_store::{Store, TimeLimits};
 use serde_json::Value;
 
@@ -36,7 +36,7 @@ impl Query {
         let checked = match &request {
             Request::Activity(options) => options.check(),
             Request::Search(list) => list.check(),
-            Request::Dead { destination } => Filters::destination(destination.as_deref()).check(),
+            Request::Dead { destination } => check_destination(destination.as_deref()),
             _ => Ok(()),
         };
         checked.map_err(Error::of)?;

@@ -148,7 +148,8 @@ pub(crate) enum Verb {
     ///
     /// A message must match every filter. Most filters have no index, so the search stops after
     /// 10 s. If it has not reached your time range by then, it skips there for another 10 s. It
-    /// prints what it left unread, and how to continue. To see a payload, use `outbox show`.
+    /// prints what it left unread, and how to continue. A search by payload shows the text around
+    /// each match. To see a whole payload, use `outbox show`.
     ///
     /// Redrive, discard and replay take the same filters. After a search by payload, give them the
     /// ids that it found.
@@ -166,11 +167,13 @@ pub(crate) enum Verb {
     /// Follows new messages, and the latest 500 that are pending or dead, until interrupted. Each
     /// poll is one small query.
     Tail(TailArgs),
-    /// Retry dead messages, or move messages to another destination
+    /// Retry dead messages, send waiting ones now, or move them elsewhere
     ///
-    /// Select messages by id, by filters (all must match) or with --all. Asks for confirmation
-    /// unless you pass ids or --yes. Commits 5,000 messages at a time, each batch with a row in
-    /// outbox.audit. If it stops early, run it again.
+    /// Select messages by id, by filters (all must match) or with --all. Unless you pass ids
+    /// or --yes, it counts them and asks, and then takes only those that it counted. Commits 5,000
+    /// messages at a time, each batch with a row in outbox.audit. If it stops early, run it again.
+    ///
+    /// With --status scheduled or retrying, it makes those messages due. Groups keep their order.
     ///
     /// To fix a mistyped destination, move its dead messages with --to, then its pending ones with
     /// --pending --to. A message is not moved if the new destination already has its message id.
@@ -178,9 +181,10 @@ pub(crate) enum Verb {
     /// Exits 1 if nothing matched, an id did not match, or messages were skipped.
     #[command(alias = "retry")]
     Redrive(RedriveArgs),
-    /// Delete dead messages permanently
+    /// Delete dead or waiting messages permanently
     ///
-    /// Selects messages and exits like redrive. Asks for confirmation unless you pass --yes. The
+    /// Selects messages and exits like redrive. It takes dead messages, unless --status or
+    /// --pending selects waiting ones. Asks for confirmation unless you pass --yes. The
     /// message ids are recorded in outbox.audit. A group that a deleted message blocked continues.
     Discard(DiscardArgs),
     /// Send earlier messages again, from the table or the archive

@@ -19,6 +19,7 @@ use serde::de::DeserializeOwned;
 
 use crate::args::Who;
 use crate::context::{Context, actor};
+use crate::signals::{check_interruption, interruption};
 use crate::source::chosen;
 use crate::wake::{wake_or_check_timer, warn_once};
 pub(crate) use function::AdminFunction;
@@ -119,7 +120,10 @@ impl Backend {
         let mut needs_wake = false;
         let ended = loop {
             let action = request.step_from(&progress);
-            let (answered, step_needs_wake) = self.answer(&request, &actor).await;
+            if let (Some(action), Err(failure)) = (action, check_interruption()) {
+                break Err(failure.and(&action.so_far(progress.operation, progress.n_messages)));
+            }
+            let (answered, step_needs_wake) = self.answer_in_full(&request, &actor).await;
             needs_wake |= step_needs_wake;
             let Some(action) = action else { break answered };
             match answered.as_ref().map(Reply::progress) {
@@ -175,6 +179,24 @@ impl Backend {
         let (answered, needs_wake) = self.answer(&request, actor).await;
         let read = answered?.read().map_err(|_| self.unreadable_reply(request.effect()))?;
         Ok((read, needs_wake))
+    }
+
+    /// Awaits the answer even after a signal, so that the operator learns exactly what was done. A
+    /// direct step then ends after its batch, and the admin function's within seconds.
+    async fn answer_in_full(
+        &self,
+        request: &Request,
+        actor: &str,
+    ) -> (Result<Reply, Failure>, bool) {
+        let mut answer = self.answer(request, actor);
+        tokio::select! {
+            answered = &mut answer => return answered,
+            () = interruption() => {}
+        }
+        if let Self::Database { store, .. } = self {
+            store.interrupt_operations();
+        }
+        answer.await
     }
 
     /// Also returns whether the caller has to wake the relay, which a failure may need too.

@@ -65,7 +65,9 @@ pub(crate) fn text_table(header: &[&str], rows: impl IntoIterator<Item = Vec<Str
 /// The text on one line, with control characters escaped, because it may come from a producer.
 pub(crate) fn plain(text: &str) -> String {
     let plain = |c: char| {
-        let is_plain = !c.is_control() && !('\u{202a}'..='\u{202e}').contains(&c);
+        // These break the line, or change the direction of the text that follows.
+        let is_plain =
+            !c.is_control() && !matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
         if is_plain { c.to_string() } else { c.escape_default().to_string() }
     };
     text.chars().map(plain).collect()

@@ -1,12 +1,55 @@
 //! Stopping on a signal.
 
+use std::future::pending;
 use std::process::{self, Command};
+use std::sync::OnceLock;
 
 use outbox_ops::Failure;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::exit::{self, Exit};
+
+/// Set once the operator has confirmed a change. The console never sets it.
+static INTERRUPTION: OnceLock<CancellationToken> = OnceLock::new();
+
+/// From now on, a signal ends [`interruption`] instead of the process, so that a change can say
+/// what it has done.
+pub(crate) fn catch_interruption() -> Result<(), Failure> {
+    _ = INTERRUPTION.set(stop_at_signal()?);
+    Ok(())
+}
+
+/// Waits for the signal of [`catch_interruption`].
+pub(crate) async fn interruption() {
+    match INTERRUPTION.get() {
+        Some(signal) => signal.cancelled().await,
+        None => pending().await,
+    }
+}
+
+/// The failure to report if that signal has come.
+pub(crate) fn check_interruption() -> Result<(), Failure> {
+    if INTERRUPTION.get().is_some_and(CancellationToken::is_cancelled) {
+        return Err(interrupted());
+    }
+    Ok(())
+}
+
+/// Drops the work at that signal.
+pub(crate) async fn unless_interrupted<T>(
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    tokio::select! {
+        biased;
+        () = interruption() => Err(interrupted()),
+        done = work => done,
+    }
+}
+
+fn interrupted() -> Failure {
+    Failure::problem("interrupted")
+}
 
 /// Cancelled by the first SIGTERM or SIGINT; the second ends the process at once.
 pub(crate) fn stop_at_signal() -> Result<CancellationToken, Failure> {
@@ -60,8 +103,10 @@ pub(crate) fn exit_at_signal() -> Result<(), Failure> {
     let stop = stop_at_signal()?;
     tokio::spawn(async move {
         stop.cancelled().await;
-        exit::report(&Failure::problem("stopped by a signal"));
-        process::exit(Exit::Problem as i32);
+        if INTERRUPTION.get().is_none() {
+            exit::report(&Failure::problem("stopped by a signal"));
+            process::exit(Exit::Problem as i32);
+        }
     });
     Ok(())
 }

@@ -108,6 +108,7 @@ type Erased = {
   archives: Array<string>;
   bodies: Array<string>;
   in_s3: ErasedInS3 | null;
+  counted?: string;
 };
 
 type ErasedInS3 = {
@@ -115,6 +116,12 @@ type ErasedInS3 = {
   bodies: number;
   left: Array<string>;
   n_left: number;
+};
+
+type Excerpt = {
+  before: string;
+  found: string;
+  after: string;
 };
 
 type InboxSize = {
@@ -138,6 +145,10 @@ type Item = {
   dead_reason: string | null;
   last_error_code: string | null;
   correlation_id: string | null;
+  pending_status?: string | null;
+  due_in_seconds?: number | null;
+  replay_id?: number | null;
+  excerpt?: Excerpt | null;
 };
 
 type KnownDestination = {
@@ -180,12 +191,14 @@ type Meaning = {
 
 type MessageSelection = {
   row_ids?: Array<number>;
+  status?: string;
   message_id?: string;
   destination?: string;
   message_type?: string;
   message_group?: string;
   correlation_id?: string;
   code?: string;
+  replay_id?: number;
   since?: string;
   until?: string;
   sent_since?: string;
@@ -247,6 +260,9 @@ type Preview = {
   matched: number;
   dead_letters: Array<DeadCount>;
   pending?: Array<PendingCount>;
+  scheduled?: number | null;
+  skipped?: number | null;
+  counted?: string;
   selection?: MessageSelection;
 };
 
@@ -271,6 +287,14 @@ type Redriven = {
   already_there?: number;
 };
 
+type ReplayCopy = {
+  id: number;
+  destination: string;
+  status: string;
+  replay_id: number | null;
+  last_error_code: string | null;
+};
+
 type ReplayIds = "same" | "new";
 
 type ReplayPreview = {
@@ -288,12 +312,14 @@ type ReplaySelection = {
   to?: string;
   ids?: ReplayIds;
   row_ids?: Array<number>;
+  status?: string;
   message_id?: string;
   destination?: string;
   message_type?: string;
   message_group?: string;
   correlation_id?: string;
   code?: string;
+  replay_id?: number;
   since?: string;
   until?: string;
   sent_since?: string;
@@ -316,6 +342,7 @@ type Replayed = {
   ended_at: string | null;
   is_earlier: boolean;
   waits_for: number | null;
+  unsent_copies?: number | null;
   notes?: Array<string>;
 };
 
@@ -333,6 +360,8 @@ type Shown = {
   messages: Array<ShownMessage>;
   audit: Array<PastAction>;
   audit_is_cut?: boolean;
+  copies?: Array<ReplayCopy>;
+  copies_are_cut?: boolean;
   advice?: string | null;
 };
 
@@ -343,6 +372,7 @@ type ShownMessage = {
   message_type: string;
   message_group: string | null;
   status: string;
+  pending_status?: string | null;
   waits_for: Array<string>;
   next: Array<string>;
   can_redrive?: boolean | null;

@@ -1,7 +1,7 @@
 //! The commands that `status` and `show` suggest, and which of them helps a dead message.
 
 use outbox_advice::Command;
-use outbox_store::ALL_DESTINATIONS;
+use outbox_store::{ALL_DESTINATIONS, State};
 
 use crate::meaning::{can_be_redriven, class_of};
 
@@ -59,6 +59,11 @@ pub(crate) fn resume(destination: &str) -> Command {
 /// Lets a group continue without the dead message that holds it.
 pub(crate) fn resume_group(destination: &str, group: &str) -> Command {
     Command::new("resume").arg(destination).option("group", group).reason()
+}
+
+/// Makes a scheduled or retrying message due.
+pub(crate) fn send_now(id: i64, status: State) -> Command {
+    Command::new("redrive").arg(id).option("status", status.as_str()).reason()
 }
 
 pub(crate) fn show(id: i64) -> Command {

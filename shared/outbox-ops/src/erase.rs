@@ -12,12 +12,12 @@ mod steps;
 
 use macro_rules_attribute::derive;
 use outbox_store::statement::FromRow;
-use outbox_store::{Identity, PlacesInS3};
+use outbox_store::{Cutoff, Identity, PlacesInS3};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
-use crate::filters::Filters;
+use crate::selection::MessageSelection;
 
 /// Whose messages to erase, and why.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +54,10 @@ pub struct Erase {
     /// Only name the S3 locations, and leave them as they are
     #[cfg_attr(feature = "args", arg(long))]
     pub skip_s3: bool,
+    /// From the reply to its dry run. It then erases only the messages that were counted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "args", arg(skip))]
+    pub counted: Option<Cutoff>,
     /// The reply to the previous step.
     #[cfg_attr(feature = "args", arg(skip))]
     pub so_far: Option<Erased>,
@@ -132,6 +136,10 @@ pub struct Erased {
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub body_names: Vec<String>,
+    /// Set by a dry run. Pass it on with the erasure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
+    pub counted: Option<Cutoff>,
     /// Set by the last step.
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -199,13 +207,13 @@ impl Erase {
     /// # Errors
     /// [`VerbError::Usage`] says what is wrong, and never quotes the group or correlation id.
     pub fn check(&self) -> Result<(), VerbError> {
-        let filters = Filters {
-            destination: self.destination.as_deref(),
-            message_group: self.message_group.as_deref(),
-            correlation_id: self.correlation_id.as_deref(),
-            ..Filters::default()
+        let selection = MessageSelection {
+            destination: self.destination.clone(),
+            message_group: self.message_group.clone(),
+            correlation_id: self.correlation_id.clone(),
+            ..MessageSelection::default()
         };
-        filters.allowing_spaces().check()?;
+        selection.check_texts()?;
         let problem = match (&self.message_group, &self.correlation_id) {
             (None, None) | (Some(_), Some(_)) => "name either one group or one correlation id",
             _ if !self.dry_run && self.reason.trim().is_empty() => {

@@ -16,73 +16,38 @@ const MAX_GROUP_BYTES: usize = 1_024;
 /// A script's "now" may be this far ahead of the database's clock.
 const CLOCK_SKEW_MS: i64 = 60_000;
 
-/// The filters that compare text.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Filters<'a> {
-    pub(crate) destination: Option<&'a str>,
-    pub(crate) message_type: Option<&'a str>,
-    pub(crate) message_group: Option<&'a str>,
-    pub(crate) correlation_id: Option<&'a str>,
-    pub(crate) code: Option<&'a str>,
+/// Refuses a filter by destination that no message can match.
+pub fn check_destination(destination: Option<&str>) -> Result<(), VerbError> {
+    check_text("destination", destination, "orders")
 }
 
-impl<'a> Filters<'a> {
-    /// Only a filter by destination.
-    pub fn destination(destination: Option<&'a str>) -> Self {
-        Self { destination, ..Self::default() }
+/// Refuses a value that no message has. The error never quotes it, because it may be personal data.
+pub(crate) fn check_text(field: &str, text: Option<&str>, example: &str) -> Result<(), VerbError> {
+    let Some(text) = text else { return Ok(()) };
+    if field == "destination" && text == ALL_DESTINATIONS {
+        return Err(VerbError::Usage("`destination` takes one name, not a wildcard".to_owned()));
     }
-
-    /// Refuses a value that no message has. The error never quotes it, because it may be personal
-    /// data.
-    pub fn check(self) -> Result<(), VerbError> {
-        self.problem().map_or(Ok(()), |problem| Err(VerbError::Usage(problem)))
-    }
-
-    /// Exempts values of only spaces from the check. Producers can enqueue those.
-    pub(crate) fn allowing_spaces(self) -> Self {
-        let is_checked = |text: &&str| text.is_empty() || !text.trim().is_empty();
-        Self {
-            message_type: self.message_type.filter(is_checked),
-            message_group: self.message_group.filter(is_checked),
-            correlation_id: self.correlation_id.filter(is_checked),
-            ..self
-        }
-    }
-
-    pub(crate) fn problem(self) -> Option<String> {
-        if self.destination == Some(ALL_DESTINATIONS) {
-            return Some("`destination` takes one name, not a wildcard".to_owned());
-        }
-        self.given().find_map(|(field, text, example)| {
-            let is_too_long = match field {
-                "destination" => text.chars().count() > MAX_DESTINATION_CHARS,
-                "message_type" => text.chars().count() > MAX_TYPE_CHARS,
-                "message_group" => text.len() > MAX_GROUP_BYTES,
-                _ => false,
-            };
-            let fault = if text.trim().is_empty() {
-                "is empty"
-            } else if text.contains('\0') {
-                "contains U+0000"
-            } else {
-                is_too_long.then_some("is longer than any message's")?
-            };
-            let noun = field.replace('_', " ");
-            Some(format!("the {noun} {fault}; give `{field}` a value such as \"{example}\""))
-        })
-    }
-
-    /// Each filter's field, its value and an example.
-    fn given(self) -> impl Iterator<Item = (&'static str, &'a str, &'static str)> {
-        let all = [
-            ("destination", self.destination, "orders"),
-            ("message_type", self.message_type, "order.placed.v1"),
-            ("message_group", self.message_group, "customer-7"),
-            ("correlation_id", self.correlation_id, "order-42"),
-            ("code", self.code, "too_large"),
-        ];
-        all.into_iter().filter_map(|(field, text, example)| Some((field, text?, example)))
-    }
+    let is_too_long = match field {
+        "destination" => text.chars().count() > MAX_DESTINATION_CHARS,
+        "message_type" => text.chars().count() > MAX_TYPE_CHARS,
+        "message_group" => text.len() > MAX_GROUP_BYTES,
+        _ => false,
+    };
+    // Producers can enqueue a type, a group or a correlation id of only spaces.
+    let may_be_spaces = !matches!(field, "destination" | "code");
+    let fault = if text.is_empty() || (text.trim().is_empty() && !may_be_spaces) {
+        "is empty"
+    } else if text.contains('\0') {
+        "contains U+0000"
+    } else if is_too_long {
+        "is longer than any message's"
+    } else {
+        return Ok(());
+    };
+    let noun = field.replace('_', " ");
+    Err(VerbError::Usage(format!(
+        "the {noun} {fault}; give `{field}` a value such as \"{example}\""
+    )))
 }
 
 /// Why messages can't be sent to this destination instead of their own.
@@ -92,7 +57,7 @@ pub(crate) fn wrong_new_destination(to: &str) -> Option<String> {
             "{to} is only for the probes of outbox verify, and would lose your messages"
         ));
     }
-    (to.trim() != to || Filters::destination(Some(to)).problem().is_some()).then(|| {
+    (to.trim() != to || check_destination(Some(to)).is_err()).then(|| {
         format!(
             "the new destination {to:?} is not allowed; `to` takes one name of 1 to \
              {MAX_DESTINATION_CHARS} characters, for example \"orders\""

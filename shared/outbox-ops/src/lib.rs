@@ -83,14 +83,17 @@ pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity, subjects};
 pub use erase::{Erase, Erased, ErasedInS3, ErasureEnd, ErasureRow, Handover, body_name};
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::{VerbError, how_to_grant};
-pub use filters::Filters;
+pub use filters::check_destination;
 pub use json::is_default;
 pub use messages::action::Action;
 pub use messages::dead::{DeadLetters, Meaning};
+pub use messages::excerpt::Excerpt;
 pub use messages::list::{Item, List, Page};
 pub use messages::operation::{Discarded, Operation, Preview, Redriven};
 pub use messages::payload_text::PayloadText;
-pub use messages::show::{Explanation, LastError, PastAction, Show, Shown, ShownMessage};
+pub use messages::show::{
+    Explanation, LastError, PastAction, ReplayCopy, Show, Shown, ShownMessage,
+};
 pub use messages::tail::TAIL_LIMIT;
 pub use migrate::{Migrate, MigrateReport, Migrated};
 pub use moment::{Moment, read_time};

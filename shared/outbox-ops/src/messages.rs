@@ -2,6 +2,7 @@
 
 pub(crate) mod action;
 pub(crate) mod dead;
+pub(crate) mod excerpt;
 pub(crate) mod list;
 pub(crate) mod operation;
 pub(crate) mod payload_text;

@@ -20,8 +20,8 @@ mod state;
 mod step;
 
 use outbox_advice::Command;
-use outbox_store::Store;
 use outbox_store::statement::sql;
+use outbox_store::{Criteria, State, Store};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -115,8 +115,9 @@ impl Replay {
         }
 
         let mut plan = ReplayPlan::of(self.as_counted(), store).await?;
-        if let Some(counted_ms) = self.counted.as_ref().and_then(|counted| counted.sent_by_ms) {
-            plan.started_ms = plan.started_ms.min(counted_ms);
+        if let Some(counted) = &self.counted {
+            plan.started_ms = plan.started_ms.min(counted.sent_by_ms.unwrap_or(i64::MAX));
+            plan.last_id = plan.last_id.min(counted.last_counted_id().unwrap_or(i64::MAX));
         }
 
         let rate = self.rate.unwrap_or(DEFAULT_REPLAY_RATE).cast_signed();
@@ -150,6 +151,7 @@ impl Replay {
     fn request(&self) -> ReplaySelection {
         let mut messages = self.selection.clone();
         messages.sort_ids();
+        messages.status.take_if(|status| *status == State::Dispatched);
         ReplaySelection {
             messages,
             archive: self.archive.as_ref().map(|address| address.trim_end_matches('/').to_owned()),
@@ -166,7 +168,12 @@ impl CancelReplay {
         store.check_version().await?;
         let cancel = sql!("replay/cancel_replay.sql", self.id, actor, self.reason);
         let is_done: bool = store.guarded(cancel).await?;
-        Ok(Replayed { is_earlier: !is_done, ..Replayed::of(stored(store, self.id).await?)? })
+        let replay = Replayed::of(stored(store, self.id).await?)?;
+
+        // The count may time out beside a large backlog, but the replay is cancelled all the same.
+        let copies = Criteria { replay_id: Some(self.id), ..Criteria::default() };
+        let unsent_copies = store.count_unfinished(&copies, None).await.ok();
+        Ok(Replayed { is_earlier: !is_done, unsent_copies, ..replay })
     }
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
-use crate::filters::{Filters, TimeRange};
+use crate::filters::{TimeRange, check_destination, check_text};
 use crate::moment::Moment;
 
 /// To select more messages, use a filter.
@@ -25,11 +25,15 @@ pub struct MessageSelection {
     #[serde(default, alias = "ids", deserialize_with = "not_null")]
     #[cfg_attr(feature = "args", arg(value_name = "ID", value_parser = crate::args::row_id))]
     pub row_ids: Option<Vec<i64>>,
+    /// Only this status; pending includes due, retrying and scheduled, and sent means dispatched
+    #[cfg_attr(feature = "args", arg(long, alias = "state", value_parser = crate::args::state()))]
+    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
+    pub status: Option<State>,
     /// Only this message id
     #[cfg_attr(feature = "args", arg(long, value_name = "UUID"))]
     pub message_id: Option<Uuid>,
     /// Only this destination
-    #[cfg_attr(feature = "args", arg(long, value_name = "NAME"))]
+    #[cfg_attr(feature = "args", arg(long, value_name = "NAME", value_hint = clap::ValueHint::Other))]
     pub destination: Option<String>,
     /// Only this message type
     #[serde(alias = "type")]
@@ -43,8 +47,11 @@ pub struct MessageSelection {
     #[cfg_attr(feature = "args", arg(long, value_name = "ID"))]
     pub correlation_id: Option<String>,
     /// Only messages whose last error has this code
-    #[cfg_attr(feature = "args", arg(long))]
+    #[cfg_attr(feature = "args", arg(long, value_hint = clap::ValueHint::Other))]
     pub code: Option<String>,
+    /// Only the copies that this replay has made; not for replay
+    #[cfg_attr(feature = "args", arg(long = "replay", alias = "replay-id", value_name = "ID"))]
+    pub replay_id: Option<i64>,
     /// Only messages enqueued since this age (2h) or time (2026-11-30T18:00:00Z)
     #[cfg_attr(feature = "args", arg(long, value_name = "TIME"))]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
@@ -92,17 +99,18 @@ impl MessageSelection {
 
     /// Refuses a selection that no message in that state can match. `None` stands for any state.
     pub(crate) fn check(&self, state: Option<State>) -> Result<(), VerbError> {
-        let texts = Filters {
-            destination: self.destination.as_deref(),
-            message_type: self.message_type.as_deref(),
-            message_group: self.message_group.as_deref(),
-            correlation_id: self.correlation_id.as_deref(),
-            code: self.code.as_deref(),
-        };
-        texts.allowing_spaces().check()?;
+        self.check_texts()?;
         self.check_times(None)?;
         let problem = self.wrong_ids().or_else(|| self.wrong_state(state));
         problem.map_or(Ok(()), |problem| Err(VerbError::Usage(problem)))
+    }
+
+    pub(crate) fn check_texts(&self) -> Result<(), VerbError> {
+        check_destination(self.destination.as_deref())?;
+        check_text("message_type", self.message_type.as_deref(), "order.placed.v1")?;
+        check_text("message_group", self.message_group.as_deref(), "customer-7")?;
+        check_text("correlation_id", self.correlation_id.as_deref(), "order-42")?;
+        check_text("code", self.code.as_deref(), "too_large")
     }
 
     pub(crate) fn check_times(&self, now_ms: Option<i64>) -> Result<(), VerbError> {
@@ -117,9 +125,10 @@ impl MessageSelection {
         Ok(())
     }
 
-    /// Only a sent message has a time of sending, and only a dead one a time of death.
+    /// Its status, or the one that its times imply. Only a sent message has a time of sending, and
+    /// only a dead one a time of death.
     pub(crate) fn implied_state(&self) -> Option<State> {
-        self.ranges_of_a_state().next().map(|(_, state)| state)
+        self.status.or(self.ranges_of_a_state().next().map(|(_, state)| state))
     }
 
     /// Turns its ages into times, so that it still means the same messages later.
@@ -140,12 +149,14 @@ impl MessageSelection {
         // Without `..`, so that the compiler reports a filter that would be ignored.
         let Self {
             row_ids,
+            status,
             message_id,
             destination,
             message_type,
             message_group,
             correlation_id,
             code,
+            replay_id,
             since,
             until,
             sent_since,
@@ -156,18 +167,21 @@ impl MessageSelection {
 
         Criteria {
             ids: row_ids,
+            status,
             message_id,
             destination,
             message_type,
             message_group,
             correlation_id,
             code,
+            replay_id,
             since: since.map(Moment::when),
             until: until.map(Moment::when),
             sent_since: sent_since.map(Moment::when),
             sent_until: sent_until.map(Moment::when),
             dead_after: dead_after.map(Moment::when),
             dead_before: dead_before.map(Moment::when),
+            ..Criteria::default()
         }
     }
 

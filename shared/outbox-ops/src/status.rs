@@ -77,7 +77,8 @@ pub struct Status {
     pub held_groups: i64,
     /// Messages in those groups. They also count as due, retrying or scheduled.
     pub held: i64,
-    /// The dead ones by destination and code. If they add up to less than `dead`, a note says so.
+    /// The dead ones by destination and code, the latest cause first. If they add up to less than
+    /// `dead`, a note says so.
     pub dead_letters: Vec<DeadCount>,
     /// The destinations that have unfinished or dead messages, by name.
     pub destinations: Vec<DestinationRow>,
@@ -188,6 +189,8 @@ impl Status {
         let notes = verdict::notes(&facts, &problems);
         let of = &facts.destinations;
         let sum = |count: fn(&DestinationStatus) -> i64| of.iter().map(count).sum::<i64>();
+        let mut dead_letters: Vec<_> = of.iter().flat_map(|of| of.dead_letters.clone()).collect();
+        counted::latest_first(&mut dead_letters, &facts.first_dead);
         let row = |counts: DestinationStatus| DestinationRow {
             is_unknown: facts.unknown.contains(&counts.backlog.destination),
             counts,
@@ -208,7 +211,7 @@ impl Status {
                 .fold(0.0, f64::max),
             held_groups: sum(|of| of.backlog.held_groups),
             held: sum(|of| of.backlog.held),
-            dead_letters: of.iter().flat_map(|of| of.dead_letters.clone()).collect(),
+            dead_letters,
             destinations: facts.destinations.into_iter().map(row).collect(),
             pauses: facts.pauses,
             breakers: facts.breakers,

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use macro_rules_attribute::derive;
 use outbox_store::statement::{FromRow, Row, sql};
-use outbox_store::{Condition, Error, Store};
+use outbox_store::{Criteria, Error, Store};
 use uuid::Uuid;
 
 /// How long one step searches.
@@ -18,7 +18,7 @@ const IDS_AT_ONCE: i64 = 20_000;
 /// What a walk looks for. Every part that is given must match.
 #[derive(Default)]
 pub(crate) struct WalkFilter<'a> {
-    pub(crate) condition: Condition,
+    pub(crate) criteria: Criteria,
     /// An erasure's two keys, which also match their digests.
     pub(crate) message_group: Option<&'a str>,
     pub(crate) correlation_id: Option<&'a str>,
@@ -32,7 +32,8 @@ pub(crate) struct Found {
     pub(crate) destination: String,
     pub(crate) message_group: Option<String>,
     pub(crate) n_bytes: i32,
-    pub(crate) is_pending: bool,
+    /// When it was sent or died, in microseconds since 1970. A pending message has no such time.
+    pub(crate) finished_us: Option<i64>,
     pub(crate) is_erased: bool,
 }
 
@@ -69,7 +70,7 @@ impl WalkFilter<'_> {
                 self.correlation_id,
                 self.sent_by_ms
             );
-            let rows: Vec<Row> = store.select(&self.condition, walk).await?;
+            let rows: Vec<Row> = store.select(&self.criteria, walk).await?;
             let is_match = |row: &&Row| row.get::<_, Option<i64>>("id").is_some();
             walked.found.extend(rows.iter().filter(is_match).map(Found::from_row));
 

@@ -21,12 +21,12 @@ range AS MATERIALIZED (
     FROM last
 )
 SELECT greatest(range.to_id, $3) AS to_id, range.to_id >= range.last_id AS is_last,
-       m.id, m.message_id, m.destination, m.message_group, m.n_bytes, m.is_pending, m.is_erased
+       m.id, m.message_id, m.destination, m.message_group, m.n_bytes, m.finished_us, m.is_erased
 FROM range
 LEFT JOIN LATERAL (
     SELECT m.id, coalesce(m.sent_as, m.message_id) AS message_id, m.destination, m.message_group,
            coalesce(m.payload_bytes, octet_length(m.payload), 0) AS n_bytes,
-           m.dispatched_at IS NULL AND m.dead_at IS NULL AS is_pending,
+           (extract(epoch FROM coalesce(m.dispatched_at, m.dead_at)) * 1000000)::bigint AS finished_us,
            m.erased_at IS NOT NULL AS is_erased
     FROM outbox.message AS m
     WHERE m.id > $3 AND m.id <= range.to_id

@@ -86,12 +86,13 @@ pub use operator::doctor::doorbell::DoorbellState;
 pub use operator::doctor::examine::Examination;
 pub use operator::doctor::plans::Plan;
 pub use operator::messages::batches::{Done, Interrupted, Progress, Reach};
-pub use operator::messages::criteria::{Condition, Criteria};
+pub use operator::messages::criteria::{Criteria, State, When};
+pub use operator::messages::cutoff::Cutoff;
 pub use operator::messages::dead::{DeadCount, Selection};
 pub use operator::messages::discard::Discard;
-pub use operator::messages::list::{Filter, Listed, ListedMessage, State, When};
-pub use operator::messages::listing::{IdRange, ListedRows, Listing};
-pub use operator::messages::pending::PendingCount;
+pub use operator::messages::list::{Filter, Listed, ListedMessage};
+pub use operator::messages::listing::{ListedRows, Listing};
+pub use operator::messages::pending::{PendingCount, PendingCounts};
 pub use operator::messages::redrive::{Redrive, Rerouted};
 pub use operator::messages::show::{
     AuditEntry, BreakerOf, GroupHead, Message, PauseOf, WantedContent,

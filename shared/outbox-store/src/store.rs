@@ -27,6 +27,8 @@ pub struct Store {
     pub(crate) run_interval: Option<std::time::Duration>,
     /// See [`Store::record_runs_as_woken`].
     pub(crate) is_woken: Arc<std::sync::atomic::AtomicBool>,
+    /// See [`Store::interrupt_operations`].
+    pub(crate) is_interrupted: Arc<std::sync::atomic::AtomicBool>,
     /// Set while the last scan found no bookmark. Statements then use whole bounds
     /// (`connection/whole_bounds.rs`).
     pub(crate) has_no_bookmark: Arc<std::sync::atomic::AtomicBool>,
@@ -59,6 +61,7 @@ impl Store {
             schema,
             run_interval: None,
             is_woken: Arc::default(),
+            is_interrupted: Arc::default(),
             has_no_bookmark: Arc::default(),
             sessions: Arc::default(),
             owns_pool: false,

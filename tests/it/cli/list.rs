@@ -68,6 +68,73 @@ async fn each_filter_returns_exactly_the_matching_messages() {
 }
 
 #[tokio::test]
+async fn a_list_tells_waiting_messages_apart_says_when_they_are_due_and_marks_copies() {
+    let db = one_of_each().await;
+    db.run("UPDATE outbox.message SET replay_id = 9 WHERE id = 3").await;
+    let shown = outbox(&db.url(), &["list", "--status", "pending"]).await.stdout;
+    let expected = [["scheduled", " in "], ["retrying", " in "], ["replay 9", " ago"]];
+    assert_eq!(shown.lines().count(), 5, "{shown}");
+    for (line, texts) in shown.lines().skip(2).zip(expected) {
+        assert!(texts.iter().all(|text| line.contains(text)), "{shown}");
+    }
+
+    let (page, _) = answer(&db, &["list", "--replay", "9"]).await;
+    let copy = &page["messages"][0];
+    assert_eq!(ids(&page), [3]);
+    assert_eq!(
+        json!([copy["status"], copy["pending_status"], copy["replay_id"]]),
+        json!(["pending", "due", 9])
+    );
+}
+
+#[tokio::test]
+async fn an_excerpt_stays_one_line_of_text_and_is_in_json_only_on_request() {
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    db.set_payloads(r"E'\u001b]0;x\u0007\n\u202e\u2066 4711\r\u009b2J'", "true").await;
+    let search = ["list", "--payload-matches", "4711"];
+    let shown = outbox(&db.url(), &search).await.stdout;
+    assert_eq!(shown.lines().last(), Some(r"    \u{1b}]0;x\u{7}\n\u{202e}\u{2066} 4711\r\u{9b}2J"));
+
+    assert!(answer(&db, &search).await.0["messages"][0].get("excerpt").is_none());
+    let (page, _) = answer(&db, &[&search[..], &["--excerpts"]].concat()).await;
+    assert_eq!(page["messages"][0]["excerpt"]["found"], "4711");
+}
+
+#[tokio::test]
+async fn an_empty_list_says_if_nothing_has_its_destination() {
+    let db = one_of_each().await;
+    for (name, is_unknown) in [("order.*", true), ("events", false)] {
+        let ended = outbox(&db.url(), &["list", "--status", "due", "--destination", name]).await;
+        assert_eq!(ended.output.contains("one exact name"), is_unknown, "{}", ended.output);
+    }
+}
+
+#[tokio::test]
+async fn show_names_the_unsent_copies_of_a_message_and_says_if_its_search_was_cut() {
+    let db = Database::fresh().await;
+    db.pending(5).await;
+    db.run(
+        "UPDATE outbox.message SET replay_id = 9, available_at = now(), sent_as = (SELECT message_id FROM outbox.message WHERE id = 1)
+         WHERE id BETWEEN 2 AND 4;
+         UPDATE outbox.message SET dispatched_at = now() WHERE id <= 2;
+         UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', last_error_code = 'too_large' WHERE id = 4",
+    )
+    .await;
+    let (shown, _) = answer(&db, &["show", "1"]).await;
+    assert_eq!(ids(&json!({"messages": shown["copies"]})), [3, 4]);
+    assert!(shown.get("copies_are_cut").is_none());
+    let message_id = shown["messages"][0]["message_id"].as_str().unwrap();
+    assert_eq!(listed(&db, &["--message-id", message_id]).await, [1]);
+
+    db.fill(5_001, "destination, available_at", "'reminders', now() + interval '1 day'").await;
+    let shown = outbox(&db.url(), &["show", message_id]).await.stdout;
+    for text in ["message 4 to orders, by replay 9: dead (too_large)", "copies was cut"] {
+        assert!(shown.contains(text), "{shown}");
+    }
+}
+
+#[tokio::test]
 async fn a_list_can_be_paged_in_both_directions() {
     let db = Database::fresh().await;
     db.pending(7).await;

@@ -1,7 +1,7 @@
 //! On a terminal, a command's logs are text like its output. In a pipe they are JSON, for a log
 //! collector. Only a terminal is asked for confirmation.
 
-use outbox_tests::{Database, Process};
+use outbox_tests::{Database, Process, eventually};
 use tokio::process::Command;
 
 use super::command;
@@ -104,4 +104,35 @@ async fn a_replay_leaves_out_what_is_sent_while_the_operator_reads_the_count() {
     let shown = Process::start(on_a_terminal(&command(&db.url(), &args))).ended().await.output;
     let n_done: i64 = db.value("SELECT n_messages::bigint FROM outbox.audit").await;
     assert!(shown.contains(&format!("would replay {n_done} messages")), "{shown}");
+}
+
+#[tokio::test]
+async fn the_question_names_the_scheduled_messages_and_the_tried_ones_that_it_leaves_out() {
+    let db = Database::fresh().await;
+    let values = "'orders', CASE WHEN i <= 2 THEN now() + interval '7 days' END, (i = 5)::integer";
+    db.fill(5, "destination, available_at, attempts", values).await;
+    let args = ["discard", "--pending", "--destination", "orders", "--reason", "r"];
+    let shown = Process::start(on_a_terminal(&command(&db.url(), &args))).ended().await.output;
+    for text in ["2 of them are scheduled for later", "leaves out 1 message", "Delete 4 messages"] {
+        assert!(shown.contains(text), "{shown}");
+    }
+}
+
+/// Each destination is a batch. The signal comes while the second one waits.
+#[tokio::test]
+async fn an_interrupted_redrive_ends_after_its_batch_and_says_what_it_has_done() {
+    let db = Database::fresh().await;
+    db.fill(4, "destination, dead_at, dead_reason", "'d' || i, now(), 'refused'").await;
+    db.hold_updates("NEW.id = 2").await;
+    let mut redrive = command(&db.url(), &["redrive", "--all", "--reason", "r", "--yes"]);
+    redrive.env("OUTBOX_LOG_LEVEL", "info");
+    let redrive = Process::start(redrive);
+    db.lock_waits(1).await;
+    redrive.interrupt();
+    eventually("the signal", async || redrive.output().find("stopping")).await;
+    db.let_updates_go().await;
+
+    let ended = redrive.ended().await;
+    assert!(ended.output.contains("messages redriven so far: 2 "), "{}", ended.output);
+    assert_eq!((ended.code, db.count("dead").await), (Some(1), 2));
 }

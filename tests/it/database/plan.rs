@@ -159,6 +159,10 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("hex_payloads", vec!["1000, 100, 4000000".to_owned()]),
         ("as_claimed", vec![ids.to_owned()]),
         ("id_range", vec!["0".to_owned()]),
+        ("cutoff", vec![String::new()]),
+        ("excerpts", vec![format!("{ids}, 'a', 'a|b', 400")]),
+        ("copies", vec![format!("ARRAY[{TOKEN}::uuid], 5000, 20")]),
+        ("send_now", vec![format!("{ids}, 'test', '{{}}', 'test'")]),
         ("id_at_time", vec!["0".to_owned()]),
         ("unsent_copies", vec!["1".to_owned()]),
         ("purge", vec!["1000, 0, 10".to_owned()]),
@@ -208,13 +212,14 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
 }
 
 /// The filters of `selection.sql`.
-const FILTERS: &str = r#"'{"destination": "orders", "correlation_id": "order-42", "since": 0, "until": 4102444800000000}'"#;
+const FILTERS: &str = r#"'{"destination": "orders", "correlation_id": "order-42", "since": 0, "until": 4102444800000000,
+                           "at": 4102444800000000, "last_id": 100, "next_xid": 7}'"#;
 
 /// Arguments for two lists: newest first without filters, and oldest first from an id with filters.
 fn list_arguments(state: &str) -> Vec<String> {
     vec![
-        format!(r#"NULL, '{{"state": {state}}}', true, 0, 9223372036854775807, 50"#),
-        format!(r#"NULL, {FILTERS}::jsonb || '{{"state": {state}}}', false, 50100, 9000000, 50"#),
+        format!(r#"NULL, '{{"status": {state}}}', true, 0, 9223372036854775807, 50"#),
+        format!(r#"NULL, {FILTERS}::jsonb || '{{"status": {state}}}', false, 50100, 9000000, 50"#),
     ]
 }
 

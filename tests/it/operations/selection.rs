@@ -7,7 +7,9 @@ use serde_json::{Value, json};
 
 use super::console::query;
 
+mod after_the_count;
 mod older_releases;
+mod payloads;
 mod random;
 
 /// An object with the fields of both.
@@ -56,6 +58,11 @@ async fn an_empty_list_of_ids_and_a_filter_that_cannot_apply_are_refused() {
         ("list", json!({"status": "due", "sent_until": "1h"}), "`sent_until`"),
         ("redrive discard", json!({"sent_since": "1h"}), "`sent_since`"),
         ("redrive discard replay", json!({"payload_contains": "x"}), "`payload_contains`"),
+        ("redrive discard replay", json!({"payload_matches": "x"}), "`payload_matches`"),
+        ("redrive discard", json!({"status": "claimed"}), "claimed messages"),
+        ("discard", json!({"counted": "yesterday"}), "`counted`"),
+        ("replay", json!({"status": "dead"}), "`status`"),
+        ("replay", json!({"replay_id": 1}), "`replay_id`"),
         ("replay", json!({"dead_before": "1h"}), "`dead_before`"),
         ("replay", json!({"code": "timeout", "archive": "s3://bucket/outbox"}), "`code`"),
     ] {
@@ -92,48 +99,6 @@ async fn a_printed_time_selects_its_own_message() {
             }
         }
     }
-}
-
-#[tokio::test]
-async fn a_payload_search_takes_its_text_literally_in_every_state() {
-    let db = Database::fresh().await;
-    let store = db.store();
-    db.pending(4).await;
-    db.set_payloads(
-        r#"(ARRAY['100%', 'a_b "c\d', repeat('x', 100000) || 'Grüße', 'axb'])[id]"#,
-        "true",
-    )
-    .await;
-    for (status, change) in [
-        ("pending", "attempts = 0"),
-        ("dispatched", "dispatched_at = now()"),
-        ("dead", "dispatched_at = NULL, dead_at = now(), dead_reason = 'refused'"),
-    ] {
-        db.run(&format!("UPDATE outbox.message SET {change}")).await;
-        for (text, ids) in [
-            ("%", &[1][..]),
-            ("a_b", &[2]),
-            (r#""c\"#, &[2]),
-            ("Grüße", &[3]),
-            ("grüße", &[]),
-            (".*", &[]),
-        ] {
-            let filters = json!({"status": status, "payload_contains": text});
-            assert_eq!(listed(&store, &filters).await, ids, "{filters}");
-        }
-    }
-}
-
-#[tokio::test]
-async fn a_payload_search_looks_inside_binary_payloads() {
-    let db = Database::fresh().await;
-    db.run(
-        r#"SELECT outbox.enqueue('orders', 't', convert_to('order 4711', 'UTF8'), content_type => 'application/x-protobuf');
-           INSERT INTO outbox.message (destination, message_type, payload, headers)
-           SELECT 'orders', 't', unnest('{a===, abc, ab!d}'::text[]), '{"content_transfer_encoding": "base64"}'"#,
-    )
-    .await;
-    assert_eq!(listed(&db.store(), &json!({"payload_contains": "4711"})).await, [1]);
 }
 
 #[tokio::test]

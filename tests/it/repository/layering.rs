@@ -321,3 +321,26 @@ fn every_file_of_these_tests_is_declared_as_a_module() {
     }
     assert!(n_files > 20, "only {n_files} files were found");
 }
+
+#[test]
+fn the_stores_files_for_operators_import_each_other_in_no_circle() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/outbox-store/src/operator");
+    let mut imports = BTreeMap::new();
+    for folder in ["messages", "status"] {
+        for entry in std::fs::read_dir(root.join(folder)).unwrap() {
+            let path = entry.unwrap().path();
+            let name = path.file_name().unwrap().to_str().unwrap();
+            if let Some(module) = name.strip_suffix(".rs") {
+                let text = std::fs::read_to_string(&path).unwrap();
+                imports.insert(format!("use crate::operator::{folder}::{module}::"), text);
+            }
+        }
+    }
+
+    // A file that imports none of the remaining ones is in no circle.
+    let is_leaf = |text: &str, all: &BTreeMap<String, _>| !all.keys().any(|it| text.contains(it));
+    while let Some((leaf, _)) = imports.iter().find(|(_, text)| is_leaf(text, &imports)) {
+        imports.remove(&leaf.clone());
+    }
+    assert!(imports.is_empty(), "{:#?}", imports.keys());
+}

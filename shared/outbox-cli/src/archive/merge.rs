@@ -181,7 +181,9 @@ fn is_selected(line: &ArchiveLine<'_>, selection: &MessageSelection) -> bool {
         until,
         sent_since,
         sent_until,
+        status: None,
         code: None,
+        replay_id: None,
         dead_after: None,
         dead_before: None,
     } = selection

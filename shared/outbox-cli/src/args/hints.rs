@@ -16,6 +16,7 @@ const COMMANDS: &[(&str, &str)] = &[
     ("get inspect describe", "'show'"),
     ("search find", "'list'"),
     ("logs watch follow", "'tail'"),
+    ("reschedule", "'redrive --status scheduled' to send a message now"),
     ("move reroute", "'redrive --to'"),
     ("stop", "'pause'"),
     ("unpause", "'resume'"),
@@ -27,7 +28,8 @@ const COMMANDS: &[(&str, &str)] = &[
 
 /// Flags that a command lacks, and the flag to suggest if it has that one.
 const FLAGS: &[(&str, &str)] = &[
-    ("--payload --contains --grep --search", "payload-contains"),
+    ("--contains", "payload-contains"),
+    ("--payload --grep --search", "payload-matches"),
     ("--sent-after", "sent-since"),
     ("--sent-before", "sent-until"),
     ("--from --after", "since"),
@@ -72,17 +74,14 @@ fn for_argument(typed: &str, verb: &Command) -> Option<String> {
         ("--json" | "--format" | "-o", "tail") => Some("'--output ndjson'".to_owned()),
         ("--json" | "--format" | "-o", _) => Some("'--output json'".to_owned()),
         ("--destination", "commit-order") => Some("the name alone, after on or off".to_owned()),
-        ("--status", "redrive" | "discard") => {
-            Some("'--all' for all dead messages, or '--pending' for waiting ones".to_owned())
-        }
         ("--before" | "--older-than", "redrive" | "discard") => {
             Some("'--dead-before' for the time of death, or '--until' for the enqueue".to_owned())
         }
         ("--after", "redrive" | "discard") => {
             Some("'--dead-after' for the time of death, or '--since' for the enqueue".to_owned())
         }
-        ("--payload-contains", "redrive" | "discard" | "replay") => {
-            Some("the ids that 'list --payload-contains' finds".to_owned())
+        ("--payload-contains" | "--payload-matches", "redrive" | "discard" | "replay") => {
+            Some(format!("the ids that 'list {typed}' finds"))
         }
         ("dead" | "--dead", "list" | "tail") => Some("'--status dead'".to_owned()),
         (_, "tail") if !typed.starts_with('-') => {

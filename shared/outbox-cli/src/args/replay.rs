@@ -6,14 +6,16 @@ use outbox_ops::{Erase, Replay};
 use super::{ChangeArgs, Who};
 
 /// The options that describe a new replay.
-const OF_A_NEW_ONE: [&str; 19] = [
+const OF_A_NEW_ONE: [&str; 21] = [
     "row_ids",
+    "status",
     "message_id",
     "destination",
     "message_type",
     "message_group",
     "correlation_id",
     "code",
+    "replay_id",
     "since",
     "until",
     "sent_since",
@@ -41,7 +43,7 @@ pub(crate) struct ReplayArgs {
     /// Go on with an interrupted replay, or change the rate of one
     #[arg(long = "continue", value_name = "ID", conflicts_with_all = OF_A_NEW_ONE, conflicts_with = "cancel")]
     pub(crate) resume: Option<i64>,
-    /// End a replay early; the copies that it has made are still sent
+    /// End a replay early, and say how to discard the copies that still wait
     #[arg(long, value_name = "ID", conflicts_with_all = OF_A_NEW_ONE, conflicts_with = "rate")]
     pub(crate) cancel: Option<i64>,
     #[command(flatten)]

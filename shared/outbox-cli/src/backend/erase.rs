@@ -20,6 +20,7 @@ use tokio::time::sleep;
 use super::Backend;
 use crate::archive::{is_among, is_own, location, own_location, typed_location};
 use crate::output::messages;
+use crate::signals::unless_interrupted;
 use archives::ArchiveEraser;
 use bodies::BodyEraser;
 use findings::Findings;
@@ -48,7 +49,8 @@ impl Backend {
 
         let mut body_names = HashSet::new();
         let mut erased = loop {
-            let step = self.step::<Erased>(Request::Erase(erase.clone().into()), actor).await;
+            let step = self.step::<Erased>(Request::Erase(erase.clone().into()), actor);
+            let step = unless_interrupted(step).await;
             let (mut erased, _) = step.map_err(|failure| with_how_to_go_on(failure, &erase))?;
             show(format!("searching the table: {} so far", messages(erased.erased)));
             body_names.extend(std::mem::take(&mut erased.body_names));
@@ -77,8 +79,8 @@ impl Backend {
                 actor,
                 identity: identity.unwrap_or_default(),
             };
-            let done = Box::pin(erase_in_s3(&job, &body_names, &mut erased, show)).await;
-            done.map_err(|failure| with_how_to_go_on(failure, &erase))?;
+            let done = Box::pin(erase_in_s3(&job, &body_names, &mut erased, show));
+            unless_interrupted(done).await.map_err(|failure| with_how_to_go_on(failure, &erase))?;
         }
         Ok(erased)
     }

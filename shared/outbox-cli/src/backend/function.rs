@@ -114,8 +114,14 @@ impl AdminFunction {
         if let Some(source) = &self.source {
             event["source"] = source.as_str().into();
         }
-        let Envelope { version, result, .. } =
-            self.invoke_in_scope(&event, request.effect()).await?;
+        let mut envelope = self.invoke_in_scope(&event, request.effect()).await?;
+        // An older function has no excerpts. They select nothing, so the list can do without.
+        if envelope.result.as_ref().is_err_and(|failure| failure.is_unreadable)
+            && event.as_object_mut().and_then(|fields| fields.remove("excerpts")).is_some()
+        {
+            envelope = self.invoke_in_scope(&event, request.effect()).await?;
+        }
+        let Envelope { version, result, .. } = envelope;
         self.version.replace(version);
         match result {
             Ok(reply) => Ok(reply.into()),

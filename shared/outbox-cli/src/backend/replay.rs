@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 use super::Backend;
 use crate::archive::{Merge, location, named_folder, size};
 use crate::output::messages;
+use crate::signals::unless_interrupted;
 use crate::wake::StepWaker;
 
 /// Lambda takes requests of 6 MB. A batch can exceed this by one message, and JSON makes it larger.
@@ -101,7 +102,7 @@ impl Backend {
                     .await?;
             while let lines @ [_, ..] = &mut *merge.next().await? {
                 for line in lines {
-                    preview.add(std::mem::take(&mut line.destination));
+                    preview.add(line.id, std::mem::take(&mut line.destination));
                 }
                 show(&preview);
             }
@@ -178,7 +179,7 @@ impl Backend {
                 Ok::<_, Failure>(None)
             };
 
-            match Box::pin(next_step).await {
+            match unless_interrupted(Box::pin(next_step)).await {
                 Ok(Some(ended)) => return Ok(ended),
                 Ok(None) => {}
                 Err(failure) => return Err(with_how_to_go_on(failure, id, n_replayed)),

@@ -9,6 +9,7 @@ use crate::context::actor;
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain};
 use crate::prompt::{ask, can_ask, progress_line};
+use crate::signals::catch_interruption;
 
 pub(crate) async fn run(
     args: args::EraseArgs,
@@ -17,7 +18,7 @@ pub(crate) async fn run(
 ) -> Result<Exit, Failure> {
     let args::EraseArgs { request, terms } = args;
     let reason = terms.reason.unwrap_or_default();
-    let erase = Erase { dry_run: terms.dry_run, reason, ..request };
+    let mut erase = Erase { dry_run: terms.dry_run, reason, ..request };
     erase.check().map_err(|error| Failure::usage(error.to_string()))?;
 
     let must_ask = !terms.yes && !erase.dry_run;
@@ -34,13 +35,19 @@ pub(crate) async fn run(
 
     if must_ask {
         let dry_run = Erase { dry_run: true, ..erase.clone() };
-        let preview = text(&execute(&dry_run).await?, &dry_run);
+        let preview = execute(&dry_run).await?;
+        erase.counted = preview.counted;
+        let preview = text(&preview, &dry_run);
         if !ask(&format!("{preview}\nErase permanently?"))? {
             return Err(Failure::problem("nothing was erased"));
         }
     }
 
-    let erased = execute(&erase).await?;
+    if !erase.dry_run {
+        catch_interruption()?;
+    }
+    let mut erased = execute(&erase).await?;
+    erased.counted = None; // No flag takes it.
     output.show(&erased, || text(&erased, &erase))?;
     Ok(if erased.is_complete() { Exit::Ok } else { Exit::Problem })
 }

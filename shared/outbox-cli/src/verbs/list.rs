@@ -1,37 +1,49 @@
 //! `outbox list`
 
 use outbox_advice::Command;
-use outbox_ops::{Failure, Item, List, Page, Request, age_in_words};
+use outbox_ops::{Excerpt, Failure, Item, List, Page, Request, age_in_words};
 
+use crate::args::Form;
 use crate::backend::Backend;
-use crate::colour::Colour;
+use crate::colour::{Colour, DIM, YELLOW};
 use crate::exit::Exit;
-use crate::output::{Output, hanging, text_table, width, wrapped};
+use crate::output::{Output, hanging, plain, text_table, width, wrapped};
+use crate::prompt::progress_line;
 use crate::wake::warn;
 
-/// A heading, and the cell for a message.
+/// A heading, and the cell for a message. A column whose cells are all empty is left out.
 type Column = (&'static str, fn(&Item) -> String);
 
-const FIRST_COLUMNS: &[Column] =
-    &[("id", |it| it.id.to_string()), ("status", |it| it.status.clone())];
+const FIRST_COLUMNS: &[Column] = &[
+    ("id", |it| it.id.to_string()),
+    ("status", |it| it.pending_status.as_ref().unwrap_or(&it.status).clone()),
+];
 
 /// A narrow terminal shows [`names`] instead.
 const NAME_COLUMNS: &[Column] = &[
     ("destination", |it| it.destination.clone()),
     ("type", |it| it.message_type.clone()),
     ("group", |it| or_dash(it.message_group.as_deref())),
+    ("copy by", |it| it.replay_id.map(|id| format!("replay {id}")).unwrap_or_default()),
 ];
 
 const LAST_COLUMNS: &[Column] = &[
     ("attempts", |it| it.attempts.to_string()),
     ("age", age),
+    ("due", due),
     ("last error", |it| or_dash(it.last_error_code.as_deref().or(it.dead_reason.as_deref()))),
 ];
 
-pub(crate) async fn run(list: List, via: Option<&str>, output: Output) -> Result<Exit, Failure> {
+pub(crate) async fn run(
+    mut list: List,
+    via: Option<&str>,
+    output: Output,
+) -> Result<Exit, Failure> {
     list.check().map_err(|error| Failure::usage(error.to_string()))?;
     warn(list.selection.day_left_out().as_deref());
+    list.excerpts |= output.0 == Form::Table && list.payload_text().is_some();
     let backend = Backend::open(via).await?;
+    let progress = progress_line().with_message("searching");
     let mut page: Page = backend.send(Request::List(list.clone().into())).await?;
 
     // A continued list never skips, so following `next` reads every id.
@@ -47,10 +59,24 @@ pub(crate) async fn run(list: List, via: Option<&str>, output: Output) -> Result
         None => cut(&page),
     };
 
+    progress.finish_and_clear();
+    if page.messages.is_empty() {
+        warn_of_unknown_destination(&backend, &list).await;
+    }
+
     let text = || text(&list, &page, cut.as_deref(), width(), Colour::for_stdout());
     output.show_list(&page, &page.messages, text)?;
     output.note_cut(cut.as_deref());
+    output.note_cut(missing_excerpts(&page));
     Ok(Exit::Ok)
+}
+
+/// A misspelt name, a pattern or a list of names would look like an empty result.
+async fn warn_of_unknown_destination(backend: &Backend, list: &List) {
+    let Some(destination) = list.selection.destination.clone() else { return };
+    if matches!(backend.send(Request::KnowsDestination { destination }).await, Ok(false)) {
+        warn(Some("no relay or recent message has that destination: give one exact name"));
+    }
 }
 
 fn text(list: &List, page: &Page, cut: Option<&str>, width: usize, colour: Colour) -> String {
@@ -63,6 +89,8 @@ fn text(list: &List, page: &Page, cut: Option<&str>, width: usize, colour: Colou
             let item = number.checked_sub(2).and_then(|number| page.messages.get(number));
             lines.push(colour.by_status(item.map_or("", |item| &item.status), line));
             lines.extend(item.filter(|_| is_narrow).map(|item| names(item, width)));
+            let excerpt = item.and_then(|item| item.excerpt.as_ref());
+            lines.extend(excerpt.map(|it| excerpt_line(it, colour)));
         }
     }
     lines.extend(remarks(page, cut).iter().flat_map(|remark| wrapped(remark, width)));
@@ -73,6 +101,8 @@ fn text(list: &List, page: &Page, cut: Option<&str>, width: usize, colour: Colou
 /// go below the line, uncut, so that they can be copied.
 fn table(messages: &[Item], width: usize) -> (String, bool) {
     let table_of = |columns: &[Column]| {
+        let is_used = |(_, cell): &&Column| messages.iter().any(|item| !cell(item).is_empty());
+        let columns: Vec<_> = columns.iter().filter(is_used).collect();
         let header: Vec<_> = columns.iter().map(|(heading, _)| *heading).collect();
         let row = |item| columns.iter().map(|(_, cell)| cell(item)).collect();
         text_table(&header, messages.iter().map(row))
@@ -82,12 +112,30 @@ fn table(messages: &[Item], width: usize) -> (String, bool) {
     (if is_narrow { table_of(&[FIRST_COLUMNS, LAST_COLUMNS].concat()) } else { whole }, is_narrow)
 }
 
-/// `order.placed.v1 to orders, group customer-7`
+/// `order.placed.v1 to orders, group customer-7, copy by replay 3`
 fn names(item: &Item, width: usize) -> String {
     let group = item.message_group.as_ref().map(|group| format!(", group {group}"));
-    let text =
-        format!("{} to {}{}", item.message_type, item.destination, group.unwrap_or_default());
-    hanging("    ", &text, width)
+    let copy = item.replay_id.map(|id| format!(", copy by replay {id}"));
+    let [group, copy] = [group, copy].map(Option::unwrap_or_default);
+    hanging("    ", &format!("{} to {}{group}{copy}", item.message_type, item.destination), width)
+}
+
+/// It is never wrapped, so that its spaces stay as they are.
+fn excerpt_line(Excerpt { before, found, after }: &Excerpt, colour: Colour) -> String {
+    let [before, after] = [before, after].map(|part| colour.paint(DIM, &plain(part)));
+    format!("    {before}{}{after}", colour.paint(YELLOW.bold(), &plain(found)))
+}
+
+/// `in 6 d 23 h`, or `3 h 2 min ago`.
+#[expect(clippy::cast_precision_loss, reason = "an age in seconds")]
+fn due(item: &Item) -> String {
+    let Some(seconds) = item.due_in_seconds else { return String::new() };
+    let age = age_in_words(seconds.unsigned_abs().max(1) as f64);
+    if item.pending_status.as_deref() == Some("due") {
+        format!("{age} ago")
+    } else {
+        format!("in {age}")
+    }
 }
 
 #[expect(clippy::cast_precision_loss, reason = "an age in seconds")]
@@ -106,7 +154,12 @@ fn nothing_found(list: &List, page: &Page) -> String {
         Some(id) => format!("nothing found after id {id}"),
         None if list.selection.row_ids.is_some() => "nothing found among the given ids".to_owned(),
         None if list.payload_contains.is_some() => {
-            "no message matches; the text must be exact, with its case and spaces".to_owned()
+            "no message matches; the text must be exact, with its case and spaces. For its other \
+             spellings in JSON, use --payload-matches"
+                .to_owned()
+        }
+        None if list.payload_matches.is_some() => {
+            "no message matches; upper and lower case must be exact".to_owned()
         }
         None => "no message matches".to_owned(),
     }
@@ -135,8 +188,16 @@ fn skipped(next: i64, skip_to: i64, next_in_range: Option<i64>) -> String {
     )
 }
 
+/// An older admin function sends no excerpts at all.
+fn missing_excerpts(page: &Page) -> Option<&'static str> {
+    let has_excerpt = |item: Option<&Item>| item.is_some_and(|it| it.excerpt.is_some());
+    (has_excerpt(page.messages.first()) && !has_excerpt(page.messages.last()))
+        .then_some("the time ran out before the last excerpts: lower --limit to see them")
+}
+
 fn remarks(page: &Page, cut: Option<&str>) -> Vec<String> {
-    let mut remarks = Vec::from_iter(cut.map(str::to_owned));
+    let notes = [cut, missing_excerpts(page)].into_iter().flatten();
+    let mut remarks: Vec<_> = notes.map(str::to_owned).collect();
     if page.messages.iter().any(|item| item.status == "dead") {
         let show = Command::new("show").arg("ID");
         remarks.push(format!("to see why a message is dead and what to do, run {show}"));
@@ -158,7 +219,7 @@ mod tests {
             destination: "shop-order-events-production".into(),
             message_type: "com.example.shop.order.placed.v1".into(),
             message_group: Some("3f2b8c1e-7f5e-4c55-9d59-0f6d1a2b3c4d".into()),
-            status: "dead".into(),
+            status: "pending".into(),
             attempts: 10,
             created_at: "2026-11-30T18:00:00.000Z".into(),
             age_seconds: 90_000,
@@ -168,6 +229,10 @@ mod tests {
             dead_reason: Some("attempts_exhausted".into()),
             last_error_code: None,
             correlation_id: None,
+            pending_status: Some("scheduled".into()),
+            due_in_seconds: Some(3_599),
+            replay_id: Some(31),
+            excerpt: None,
         }
     }
 
@@ -188,6 +253,6 @@ mod tests {
             assert_eq!(narrow.matches(&name).count(), 2, "{narrow}");
         }
         let wide = text(usize::MAX);
-        assert_eq!(wide.lines().count(), 6, "a line for each: {wide}");
+        assert_eq!(wide.lines().count(), 5, "a line for each: {wide}");
     }
 }

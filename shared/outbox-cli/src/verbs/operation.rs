@@ -6,8 +6,7 @@ mod summary;
 use std::io::{self, IsTerminal};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use outbox_ops::{Action, Discarded, Failure, List, Operation, Page, Preview, Redriven, Request};
-use outbox_store::State;
+use outbox_ops::{Action, Discarded, Failure, Operation, Preview, Redriven, Request};
 use uuid::Uuid;
 
 use crate::args::{self, ChangeArgs, Who};
@@ -15,8 +14,9 @@ use crate::backend::Backend;
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain};
 use crate::prompt::{ask, can_ask};
+use crate::signals::catch_interruption;
 use crate::wake::warn;
-use summary::{OperationSummary, selected};
+use summary::{OperationSummary, left_out_of_count, scheduled_note, selected};
 
 pub(crate) async fn redrive(
     args: args::RedriveArgs,
@@ -80,9 +80,10 @@ async fn execute(
     };
     let dry_run = request(action, Operation { dry_run: true, ..operation.clone() });
     let count = backend.send::<Preview>(dry_run);
-    let summary = OperationSummary::new(action, operation, is_to_unused);
+    let mut summary = OperationSummary::new(action, operation, is_to_unused);
     if operation.dry_run {
-        let preview = count.await?;
+        // No flag takes the count's cutoff.
+        let preview = Preview { counted: None, ..count.await? };
         return summary.of_dry_run(&preview).show(&preview, output);
     }
 
@@ -92,12 +93,13 @@ async fn execute(
         agreed = operation.as_counted(&preview);
         // Without a match nobody is asked, so a message that arrives now must stay as it is.
         if preview.matched == 0 {
-            let skipped = count_skipped(&backend, action, agreed).await;
+            let skipped = if operation.selects_pending() { preview.skipped } else { Some(0) };
             return show_no_change(action, skipped, summary, output);
         }
-        if !agrees(action, &preview, operation.to.as_deref(), is_to_unused)? {
+        if !agrees(action, operation, &preview, is_to_unused)? {
             return Err(Failure::problem(format!("nothing was {}", action.past())));
         }
+        summary = summary.after(&preview);
         progress_bar(&preview)
     } else if io::stderr().is_terminal() && operation.selection.row_ids.is_none() {
         // Only the bar needs this count, so the command runs even if counting fails.
@@ -105,6 +107,7 @@ async fn execute(
     } else {
         ProgressBar::hidden()
     };
+    catch_interruption()?;
     let request = request(action, agreed);
     match action {
         Action::Redrive => {
@@ -116,20 +119,6 @@ async fn execute(
             summary.of_discard(&reply).show(&reply, output)
         }
     }
-}
-
-/// Counts what a dry run without matches has left out: attempted and claimed messages.
-async fn count_skipped(backend: &Backend, action: Action, operation: Operation) -> Option<u64> {
-    if !operation.pending {
-        return Some(0);
-    }
-    let (status, selection) = (Some(State::Claimed), operation.selection.clone());
-    let list = List { status, selection, limit: Some(1_000), ..List::default() };
-    let claimed: Page = backend.send(Request::List(list.into())).await.ok()?;
-
-    let dry_run = request(action, Operation { dry_run: true, tried: true, ..operation });
-    let tried: Preview = backend.send(dry_run).await.ok()?;
-    claimed.next.is_none().then_some(tried.matched.unsigned_abs() + claimed.messages.len() as u64)
 }
 
 fn show_no_change(
@@ -167,12 +156,13 @@ fn progress_bar(preview: &Preview) -> ProgressBar {
 
 fn agrees(
     action: Action,
+    operation: &Operation,
     preview: &Preview,
-    to: Option<&str>,
     is_to_unused: bool,
 ) -> Result<bool, Failure> {
     let matched = messages(preview.matched.unsigned_abs());
-    let question = match (action, to) {
+    let question = match (action, operation.to.as_deref()) {
+        _ if operation.sends_now(action) => format!("Send {matched} now?"),
         (Action::Redrive, None) => format!("Redrive {matched}?"),
         (Action::Redrive, Some(to)) => {
             let note =
@@ -181,5 +171,8 @@ fn agrees(
         }
         (Action::Discard, _) => format!("Delete {matched} permanently?"),
     };
-    ask(&format!("{}\n{question}", selected(preview)))
+    let notes = [scheduled_note([preview]), left_out_of_count(action, operation, preview)];
+    let mut lines = vec![selected(preview)];
+    lines.extend(notes.into_iter().flatten().chain([question]));
+    ask(&lines.join("\n"))
 }

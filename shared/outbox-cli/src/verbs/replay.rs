@@ -12,6 +12,7 @@ use crate::context::actor;
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain, table, text_table};
 use crate::prompt::{ask, can_ask, progress_line};
+use crate::signals::catch_interruption;
 use crate::wake::warn;
 
 pub(crate) async fn run(
@@ -27,10 +28,11 @@ pub(crate) async fn run(
     if let Some(id) = args.cancel {
         let request = Request::CancelReplay(CancelReplay { id, reason: replay.reason });
         let (replay, _): (Replayed, _) = Backend::open(via).await?.step(request, &actor).await?;
-        output.show(&replay, || match &replay.ended_at {
+        let ended = match &replay.ended_at {
             Some(at) if replay.is_earlier => format!("replay {id} had already ended at {at}"),
             _ => outcome(&replay),
-        })?;
+        };
+        output.show(&replay, || format!("{ended}\n{}", unsent_copies(&replay)))?;
         return Ok(if replay.is_earlier { Exit::Problem } else { Exit::Ok });
     }
     if let Some(id) = args.resume {
@@ -106,6 +108,7 @@ async fn finish(
     actor: &str,
     output: Output,
 ) -> Result<Exit, Failure> {
+    catch_interruption()?;
     let progress = progress_line();
     let has_warned = std::cell::Cell::new(false);
     let show = |replay: &Replayed| {
@@ -160,6 +163,18 @@ fn outcome(replay: &Replayed) -> String {
         (_, true) => format!("replay {id} finished at {ended_at}, with {count}. {again}"),
         _ if *replayed == 0 => format!("replay {id} found no dispatched message that matches"),
         _ => format!("replay {id} is finished: it handed {count} to the relay"),
+    }
+}
+
+/// The relay still sends the copies of a replay that has ended.
+fn unsent_copies(replay: &Replayed) -> String {
+    let discard = Command::new("discard").flag("pending").flag("tried");
+    let discard = discard.option("replay", replay.id).reason();
+    match replay.unsent_copies {
+        Some(0) => "none of its copies still waits".to_owned(),
+        Some(1) => format!("1 copy still waits, and will be sent. To delete it:\n  {discard}"),
+        Some(n) => format!("{n} copies still wait, and will be sent. To delete them:\n  {discard}"),
+        None => "could not count its copies: those that still wait will be sent".to_owned(),
     }
 }
 

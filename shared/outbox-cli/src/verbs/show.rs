@@ -5,7 +5,9 @@ mod wire;
 use std::io::{self, ErrorKind, Write};
 
 use outbox_advice::Command;
-use outbox_ops::{Failure, PastAction, Request, Show, Shown, ShownMessage, WireMessage};
+use outbox_ops::{
+    Failure, PastAction, ReplayCopy, Request, Show, Shown, ShownMessage, WireMessage,
+};
 use serde::Serialize;
 
 use crate::args::{self, Which};
@@ -15,6 +17,9 @@ use crate::exit::Exit;
 use crate::output::{Output, hanging, plain, width, wrapped};
 
 const AUDIT_IS_CUT: &str = "there may be older audit entries: see the table outbox.audit";
+
+const COPIES_ARE_CUT: &str = "the search for a replay's unsent copies was cut, so some may be \
+                              missing: list them with --replay ID";
 
 /// The command's JSON.
 #[derive(Serialize)]
@@ -46,6 +51,7 @@ pub(crate) async fn run(
     let report = ShowReport { shown: &shown, wire: unmarked.collect() };
     output.show(&report, || text(&shown, &wire, width(), Colour::for_stdout()))?;
     output.note_cut(shown.audit_is_cut.then_some(AUDIT_IS_CUT));
+    output.note_cut(shown.copies_are_cut.then_some(COPIES_ARE_CUT));
     Ok(if shown.messages.is_empty() { Exit::Problem } else { Exit::Ok })
 }
 
@@ -92,6 +98,12 @@ fn text(shown: &Shown, wires: &[WireMessage], width: usize, colour: Colour) -> S
     if shown.messages.is_empty() {
         parts.push(hanging("", &format!("no such message: {}", advice(shown)), width));
     }
+    if !shown.copies.is_empty() {
+        let copies: Vec<_> =
+            shown.copies.iter().map(|it| hanging("  ", &copy_line(it), width)).collect();
+        parts.push(format!("copies that have not been sent:\n{}", copies.join("\n")));
+    }
+    parts.extend(shown.copies_are_cut.then(|| hanging("", COPIES_ARE_CUT, width)));
     if !shown.audit.is_empty() {
         let actions =
             shown.audit.iter().map(|of| hanging("  ", &audit_line(of), width)).collect::<Vec<_>>();
@@ -99,6 +111,14 @@ fn text(shown: &Shown, wires: &[WireMessage], width: usize, colour: Colour) -> S
     }
     parts.extend(shown.audit_is_cut.then(|| hanging("", AUDIT_IS_CUT, width)));
     parts.join("\n\n")
+}
+
+/// `message 12 to orders, by replay 3: dead (too_large)`
+fn copy_line(copy: &ReplayCopy) -> String {
+    let ReplayCopy { id, destination, status, replay_id, last_error_code } = copy;
+    let replay = replay_id.map(|id| format!(", by replay {id}")).unwrap_or_default();
+    let code = last_error_code.as_ref().map(|code| format!(" ({code})")).unwrap_or_default();
+    format!("message {id} to {destination}{replay}: {status}{code}")
 }
 
 fn audit_line(past: &PastAction) -> String {

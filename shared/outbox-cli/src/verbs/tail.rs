@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind, Write};
 use std::time::Duration;
 
 use outbox_advice::Command;
-use outbox_ops::{Failure, Filters, Request, TAIL_LIMIT};
+use outbox_ops::{Failure, Request, TAIL_LIMIT, check_destination};
 use outbox_store::Seen;
 
 use crate::args::{Form, TailArgs, TailStatus};
@@ -33,8 +33,7 @@ pub(crate) async fn run(
     if form == Form::Json {
         return Err(Failure::usage("tail does not support --output json: use --output ndjson"));
     }
-    Filters::destination(args.destination.as_deref())
-        .check()
+    check_destination(args.destination.as_deref())
         .map_err(|error| Failure::usage(error.to_string()))?;
     tokio::select! {
         biased;

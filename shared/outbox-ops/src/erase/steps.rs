@@ -22,6 +22,8 @@ const MOST_IN_A_STEP: usize = 500;
 /// They go into a suggested command, which must stay short enough to copy.
 const MOST_WAITING_IDS: usize = 20;
 
+const NOT_COUNTED: &str = "messages that were sent or died after the count: erase again";
+
 /// Messages by row id and message id, which name their bodies.
 type Emptied = Vec<(i64, Uuid)>;
 
@@ -130,6 +132,7 @@ impl Erase {
         let mut erased = Erased {
             archives: [self.archives.clone(), unfinished.archives].concat(),
             bodies: [self.bodies.clone(), unfinished.bodies].concat(),
+            counted: if self.dry_run { Some(store.cutoff().await?) } else { None },
             next: Some(NextSearch {
                 operation,
                 place: SearchPosition::Table(BEFORE_FIRST_ID),
@@ -177,7 +180,8 @@ impl Erase {
         if found.is_empty() {
             return Ok(Vec::new());
         }
-        let is_erasable = |message: &&Found| !message.is_pending && !message.is_erased;
+        let is_erasable =
+            |it: &&Found| it.finished_us.is_some() && !it.is_erased && !self.is_too_late(it);
         let mut erased_ids: Vec<_> = found.iter().filter(is_erasable).map(|it| it.id).collect();
         if !self.dry_run && !erased_ids.is_empty() {
             erased_ids = self.erase(store, erasure, &erased_ids, None).await?;
@@ -196,6 +200,12 @@ impl Erase {
             match row {
                 _ if erased_ids.contains(&message.id) => erased.erased += 1,
                 Some(row) if row.is_erased => erased.erased_before += 1,
+                Some(_) if self.is_too_late(message) => {
+                    if !erased.left.iter().any(|it| it == NOT_COUNTED) {
+                        erased.left.push(NOT_COUNTED.to_owned());
+                    }
+                    continue;
+                }
                 Some(_) => {
                     erased.add_waiting(message.id);
                     continue;
@@ -211,6 +221,13 @@ impl Erase {
             }
         }
         Ok(emptied)
+    }
+
+    /// Whether it is sent or dead now, but wasn't when the operator's count began.
+    fn is_too_late(&self, message: &Found) -> bool {
+        self.counted.zip(message.finished_us).is_some_and(|(cutoff, finished_us)| {
+            finished_us > cutoff.at_us || Some(message.id) > cutoff.last_id
+        })
     }
 
     /// Cleans the other tables and the statistics, and hands over to the program.

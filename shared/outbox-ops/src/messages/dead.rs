@@ -7,7 +7,7 @@ use outbox_store::{DeadCount, Store};
 use serde::{Deserialize, Serialize};
 
 use crate::failure::VerbError;
-use crate::filters::Filters;
+use crate::filters::check_destination;
 use crate::meaning::{can_be_redriven, meaning};
 
 /// The reply to `dead`.
@@ -38,7 +38,7 @@ pub(crate) async fn count(
     store: &Store,
     destination: Option<&str>,
 ) -> Result<DeadLetters, VerbError> {
-    Filters::destination(destination).check()?;
+    check_destination(destination)?;
     store.check_version().await?;
     let (groups, is_partial) = store.dead_groups(destination).await?;
     let mut meanings = BTreeMap::new();

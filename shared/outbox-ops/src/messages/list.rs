@@ -1,13 +1,14 @@
 //! List: the messages that match, a page at a time.
 
 use macro_rules_attribute::derive;
-use outbox_store::statement::{FromRow, FromRows};
-use outbox_store::{ListedRows, Listing, State, Store};
+use outbox_store::statement::{FromRow, FromRows, Row};
+use outbox_store::{Criteria, ListedRows, Listing, Store};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
 use crate::json::is_default;
+use crate::messages::excerpt::{self, Excerpt};
 use crate::messages::payload_text::PayloadText;
 use crate::moment::{age_seconds, optional_time, time};
 use crate::selection::MessageSelection;
@@ -16,6 +17,8 @@ use crate::selection::MessageSelection;
 const DEFAULT_LIMIT: i64 = 50;
 /// It keeps a page far below the size of reply that Lambda allows.
 const MAX_LIMIT: i64 = 1_000;
+/// Postgres takes long to compile the regular expression for a longer text.
+const MAX_MATCHED_CHARS: usize = 500;
 
 /// Which messages to list. A message must match every filter.
 #[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
@@ -23,9 +26,6 @@ const MAX_LIMIT: i64 = 1_000;
 #[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
 pub struct List {
-    /// Only this status; pending includes due, retrying and scheduled, and sent means dispatched
-    #[cfg_attr(feature = "args", arg(long, alias = "state", value_parser = crate::args::state()))]
-    pub status: Option<State>,
     /// Which messages.
     #[serde_with(skip_apply)]
     #[serde(flatten)]
@@ -34,6 +34,12 @@ pub struct List {
     /// Only messages whose payload contains exactly this text
     #[cfg_attr(feature = "args", arg(long, value_name = "TEXT", allow_negative_numbers = true))]
     pub payload_contains: Option<PayloadText>,
+    /// The same in any JSON spelling: with or without spaces after : and , and with escapes
+    #[cfg_attr(feature = "args", arg(long, value_name = "TEXT", allow_negative_numbers = true))]
+    pub payload_matches: Option<PayloadText>,
+    /// Show each payload's start, or the text around its match; a table of matches always does
+    #[cfg_attr(feature = "args", arg(long))]
+    pub excerpts: bool,
     /// List the oldest first
     #[cfg_attr(feature = "args", arg(long))]
     pub oldest_first: bool,
@@ -69,7 +75,7 @@ pub struct Page {
     pub selection: Option<MessageSelection>,
 }
 
-/// A listed message, without payload and headers. Times are in UTC, by the database's clock.
+/// A listed message. Times are in UTC, by the database's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 #[expect(missing_docs, reason = "the columns of outbox.message_status, where each has its comment")]
@@ -95,12 +101,37 @@ pub struct Item {
     pub dead_reason: Option<String>,
     pub last_error_code: Option<String>,
     pub correlation_id: Option<String>,
+    /// For a pending message: `due`, `retrying` or `scheduled`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_status: Option<String>,
+    /// For a pending message: the seconds until it is due, which are negative once it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[derive_args(with = due_in_seconds)]
+    pub due_in_seconds: Option<i64>,
+    /// The replay that made this copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay_id: Option<i64>,
+    /// Only on request, and as far as the time sufficed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[derive_args(with = fetched_later)]
+    pub excerpt: Option<Excerpt>,
+}
+
+fn due_in_seconds(row: &Row) -> Option<i64> {
+    row.get::<_, Option<&str>>("pending_status")?;
+    let created_ms: i64 = row.get("created_ms");
+    let due_ms = row.get::<_, Option<i64>>("available_ms").unwrap_or(created_ms).max(created_ms);
+    Some(due_ms.saturating_sub(row.get("now_ms")) / 1_000)
+}
+
+fn fetched_later(_: &Row) -> Option<Excerpt> {
+    None
 }
 
 impl List {
     /// Checks the filters and the limit.
     pub fn check(&self) -> Result<(), VerbError> {
-        self.selection.check(self.status)?;
+        self.selection.check(None)?;
         let problem = if let Some(limit) =
             self.limit.filter(|limit| !(1..=MAX_LIMIT).contains(limit))
         {
@@ -109,6 +140,12 @@ impl List {
             )
         } else if self.payload_contains.as_ref().is_some_and(|text| text.expose().is_empty()) {
             "the text to find is empty; give `payload_contains` a value".to_owned()
+        } else if self.payload_contains.is_some() && self.payload_matches.is_some() {
+            "give either `payload_contains` or `payload_matches`, not both".to_owned()
+        } else if (self.payload_matches.as_ref())
+            .is_some_and(|text| !(1..=MAX_MATCHED_CHARS).contains(&text.expose().chars().count()))
+        {
+            format!("`payload_matches` takes a text of 1 to {MAX_MATCHED_CHARS} characters")
         } else {
             return Ok(());
         };
@@ -127,7 +164,7 @@ impl List {
             error if error.is_cancelled() => VerbError::TooMuch(error),
             error => VerbError::Store(error),
         })?;
-        Ok(listed.into())
+        self.page(store, listed).await
     }
 
     /// Like `run`, but it reads a limited number of rows, however large the table is.
@@ -139,36 +176,58 @@ impl List {
         let fixed = self.selection.fixed_at(store.now_ms().await?);
         let listed = match self.only_message_id() {
             Some(message_id) => Listing::copies(store, message_id).await?,
-            None => Listing { criteria: fixed.criteria(), ..self.listing(store) }.search().await?,
+            None => {
+                Self { selection: fixed.clone(), ..self.clone() }.listing(store).search().await?
+            }
         };
-        Ok(Page { selection: (fixed != self.selection).then_some(fixed), ..listed.into() })
+        let selection = (fixed != self.selection).then_some(fixed);
+        Ok(Page { selection, ..self.page(store, listed).await? })
+    }
+
+    /// The text that it searches the payloads for.
+    pub fn payload_text(&self) -> Option<&PayloadText> {
+        self.payload_contains.as_ref().or(self.payload_matches.as_ref())
+    }
+
+    async fn page(&self, store: &Store, listed: ListedRows) -> Result<Page, VerbError> {
+        let ListedRows { rows, next, ended_early, skip_to } = listed;
+        let mut messages: Vec<Item> = Vec::from_rows(rows);
+        if self.excerpts {
+            let ids: Vec<_> = messages.iter().map(|item| item.id).collect();
+            let mut excerpts = excerpt::fetch(store, &ids, &self.criteria()).await?;
+            for item in &mut messages {
+                item.excerpt = excerpts.remove(&item.id);
+            }
+        }
+        Ok(Page { messages, next, ended_early, skip_to, selection: None })
     }
 
     /// A message id alone lists all its destinations, on one page and in order of id.
     fn only_message_id(&self) -> Option<Uuid> {
         let message_id = self.selection.message_id;
         let selection = MessageSelection { message_id, ..MessageSelection::default() };
-        let Self { oldest_first, limit, .. } = *self;
-        let alone = Self { selection, oldest_first, limit, ..Self::default() };
+        let Self { excerpts, oldest_first, limit, .. } = *self;
+        let alone = Self { selection, excerpts, oldest_first, limit, ..Self::default() };
         message_id.filter(|_| *self == alone)
     }
 
-    pub(crate) fn listing<'a>(&'a self, store: &'a Store) -> Listing<'a> {
+    fn listing<'a>(&self, store: &'a Store) -> Listing<'a> {
         Listing {
             store,
-            criteria: self.selection.criteria(),
-            state: self.status.or(self.selection.implied_state()),
-            payload_contains: self.payload_contains.as_ref().map(PayloadText::expose),
+            criteria: self.criteria(),
             oldest_first: self.oldest_first,
             after: self.after,
             limit: self.limit.unwrap_or(DEFAULT_LIMIT),
         }
     }
-}
 
-impl From<ListedRows> for Page {
-    fn from(ListedRows { rows, next, ended_early, skip_to }: ListedRows) -> Self {
-        Self { messages: Vec::from_rows(rows), next, ended_early, skip_to, selection: None }
+    fn criteria(&self) -> Criteria {
+        Criteria {
+            status: self.selection.implied_state(),
+            payload_text: self.payload_text().map(|text| text.expose().to_owned()),
+            payload_pattern: self.payload_matches.as_ref().and_then(PayloadText::pattern),
+            ..self.selection.criteria()
+        }
     }
 }
 
@@ -193,6 +252,9 @@ mod tests {
             (List { limit: Some(1_001), ..List::default() }, "the limit 1001"),
             (read(json!({"code": " "})), "code is empty"),
             (read(json!({"payload_contains": ""})), "is empty"),
+            (read(json!({"payload_matches": ""})), "1 to 500"),
+            (read(json!({"payload_matches": "ü".repeat(501)})), "1 to 500"),
+            (read(json!({"payload_matches": "a", "payload_contains": "b"})), "not both"),
         ] {
             let error = bad.check().unwrap_err().to_string();
             assert!(error.contains(named), "{error}");

@@ -1,13 +1,13 @@
-//! Redrive and discard: selected messages become pending again, go to another destination, or are
-//! deleted.
+//! Redrive and discard: selected messages become pending again, become due, go to another
+//! destination, or are deleted.
 
 mod check;
 
 use std::num::NonZeroU32;
 
 use outbox_store::{
-    DeadCount, Discard, Done, Interrupted, PendingCount, Progress, Reach, Redrive, Store,
-    TimeLimits,
+    Criteria, Cutoff, DeadCount, Discard, Done, Interrupted, PendingCount, Progress, Reach,
+    Redrive, State, Store, TimeLimits,
 };
 use serde::{Deserialize, Serialize, Serializer};
 use uuid::Uuid;
@@ -34,11 +34,11 @@ pub struct Operation {
     #[cfg_attr(feature = "args", arg(long))]
     pub all: bool,
     /// Select pending messages that were never attempted, instead of dead ones; needs ids,
-    /// --message-id or --destination
+    /// --message-id, --replay or --destination
     #[cfg_attr(feature = "args", arg(long))]
     pub pending: bool,
-    /// With --pending, include attempted messages, which may already have been delivered
-    #[cfg_attr(feature = "args", arg(long, requires = "pending"))]
+    /// Include waiting messages that were attempted, and may already have been delivered
+    #[cfg_attr(feature = "args", arg(long))]
     pub tried: bool,
     /// For a redrive: the destination to move the messages to.
     #[cfg_attr(feature = "args", arg(skip))]
@@ -57,6 +57,9 @@ pub struct Operation {
     /// The reason, which `outbox.audit` records.
     #[cfg_attr(feature = "args", arg(skip))]
     pub reason: String,
+    /// From the reply to its dry run. The change then takes only the messages that were counted.
+    #[cfg_attr(feature = "args", arg(skip))]
+    pub counted: Option<Cutoff>,
     /// Makes it do one step from there. See [`Request::step_from`](crate::Request::step_from).
     #[cfg_attr(feature = "args", arg(skip))]
     pub progress: Option<Progress>,
@@ -66,7 +69,7 @@ pub struct Operation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Redriven {
-    /// Messages that are pending again, or wait for another destination now.
+    /// Messages that are pending again, are due now, or wait for another destination.
     pub redriven: u64,
     /// Messages that match but were left alone: locked, already attempted, or behind such a message
     /// in their group. `None` if they could not be counted.
@@ -100,7 +103,7 @@ pub struct Discarded {
 }
 
 /// What a redrive or a discard would select.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Preview {
     /// How many messages.
@@ -110,6 +113,16 @@ pub struct Preview {
     /// The pending ones by destination.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending: Vec<PendingCount>,
+    /// For pending messages: how many of them are scheduled for later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheduled: Option<u64>,
+    /// For pending messages: the matches that it leaves out, because they are attempted or claimed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skipped: Option<u64>,
+    /// Pass it on with the change. An older admin function doesn't send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
+    pub counted: Option<Cutoff>,
     /// If the selection has ages: the same with the times that were counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(optional))]
@@ -134,7 +147,7 @@ impl Operation {
             reason: self.reason.trim().to_owned(),
             ..Redrive::default()
         };
-        let criteria = self.selected().criteria();
+        let criteria = self.criteria();
         let mut progress = self.progress.clone();
         let ended =
             store.run_redrive(&redrive, &criteria, &self.reach(), limits, progress.as_mut()).await;
@@ -165,7 +178,7 @@ impl Operation {
             reason: self.reason.trim().to_owned(),
             ..Discard::default()
         };
-        let criteria = self.selected().criteria();
+        let criteria = self.criteria();
         let mut progress = self.progress.clone();
         let ended =
             store.run_discard(&discard, &criteria, &self.reach(), limits, progress.as_mut()).await;
@@ -186,38 +199,68 @@ impl Operation {
         action: Action,
     ) -> Result<Preview, VerbError> {
         self.check(action)?;
-        self.count(store).await
+        let tried = self.tried || self.sends_now(action);
+        Self { tried, ..self.clone() }.count(store).await
     }
 
     /// Counts the selected messages.
     pub async fn count(&self, store: &Store) -> Result<Preview, VerbError> {
         store.check_version().await?;
         self.selection.check_now(store).await?;
-        let fixed = self.selected().fixed_at(store.now_ms().await?);
-        let criteria = fixed.criteria();
-        let selection = (fixed != self.selected()).then_some(fixed);
+        let cutoff = store.cutoff().await?;
+        let fixed = self.selected().fixed_at(cutoff.at_us / 1_000);
+        // This query doesn't ask which rows have changed, so that any reader may run it.
+        let counted = Some(Cutoff { next_xid: None, ..cutoff });
+        let criteria = Self { selection: fixed.clone(), counted, ..self.clone() }.criteria();
 
-        if self.pending {
-            let pending = store.preview_pending(&criteria, self.tried).await?;
-            let matched = pending.iter().map(|count| count.messages).sum();
-            return Ok(Preview { matched, dead_letters: Vec::new(), pending, selection });
+        let mut preview = Preview {
+            selection: (fixed != self.selected()).then_some(fixed),
+            counted: Some(cutoff),
+            ..Preview::default()
+        };
+        if self.selects_pending() {
+            let counts = store.count_pending(&criteria, self.tried).await?;
+            preview.matched = counts.by_destination.iter().map(|count| count.messages).sum();
+            preview.pending = counts.by_destination;
+            preview.scheduled = Some(counts.n_scheduled);
+            preview.skipped = Some(counts.n_left_out);
+        } else {
+            preview.dead_letters = store.count_dead(&criteria).await?;
+            preview.matched = preview.dead_letters.iter().map(|count| count.messages).sum();
         }
-        let dead_letters = store.preview_dead(&criteria).await?;
-        let matched = dead_letters.iter().map(|count| count.messages).sum();
-        Ok(Preview { matched, dead_letters, pending: Vec::new(), selection })
+        Ok(preview)
     }
 
-    /// The operation with the times of its dry run. Otherwise an age would move on to other
-    /// messages while the operator reads the count.
+    /// The operation for only the messages of its dry run. Others arrive, die and fall due while
+    /// the operator reads the count.
     #[must_use]
     pub fn as_counted(&self, preview: &Preview) -> Self {
         let selection = preview.selection.as_ref().unwrap_or(&self.selection).clone();
-        Self { selection, ..self.clone() }
+        Self { selection, counted: preview.counted, ..self.clone() }
+    }
+
+    /// Whether it takes waiting messages, instead of dead ones.
+    pub fn selects_pending(&self) -> bool {
+        use State::{Due, Pending, Retrying, Scheduled};
+        self.pending || matches!(self.selection.status, Some(Pending | Due | Retrying | Scheduled))
+    }
+
+    /// Whether it makes waiting messages due.
+    pub fn sends_now(&self, action: Action) -> bool {
+        let is_later = matches!(self.selection.status, Some(State::Scheduled | State::Retrying));
+        action == Action::Redrive && is_later && self.to.is_none()
+    }
+
+    fn criteria(&self) -> Criteria {
+        let mut criteria = Criteria { cutoff: self.counted, ..self.selected().criteria() };
+        // The reach selects these two, and then reports claimed messages as skipped.
+        criteria.status.take_if(|status| matches!(status, State::Pending | State::Dead));
+        criteria
     }
 
     fn reach(&self) -> Reach {
         let mut reach = Reach::default();
-        reach.pending = self.pending;
+        reach.pending = self.selects_pending();
         reach.tried = self.tried;
         reach.to.clone_from(&self.to);
         reach

@@ -1,5 +1,6 @@
 //! Show: one message's state and history, what it waits for, and what an operator can do.
 
+mod copies;
 mod waits;
 
 use macro_rules_attribute::derive;
@@ -14,6 +15,7 @@ use crate::json::is_default;
 use crate::meaning::{can_be_redriven, meaning};
 use crate::moment::{age_seconds, optional_time, time};
 use crate::status::{self, Status};
+pub use copies::ReplayCopy;
 
 /// The limit in `audit_of.sql`.
 const MAX_AUDIT_ENTRIES: usize = 20;
@@ -49,6 +51,12 @@ pub struct Shown {
     /// Whether `audit` has reached its limit, so that older entries may be missing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub audit_is_cut: bool,
+    /// The unfinished and dead copies that replays with the same ids have made of it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub copies: Vec<ReplayCopy>,
+    /// Whether the search for those has reached its limit, so that some may be missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copies_are_cut: bool,
     /// What to do if there is no message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
@@ -66,6 +74,9 @@ pub struct ShownMessage {
     pub message_group: Option<String>,
     /// `pending`, `claimed`, `dispatched` or `dead`.
     pub status: String,
+    /// For a pending message: `due`, `retrying` or `scheduled`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_status: Option<String>,
     /// What it waits for, a sentence each; nothing if it is finished.
     #[derive_args(with = explained_later)]
     pub waits_for: Vec<String>,
@@ -175,6 +186,11 @@ impl Show {
         let messages: Vec<_> = rows.iter().map(Message::from_row).collect();
         let audit = store.audit_of(&messages, self.id, self.message_id).await?;
         let advice = messages.is_empty().then(|| not_there(&audit));
+        // Only a sent message has copies. A replay from the archive also copies a purged one.
+        let sent = messages.iter().filter(|it| it.status == "dispatched").map(|it| it.message_id);
+        let originals: Vec<_> =
+            sent.chain(self.message_id.filter(|_| messages.is_empty())).collect();
+        let (copies, copies_are_cut) = copies::find(store, &originals).await?;
         // A login that may read messages but not runs still gets the rest.
         let is_waiting = messages.iter().any(|it| it.status == "pending");
         let status = if is_waiting { status::causes(store).await.ok() } else { None };
@@ -188,6 +204,8 @@ impl Show {
             messages: messages.iter().zip(&rows).map(shown).collect(),
             audit_is_cut: audit.len() >= MAX_AUDIT_ENTRIES,
             audit: audit.into_iter().map(PastAction::from).collect(),
+            copies,
+            copies_are_cut,
             advice,
         })
     }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use outbox_advice::{Command, for_a_shell};
-use outbox_store::{Identity, State, Store};
+use outbox_store::{Criteria, Identity, Listing, State, Store};
 use serde::{Deserialize, Serialize};
+use serde_with::{As, DisplayFromStr};
 
 use super::selection::ReplayPlan;
 use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed, StoredReplay};
 use crate::failure::VerbError;
-use crate::messages::list::List;
 use crate::moment::{Moment, time};
 use crate::walk::rest_ms;
 
@@ -44,6 +44,14 @@ pub struct ReplayPreview {
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) sent_by_ms: Option<i64>,
+    /// The highest id that it has counted. It is a string, because JavaScript would round it.
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        with = "As::<Option<DisplayFromStr>>"
+    )]
+    last_id: Option<i64>,
     /// Set while the counts are incomplete. Send this reply back as `counted`.
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -63,8 +71,14 @@ impl ReplayPreview {
         self.rest.as_ref().map(|rest| rest.wait_ms)
     }
 
+    /// The highest id of a complete count. An older admin function doesn't say.
+    pub(super) fn last_counted_id(&self) -> Option<i64> {
+        self.last_id.filter(|_| self.rest.is_none())
+    }
+
     /// Counts one message.
-    pub fn add(&mut self, destination: String) {
+    pub fn add(&mut self, id: i64, destination: String) {
+        self.last_id = self.last_id.max(Some(id));
         self.matched += 1;
         *self.destinations.entry(destination).or_default() += 1;
     }
@@ -81,7 +95,7 @@ impl Replay {
         let range = (plan.after_id, plan.last_id);
         let walked = plan.sought().walk(store, range, MOST_IN_A_STEP).await?;
         for message in walked.found {
-            preview.add(message.destination);
+            preview.add(message.id, message.destination);
         }
         let plan = ReplayPlan { after_id: walked.to_id, ..plan };
         preview.rest = (!walked.is_last).then(|| Rest { plan, wait_ms: rest_ms(started) });
@@ -113,6 +127,7 @@ impl Replay {
             earlier: earlier.map(Replayed::of).transpose()?,
             identity: self.archive.is_some().then_some(identity),
             sent_by_ms: Some(plan.started_ms),
+            last_id: None,
             rest: self.archive.is_none().then_some(Rest { plan, wait_ms: 0 }),
         })
     }
@@ -190,8 +205,9 @@ async fn purged(
     identity: &Identity,
     store: &Store,
 ) -> Result<Option<String>, VerbError> {
-    let oldest = List { status: Some(State::Dispatched), oldest_first: true, ..List::default() };
-    let rows = oldest.listing(store).search().await?.rows;
+    let criteria = Criteria { status: Some(State::Dispatched), ..Criteria::default() };
+    let oldest = Listing { store, criteria, oldest_first: true, after: None, limit: 50 };
+    let rows = oldest.search().await?.rows;
     let first_ms = rows.iter().filter_map(|row| row.get::<_, Option<i64>>("dispatched_ms")).min();
     if first_ms.is_some() && since_ms >= first_ms {
         return Ok(None);

@@ -1,7 +1,7 @@
 //! What a replay selects, and its plan: the same with fixed times, so that it means the same
 //! messages when it continues.
 
-use outbox_store::{BEFORE_FIRST_ID, IdRange, State, Store};
+use outbox_store::{BEFORE_FIRST_ID, Cutoff, State, Store};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -61,6 +61,12 @@ pub struct ReplaySelection {
 impl ReplaySelection {
     pub(super) fn check(&self) -> Result<(), VerbError> {
         self.messages.check(Some(State::Dispatched))?;
+        if self.messages.status.is_some() {
+            return usage("a replay takes only sent messages, so `status` can't name others");
+        }
+        if self.messages.replay_id.is_some() {
+            return usage("a replay never copies another's copies, so it takes no `replay_id`");
+        }
         let without_ends =
             MessageSelection { until: None, sent_until: None, ..self.messages.clone() };
         if without_ends == MessageSelection::default() {
@@ -133,7 +139,7 @@ impl ReplayPlan {
             });
         }
 
-        let IdRange { mut after_id, mut last_id } = store.id_range(since_ms).await?;
+        let (mut after_id, mut last_id) = store.id_range(since_ms).await?;
         if let Some(ids) = store.named_ids(&selection.messages.criteria()).await? {
             last_id = last_id.min(ids.iter().copied().max().unwrap_or(after_id));
             after_id = ids.iter().min().map_or(after_id, |first| first - 1);
@@ -152,8 +158,9 @@ impl ReplayPlan {
     /// A message that was still pending at the start is left out, because its first copy is only
     /// just going out.
     pub(super) fn sought(&self) -> WalkFilter<'_> {
+        let start = Cutoff::at(self.started_ms.saturating_mul(1_000));
         WalkFilter {
-            condition: self.selection.messages.criteria().at(self.started_ms.saturating_mul(1_000)),
+            criteria: self.selection.messages.criteria().up_to(start),
             sent_by_ms: Some(self.started_ms),
             ..WalkFilter::default()
         }

@@ -60,6 +60,9 @@ pub struct Replayed {
     pub is_earlier: bool,
     /// Set while it waits for the relay: how many of its copies are unsent.
     pub waits_for: Option<u64>,
+    /// In the reply to `cancel_replay`: how many of its copies still wait, if they could be counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unsent_copies: Option<u64>,
     /// How long to wait before the next step.
     #[cfg_attr(feature = "_typescript", ts(skip))]
     pub wait_ms: u64,
@@ -136,6 +139,7 @@ impl Replayed {
             ended_at: stored.ended_ms.map(time),
             is_earlier: false,
             waits_for: None,
+            unsent_copies: None,
             wait_ms: 0,
             notes: Vec::new(),
         })

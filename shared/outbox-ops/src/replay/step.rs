@@ -153,6 +153,10 @@ impl StepFacts<'_> {
         if !lines.is_sorted_by_key(|line| line.id) || lines.iter().any(|line| line.id <= *after) {
             return usage("the archive's lines must follow the position, in order of id");
         }
+        // The purge may have archived more since the count.
+        let (lines, uncounted) =
+            lines.split_at(lines.partition_point(|it| it.id <= self.plan.last_id));
+        let is_last = *is_last || !uncounted.is_empty();
 
         let candidates: Vec<_> = (lines.iter())
             .map(|line| NextCopy {
@@ -169,7 +173,7 @@ impl StepFacts<'_> {
 
         Ok(PlannedStep {
             to_position,
-            is_last: *is_last && waiting.is_empty(),
+            is_last: is_last && waiting.is_empty(),
             ids: Vec::new(),
             lines: Some(json!(copied)),
             is_blocked: admitted.is_blocked,

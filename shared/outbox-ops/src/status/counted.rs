@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use outbox_store::statement::{FromRow, Json};
-use outbox_store::{COUNTED_ROWS, DestinationStatus, Error, Store};
+use outbox_store::{COUNTED_ROWS, DeadCount, DestinationStatus, Error, Store};
 use serde::Deserialize;
 
 #[derive(Default)]
@@ -21,11 +21,21 @@ pub(super) struct Counted {
     pub(super) failures: BTreeMap<String, BTreeMap<String, i64>>,
 }
 
-/// A destination's first dead message with this error code.
+/// A destination's dead messages with this error code, as far as they were read.
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct FirstDead {
     pub(super) code: Option<String>,
     pub(super) first_id: i64,
+    latest_dead_seconds: f64,
+}
+
+/// Orders causes of death: the latest first, and of those the most frequent.
+pub(super) fn latest_first(counts: &mut [DeadCount], read: &BTreeMap<String, Vec<FirstDead>>) {
+    let seconds = |count: &DeadCount| {
+        let mut causes = read.get(&count.destination).into_iter().flatten();
+        causes.find(|it| it.code == count.code).map_or(0.0, |it| it.latest_dead_seconds)
+    };
+    counts.sort_by(|a, b| seconds(a).total_cmp(&seconds(b)).then(b.messages.cmp(&a.messages)));
 }
 
 impl Counted {

@@ -17,6 +17,7 @@ WHERE (
            AND CASE
                WHEN NOT a.selection ? 'pending' THEN m.dead_at <= a.acted_at AND (a.action = 'discard' OR m.erased_at IS NULL)
                WHEN m.dead_at IS NOT NULL OR m.dispatched_at IS NOT NULL THEN false
+               WHEN a.action = 'redrive' THEN m.available_at > now()
                ELSE a.selection ? 'tried' OR m.attempts = 0 AND m.first_failed_at IS NULL
            END
     FROM outbox.message AS m

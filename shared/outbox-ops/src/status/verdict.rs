@@ -169,7 +169,7 @@ fn what_is_cut(facts: &Facts) -> Vec<Problem> {
 
     if facts.destinations.iter().any(dead::are_codes_cut) {
         let text = format!(
-            "only the first dead messages were counted by code; the view {schema}.dead_letter has all"
+            "only the newest dead messages were counted by code; the view {schema}.dead_letter has all"
         );
         notes.push(Problem::note(more_codes, text));
     }

@@ -2,6 +2,7 @@
 
 pub(crate) mod batches;
 pub(crate) mod criteria;
+pub(crate) mod cutoff;
 pub(crate) mod dead;
 pub(crate) mod dead_groups;
 pub(crate) mod discard;

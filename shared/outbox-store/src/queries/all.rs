@@ -157,6 +157,12 @@
         columns: &["acted_ms", "actor", "db_user", "action", "reason", "names_it"],
     },
     Query {
+        name: "cutoff",
+        sql: include_str!("../operator/messages/cutoff.sql"),
+        params: &[],
+        columns: &["at_us", "last_id", "next_xid"],
+    },
+    Query {
         name: "dead_among",
         sql: include_str!("../operator/messages/dead_among.sql"),
         params: &[Type::INT8_ARRAY, Type::JSONB],
@@ -202,25 +208,25 @@
         name: "list",
         sql: include_str!("../operator/messages/list.sql"),
         params: &[Type::INT8_ARRAY, Type::JSONB, Type::BOOL, Type::INT8, Type::INT8, Type::INT8, Type::INT8],
-        columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "attempts", "created_ms", "available_ms", "dispatched_ms", "dead_ms", "dead_reason", "last_error_code", "correlation_id", "now_ms", "n_looked_at", "last_id"],
+        columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "attempts", "created_ms", "available_ms", "dispatched_ms", "dead_ms", "dead_reason", "last_error_code", "correlation_id", "pending_status", "replay_id", "now_ms", "n_looked_at", "last_id"],
     },
     Query {
         name: "list_copies",
         sql: include_str!("../operator/messages/list_copies.sql"),
         params: &[Type::UUID],
-        columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "attempts", "created_ms", "available_ms", "dispatched_ms", "dead_ms", "dead_reason", "last_error_code", "correlation_id", "now_ms"],
+        columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "attempts", "created_ms", "available_ms", "dispatched_ms", "dead_ms", "dead_reason", "last_error_code", "correlation_id", "pending_status", "replay_id", "now_ms"],
     },
     Query {
         name: "list_dead",
         sql: include_str!("../operator/messages/list_dead.sql"),
         params: &[Type::INT8_ARRAY, Type::JSONB, Type::BOOL, Type::INT8, Type::INT8, Type::INT8],
-        columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "attempts", "created_ms", "available_ms", "dispatched_ms", "dead_ms", "dead_reason", "last_error_code", "correlation_id", "now_ms"],
+        columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "attempts", "created_ms", "available_ms", "dispatched_ms", "dead_ms", "dead_reason", "last_error_code", "correlation_id", "pending_status", "replay_id", "now_ms"],
     },
     Query {
         name: "list_unfinished",
         sql: include_str!("../operator/messages/list_unfinished.sql"),
         params: &[Type::INT8_ARRAY, Type::JSONB, Type::BOOL, Type::INT8, Type::INT8, Type::INT8],
-        columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "attempts", "created_ms", "available_ms", "dispatched_ms", "dead_ms", "dead_reason", "last_error_code", "correlation_id", "now_ms"],
+        columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "attempts", "created_ms", "available_ms", "dispatched_ms", "dead_ms", "dead_reason", "last_error_code", "correlation_id", "pending_status", "replay_id", "now_ms"],
     },
     Query {
         name: "next_dead",
@@ -244,7 +250,7 @@
         name: "pending_summary",
         sql: include_str!("../operator/messages/pending_summary.sql"),
         params: &[Type::INT8_ARRAY, Type::JSONB, Type::BOOL],
-        columns: &["destination", "n_messages", "oldest_seconds"],
+        columns: &["destination", "n_messages", "n_scheduled", "oldest_seconds", "n_left_out"],
     },
     Query {
         name: "redrive",
@@ -259,10 +265,16 @@
         columns: &["n_messages", "n_there"],
     },
     Query {
+        name: "send_now",
+        sql: include_str!("../operator/messages/send_now.sql"),
+        params: &[Type::INT8_ARRAY, Type::TEXT, Type::JSONB, Type::TEXT],
+        columns: &["n_messages", "n_locked"],
+    },
+    Query {
         name: "show",
         sql: include_str!("../operator/messages/show.sql"),
         params: &[Type::INT8, Type::UUID, Type::BOOL, Type::BOOL],
-        columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "attempts", "lost_claims", "content_type", "correlation_id", "traceparent", "tracestate", "payload_bytes", "payload", "header_names", "headers", "created_ms", "available_ms", "first_failed_ms", "locked_until_ms", "dispatched_ms", "dead_ms", "now_ms", "claimed_by", "broker_message_id", "dead_reason", "last_error_code", "last_error", "holds_group", "paused_name", "paused_by", "pause_reason", "paused_ms", "breaker_opened_ms", "probe_ms", "breaker_code", "head_id", "head_is_dead", "replay_id", "sent_as", "erased_ms"],
+        columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "pending_status", "attempts", "lost_claims", "content_type", "correlation_id", "traceparent", "tracestate", "payload_bytes", "payload", "header_names", "headers", "created_ms", "available_ms", "first_failed_ms", "locked_until_ms", "dispatched_ms", "dead_ms", "now_ms", "claimed_by", "broker_message_id", "dead_reason", "last_error_code", "last_error", "holds_group", "paused_name", "paused_by", "pause_reason", "paused_ms", "breaker_opened_ms", "probe_ms", "breaker_code", "head_id", "head_is_dead", "replay_id", "sent_as", "erased_ms"],
     },
     Query {
         name: "tail",

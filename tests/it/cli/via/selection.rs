@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{admin, via};
 
 #[tokio::test]
-async fn the_text_of_a_payload_search_is_in_no_log_audit_row_or_error() {
+async fn the_text_and_the_excerpts_of_a_payload_search_are_in_no_log_audit_row_or_error() {
     const TEXT: i64 = 4_711_081_542;
     let db = Database::fresh().await;
     db.pending(2).await;
@@ -22,6 +22,7 @@ async fn the_text_of_a_payload_search_is_in_no_log_audit_row_or_error() {
         ended.output
     };
 
+    assert!(run("list", 0).await.contains(&format!("    order {TEXT}")));
     let mut shown = run("list --output ndjson", 0).await;
     assert_eq!(shown.lines().count(), 1, "{shown}");
     shown += &run("list --since 2999-01-01", 2).await;
@@ -44,17 +45,33 @@ async fn the_text_of_a_payload_search_is_in_no_log_audit_row_or_error() {
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.audit").await, 0);
 }
 
+const REFUSAL: &str = r#"{"outbox_admin": "0.6.0", "result": {"Err":
+    {"code": "usage", "message": "not a command", "is_transient": false, "is_unreadable": true}}}"#;
+
+#[tokio::test]
+async fn a_payload_search_through_an_older_function_does_without_excerpts() {
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    db.set_payloads("'order 4711'", "true").await;
+    let answers = [Return(REFUSAL), Run];
+    let (_function, lambda) = admin(&db.url_as("outbox_admin").await, &[], &answers).await;
+    let ended = via(&lambda, "list --payload-contains 4711").await;
+    assert_eq!((ended.code, ended.output.lines().count()), (Some(0), 3), "{}", ended.output);
+    assert_eq!(lambda.invoked().last().unwrap().event["payload_contains"], "4711");
+}
+
 #[tokio::test]
 async fn a_filter_that_an_older_function_refuses_is_never_dropped() {
-    let refusal = r#"{"outbox_admin": "0.6.0", "result": {"Err":
-        {"code": "usage", "message": "not a command", "is_transient": false, "is_unreadable": true}}}"#;
     for (args, field) in [
         ("list --payload-contains x", "payload_contains"),
+        ("list --payload-matches x", "payload_matches"),
+        ("discard --status due --yes --reason r", "status"),
+        ("discard --replay 3 --yes --reason r", "replay_id"),
         ("redrive --since 1h --yes --reason r", "since"),
         ("discard --type t --yes --reason r", "message_type"),
         ("replay 7 --ids same --yes --reason r", "row_ids"),
     ] {
-        let lambda = ScriptedLambda::start(Return(refusal));
+        let lambda = ScriptedLambda::start(Return(REFUSAL));
         let ended = via(&lambda, &format!("{args} --destination orders")).await;
         assert!(ended.code == Some(2) && ended.output.contains("same release"), "{}", ended.output);
         assert!(lambda.invoked().iter().all(|it| !it.event[field].is_null()), "{args}");

@@ -95,6 +95,18 @@ pub(super) const ALL: &[Query] = &[
         columns: &["id"],
     },
     Query {
+        name: "excerpts",
+        sql: include_str!("../../../../shared/outbox-ops/src/messages/excerpts.sql"),
+        params: &[Type::INT8_ARRAY, Type::TEXT, Type::TEXT, Type::INT4],
+        columns: &["id", "before", "found", "after"],
+    },
+    Query {
+        name: "copies",
+        sql: include_str!("../../../../shared/outbox-ops/src/messages/show/copies.sql"),
+        params: &[Type::UUID_ARRAY, Type::INT8, Type::INT8],
+        columns: &["id", "destination", "replay_id", "last_error_code", "status", "is_cut"],
+    },
+    Query {
         name: "announce_upload",
         sql: include_str!("../../../../shared/outbox-ops/src/purge/announce_upload.sql"),
         params: &[Type::UUID, Type::INT8],
@@ -212,6 +224,6 @@ pub(super) const ALL: &[Query] = &[
         name: "walk",
         sql: include_str!("../../../../shared/outbox-ops/src/walk.sql"),
         params: &[Type::INT8_ARRAY, Type::JSONB, Type::INT8, Type::INT8, Type::INT8, Type::INT8, Type::TEXT, Type::TEXT, Type::INT8],
-        columns: &["to_id", "is_last", "id", "message_id", "destination", "message_group", "n_bytes", "is_pending", "is_erased"],
+        columns: &["to_id", "is_last", "id", "message_id", "destination", "message_group", "n_bytes", "finished_us", "is_erased"],
     },
 ];

@@ -20,6 +20,7 @@ fn filters() -> serde_json::Map<String, Value> {
         "row_ids": [7], "message_id": uuid::Uuid::max(), "destination": "orders", "message_type": "t",
         "message_group": "g", "correlation_id": "c", "code": "timeout", "since": "2h", "until": "1h",
         "sent_since": "2h", "sent_until": "1h", "dead_after": "2h", "dead_before": "1h",
+        "status": "due", "replay_id": 3,
     });
     all.as_object().unwrap().clone()
 }
@@ -43,7 +44,8 @@ async fn an_older_release_can_read_a_saved_replay_only_if_it_knows_every_filter(
     let db = Database::fresh().await;
     let store = db.store();
     let start = json!({"command": "replay", "destination": "orders", "ids": "same", "reason": "r"});
-    for (name, value) in filters().into_iter().filter(|(name, _)| !name.starts_with("dead")) {
+    let refused = ["dead_after", "dead_before", "status", "replay_id"];
+    for (name, value) in filters().into_iter().filter(|(name, _)| !refused.contains(&&**name)) {
         let id = &query(&store, with(&start, json!({&name: value}))).await["id"];
         let is_readable = format!(
             "SELECT plan ?& '{{selection, started_ms, after_id, last_id}}' FROM outbox.replay WHERE id = {id}"

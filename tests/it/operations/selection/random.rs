@@ -1,4 +1,5 @@
-//! On random tables and selections, each verb counts and touches what a complete list finds.
+//! On random tables and selections, each verb counts and touches what a complete list finds. It
+//! touches nothing else, whatever happens to other messages between the count and the change.
 
 use fastrand::Rng;
 use outbox_ops::Moment;
@@ -8,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{listed, query, with};
 
-const N_SEEDS: u64 = 120;
+const N_SEEDS: u64 = 132;
 
 /// Sixty messages in all states, from the last ten hours. Their ids are far apart, so that a search
 /// by time leaves some unread. A message's payload is its id.
@@ -17,23 +18,46 @@ const FILL: &str = "
     TRUNCATE outbox.message RESTART IDENTITY;
     INSERT INTO outbox.message (payload, message_id, destination, message_type, message_group, correlation_id, last_error_code,
                                 created_at, dispatched_at, dead_at, dead_reason, attempts, locked_until, available_at, replay_id, erased_at,
-                                claimed_by)
+                                claimed_by, first_failed_at)
     SELECT i * 100, lpad(((i + 1) / 2)::text, 32, '0')::uuid, 'v' || i % 2, 'v' || round(random()),
            'v' || nullif(floor(random() * 3), 2), 'v' || nullif(floor(random() * 3), 2), 'v' || nullif(floor(random() * 3), 2),
            inserted_at - (random() < 0.2)::int * interval '3 hours',
            CASE WHEN state = 0 THEN least(inserted_at + (random() < 0.2)::int * interval '3 hours', now() - interval '1 s') END,
            CASE WHEN state = 1 THEN least(inserted_at + (random() < 0.2)::int * interval '3 hours', now() - interval '1 s') END,
            CASE WHEN state = 1 THEN 'refused' END,
-           (tried < 0.3)::int,
+           (tried < 0.5)::int,
            CASE WHEN tried < 0.1 THEN now() + interval '1 hour' END,
-           CASE WHEN random() < 0.3 THEN now() + interval '1 hour' END,
-           CASE WHEN random() < 0.1 THEN 0 END,
+           CASE WHEN random() < 0.6 THEN now() + interval '1 hour' END,
+           CASE WHEN random() < 0.3 THEN -round(random()) END,
            CASE WHEN state < 2 AND random() < 0.1 THEN now() END,
-           CASE WHEN state = 0 THEN 'relay' END
+           CASE WHEN state = 0 THEN 'relay' END,
+           CASE WHEN tried < 0.5 THEN inserted_at END
     FROM (SELECT i, floor(random() * 3) AS state, random() AS tried FROM generate_series(1, 60) AS i) AS drawn,
-         LATERAL (SELECT now() - (60.5 - i) * interval '10 minutes') AS t (inserted_at);
+         LATERAL (SELECT now() - (60.5 - i) * interval '10 minutes') AS t (inserted_at)";
+
+/// Some messages fall due about the time of the count. The test holds for either side of it.
+const DUE_SOON: &str = "
+    UPDATE outbox.message SET available_at = clock_timestamp() + random() * interval '50 ms'
+    WHERE available_at IS NOT NULL AND random() < 0.3";
+
+/// What happens while the question is open. The messages that were not counted die, are sent, are
+/// redriven, move or are put off. Each message gets a twin, and time passes.
+const MEANWHILE: &str = "
+    UPDATE outbox.message
+    SET dead_at = CASE WHEN dead_at IS NULL AND id % 400 = 0 THEN now() END,
+        dead_reason = CASE WHEN dead_at IS NULL AND id % 400 = 0 THEN 'refused' END,
+        dispatched_at = CASE WHEN dead_at IS NULL AND id % 400 = 100 THEN clock_timestamp() + interval '1 ms' END,
+        available_at = CASE WHEN dead_at IS NULL THEN now() + interval '1 day' ELSE now() END,
+        destination = 'v' || round(random()), message_id = gen_random_uuid(), attempts = 0, first_failed_at = NULL
+    WHERE id <> ALL (COUNTED) AND dispatched_at IS NULL AND erased_at IS NULL AND locked_until IS NULL AND random() < 0.7;
+    INSERT INTO outbox.message (payload, destination, message_type, message_group, correlation_id, last_error_code, created_at,
+                                dispatched_at, dead_at, dead_reason, available_at, replay_id)
+    SELECT 0, destination, message_type, message_group, correlation_id, last_error_code, created_at,
+           dispatched_at, dead_at, dead_reason, available_at, replay_id
+    FROM outbox.message;
+    SELECT pg_sleep_until(max(available_at)) FROM outbox.message WHERE available_at < now() + interval '1 minute';
     DELETE FROM original;
-    INSERT INTO original SELECT id, dead_at, destination FROM outbox.message";
+    INSERT INTO original SELECT id, dead_at, destination, available_at FROM outbox.message";
 
 /// A move leaves out a message behind another of its group, or with the message id of another.
 const MAKE_MOVABLE: &str = "
@@ -49,7 +73,7 @@ struct Verb {
     changes: &'static str,
 }
 
-fn verbs() -> [Verb; 6] {
+fn verbs() -> [Verb; 11] {
     let verb = |request, status, counts, changes| Verb { request, status, counts, changes };
     let replay = json!({"command": "replay", "ids": "new", "rate": 10_000});
     [
@@ -68,8 +92,41 @@ fn verbs() -> [Verb; 6] {
             "attempts = 0",
             "true",
         ),
+        verb(json!({"command": "discard", "status": "due"}), "due", "attempts = 0", "true"),
+        verb(json!({"command": "discard", "status": "scheduled"}), "scheduled", "true", "true"),
+        verb(
+            json!({"command": "discard", "status": "retrying", "tried": true}),
+            "retrying",
+            "true",
+            "true",
+        ),
+        verb(
+            json!({"command": "redrive", "status": "scheduled"}),
+            "scheduled",
+            "true",
+            "available_at > now()",
+        ),
+        verb(
+            json!({"command": "redrive", "status": "retrying"}),
+            "retrying",
+            "true",
+            "available_at > now()",
+        ),
         verb(replay, "dispatched", "replay_id IS NULL AND erased_at IS NULL", "true"),
     ]
+}
+
+/// The condition for a status at a time, which is an SQL expression.
+fn has_status(status: &str, at: &str) -> String {
+    let pending = "coalesce(dispatched_at, dead_at, locked_until) IS NULL";
+    match status {
+        "dead" => "dead_at IS NOT NULL".to_owned(),
+        "dispatched" => "dispatched_at IS NOT NULL".to_owned(),
+        "due" => format!("{pending} AND (available_at > {at}) IS NOT TRUE"),
+        "scheduled" => format!("{pending} AND available_at > {at} AND attempts = 0"),
+        "retrying" => format!("{pending} AND available_at > {at} AND attempts > 0"),
+        _ => pending.to_owned(),
+    }
 }
 
 /// A selection for messages of that status, and the same as an SQL condition.
@@ -84,6 +141,9 @@ fn selection(rng: &mut Rng, status: &str, now_ms: i64) -> (Value, String) {
         let column = if name == "code" { "last_error_code" } else { name };
         let value = format!("v{}", rng.u8(..2));
         filters.push((name, json!(value), format!("{column} = '{value}'")));
+    }
+    if status != "dispatched" {
+        filters.push(("replay_id", json!(0), "replay_id = 0".to_owned()));
     }
     let own_times = match status {
         "dead" => Some(("dead_at", "dead_after", "dead_before")),
@@ -117,10 +177,20 @@ async fn dry_run(store: &Store, request: &Value) -> Value {
     loop {
         let preview = query(store, request.clone()).await;
         if preview["rest"].is_null() {
-            return preview["matched"].clone();
+            return preview;
         }
         request["counted"] = preview;
     }
+}
+
+/// The request as the program sends it after that count, and the count's time in SQL.
+fn as_counted(request: &Value, preview: &Value) -> (Value, String) {
+    let Some(cutoff) = preview["counted"].as_str() else {
+        return (with(request, json!({"counted": preview})), "now()".to_owned());
+    };
+    let (at_us, _) = cutoff.split_once(':').unwrap();
+    let at = format!("timestamptz 'epoch' + {at_us} * interval '1 microsecond'");
+    (with(request, json!({"counted": cutoff})), at)
 }
 
 /// Runs the request to its end, and returns the messages that it changed, deleted or copied.
@@ -131,7 +201,7 @@ async fn touched(db: &Database, store: &Store, request: &Value) -> Vec<i64> {
         reply = query(store, json!({"command": "continue_replay", "id": reply["id"]})).await;
     }
     db.value(
-        "SELECT ARRAY(SELECT id FROM (TABLE original EXCEPT SELECT id, dead_at, destination FROM outbox.message) AS changed
+        "SELECT ARRAY(SELECT id FROM (TABLE original EXCEPT SELECT id, dead_at, destination, available_at FROM outbox.message) AS changed
                       UNION ALL SELECT payload::bigint FROM outbox.message WHERE replay_id > 0 ORDER BY 1)",
     )
     .await
@@ -141,10 +211,11 @@ async fn touched(db: &Database, store: &Store, request: &Value) -> Vec<i64> {
 async fn every_verb_counts_and_touches_what_a_complete_list_finds() {
     let db = Database::fresh().await;
     let store = db.store();
-    db.run("CREATE TABLE original (id bigint, dead_at timestamptz, destination text)").await;
+    db.run("CREATE TABLE original (id bigint, dead_at timestamptz, destination text, available_at timestamptz)").await;
     db.run("ALTER TABLE outbox.message ALTER id SET INCREMENT 100 SET START 100").await;
-    let mut n_with_matches = 0;
-    for (seed, verb) in (0..N_SEEDS).zip(verbs().iter().cycle()) {
+    let verbs = verbs();
+    let mut n_with_matches = vec![0; verbs.len()];
+    for (seed, (kind, verb)) in (0..N_SEEDS).zip(verbs.iter().enumerate().cycle()) {
         let mut rng = Rng::with_seed(seed);
         db.run(&format!("SELECT setseed({}); {FILL}", rng.f64())).await;
         let (filters, condition) = selection(&mut rng, verb.status, store.now_ms().await.unwrap());
@@ -157,12 +228,27 @@ async fn every_verb_counts_and_touches_what_a_complete_list_finds() {
         let list = with(&filters, json!({"oldest_first": rng.bool()}));
         assert_eq!(listed(&store, &list).await, ids_where(&db, &condition).await, "{case}");
         let found = listed(&store, &with(&list, json!({"status": verb.status}))).await;
-        let counted = format!("id = ANY (ARRAY{found:?}::bigint[]) AND {}", verb.counts);
-        assert_eq!(dry_run(&store, &request).await, ids_where(&db, &counted).await.len(), "{case}");
+        let is_found = |at| format!("{condition} AND {}", has_status(verb.status, at));
+        assert_eq!(found, ids_where(&db, &is_found("now()")).await, "{case}");
 
-        let expected = ids_where(&db, &format!("{counted} AND {}", verb.changes)).await;
+        db.run(DUE_SOON).await;
+        let preview = dry_run(&store, &request).await;
+        let (request, at) = as_counted(&request, &preview);
+        let counted = ids_where(&db, &format!("{} AND {}", is_found(&at), verb.counts)).await;
+        assert_eq!(preview["matched"], counted.len(), "{case}");
+        let counted = format!("ARRAY{counted:?}::bigint[]");
+        let later = format!("id = ANY ({counted}) AND {}", has_status("scheduled", &at));
+        let n_scheduled = preview["scheduled"].as_u64().unwrap_or(0);
+        assert_eq!(n_scheduled, ids_where(&db, &later).await.len() as u64, "{case}");
+
+        db.run(&MEANWHILE.replace("COUNTED", &counted)).await;
+        let expected = ids_where(&db, &format!("id = ANY ({counted}) AND {}", verb.changes)).await;
         assert_eq!(touched(&db, &store, &request).await, expected, "{case}");
-        n_with_matches += u64::from(!expected.is_empty());
+        n_with_matches[kind] += u64::from(!expected.is_empty());
     }
-    assert!(n_with_matches > N_SEEDS / 2, "only {n_with_matches} selections matched anything");
+    let n_all: u64 = n_with_matches.iter().sum();
+    assert!(
+        n_all > N_SEEDS / 2 && !n_with_matches.contains(&0),
+        "too few matches: {n_with_matches:?}"
+    );
 }

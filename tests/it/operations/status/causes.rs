@@ -286,3 +286,23 @@ async fn ndjson_status_lists_each_problem_on_the_line_of_its_destination() {
         assert_eq!(line["problems"][0]["code"], code);
     }
 }
+
+/// Five rows fit a page, so the codes of only the newest dead messages are read.
+#[tokio::test]
+async fn the_latest_cause_of_death_comes_first_and_cut_figures_are_marked() {
+    let db = Database::fresh().await;
+    db.run("ALTER TABLE outbox.message SET (fillfactor = 10, autovacuum_enabled = off)").await;
+    let columns = "destination, dead_at, dead_reason, last_error_code";
+    let values = "'d' || i % 6, now() - (i <= 13980)::integer * interval '7 days', 'refused',
+                  CASE WHEN i <= 13980 THEN 'InternalError' ELSE 'timeout' END";
+    db.fill(14_000, columns, values).await;
+
+    let (found, _) = status(&db).await;
+    assert_eq!(found["dead_letters"][5]["code"], "timeout", "{found}");
+    let dead = problem(&found, "dead");
+    assert!(dead["text"].as_str().unwrap().contains("+ timeout, "), "{dead}");
+    assert!(dead["next"].as_str().unwrap().contains("--code timeout"), "{dead}");
+    let screen = outbox(&db.url(), &["status"]).await.stdout;
+    let row = screen.lines().find(|line| line.starts_with("d0: InternalError")).unwrap();
+    assert_eq!(row.matches('+').count(), 2, "{screen}");
+}

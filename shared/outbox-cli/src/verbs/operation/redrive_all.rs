@@ -8,7 +8,7 @@ use indicatif::ProgressBar;
 use outbox_ops::{Action, Failure, Operation, Preview, Redriven, Request};
 use serde::Serialize;
 
-use super::summary::{OperationSummary, UNUSED_DESTINATION};
+use super::summary::{OperationSummary, UNUSED_DESTINATION, scheduled_note};
 use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Rank, Summary, Trouble};
 use crate::args::ChangeArgs;
@@ -16,6 +16,7 @@ use crate::backend::Backend;
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain, table};
 use crate::prompt::ask;
+use crate::signals::catch_interruption;
 
 const NO_MATCH: &str = "no message matches in any source";
 
@@ -58,7 +59,8 @@ pub(super) async fn run(
     let matched = what(previews.results().map(|it| it.matched.unsigned_abs()).sum());
     let verb = if operation.dry_run { "dry run: would redrive" } else { "would redrive" };
     let plan = previews.line_where(&format!("{verb} {matched}"), |it| it.matched > 0);
-    let plan = plan.map(|line| format!("{}\n{line}{note}", selected(&previews)));
+    let later = scheduled_note(previews.results()).map(|it| format!("\n{it}")).unwrap_or_default();
+    let plan = plan.map(|line| format!("{}\n{line}{later}{note}", selected(&previews)));
     // Without a match nobody is asked, so a message that dies now must not be redriven.
     if operation.dry_run || (plan.is_none() && !terms.yes) {
         return previews.expecting_any(|it| it.matched > 0, NO_MATCH).show(output, plan);
@@ -67,12 +69,15 @@ pub(super) async fn run(
         return Err(Failure::problem("nothing was redriven"));
     }
 
+    catch_interruption()?;
     let redrive = async |backend: &Backend, preview: &Preview| {
         let rate = rate.as_ref().map(|rate| rate.share(preview));
         let request =
             Request::Redrive(Box::new(Operation { rate, ..operation.as_counted(preview) }));
         let reply = backend.send_as(request, &terms.who, &ProgressBar::hidden()).await?;
-        let summary = OperationSummary::new(Action::Redrive, operation, false).of_redrive(&reply);
+        let summary = OperationSummary::new(Action::Redrive, operation, false)
+            .after(preview)
+            .of_redrive(&reply);
         Ok(SourceRedrive { reply, left_out: summary.left_out() })
     };
     let all = steering.each_previewed(&previews, redrive).await;

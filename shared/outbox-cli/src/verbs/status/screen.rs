@@ -1,11 +1,8 @@
 //! The screen of a status below its verdict: what waits, what ran, and the state of the database.
 
-use std::cmp::Reverse;
-
 use outbox_ops::{EXPIRED, Status, age_in_words};
 use outbox_store::{
-    ALL_DESTINATIONS, ActivePause, Backlog, DatabaseStatus, DeadCount, DestinationStatus, LastRun,
-    Storage,
+    ALL_DESTINATIONS, ActivePause, DatabaseStatus, DeadCount, DestinationStatus, LastRun, Storage,
 };
 use serde_json::Value;
 
@@ -29,42 +26,64 @@ pub(super) fn text(status: &Status, colour: Colour) -> String {
         parts.push("nothing waits and nothing is dead".to_owned());
     }
     if !status.dead_letters.is_empty() {
-        parts.push(most_dead(&status.dead_letters) + &uncounted_dead(status));
+        parts.push(
+            latest_dead(&status.dead_letters, |name| are_codes_cut(status, name))
+                + &uncounted_dead(status),
+        );
     }
     parts.push(footer(status, colour));
     parts.join("\n\n")
 }
 
-/// The dead messages by destination and code.
-pub(crate) fn dead_by_code(dead: &[DeadCount]) -> String {
+/// The dead messages by destination and code. `is_cut` says whether a destination has more.
+pub(crate) fn dead_by_code(dead: &[DeadCount], is_cut: impl Fn(&str) -> bool) -> String {
     let rows = dead.iter().map(|count| {
         let code = count.code.as_deref().unwrap_or("no code");
-        let name = format!("{}: {code}", count.destination);
-        vec![name, count.messages.to_string(), age_in_words(count.oldest_dead_seconds)]
+        let plus = plus(is_cut(&count.destination));
+        vec![
+            format!("{}: {code}", count.destination),
+            format!("{}{plus}", count.messages),
+            age_in_words(count.oldest_dead_seconds) + plus,
+        ]
     });
     table(&["dead", "messages", "oldest"], rows)
 }
 
 /// Says how many due or retrying messages a pause holds back, if any.
-pub(crate) fn held_by_pause<'a>(backlog: impl IntoIterator<Item = &'a Backlog>) -> Option<String> {
-    let held = |of: &&Backlog| of.paused && of.due + of.retrying > 0;
-    let held: Vec<&Backlog> = backlog.into_iter().filter(held).collect();
-    let n_held: i64 = held.iter().map(|of| of.due + of.retrying).sum();
-    let names = held.iter().map(|of| of.destination.as_str()).collect::<Vec<_>>().join(", ");
-    let messages = messages(n_held.unsigned_abs());
-    (n_held > 0).then(|| format!("held by a pause: {messages} for {names}"))
+pub(super) fn held_by_pause(status: &Status) -> Option<String> {
+    let n_waiting = |of: &DestinationStatus| of.backlog.due + of.backlog.retrying;
+    let all = status.destinations.iter().map(|row| &row.counts);
+    let held: Vec<_> = all.filter(|of| of.backlog.paused && n_waiting(of) > 0).collect();
+    let n_held: i64 = held.iter().map(|of| n_waiting(of)).sum();
+    let least = if held.iter().any(|of| of.is_bounded) { "at least " } else { "" };
+    let names: Vec<_> = held.iter().map(|of| of.backlog.destination.as_str()).collect();
+    let (messages, names) = (messages(n_held.unsigned_abs()), names.join(", "));
+    (n_held > 0).then(|| format!("held by a pause: {least}{messages} for {names}"))
 }
 
-/// The dead by destination and code, the most first where there are many. Expired ones come last.
-fn most_dead(dead: &[DeadCount]) -> String {
+/// The causes of death, in their order. Where there are many, expired messages come last.
+fn latest_dead(dead: &[DeadCount], is_cut: impl Fn(&str) -> bool) -> String {
     if dead.len() <= MOST_CODES {
-        return dead_by_code(dead);
+        return dead_by_code(dead, is_cut);
     }
-    let mut most = dead.to_vec();
-    most.sort_by_key(|count| (count.code.as_deref() == Some(EXPIRED), Reverse(count.messages)));
-    most.truncate(MOST_CODES);
+    let mut latest = dead.to_vec();
+    latest.sort_by_key(|count| count.code.as_deref() == Some(EXPIRED));
+    latest.truncate(MOST_CODES);
     let n_more = dead.len() - MOST_CODES;
-    format!("{}\n and {n_more} more; see --output json", dead_by_code(&most))
+    format!("{}\n and {n_more} more; see --output json", dead_by_code(&latest, is_cut))
+}
+
+/// Whether only some of a destination's dead messages were counted by code.
+fn are_codes_cut(status: &Status, name: &str) -> bool {
+    let listed = status.dead_letters.iter().filter(|count| count.destination == name);
+    let n_listed: i64 = listed.map(|count| count.messages).sum();
+    let mut backlogs = status.destinations.iter().map(|row| &row.counts.backlog);
+    backlogs.any(|of| of.destination == name && of.dead != n_listed)
+}
+
+/// A + means "at least".
+fn plus(is_cut: bool) -> &'static str {
+    if is_cut { "+" } else { "" }
 }
 
 /// A line for the table of dead messages, if counting stopped before the last one. An older admin
@@ -81,7 +100,7 @@ fn waiting(status: &Status) -> String {
     let destinations = status.destinations.iter().map(|row| &row.counts);
     let mut rows: Vec<Vec<String>> = destinations
         .clone()
-        .map(|DestinationStatus { backlog: of, is_bounded, .. }| {
+        .map(|DestinationStatus { backlog: of, is_bounded, age_is_bounded, .. }| {
             let mark = match (of.paused, of.breaker_open) {
                 (true, _) => " (paused)",
                 (false, true) => " (breaker)",
@@ -90,7 +109,7 @@ fn waiting(status: &Status) -> String {
             let waiting = [of.due, of.retrying, of.scheduled, of.claimed];
             let stuck = (of.dead, has_held.then_some(of.held_groups));
             let name = format!("{}{mark}", of.destination);
-            row(name, waiting, stuck, *is_bounded, of.oldest_due_seconds)
+            row(name, waiting, stuck, *is_bounded, (of.oldest_due_seconds, *age_is_bounded))
         })
         .collect();
 
@@ -99,7 +118,9 @@ fn waiting(status: &Status) -> String {
         let is_bounded = status.destinations.iter().any(|row| row.counts.is_bounded);
         let stuck = (dead, has_held.then_some(held_groups));
         let waiting = [due, retrying, scheduled, claimed];
-        rows.push(row("total".to_owned(), waiting, stuck, is_bounded, status.oldest_due_seconds));
+        let age_is_bounded = status.destinations.iter().any(|row| row.counts.age_is_bounded);
+        let oldest = (status.oldest_due_seconds, age_is_bounded);
+        rows.push(row("total".to_owned(), waiting, stuck, is_bounded, oldest));
     }
 
     let mut header = vec!["destination", "due", "retrying", "scheduled", "claimed", "dead"];
@@ -117,20 +138,20 @@ fn waiting(status: &Status) -> String {
     table(&header, rows.iter().map(|row| kept.iter().map(|&column| row[column].clone()).collect()))
 }
 
-/// A + means "at least". A dead count of 0 is always exact.
+/// A dead count of 0 is always exact.
 fn row(
     name: String,
     waiting: [i64; 4],
     (dead, held_groups): (i64, Option<i64>),
     is_bounded: bool,
-    oldest_due_seconds: f64,
+    (oldest_due_seconds, age_is_bounded): (f64, bool),
 ) -> Vec<String> {
-    let at_least = |count: i64| format!("{count}{}", if is_bounded { "+" } else { "" });
+    let at_least = |count: i64| format!("{count}{}", plus(is_bounded));
     let mut cells = vec![name];
     cells.extend(waiting.map(at_least));
     cells.push(if dead > 0 { at_least(dead) } else { "0".to_owned() });
     cells.extend(held_groups.map(|count| if count > 0 { at_least(count) } else { "0".to_owned() }));
-    cells.push(age_in_words(oldest_due_seconds));
+    cells.push(age_in_words(oldest_due_seconds) + plus(age_is_bounded));
     cells
 }
 
@@ -241,22 +262,26 @@ mod tests {
 
     #[test]
     fn a_capped_count_gets_a_plus_sign_unless_it_is_a_dead_count_of_zero() {
-        let cells = |dead, is_bounded| row("o".into(), [7, 0, 0, 1], (dead, None), is_bounded, 5.0);
+        let cells = |dead, is_bounded| {
+            row("o".into(), [7, 0, 0, 1], (dead, None), is_bounded, (5.0, false))
+        };
         assert_eq!(cells(0, true), ["o", "7+", "0+", "0+", "1+", "0", "5 s"]);
         assert_eq!(cells(9, true)[5], "9+");
+        assert_eq!(row("o".into(), [7, 0, 0, 1], (0, None), true, (5.0, true))[6], "5 s+");
         assert_eq!(cells(9, false), ["o", "7", "0", "0", "1", "9", "5 s"]);
     }
 
     #[test]
-    fn only_the_largest_counts_of_dead_messages_are_shown() {
+    fn only_the_latest_causes_of_death_are_shown() {
         let count = |n: i64| DeadCount {
             destination: format!("d{n}"),
             code: None,
             messages: n,
             oldest_dead_seconds: 1.0,
         };
-        let text = most_dead(&(1..=20).map(count).collect::<Vec<_>>());
-        assert!(text.contains("d20: no code") && !text.contains("d8: no code"), "{text}");
+        let text = latest_dead(&(1..=20).map(count).collect::<Vec<_>>(), |name| name == "d7");
+        assert!(text.contains("d12: no code") && !text.contains("d13: no code"), "{text}");
+        assert!(text.contains(" 7+") && !text.contains(" 8+"), "{text}");
         assert!(text.ends_with("and 8 more; see --output json"), "{text}");
     }
 

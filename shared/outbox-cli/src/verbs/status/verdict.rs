@@ -27,7 +27,7 @@ pub(super) fn text(status: &Status, colour: Colour) -> String {
         lines.push(format!("{} {text}", colour.paint(YELLOW, "note:")));
         lines.extend(note.next.as_deref().into_iter().flat_map(advice));
     }
-    lines.extend(held_by_pause(status.destinations.iter().map(|row| &row.counts.backlog)));
+    lines.extend(held_by_pause(status));
     lines.join("\n").trim_end().to_owned()
 }
 

@@ -13,17 +13,35 @@ impl Operation {
     /// Checks the selection, the reason and each option.
     pub fn check(&self, action: Action) -> Result<(), VerbError> {
         // A plain INSERT can misname a destination as `*`, and such messages must stay movable.
-        let is_literal = self.pending || self.to.is_some();
+        let is_pending = self.selects_pending();
+        let is_literal = is_pending || self.to.is_some();
         let mut checked = self.selected();
         checked.destination.take_if(|name| is_literal && name == ALL_DESTINATIONS);
-        checked.check(Some(if self.pending { State::Pending } else { State::Dead }))?;
+        checked.check(Some(if is_pending { State::Pending } else { State::Dead }))?;
 
         let problem = self
-            .wrong_selection(action)
+            .wrong_status(action)
+            .or_else(|| self.wrong_selection(action))
             .or_else(|| self.wrong_terms(action))
             .or_else(|| self.wrong_destination(action))
             .or_else(|| self.wrong_for_pending(action));
         problem.map_or(Ok(()), |problem| Err(VerbError::Usage(problem)))
+    }
+
+    fn wrong_status(&self, action: Action) -> Option<String> {
+        let verb = action.name();
+        match self.selection.status? {
+            State::Claimed => {
+                Some(format!("a {verb} can't take claimed messages: wait until their claims end"))
+            }
+            State::Dispatched => Some(format!(
+                "a {verb} can't take sent messages: replay sends them again, and purge deletes them"
+            )),
+            State::Dead if self.pending => {
+                Some("`pending` can't be combined with `status` dead".to_owned())
+            }
+            _ => None,
+        }
     }
 
     fn wrong_selection(&self, action: Action) -> Option<String> {
@@ -68,15 +86,23 @@ impl Operation {
     }
 
     fn wrong_for_pending(&self, action: Action) -> Option<String> {
-        let MessageSelection { row_ids, message_id, destination, .. } = self.selected();
-        let problem = if !self.pending {
-            self.tried.then_some("`tried` only applies together with `pending`")?
-        } else if row_ids.is_none() && message_id.is_none() && destination.is_none() {
-            "pending messages must be selected by id or `destination`"
+        let MessageSelection { row_ids, message_id, destination, replay_id, .. } = self.selected();
+        let is_narrow = row_ids.is_some()
+            || message_id.is_some()
+            || destination.is_some()
+            || replay_id.is_some();
+        let problem = if !self.selects_pending() {
+            self.tried
+                .then_some("`tried` only applies together with `pending` or a waiting `status`")?
         } else if self.rate.is_some() || self.new_dedup_id {
-            "`rate` and `new_dedup_id` can't be combined with `pending`"
+            "`rate` and `new_dedup_id` only apply to dead messages, not to pending ones"
+        } else if self.sends_now(action) {
+            return None;
+        } else if !is_narrow {
+            "pending messages must be selected by id or `destination`"
         } else if action == Action::Redrive && self.to.is_none() {
-            "pending messages can only be moved to another destination: name it with `to`"
+            "to move pending messages to another destination, name it with `to`. To send them now, \
+             select them with `status` scheduled or retrying"
         } else if self.to.is_some() && self.to == destination {
             "the messages already have that destination: give `to` a different one"
         } else {
@@ -154,6 +180,9 @@ mod tests {
         let moved = || pending(Some("orders"));
         assert!(moved().check(Action::Redrive).is_ok());
         assert!(pending(None).check(Action::Discard).is_ok());
+        let with_status = |status| of(json!({"status": status, "destination": "orders"}));
+        assert!(with_status("scheduled").check(Action::Redrive).is_ok());
+        assert!(Operation { tried: true, ..with_status("due") }.check(Action::Discard).is_ok());
         assert!(Operation { tried: true, ..pending(None) }.check(Action::Discard).is_ok());
         let of_all = Operation { selection: MessageSelection::default(), all: true, ..moved() };
         let by_age = Operation { pending: true, ..of(json!({"ids": [7], "dead_after": "1h"})) };
@@ -166,6 +195,11 @@ mod tests {
             (pending(Some(&"x".repeat(129))), Action::Redrive, "1 to 128"),
             (of_all, Action::Redrive, "by id or `destination`"),
             (Operation { rate: Some(5), ..moved() }, Action::Redrive, "rate"),
+            (with_status("due"), Action::Redrive, "scheduled or retrying"),
+            (with_status("claimed"), Action::Discard, "claimed messages"),
+            (with_status("sent"), Action::Redrive, "sent messages"),
+            (Operation { pending: true, ..with_status("dead") }, Action::Discard, "`status` dead"),
+            (of(json!({"status": "due"})), Action::Discard, "by id or `destination`"),
             (by_age, Action::Discard, "dead_after"),
             (Operation { all: true, tried: true, ..operation() }, Action::Discard, "tried"),
         ] {

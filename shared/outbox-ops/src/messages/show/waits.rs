@@ -1,9 +1,9 @@
 //! Describes what a message waits for, and suggests the next commands.
 
 use outbox_advice::{Command, for_a_shell};
-use outbox_store::{BreakerOf, GroupHead, Message, PauseOf};
+use outbox_store::{BreakerOf, GroupHead, Message, PauseOf, State};
 
-use crate::advice::{DeadCure, resume, resume_group, show};
+use crate::advice::{DeadCure, resume, resume_group, send_now, show};
 use crate::meaning::{can_be_redriven, is_lasting, is_like, meaning};
 use crate::moment::time;
 use crate::status::Status;
@@ -95,12 +95,13 @@ fn pending(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<Stri
     }
 
     if let Some(at) = message.available_ms.filter(|&at| at > message.now_ms) {
-        let what = if message.first_failed_ms.is_some() {
-            "its next attempt"
+        let (what, status) = if message.first_failed_ms.is_some() {
+            ("its next attempt", State::Retrying)
         } else {
-            "its scheduled time"
+            ("its scheduled time", State::Scheduled)
         };
         waits.push(format!("{what}, at {}", time(at)));
+        next.push(format!("{}   # makes it due now", send_now(message.id, status)));
     }
 
     let mut causes = status.map(|it| causes(message, it, waits.is_empty())).unwrap_or_default();

@@ -1,8 +1,6 @@
 //! Dead messages. Those of a destination are one problem, together with the groups that they hold.
 //! Expired ones are another.
 
-use std::cmp::Reverse;
-
 use outbox_advice::Command;
 use outbox_store::{Backlog, DeadCount, DestinationStatus, NotSentReason};
 
@@ -11,6 +9,7 @@ use super::waiting::{at_least, first_of, oldest};
 use crate::advice::{DeadCure, EXPIRED, resume_group, show};
 use crate::meaning::{correct, is_too_large, meaning};
 use crate::status::code::Code;
+use crate::status::counted::latest_first;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
 use crate::words::messages_in_words;
@@ -19,9 +18,10 @@ use crate::words::messages_in_words;
 const MOST_CODES: usize = 5;
 
 pub(super) fn problems(of: &DestinationStatus, facts: &Facts) -> impl Iterator<Item = Problem> {
-    let (expired, mut failed): (Vec<_>, Vec<_>) =
-        of.dead_letters.iter().partition(|count| count.code.as_deref() == Some(EXPIRED));
-    failed.sort_by_key(|count| Reverse(count.messages));
+    let mut counts = of.dead_letters.clone();
+    latest_first(&mut counts, &facts.first_dead);
+    let (expired, failed): (Vec<_>, Vec<_>) =
+        counts.iter().partition(|count| count.code.as_deref() == Some(EXPIRED));
     let n_expired = expired.first().map_or(0, |count| count.messages);
     // Beside expired messages, those whose code was not read may have expired too.
     let n_failed = if n_expired > 0 {
@@ -37,13 +37,13 @@ pub(super) fn problems(of: &DestinationStatus, facts: &Facts) -> impl Iterator<I
     dead.into_iter().chain((n_expired > 0).then(|| self::expired(of, n_expired)))
 }
 
-/// Whether only the first dead messages' codes were read. Their total may still be exact.
+/// Whether only the newest dead messages' codes were read. Their total may still be exact.
 pub(super) fn are_codes_cut(of: &DestinationStatus) -> bool {
     let n_read: i64 = of.dead_letters.iter().map(|count| count.messages).sum();
     n_read > 0 && n_read != of.backlog.dead
 }
 
-/// `counts` has the most frequent code first, and the advice is for that code.
+/// `counts` has the latest cause first, and the advice is for that code.
 fn dead(of: &DestinationStatus, n_dead: i64, counts: &[&DeadCount], facts: &Facts) -> Problem {
     let name = &of.backlog.destination;
     let codes = counts.iter().map(|DeadCount { code, messages, .. }| {

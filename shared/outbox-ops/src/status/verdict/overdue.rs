@@ -4,14 +4,14 @@
 //! others. An age becomes a problem of its own only if nothing explains it.
 
 use outbox_advice::Command;
-use outbox_store::DestinationStatus;
 use outbox_store::NotSentReason::{BehindDead, BehindScheduled, Claimed, Due, Retrying};
+use outbox_store::{DestinationStatus, State};
 
 use super::destinations::{is_stopped, may_be_overdue, when};
 use super::runs::{self, send_now};
 use super::waiting::Waiting;
 use super::{Facts, database, exceeds, failures};
-use crate::advice::show;
+use crate::advice::{self, show};
 use crate::meaning::class_of;
 use crate::status::code::Code;
 use crate::status::problem::Problem;
@@ -135,8 +135,9 @@ fn behind_scheduled(of: &DestinationStatus, wait: &Wait, facts: &Facts) -> Probl
     .showing(Waiting::among(of, &[wait], facts).symptoms())
     .advise(format!(
         "give scheduled messages a group of their own, or set \"ordered_groups\": false on a fair queue. \
-         Have the application reschedule this one, or delete it: {}",
-        Command::new("discard").flag("pending").arg(id).reason()
+         Delete this one with `{}`, or send it now: {}",
+        Command::new("discard").flag("pending").arg(id).reason(),
+        advice::send_now(*id, State::Scheduled)
     ));
     pointing_at(wait, problem)
 }

@@ -80,7 +80,15 @@ fn operation(operation: &StoppedOperation) -> Problem {
 /// messages by now. The same goes for an erased group or correlation id.
 fn same_command(verb: &'static str, selection: &Value) -> Option<Command> {
     let mut command = Command::new(verb);
-    let filters = ["destination", "code", "message_type", "message_group", "correlation_id"];
+    let filters = [
+        "status",
+        "replay_id",
+        "destination",
+        "code",
+        "message_type",
+        "message_group",
+        "correlation_id",
+    ];
     if filters.iter().all(|key| selection[key].is_null()) {
         command = command.flag("all");
     }
@@ -90,7 +98,7 @@ fn same_command(verb: &'static str, selection: &Value) -> Option<Command> {
         command = match key.as_str() {
             "operation" | "next_id" => command,
             "pending" | "tried" | "new_dedup_id" => command.flag(&key.replace('_', "-")),
-            "destination" | "code" | "to" => command.option(key, value.as_str()?),
+            "status" | "destination" | "code" | "to" => command.option(key, value.as_str()?),
             "message_type" => command.option("type", value.as_str()?),
             "message_group" => command.option("group", unerased?),
             "correlation_id" => command.option("correlation-id", unerased?),
@@ -98,6 +106,7 @@ fn same_command(verb: &'static str, selection: &Value) -> Option<Command> {
                 let flag = key.trim_end_matches("_ms").replace('_', "-");
                 command.option(&flag, time(value.as_i64()?))
             }
+            "replay_id" => command.option("replay", value),
             "rate" => command.option(key, value),
             _ => return None,
         };

@@ -16,6 +16,7 @@ pub(super) struct Waiting<'a> {
     pub(super) oldest_seconds: f64,
     messages: i64,
     is_bounded: bool,
+    age_is_bounded: bool,
 }
 
 impl<'a> Waiting<'a> {
@@ -27,6 +28,7 @@ impl<'a> Waiting<'a> {
             oldest_seconds: *oldest_due_seconds,
             messages: due + retrying + claimed,
             is_bounded: of.is_bounded,
+            age_is_bounded: of.age_is_bounded,
         }
     }
 
@@ -53,6 +55,7 @@ impl<'a> Waiting<'a> {
             sum.oldest_seconds = sum.oldest_seconds.max(part.oldest_seconds);
             sum.messages += part.messages;
             sum.is_bounded |= part.is_bounded;
+            sum.age_is_bounded |= part.age_is_bounded;
             sum
         })
     }
@@ -62,7 +65,7 @@ impl<'a> Waiting<'a> {
         let mut symptoms = Vec::new();
         if self.messages > 0 {
             symptoms.push(format!("{} waiting", at_least(self.messages, self.is_bounded)));
-            symptoms.push(oldest(self.oldest_seconds));
+            symptoms.push(oldest(self.oldest_seconds) + if self.age_is_bounded { "+" } else { "" });
         }
         if self.destinations.len() > 1 {
             symptoms.push(format!("{} destinations", self.destinations.len()));

@@ -52,6 +52,7 @@ WHERE named.names_it
         AND (a.selection ->> 'message_group' IS NULL OR a.selection ->> 'message_group' = ANY ($4::text[]))
         AND (a.selection ->> 'message_type' IS NULL OR a.selection ->> 'message_type' = ANY (marks.types))
         AND (a.selection ->> 'correlation_id' IS NULL OR a.selection ->> 'correlation_id' = ANY (marks.correlation_ids))
+        AND (a.selection ->> 'replay_id' IS NULL OR a.selection ->> 'replay_id' = ANY (marks.replay_ids::text[]))
    )
 ORDER BY a.id DESC
 LIMIT 20

@@ -2,16 +2,18 @@
 //! so no transaction is long, and the audit is right wherever the operation stops.
 //!
 //! ```text
-//! begin: the database's time ──▶ next batch: find, lock nothing ──▶ redrive.sql or discard.sql: lock, recheck, change
+//! begin: a cutoff            ──▶ next batch: find, lock nothing ──▶ redrive.sql or discard.sql: lock, recheck, change
 //!                                      ▲                                                       │
 //!                                      └────────────────── until nothing is left ──────────────┘
 //! ```
 //!
-//! Messages that die after the beginning are left alone, so a redrive ends even if its messages die
-//! again. [`Progress`] carries the beginning and the position from one step to the next, so this
-//! also holds across processes.
+//! Messages that arrive or die after the cutoff are left alone, so a redrive ends even if its
+//! messages die again. The cutoff is that of the operator's count, or else the beginning.
+//! [`Progress`] carries the beginning and the position from one step to the next, so this also holds
+//! across processes.
 
 use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
@@ -20,7 +22,8 @@ use thiserror::Error as ThisError;
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::operator::messages::criteria::{Condition, Criteria};
+use crate::operator::messages::criteria::{Criteria, State};
+use crate::operator::messages::cutoff::Cutoff;
 use crate::operator::messages::dead::SortKey;
 use crate::store::Store;
 use crate::time_limits::TimeLimits;
@@ -32,7 +35,7 @@ const BATCH_SIZE: usize = 5_000;
 /// a group, so it is large.
 const PENDING_AT_ONCE: usize = 50_000;
 
-/// A step starts no further search after this time, so that its caller can show progress.
+/// A step starts no further batch after this time, so that its caller can show progress.
 const STEP: Duration = Duration::from_secs(2);
 
 /// Extends a redrive or a discard to pending messages or another destination. The default does
@@ -89,6 +92,12 @@ pub struct Progress {
     pub(crate) n_already_there: u64,
     /// By the database's clock; 0 before the first step.
     pub(crate) began_us: i64,
+    /// The highest id at that time. An older program drops it between two steps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_id: Option<i64>,
+    /// Messages that could not be made due, because they were locked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) n_locked: Option<u64>,
     /// The last message of the last finished batch.
     after: SortKey,
     /// Messages changed in the destination of `after`. Destinations are handled one after the
@@ -103,6 +112,8 @@ impl Default for Progress {
             n_messages: 0,
             n_already_there: 0,
             began_us: 0,
+            last_id: None,
+            n_locked: None,
             after: SortKey::default(),
             n_of_destination: 0,
         }
@@ -135,7 +146,6 @@ pub(crate) struct IdBatch {
 }
 
 /// The batches of an operation that is under way.
-#[derive(Debug)]
 pub(crate) struct Batches<'a> {
     criteria: &'a Criteria,
     pub(crate) reach: &'a Reach,
@@ -196,22 +206,32 @@ impl<'a> Batches<'a> {
 
     pub(crate) async fn begin(&mut self, store: &Store) -> Result<(), Error> {
         if self.progress.began_us == 0 {
-            self.progress.began_us = self.limits.in_time(store.now_us()).await?;
+            let Cutoff { at_us, last_id, .. } = self.limits.in_time(store.cutoff()).await?;
+            (self.progress.began_us, self.progress.last_id) = (at_us, last_id);
         }
         Ok(())
+    }
+
+    /// Whether a redrive makes waiting messages due, instead of moving them.
+    pub(crate) fn sends_now(&self) -> bool {
+        let is_later = matches!(self.criteria.status, Some(State::Scheduled | State::Retrying));
+        is_later && self.reach.to.is_none()
     }
 
     /// The next batch; `None` if nothing is left.
     ///
     /// # Errors
-    /// [`Error::OutOfTime`] if it is too late for another batch. That never happens before the call
-    /// has made progress.
+    /// [`Error::OutOfTime`] if it is too late for another batch. Unless the operator has interrupted
+    /// it, that never happens before the call has made progress.
     pub(crate) async fn next(&mut self, store: &Store) -> Result<Option<IdBatch>, Error> {
         if self.waiting.is_empty() && self.has_more {
-            if self.has_worked && self.step_until.is_some_and(|until| Instant::now() >= until) {
+            if self.has_worked && self.is_step_over() {
                 return Err(Error::OutOfTime);
             }
+            let started = Instant::now();
             let (mut found, n_most) = self.limits.in_time(self.search(store)).await?;
+            // The next step repeats this search, so a slow one gets more time for its batches.
+            self.step_until = self.step_until.map(|until| until + 3 * started.elapsed());
             self.next_id = found.get(n_most).map(|next| next.id);
             self.has_more = self.next_id.is_some();
             found.truncate(n_most);
@@ -223,39 +243,49 @@ impl<'a> Batches<'a> {
             self.has_worked && (self.step_until.is_some() || self.progress.n_messages > 0);
         self.has_worked = true;
         match self.waiting.pop_front() {
-            Some(_) if has_advanced && self.limits.is_late() => Err(Error::OutOfTime),
+            Some(_) if store.is_interrupted.load(Ordering::Relaxed) => Err(Error::OutOfTime),
+            Some(_) if has_advanced && (self.limits.is_late() || self.is_step_over()) => {
+                Err(Error::OutOfTime)
+            }
             next => Ok(next),
         }
+    }
+
+    fn is_step_over(&self) -> bool {
+        self.step_until.is_some_and(|until| Instant::now() >= until)
     }
 
     /// Returns the next messages, and how many of them to take. It fetches one more, which shows
     /// whether any follow.
     async fn search(&self, store: &Store) -> Result<(Vec<SortKey>, usize), Error> {
-        let condition = &self.condition();
+        let criteria = &self.criteria();
         let after = &self.progress.after;
         if self.reach.pending {
-            let found = store.next_pending(condition, after, PENDING_AT_ONCE + 1).await?;
+            let found = store.next_pending(criteria, after, PENDING_AT_ONCE + 1).await?;
             return Ok((found, PENDING_AT_ONCE));
         }
         let after = (after.destination.as_str(), after.id);
-        if condition.ids.is_some() {
-            let mut found = store.dead_among(condition).await?;
+        if criteria.ids.is_some() {
+            let mut found = store.dead_among(criteria).await?;
             found.retain(|sort_key| (sort_key.destination.as_str(), sort_key.id) > after);
             return Ok((found, usize::MAX));
         }
-        Ok((store.next_dead(condition, after, BATCH_SIZE + 1).await?, BATCH_SIZE))
+        Ok((store.next_dead(criteria, after, BATCH_SIZE + 1).await?, BATCH_SIZE))
     }
 
     /// Counts the skipped messages. That reads the whole selection and may time out, which does not
     /// fail the operation.
     pub(crate) async fn end(&mut self, store: &Store) {
+        // Messages that were made due still match, because their status is judged at the cutoff.
+        if let Some(n_locked) = self.progress.n_locked {
+            self.n_skipped = Some(n_locked);
+            return;
+        }
         let n_left = async {
             Ok(if self.reach.pending {
-                let left = store.count_pending(&self.condition(), None).await?;
-                let left = left.iter().filter(|of| Some(&of.destination) != self.reach.to.as_ref());
-                left.map(|of| of.messages.unsigned_abs()).sum::<u64>()
+                store.count_unfinished(&self.criteria(), self.reach.to.as_deref()).await?
             } else {
-                let left = store.count_dead(&self.condition()).await?;
+                let left = store.count_dead(&self.criteria()).await?;
                 left.iter().map(|of| of.messages.unsigned_abs()).sum()
             })
         };
@@ -281,14 +311,19 @@ impl<'a> Batches<'a> {
         }
     }
 
-    /// Ages count back from the operation's beginning, so all its steps select the same messages.
-    fn condition(&self) -> Condition {
-        let began_us = self.progress.began_us;
-        if self.reach.pending {
-            self.criteria.at(began_us)
-        } else {
-            self.criteria.dead_at(began_us)
-        }
+    /// With the same cutoff in every step, so that all select the same messages.
+    fn criteria(&self) -> Criteria {
+        let Progress { began_us, last_id, .. } = self.progress;
+        let beginning = Cutoff { last_id: last_id.or(Some(i64::MAX)), ..Cutoff::at(began_us) };
+        self.criteria.up_to(self.criteria.cutoff.unwrap_or(beginning))
+    }
+}
+
+#[doc(hidden)]
+impl Store {
+    /// Makes this store's redrives and discards stop before their next batch, from now on.
+    pub fn interrupt_operations(&self) {
+        self.is_interrupted.store(true, Ordering::Relaxed);
     }
 }
 

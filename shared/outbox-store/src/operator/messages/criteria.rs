@@ -1,13 +1,15 @@
 //! The one selection behind list, redrive, discard and replay. `selection.sql` says what it matches.
 //!
-//! The released [`Filter`] and [`Selection`] can't grow, so both are converted to [`Criteria`].
+//! The released `Filter` and `Selection` can't grow, so both are converted to [`Criteria`].
 
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::operator::messages::dead::Selection;
-use crate::operator::messages::list::{Filter, When};
+use crate::operator::messages::cutoff::Cutoff;
 use crate::statement::marks::{Section, with_included};
 use crate::statement::{FromRows, Statement, params};
 use crate::store::Store;
@@ -16,48 +18,118 @@ use crate::store::Store;
 pub(crate) const SHARED_LINES: &str =
     concat!(include_str!("selection.sql"), include_str!("list.sql"));
 
+/// A message's state. `due`, `retrying` and `scheduled` are kinds of `pending`, as in
+/// `outbox.backlog`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    /// Neither claimed nor finished.
+    Pending,
+    /// Pending, and ready to send.
+    Due,
+    /// Pending, and waiting for another attempt.
+    Retrying,
+    /// Pending, and scheduled for later. It has not failed.
+    Scheduled,
+    /// Held by a relay.
+    Claimed,
+    /// Accepted by its target, and marked.
+    #[serde(alias = "sent")]
+    Dispatched,
+    /// Given up. It stays until an operator redrives or discards it.
+    Dead,
+}
+
+/// A time, by the database's clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum When {
+    /// This long before now.
+    Ago(Duration),
+    /// In milliseconds since 1970.
+    At(i64),
+}
+
+impl State {
+    /// The state's name, as users type it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Pending => "pending",
+            Self::Due => "due",
+            Self::Retrying => "retrying",
+            Self::Scheduled => "scheduled",
+            Self::Claimed => "claimed",
+            Self::Dispatched => "dispatched",
+            Self::Dead => "dead",
+        }
+    }
+}
+
 /// Selects messages. Every field that is set must match, and an empty list of ids matches nothing.
+/// It has no `Debug`, because it may hold part of a payload.
 #[doc(hidden)]
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Default)]
 pub struct Criteria {
     pub ids: Option<Vec<i64>>,
+    pub status: Option<State>,
     pub message_id: Option<Uuid>,
     pub destination: Option<String>,
     pub message_type: Option<String>,
     pub message_group: Option<String>,
     pub correlation_id: Option<String>,
     pub code: Option<String>,
+    pub replay_id: Option<i64>,
     pub since: Option<When>,
     pub until: Option<When>,
     pub sent_since: Option<When>,
     pub sent_until: Option<When>,
     pub dead_after: Option<When>,
     pub dead_before: Option<When>,
-}
-
-/// The parameters of `selection.sql`. It has no `Debug`, because it may hold part of a payload.
-#[doc(hidden)]
-#[derive(Default)]
-pub struct Condition {
-    pub(crate) ids: Option<Vec<i64>>,
-    pub(crate) filters: Value,
+    /// A text that the payload contains.
+    pub payload_text: Option<String>,
+    /// A regular expression for that text and its other spellings.
+    pub payload_pattern: Option<String>,
+    /// Without one, each query selects by the time at which it runs.
+    pub cutoff: Option<Cutoff>,
 }
 
 impl Criteria {
-    /// Its ages count back from that time of the database, in microseconds since 1970.
-    pub fn at(&self, now_us: i64) -> Condition {
+    /// The same criteria with that cutoff.
+    #[must_use]
+    pub fn up_to(&self, cutoff: Cutoff) -> Self {
+        Self { cutoff: Some(cutoff), ..self.clone() }
+    }
+
+    /// Gives them a cutoff if they have times, so that several queries select alike.
+    pub(crate) async fn with_fixed_times(mut self, store: &Store) -> Result<Self, Error> {
+        if self.cutoff.is_none() && self.starts().chain(self.ends()).next().is_some() {
+            self.cutoff = Some(Cutoff::at(store.now_us().await?));
+        }
+        Ok(self)
+    }
+
+    /// The time from which ages count back, in microseconds since 1970.
+    pub(crate) fn now_us(&self) -> i64 {
+        self.cutoff.map_or(0, |cutoff| cutoff.at_us)
+    }
+
+    /// The parameter `$2` of `selection.sql`.
+    fn filters(&self) -> Value {
+        let now_us = self.now_us();
         let mut filters = self.exact_values();
         filters.extend(self.starts().map(|(name, it)| (name.into(), it.first_us(now_us).into())));
         filters.extend(self.ends().map(|(name, it)| (name.into(), it.last_us(now_us).into())));
-        Condition { ids: self.ids.clone(), filters: filters.into() }
-    }
 
-    /// Like [`Criteria::at`], but only for the messages that were dead by then.
-    pub(crate) fn dead_at(&self, now_us: i64) -> Condition {
-        let latest_us = self.dead_before.map_or(now_us, |end| end.last_us(now_us).min(now_us));
-        let mut condition = self.at(now_us);
-        condition.filters["dead_before"] = latest_us.into();
-        condition
+        let mut filters = Value::from(filters);
+        if let Some(text) = &self.payload_text {
+            filters["payload_text"] = json!(text);
+            filters["payload_pattern"] = json!(self.payload_pattern);
+        }
+        if let Some(Cutoff { at_us, last_id, next_xid }) = self.cutoff {
+            filters["at"] = json!(at_us);
+            filters["last_id"] = json!(last_id);
+            filters["next_xid"] = json!(next_xid);
+        }
+        filters
     }
 
     /// The filters as they were given, for `outbox.audit`.
@@ -88,7 +160,8 @@ impl Criteria {
     }
 
     fn exact_values(&self) -> Map<String, Value> {
-        let values = given([
+        let texts = given([
+            ("status", self.status.map(|status| status.as_str().to_owned())),
             ("message_id", self.message_id.map(|id| id.to_string())),
             ("destination", self.destination.clone()),
             ("message_type", self.message_type.clone()),
@@ -96,7 +169,10 @@ impl Criteria {
             ("correlation_id", self.correlation_id.clone()),
             ("code", self.code.clone()),
         ]);
-        values.map(|(name, value)| (name.to_owned(), value.into())).collect()
+        let numbers = given([("replay_id", self.replay_id)]);
+        (texts.map(|(name, text)| (name.to_owned(), text.into())))
+            .chain(numbers.map(|(name, number)| (name.to_owned(), number.into())))
+            .collect()
     }
 }
 
@@ -127,76 +203,38 @@ impl When {
     }
 }
 
-impl From<&Selection> for Criteria {
-    fn from(selection: &Selection) -> Self {
-        let Selection { ids, destination, code, message_group, dead_before, dead_after } =
-            selection.clone();
-        let (dead_before, dead_after) = (dead_before.map(When::Ago), dead_after.map(When::Ago));
-        Self { ids, destination, message_group, code, dead_after, dead_before, ..Self::default() }
-    }
-}
-
-impl From<&Filter> for Criteria {
-    fn from(filter: &Filter) -> Self {
-        Self {
-            destination: filter.destination.clone(),
-            message_type: filter.message_type.clone(),
-            message_group: filter.message_group.clone(),
-            correlation_id: filter.correlation_id.clone(),
-            code: filter.code.clone(),
-            since: filter.since,
-            until: filter.until,
-            ..Self::default()
-        }
-    }
-}
-
 #[doc(hidden)]
 impl Store {
     /// Runs a query that includes `selection.sql`. The statement's own values start at `$3`.
     pub async fn select<T: FromRows>(
         &self,
-        condition: &Condition,
+        criteria: &Criteria,
         (file, own): Statement<'_>,
     ) -> Result<T, Error> {
-        let text = if condition.filters["payload_contains"].is_null() {
-            let payload = Section::find(SHARED_LINES, "payload").expect("the file has both marks");
-            with_included(file, &payload.fill(""))
-        } else {
-            with_included(file, SHARED_LINES)
-        };
-        let all = [params![condition.ids, condition.filters], own].concat();
-        self.guarded((&text, &all)).await
-    }
-
-    /// The only ids that can match, if the criteria name ids or a message id.
-    pub async fn named_ids(&self, criteria: &Criteria) -> Result<Option<Vec<i64>>, Error> {
-        let (None, Some(message_id)) = (&criteria.ids, criteria.message_id) else {
-            return Ok(criteria.ids.clone());
-        };
-        let copies = self.list_copies(message_id).await?.messages;
-        Ok(Some(copies.iter().map(|copy| copy.id).collect()))
+        let filters = Box::pin(criteria.clone().with_fixed_times(self)).await?.filters();
+        let mut lines = SHARED_LINES.to_owned();
+        // These sections need privileges that other queries do without.
+        for (section, filter) in [("payload", "payload_text"), ("unchanged", "next_xid")] {
+            if filters[filter].is_null() {
+                lines = Section::find(&lines, section).expect("the file has both marks").fill("");
+            }
+        }
+        let all = [params![criteria.ids, filters], own].concat();
+        self.guarded((&with_included(file, &lines), &all)).await
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]
-    fn ages_count_back_from_the_databases_time_and_never_before_1970() {
-        let deaths = |dead_after, dead_before| {
-            let selection = Selection { dead_before, dead_after, ..Selection::default() };
-            Criteria::from(&selection).dead_at(9_000_000).filters
+    fn ages_count_back_from_the_cutoff_and_never_before_1970() {
+        let start = |age| {
+            let criteria = Criteria { dead_after: Some(When::Ago(age)), ..Criteria::default() };
+            criteria.up_to(Cutoff::at(9_000_000)).filters()["dead_after"].clone()
         };
-        let seconds = |n| Some(Duration::from_secs(n));
-        assert_eq!(deaths(None, None), json!({"dead_before": 9_000_000}));
-        assert_eq!(
-            deaths(seconds(2), seconds(1)),
-            json!({"dead_after": 7_000_000, "dead_before": 8_000_000})
-        );
-        assert_eq!(deaths(Some(Duration::MAX), None)["dead_after"], 0);
+        assert_eq!(start(Duration::from_secs(2)), 7_000_000);
+        assert_eq!(start(Duration::MAX), 0);
     }
 }

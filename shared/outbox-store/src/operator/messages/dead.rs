@@ -6,7 +6,7 @@ use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::error::Error;
-use crate::operator::messages::criteria::{Condition, Criteria};
+use crate::operator::messages::criteria::{Criteria, When};
 use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
@@ -41,6 +41,15 @@ pub struct Selection {
     pub dead_after: Option<Duration>,
 }
 
+impl From<&Selection> for Criteria {
+    fn from(selection: &Selection) -> Self {
+        let Selection { ids, destination, code, message_group, dead_before, dead_after } =
+            selection.clone();
+        let (dead_before, dead_after) = (dead_before.map(When::Ago), dead_after.map(When::Ago));
+        Self { ids, destination, message_group, code, dead_after, dead_before, ..Self::default() }
+    }
+}
+
 /// Dead messages of one destination with one code.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
@@ -70,16 +79,12 @@ impl Store {
     /// Counts the selected dead messages by destination and code. It reads every one of them, so it
     /// is too slow for a relay's run.
     pub async fn dead_summary(&self, selection: &Selection) -> Result<Vec<DeadCount>, Error> {
-        self.preview_dead(&selection.into()).await
+        self.count_dead(&selection.into()).await
     }
 
     #[doc(hidden)]
-    pub async fn preview_dead(&self, criteria: &Criteria) -> Result<Vec<DeadCount>, Error> {
-        self.count_dead(&criteria.dead_at(self.now_us().await?)).await
-    }
-
-    pub(crate) async fn count_dead(&self, condition: &Condition) -> Result<Vec<DeadCount>, Error> {
-        let mut counts: Vec<DeadCount> = self.select(condition, sql!("dead_summary.sql")).await?;
+    pub async fn count_dead(&self, criteria: &Criteria) -> Result<Vec<DeadCount>, Error> {
+        let mut counts: Vec<DeadCount> = self.select(criteria, sql!("dead_summary.sql")).await?;
         counts.sort_unstable_by(|a, b| (&a.destination, &a.code).cmp(&(&b.destination, &b.code)));
         Ok(counts)
     }
@@ -87,33 +92,20 @@ impl Store {
     /// Up to `n_most` selected dead messages after that destination and id, in that order.
     pub(crate) async fn next_dead(
         &self,
-        condition: &Condition,
+        criteria: &Criteria,
         (destination, id): (&str, i64),
         n_most: usize,
     ) -> Result<Vec<SortKey>, Error> {
         let n_most = i64::try_from(n_most).unwrap_or(i64::MAX);
         let next = sql!("next_dead.sql", destination, id, n_most);
-        Ok(sort_keys(self.select(condition, next).await?))
+        Ok(sort_keys(self.select(criteria, next).await?))
     }
 
     /// All dead messages of a selection that has ids, in order of destination and id.
-    pub(crate) async fn dead_among(&self, condition: &Condition) -> Result<Vec<SortKey>, Error> {
-        let mut found = sort_keys(self.select(condition, sql!("dead_among.sql")).await?);
+    pub(crate) async fn dead_among(&self, criteria: &Criteria) -> Result<Vec<SortKey>, Error> {
+        let mut found = sort_keys(self.select(criteria, sql!("dead_among.sql")).await?);
         found.sort_unstable_by(|a, b| (&a.destination, a.id).cmp(&(&b.destination, b.id)));
         Ok(found)
-    }
-
-    /// The database's time, in microseconds since 1970.
-    pub(crate) async fn now_us(&self) -> Result<i64, Error> {
-        self.query(sql!("now.sql")).await
-    }
-}
-
-#[doc(hidden)]
-impl Store {
-    /// The database's time, in milliseconds since 1970.
-    pub async fn now_ms(&self) -> Result<i64, Error> {
-        Ok(self.now_us().await? / 1_000)
     }
 }
 

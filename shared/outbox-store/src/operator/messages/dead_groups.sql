@@ -1,5 +1,5 @@
 -- outbox.dead_groups
--- Count the dead messages per destination and code, up to a limit.
+-- Count the dead messages per destination and code, the newest first, up to a limit.
 --   $1 text    destination, or NULL for all
 --   $2 bigint  most rows to count
 --   $3 bigint  most table pages to read. After either limit, each destination still counts 100, so that none is hidden.
@@ -31,7 +31,7 @@ WITH RECURSIVE counted (destination, n_left, n_pages_left, is_partial, codes, co
                 FROM outbox.message AS m
                 WHERE m.dead_at IS NOT NULL
                   AND m.destination >= next.destination AND m.destination <= next.destination
-                ORDER BY m.destination, m.id
+                ORDER BY m.destination DESC, m.id DESC
             ) AS metered
             WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)
         ) AS step
@@ -47,7 +47,7 @@ WITH RECURSIVE counted (destination, n_left, n_pages_left, is_partial, codes, co
                 FROM outbox.message AS m
                 WHERE m.dead_at IS NOT NULL
                   AND m.destination >= next.destination AND m.destination <= next.destination
-                ORDER BY m.destination, m.id
+                ORDER BY m.destination DESC, m.id DESC
                 LIMIT last.n_rows
             ) AS dead
             GROUP BY code

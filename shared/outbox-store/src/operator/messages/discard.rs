@@ -33,7 +33,7 @@ impl Store {
     ) -> Result<Done, Interrupted> {
         let reach = Reach { to: None, ..*reach };
         let mut batches = Batches::new(criteria, &reach, limits, progress.as_deref());
-        let ended = self.discard_all(discard, &mut batches).await;
+        let ended = Box::pin(self.discard_all(discard, &mut batches)).await;
         batches.outcome(ended, progress)
     }
 

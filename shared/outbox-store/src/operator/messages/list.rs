@@ -1,48 +1,15 @@
 //! The released types and methods that list messages. `listing.rs` does the work.
 
-use std::time::Duration;
-
 use macro_rules_attribute::derive;
-use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::error::Error;
+use crate::operator::messages::criteria::{Criteria, State, When};
 use crate::operator::messages::listing::{ListedRows, Listing};
 #[cfg(doc)]
 use crate::operator::status::overview::COUNTED_ROWS;
 use crate::statement::{FromRow, FromRows};
 use crate::store::Store;
-
-/// A message's state. `due`, `retrying` and `scheduled` are kinds of `pending`, as in
-/// `outbox.backlog`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum State {
-    /// Neither claimed nor finished.
-    Pending,
-    /// Pending, and ready to send.
-    Due,
-    /// Pending, and waiting for another attempt.
-    Retrying,
-    /// Pending, and scheduled for later. It has not failed.
-    Scheduled,
-    /// Held by a relay.
-    Claimed,
-    /// Accepted by its target, and marked.
-    #[serde(alias = "sent")]
-    Dispatched,
-    /// Given up. It stays until an operator redrives or discards it.
-    Dead,
-}
-
-/// A time, by the database's clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum When {
-    /// This long before now.
-    Ago(Duration),
-    /// In milliseconds since 1970.
-    At(i64),
-}
 
 /// Selects the messages to list. Every field that is set must match.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -112,17 +79,18 @@ impl ListedRows {
     }
 }
 
-impl State {
-    /// The state's name, as users type it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Pending => "pending",
-            Self::Due => "due",
-            Self::Retrying => "retrying",
-            Self::Scheduled => "scheduled",
-            Self::Claimed => "claimed",
-            Self::Dispatched => "dispatched",
-            Self::Dead => "dead",
+impl From<&Filter> for Criteria {
+    fn from(filter: &Filter) -> Self {
+        Self {
+            status: filter.state,
+            destination: filter.destination.clone(),
+            message_type: filter.message_type.clone(),
+            message_group: filter.message_group.clone(),
+            correlation_id: filter.correlation_id.clone(),
+            code: filter.code.clone(),
+            since: filter.since,
+            until: filter.until,
+            ..Self::default()
         }
     }
 }
@@ -157,8 +125,7 @@ impl Store {
     }
 
     fn listing(&self, filter: &Filter) -> Listing<'_> {
-        let Filter { state, oldest_first, after, limit, .. } = *filter;
-        let criteria = filter.into();
-        Listing { store: self, criteria, state, payload_contains: None, oldest_first, after, limit }
+        let Filter { oldest_first, after, limit, .. } = *filter;
+        Listing { store: self, criteria: filter.into(), oldest_first, after, limit }
     }
 }

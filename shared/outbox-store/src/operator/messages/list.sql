@@ -54,6 +54,13 @@ SELECT s.id, s.message_id, s.destination, s.message_type, s.message_group, s.sta
        floor(extract(epoch FROM s.dispatched_at) * 1000)::bigint AS dispatched_ms,
        floor(extract(epoch FROM s.dead_at) * 1000)::bigint AS dead_ms,
        s.dead_reason, s.last_error_code, s.correlation_id,
+       CASE
+           WHEN s.status <> 'pending' THEN NULL
+           WHEN s.available_at IS NULL OR s.available_at <= now() THEN 'due'
+           WHEN (SELECT m.first_failed_at FROM outbox.message AS m WHERE m.id = s.id) IS NOT NULL THEN 'retrying'
+           ELSE 'scheduled'
+       END AS pending_status,
+       (SELECT m.replay_id FROM outbox.message AS m WHERE m.id = s.id) AS replay_id,
 -- end columns
        floor(extract(epoch FROM now()) * 1000)::bigint AS now_ms,
        edge.n_looked_at, edge.last_id

@@ -11,16 +11,14 @@
 
 use std::time::{Duration, Instant};
 
-use macro_rules_attribute::derive;
 use tokio_postgres::Row;
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::operator::messages::criteria::{Condition, Criteria, SHARED_LINES};
-use crate::operator::messages::list::State;
+use crate::operator::messages::criteria::{Criteria, SHARED_LINES, State};
 use crate::operator::status::overview::COUNTED_ROWS;
 use crate::statement::marks::with_included;
-use crate::statement::{FromRow, params, sql};
+use crate::statement::{params, sql};
 use crate::store::Store;
 
 /// The first window is nearly always enough. 300,000 rows without a match took 1.1 s on a busy
@@ -54,18 +52,20 @@ pub struct ListedRows {
     pub skip_to: Option<i64>,
 }
 
-/// The ids that can have been enqueued since some time.
-#[doc(hidden)]
-#[derive(FromRow!)]
-pub struct IdRange {
-    pub after_id: i64,
-    pub last_id: i64,
-}
-
 #[doc(hidden)]
 impl Store {
-    pub async fn id_range(&self, since_ms: Option<i64>) -> Result<IdRange, Error> {
+    /// The ids that can have been enqueued since that time: those after the first, up to the second.
+    pub async fn id_range(&self, since_ms: Option<i64>) -> Result<(i64, i64), Error> {
         self.guarded(sql!("id_range.sql", since_ms)).await
+    }
+
+    /// The only ids that can match, if the criteria name ids or a message id.
+    pub async fn named_ids(&self, criteria: &Criteria) -> Result<Option<Vec<i64>>, Error> {
+        let (None, Some(message_id)) = (&criteria.ids, criteria.message_id) else {
+            return Ok(criteria.ids.clone());
+        };
+        let copies = Listing::copies(self, message_id).await?.rows;
+        Ok(Some(copies.iter().map(|copy| copy.get("id")).collect()))
     }
 }
 
@@ -74,8 +74,6 @@ impl Store {
 pub struct Listing<'a> {
     pub store: &'a Store,
     pub criteria: Criteria,
-    pub state: Option<State>,
-    pub payload_contains: Option<&'a str>,
     pub oldest_first: bool,
     pub after: Option<i64>,
     pub limit: i64,
@@ -90,7 +88,7 @@ impl Listing<'_> {
 
     pub async fn list(&self) -> Result<ListedRows, Error> {
         let is_by_index =
-            self.has_index() && (self.payload_contains.is_none() || !self.is_too_many().await?);
+            self.has_index() && (!self.reads_payloads() || !self.is_too_many().await?);
         self.find(is_by_index, LIST).await
     }
 
@@ -100,7 +98,7 @@ impl Listing<'_> {
 
     async fn find(&self, is_by_index: bool, walk: Walk) -> Result<ListedRows, Error> {
         if is_by_index {
-            match self.by_index(self.state == Some(State::Dead)).await {
+            match self.by_index(self.criteria.status == Some(State::Dead)).await {
                 // There are too many for one statement, but a walk can be continued.
                 Err(error) if error.is_cancelled() => {}
                 listed => return listed,
@@ -112,27 +110,19 @@ impl Listing<'_> {
     /// Whether the state's index is the shortest way. A walk over named ids reads only those.
     fn has_index(&self) -> bool {
         let is_named = self.criteria.ids.is_some() || self.criteria.message_id.is_some();
-        !is_named && !matches!(self.state, None | Some(State::Dispatched))
+        !is_named && !matches!(self.criteria.status, None | Some(State::Dispatched))
     }
 
     async fn is_too_many(&self) -> Result<bool, Error> {
-        let is_dead = self.state == Some(State::Dead);
-        let most =
-            if self.payload_contains.is_some() { PAYLOAD_WINDOWS.1 } else { COUNTED_ROWS.into() };
+        let is_dead = self.criteria.status == Some(State::Dead);
+        let most = if self.reads_payloads() { PAYLOAD_WINDOWS.1 } else { COUNTED_ROWS.into() };
         self.store
             .guarded(sql!("too_many_to_list.sql", is_dead, self.criteria.destination, most))
             .await
     }
 
-    /// Also returns the database's time, which it reads only if a filter needs it.
-    async fn condition(&self) -> Result<(Condition, i64), Error> {
-        let has_times = self.criteria.starts().chain(self.criteria.ends()).next().is_some();
-        let now_us = if has_times { self.store.now_us().await? } else { 0 };
-        let mut condition = self.criteria.at(now_us);
-        condition.ids = self.store.named_ids(&self.criteria).await?;
-        condition.filters["state"] = self.state.map(State::as_str).into();
-        condition.filters["payload_contains"] = self.payload_contains.into();
-        Ok((condition, now_us))
+    fn reads_payloads(&self) -> bool {
+        self.criteria.payload_text.is_some()
     }
 
     /// The two ids between which the list continues.
@@ -151,37 +141,35 @@ impl Listing<'_> {
         } else {
             include_str!("list_unfinished.sql")
         };
-        let (mut condition, _) = self.condition().await?;
-        if is_dead {
-            // Without this filter, the index alone can answer.
-            condition.filters["state"].take();
-        }
+        // Without a filter for the status dead, the index alone can answer.
+        let status = self.criteria.status.filter(|_| !is_dead);
+        let criteria = Criteria { status, ..self.criteria.clone() };
 
         let (above, below) = self.ids_left(self.after, i64::MIN);
         let newest_first = !self.oldest_first;
         let list = (file, params![newest_first, above, below, self.limit]);
-        Ok(self.page(self.store.select(&condition, list).await?))
+        Ok(self.page(self.store.select(&criteria, list).await?))
     }
 
     async fn walk(&self, walk: Walk) -> Result<ListedRows, Error> {
-        let (condition, now_us) = self.condition().await?;
-        let floor = match self.criteria.since.filter(|_| condition.ids.is_none()) {
-            Some(since) => {
-                self.store.id_range(Some(since.first_us(now_us) / 1_000)).await?.after_id
-            }
+        let mut criteria = self.criteria.clone().with_fixed_times(self.store).await?;
+        criteria.ids = self.store.named_ids(&criteria).await?;
+        let now_us = criteria.now_us();
+        let floor = match criteria.since.filter(|_| criteria.ids.is_none()) {
+            Some(since) => self.store.id_range(Some(since.first_us(now_us) / 1_000)).await?.0,
             None => i64::MIN,
         };
 
         let started = Instant::now();
         let newest_first = !self.oldest_first;
         let (mut window, largest) =
-            if self.payload_contains.is_some() { PAYLOAD_WINDOWS } else { walk.windows };
+            if self.reads_payloads() { PAYLOAD_WINDOWS } else { walk.windows };
         let (mut found, mut after) = (Vec::new(), self.after);
         loop {
             let (above, below) = self.ids_left(after, floor);
             let n_wanted = self.n_missing(&found);
             let list = sql!("list.sql", newest_first, above, below, n_wanted, window);
-            let rows: Vec<Row> = match self.store.select(&condition, list).await {
+            let rows: Vec<Row> = match self.store.select(&criteria, list).await {
                 // The window was too large. The next request starts with a small one.
                 Err(error) if error.is_cancelled() && after != self.after => break,
                 rows => rows?,

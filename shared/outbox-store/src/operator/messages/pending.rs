@@ -2,9 +2,10 @@
 
 use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize};
+use tokio_postgres::Row;
 
 use crate::error::Error;
-use crate::operator::messages::criteria::{Condition, Criteria};
+use crate::operator::messages::criteria::Criteria;
 use crate::operator::messages::dead::{Selection, SortKey};
 use crate::statement::{FromRow, sql};
 use crate::store::Store;
@@ -23,6 +24,17 @@ pub struct PendingCount {
     pub oldest_seconds: f64,
 }
 
+/// The pending messages that a change would take.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct PendingCounts {
+    pub by_destination: Vec<PendingCount>,
+    /// Those of them that are scheduled for after the cutoff.
+    pub n_scheduled: u64,
+    /// The other matches: attempted or claimed ones.
+    pub n_left_out: u64,
+}
+
 impl Store {
     /// Counts the selected pending messages by destination. For `tried`, see [`crate::Reach`].
     pub async fn pending_summary(
@@ -30,40 +42,54 @@ impl Store {
         selection: &Selection,
         tried: bool,
     ) -> Result<Vec<PendingCount>, Error> {
-        self.preview_pending(&selection.into(), tried).await
+        Ok(self.count_pending(&selection.into(), tried).await?.by_destination)
     }
 
     #[doc(hidden)]
-    pub async fn preview_pending(
+    pub async fn count_pending(
         &self,
         criteria: &Criteria,
         tried: bool,
-    ) -> Result<Vec<PendingCount>, Error> {
-        self.count_pending(&criteria.at(self.now_us().await?), Some(tried)).await
+    ) -> Result<PendingCounts, Error> {
+        let mut counts = PendingCounts::default();
+        for row in self.pending_rows(criteria, tried).await? {
+            counts.n_scheduled += row.get::<_, i64>("n_scheduled").unsigned_abs();
+            counts.n_left_out += row.get::<_, i64>("n_left_out").unsigned_abs();
+            if row.get::<_, i64>("n_messages") > 0 {
+                counts.by_destination.push(PendingCount::from_row(&row));
+            }
+        }
+        counts.by_destination.sort_unstable_by(|a, b| a.destination.cmp(&b.destination));
+        Ok(counts)
     }
 
-    /// With `None`, it counts claimed messages too.
-    pub(crate) async fn count_pending(
+    /// Counts all unfinished matches, except those of one destination.
+    #[doc(hidden)]
+    pub async fn count_unfinished(
         &self,
-        condition: &Condition,
-        with_tried: Option<bool>,
-    ) -> Result<Vec<PendingCount>, Error> {
-        let summary = sql!("pending_summary.sql", with_tried);
-        let mut counts: Vec<PendingCount> = self.select(condition, summary).await?;
-        counts.sort_unstable_by(|a, b| a.destination.cmp(&b.destination));
-        Ok(counts)
+        criteria: &Criteria,
+        except: Option<&str>,
+    ) -> Result<u64, Error> {
+        let rows = self.pending_rows(criteria, true).await?;
+        let others = rows.iter().filter(|row| Some(row.get::<_, &str>("destination")) != except);
+        let count = |row: &Row| row.get::<_, i64>("n_messages") + row.get::<_, i64>("n_left_out");
+        Ok(others.map(count).sum::<i64>().unsigned_abs())
+    }
+
+    async fn pending_rows(&self, criteria: &Criteria, tried: bool) -> Result<Vec<Row>, Error> {
+        self.select(criteria, sql!("pending_summary.sql", tried)).await
     }
 
     /// Up to `n_most` selected unfinished messages after that position.
     pub(crate) async fn next_pending(
         &self,
-        condition: &Condition,
+        criteria: &Criteria,
         after: &SortKey,
         n_most: usize,
     ) -> Result<Vec<SortKey>, Error> {
         let n_most = i64::try_from(n_most).unwrap_or(i64::MAX);
         let next =
             sql!("next_pending.sql", after.destination, after.message_group, after.id, n_most);
-        self.select(condition, next).await
+        self.select(criteria, next).await
     }
 }

@@ -1,8 +1,8 @@
-//! Redrive: makes dead messages pending again (`redrive.sql`), or moves messages to another
-//! destination (`reroute.sql`).
+//! Redrive: makes dead messages pending again (`redrive.sql`), makes waiting ones due
+//! (`send_now.sql`), or moves messages to another destination (`reroute.sql`).
 //!
-//! Both statements are beside this file. They get a batch of ids at a time, and check each row
-//! again under its lock.
+//! The statements are beside this file. They get a batch of ids at a time, and check each row again
+//! under its lock.
 
 use std::num::NonZeroU32;
 
@@ -54,7 +54,7 @@ impl Store {
         progress: Option<&mut Progress>,
     ) -> Result<Rerouted, Interrupted> {
         let mut batches = Batches::new(criteria, reach, limits, progress.as_deref());
-        let ended = self.redrive_all(redrive, &mut batches).await;
+        let ended = Box::pin(self.redrive_all(redrive, &mut batches)).await;
         let n_already_there = batches.progress.n_already_there;
         Ok(Rerouted { n_already_there, done: batches.outcome(ended, progress)? })
     }
@@ -62,10 +62,19 @@ impl Store {
     async fn redrive_all(&self, redrive: &Redrive, batches: &mut Batches<'_>) -> Result<(), Error> {
         batches.begin(self).await?;
         while let Some(batch) = batches.next(self).await? {
-            let (n_messages, n_already_there) =
-                self.redrive_batch(redrive, batches, &batch).await?;
-            batches.progress.pass(batch, n_messages);
-            batches.progress.n_already_there += n_already_there.unsigned_abs();
+            if batches.sends_now() {
+                let (for_audit, Redrive { actor, reason, .. }) = (batches.for_audit(), redrive);
+                let send_now = sql!("send_now.sql", batch.ids, actor, for_audit, reason);
+                let (n_messages, n_locked): (i64, i64) =
+                    batches.limits.in_time(self.guarded(send_now)).await?;
+                batches.progress.pass(batch, n_messages);
+                *batches.progress.n_locked.get_or_insert(0) += n_locked.unsigned_abs();
+            } else {
+                let (n_messages, n_already_there) =
+                    self.redrive_batch(redrive, batches, &batch).await?;
+                batches.progress.pass(batch, n_messages);
+                batches.progress.n_already_there += n_already_there.unsigned_abs();
+            }
         }
         batches.end(self).await;
         Ok(())

@@ -14,6 +14,12 @@ SELECT
         WHEN m.locked_until > now() THEN 'claimed'
         ELSE 'pending'
     END AS status,
+    CASE
+        WHEN m.dispatched_at IS NOT NULL OR m.dead_at IS NOT NULL OR m.locked_until > now() THEN NULL
+        WHEN m.available_at IS NULL OR m.available_at <= now() THEN 'due'
+        WHEN m.first_failed_at IS NOT NULL THEN 'retrying'
+        ELSE 'scheduled'
+    END AS pending_status,
     m.attempts, m.lost_claims, m.content_type, m.correlation_id, m.traceparent, m.tracestate,
     coalesce(octet_length(m.payload), 0) AS payload_bytes,
     CASE WHEN $4::boolean THEN m.payload END AS payload,

@@ -9,7 +9,7 @@
 --   due_since_us            when the oldest became due, in microseconds since 1970
 --   oldest_waiting_seconds  the time since the oldest message that was read was enqueued
 --   held_group              one of the held groups
---   dead_codes              an array of code, messages, oldest_dead_seconds and first_id, for the first dead messages
+--   dead_codes              an array of code, messages, oldest_dead_seconds, latest_dead_seconds and first_id, for the newest dead messages
 --   is_unrecorded           relays have recorded their destinations in the last seven days, but not this one
 --   failures                for each error code among the counted unfinished messages, the first id that has it
 -- Uses message_fresh_idx, message_scheduled_idx, message_age_idx, message_dead_idx, message_held_idx and message_group_idx.
@@ -328,7 +328,7 @@ CROSS JOIN LATERAL (
         SELECT m.id, m.last_error_code, m.dead_at, pg_stat_get_xact_blocks_fetched('outbox.message'::regclass) AS n_fetched
         FROM outbox.message AS m
         WHERE m.destination >= counted.destination AND m.destination <= counted.destination AND m.dead_at IS NOT NULL
-        ORDER BY m.destination, m.id
+        ORDER BY m.destination DESC, m.id DESC
         LIMIT counted.dead - is_dead_cut::integer
     ),
     -- Postgres reads dead_rows only as far as needed.
@@ -342,12 +342,13 @@ CROSS JOIN LATERAL (
     )
     SELECT coalesce(jsonb_agg(of_code ORDER BY of_code.code), '[]') AS codes
     FROM (
-        SELECT first.last_error_code AS code,
+        SELECT newest.last_error_code AS code,
                count(*) AS messages,
-               min(first.id) AS first_id,
-               extract(epoch FROM now() - min(first.dead_at))::double precision AS oldest_dead_seconds
-        FROM (TABLE dead_rows LIMIT (SELECT n_rows FROM cut)) AS first
-        GROUP BY first.last_error_code
+               min(newest.id) AS first_id,
+               extract(epoch FROM now() - min(newest.dead_at))::double precision AS oldest_dead_seconds,
+               extract(epoch FROM now() - max(newest.dead_at))::double precision AS latest_dead_seconds
+        FROM (TABLE dead_rows LIMIT (SELECT n_rows FROM cut)) AS newest
+        GROUP BY newest.last_error_code
     ) AS of_code
 ) AS ended
 WHERE waiting_since IS NOT NULL OR dead > 0

@@ -42,7 +42,7 @@ pub struct DestinationStatus {
     /// One of the groups that a dead message holds.
     #[serde(skip)]
     pub held_group: Option<String>,
-    /// Its dead messages by code. They add up to less than `dead` if only the first were read.
+    /// Its dead messages by code. They add up to less than `dead` if only the newest were read.
     #[serde(skip)]
     #[derive_args(with = dead_letters)]
     pub dead_letters: Vec<DeadCount>,

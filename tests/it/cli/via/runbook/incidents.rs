@@ -1,10 +1,11 @@
 //! The incidents in which the outbox works, and the application or its owner needs something
 //! changed.
 
-use outbox_tests::Queue;
+use outbox_tests::{Queue, eventually};
 use serde_json::json;
 
 use super::{Incident, commands};
+use crate::operations::console::query;
 
 /// The first two columns of what `list` printed.
 fn ids_and_statuses(table: &str) -> Vec<(i64, &str)> {
@@ -77,7 +78,7 @@ async fn a_bad_releases_messages_are_discarded_and_the_good_ones_arrive() {
 
     incident.follow(&pause).await;
     incident.assert_delivers(&[]).await;
-    let wrong = [(6, "pending"), (4, "pending"), (3, "dead"), (2, "dispatched")];
+    let wrong = [(6, "due"), (4, "due"), (3, "dead"), (2, "dispatched")];
     assert_eq!(ids_and_statuses(&incident.follow(&list).await), wrong);
     for discard in [discard_waiting, discard_dead] {
         incident.follow(&discard).await;
@@ -88,6 +89,67 @@ async fn a_bad_releases_messages_are_discarded_and_the_good_ones_arrive() {
     incident.follow(&resume).await;
 
     incident.assert_delivers(&[1, 5, 7]).await;
+}
+
+#[tokio::test]
+async fn a_stale_backlog_is_discarded_and_the_reminders_arrive() {
+    let [list, discard] = commands("A backlog is too old");
+    // Rows 1 and 2 are stale, 3 is a reminder of the same hour, and 4 is new.
+    let incident = Incident::new("orders", &["g"; 4]).await;
+    for change in [
+        "created_at = now() - interval '3 hours' WHERE id < 4",
+        "attempts = 1, claimed_by = 'relay' WHERE id = 2",
+        "available_at = now() + interval '7 days' WHERE id = 3",
+    ] {
+        incident.update(change).await;
+    }
+
+    assert_eq!(ids_and_statuses(&incident.follow(&list).await), [(2, "due"), (1, "due")]);
+    incident.follow(&discard).await;
+
+    incident.assert_delivers(&[3, 4]).await;
+}
+
+#[tokio::test]
+async fn a_replay_to_the_wrong_destination_is_taken_back_and_the_live_messages_arrive() {
+    let [pause, list, cancel, discard, resume] = commands("A replay went to the wrong");
+    let incident = Incident::new("orders", &["g"; 4]).await;
+    incident.update("destination = 'emails', dispatched_at = now() WHERE id < 4").await;
+    let store = incident.db.store();
+    let replay = json!({"command": "replay", "destination": "emails", "to": "orders", "ids": "same", "rate": 1, "reason": "r"});
+    let id = query(&store, replay).await["id"].clone();
+    let step = json!({"command": "continue_replay", "id": id});
+    eventually("a copy", async || {
+        (query(&store, step.clone()).await["replayed"] != 0).then_some(())
+    })
+    .await;
+
+    incident.follow(&pause).await;
+    assert!(incident.shell(&format!("OUTBOX_VIA=shop-admin {list}")).await.contains("to orders"));
+    let [cancel, discard] = [cancel, discard].map(|it| it.replace("ID", &id.to_string()));
+    let cancelled = incident.follow(&cancel).await;
+    assert!(cancelled.contains("1 copy still waits"), "{cancelled}");
+    assert!(cancelled.contains(&format!("discard --pending --tried --replay {id}")), "{cancelled}");
+    incident.follow(&discard).await;
+    incident.follow(&resume).await;
+
+    incident.assert_delivers(&[4]).await;
+}
+
+#[tokio::test]
+async fn a_message_that_was_scheduled_too_late_goes_out_now_and_keeps_its_groups_order() {
+    let [list, send_now] = commands("A message is scheduled too late");
+    let incident = Incident::new("orders", &["g"; 3]).await;
+    incident.update("available_at = now() + interval '9 hours' WHERE id < 3").await;
+    let scheduled = [(2, "scheduled"), (1, "scheduled")];
+    assert_eq!(ids_and_statuses(&incident.follow(&list).await), scheduled);
+
+    for (id, n_sent) in [("2", 0), ("1", 3)] {
+        incident.follow(&send_now.replace("ID", id)).await;
+        incident.relay(json!({})).await;
+        assert_eq!(incident.db.count("dispatched").await, n_sent);
+    }
+    incident.assert_delivers(&[1, 2, 3]).await;
 }
 
 #[tokio::test]
