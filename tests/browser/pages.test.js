@@ -103,7 +103,7 @@ test("waiting messages behind a breaker are re-routed, and one is discarded", as
   assert.equal(shop.sql("SELECT id, destination FROM outbox.message"), "2|new");
 });
 
-test("an action takes all that match, beyond the page", async (t) => {
+test("an action takes all that it counted, beyond the page, and no later ones", async (t) => {
   const shop = outbox(t);
   shop.sql(`${dead("'d' || n", 61)} UPDATE outbox.message SET last_error_code = 'too_large' WHERE id = 61`);
   const ada = await visit(t, await shop.ui().link());
@@ -126,17 +126,13 @@ test("an action takes all that match, beyond the page", async (t) => {
   await ada.presses("Discard all dead letters with no_route");
   await ada.sees("matches 60 messages");
   shop.sql(dead("'late'", 2));
-  await ada.types("Reason", "obsolete");
-  await ada.presses("Discard");
-  await ada.sees("More messages match");
-  await ada.sees("matches 62 messages");
   await ada.confirms("Discard", "obsolete");
-  assert.equal(shop.sql("SELECT id FROM outbox.message"), "61");
+  assert.equal(shop.sql("SELECT id FROM outbox.message ORDER BY id"), "61\n62\n63");
 });
 
-test("a new cause is found behind too many dead letters, and is counted before a discard", async (t) => {
+test("an old cause is found behind too many dead letters, and is counted before a discard", async (t) => {
   const shop = outbox(t);
-  shop.sql(`${dead("'orders'", 100_003)} UPDATE outbox.message SET last_error_code = 'too_large' WHERE id > 100001`);
+  shop.sql(`${dead("'orders'", 100_003)} UPDATE outbox.message SET last_error_code = 'too_large' WHERE id <= 2`);
   const ada = await visit(t, await shop.ui().link());
   await ada.follows("Dead letters");
   await ada.sees("At least 100,001 messages, 1 cause");
@@ -148,8 +144,8 @@ test("a new cause is found behind too many dead letters, and is counted before a
   await ada.sees("matches 2 messages");
   await ada.presses("Cancel");
   await ada.inspects("too-many");
-  await ada.follows("List the newest");
-  await ada.sees("t #100003");
+  await ada.follows("Search all of them");
+  await ada.sees("t #2");
 });
 
 test("a change says if the relay was not woken, or if its reply was lost", async (t) => {

@@ -30,6 +30,13 @@ export function outbox(t) {
     env,
     sql: (text) => psql(url, text),
     ui: (...options) => start(t, "outbox", ["ui", "--port", "0", "--operator", "ada", ...options], { ...env, OUTBOX_LOG_LEVEL: "debug" }),
+    /** A console whose login has only the role outbox_admin. */
+    operatorUi() {
+      psql(url, `CREATE ROLE ${name} LOGIN PASSWORD 'operator' IN ROLE outbox_admin`);
+      t.after(() => psql(DATABASE_URL, `DROP ROLE ${name}`));
+      const login = Object.assign(new URL(url), { username: name, password: "operator" }).href;
+      return start(t, "outbox", ["ui", "--port", "0", "--operator", "ada"], { ...env, OUTBOX_DATABASE_URL: login });
+    },
     relay: (destinations, ...options) =>
       start(t, "outbox", ["relay", ...options], { ...env, OUTBOX_DESTINATIONS: JSON.stringify(destinations) }),
   };

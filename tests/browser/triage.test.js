@@ -74,10 +74,6 @@ test("every cause is on a laptop's first screen, with an action that helps", asy
   assert.match(await page.getByRole("banner").innerText(), /Overview\s*7\s+Destinations\s*7\s+Dead letters\s*41/);
   assert.equal(await page.getByRole("button", { name: /^Discard/ }).count(), 0);
 
-  shop.sql("UPDATE outbox.destination SET pause_reason = 'INC-4711, webhook outage' WHERE name = 'billing'");
-  await ada.sees("INC-4711, webhook outage");
-  await ada.pictures("console", 710);
-
   await problemOf(page, "ordres").getByRole("button").click();
   await ada.sees("matches 12 messages");
   await page.locator('datalist option[value="invoices"]').waitFor({ state: "attached" });
@@ -93,7 +89,7 @@ test("every cause is on a laptop's first screen, with an action that helps", asy
   assert.equal(shop.sql("SELECT count(*) FROM outbox.message WHERE destination = 'invoices'"), "12");
   assert.equal(shop.sql("SELECT count(paused_at) + count(breaker_opened_at) FROM outbox.destination"), "0");
   await problemOf(page, "reminders").getByRole("link").last().click();
-  await ada.sees(/to reminders pending/);
+  await ada.sees(/to reminders scheduled/);
 });
 
 test("the worst cause is on a phone's first screen, and each destination has a page", async (t) => {

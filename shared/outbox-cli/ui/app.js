@@ -18,7 +18,7 @@ import { toneOf } from "./problems.js";
 import { Results } from "./result.js";
 import { compact, counted } from "./words.js";
 
-/** @typedef {{n: number, noun: string, tone: string}} Count */
+/** @typedef {{n: number, noun: string, tone: string, isCut?: boolean}} Count */
 /** @typedef {{path?: string, title: string, view: (props: PageProps) => View, tab?: string, count?: (status: Status, replays: Replayed[]) => Count}} Route */
 
 /** @type {Route[]} */
@@ -30,7 +30,7 @@ const TABS = [
     count: ({ problems }) => ({ n: problems.length, noun: "problem", tone: toneOf(problems) }),
   },
   { path: "destinations", title: "Destinations", view: Destinations, count: troubledDestinations },
-  { path: "dead", title: "Dead letters", view: Dead, count: ({ dead }) => ({ n: dead, noun: "dead letter", tone: "bad" }) },
+  { path: "dead", title: "Dead letters", view: Dead, count: deadLetters },
   { path: "search", title: "Search", view: Search },
   { path: "replays", title: "Replays", view: ReplaysPage, count: unfinishedReplays },
   { path: "erase", title: "Erase", view: ErasePage },
@@ -44,6 +44,11 @@ const ROUTES = [
 ];
 /** @type {Route} */
 const NOT_FOUND = { title: "No such page", view: () => empty("Choose a page above.") };
+
+/** @param {Status} status @returns {Count} */
+function deadLetters({ dead, destinations }) {
+  return { n: dead, noun: "dead letter", tone: "bad", isCut: destinations.some((row) => row.is_bounded && row.dead > 0) };
+}
 
 /** @param {Status} status @returns {Count} */
 function troubledDestinations(status) {
@@ -98,8 +103,8 @@ function tabLink(tab, route, count) {
   const shown = count?.n ? count : undefined;
   const isCurrent = tab === route ? "page" : tab.path === route.tab;
   return html`
-    <a href="#/${tab.path}" aria-current=${isCurrent} title=${shown ? counted(shown.n, shown.noun) : ""}>
-      ${tab.title}${shown && html`<span class="count ${shown.tone}" aria-hidden="true">${compact(shown.n)}</span>`}
+    <a href="#/${tab.path}" aria-current=${isCurrent} title=${shown ? `${shown.isCut ? "at least " : ""}${counted(shown.n, shown.noun)}` : ""}>
+      ${tab.title}${shown && html`<span class="count ${shown.tone}" aria-hidden="true">${compact(shown.n)}${shown.isCut && "+"}</span>`}
     </a>`;
 }
 

@@ -25,10 +25,11 @@ export function Dialogs({ problems = [] }) {
 }
 
 /** What `status` advises for this destination, or for all. The change may end a problem, and its advice would vanish unread.
- * @param {{destination?: string}} props */
-export function Warnings({ destination }) {
+ * @param {{destination?: string, except?: string}} props `except` is the code of a problem whose advice would undo the change. */
+export function Warnings({ destination, except }) {
   /** @param {Problem} it */
-  const applies = (it) => (it.destination ? !destination || it.destination === destination : it.severity === "critical");
+  const applies = (it) =>
+    it.code !== except && (it.destination ? !destination || it.destination === destination : it.severity === "critical");
   const [shown, more] = useFirst(useContext(Problems).filter(applies), 3);
   const warnings = shown.map(
     ({ title, text, next, destination: name }) =>

@@ -47,7 +47,7 @@ function row(problem, status, here) {
 function detailOf({ code, destination, text }, { breakers, pauses, dead_letters }) {
   const breaker = breakers.find((it) => it.destination === destination);
   const pause = pauses.find((it) => it.destination === (destination ?? "*"));
-  const dead = dead_letters.filter((it) => it.destination === destination && it.code !== "expired").sort((a, b) => b.messages - a.messages);
+  const dead = dead_letters.filter((it) => it.destination === destination && it.code !== "expired");
   if (code === "breaker_open" && breaker)
     return `breaker open after ${breaker.error_code ?? "failures"}, next try in ${age(breaker.probe_in_seconds)}`;
   if (code === "paused" && pause) return `by ${pause.by}: ${pause.reason}`;

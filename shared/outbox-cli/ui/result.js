@@ -10,9 +10,11 @@ const MAX_REQUESTS = 10;
 
 const MAX_BARS = 3;
 
-/** The first dead messages of a selection. A failed search must not prevent the redrive. @param {Selected} selected */
-export async function deadIds({ ids, all, pending, ...filters }) {
+/** The first dead messages of a selection. A failed search must not prevent the redrive.
+ * @param {Selected} selected @param {string} [counted] The count's cutoff, which starts with its time in microseconds. */
+export async function deadIds({ ids, all, pending, ...filters }, counted) {
   if (ids) return ids;
+  if (counted) filters.dead_before ??= new Date(Number.parseInt(counted, 10) / 1000).toISOString();
   /** @type {number[]} */
   const found = [];
   const filter = { ...filters, status: "dead", oldest_first: true, limit: IDS_PER_REQUEST };

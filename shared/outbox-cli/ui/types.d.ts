@@ -16,21 +16,21 @@ type Column<T> = [heading: string, cell: (row: T) => View, kind?: "number" | "ac
 /** The options of a search. */
 type Filter = Omit<ReplaySelection, "row_ids" | "ids" | "archive" | "other_outboxes" | "to"> & {
   ids?: number[];
-  status?: string;
-  payload_contains?: string;
+  payload_matches?: string;
 };
 /** The ids below `after`, down to and including `downTo`. */
 type Unread = { after?: number; downTo: number };
 type UnreadPart = "older" | "skipped";
-/** What a search has found. It is complete when no part is unread. `fixed` has the times that its ages stood for. */
-type Matches = { found: Item[]; nSteps: number; older?: Unread; skipped?: Required<Unread>; fixed?: Filter };
+/** What a search has found. It is complete when no part is unread. `fixed` has the times that its ages stood for.
+ * `isExact` is set if an older admin function has searched for one spelling of the payload's text. */
+type Matches = { found: Item[]; nSteps: number; older?: Unread; skipped?: Required<Unread>; fixed?: Filter; isExact?: boolean };
 /** The ids of the ticked rows, or all matches including those not shown. */
 type Ticks = Set<number> | "all";
 
 /** The label of a button that changes something. */
-type Button = "Redrive" | "Re-route" | "Discard" | "Pause" | "Resume" | "Retry";
+type Button = "Redrive" | "Send now" | "Re-route" | "Discard" | "Pause" | "Resume" | "Retry";
 /** What a change applies to. `group` is the group to resume. */
-type Selected = Omit<Filter, "status" | "payload_contains"> & { group?: string; all?: boolean; pending?: boolean; tried?: boolean };
+type Selected = Omit<Filter, "payload_matches"> & { group?: string; all?: boolean; pending?: boolean; tried?: boolean };
 type ReplayRequest = Omit<Partial<ReplaySelection>, "ids"> & { ids?: string };
 type Intent = { verb: Button; what: string; selected: Selected; isLarge: boolean; destination?: string };
 

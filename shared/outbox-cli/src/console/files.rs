@@ -22,6 +22,7 @@ const FILES: &[(&str, &str)] = files![
     "problems.js",
     "replay.js",
     "result.js",
+    "suggestions.js",
     "words.js",
     "pages/audit.js",
     "pages/dead.js",

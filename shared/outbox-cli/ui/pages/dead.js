@@ -6,7 +6,7 @@ import { html } from "../libraries.js";
 import { badge, destinationLink, empty, field, filters, loaded, useFirst } from "../parts.js";
 import { age, count, counted, link, sentence } from "../words.js";
 
-const PARTIAL = "There are too many dead letters to count, so newer causes may be missing here.";
+const PARTIAL = "There are too many dead letters to count, so older causes may be missing here.";
 
 /** @param {{query: Query}} props */
 export function Dead({ query }) {
@@ -26,7 +26,7 @@ export function Dead({ query }) {
           <p>${total > 0 && `${is_partial ? "At least " : ""}${counted(total)}, ${counted(groups.length, "cause")}`}</p>
           <p class="actions">${(groups.length > 1 || is_partial) && actions(["Redrive", "Discard"], destination, code, is_partial, "all")}</p>
         </div>
-        ${is_partial && html`<p class="box warn">${PARTIAL} <a href=${link("search", { status: "dead", destination, code })}>List the newest</a></p>`}
+        ${is_partial && html`<p class="box warn">${PARTIAL} <a href=${link("search", { status: "dead", destination, code })}>Search all of them</a></p>`}
         ${shown.map((group) => deadCard(group, meanings[group.code ?? ""], is_partial))}
         ${more}`;
     })}`;
@@ -40,7 +40,7 @@ export function deadCard({ destination, code, messages, oldest_dead_seconds }, {
     <article class="box" key=${JSON.stringify([destination, code])}>
       <div class="heading">
         <h2>${destinationLink(destination)} ${badge(code ?? "no code", "bad")}</h2>
-        <span><b>${count(messages, isPartial)}</b> dead, the oldest for ${age(oldest_dead_seconds)}</span>
+        <span><b>${count(messages, isPartial)}</b> dead, the oldest for ${age(oldest_dead_seconds)}${isPartial && "+"}</span>
       </div>
       <dl><dt>Meaning</dt><dd>${sentence(meaning)}</dd><dt>What to do</dt><dd>${sentence(advice)}</dd></dl>
       <p class="actions">

@@ -63,7 +63,7 @@ export function stateOf(row, status) {
   const states = [
     failing && html`${badge("breaker open", "bad")}<small>${failing}</small>`,
     is_unknown && badge("no relay has it", "bad"),
-    held_groups && badge(`${counted(held_groups, "group")} held`, "bad"),
+    held_groups && badge(`${row.is_bounded ? "at least " : ""}${counted(held_groups, "group")} held`, "bad"),
     pause && html`${badge("paused", "info")}<small>${age(pause.seconds)} ago by ${pause.by}: ${pause.reason}</small>`,
   ].filter(Boolean);
   if (states.length) return states;

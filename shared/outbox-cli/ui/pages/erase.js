@@ -46,7 +46,7 @@ function Erase({ request }) {
     const { entries } = await send("audit", {});
     if (!isOpen()) return { text: "Cancelled. Nothing changed." };
     begin(html`<${Progress} afterId=${entries[0]?.id ?? 0} reason=${reason} total=${live.data?.erased} />`);
-    const erased = await send("erase", { ...request, reason }, UNANSWERED);
+    const erased = await send("erase", { ...request, reason, counted: live.data?.counted }, UNANSWERED);
     const isComplete = !erased.waiting && !erased.left.length && !unsearched(erased).length && !erased.in_s3?.n_left;
     return {
       text: `Erased ${counted(erased.erased)}.${isComplete ? "" : " The erasure is not complete."}`,

@@ -11,10 +11,13 @@ import { counted, exactTime, link, sentence } from "../words.js";
 /** @param {{query: Query}} props */
 export function MessagePage({ query }) {
   const which = /^\d+$/.test(query.id) ? { id: Number(query.id) } : { message_id: query.id };
-  return loaded(useLive("show", which), ({ messages: [message], audit, audit_is_cut, advice }) => {
-    if (!message) return html`${empty(`Message #${query.id} is not in the outbox: ${advice}.`)}${story(audit.map(stepOf), audit_is_cut)}`;
+  return loaded(useLive("show", which), ({ messages: [message], audit, audit_is_cut, advice, copies = [], copies_are_cut }) => {
+    const unsent = unsentCopies(copies, copies_are_cut);
+    if (!message)
+      return html`${empty(`Message #${query.id} is not in the outbox: ${advice}.`)}${unsent}${story(audit.map(stepOf), audit_is_cut)}`;
     return html`
       ${summary(message)}
+      ${unsent}
       <div class="columns">
         <section class="box"><h2>Story</h2>${story([...events(message), ...actionsOn(message, audit).map(stepOf)], audit_is_cut)}</section>
         <section class="box"><h2>Details</h2>${details(message)}</section>
@@ -23,19 +26,32 @@ export function MessagePage({ query }) {
   });
 }
 
+/** @param {ReplayCopy[]} copies @param {boolean} [isCut] */
+function unsentCopies(copies, isCut) {
+  /** @param {ReplayCopy} copy */
+  const line = ({ id, destination, replay_id, status, last_error_code }) =>
+    html`<p><a href=${link("message", { id })}>#${id} to ${destination}</a>, by replay ${replay_id} ${badge(status)} ${last_error_code}</p>`;
+  return [
+    copies.length > 0 && html`<section class="box"><h2>Copies that have not been sent</h2>${copies.map(line)}</section>`,
+    isCut &&
+      html`<p><small>The search for a replay's unsent copies was cut, so some may be missing. Replays lists each one's copies.</small></p>`,
+  ];
+}
+
 /** @param {ShownMessage} message */
 function summary(message) {
-  const { id, message_type, destination, message_group, status, waits_for, holds_group, ahead_id } = message;
+  const { id, message_type, destination, message_group, status, pending_status, waits_for, holds_group, ahead_id } = message;
   // An older admin function doesn't say.
   const [verbs, suffix] = redriveVerbs(message.can_redrive ?? true, message.last_error?.code);
   const error = message.last_error;
   const what = `message #${id}`;
   const isDead = status === "dead";
+  const isLater = pending_status === "scheduled" || pending_status === "retrying";
   const canReplay = status === "dispatched" && !message.replay_id && !message.erased_at && !session().read_only;
   const selected = isDead ? { ids: [id] } : { ids: [id], pending: true };
   return html`
     <section class="box">
-      <h2>${message_type} #${id} to ${destinationLink(destination)} ${badge(status)} ${message.erased_at && badge("erased")}</h2>
+      <h2>${message_type} #${id} to ${destinationLink(destination)} ${badge(isLater ? pending_status : status)} ${message.erased_at && badge("erased")}</h2>
       ${facts({
         "Waits for": waits_for.map(sentence).join(" "),
         "Last error": error && html`<code>${error.code}</code><div>${error.text}</div>`,
@@ -46,6 +62,7 @@ function summary(message) {
         ${canReplay && html`<button onClick=${() => openReplay(what, { row_ids: [id] }, destination)}>Send again</button>`}
         ${status === "dispatched" && message.replay_id && html`<span class="muted">This is a replay's copy. Only its original can be sent again.</span>`}
         ${isDead && buttons(verbs, what, selected, { destination, suffix })}
+        ${isLater && buttons(["Send now"], what, { ...selected, status: pending_status }, { destination })}
         ${status === "pending" && buttons(["Re-route"], what, selected, { destination })}
         ${holds_group && buttons(["Resume"], `group ${message_group}`, { destination, group: message_group ?? "" }, { suffix: "group" })}
         ${isDead && html`<a href=${link("dead", { destination, code: error?.code })}>All with this error</a>`}

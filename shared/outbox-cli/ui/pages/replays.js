@@ -1,11 +1,12 @@
 // The form for a replay by filters, and the list of replays.
 
+import { buttons } from "../action.js";
 import { send, session, useKnownDestinations, useLive } from "../api.js";
 import { Dialog, openDialog, rateField, reasonField, Warnings } from "../dialog.js";
 import { html } from "../libraries.js";
 import { badge, DestinationField, empty, field, loaded, selectionPairs, submitted, table } from "../parts.js";
 import { ended, idsField, openReplay, totals, UNANSWERED } from "../replay.js";
-import { count, counted, time } from "../words.js";
+import { count, counted, link, time } from "../words.js";
 
 const TONES = { running: "info", interrupted: "warn", finished: "good", cancelled: "" };
 
@@ -44,9 +45,9 @@ function Choice({ query }) {
         ${text("Group", "message_group")}
         ${text("Correlation id", "correlation_id")}
         ${text("Sent since", "sent_since", "2h or 2026-11-30T18:00Z")}
-        ${text("Sent until", "sent_until", "now")}
+        ${text("Sent until", "sent_until", "30m")}
         ${text("Enqueued since", "since", "2h or 2026-11-30T18:00Z")}
-        ${text("Enqueued until", "until", "now")}
+        ${text("Enqueued until", "until", "30m")}
         ${text("Read from an archive", "archive", "s3://BUCKET/PREFIX")}
         <${DestinationField} label="Send to" name="to" known=${known} placeholder="the same destination" />
       </div>
@@ -65,7 +66,11 @@ function progress({ state, replayed, rate, reason }) {
 
 /** @type {Column<Replayed>[]} */
 const COLUMNS = [
-  ["Replay", ({ id, state }) => html`${id} ${badge(state, TONES[state])}`],
+  [
+    "Replay",
+    ({ id, state }) =>
+      html`${id} ${badge(state, TONES[state])}<small><a href=${link("search", { replay_id: id })}>Copies of replay ${id}</a></small>`,
+  ],
   ["Selection", (replay) => selectionPairs(replay.selection)],
   ["Reason", ({ reason, actor, started_at }) => html`${reason}<small>${actor}, ${time(started_at)}</small>`],
   ["Copied", progress, "number"],
@@ -76,21 +81,31 @@ const ACTIONS = ["Actions", (replay) => !session().read_only && actions(replay),
 
 /** @param {Replayed} replay */
 function actions({ id, state, rate, selection }) {
+  const destination = selection.to ?? selection.destination;
   /** @type {DialogProps["onConfirm"]} */
   const goOn = ({ rate }, dialog) => ended(send("continue_replay", { id, rate: rate && Number(rate) }, UNANSWERED), dialog);
   /** @type {DialogProps["onConfirm"]} */
   async function cancel({ reason }, { begin }) {
     begin();
-    const { replayed, is_earlier } = await send("cancel_replay", { id, reason });
-    return { text: `Replay ${id} ${is_earlier ? "had already ended" : "was cancelled"} after ${counted(replayed)}.` };
+    const { replayed, is_earlier, unsent_copies: nUnsent } = await send("cancel_replay", { id, reason });
+    const text = `Replay ${id} ${is_earlier ? "had already ended" : "was cancelled"} after ${counted(replayed)}.`;
+    if (!nUnsent) return { text: `${text} ${nUnsent === 0 ? "None of its copies still waits." : "Copies that still wait will be sent."}` };
+    const discard = buttons(
+      ["Discard"],
+      `the waiting copies of replay ${id}`,
+      { replay_id: id, pending: true },
+      { suffix: "the waiting copies", destination },
+    );
+    const waiting = `${count(nUnsent)} ${nUnsent === 1 ? "copy still waits" : "copies still wait"}, and will be sent.`;
+    return { text, tone: "warn", details: html`<p class="actions">${waiting} ${discard}</p>` };
   }
   const continuing = html`
     <${Dialog} title="Continue replay ${id}" effect="It goes on where it stopped, and sends no message twice." verb="Continue" onConfirm=${goOn}>
       ${rateField("Messages a second", rate)}
-      <${Warnings} destination=${selection.to ?? selection.destination} />
+      <${Warnings} destination=${destination} />
     <//>`;
   const cancelling = html`
-    <${Dialog} title="Cancel replay ${id}" effect="It can't be continued afterwards. The copies that it has queued are still sent."
+    <${Dialog} title="Cancel replay ${id}" effect="It can't be continued afterwards. The copies that it has queued are still sent, unless you then discard them."
       verb="Cancel replay" leave="Keep it" isDestructive onConfirm=${cancel}>${reasonField()}<//>`;
   return html`
     ${state === "interrupted" && html`<button aria-label="Continue replay ${id}" onClick=${() => openDialog(continuing)}>Continue</button>`}
