@@ -1,30 +1,35 @@
+// Outbox relay 0.8.0, examples/go/outbox/outbox.go
+// SPDX-License-Identifier: Apache-2.0
+//
+// Copy this file, and pgx.go or sql.go for your driver. It needs Go 1.21 or newer.
+
 // Package outbox enqueues messages in your transaction, and handles each received message once.
-// Copy this file into your project. It needs only pgx 5.
 package outbox
 
 import (
 	"context"
 	"crypto/sha256"
+	"encoding"
 	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
+	"math/rand"
+	"reflect"
+	"regexp"
 	"strings"
 	"time"
-
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgtype"
-	"github.com/jackc/pgx/v5/pgxpool"
 )
 
 // Message is a message to enqueue. The first three fields are required.
 type Message struct {
 	Destination string
 	Type        string
-	Payload     any // A []byte, string or json.RawMessage is used as it is. Anything else becomes JSON.
+	Payload     any // A string, and any slice, array or buffer of bytes, is used as it is. An object becomes JSON.
 
 	IdempotencyKey string // With Type, it gives the message its id. A destination takes each id once.
 	Group          string
@@ -34,16 +39,6 @@ type Message struct {
 	CorrelationID  string
 	Traceparent    string
 	Tracestate     string
-}
-
-// Enqueue stores a message, which the relay sends if tx commits.
-func Enqueue(ctx context.Context, tx pgx.Tx, message Message) error {
-	query, args, err := message.SQL()
-	if err != nil {
-		return err
-	}
-	_, err = tx.Exec(ctx, query, args...)
-	return err
 }
 
 // Keep the casts. In its modes for poolers pgx sends no types, and bytes would be stored as hex.
@@ -60,61 +55,123 @@ const enqueueSQL = `SELECT outbox.enqueue_strict(
 	traceparent    => NULLIF(CAST($10 AS text), ''),
 	tracestate     => NULLIF(CAST($11 AS text), ''))`
 
-// SQL returns the statement that Enqueue runs, for a transaction of database/sql or GORM.
+// SQL returns the statement that enqueues the message. Prefer Enqueue or EnqueueSQL, which take only a transaction.
 func (m Message) SQL() (query string, args []any, err error) {
-	payload, sqlType, err := m.encodePayload()
+	payload, err := encodePayload(m.Payload, m.ContentType)
 	if err != nil {
 		return "", nil, fmt.Errorf("outbox: invalid payload: %w", err)
+	}
+	payloadType := "text"
+	if _, isBytes := payload.([]byte); isBytes {
+		payloadType = "bytea"
 	}
 	headers, err := json.Marshal(m.Headers)
 	if err != nil {
 		return "", nil, fmt.Errorf("outbox: invalid headers: %w", err)
 	}
-	availableAt := pgtype.Timestamptz{Time: m.AvailableAt, Valid: !m.AvailableAt.IsZero()}
+	var availableAt any
+	if !m.AvailableAt.IsZero() {
+		availableAt = m.AvailableAt
+	}
 
-	return fmt.Sprintf(enqueueSQL, sqlType), []any{
+	return fmt.Sprintf(enqueueSQL, payloadType), []any{
 		m.Destination, m.Type, payload, m.IdempotencyKey, m.Group, string(headers), availableAt,
 		m.ContentType, m.CorrelationID, m.Traceparent, m.Tracestate,
 	}, nil
 }
 
-func (m Message) encodePayload() (value any, sqlType string, err error) {
-	switch payload := m.Payload.(type) {
-	case []byte:
-		return payload, "bytea", nil
+// encodePayload returns a string or a []byte.
+func encodePayload(payload any, contentType string) (any, error) {
+	switch text := payload.(type) {
 	case string:
-		return payload, "text", nil
+		return text, nil
 	case json.RawMessage:
-		return string(payload), "text", nil
+		return string(text), nil
 	}
 
-	if m.ContentType != "" && !strings.Contains(strings.ToLower(m.ContentType), "json") {
-		return nil, "", fmt.Errorf("%s needs a []byte or a string, not %T", m.ContentType, m.Payload)
+	value := reflect.ValueOf(payload)
+	for value.Kind() == reflect.Pointer || value.Kind() == reflect.Interface {
+		value = value.Elem()
 	}
-	encoded, err := json.Marshal(m.Payload)
-	if string(encoded) == "null" {
-		return nil, "", errors.New("it is nil")
+	if !value.IsValid() {
+		return nil, errors.New("it is nil")
 	}
-	return string(encoded), "text", err
+	if !value.CanAddr() { // Only a pointer has all of the type's methods.
+		copied := reflect.New(value.Type()).Elem()
+		copied.Set(value)
+		value = copied
+	}
+	pointer := value.Addr().Interface()
+
+	wantsJSON := allowsJSON(contentType)
+	if wantsJSON && definesJSON(value.Type()) {
+		return marshal(pointer)
+	}
+	switch value.Kind() {
+	case reflect.Slice, reflect.Array:
+		if element := value.Type().Elem(); element.Kind() == reflect.Uint8 && !definesJSON(element) {
+			return value.Bytes(), nil
+		}
+	case reflect.String:
+		if !wantsJSON {
+			return value.String(), nil
+		}
+		if jsonStart.MatchString(value.String()) && json.Valid([]byte(value.String())) {
+			return nil, fmt.Errorf("the JSON in a %T would be quoted again: convert it to a string", payload)
+		}
+	}
+	switch stream := pointer.(type) {
+	case io.Reader, io.Writer:
+		if buffer, ok := stream.(interface{ Bytes() []byte }); ok {
+			return buffer.Bytes(), nil
+		}
+		return nil, fmt.Errorf("%T is a stream: pass its contents as a []byte or a string", payload)
+	}
+
+	if !wantsJSON {
+		return nil, fmt.Errorf("%s needs a []byte or a string, not %T", contentType, payload)
+	}
+	if hidesItsFields(value.Type()) {
+		return nil, fmt.Errorf("%T has no exported field, so it would be stored as {}", payload)
+	}
+	return marshal(payload)
 }
 
-// Enqueued returns the messages that tx has enqueued, with their headers as attributes.
-// Use it only in tests, because it scans the whole table.
-func Enqueued(ctx context.Context, tx pgx.Tx, destination string) ([]Received, error) {
-	rows, err := tx.Query(ctx, `
-		SELECT payload, headers || jsonb_build_object('message_id', message_id, 'message_type', message_type)
-		FROM outbox.enqueued_in_transaction() WHERE destination = $1`, destination)
-	if err != nil {
-		return nil, err
+var jsonStart = regexp.MustCompile(`^\s*[{\[]`)
+
+func allowsJSON(contentType string) bool {
+	mediaType, _, _ := strings.Cut(strings.ToLower(contentType), ";")
+	return contentType == "" || strings.Contains(mediaType, "json") && !strings.Contains(mediaType, "bjson") // UBJSON is binary.
+}
+
+func definesJSON(kind reflect.Type) bool {
+	switch reflect.New(kind).Interface().(type) {
+	case json.Marshaler, encoding.TextMarshaler:
+		return true
 	}
-	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (Received, error) {
-		var body string
-		var attributes map[string]string
-		if err := row.Scan(&body, &attributes); err != nil {
-			return Received{}, err
+	return false
+}
+
+func hidesItsFields(kind reflect.Type) bool {
+	if kind.Kind() != reflect.Struct {
+		return false
+	}
+	hasData := false
+	for _, field := range reflect.VisibleFields(kind) {
+		if field.IsExported() {
+			return false
 		}
-		return Read(body, attributes)
-	})
+		hasData = hasData || field.Type.Size() > 0
+	}
+	return hasData
+}
+
+func marshal(payload any) (string, error) {
+	encoded, err := json.Marshal(payload)
+	if string(encoded) == "null" {
+		return "", errors.New("it is nil")
+	}
+	return string(encoded), err
 }
 
 // Received is a message from a queue.
@@ -125,16 +182,10 @@ type Received struct {
 	Attributes map[string]string
 }
 
-// Read decodes the body and the message attributes of an SQS message.
+// Read decodes the body and the message attributes of an SQS message. It refuses a body that only wraps the payload.
 func Read(body string, attributes map[string]string) (Received, error) {
-	if attributes["message_id"] == "" {
-		return Received{}, errors.New("outbox: no attribute message_id: request all attributes, and use raw delivery behind a topic")
-	}
-	if attributes["ExtendedPayloadSize"] != "" {
-		return Received{}, errors.New("outbox: the body is in S3: fetch it, and remove the attribute ExtendedPayloadSize")
-	}
-	if attributes["content_type"] == "application/cloudevents+json" {
-		return Received{}, errors.New("outbox: the body is a CloudEvent: unwrap it, and remove the attribute content_type")
+	if advice := adviceIfWrapped(body, attributes); advice != "" {
+		return Received{}, errors.New("outbox: " + advice)
 	}
 
 	message := Received{
@@ -143,10 +194,13 @@ func Read(body string, attributes map[string]string) (Received, error) {
 		Body:       []byte(body),
 		Attributes: maps.Clone(attributes),
 	}
+	if id, err := canonicalID(message.ID); err == nil { // Handling refuses any other id.
+		message.ID = id
+	}
 	if attributes["content_transfer_encoding"] == "base64" {
 		decoded, err := base64.StdEncoding.DecodeString(body)
-		if err != nil {
-			return Received{}, fmt.Errorf("outbox: invalid body: %w", err)
+		if err != nil || base64.StdEncoding.EncodeToString(decoded) != body {
+			return Received{}, errors.New("outbox: the body is not valid base64")
 		}
 		message.Body = decoded
 		delete(message.Attributes, "content_transfer_encoding")
@@ -154,73 +208,209 @@ func Read(body string, attributes map[string]string) (Received, error) {
 	return message, nil
 }
 
-// inboxID includes the source, because two outboxes may use the same message id.
-func (r Received) inboxID() (pgtype.UUID, error) {
-	var id pgtype.UUID
-	if id.Scan(r.ID) != nil {
-		return id, errors.New("outbox: message_id is not a UUID")
+var (
+	busEvent     = regexp.MustCompile(`"detail-type"\s*:|"(metadata|_outbox)"\s*:\s*\{[^{}]*"message_id"`)
+	notification = regexp.MustCompile(`"Type"\s*:\s*"Notification"`)
+	// The relay's CloudEvents envelope. Beside eight headers, SQS has no room for its attribute content_type.
+	envelope = regexp.MustCompile(`^\{"specversion":"1\.0","id":"([^"]*)","source":"(/outbox/|.*?"time":"[^"]*\.\d{6}Z")`)
+)
+
+func adviceIfWrapped(body string, attributes map[string]string) string {
+	const cloudEvent = "the body is a CloudEvent: unwrap it, and set the attributes message_id and content_type from its fields"
+
+	if attributes["message_id"] == "" {
+		switch {
+		case busEvent.MatchString(body):
+			return "the body is an event from a bus: take the payload and the attributes from its detail"
+		case notification.MatchString(body):
+			return "the body is an SNS notification: turn on raw delivery for the subscription"
+		case strings.Contains(body, `"specversion"`):
+			return cloudEvent
+		}
+		return "no attribute message_id: request all attributes. Behind a topic, only raw delivery has them"
 	}
-	if source := r.Attributes["outbox_source"]; source != "" && source != "default" {
-		hash := sha256.Sum256([]byte(source + ":" + id.String()))
-		copy(id.Bytes[:], hash[:])
+	if attributes["ExtendedPayloadSize"] != "" {
+		return "the body is in S3: fetch it, and remove the attribute ExtendedPayloadSize"
+	}
+	switch attributes["content_type"] {
+	case "application/cloudevents+json":
+		return cloudEvent
+	case "":
+		if match := envelope.FindStringSubmatch(body); match != nil && match[1] == attributes["message_id"] {
+			return cloudEvent
+		}
+	}
+	return ""
+}
+
+var uuidPattern = regexp.MustCompile(`^(?:urn:uuid:|\{)?([[:xdigit:]]{8})-?([[:xdigit:]]{4})-?([[:xdigit:]]{4})-?([[:xdigit:]]{4})-?([[:xdigit:]]{12})\}?$`)
+
+func canonicalID(id string) (string, error) {
+	parts := uuidPattern.FindStringSubmatch(id)
+	if parts == nil {
+		return "", errors.New("outbox: message_id is not a UUID: check whether another sender uses this queue")
+	}
+	return strings.ToLower(strings.Join(parts[1:], "-")), nil
+}
+
+// The rest of this file is for pgx.go and sql.go.
+
+const enqueuedSQL = `SELECT payload, headers || jsonb_build_object('message_id', message_id, 'message_type', message_type)
+	FROM outbox.enqueued_in_transaction() WHERE destination = $1`
+
+type row interface {
+	Scan(targets ...any) error
+}
+
+type rows interface {
+	row
+	Next() bool
+	Err() error
+}
+
+func readEnqueued(stored rows) ([]Received, error) {
+	messages := []Received{}
+	for stored.Next() {
+		var body, headers string
+		var attributes map[string]string
+		if err := stored.Scan(&body, &headers); err != nil {
+			return nil, err
+		}
+		if err := json.Unmarshal([]byte(headers), &attributes); err != nil {
+			return nil, err
+		}
+		message, err := Read(body, attributes)
+		if err != nil {
+			return nil, err
+		}
+		messages = append(messages, message)
+	}
+	return messages, stored.Err()
+}
+
+// A session is a connection that is taken from a driver's pool for one message.
+type session interface {
+	// transact commits if work returns nil, and otherwise rolls back. Meanwhile, exec and queryRow use its transaction.
+	transact(ctx context.Context, work func() error) error
+	exec(ctx context.Context, query string, args ...any) error
+	queryRow(ctx context.Context, query string, args ...any) row
+	// queryOutside uses the connection after the transaction has ended.
+	queryOutside(ctx context.Context, query string) row
+	// purge runs purgeSQL in a transaction of its own, at READ COMMITTED.
+	purge(ctx context.Context) error
+	// discard closes the connection, so that the pool opens another.
+	discard(ctx context.Context)
+}
+
+// With this key, lambda.go puts a function into the context that runs first in the message's transaction.
+type prepareKey struct{}
+
+// An unavailableError means that the database could not be reached, or has become a replica.
+type unavailableError struct{ error }
+
+func (e unavailableError) Unwrap() error { return e.error }
+
+// An earlyError happened before the handler ran, so its text has no payload.
+type earlyError struct{ error }
+
+func (e earlyError) Unwrap() error { return e.error }
+
+func connectError(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return err
+	}
+	return unavailableError{earlyError{err}}
+}
+
+// inboxID includes the source, because two outboxes may use the same message id.
+func inboxID(consumer string, message Received) (string, error) {
+	if strings.TrimSpace(consumer) == "" {
+		return "", earlyError{errors.New(`outbox: consumer must be a name, such as "billing"`)}
+	}
+	id, err := canonicalID(message.ID)
+	if err != nil {
+		return "", earlyError{err}
+	}
+	if source := message.Attributes["outbox_source"]; source != "" && source != "default" {
+		hash := sha256.Sum256([]byte(source + ":" + id))
+		return canonicalID(hex.EncodeToString(hash[:16]))
 	}
 	return id, nil
+}
+
+// handleOnce returns nil only if the handler's work is committed, now or earlier.
+func handleOnce(ctx context.Context, db session, consumer, id string, handler func() error) error {
+	err := db.transact(ctx, func() error {
+		isNew, err := receive(ctx, db, consumer, id)
+		if err != nil {
+			return earlyError{err}
+		}
+		if !isNew {
+			return nil
+		}
+		if err := handler(); err != nil {
+			return err
+		}
+		if err := db.exec(ctx, "CLOSE outbox_inbox"); err != nil {
+			return fmt.Errorf("outbox: cannot commit the handler's work: %w", err)
+		}
+		return nil
+	})
+	if err != nil {
+		return discardIfUnusable(ctx, db, err)
+	}
+	if rand.Intn(100) == 0 {
+		purgeInbox(ctx, db)
+	}
+	return nil
 }
 
 // The guard makes any commit fail until CLOSE outbox_inbox, so a handler cannot commit half of its work.
 const receiveSQL = `SELECT outbox.receive_for(CAST($1 AS text), CAST($2 AS uuid), interval '70 days', guard => true)`
 
-// Handle runs handler in a new transaction, unless this consumer has already handled the message.
-// It returns nil only if the handler's work is committed, now or earlier. Only then delete the message.
-func Handle(ctx context.Context, pool *pgxpool.Pool, consumer string, message Received, handler func(pgx.Tx) error) error {
-	if strings.TrimSpace(consumer) == "" {
-		return errors.New(`outbox: consumer must be a name, such as "billing"`)
+func receive(ctx context.Context, db session, consumer, id string) (isNew bool, err error) {
+	if prepare, ok := ctx.Value(prepareKey{}).(func(context.Context, session) error); ok {
+		if err := prepare(ctx, db); err != nil {
+			return false, err
+		}
 	}
-	id, err := message.inboxID()
-	if err != nil {
-		return err
-	}
-
-	tx, err := pool.Begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback(ctx) }() // If that fails, pgx closes the connection.
-
-	var isNew bool
-	if err := tx.QueryRow(ctx, receiveSQL, consumer, id).Scan(&isNew); err != nil {
-		return err
-	}
-	if !isNew {
-		return nil
-	}
-
-	if err := handler(tx); err != nil {
-		return err
-	}
-	if _, err := tx.Exec(ctx, "CLOSE outbox_inbox"); err != nil {
-		return fmt.Errorf("outbox: cannot commit the handler's work: %w", err)
-	}
-	if err := tx.Commit(ctx); err != nil {
-		return err
-	}
-
-	if rand.IntN(100) == 0 {
-		purgeInbox(ctx, pool)
-	}
-	return nil
+	err = db.queryRow(ctx, receiveSQL, consumer, id).Scan(&isNew)
+	return isNew, err
 }
 
+// After a failover, a pool would keep its connections to the old primary, and every message would fail.
+func discardIfUnusable(ctx context.Context, db session, failure error) error {
+	if ctx.Err() != nil { // The driver decides what a cancellation leaves of its connection.
+		return failure
+	}
+	var readOnly string
+	if err := db.queryOutside(ctx, "SHOW transaction_read_only").Scan(&readOnly); err == nil && readOnly == "off" {
+		return failure
+	}
+	db.discard(ctx)
+
+	if sqlState(failure) == "34000" { // The handler has ended the transaction, after which lib/pq gives up a sound connection.
+		return failure
+	}
+	return unavailableError{failure}
+}
+
+func sqlState(err error) string {
+	var databaseError interface{ SQLState() string }
+	if errors.As(err, &databaseError) {
+		return databaseError.SQLState()
+	}
+	return ""
+}
+
+const purgeSQL = "SELECT outbox.purge_inbox()"
+
 // purgeInbox deletes some expired inbox rows. It never fails a message.
-func purgeInbox(ctx context.Context, pool *pgxpool.Pool) {
+func purgeInbox(ctx context.Context, db session) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 
-	err := pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, "SELECT outbox.purge_inbox()")
-		return err
-	})
-	if err != nil {
+	if err := db.purge(ctx); err != nil {
 		slog.WarnContext(ctx, "could not delete expired inbox rows", "error", err)
 	}
 }

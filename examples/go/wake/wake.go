@@ -1,3 +1,8 @@
+// Outbox relay 0.8.0, examples/go/wake/wake.go
+// SPDX-License-Identifier: Apache-2.0
+//
+// Copy this file if your stack uses wakes. It needs the AWS SDK for Go v2.
+
 // Package wake wakes the relay after a commit, so that a message does not wait for the timer.
 package wake
 
@@ -18,7 +23,7 @@ import (
 
 var sourceName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,63}$`)
 
-// Waker wakes the relay after a commit. Copy this file, and set OUTBOX_WAKE_QUEUE_URL. The zero value is ready to use.
+// Waker wakes the relay after a commit. Set OUTBOX_WAKE_QUEUE_URL. The zero value is ready to use.
 type Waker struct {
 	mutex       sync.Mutex
 	last        chan struct{}   // Closed when the latest round is done.

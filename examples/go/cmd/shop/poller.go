@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+	"unicode/utf8"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
@@ -59,7 +60,7 @@ func attributesOf(record types.Message) map[string]string {
 	for name, value := range record.MessageAttributes {
 		if value.StringValue != nil {
 			attributes[name] = *value.StringValue
-		} else {
+		} else if utf8.Valid(value.BinaryValue) {
 			attributes[name] = string(value.BinaryValue)
 		}
 	}

@@ -46,3 +46,31 @@ func TestGORMEnqueuesOnlyInATransactionThatCommits(t *testing.T) {
 		})
 	}
 }
+
+func TestAGORMHandlersModelsHooksAndNestedTransactionsShareTheInboxsTransaction(t *testing.T) {
+	pool, declined := connect(t), errors.New("declined")
+	for _, prepare := range []bool{false, true} {
+		db, received := openGORM(t, &gorm.Config{PrepareStmt: prepare}), Received{ID: newID()}
+		message := Message{Destination: "orders", Type: "t", Payload: 1, CorrelationID: received.ID}
+		create := func(tx *gorm.DB) error { return tx.Create(&receipt{Content: []byte{1}, message: message}).Error }
+		deliver := func(result error) error {
+			return HandleGORM(t.Context(), db, nil, "billing", received, func(tx *gorm.DB) error {
+				must(t, create(tx))
+				must(t, tx.Transaction(create))
+				equal(t, tx.Transaction(func(savepoint *gorm.DB) error { must(t, create(savepoint)); return declined }), declined)
+				return result
+			})
+		}
+		stored := "outbox.message WHERE correlation_id = $1"
+
+		equal(t, deliver(declined), declined)
+		equal(t, count(t, pool, stored, received.ID), 0)
+
+		must(t, deliver(nil))
+		must(t, deliver(nil))
+		equal(t, count(t, pool, stored, received.ID), 2)
+		if EnqueueGORM(db, message) == nil {
+			t.Fatal("db has kept the transaction")
+		}
+	}
+}

@@ -1,0 +1,171 @@
+// Outbox relay 0.8.0, examples/go/outbox/lambda.go
+// SPDX-License-Identifier: Apache-2.0
+//
+// Copy this file beside outbox.go if you consume an SQS queue in Lambda. It needs aws-lambda-go 1.28 or newer.
+
+package outbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/aws/aws-lambda-go/events"
+)
+
+// Work stops this long before Lambda's timeout, so that the failures are still reported.
+const deadlineMargin = 2 * time.Second
+
+// Consume calls handle for each message of a batch, and returns the ones that SQS must deliver again.
+// Turn on ReportBatchItemFailures in the trigger, or Lambda deletes those too. In handle, pass ctx on to Handle or HandleSQL.
+//
+// On a FIFO queue, no message overtakes a failed one of its group. At the deadline, or if the database is unavailable,
+// the rest of the batch is not tried.
+func Consume(ctx context.Context, event events.SQSEvent, handle func(context.Context, Received) error) (events.SQSEventResponse, error) {
+	response := events.SQSEventResponse{BatchItemFailures: []events.SQSBatchItemFailure{}}
+	if event.Records == nil || slices.ContainsFunc(event.Records, func(record events.SQSMessage) bool { return record.MessageId == "" }) {
+		return response, errors.New("outbox: not an SQS event: check the function's trigger")
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-deadlineMargin))
+		defer cancel()
+		ctx = context.WithValue(ctx, prepareKey{}, limitTime)
+	}
+
+	failedGroups := map[string]bool{}
+	isUnavailable, notTried := false, 0
+	for _, record := range event.Records {
+		group, isFIFO := record.Attributes["MessageGroupId"], strings.HasSuffix(record.EventSourceARN, ".fifo")
+
+		if isUnavailable || isOver(ctx) || isFIFO && failedGroups[group] {
+			notTried++
+		} else if err := try(context.WithValue(ctx, groupKey{}, group), record, handle); err != nil {
+			slog.ErrorContext(ctx, "could not handle a message", "sqs_message_id", record.MessageId, "error", withoutPayload(err))
+			failedGroups[group] = true
+			isUnavailable = errors.As(err, &unavailableError{})
+		} else {
+			continue
+		}
+		response.BatchItemFailures = append(response.BatchItemFailures, events.SQSBatchItemFailure{ItemIdentifier: record.MessageId})
+	}
+	if notTried > 0 {
+		slog.WarnContext(ctx, "left messages for the next delivery", "count", notTried, "out_of_time", isOver(ctx))
+	}
+	return response, nil
+}
+
+type groupKey struct{}
+
+// MessageGroup returns the SQS group of the message that Consume has passed with ctx, if it has one.
+func MessageGroup(ctx context.Context) string {
+	group, _ := ctx.Value(groupKey{}).(string)
+	return group
+}
+
+// Postgres may reach the deadline just before ctx reports it.
+func isOver(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
+}
+
+// try returns at the deadline, even if the handler ignores ctx. Its transaction can then no longer commit.
+func try(ctx context.Context, record events.SQSMessage, handle func(context.Context, Received) error) error {
+	message, err := readRecord(record)
+	if err != nil {
+		return earlyError{err}
+	}
+
+	result := make(chan error, 1)
+	go func() {
+		defer func() {
+			if cause := recover(); cause != nil {
+				result <- panicError{fmt.Errorf("panic of type %T\n%s", cause, debug.Stack())}
+			}
+		}()
+		result <- handle(ctx, message)
+	}()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+type panicError struct{ error }
+
+func readRecord(record events.SQSMessage) (Received, error) {
+	if record.Body == "" {
+		return Received{}, errors.New("outbox: the record has no body")
+	}
+	attributes := map[string]string{}
+	for name, value := range record.MessageAttributes {
+		if value.StringValue != nil {
+			attributes[name] = *value.StringValue
+		} else if utf8.Valid(value.BinaryValue) {
+			attributes[name] = string(value.BinaryValue)
+		}
+	}
+	message, err := Read(record.Body, attributes)
+	if err == nil {
+		_, err = canonicalID(message.ID)
+	}
+	return message, err
+}
+
+// The text of a handler's error may quote the payload, so only its type is logged.
+func withoutPayload(err error) string {
+	var early earlyError
+	var panicked panicError
+	switch {
+	case errors.As(err, &early):
+		return early.Error()
+	case errors.As(err, &panicked):
+		return panicked.Error()
+	case errors.Is(err, context.DeadlineExceeded):
+		return "deadline reached: raise the timeout or lower the batch size"
+	case sqlState(err) != "":
+		return "SQLSTATE " + sqlState(err)
+	}
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	return fmt.Sprintf("%T", err)
+}
+
+const (
+	hasLimitTimeSQL = `SELECT has_function_privilege(to_regprocedure('outbox.limit_time(integer, integer, integer)'), 'EXECUTE') IS TRUE`
+	limitTimeSQL    = `SELECT outbox.limit_time(CAST($1 AS integer), CAST($2 AS integer), CAST($1 AS integer))`
+	// The same for schema 23. Unlike the function, it pins a connection of RDS Proxy.
+	lowerTimeoutsSQL = `SELECT set_config(name, CAST(most AS text), true)
+		FROM (VALUES ('statement_timeout', CAST($1 AS integer)), ('lock_timeout', CAST($2 AS integer)),
+		             ('idle_in_transaction_session_timeout', CAST($1 AS integer))) AS timeout (name, most)
+		WHERE extract(epoch FROM CAST(current_setting(name) AS interval)) * 1000 NOT BETWEEN 1 AND most`
+)
+
+// limitTime gives Postgres the deadline, so that it ends what a frozen function leaves open. It raises no timeout.
+func limitTime(ctx context.Context, db session) error {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return nil
+	}
+	var hasFunction bool
+	if err := db.queryRow(ctx, hasLimitTimeSQL).Scan(&hasFunction); err != nil {
+		return err
+	}
+	query := lowerTimeoutsSQL
+	if hasFunction {
+		query = limitTimeSQL
+	}
+	left := min(max(time.Until(deadline).Milliseconds()+1, 2), math.MaxInt32) // Zero would mean no limit.
+	// A duplicate that waits for a lock must leave time for the other messages.
+	return db.exec(ctx, query, left, left/2)
+}
