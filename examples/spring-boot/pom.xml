@@ -47,6 +47,18 @@
       <artifactId>spring-cloud-aws-starter-sqs</artifactId>
       <version>4.1.0</version>
     </dependency>
+
+    <!-- Only for Lambda -->
+    <dependency>
+      <groupId>com.amazonaws</groupId>
+      <artifactId>aws-lambda-java-core</artifactId>
+      <version>1.4.0</version>
+    </dependency>
+    <dependency>
+      <groupId>com.amazonaws</groupId>
+      <artifactId>aws-lambda-java-events</artifactId>
+      <version>3.16.1</version>
+    </dependency>
   </dependencies>
 
   <build>

@@ -22,12 +22,13 @@ class Billing {
 
   @SqsListener("${ORDERS_QUEUE_URL}")
   void on(String body, @Headers Map<String, Object> headers) {
-    inbox.handle("billing", headers, () -> bill(json.readValue(body, Order.Placed.class)));
+    byte[] payload = Inbox.read(body, headers);
+    inbox.handle("billing", headers, () -> bill(payload));
   }
 
-  private void bill(Order.Placed order) {
+  void bill(byte[] payload) {
     jdbc.sql("INSERT INTO invoice VALUES (:orderId, :customer, :cents)")
-        .paramSource(order)
+        .paramSource(json.readValue(payload, Order.Placed.class))
         .update();
   }
 }

@@ -9,12 +9,16 @@ import java.io.IOException;
 import java.time.Duration;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.UnexpectedRollbackException;
+import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
+import software.amazon.awssdk.services.sqs.model.MessageAttributeValue;
 
 class InboxTest extends DatabaseTest {
   private static final String ID = "6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d";
@@ -117,6 +121,40 @@ class InboxTest extends DatabaseTest {
     var failure = failureAfterWork(() -> execute("SELECT pg_terminate_backend(pg_backend_pid())"));
 
     assertThat(failure).hasMessageContaining("pg_terminate_backend");
+  }
+
+  @Test
+  void atSerializableNoUpdateIsLost() {
+    placeOrder(1);
+    var serializable = new DefaultTransactionDefinition();
+    serializable.setIsolationLevel(TransactionDefinition.ISOLATION_SERIALIZABLE);
+    Runnable addOneElsewhere = () -> execute("UPDATE shop_order SET cents = cents + 1");
+    Inbox.Handler<Exception> addOne =
+        () -> {
+          int cents = jdbc.sql("SELECT cents FROM shop_order").query(Integer.class).single();
+          CompletableFuture.runAsync(addOneElsewhere).get();
+          inTransaction(() -> execute("UPDATE shop_order SET cents = " + (cents + 1)));
+        };
+
+    assertThatThrownBy(() -> inbox.handle("billing", HEADERS, serializable, addOne))
+        .hasStackTraceContaining("could not serialize");
+    assertThat(count("outbox.inbox")).isZero();
+  }
+
+  @Test
+  void aDefinitionWithoutATransactionIsRefused() {
+    var supports = new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_SUPPORTS);
+
+    assertThatThrownBy(() -> inbox.handle("billing", HEADERS, supports, this::work))
+        .hasMessageContaining("must begin a transaction");
+  }
+
+  @Test
+  void theSdksAttributesAreRefusedWithAdvice() {
+    var headers = Map.of("message_id", MessageAttributeValue.builder().stringValue(ID).build());
+
+    assertThatThrownBy(() -> inbox.handle("billing", headers, this::work))
+        .hasMessageContaining("must be text");
   }
 
   @Test

@@ -1,18 +1,32 @@
+// Outbox relay 0.8.0, examples/spring-boot/src/main/java/com/example/shop/outbox/Outbox.java
+// SPDX-License-Identifier: Apache-2.0
+
 package com.example.shop.outbox;
 
+import java.io.ByteArrayOutputStream;
+import java.io.Closeable;
+import java.io.StringWriter;
+import java.lang.reflect.Modifier;
+import java.nio.Buffer;
+import java.nio.ByteBuffer;
+import java.sql.Blob;
+import java.sql.Clob;
 import java.time.Duration;
-import java.util.HashMap;
-import java.util.Map;
-import java.util.Objects;
+import java.util.*;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.context.annotation.Lazy;
 import org.springframework.context.event.EventListener;
+import org.springframework.core.io.InputStreamSource;
+import org.springframework.core.io.buffer.DataBuffer;
 import org.springframework.jdbc.core.simple.JdbcClient;
+import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.stereotype.Component;
 import org.springframework.transaction.*;
 import org.springframework.transaction.support.*;
 import tools.jackson.databind.ObjectMapper;
+import tools.jackson.databind.SerializationFeature;
 
 /** Enqueues messages in the caller's transaction. Copy this file. */
 @Component
@@ -32,6 +46,7 @@ public class Outbox {
       """;
   private static final ObjectMapper PLAIN_JSON = new ObjectMapper();
 
+  private final DataSource dataSource;
   private final JdbcClient jdbc;
   private final ObjectMapper json;
   private final PlatformTransactionManager manager;
@@ -42,6 +57,10 @@ public class Outbox {
       ObjectMapper json,
       PlatformTransactionManager manager,
       ApplicationEventPublisher events) {
+    this.dataSource = // A transaction manager unwraps this proxy too.
+        dataSource instanceof TransactionAwareDataSourceProxy proxy
+            ? proxy.getTargetDataSource()
+            : dataSource;
     this.jdbc = JdbcClient.create(dataSource); // The JdbcClient bean may use another data source.
     this.json = json;
     this.manager = manager;
@@ -56,17 +75,21 @@ public class Outbox {
 
   /** The same for a message with options. */
   public long enqueue(Message message) {
-    currentTransaction().hasMessages = true;
+    var transaction = currentTransaction();
+    if (!transaction.isOnDataSource) {
+      throw new IllegalTransactionStateException(
+          "the primary transaction manager must manage the primary DataSource");
+    }
+    transaction.hasMessages = true;
     if (message.group != null) { // JPA delays the UPDATE whose row lock keeps the group in order.
       new TransactionTemplate(manager).executeWithoutResult(TransactionStatus::flush);
     }
 
-    Object payload = message.payload;
-    boolean isEncoded = payload instanceof byte[] || payload instanceof String;
+    Object payload = Payloads.encode(message.payload, message.contentType, json);
     return jdbc.sql(ENQUEUE.formatted(payload instanceof byte[] ? "bytea" : "text"))
         .param("destination", message.destination)
         .param("type", message.type)
-        .param("payload", isEncoded ? payload : json.writeValueAsString(payload))
+        .param("payload", payload)
         .param("key", message.key)
         .param("group", message.group)
         .param("headers", PLAIN_JSON.writeValueAsString(message.headers))
@@ -90,7 +113,7 @@ public class Outbox {
   /** Published after the commit of a transaction that has enqueued messages. */
   public record Committed() {}
 
-  /** A payload of type String or byte[] is sent as it is. Any other becomes JSON. */
+  /** Text, and an array or buffer of bytes, is sent as it is. An object becomes JSON. */
   public static final class Message {
     private final String destination, type;
     private final Object payload;
@@ -135,6 +158,92 @@ public class Outbox {
     }
   }
 
+  /** Jackson would turn a holder of bytes or text into base64, {} or a list of its getters. */
+  private static final class Payloads {
+    private static final List<Class<?>> STREAMS =
+        List.of(
+            Closeable.class,
+            Buffer.class,
+            InputStreamSource.class,
+            DataBuffer.class,
+            Blob.class,
+            Clob.class);
+    private static final Set<String> HOLDERS_OF_BYTES = // By name, because you may not have them.
+        Set.of(
+            "com.google.protobuf.ByteString",
+            "io.netty.buffer.ByteBuf",
+            "okio.ByteString",
+            "software.amazon.awssdk.core.BytesWrapper");
+    private static final String JACKSON_2_TREE = "com.fasterxml.jackson.databind.JsonNode";
+
+    /** Returns a String or a byte[]. */
+    static Object encode(Object payload, String contentType, ObjectMapper json) {
+      if (payload instanceof byte[]) {
+        return payload;
+      } else if (payload instanceof CharSequence || payload instanceof StringWriter) {
+        return payload.toString();
+      } else if (payload instanceof char[] text) {
+        return new String(text);
+      } else if (payload instanceof ByteArrayOutputStream buffer) {
+        return buffer.toByteArray();
+      } else if (payload instanceof ByteBuffer buffer) {
+        var bytes = new byte[buffer.remaining()];
+        buffer.duplicate().get(bytes); // A retry can pass the same buffer again.
+        return bytes;
+      } else if (payload instanceof Byte[] boxed) {
+        var bytes = ByteBuffer.allocate(boxed.length);
+        Stream.of(boxed).forEach(bytes::put);
+        return bytes.array();
+      }
+      return toJson(payload, contentType, json);
+    }
+
+    private static String toJson(Object payload, String contentType, ObjectMapper json) {
+      if (STREAMS.stream().anyMatch(type -> type.isInstance(payload))
+          || classesOf(payload).map(Class::getName).anyMatch(HOLDERS_OF_BYTES::contains)) {
+        throw refusal(payload, "would lose its contents as JSON");
+      }
+      if (contentType != null && !allowsJson(contentType)) {
+        throw refusal(payload, "would become JSON, which is not " + contentType);
+      }
+      if (classesOf(payload).map(Class::getName).anyMatch(JACKSON_2_TREE::equals)) {
+        return payload.toString();
+      }
+
+      String text = json.writeValueAsString(payload);
+      if (text.equals("{}") && hasFields(payload)) {
+        try {
+          json.writer().with(SerializationFeature.FAIL_ON_EMPTY_BEANS).writeValueAsString(payload);
+        } catch (RuntimeException noProperties) {
+          throw refusal(payload, "has no property that Jackson can see");
+        }
+      }
+      return text;
+    }
+
+    private static boolean allowsJson(String contentType) {
+      String type = contentType.split(";", 2)[0].strip().toLowerCase(Locale.ROOT);
+      boolean isBinaryJson = type.contains("bjson");
+      return type.equals("text/plain") || type.contains("json") && !isBinaryJson;
+    }
+
+    private static boolean hasFields(Object payload) {
+      return classesOf(payload)
+          .flatMap(type -> Stream.of(type.getDeclaredFields()))
+          .anyMatch(field -> !Modifier.isStatic(field.getModifiers()) && !field.isSynthetic());
+    }
+
+    private static Stream<Class<?>> classesOf(Object payload) {
+      return Stream.iterate(payload.getClass(), Objects::nonNull, Class::getSuperclass);
+    }
+
+    private static IllegalArgumentException refusal(Object payload, String problem) {
+      return new IllegalArgumentException(
+          "a payload of type %s %s: pass a byte[] or a String"
+              .formatted(payload.getClass().getName(), problem));
+    }
+  }
+
   private static Transaction currentTransaction() {
     if (TransactionSynchronizationManager.isSynchronizationActive()) {
       for (var each : TransactionSynchronizationManager.getSynchronizations()) {
@@ -158,6 +267,10 @@ public class Outbox {
   }
 
   private class Transaction implements TransactionSynchronization {
+    // Checked as it begins, because any later query binds a connection of its own. JTA binds none.
+    final boolean isOnDataSource =
+        !(manager instanceof ResourceTransactionManager)
+            || TransactionSynchronizationManager.hasResource(dataSource);
     boolean isOpen = true;
     boolean hasMessages;
 
