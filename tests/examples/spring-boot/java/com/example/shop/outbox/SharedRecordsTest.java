@@ -131,8 +131,7 @@ class SharedRecordsTest extends LambdaTest {
     try {
       var result = invoke(event, 60_000, handler);
       return result.reported().isEmpty() ? "" : result.log().toString();
-    } catch (
-        RuntimeException refusal) { // Only its first line says why.
+    } catch (RuntimeException refusal) { // Only its first line says why.
       return refusal.getMessage().lines().findFirst().orElseThrow();
     }
   }
