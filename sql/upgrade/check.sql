@@ -149,7 +149,7 @@ IF found_version BETWEEN 12 AND 15 THEN
         RAISE object_not_in_prerequisite_state USING
             MESSAGE = 'the upgrade would let these roles read payloads, so it has changed nothing: ' || would_gain,
             HINT = 'To allow that, grant them SELECT on outbox.payload. Otherwise limit their SELECT on outbox.message to other columns. '
-                   'Then migrate again.';
+                || 'Then migrate again.';
     END IF;
 END IF;
 
