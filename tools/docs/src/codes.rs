@@ -62,6 +62,16 @@ fn codes(rows: &[Row]) -> String {
 }
 
 fn sentence(text: &str) -> String {
+    let text = text.split(' ').map(linked).collect::<Vec<_>>().join(" ");
     let (first, rest) = text.split_at(text.ceil_char_boundary(1));
     format!("{}{rest}.", first.to_uppercase())
+}
+
+/// The programs print a page's path from the repository's root. Here, it becomes a link.
+fn linked(word: &str) -> String {
+    let path = word.trim_matches(['(', ')', ',', ';', '.']);
+    match path.strip_prefix("docs/") {
+        Some(page) => word.replace(path, &format!("[{path}](../{page})")),
+        None => word.to_owned(),
+    }
 }
