@@ -155,6 +155,10 @@ impl Process {
         Ok(self.stdin.write_all(b"start\n").await?)
     }
 
+    pub(crate) fn id(&self) -> anyhow::Result<String> {
+        Ok(self.child.id().context("the peer has ended")?.to_string())
+    }
+
     /// Kills the peer. Fails if it had already exited, which would make its figures invalid.
     pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
         if let Some(status) = self.child.try_wait()? {

@@ -85,6 +85,10 @@ impl Programs {
 pub(crate) struct Service(Child);
 
 impl Service {
+    pub(crate) fn id(&self) -> anyhow::Result<String> {
+        Ok(self.0.id().context("the relay has ended")?.to_string())
+    }
+
     /// Sends the signal of that name, unless it has ended.
     pub(crate) async fn signal(&self, name: &str) -> anyhow::Result<()> {
         if let Some(id) = self.0.id() {

@@ -4,11 +4,13 @@
 use std::time::{Duration, Instant};
 
 use super::Bench;
-use super::system::{Setup, System};
+use super::database_load::cpu;
+use super::system::{DATABASE, Setup, System};
 use crate::endpoint::LIKE_SQS;
 use crate::figures::{Results, count, median};
 use crate::load::{self, Groups};
 use crate::peers::{self, Peer};
+use crate::process::cpu_seconds_of;
 
 const GROUPS: [Groups; 2] = [Groups::None, Groups::THOUSAND];
 
@@ -20,6 +22,9 @@ const PURGE_SECONDS: u64 = 600;
 
 const CONNECT_TIME: Duration = Duration::from_secs(1);
 
+/// Whose CPU time is measured. The endpoint is a thread of this program, which only waits otherwise.
+const CPU_USERS: [&str; 3] = ["sender", "postgres", "endpoint"];
+
 /// A system's rounds, for each of [`GROUPS`].
 struct Series<'a> {
     system: System<'a>,
@@ -30,6 +35,8 @@ struct Series<'a> {
 #[derive(Default)]
 struct Rounds {
     rates: Vec<f64>,
+    /// Microseconds of CPU for a message, for each of [`CPU_USERS`].
+    cpu_us: Vec<[f64; 3]>,
     /// Whether the last round reached [`LIMIT`] with messages unsent.
     is_unfinished: bool,
 }
@@ -87,6 +94,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
             results.row(&row);
         }
     }
+    report_cpu(&all, &mut results);
     let (relay, others) = (&all[0], &all[1..]);
     for other in others {
         let both = relay.rounds.iter().zip(&other.rounds);
@@ -100,6 +108,32 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     Ok(results)
 }
 
+/// Adds the medians to the figures, and lists them below the table.
+fn report_cpu(all: &[Series<'_>], results: &mut Results) {
+    let mut lines = vec![
+        "Microseconds of CPU for a message, in the sender, its Postgres sessions and the endpoint:\n"
+            .to_owned(),
+    ];
+    for series in all {
+        let measured = GROUPS.into_iter().zip(["no groups", "1,000 groups"]).zip(&series.rounds);
+        for ((groups, label), rounds) in measured.filter(|(_, it)| !it.cpu_us.is_empty()) {
+            let medians = [0, 1, 2].map(|user| median(rounds.cpu_us.iter().map(|it| it[user])));
+            let key = format!("catch_up_{}_{}", series.system.key(), groups.key());
+            for (user, cpu_us) in CPU_USERS.into_iter().zip(medians) {
+                results.figure(&format!("{key}_{user}_cpu_us"), cpu_us);
+            }
+            if series.system.checkout().is_none() {
+                lines.push(format!(
+                    "- {}, {label}: {}",
+                    series.name,
+                    medians.map(count).join(" / ")
+                ));
+            }
+        }
+    }
+    results.note(lines.join("\n"));
+}
+
 impl Series<'_> {
     async fn measure_round(&mut self, bench: &Bench, n: u64) -> anyhow::Result<()> {
         for (groups, rounds) in GROUPS.into_iter().zip(&mut self.rounds) {
@@ -110,9 +144,22 @@ impl Series<'_> {
             load::backlog(&setup.client, n, groups).await?;
             setup.stand_by().await?;
             tokio::time::sleep(CONNECT_TIME).await;
-            setup.start().await?;
-            let began = Instant::now();
-            let arrivals = setup.endpoint.collect(n, began + LIMIT).await;
+            let sender = setup.sender_id()?;
+            let before = [cpu_seconds_of(&sender)?, cpu_seconds_of("self")?];
+            // The meter has its own session, because starting the sender borrows the setup.
+            let meter = bench.cluster.client_of(DATABASE).await?;
+            let send = async {
+                setup.start().await?;
+                let began = Instant::now();
+                Ok((began, setup.endpoint.collect(n, began + LIMIT).await))
+            };
+            let ((began, arrivals), postgres_ms) = Box::pin(cpu::measure(&meter, send)).await?;
+            let seconds = [
+                cpu_seconds_of(&sender)? - before[0],
+                postgres_ms / 1e3,
+                cpu_seconds_of("self")? - before[1],
+            ];
+            rounds.cpu_us.push(seconds.map(|it| it * 1e6 / arrivals.n_messages as f64));
             self.name.clone_from(&setup.about.name);
             setup.stop().await?;
             rounds.is_unfinished = arrivals.n_messages < n;

@@ -1,6 +1,6 @@
 //! How much of the database's CPU each sender takes, when it is idle and under live traffic.
 
-mod cpu;
+pub(super) mod cpu;
 mod woken;
 
 use std::collections::BTreeMap;

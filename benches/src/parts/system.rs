@@ -129,6 +129,15 @@ impl Setup {
         Ok(())
     }
 
+    /// The process id of the relay or the peer.
+    pub(super) fn sender_id(&self) -> anyhow::Result<String> {
+        match &self.sender {
+            Sender::Relay(_, Some(service)) => service.id(),
+            Sender::Relay(_, None) => anyhow::bail!("the relay has not started"),
+            Sender::Peer(process) => process.id(),
+        }
+    }
+
     /// Deletes the messages that the relay has sent, and returns whether that worked. A peer purges
     /// by itself.
     pub(super) async fn purge(&self) -> anyhow::Result<bool> {

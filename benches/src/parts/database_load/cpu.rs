@@ -14,7 +14,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs `work`, and adds up the milliseconds that the database's other sessions use meanwhile. A
 /// new one counts from its start.
-pub(super) async fn measure<T>(
+pub(in crate::parts) async fn measure<T>(
     client: &Client,
     work: impl Future<Output = anyhow::Result<T>>,
 ) -> anyhow::Result<(T, f64)> {
