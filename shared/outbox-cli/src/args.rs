@@ -167,7 +167,7 @@ pub(crate) enum Verb {
     /// Follows new messages, and the latest 500 that are pending or dead, until interrupted. Each
     /// poll is one small query.
     Tail(TailArgs),
-    /// Retry dead messages, send waiting ones now, or move them elsewhere
+    /// Retry dead messages, send waiting ones now, or move messages
     ///
     /// Select messages by id, by filters (all must match) or with --all. Unless you pass ids
     /// or --yes, it counts them and asks, and then takes only those that it counted. Commits 5,000
