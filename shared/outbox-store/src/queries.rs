@@ -7,7 +7,7 @@
 
 use tokio_postgres::types::Type;
 
-use crate::operator::messages::criteria::SHARED_LINES;
+use crate::operator::messages::criteria::shared_file;
 use crate::relay::unordered::{CLAIM_UNORDERED, CLAIMABLE_UNORDERED, NEXT_WAKE_UNORDERED};
 use crate::schema::name::Schema;
 use crate::statement::marks::with_included;
@@ -37,7 +37,7 @@ impl Query {
     /// The statement for that schema. Of the file's comments only the first line is kept, which
     /// names the statement in `pg_stat_activity` and in the server's log.
     pub fn render(&self, schema: &Schema) -> String {
-        let whole = with_included(self.sql, SHARED_LINES);
+        let whole = with_included(self.sql, shared_file);
         schema.statement(match self.name {
             "claim_unordered" => &CLAIM_UNORDERED,
             "claimable_unordered" => &CLAIMABLE_UNORDERED,

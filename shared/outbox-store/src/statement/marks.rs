@@ -3,6 +3,8 @@
 //!
 //! The lines between them are the usual form, so the file runs as it is. The marks are comments,
 //! and aren't sent. Another file can include those lines, with the line `-- include NAME of FILE`.
+//!
+//! `tools/schema/queries.rs` compiles this file too, so it may use nothing else of this crate.
 
 /// A file, divided at a pair of marks.
 pub(crate) struct Section<'a> {
@@ -38,12 +40,17 @@ pub(crate) fn with_variant(file: &str, variant: &str) -> String {
     statement
 }
 
-/// The file with the source's section in place of each line that includes one.
-pub(crate) fn with_included(file: &str, source: &str) -> String {
+/// The file with a section in place of each line that includes one. `read` returns the text of the
+/// file that such a line names.
+pub(crate) fn with_included<T: AsRef<str>>(file: &str, read: impl Fn(&str) -> T) -> String {
     let lines = file.lines().map(|line| {
         let mark = line.trim_start().strip_prefix("-- include ");
-        let Some((name, _)) = mark.and_then(|it| it.split_once(" of ")) else { return line };
-        Section::find(source, name).expect("the source has both marks").inside.trim_end()
+        let Some((name, path)) = mark.and_then(|it| it.split_once(" of ")) else {
+            return line.to_owned();
+        };
+        let source = read(path);
+        let section = Section::find(source.as_ref(), name).expect("that file has both marks");
+        section.inside.trim_end().to_owned()
     });
     lines.collect::<Vec<_>>().join("\n")
 }

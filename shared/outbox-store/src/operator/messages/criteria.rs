@@ -14,9 +14,14 @@ use crate::statement::marks::{Section, with_included};
 use crate::statement::{FromRows, Statement, params};
 use crate::store::Store;
 
-/// The files whose sections other queries include.
-pub(crate) const SHARED_LINES: &str =
-    concat!(include_str!("selection.sql"), include_str!("list.sql"));
+/// The text of a file whose sections other queries include.
+pub(crate) fn shared_file(path: &str) -> &'static str {
+    match path.rsplit('/').next() {
+        Some("selection.sql") => include_str!("selection.sql"),
+        Some("list.sql") => include_str!("list.sql"),
+        _ => panic!("add {path} to the files that queries may include"),
+    }
+}
 
 /// A message's state. `due`, `retrying` and `scheduled` are kinds of `pending`, as in
 /// `outbox.backlog`.
@@ -212,15 +217,16 @@ impl Store {
         (file, own): Statement<'_>,
     ) -> Result<T, Error> {
         let filters = Box::pin(criteria.clone().with_fixed_times(self)).await?.filters();
-        let mut lines = SHARED_LINES.to_owned();
         // These sections need privileges that other queries do without.
-        for (section, filter) in [("payload", "payload_text"), ("unchanged", "next_xid")] {
-            if filters[filter].is_null() {
-                lines = Section::find(&lines, section).expect("the file has both marks").fill("");
+        let optional = [("payload", "payload_text"), ("unchanged", "next_xid")];
+        let mut text = with_included(file, shared_file);
+        for (name, _) in optional.iter().filter(|(_, filter)| filters[*filter].is_null()) {
+            while let Some(section) = Section::find(&text, name) {
+                text = section.fill("");
             }
         }
         let all = [params![criteria.ids, filters], own].concat();
-        self.guarded((&with_included(file, &lines), &all)).await
+        self.guarded((&text, &all)).await
     }
 }
 

@@ -15,7 +15,7 @@ use tokio_postgres::Row;
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::operator::messages::criteria::{Criteria, SHARED_LINES, State};
+use crate::operator::messages::criteria::{Criteria, State, shared_file};
 use crate::operator::status::overview::COUNTED_ROWS;
 use crate::statement::marks::with_included;
 use crate::statement::{params, sql};
@@ -81,7 +81,7 @@ pub struct Listing<'a> {
 
 impl Listing<'_> {
     pub async fn copies(store: &Store, message_id: Uuid) -> Result<ListedRows, Error> {
-        let text = with_included(include_str!("list_copies.sql"), SHARED_LINES);
+        let text = with_included(include_str!("list_copies.sql"), shared_file);
         let rows = store.query((&text, params![message_id])).await?;
         Ok(ListedRows { rows, ..ListedRows::default() })
     }
