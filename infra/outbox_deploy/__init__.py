@@ -12,5 +12,5 @@ from_database looks the values up with boto3 (aws), in these steps:
            for both: authority, logins, offer, targets, network (with paths, endpoints, vpc and acl), alarms, quota and layers
     3. summary shows the plan (with changes) and its price (with cost_model).
     4. In a clone, clone builds the functions.
-    5. setup, stack (with progress) and programs carry it out, and verification checks the result.
+    5. setup, stack (with operation and progress) and programs carry it out, and verification checks the result.
 """

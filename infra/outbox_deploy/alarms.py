@@ -5,8 +5,8 @@ import time
 from . import setup
 from .aws import Missing
 from .common import Json
+from .operation import POLL_SECONDS
 from .plan import Plan
-from .stack import POLL_SECONDS
 from .targets import attributes_of
 
 WAIT_MINUTES = 10

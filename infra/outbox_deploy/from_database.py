@@ -15,6 +15,7 @@ from .aws import Aws
 from .common import HERE, Error, read_text
 from .config import read_words
 from .destinations import target_arns
+from .operation import UnknownResult
 from .outbox import find as find_outbox
 from .parameters import check_parameters
 from .plan import PLACE, Plan
@@ -97,21 +98,30 @@ class Deployment:
         # An answer or a build can take long.
         for stack in (plan.setup.stack, plan.stack):
             stack.require_unchanged()
-        plan.setup.deploy()
-        plan.parameters |= {parameter: plan.setup.stack.outputs[name] for parameter, name in plan.pending.items()}
-        for _, task in plan.tasks:
-            task()
-
-        if not self.is_current(plan, code):
-            if code:
-                deploy_stack(plan, plan.wanted, code, self.bucket(plan))
-            else:
-                plan.stack.deploy(plan.wanted, UsePreviousTemplate=True)
+        is_new = not plan.stack.is_live
+        try:
+            self.change_stacks(plan, code)
+        except (Error, BotoCoreError) as error:
+            explain_stop(plan, is_new, error)
+            raise
 
         # Only now, or a misspelt login that failed the deploy would fail the next one too.
         settings = {"stack_name": plan.stack.name, "region": plan.aws.region, "profile": plan.aws.profile}
         settings = {name: value for name, value in settings.items() if value}
         self.saved.save(settings, plan.parameters, precedence.origins_to_save(plan), plan.aws.account)
+
+    def change_stacks(self, plan: Plan, code: programs.Code | None) -> None:
+        plan.setup.deploy()
+        plan.parameters |= {parameter: plan.setup.stack.outputs[name] for parameter, name in plan.pending.items()}
+        for _, task in plan.tasks:
+            task()
+
+        if self.is_current(plan, code):
+            return
+        if code:
+            deploy_stack(plan, plan.wanted, code, self.bucket(plan))
+        else:
+            plan.stack.deploy(plan.wanted, template=None)
 
     def bucket(self, plan: Plan) -> str:
         return self.saved.settings.get("s3_bucket") or plan.setup.stack.outputs.get("Code", "")
@@ -161,25 +171,35 @@ class Deployment:
 
 def deploy_stack(plan: Plan, values: dict[str, str], code: programs.Code, bucket: str) -> None:
     """A new stack migrates in an update, because the rollback of an update keeps the functions and their logs."""
-    stack, aws, is_new = plan.stack, plan.aws, not plan.stack.is_live
+    stack, aws = plan.stack, plan.aws
     code.upload(aws, bucket)
-    try:
-        if not stack.found or stack.is_half_created:
-            # A second step must change a parameter, or CloudFormation would skip it.
-            has_second_step = values != values | BEFORE_MIGRATION
-            template = code.upload_template(aws, bucket, UNFINISHED if has_second_step else "")
-            stack.deploy(values | BEFORE_MIGRATION, rolls_back=False, TemplateURL=template)
-            if not has_second_step:
-                return
-            print("The functions are in place. An update now finishes the stack.")
-        stack.deploy(values, TemplateURL=code.upload_template(aws, bucket))
-    except Error:
-        if is_new and stack.found:
-            print(f"The stack {stack.name} stays with its schedules off, and so do any logs: /aws/lambda/{plan.prefix}-admin")
-        if is_new and plan.setup.stack.found:
-            print(f"The stack {plan.setup.stack.name} stays for your next attempt. If you give up, delete what stays to end its charges.")
-        print("Remove the cause, then run this command again. It goes on from here.")
-        raise
+    if not stack.found or stack.is_half_created:
+        # A second step must change a parameter, or CloudFormation would skip it.
+        has_second_step = values != values | BEFORE_MIGRATION
+        first_line = UNFINISHED if has_second_step else ""
+        stack.deploy(values | BEFORE_MIGRATION, *code.upload_template(aws, bucket, first_line), rolls_back=False)
+        if not has_second_step:
+            return
+        print("The functions are in place. An update now finishes the stack.")
+    stack.deploy(values, *code.upload_template(aws, bucket))
+
+
+def explain_stop(plan: Plan, is_new: bool, error: Exception) -> None:
+    """Says what state the stacks are in. It makes no call, because AWS may be why the command stops."""
+    stack, prerequisites = plan.stack, plan.setup.stack
+    if isinstance(error, UnknownResult):
+        if is_new:
+            print(f"The stack {stack.name} is not finished, so it may send nothing yet.")
+        return
+    if not stack.found:
+        print(f"This command has not created the stack {stack.name}.")
+    elif is_new:
+        print(f"The stack {stack.name} stays with its schedules off, and so do any logs: /aws/lambda/{plan.prefix}-admin")
+    elif not stack.last_operation:
+        print(f"This command has not changed the stack {stack.name}.")
+    if is_new and prerequisites.found:
+        print(f"The stack {prerequisites.name} stays for your next attempt. If you give up, delete what stays to end its charges.")
+    print("Remove the cause, then run this command again. It goes on from here.")
 
 
 def start(arguments: argparse.Namespace, saved: Saved, template: str) -> Plan:
@@ -193,8 +213,7 @@ def start(arguments: argparse.Namespace, saved: Saved, template: str) -> Plan:
     print(f"Checking {arguments.database} in {aws.region}, account {aws.account}.", flush=True)
     stack, prerequisites = (Stack(aws, one, saved.tags(), settings.get("role_arn")) for one in (name, f"{name}-setup"))
     for one in (prerequisites, stack):
-        if sys.stdin.isatty():
-            one.wait_until_idle()
+        one.wait_until_idle()
         one.require_usable()
     if stack.found and not {"DatabaseHost", "RelayEnabled"} <= stack.parameters.keys():
         raise Error(f"the stack {name} exists, and wasn't made from this template. Choose another --stack-name")

@@ -8,7 +8,8 @@ import subprocess
 import tarfile
 from pathlib import Path
 
-from .common import HERE, Error, Json
+from .common import HERE, Error, Json, read_text
+from .release import of_template
 
 MAX_SECONDS = 120
 
@@ -20,15 +21,17 @@ class Failed(Exception):
 def find(folder: Path) -> str | None:
     """Prefers the release's own program, because an installed one may be older. It is unpacked into the folder."""
     system = platform.system().lower().replace("darwin", "macos")
-    archives = list(HERE.glob(f"outbox-*-{system}-{platform.machine().replace('aarch64', 'arm64')}.tar.gz"))
-    if len(archives) != 1:
+    # A release that was unpacked over another has the programs of both.
+    version = of_template(read_text(HERE / "template.yaml")).version
+    path = HERE / f"outbox-{version}-{system}-{platform.machine().replace('aarch64', 'arm64')}.tar.gz"
+    if not path.exists():
         return shutil.which("outbox")
     try:
-        with tarfile.open(archives[0]) as archive:
+        with tarfile.open(path) as archive:
             if member := archive.extractfile("outbox"):
                 (folder / "outbox").write_bytes(member.read())
     except (tarfile.TarError, KeyError, EOFError):
-        raise Error(f"{archives[0]} is damaged. Download it again") from None
+        raise Error(f"{path} is damaged. Download it again") from None
     (folder / "outbox").chmod(0o700)
     return str(folder / "outbox")
 

@@ -27,11 +27,12 @@ class Code:
         for content in self.zips.values():
             aws.call("s3", "put_object", Bucket=bucket, Key=self.key(content, "zip"), Body=content)
 
-    def upload_template(self, aws: Aws, bucket: str, first_line: str = "") -> str:
-        """Returns its URL."""
-        template = (first_line + self.template(bucket)).encode()
-        aws.call("s3", "put_object", Bucket=bucket, Key=self.key(template, "yaml"), Body=template)
-        return f"{aws.client('s3').meta.endpoint_url}/{bucket}/{self.key(template, 'yaml')}"
+    def upload_template(self, aws: Aws, bucket: str, first_line: str = "") -> tuple[str, str]:
+        """Returns its text and its URL."""
+        template = first_line + self.template(bucket)
+        key = self.key(template.encode(), "yaml")
+        aws.call("s3", "put_object", Bucket=bucket, Key=key, Body=template.encode())
+        return template, f"{aws.client('s3').meta.endpoint_url}/{bucket}/{key}"
 
 
 def verify(program: str, aws: Aws, prefix: str) -> bool:

@@ -1,27 +1,38 @@
 """Which release a template or a program is of."""
 
+import math
 import re
 from dataclasses import dataclass
+
+VERSION = r"(\d+)\.(\d+)\.(\d+)(?:-rc\.(\d+))?"
 
 
 @dataclass(frozen=True, order=True)
 class Release:
     # Empty if unknown. Templates name their release since 0.4.0.
     numbers: tuple[int, ...]
+    # The N of -rc.N. A release comes after all its candidates.
+    candidate: float = math.inf
+
+    @property
+    def version(self) -> str:
+        return ".".join(map(str, self.numbers)) + ("" if self.candidate == math.inf else f"-rc.{self.candidate}")
 
     def __str__(self) -> str:
-        return f"release {'.'.join(map(str, self.numbers))}" if self.numbers else "a release before 0.4.0"
+        return f"release {self.version}" if self.numbers else "a release before 0.4.0"
 
 
 def of_template(template: str) -> Release:
     """Reads the resource Migration, in YAML or JSON."""
-    return find(r"release (\d+)\.(\d+)\.(\d+)\S*, schema \d", template)
+    return find(rf"release {VERSION}\S*, schema \d", template)
 
 
 def of_version_line(line: str) -> Release:
-    return find(r"^outbox (\d+)\.(\d+)\.(\d+)", line)
+    return find(rf"^outbox {VERSION}", line)
 
 
 def find(pattern: str, text: str) -> Release:
-    found = re.search(pattern, text)
-    return Release(tuple(map(int, found.groups())) if found else ())
+    if not (found := re.search(pattern, text)):
+        return Release(())
+    *numbers, candidate = found.groups()
+    return Release(tuple(map(int, numbers)), int(candidate) if candidate else math.inf)

@@ -33,7 +33,10 @@ class Setup:
         if self.added:
             outputs = {name: {"Value": {"Ref": name}} for name in self.resources}
             template = {"Description": DESCRIPTION, "Resources": self.resources, "Outputs": outputs}
-            self.stack.deploy({}, TemplateBody=json.dumps(template, indent=1))
+            self.stack.deploy({}, json.dumps(template, indent=1))
+            if self.stack.has_skipped_update:
+                raise Error(f"the plan was made from an outdated reply about the stack {self.stack.name}")
+            self.stack.aws.new_resources |= {self.stack.outputs[name] for name in self.added}
 
 
 def resource(kind: str, **properties: object) -> Json:

@@ -5,15 +5,12 @@ import re
 import time
 from functools import cached_property
 
-from botocore.exceptions import BotoCoreError
-
-from .aws import Aws, Denied, Missing
+from .aws import Aws, Missing, patiently
 from .common import Error, Json
+from .operation import DEPLOYED, NO_UPDATES, POLL_SECONDS, Operation, changed_at, describe, events, is_busy
 from .progress import Progress
 from .release import Release, of_template
 
-POLL_SECONDS = 3
-DEPLOYED = {"CREATE_COMPLETE", "UPDATE_COMPLETE"}
 USABLE = DEPLOYED | {"UPDATE_ROLLBACK_COMPLETE", "IMPORT_COMPLETE", "IMPORT_ROLLBACK_COMPLETE"}
 # A new stack is created with these, and this line in its template. An update then migrates, and removes both.
 BEFORE_MIGRATION = {"MigrateInDeploy": "false", "ScheduleState": "DISABLED"}
@@ -23,17 +20,10 @@ UNFINISHED = "# The deploy command has not finished this stack. Run it again.\n"
 class Stack:
     def __init__(self, aws: Aws, name: str, tags: dict[str, str], role: str | None) -> None:
         self.aws, self.name, self.role = aws, name, role
-        self.found = self.describe(name)
+        self.found = unless_deleted(describe(aws, name))
         self.given_tags = tags
         self.has_skipped_update = False
-
-    def describe(self, name: str) -> Json:
-        """Returns nothing for a stack that doesn't exist."""
-        try:
-            stacks = self.aws.call("cloudformation", "describe_stacks", StackName=name).get("Stacks", [])
-        except Missing:
-            return {}
-        return next((stack for stack in stacks if stack["StackStatus"] != "DELETE_COMPLETE"), {})
+        self.last_operation: Operation | None = None
 
     @property
     def old_tags(self) -> dict[str, str]:
@@ -45,7 +35,7 @@ class Stack:
 
     @property
     def parameters(self) -> dict[str, str]:
-        return {item["ParameterKey"]: item.get("ParameterValue", "") for item in self.found.get("Parameters", [])}
+        return parameters_of(self.found)
 
     @property
     def is_live(self) -> bool:
@@ -71,7 +61,12 @@ class Stack:
 
     @cached_property
     def template(self) -> str:
-        body = self.aws.call("cloudformation", "get_template", StackName=self.name, TemplateStage="Original")["TemplateBody"]
+        return self.read_template()
+
+    def read_template(self) -> str:
+        request = {"StackName": self.name, "TemplateStage": "Original"}
+        # The stack was just described, so only an outdated reply misses it.
+        body = patiently(lambda: self.aws.call_once("cloudformation", "get_template", "", **request), Missing)["TemplateBody"]
         # boto3 parses a template in JSON.
         return body if isinstance(body, str) else json.dumps(body)
 
@@ -85,24 +80,35 @@ class Stack:
         return self.is_live and bool(re.search(r"/[0-9a-f]{32}\.zip", self.template))
 
     def require_unchanged(self, outcome: str = "nothing was changed") -> None:
-        now = self.describe(self.name)
-        if any(now.get(field) != self.found.get(field) for field in ("StackId", "StackStatus", "LastUpdatedTime")):
+        """A reply that is older than what this command has seen shows no change."""
+        now = unless_deleted(describe(self.aws, self.name))
+        if now:
+            has_changed = not self.found or changed_at(now) > changed_at(self.found) or now["StackStatus"].startswith("DELETE")
+        else:
+            has_changed = bool(self.found) and not self.last_operation
+        if has_changed or (self.last_operation and self.last_operation.is_overtaken):
             raise Error(f"{outcome}, because someone has changed the stack {self.name} since the plan. Run this command again")
 
     def wait_until_idle(self) -> None:
-        status = self.found.get("StackStatus", "")
-        if status.endswith("_IN_PROGRESS") and status != "REVIEW_IN_PROGRESS":
-            print(f"The stack {self.name} is {status}. Waiting until that has ended.", flush=True)
-            stack_id = self.found["StackId"]
-            self.wait(stack_id, Progress(self.name, self.events(stack_id)))
+        """For an operation that was running before this command started."""
+        if not is_busy(self.found):
+            return
+        print(f"The stack {self.name} is {self.found['StackStatus']}. Waiting until that has ended.", flush=True)
+        stack_id = self.found["StackId"]
+        progress = Progress(self.name, events(self.aws, stack_id) or [])
+        while is_busy(self.found):
+            progress.explain_wait(self.found["StackStatus"])
+            time.sleep(POLL_SECONDS)
+            now = describe(self.aws, stack_id)
+            if changed_at(now) >= changed_at(self.found) or (not now and self.found["StackStatus"] == "DELETE_IN_PROGRESS"):
+                self.found = unless_deleted(now)
+            progress.show(events(self.aws, stack_id) or [])
 
     def require_usable(self) -> None:
         if not self.found or (status := self.found["StackStatus"]) in USABLE or self.is_half_created:
             return
         if status in ("ROLLBACK_COMPLETE", "ROLLBACK_FAILED", "CREATE_FAILED", "DELETE_FAILED", "REVIEW_IN_PROGRESS"):
             cure = "Delete it in CloudFormation, which leaves your data alone"
-        elif status.endswith("_IN_PROGRESS"):
-            cure = "Wait until that has ended"
         else:
             cure = "Finish its rollback in CloudFormation"
         reason = f" ({self.found['StackStatusReason']})" if self.found.get("StackStatusReason") else ""
@@ -111,9 +117,10 @@ class Stack:
     def has(self, template: str, parameters: dict[str, str]) -> bool:
         if not self.is_live or self.tags != self.old_tags or self.role not in (None, self.found.get("RoleARN")):
             return False
-        return self.parameters == parameters and self.template.strip() == template.strip()
+        return self.parameters == parameters and is_same(self.template, template)
 
-    def deploy(self, parameters: dict[str, str], *, rolls_back: bool = True, **template: str | bool) -> None:
+    def deploy(self, parameters: dict[str, str], template: str | None, url: str = "", *, rolls_back: bool = True) -> None:
+        """Without a template, the stack keeps its own. `url` is a copy in S3, which a large template needs."""
         # New endpoints and the upload can take minutes.
         if self.found:
             self.require_unchanged("the update was not started")
@@ -124,74 +131,59 @@ class Stack:
             "Capabilities": ["CAPABILITY_IAM", "CAPABILITY_AUTO_EXPAND"],
             "Tags": [{"Key": name, "Value": value} for name, value in self.tags.items()],
             **({"RoleARN": self.role} if self.role else {}),
-            **({} if rolls_back else {"DisableRollback": True}),
-            **template,
+            **({"TemplateURL": url} if url else {"TemplateBody": template} if template else {"UsePreviousTemplate": True}),
         }
-        print(f"{'Updating' if self.found else 'Creating'} the stack {self.name}. CloudFormation continues if you stop this.", flush=True)
-        if not self.found:
+        if not rolls_back:
+            request["DisableRollback"] = True
+        elif not self.found:
             # A first attempt that was only rolled back would block the next one.
-            request |= {"OnFailure": "DELETE"} if rolls_back else {}
-            self.finish(self.aws.call("cloudformation", "create_stack", **request), [])
-            return
-        earlier = self.events(self.name)
+            request["OnFailure"] = "DELETE"
+
+        def is_as_requested(found: Json) -> bool:
+            return parameters_of(found) == parameters and (not template or is_same(self.read_template(), template))
+
+        print(f"{'Updating' if self.found else 'Creating'} the stack {self.name}. CloudFormation continues if you stop this.", flush=True)
+        operation = Operation(self.aws, self.name, self.found, is_as_requested)
         try:
-            started = self.aws.call("cloudformation", "update_stack", **request)
+            status = operation.run(request)
         except Error as error:
-            if "No updates are to be performed" in str(error) and not self.is_half_created:
-                print("CloudFormation skipped the update, because it changes no resource. The stack keeps its parameters.")
-                self.has_skipped_update = True
-                return
-            raise
-        self.finish(started, earlier)
-
-    def events(self, stack: str) -> list[Json]:
-        """The latest events, oldest first. They only show progress, so the deploy works without them."""
-        try:
-            reply = self.aws.call("cloudformation", "describe_stack_events", StackName=stack, PaginationConfig={"MaxItems": 300})
-        except Denied:
-            return []
-        return reply.get("StackEvents", [])[::-1]
-
-    def finish(self, started: Json, earlier: list[Json]) -> None:
-        progress = Progress(self.name, earlier)
-        status = self.wait(started["StackId"], progress)
-        # Forgets the cached template.
-        vars(self).pop("template", None)
-        if status in DEPLOYED:
+            if NO_UPDATES not in str(error) or self.is_half_created:
+                raise
+            print("CloudFormation skipped the update, because it changes no resource. The stack keeps its parameters.")
+            self.has_skipped_update = True
             return
 
-        cause = next(iter(progress.failures), self.found.get("StackStatusReason") or "Its events in CloudFormation say why")
-        if any("Replacement type updates" in failure for failure in progress.failures):
-            cause += ". CloudFormation can't replace a resource of a half-created stack, so delete the stack first"
-        more = [reason for reason in self.reasons(started) if reason not in progress.failures]
-        raise Error("\n  ".join([f"the stack {self.name} failed to deploy, and is now {status}. {cause}", *more]))
+        self.found, self.last_operation = unless_deleted(operation.found), operation
+        if operation.is_overtaken:
+            print(f"This command's operation ended as {status}. Someone has started another one since.")
+        if status not in DEPLOYED:
+            raise self.failure(status, operation)
+        if template:
+            self.template = template
 
-    def reasons(self, started: Json) -> list[str]:
-        """The stack's events only count the errors of CloudFormation's validation. The operation's events name them."""
-        if not hasattr(self.aws.client("cloudformation"), "describe_events"):
-            return ["A newer boto3 could also read CloudFormation's validation errors"]
-        operation = {"OperationId": started["OperationId"]} if "OperationId" in started else {}
-        try:
-            request: Json = {"StackName": started["StackId"], "Filters": {"FailedEvents": True}, **operation}
-            events = self.aws.call("cloudformation", "describe_events", **request).get("OperationEvents", [])
-        except (Error, BotoCoreError) as error:
-            return [f"Any validation errors could not be read, because {error}"]
+    def failure(self, status: str, operation: Operation) -> Error:
+        reasons = list(dict.fromkeys([*operation.progress.failures[:1], *operation.reasons()]))
+        if not operation.progress.failures:
+            reasons.insert(0, operation.found.get("StackStatusReason") or "Its events in CloudFormation say why")
+        if any("Replacement type updates" in reason for reason in [*reasons, *operation.progress.failures]):
+            reasons.append("CloudFormation can't replace a resource of a half-created stack, so delete the stack first")
+        if any(reason.startswith("PurgeFunction:") and "MemorySize" in reason for reason in reasons):
+            reasons.append("The purge's memory is the parameter PurgeMemorySize. Set it to what your account allows")
+        state = "ended as" if operation.is_overtaken else "is now"
+        return Error(f"the stack {self.name} failed to deploy, and {state} {status}. " + "\n  ".join(reasons))
 
-        reasons = []
-        for event in events:
-            reason = event.get("ValidationStatusReason") or event.get("HookStatusReason") or event.get("ResourceStatusReason")
-            if reason and not reason.endswith(" cancelled"):
-                place = f" (at {event['ValidationPath']})" if event.get("ValidationPath") else ""
-                reasons.append(f"{event.get('LogicalResourceId', self.name)}: {reason}{place}")
-        return list(dict.fromkeys(reasons))
 
-    def wait(self, stack_id: str, progress: Progress) -> str:
-        """Returns the stack's last status."""
-        while True:
-            self.found = self.describe(stack_id)
-            status = self.found.get("StackStatus", "DELETE_COMPLETE")
-            progress.show(self.events(stack_id))
-            if not status.endswith("_IN_PROGRESS"):
-                return status
-            progress.explain_wait(status)
-            time.sleep(POLL_SECONDS)
+def unless_deleted(stack: Json) -> Json:
+    return {} if stack.get("StackStatus") == "DELETE_COMPLETE" else stack
+
+
+def parameters_of(stack: Json) -> dict[str, str]:
+    return {item["ParameterKey"]: item.get("ParameterValue", "") for item in stack.get("Parameters", [])}
+
+
+def is_same(template: str, other: str) -> bool:
+    """boto3 parses a template in JSON, which loses its layout."""
+    try:
+        return json.loads(template) == json.loads(other)
+    except ValueError:
+        return template.strip() == other.strip()

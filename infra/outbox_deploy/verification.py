@@ -2,6 +2,8 @@
 
 import sys
 
+from botocore.exceptions import BotoCoreError
+
 from . import alarms, programs
 from .aws import Denied
 from .common import Error
@@ -36,4 +38,6 @@ def of_alarms(plan: Plan, address: str | None) -> list[str]:
     except Denied as denied:
         if address:
             return [f"It is unknown whether {address} has confirmed the alarms, because {denied}. Get that permission"]
+    except (Error, BotoCoreError) as error:
+        return [f"It is unknown whether the alarms reach anyone, because {error}"]
     return []

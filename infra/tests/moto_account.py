@@ -273,7 +273,7 @@ class Account:
         self.events.append(ids | {"LogicalResourceId": resource, "ResourceStatus": status} | more)
 
     def deploy(self, name: str, request: Json) -> None:
-        outputs = []
+        outputs, began = [], NOW + timedelta(seconds=len(self.requests))
         if template := request.get("TemplateBody"):
             for key, resource in json.loads(template)["Resources"].items():
                 if key not in self.outputs:
@@ -282,12 +282,12 @@ class Account:
         elif self.migration_error and {"ParameterKey": "MigrateInDeploy", "ParameterValue": "true"} in request["Parameters"]:
             self.add_event(name, "Migration", "CREATE_FAILED", ResourceStatusReason=self.migration_error)
             if name in self.stacks:
-                self.stacks[name]["StackStatus"] = "UPDATE_ROLLBACK_COMPLETE"
+                self.stacks[name] |= {"StackStatus": "UPDATE_ROLLBACK_COMPLETE", "LastUpdatedTime": began}
             return
         if not request.get("UsePreviousTemplate"):
             self.templates[name] = template or self.read(request["TemplateURL"].split("/", 3)[3])
         state = {"StackStatus": "UPDATE_COMPLETE" if name in self.stacks else "CREATE_COMPLETE", "CreationTime": NOW, "Outputs": outputs}
-        state["LastUpdatedTime"] = NOW + timedelta(seconds=len(self.requests))
+        state |= {"StackId": name, "LastUpdatedTime": began}
         if self.resource_error and not template:
             assert request["DisableRollback"] and "OnFailure" not in request
             self.add_event(name, "RelayLogGroup", "CREATE_FAILED", ResourceStatusReason=self.resource_error)

@@ -255,13 +255,13 @@ class Deploying(Case):
         self.deploys()
         self.has(ScheduleState="DISABLED")
 
-    def test_a_terminal_waits_for_a_busy_stack_and_says_why(self) -> None:
+    def test_it_waits_for_a_busy_stack_and_says_why(self) -> None:
         self.deploys()
         self.aws.stacks["outbox"] |= {"StackStatus": "DELETE_IN_PROGRESS", "StackId": "outbox"}
         self.aws.add_event("outbox", "AdminFunction", "DELETE_IN_PROGRESS", ResourceType="AWS::Lambda::Function")
         deleted = patch("outbox_deploy.stack.time", sleep=lambda _: self.aws.stacks.pop("outbox"))
         with patch("outbox_deploy.progress.SILENCE_SECONDS", 0), deleted:
-            output = self.deploys(typed="")
+            output = self.deploys()
         self.assertRegex(output, "(?s)Waiting for AdminFunction .delete in progress.*network interfaces.*Create the stack outbox")
 
     def test_a_failed_verify_fails_the_command(self) -> None:
@@ -287,8 +287,9 @@ class Deploying(Case):
     def test_the_release_brings_its_own_outbox(self) -> None:
         program = self.outbox.rename(self.folder / "elsewhere")
         self.stops(AGREED, "not on the PATH")
-        with tarfile.open(self.folder / "outbox-0.8.0-macos-arm64.tar.gz", "w:gz") as archive:
+        with tarfile.open(self.folder / f"outbox-{VERSION}-macos-arm64.tar.gz", "w:gz") as archive:
             archive.add(program, "outbox")
+        (self.folder / "outbox-0.1.0-macos-arm64.tar.gz").write_text("left by an earlier release")
         with patch.object(platform, "system", return_value="Darwin"), patch.object(platform, "machine", return_value="arm64"):
             self.deploys()
 
@@ -451,7 +452,7 @@ class Obstacles(Case):
     def test_obstacles_in_the_stack(self) -> None:
         for status, cause, cure in [
             ("ROLLBACK_COMPLETE", "is ROLLBACK_COMPLETE", "Delete it"),
-            ("UPDATE_IN_PROGRESS", "is UPDATE_IN_PROGRESS", "Wait"),
+            ("REVIEW_IN_PROGRESS", "is REVIEW_IN_PROGRESS", "Delete it"),
             ("CREATE_COMPLETE", "wasn't made from this template", "--stack-name"),
         ]:
             with self.subTest(cause):
