@@ -142,7 +142,7 @@ Groups:
       Setting: OUTBOX_SESSION_POOLER
     DatabasePauses:
       Type: String
-      Description: Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting. Needs `WakeUp` and a slow `Schedule`.
+      Description: Close idle connections. Changes the defaults to a daily purge, 48 hours for its alarm, and 40 seconds for connecting. Needs `WakeUp` and a slow `Schedule`.
       Default: "false"
       AllowedValues: ["true", "false"]
       Terraform:
@@ -442,11 +442,19 @@ Groups:
       MinValue: 128
       MaxValue: 10240
     PurgeMemorySize:
-      Type: Number
-      Description: Purge memory in MB, which also buys CPU. With an archive, use 1769.
-      Default: 128
-      MinValue: 128
-      MaxValue: 10240
+      # Not a Number, whose range can have no gap. The default is not empty, because earlier deploy commands read it as a number.
+      Type: String
+      Description: Purge memory in MB, from 128 to 10240, which also buys CPU. 0 means 1769 with an `ArchiveLocation`, and 128 without.
+      Default: "0"
+      AllowedPattern: "^(0|0*(12[89]|1[3-9][0-9]|[2-9][0-9]{2}|[1-9][0-9]{3}|10[01][0-9]{2}|102[0-3][0-9]|10240))$"
+      Cdk: { Type: number }
+      Terraform:
+        Type: number
+        Default: "0"
+        SkipLimits: true
+        Validations:
+          - Condition: var.purge_memory_size == 0 || (var.purge_memory_size >= 128 && var.purge_memory_size <= 10240 && var.purge_memory_size % 1 == 0)
+            Message: purge_memory_size must be 0, or a whole number from 128 to 10240.
     ReservedConcurrency:
       Type: String
       Description: Maximum parallel relays. With `Linger`, use at least 2, or nothing is sent for five seconds of every minute. Reserving fails if the account's quota is small.
@@ -546,7 +554,7 @@ Groups:
       MinValue: 2
       MaxValue: 168
       Terraform:
-        Add: Defaults to {default}, or 48 for rate(1 day).
+        Add: Defaults to {default}, or 48 for rate(1 day) and with `DatabasePauses`.
         Default: "null"
 
   Governance:

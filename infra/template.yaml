@@ -213,7 +213,7 @@ Parameters:
     AllowedValues: ["true", "false"]
   DatabasePauses:
     Type: String
-    Description: Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting. Needs WakeUp and a slow Schedule.
+    Description: Close idle connections. Changes the defaults to a daily purge, 48 hours for its alarm, and 40 seconds for connecting. Needs WakeUp and a slow Schedule.
     Default: "false"
     AllowedValues: ["true", "false"]
 
@@ -428,11 +428,10 @@ Parameters:
     MinValue: 128
     MaxValue: 10240
   PurgeMemorySize:
-    Type: Number
-    Description: Purge memory in MB, which also buys CPU. With an archive, use 1769.
-    Default: 128
-    MinValue: 128
-    MaxValue: 10240
+    Type: String
+    Description: Purge memory in MB, from 128 to 10240, which also buys CPU. 0 means 1769 with an ArchiveLocation, and 128 without.
+    Default: "0"
+    AllowedPattern: "^(0|0*(12[89]|1[3-9][0-9]|[2-9][0-9]{2}|[1-9][0-9]{3}|10[01][0-9]{2}|102[0-3][0-9]|10240))$"
   ReservedConcurrency:
     Type: String
     Description: Maximum parallel relays. With Linger, use at least 2, or nothing is sent for five seconds of every minute. Reserving fails if the account's quota is small.
@@ -664,7 +663,7 @@ Conditions:
   ReliesOnWakes: !And [!Condition WakesUp, !Not [!Condition RunsEveryMinute]]
   ReliesOnTimer: !Not [!Condition ReliesOnWakes]
   LetsDatabasePause: !Equals [!Ref DatabasePauses, "true"]
-  # Each of these four replaces a parameter's default. Any other value is used as given.
+  # Each of these five replaces a parameter's default. Any other value is used as given.
   AlarmsHourly: !And
     - !Condition WakesUp
     - !Equals [!Ref Schedule, rate(1 hour)]
@@ -672,7 +671,8 @@ Conditions:
     - !Or [!Equals [!Ref AlarmPeriodSeconds, 180], !Equals [!Ref AlarmPeriodSeconds, 300]]
   WaitsForResume: !And [!Condition LetsDatabasePause, !Equals [!Ref DatabaseConnectTimeoutSeconds, 5]]
   PurgesDaily: !And [!Condition LetsDatabasePause, !Equals [!Ref PurgeSchedule, rate(1 hour)]]
-  ExpectsDailyPurge: !And [!Condition PurgesDaily, !Equals [!Ref PurgeAlarmHours, 6]]
+  ExpectsRarePurges: !And [!Condition LetsDatabasePause, !Equals [!Ref PurgeAlarmHours, 6]]
+  SizesPurge: !Equals [!Ref PurgeMemorySize, "0"]
   HasSessionPooler: !Equals [!Ref SessionPooler, "true"]
   TrustsRds: !Equals [!Ref DatabaseTrust, rds]
   HasSubnets: !Not [!Equals [!Join ["", !Ref SubnetIds], ""]]
@@ -1093,7 +1093,8 @@ Resources:
       CodeUri: ../functions/purge
       Role: !GetAtt PurgeRole.Arn
       CodeSigningConfigArn: !If [HasCodeSigning, !Ref CodeSigningConfigArn, !Ref AWS::NoValue]
-      MemorySize: !Ref PurgeMemorySize
+      # Compressing the archive needs a whole CPU.
+      MemorySize: !If [SizesPurge, !If [HasArchive, 1769, 128], !Ref PurgeMemorySize]
       Timeout: 900
       LoggingConfig:
         LogGroup: !Ref PurgeLogGroup
@@ -1998,7 +1999,7 @@ Resources:
           ReturnData: false
         - Id: since_the_first
           Expression: IF(RUNNING_SUM(FILL(runs, 0)), FILL(runs, 0))
-      EvaluationPeriods: !If [ExpectsDailyPurge, 48, !Ref PurgeAlarmHours]
+      EvaluationPeriods: !If [ExpectsRarePurges, 48, !Ref PurgeAlarmHours]
       Threshold: 1
       ComparisonOperator: LessThanThreshold
       TreatMissingData: ignore

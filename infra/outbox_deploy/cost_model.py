@@ -19,6 +19,8 @@ HOUR = 3600
 MONTH = 730 * HOUR
 MILLION = 1e6
 USUAL_RATE = 5
+# AWS: a function has one whole CPU at this size.
+MB_OF_A_CPU = 1769
 
 MESSAGES_OF_A_REQUEST = 10
 # A run stops sending this long before its timeout.
@@ -63,6 +65,7 @@ class StackModel:
         self.n_secrets, self.n_endpoint_zones = n_secrets, n_endpoint_zones
         self.n_destinations = len(read_destinations(values["Destinations"])) if values["Destinations"] else n_destinations or 1
         self.mb = int(values["MemorySize"])
+        self.purge_mb = int(evaluate(expanded()["Resources"]["PurgeFunction"]["Properties"]["MemorySize"], values))
         self.is_lean, self.has_wakes, self.has_dashboard = map(self.holds, ("HasLeanMetrics", "WakesUp", "HasDashboard"))
         self.linger_seconds = self.setting("OUTBOX_LINGER_SECONDS")
         self.interval = interval(values["Schedule"]) or 60
@@ -155,9 +158,8 @@ class StackModel:
     def parts(self, rate: float) -> dict[str, float]:
         """The cost by what it is for. A purge counts as an idle run."""
         tick, request = (PRICES[name] / MILLION for name in ("scheduler_million_invocations", "sqs_million_requests"))
-        purge_mb = int(self.values["PurgeMemorySize"])
         relay = MONTH / self.interval * (tick + self.run(self.timer_seconds(rate), self.mb))
-        purge = MONTH / self.purge_interval * (tick + self.run(measured("Idle timer: billed ms", purge_mb) / 1000, purge_mb))
+        purge = MONTH / self.purge_interval * (tick + self.run(measured("Idle timer: billed ms", self.purge_mb) / 1000, self.purge_mb))
         # Each timer run tests the wake queue with a wake.
         wakes = IDLE_POLLS * request + (1 / self.interval + self.wakes(rate)) * MONTH * self.wake()
         traffic = rate * MONTH * BYTES_OF_A_MESSAGE / 1e9 * PRICES["interface_endpoint_gb"]

@@ -8,8 +8,6 @@ from .destinations import read_destinations
 # These decide when the relay runs. A switch resets those that the new setup doesn't name.
 TIMING = ("Linger", "WakeUp", "DatabasePauses", "Schedule")
 MB_FOR_LARGE_MESSAGES = 256
-# A whole CPU, to compress the archive. The purge is billed only while it runs.
-IN_EVERY_SETUP = {"Metrics": "lean", "PurgeMemorySize": "1769"}
 
 
 @dataclass(frozen=True)
@@ -19,11 +17,11 @@ class NamedSetup:
 
 
 SETUPS = {
-    "fast": NamedSetup("The relay keeps running", {"Linger": "on", "MemorySize": "128"} | IN_EVERY_SETUP),
-    "cheapest": NamedSetup("A timer starts the relay", IN_EVERY_SETUP),
+    "fast": NamedSetup("The relay keeps running", {"Linger": "on", "MemorySize": "128", "Metrics": "lean"}),
+    "cheapest": NamedSetup("A timer starts the relay", {"Metrics": "lean"}),
     "pausing": NamedSetup(
         "Your application wakes the relay, so the database can pause",
-        {"WakeUp": "true", "DatabasePauses": "true", "Schedule": "rate(1 hour)"} | IN_EVERY_SETUP,
+        {"WakeUp": "true", "DatabasePauses": "true", "Schedule": "rate(1 hour)", "Metrics": "lean"},
     ),
 }
 

@@ -1,7 +1,7 @@
 """Offers the named setups to a new stack, and says what the chosen one means."""
 
 from . import price, terminal
-from .cost_model import USUAL_RATE, StackModel
+from .cost_model import MB_OF_A_CPU, USUAL_RATE, StackModel
 from .named_setups import MB_FOR_LARGE_MESSAGES, SETUPS, TIMING, name_of, needed_mb, switch
 from .plan import Plan
 
@@ -12,17 +12,7 @@ def parameters_for(plan: Plan, name: str) -> dict[str, str]:
     # A period for the old schedule would make the alarms ring falsely, or late.
     if "Schedule" in changes and "Schedule" not in plan.by_hand:
         changes["AlarmPeriodSeconds"] = plan.defaults["AlarmPeriodSeconds"]
-    if keeps_purge_memory(plan, name):
-        changes.pop("PurgeMemorySize", None)
     return {parameter: value for parameter, value in changes.items() if parameter not in plan.by_hand}
-
-
-def keeps_purge_memory(plan: Plan, name: str) -> bool:
-    is_chosen = "PurgeMemorySize" in plan.parameters
-    has_this_setup = plan.stack.is_live and name_of(plan.deployed, plan.defaults) == name
-    # Such a purge mostly waits for its many databases, and more memory would make that wait cost more.
-    mostly_waits = bool(plan["Sources"]) and not plan["ArchiveLocation"]
-    return is_chosen or has_this_setup or mostly_waits
 
 
 def chosen_mb(plan: Plan) -> int:
@@ -82,6 +72,7 @@ def describe(plan: Plan, asked_for: str | None) -> None:
     name = name_of(plan.values, plan.defaults)
     check_memory(plan, name, asked_for)
     model = StackModel(plan.values)
+    check_purge_memory(plan, model.purge_mb)
     title = name or (f"{asked_for}, with your changes" if asked_for else "none named (see --setup)")
     plan.facts.append(("Setup", f"{title}. {speed(plan, model)}"))
     if plan.changes(*TIMING, "DatabaseHost"):
@@ -106,3 +97,11 @@ def check_memory(plan: Plan, name: str | None, asked_for: str | None) -> None:
         plan.notes.append(f"A destination takes large messages. Those over 1 MiB need --parameter-overrides MemorySize={needed}")
     elif asked_for and not is_given and mb > (least := max(needed, int(SETUPS[asked_for].parameters.get("MemorySize", mb)))):
         plan.notes.append(f"MemorySize stays at {mb}. For the lowest price, add --parameter-overrides MemorySize={least}")
+
+
+def check_purge_memory(plan: Plan, mb: int) -> None:
+    if plan["ArchiveLocation"] and mb < MB_OF_A_CPU:
+        plan.notes.append(
+            f"The purge has only {mb} MB to compress the archive, so it may fall behind. "
+            f"For a whole CPU, add --parameter-overrides PurgeMemorySize={MB_OF_A_CPU}"
+        )

@@ -42,7 +42,7 @@ def value_problem(name: str, value: str) -> str | None:
         if not re.fullmatch("[0-9]+", value) or int(value) < lowest or (highest and int(value) > highest):
             return f"a number from {lowest} to {highest}" if highest else f"a number of at least {lowest}"
     if rules.get("Type") == "String" and not re.fullmatch(rules.get("AllowedPattern", "(?s).*"), value):
-        return f"a value that matches {rules['AllowedPattern']}"
+        return f"a value that matches {rules['AllowedPattern']}\n{name}: {rules['Description']}"
     if len(value) > rules.get("MaxLength", len(value)):
         return f"at most {rules['MaxLength']} characters long"
     # A parameter without a default is left to the look-ups.

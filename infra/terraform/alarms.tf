@@ -272,7 +272,7 @@ resource "aws_cloudwatch_metric_alarm" "purge_failures" {
 resource "aws_cloudwatch_metric_alarm" "purge_not_running" {
   alarm_name          = "${var.name_prefix}-purge-not-running"
   alarm_description   = "No purge has finished recently, so the table is growing. Check the schedule (docs/operations.md#purge-not-running)."
-  evaluation_periods  = coalesce(var.purge_alarm_hours, local.purge_schedule == "rate(1 day)" ? 48 : 6)
+  evaluation_periods  = coalesce(var.purge_alarm_hours, var.database_pauses || local.purge_schedule == "rate(1 day)" ? 48 : 6)
   threshold           = 1
   comparison_operator = "LessThanThreshold"
   treat_missing_data  = "ignore"

@@ -4,7 +4,7 @@ module "purge" {
   name            = "purge"
   description     = "Deletes dispatched messages past their retention.${local.migration_note}"
   zip             = var.zips.purge
-  memory_size     = var.purge_memory_size
+  memory_size     = var.purge_memory_size != 0 ? var.purge_memory_size : var.archive_location == null ? 128 : 1769
   timeout_seconds = 900
   settings        = local.function_settings
 

@@ -267,7 +267,7 @@ variable "session_pooler" {
 }
 
 variable "database_pauses" {
-  description = "Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting. Needs wake_up and a slow schedule."
+  description = "Close idle connections. Changes the defaults to a daily purge, 48 hours for its alarm, and 40 seconds for connecting. Needs wake_up and a slow schedule."
   type        = bool
   default     = false
   nullable    = false
@@ -1211,14 +1211,14 @@ variable "memory_size" {
 }
 
 variable "purge_memory_size" {
-  description = "Purge memory in MB, which also buys CPU. With an archive, use 1769."
+  description = "Purge memory in MB, from 128 to 10240, which also buys CPU. 0 means 1769 with an archive_location, and 128 without."
   type        = number
-  default     = 128
+  default     = 0
   nullable    = false
 
   validation {
-    condition     = var.purge_memory_size >= 128 && var.purge_memory_size <= 10240 && var.purge_memory_size % 1 == 0
-    error_message = "purge_memory_size must be a whole number from 128 to 10240."
+    condition     = var.purge_memory_size == 0 || (var.purge_memory_size >= 128 && var.purge_memory_size <= 10240 && var.purge_memory_size % 1 == 0)
+    error_message = "purge_memory_size must be 0, or a whole number from 128 to 10240."
   }
 }
 
@@ -1399,7 +1399,7 @@ variable "held_groups_limit" {
 }
 
 variable "purge_alarm_hours" {
-  description = "Alarm after this long without a purge. At least two purge_schedule intervals. Defaults to 6, or 48 for rate(1 day)."
+  description = "Alarm after this long without a purge. At least two purge_schedule intervals. Defaults to 6, or 48 for rate(1 day) and with database_pauses."
   type        = number
   default     = null
 

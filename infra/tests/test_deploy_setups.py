@@ -96,15 +96,23 @@ class PurgeMemory(Case):
         self.deploys(f"{AGREED} --setup fast")
         self.has(PurgeMemorySize="512")
 
-    def test_a_stack_that_already_has_the_setup_keeps_its_size(self) -> None:
-        self.deploys(f"{AGREED} {SET} Linger=on MemorySize=128 Metrics=lean")
-        self.changes_nothing(f"{FOUR} --setup fast")
+    def test_it_follows_the_archive_in_every_setup(self) -> None:
+        for name in SETUPS:
+            for archive, mb in (("", 128), ("s3://archive", 1769)):
+                self.assertNotIn("PurgeMemorySize", self.deploys(f"{AGREED} --setup {name} {SET} ArchiveLocation={archive}"))
+                self.assertEqual(StackModel(self.parameters()).purge_mb, mb)
 
-    def test_sources_get_more_only_with_an_archive(self) -> None:
-        self.deploys(f"{AGREED} --setup pausing {SOURCES}")
+    def test_the_plan_names_a_size_that_is_too_small_for_the_archive(self) -> None:
+        self.assertNotIn("PurgeMemorySize", self.deploys(f"{AGREED} {SET} PurgeMemorySize=128"))
+        self.assertIn("PurgeMemorySize=1769", self.deploys(f"{AGREED} --keep-code {SET} ArchiveLocation=s3://archive"))
         self.has(PurgeMemorySize="128")
-        self.deploys(f"{AGREED} --setup cheapest {SET} ArchiveLocation=s3://archive")
-        self.has(PurgeMemorySize="1769")
+        self.assertNotIn("PurgeMemorySize=1769", self.deploys(f"{AGREED} {SET} PurgeMemorySize=0"))
+        self.stops(f"{AGREED} {SET} PurgeMemorySize=127", "from 128 to 10240")
+
+    def test_an_account_that_refuses_the_size_learns_the_parameter(self) -> None:
+        self.aws.resource_error = "Validation failed"
+        self.aws.validation_errors = {"PurgeFunction": "'MemorySize' value failed to satisfy constraint"}
+        self.fails(f"{AGREED} {SET} ArchiveLocation=s3://archive", "the parameter PurgeMemorySize")
 
 
 class PlannedPrice(Case):
@@ -129,8 +137,8 @@ class Model(unittest.TestCase):
 
     def test_the_larger_purge_adds_at_most_ten_cents_to_an_idle_month(self) -> None:
         for setup in SETUPS.values():
-            smallest = StackModel(setup.parameters | {"PurgeMemorySize": "128"})
-            self.assertLessEqual(StackModel(setup.parameters).month(0), smallest.month(0) + 0.1)
+            archiving = StackModel(setup.parameters | {"ArchiveLocation": "s3://archive"})
+            self.assertLessEqual(archiving.month(0), StackModel(setup.parameters).month(0) + 0.1)
 
     def test_a_rate_at_or_beyond_the_capacity_has_no_price(self) -> None:
         small, large, rare = map(StackModel, ({}, {"MemorySize": "1024"}, {"Schedule": "rate(5 minutes)"}))

@@ -2,7 +2,7 @@
 
 import math
 
-from outbox_deploy.cost_model import BYTES_OF_A_MESSAGE, MILLION, MONTH, PRICES, USUAL_RATE, StackModel
+from outbox_deploy.cost_model import BYTES_OF_A_MESSAGE, MB_OF_A_CPU, MILLION, MONTH, PRICES, USUAL_RATE, StackModel
 from outbox_deploy.named_setups import SETUPS
 
 RATES = [0, 1, USUAL_RATE, 20, 100, 1_000, 5_000]
@@ -11,8 +11,6 @@ MODELS = {name: StackModel(setup.parameters) for name, setup in SETUPS.items()}
 # Without NAT, the deploy command adds endpoints for SQS and Secrets Manager, each in two zones. With a URL, it stores three passwords.
 ENDPOINT_ZONES, SECRETS = 4, 3
 
-# AWS: a function has one whole CPU at this size.
-MB_OF_A_CPU = 1769
 # Assumed for a visit to an idle source, which opens one connection.
 WAIT_OF_A_VISIT, CPU_OF_A_VISIT = 0.05, 0.0025
 # Of shared/outbox-function/src/limits.rs and shared/outbox-sources.
@@ -118,12 +116,11 @@ def by_sources() -> str:
 def idle_month_with_sources(n_sources: int, schedule: str) -> float:
     """The purge visits every source too. Each further slice of the relay's sweep is a wake."""
     model = StackModel({"Sources": "TABLE tenant", "WakeUp": "true", "Metrics": "lean", "Schedule": schedule})
-    purge_mb = int(model.values["PurgeMemorySize"])
 
     def sweep_seconds(mb: int) -> float:
         return n_sources * (WAIT_OF_A_VISIT / IDLE_VISITS_AT_ONCE + CPU_OF_A_VISIT * MB_OF_A_CPU / mb)
 
     n_slices = math.ceil(max(n_sources / SOURCES_OF_A_SLICE, sweep_seconds(model.mb) / SECONDS_OF_A_SLICE))
     sweep = model.compute(sweep_seconds(model.mb), model.mb) + (n_slices - 1) * model.wake()
-    purge = model.compute(sweep_seconds(purge_mb), purge_mb)
+    purge = model.compute(sweep_seconds(model.purge_mb), model.purge_mb)
     return model.month(0) + MONTH / model.interval * sweep + MONTH / model.purge_interval * purge

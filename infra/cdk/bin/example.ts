@@ -19,7 +19,6 @@ new OutboxRelay(stack, 'Outbox', {
   destinations: { orders, events: { target: events, maxBytes: 200_000 } },
   linger: true,
   memorySize: 128,
-  purgeMemorySize: 1769,
   metrics: 'lean',
   alarmTopicArn: 'arn:aws:sns:eu-west-1:123456789012:alarms',
   tags: { team: 'shop' },

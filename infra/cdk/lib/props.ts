@@ -91,8 +91,8 @@ export interface OutboxRelayProps {
    */
   readonly sessionPooler?: boolean;
   /**
-   * Close idle connections. Changes the defaults to a daily purge and 40 seconds for connecting. Needs `wakeUp` and a slow
-   * `schedule`.
+   * Close idle connections. Changes the defaults to a daily purge, 48 hours for its alarm, and 40 seconds for connecting.
+   * Needs `wakeUp` and a slow `schedule`.
    * @default false
    */
   readonly databasePauses?: boolean;
@@ -306,8 +306,8 @@ export interface OutboxRelayProps {
    */
   readonly memorySize?: number;
   /**
-   * Purge memory in MB, which also buys CPU. With an archive, use 1769. Allowed: 128 to 10240.
-   * @default 128
+   * Purge memory in MB, from 128 to 10240, which also buys CPU. 0 means 1769 with an `archiveLocation`, and 128 without.
+   * @default 0
    */
   readonly purgeMemorySize?: number;
   /**

@@ -37,11 +37,12 @@ for (const release of releases()) {
   });
 
   // SAM keeps the value of each parameter that a deploy doesn't name. A new default therefore never reaches an older stack.
-  test(`no default has changed since ${release}, except the alarm period and the concurrency`, () => {
+  test(`no default has changed since ${release}, except the alarm period, the concurrency and the purge's memory`, () => {
     const now = defaults(today);
     for (const [name, before] of Object.entries(defaults(released))) {
       if (name === 'AlarmPeriodSeconds') assert.ok(['180', '300'].includes(before));
       else if (name === 'Concurrency') assert.ok(['16', ''].includes(before));
+      else if (name === 'PurgeMemorySize') assert.ok(['128', '0'].includes(before));
       else assert.equal(now[name], before, `an upgraded stack keeps ${name}=${before}: make the template handle both values`);
     }
   });
@@ -68,6 +69,22 @@ test('a stack that kept the concurrency of 16 keeps that limit, and a new one le
   assert.deepEqual([setting({ Concurrency: '16' }), setting({})], ['16', '']);
 });
 
+test("the purge's default memory follows the archive, and a stored number stays", () => {
+  const mb = (given: Record<string, string>) => Number(property('PurgeFunction', 'MemorySize', LEAST, given));
+  const archive = { ArchiveLocation: 's3://archive' };
+  assert.deepEqual([mb({}), mb(archive)], [128, 1769]);
+  assert.deepEqual([mb({ PurgeMemorySize: '1769' }), mb({ ...archive, PurgeMemorySize: '128' })], [1769, 128]);
+
+  const pattern = new RegExp(included.Parameters.PurgeMemorySize.AllowedPattern);
+  for (let size = 0; size < 20_000; size++) assert.equal(pattern.test(String(size)), size === 0 || (size >= 128 && size <= 10_240));
+});
+
+test('with a database that pauses, the alarm waits 48 hours for a purge on any schedule', () => {
+  for (const PurgeSchedule of ['rate(1 hour)', 'rate(6 hours)']) {
+    assert.equal(Number(property('PurgeNotRunningAlarm', 'EvaluationPeriods', PAUSING, { PurgeSchedule })), 48);
+  }
+});
+
 test('an alarm period of 300 seconds still goes with wakes and a fast schedule', () => {
   const props = { ...LEAST, wakeUp: true, schedule: 'rate(2 minutes)', alarmPeriodSeconds: 300 };
   assert.deepEqual(new Resolver(translate([]).template, parameters(props as never)).brokenRules(), []);
@@ -80,6 +97,10 @@ test('the construct keeps its logical ids', () => {
   const released = ['OutboxRelayFunction06AC0060', 'OutboxRelayRole339AB7F7', 'OutboxFailureQueue99537A53', 'OutboxWakeQueueF74598C6'];
   for (const id of released) assert.ok(ids.includes(id), id);
 });
+
+function property(resource: string, name: string, props: object, given: Record<string, string>): Value | undefined {
+  return new Resolver(today, { ...parameters(props as never), ...given }).resolve(today.Resources[resource].Properties[name]);
+}
 
 function defaults(template: Template): Record<string, string> {
   const optional = Object.entries(template.Parameters ?? {}).filter(([, { Default }]) => Default !== undefined);

@@ -150,6 +150,12 @@ const FEATURES: Record<string, OutboxRelayProps> = {
     archiveLocation: 's3://my-archive',
     archiveKmsKeyArn: key('archive'),
   },
+  'an archive with a small purge, six-hourly in a database that pauses': {
+    ...PAUSING,
+    archiveLocation: 's3://my-archive',
+    purgeMemorySize: 128,
+    purgeSchedule: 'rate(6 hours)',
+  },
   'a key without an archive': { ...LEAST, archiveKmsKeyArn: key('archive') },
   'boundary and alarm topic': {
     ...LEAST,

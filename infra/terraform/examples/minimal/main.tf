@@ -11,10 +11,9 @@ module "outbox" {
   }
 
   # The setup "fast".
-  linger            = true
-  memory_size       = 128 # 256 for messages over 1 MiB.
-  purge_memory_size = 1769
-  metrics           = "lean"
+  linger      = true
+  memory_size = 128 # 256 for messages over 1 MiB.
+  metrics     = "lean"
 
   zips = {
     relay = { path = "relay-x86_64.zip" }

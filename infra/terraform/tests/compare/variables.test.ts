@@ -168,7 +168,8 @@ function samples(parameter: string, limits: Attributes): [Value, boolean][] {
     for (const value of [...AllowedValues, 999]) found.push([value, value !== 999]);
   }
   if (typeof AllowedPattern === 'string') {
-    const values = parameter.endsWith('Concurrency') ? ['0', '1', '1.5', '256', '257'] : ['off', 'prx-1', 's3://abc/*', 's3://abc/'];
+    const numbers = parameter === 'PurgeMemorySize' ? ['0', '127', '128', '128.5', '10240', '10241'] : ['0', '1', '1.5', '256', '257'];
+    const values = /(Concurrency|MemorySize)$/.test(parameter) ? numbers : ['off', 'prx-1', 's3://abc/*', 's3://abc/'];
     for (const value of values) found.push([value, new RegExp(AllowedPattern).test(value)]);
   }
   return found;
