@@ -1,10 +1,10 @@
-# Builds a release from a tag such as v0.8.0, tries it, waits for the full run, and publishes it on the repository's release page.
+# Builds a release from a tag such as v1.0.0 or v1.0.0-rc.1, tries it, waits for the full run, and publishes it on the repository's release page.
 # A run that you start by hand does all but the publishing.
 name: Release
 
 on:
   push:
-    tags: ["v[0-9]*"]
+    tags: ["v[0-9]*", "[0-9]*"] # The second only gets its refusal.
   workflow_dispatch:
 
 permissions:
@@ -19,10 +19,22 @@ env:
   AWS_EC2_METADATA_DISABLED: "true"
 
 jobs:
+  version:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Check the version, and that the tag names it
+        run: if [[ $GITHUB_EVENT_NAME == push ]]; then tools/release/version "$GITHUB_REF_NAME"; else tools/release/version; fi
+
   checks:
+    needs: version
     uses: ./.github/workflows/full.yaml
 
   macos:
+    needs: version
     strategy:
       matrix:
         runner: [macos-15, macos-15-intel]
@@ -32,9 +44,6 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - name: Check that the tag names the workspace's version
-        if: github.event_name == 'push'
-        run: grep -xF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
@@ -99,16 +108,8 @@ jobs:
         run: make check-release ONLY=functions
       - name: Try the packages
         run: make check-release ONLY=files FILES="wheel archive cdk"
-      # A release page keeps neither folders nor file modes, so `deploy` and compose.yaml come only in the archive of the whole folder.
       - name: Collect the page's files
-        run: |
-          mkdir target/page
-          cd target/page
-          cp ../release-files/{*.whl,*.tar.gz,*.tgz,*.zip,RELEASE_NOTES.md} .
-          version=$(cargo pkgid outbox | sed 's/.*[#@]//')
-          tar -czf "outbox-release-$version.tar.gz" -C .. --transform s/^release-files/outbox-release/ release-files
-          sha256sum -- * >../SHA256SUMS
-          mv ../SHA256SUMS .
+        run: tools/release/page target/release-files target/page
       - uses: actions/upload-artifact@v6
         with:
           name: page
@@ -127,6 +128,10 @@ jobs:
       - uses: actions/download-artifact@v7
         with:
           name: page
-      - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag --notes-file RELEASE_NOTES.md ./*
+      # The link to the latest release skips a prerelease.
+      - run: >-
+          gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag --prerelease="$IS_CANDIDATE"
+          --notes-file RELEASE_NOTES.md ./*
         env:
+          IS_CANDIDATE: ${{ contains(github.ref_name, '-rc.') }}
           GH_TOKEN: ${{ github.token }}
