@@ -77,6 +77,15 @@ def fit_size(plan: Plan, name: str, default: int, limit: int) -> None:
             entry["claim_check_above"] = limit
         plan.parameters["Destinations"] = json.dumps(entries | {name: entry}, ensure_ascii=False)
         plan.notes.append(f"The target of {name} takes messages of up to {limit:,} bytes, so that becomes its max_bytes")
+    elif limit > current and entry.get("max_bytes") and has_moved(plan, name):
+        plan.notes.append(
+            f"{name} keeps its max_bytes of {current:,}, although its new target takes {limit:,}. To raise it, change it in Destinations"
+        )
+
+
+def has_moved(plan: Plan, name: str) -> bool:
+    before, after = (target_arns(values["Destinations"], plan.aws.region) for values in (plan.deployed, plan.values))
+    return name in before and before[name] != after[name]
 
 
 def attributes_of(aws: Aws, arn: str) -> Json:

@@ -13,7 +13,7 @@ from test_deploy import INFRA, TEMPLATE
 ROOT = INFRA.parent
 PAGES = [ROOT / "README.md", ROOT / "UPGRADING.md", *ROOT.glob("docs/**/*.md"), *INFRA.glob("*/README.md")]
 NAMES = template_defaults(TEMPLATE).keys()
-COMMAND = re.compile(r"(?:uv run --script |python3 |\./)(?:infra/)?deploy (.+)")
+COMMAND = re.compile(r"(?:uv run --script |python3 |\./)(?:[\w/-]+/)?deploy (.+)")
 PARAMETERS = re.compile(rf"""(?:--parameter-overrides )?(["']?(?:{"|".join(NAMES)})=.*)""")
 
 
@@ -45,7 +45,8 @@ class Manual(unittest.TestCase):
 
     def test_the_first_examples_have_the_parameters_of_fast(self) -> None:
         self.assertRegex((ROOT / "README.md").read_text(), "deploy .*--setup fast")
-        for path in ("../docs/deploying/cdk.md", "cdk/bin/example.ts", "../docs/deploying/terraform.md", "terraform/examples/minimal/main.tf"):
+        pages = ("../docs/deploying/cdk.md", "../docs/deploying/terraform.md")
+        for path in (*pages, "cdk/bin/example.ts", "terraform/examples/minimal/main.tf"):
             example = re.sub("[_'\" ]", "", (INFRA / path).read_text().partition("\n```\n")[0].lower())
             for name, value in SETUPS["fast"].parameters.items():
                 self.assertRegex(example, rf"\n{name.lower()}[:=]{'true' if value == 'on' else value}\b", path)

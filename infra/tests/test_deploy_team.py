@@ -46,10 +46,10 @@ class Team(Case):
     def colleague(self, options: str) -> None:
         self.deploys(f"{AGAIN} --config-file '{self.folder / 'colleague.toml'}' {options}")
 
-    def deploys_with_the_old_release(self, line: str) -> None:
+    def deploys_with_the_old_release(self, line: str, commit: str = OLD_COMMIT, file: str = "samconfig.toml") -> None:
         """Runs that release's own command and template, with this machine's samconfig.toml."""
         source = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        archive = subprocess.check_output(["git", "archive", OLD_COMMIT, "infra"], cwd=INFRA.parent, env=ENVIRONMENT)
+        archive = subprocess.check_output(["git", "archive", commit, "infra"], cwd=INFRA.parent, env=ENVIRONMENT)
         subprocess.run(["tar", "-x", "--strip-components=1"], input=archive, cwd=source, env=ENVIRONMENT, check=True)
         template = source / "template.yaml"
         template.write_text(re.sub(r"\.\./functions/(\w+)", r"\1-arm64.zip", template.read_text()))
@@ -60,7 +60,7 @@ class Team(Case):
         with patch.object(sys, "path", [str(source), *sys.path]):
             old = importlib.import_module(f"{source.name}.command_line")
         with patch("test_deploy_database.command_line", old):
-            self.deploys(f"{line} --config-file '{self.config}'")
+            self.deploys(f"{line} --config-file '{self.folder / file}'")
 
     def make_the_stack_newer(self) -> None:
         self.aws.templates["outbox"] = self.aws.templates["outbox"].replace(f"release {VERSION}", "release 10.0.0")

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Generator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 
 from deployment import TEMPLATE
@@ -76,12 +76,15 @@ class ReleaseFolder:
             "SAM_CLI_POLL_DELAY": "0.5",
         }
 
+    def python(self, *args: str, **variables: str) -> AbstractContextManager[Command]:
+        return self.run(sys.executable, *args, **variables)
+
     @contextmanager
-    def python(self, *args: str, **variables: str) -> Generator[Command, None, None]:
+    def run(self, *words: str, **variables: str) -> Generator[Command, None, None]:
         log = self.home / "output.log"
         log.write_text("")
         keyboard, terminal = pty.openpty()
-        process = start([sys.executable, *args], log, stdin=terminal, cwd=self.path, env=self.environment() | variables)
+        process = start(list(words), log, stdin=terminal, cwd=self.path, env=self.environment() | variables)
         try:
             yield Command(process, keyboard, log)
         finally:

@@ -1,5 +1,7 @@
 """What a team has before its first deploy: a private RDS instance without an outbox, an application's login, and a queue."""
 
+import base64
+import hashlib
 import json
 import secrets
 from collections.abc import Generator
@@ -114,6 +116,11 @@ class Shop:
         configuration = dict(self.functions.get_function_configuration(FunctionName=name))
         del configuration["ResponseMetadata"]
         return configuration
+
+    def check_code(self, zips: dict[str, Path]) -> None:
+        for name, path in zips.items():
+            digest = base64.b64encode(hashlib.sha256(path.read_bytes()).digest()).decode()
+            expect(self.function(f"outbox-{name}")["CodeSha256"] == digest, f"the {name} function's code is not {path}.")
 
     def check_sign_in(self, name: str) -> None:
         """The function's role may sign in to this instance with its own login, and not as the master."""

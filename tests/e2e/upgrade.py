@@ -1,7 +1,5 @@
 """make e2e UPGRADE=1: a stack with the last release's template, script and functions is upgraded while producers run."""
 
-import base64
-import hashlib
 import json
 import shutil
 import sys
@@ -13,6 +11,7 @@ from e2e import invoke, report, temporary_folder
 from emulator import REGION, Emulator
 from postgres import HOST, NAME
 from release_folder import ReleaseFolder, current_release, earlier_release
+from second_day import check_second_day
 from shop import INSTANCE, PRODUCER, RESOURCE_ID, Shop, new_shop
 from steps import eventually, expect, step
 from traffic import Traffic
@@ -31,11 +30,18 @@ CREATE EVENT TRIGGER obstacle ON ddl_command_end WHEN TAG IN ('CREATE FUNCTION')
 
 
 def main(zips: str, architecture: str, outbox: str, source: str, sam: str) -> None:
-    def build(folder: str) -> Build:
-        return Build({name: Path(folder, f"{name}-{architecture}.zip") for name in FUNCTIONS}, architecture, outbox)
+    def build(folder: str, program: str) -> Build:
+        return Build({name: Path(folder, f"{name}-{architecture}.zip") for name in FUNCTIONS}, architecture, program)
 
+    old, new = build(source, str(Path(outbox).with_name("released-outbox"))), build(zips, outbox)
+    with temporary_folder() as folder, Emulator(folder).running() as emulator:
+        check_second_day(emulator, old, new, Path(source))
+    check_under_traffic(old, new, source, sam)
+
+
+def check_under_traffic(old_build: Build, new_build: Build, source: str, sam: str) -> None:
     with temporary_folder() as folder, Emulator(folder).running() as emulator, new_shop(emulator, "shop") as shop:
-        old, new = earlier_release(shop, build(source), Path(source)), current_release(shop, build(zips))
+        old, new = earlier_release(shop, old_build, Path(source)), current_release(shop, new_build)
         for release in (old, new):
             release.install_sam(sam)
         fill_in_config(shop, old)
@@ -115,9 +121,8 @@ class Upgrade:
 
     def check_runs(self, release: ReleaseFolder) -> None:
         """The stack has that release's code in its first resources, and delivers."""
-        for name, path in release.build.zips.items():
-            digest = base64.b64encode(hashlib.sha256(path.read_bytes()).digest()).decode()
-            expect(self.shop.function(f"outbox-{name}")["CodeSha256"] == digest, f"the {name} function's code is not {path}.")
+        self.shop.check_code(release.build.zips)
+        for name in FUNCTIONS:
             self.shop.check_sign_in(f"outbox-{name}")
         identities = self.identities()
         expect(identities == self.first_identities, f"{self.first_identities} were replaced by {identities}.")

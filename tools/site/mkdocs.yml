@@ -76,6 +76,7 @@ nav:
       - Go live:
           - Verify a stack: deploying/verify.md
           - Production checklist: deploying/production.md
+          - CI/CD pipeline: deploying/pipeline.md
           - Upgrade: deploying/upgrade.md
           - Upgrade from 0.1 to 0.4: deploying/early-releases.md
           - Uninstall: deploying/uninstall.md

@@ -1,0 +1,52 @@
+"""Follows the manual's own commands, from a release's archive to a passing verify. `tests/e2e/run guide` prints their output."""
+
+import sys
+from pathlib import Path
+
+from deploy_checks import check_verified, confirm_address
+from deployment import FUNCTIONS
+from e2e import report, temporary_folder
+from emulator import Emulator
+from release_page import Machine, commands, release_page
+from shop import new_shop
+from steps import expect, step
+from wake_stack import Build
+
+FIRST_RUN = commands("deploying/deploy.md", "First run")
+
+
+def main(zips: str, architecture: str, outbox: str, *options: str) -> None:
+    build = Build({name: Path(zips, f"{name}-{architecture}.zip") for name in FUNCTIONS}, architecture, outbox)
+    with (
+        temporary_folder() as folder,
+        Emulator(folder).running() as emulator,
+        new_shop(emulator, "orders") as shop,
+        release_page(folder / "page") as page,
+    ):
+        page.publish(build)
+        machine = Machine(shop, build, page)
+        deployed = first_deploy(machine, FIRST_RUN)
+        step("With only curl, tar and uv, the guide's commands download a release, deploy it and verify it")
+
+        with machine.shell(f"{commands('start/install.md', 'The CLI')}\n./outbox verify outbox") as command:
+            verified = command.finish(0)
+        expect("\n0 problems" in verified, f"outbox verify has found problems:\n{verified}")
+        step("The release's own CLI verifies the stack")
+        if "--show" in options:
+            print(deployed, verified, sep="\n")
+
+
+def first_deploy(machine: Machine, script: str, *parameters: str) -> str:
+    """Returns the output. Only the test needs DatabaseCaFile, because Amazon hasn't signed its database's certificate."""
+    shop = machine.shop
+    with machine.shell(" ".join([script, "--parameter-overrides", f"DatabaseCaFile={shop.database.ca_file}", *parameters])) as command:
+        for question in ("to your network? [y/N]", "Deploy? [y/N]"):
+            command.wait_for(question)
+            command.answer("y")
+        confirm_address(shop, command, "outbox")
+        check_verified(command)
+        return command.finish(0)
+
+
+if __name__ == "__main__":
+    sys.exit(report(lambda: main(*sys.argv[1:])))
