@@ -13,19 +13,19 @@ async fn confirmed_after(db: &Database, request: Value, meanwhile: &str) -> Valu
     query(&store, with(&request, json!({"counted": preview["counted"], "reason": "r"}))).await
 }
 
-/// Message 1 was due at the count, and looks like a retrying one afterwards.
+/// Message 1 is not counted, and afterwards looks like a counted one that has failed again.
 #[tokio::test]
-async fn a_message_that_fails_again_is_still_pending_but_was_not_counted_as_retrying() {
-    for (status, left) in [("pending", &[][..]), ("retrying", &[1])] {
+async fn a_message_that_is_moved_into_the_selection_and_fails_there_is_left_alone() {
+    for status in ["pending", "retrying"] {
         let db = Database::fresh().await;
-        let values = "'orders', 1, now(), now(), now() + (i - 1) * interval '1 hour'";
+        let values = "(ARRAY['other', 'orders'])[i], 1, now(), now(), now() + interval '1 hour'";
         db.fill(2, "destination, attempts, first_failed_at, first_due_at, available_at", values)
             .await;
         let discard =
             json!({"command": "discard", "destination": "orders", "status": status, "tried": true});
-        let fail = "UPDATE outbox.message SET attempts = 2, available_at = now() + interval '1 hour' WHERE id = 1";
-        confirmed_after(&db, discard, fail).await;
-        assert_eq!(db.value::<Vec<i64>>("SELECT ARRAY(SELECT id FROM outbox.message)").await, left);
+        let moved = "UPDATE outbox.message SET destination = 'orders', attempts = 2 WHERE id = 1";
+        confirmed_after(&db, discard, moved).await;
+        assert_eq!(db.value::<Vec<i64>>("SELECT ARRAY(SELECT id FROM outbox.message)").await, [1]);
     }
 }
 

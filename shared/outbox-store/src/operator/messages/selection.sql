@@ -33,11 +33,9 @@ AND ($2 ->> 'status' IS NULL OR $2 ->> 'status' = ANY (
 AND ($2 ->> 'last_id' IS NULL OR m.id + 0 <= ($2 ->> 'last_id')::bigint
     AND (m.dead_at IS NULL OR m.dead_at <= timestamptz 'epoch' + ($2 ->> 'at')::bigint * interval '1 microsecond'))
 -- A confirmed change also leaves out the waiting messages that were written since its count. They may have been redriven, moved or
--- rescheduled into the selection. One that has only failed again still matches, unless the selection has a status or a code.
+-- rescheduled into the selection, and a later failure hides that.
 -- begin unchanged
-AND ($2 ->> 'next_xid' IS NULL OR m.dead_at IS NOT NULL OR age(m.xmin) NOT BETWEEN 0 AND age(($2 ->> 'next_xid')::xid8::xid)
-    OR $2 ->> 'status' IS NULL AND $2 ->> 'code' IS NULL AND m.attempts > 0 AND m.first_failed_at IS NOT NULL
-       AND m.first_due_at <= timestamptz 'epoch' + ($2 ->> 'at')::bigint * interval '1 microsecond')
+AND ($2 ->> 'next_xid' IS NULL OR m.dead_at IS NOT NULL OR age(m.xmin) NOT BETWEEN 0 AND age(($2 ->> 'next_xid')::xid8::xid))
 -- end unchanged
 -- Only a search by payload has these lines, so that no other needs the privilege to read payloads.
 -- begin payload
