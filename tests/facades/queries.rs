@@ -36,6 +36,7 @@ fn an_invalid_query_is_a_usage_error() {
         (json!({"command": "audit", "after": "7"}), "\"7\""),
         (json!({"command": "search", "limit": 0}), "the limit 0"),
         (json!({"command": "search", "payload": true}), "`payload`"),
+        (json!({"command": "search", "excerpts": true}), "`excerpts`"),
         (json!({"command": "dead", "code": "too_large"}), "`code`"),
         (json!({"command": "dead", "destination": " "}), "destination is empty"),
     ] {

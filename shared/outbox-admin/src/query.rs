@@ -35,6 +35,10 @@ impl Query {
         })?;
         let checked = match &request {
             Request::Activity(options) => options.check(),
+            Request::Search(list) if list.excerpts => {
+                let problem = "a query returns no payloads, so it takes no `excerpts`";
+                return Err(Error::Usage(problem.to_owned()));
+            }
             Request::Search(list) => list.check(),
             Request::Dead { destination } => check_destination(destination.as_deref()),
             _ => Ok(()),
