@@ -7,7 +7,8 @@ from functools import partial
 from typing import Any
 
 import pytest
-from sqlalchemy import event, select
+from psycopg import Connection
+from sqlalchemy import event, select, text
 from sqlalchemy.orm import scoped_session
 
 from outbox_client import NotCommitted, NotInTransaction, ReceivedMessage
@@ -48,12 +49,39 @@ def test_a_job_that_discards_its_work_fails_the_message(library: Scoped, effects
 
 
 @only("flask", "scoped_by_task")
-def test_a_job_that_only_reads_leaves_the_handlers_rows_alone(library: Scoped, effects: Effects) -> None:
+@pytest.mark.parametrize("query", [select(Effect), text("SELECT name FROM effect")], ids=["select", "text"])
+def test_a_job_that_only_reads_leaves_the_handlers_rows_alone(library: Scoped, effects: Effects, query: Any) -> None:
     async def handler(scoped: Any, _: ReceivedMessage) -> None:
         scoped.add(row := Effect(name="before"))
-        await library.run_job(lambda: resolved(scoped.execute(select(Effect))))
+        await library.run_job(lambda: resolved(scoped.execute(query)))
         row.name = "after"
 
+    assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["after"])
+
+
+@only("flask", "scoped_by_task")
+def test_a_write_that_looks_like_a_text_query_is_not_lost(library: Scoped, owner: Connection[Any]) -> None:
+    query = text("SELECT outbox.enqueue('orders', 'next', '{}') FROM generate_series(1, 1)")
+    library.handle(library.inbox(), new_record(), lambda scoped, _: library.run_job(lambda: resolved(scoped.execute(query))))
+    assert owner.execute("SELECT message_type FROM outbox.message").fetchall() == [{"message_type": "next"}]
+
+
+@only("flask", "scoped_by_task")
+@pytest.mark.parametrize("method", ["expire_all", "expunge_all"])
+def test_a_job_may_clear_only_its_own_rows(library: Scoped, effects: Effects, method: str) -> None:
+    async def clears() -> None:
+        getattr(library.database, method)()
+
+    async def handler(scoped: Any, message: ReceivedMessage) -> None:
+        await library.run_job(clears)
+        scoped.add(row := Effect(name="before"))
+        await resolved(scoped.flush())
+        row.name = "after"
+        if message.text() == "clears again":
+            await library.run_job(clears)
+
+    with pytest.raises(NotCommitted, match="only its own rows"):
+        library.handle(library.inbox(), new_record("clears again"), handler)
     assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["after"])
 
 

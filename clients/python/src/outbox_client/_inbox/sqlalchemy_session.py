@@ -4,23 +4,26 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, cast
 
-from sqlalchemy import ClauseElement, Connection, Engine, event, inspect
+from sqlalchemy import ClauseElement, Connection, Engine, TextClause, event, inspect
 from sqlalchemy.orm import Session, SessionTransaction
 
 from .._adapters.sqlalchemy_transactions import kind_of
 from .._errors import NotCommitted, NotInTransaction, OutboxError, SetupError
 from .database import CAUGHT_INSIDE
 
+_READS = ("read", "lock")
 _CLOSED = (
     "the handler closed its session without a commit, as remove() and the end of a Flask app context do; "
     "commit first, or leave it open for the inbox to commit"
 )
 _ROLLED_BACK = "an inner app context or task rolled back the handler's session, and with it other work; use begin_nested() there"
+_CLEARED = "an inner app context or task called expire_all() or expunge_all() on the handler's rows; expire or expunge only its own rows"
 
 
 @dataclass(eq=False)
 class _Statement:
     select: ClauseElement | None = None
+    is_text_query: bool = False  # It looks like a read, but that is too unsure to discard it.
 
 
 class HandlerSession(Session):
@@ -75,8 +78,11 @@ class HandlerSession(Session):
             self._inbox_failure = SetupError("the handler's session uses a second engine, whose work can't commit with the inbox's")
             raise self._inbox_failure
 
-        if getattr(kwargs.get("clause"), "is_select", False):
-            self._inbox_work[_Statement(kwargs["clause"])] = self._inbox_scope
+        clause = kwargs.get("clause")
+        if getattr(clause, "is_select", False):
+            self._inbox_work[_Statement(clause)] = self._inbox_scope
+        elif isinstance(clause, TextClause):
+            self._inbox_work[_Statement(is_text_query=kind_of(clause.text) in _READS)] = self._inbox_scope
         elif (args or kwargs) and not self._inbox_is_flushing:
             self._inbox_work[_Statement()] = self._inbox_scope
         return self._inbox_connection
@@ -104,6 +110,19 @@ class HandlerSession(Session):
             self._inbox_failure = NotCommitted(_ROLLED_BACK)
         super().rollback()
 
+    def expire_all(self) -> None:
+        self._inbox_note_rows()
+        with_unflushed = {self._inbox_work[inspect(row)] for row in filter(self.is_modified, self.dirty)}
+        if self._inbox_scope is not None and with_unflushed - {self._inbox_scope}:
+            self._inbox_failure = NotCommitted(_CLEARED)
+        super().expire_all()
+
+    def expunge_all(self) -> None:
+        """The handler's rows would be detached, so their later changes would be lost too."""
+        if self._inbox_scope is not None and self._inbox_scope_found_it_in_use:
+            self._inbox_failure = self._inbox_failure or NotCommitted(_CLEARED)  # A close calls this too.
+        super().expunge_all()
+
     def close(self) -> None:
         if self._inbox_prepare_close():
             super().close()
@@ -116,12 +135,16 @@ class HandlerSession(Session):
         """Fails the message if closing discards changes, which is usually an accident. Returns False if another scope needs the session."""
         with_changes = self._inbox_scopes_with_changes()
         is_inner = self._inbox_scope is not None
-        if is_inner and self._inbox_scope not in with_changes:
+        if is_inner and not (self._inbox_scope in with_changes and self._inbox_scope_has_written()):
             return not (with_changes or self._inbox_scope_found_it_in_use)
 
         if with_changes:
             self._inbox_failure = NotCommitted(_CLOSED)
         return True
+
+    def _inbox_scope_has_written(self) -> bool:
+        own_work = (work for work, scope in self._inbox_work.items() if scope == self._inbox_scope)
+        return any(self._inbox_may_change(work) and not (isinstance(work, _Statement) and work.is_text_query) for work in own_work)
 
     def _inbox_note_rows(self) -> None:
         for row in (*self.new, *self.deleted, *filter(self.is_modified, self.dirty)):
@@ -137,7 +160,7 @@ class HandlerSession(Session):
         if not isinstance(work, _Statement) or work.select is None:
             return True
         # A SELECT can write through a function or a WITH clause.
-        return kind_of(str(work.select.compile(self._inbox_connection))) not in ("read", "lock")
+        return kind_of(str(work.select.compile(self._inbox_connection))) not in _READS
 
 
 class _CheckedBlock(SessionTransaction):
