@@ -84,7 +84,7 @@ class Clone(Case):
 
     def test_a_deploy_during_the_build_is_not_overwritten(self) -> None:
         def build(_: str) -> Path:
-            self.aws.stacks["outbox"]["LastUpdatedTime"] = NOW
+            self.aws.stacks["outbox"]["LastUpdatedTime"] = NOW.replace(year=NOW.year + 1)
             return self.folder
 
         self.deploys()

@@ -149,13 +149,15 @@ class OlderFiles(Team):
         self.deploys_with_the_old_release(f"{AGREED} --setup fast")
 
     def test_a_script_deploys_it_as_before_and_the_plan_names_its_changes(self) -> None:
-        before, file = self.parameters(), self.config.read_text()
+        arguments = read_arguments(["--config-file", str(self.config)])[0]
+        before, in_file = self.parameters(), Saved(arguments).parameters
         self.assertIn(f"Upgrade the stack outbox from release {OLD_VERSION} to release {VERSION}", self.deploys(AGAIN))
         self.colleague(f"--destination orders={INVOICES} --producer web")
         self.stops(f"{ASKED} --producer billing", "shop,web -> shop,billing (partly from samconfig.toml)")
         self.assertIn(f"send to {QUEUE} instead of {INVOICES} (from samconfig.toml)", self.deploys(AGAIN))
         self.has(**before)
-        self.assertEqual(self.config.read_text(), file)
+        # The stack's size is no longer the default, so it is saved too.
+        self.assertEqual(Saved(arguments).parameters, in_file | {"PurgeMemorySize": "128"})
 
         self.colleague(f"--destination invoices={INVOICES}")
         self.stops(AGAIN, "lacks the destination invoices")
