@@ -89,13 +89,16 @@ EXAMPLES := $(patsubst tests/examples/%/check,%,$(wildcard tests/examples/*/chec
 check-examples: up build ## Test the examples (ONLY=a folder of tests/examples, UPDATE=1 renews the manual's outputs)
 	@$(WITH_SERVERS) $(WITH_POSTGRES) $(WITH_OUTBOX) $(call for_each,$(EXAMPLES),tests/examples/$$part/check)
 
+INFRA := template deploy cdk terraform
+CHECK_INFRA := case $$part in \
+	template) tests/template/check ;; \
+	deploy) ($(WITH_SERVERS) infra/tests/check) ;; \
+	*) infra/$$part/check ;; \
+	esac
+
 # Only the deploy command's tests need the servers and the programs.
-check-infra: $(if $(filter deploy,$(or $(ONLY),deploy)),up build) ## Test what users deploy (ONLY=template, deploy, cdk or terraform)
-	@$(call for_each,template deploy cdk terraform,case $$part in \
-		template) tests/template/check ;; \
-		deploy) ($(WITH_SERVERS) infra/tests/check) ;; \
-		*) infra/$$part/check ;; \
-	esac)
+check-infra: $(if $(filter deploy,$(or $(ONLY),$(INFRA))),up build) ## Test what users deploy (ONLY=template, deploy, cdk or terraform)
+	@$(call for_each,$(INFRA),$(CHECK_INFRA))
 
 check-console: up build ## Test the console in Chromium (UPDATE=1 formats it and takes its pictures)
 	@tools/local/cargo-lambda

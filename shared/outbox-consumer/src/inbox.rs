@@ -103,7 +103,8 @@ impl Inbox {
     /// elsewhere, such as an HTTP call, may happen again.
     ///
     /// Postgres refuses a `COMMIT` that the handler sends as SQL, and a `receive` of its own
-    /// message. That needs schema version 24, and a login that may call `outbox.receive_for`.
+    /// message. Both need a login that may call `outbox.receive_for`, and the second needs schema
+    /// version 24.
     ///
     /// Behind a transaction pooler, use `query_typed` and `execute_typed`, which prepare nothing.
     /// Put work that may fail without failing the message into a savepoint:
