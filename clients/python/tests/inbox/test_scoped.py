@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from psycopg import Connection
-from sqlalchemy import event, select, text
+from sqlalchemy import event, func, select, text
 from sqlalchemy.orm import scoped_session
 
 from outbox_client import NotCommitted, NotInTransaction, ReceivedMessage
@@ -49,7 +49,7 @@ def test_a_job_that_discards_its_work_fails_the_message(library: Scoped, effects
 
 
 @only("flask", "scoped_by_task")
-@pytest.mark.parametrize("query", [select(Effect), text("SELECT name FROM effect")], ids=["select", "text"])
+@pytest.mark.parametrize("query", [select(Effect), select(func.now()), text("SELECT name FROM effect")], ids=str)
 def test_a_job_that_only_reads_leaves_the_handlers_rows_alone(library: Scoped, effects: Effects, query: Any) -> None:
     async def handler(scoped: Any, _: ReceivedMessage) -> None:
         scoped.add(row := Effect(name="before"))

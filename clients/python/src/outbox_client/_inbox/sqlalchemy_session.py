@@ -23,7 +23,7 @@ _CLEARED = "an inner app context or task called expire_all() or expunge_all() on
 @dataclass(eq=False)
 class _Statement:
     select: ClauseElement | None = None
-    is_text_query: bool = False  # It looks like a read, but that is too unsure to discard it.
+    is_query: bool = False  # It looks like a read, but that is too unsure to discard it.
 
 
 class HandlerSession(Session):
@@ -80,9 +80,9 @@ class HandlerSession(Session):
 
         clause = kwargs.get("clause")
         if getattr(clause, "is_select", False):
-            self._inbox_work[_Statement(clause)] = self._inbox_scope
+            self._inbox_work[_Statement(clause, is_query=True)] = self._inbox_scope
         elif isinstance(clause, TextClause):
-            self._inbox_work[_Statement(is_text_query=kind_of(clause.text) in _READS)] = self._inbox_scope
+            self._inbox_work[_Statement(is_query=kind_of(clause.text) in _READS)] = self._inbox_scope
         elif (args or kwargs) and not self._inbox_is_flushing:
             self._inbox_work[_Statement()] = self._inbox_scope
         return self._inbox_connection
@@ -144,7 +144,7 @@ class HandlerSession(Session):
 
     def _inbox_scope_has_written(self) -> bool:
         own_work = (work for work, scope in self._inbox_work.items() if scope == self._inbox_scope)
-        return any(self._inbox_may_change(work) and not (isinstance(work, _Statement) and work.is_text_query) for work in own_work)
+        return any(not (isinstance(work, _Statement) and work.is_query) for work in own_work)
 
     def _inbox_note_rows(self) -> None:
         for row in (*self.new, *self.deleted, *filter(self.is_modified, self.dirty)):
