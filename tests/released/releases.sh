@@ -44,4 +44,9 @@ unpack() {
     # With other profiles, it would compile the dependencies again.
     sed -i '/^\[profile\./,$d' "$2/Cargo.toml"
     sed -n '/^\[profile\./,$p' "$checkout/Cargo.toml" >>"$2/Cargo.toml"
+    # It would also do that without the features that today's workspace turns on in these crates.
+    {
+        printf '\n[target."cfg(unix)".dependencies]\n'
+        grep -E '^(either|futures-executor|futures-io|tokio-stream) =' "$checkout/tests/sqlx/Cargo.toml"
+    } >>"$2/functions/relay/Cargo.toml"
 }
