@@ -19,8 +19,9 @@ from .progress import Progress
 POLL_SECONDS = 3
 DEPLOYED = {"CREATE_COMPLETE", "UPDATE_COMPLETE"}
 NO_UPDATES = "No updates are to be performed"
-# CloudFormation may answer a repeated request with one of these, if the first has arrived.
-REPEATED = ("AlreadyExists", "can not be updated", NO_UPDATES)
+CHANGED = "someone has changed the stack"
+# A repeated request may end with one of these, if the first has arrived.
+REPEATED = ("AlreadyExists", "can not be updated", NO_UPDATES, CHANGED)
 STACK = "AWS::CloudFormation::Stack"
 
 
@@ -34,9 +35,8 @@ class Operation:
         self.token = f"outbox-deploy-{uuid.uuid4()}"
         self.id = ""
         self.stack_id: str = before.get("StackId", "")
+        self.has_sent_request = False
         self.has_lost_a_reply = False
-        # The answer to a repeated request. It stands if the first request turns out not to have arrived.
-        self.refusal: Error | None = None
         # The latest description of the stack that is newer than the request.
         self.found: Json = {}
 
@@ -51,6 +51,7 @@ class Operation:
 
     def run(self, request: Json) -> str:
         """Returns the status in which this operation has left the stack."""
+        refusal = None
         try:
             self.start(request)
         except (Error, BotoCoreError) as error:
@@ -58,14 +59,16 @@ class Operation:
                 raise
             if not any(text in str(error) for text in REPEATED):
                 raise self.unknown(error) from None
-            self.refusal = None if "TokenAlreadyExists" in str(error) else Error(str(error))
+            refusal = error
         try:
             status = self.wait()
         except (Error, BotoCoreError) as error:
             raise self.unknown(error) from None
-        if not status:
-            raise self.refusal or self.unknown(f"for {PATIENCE_SECONDS} seconds, CloudFormation has not shown this command's operation")
-        return status
+        if status:
+            return status
+        if refusal and NO_UPDATES in str(refusal):
+            raise refusal
+        raise self.unknown(f"for {PATIENCE_SECONDS} seconds, CloudFormation has not shown this command's operation")
 
     def unknown(self, cause: object) -> UnknownResult:
         state = f"was last seen as {self.found['StackStatus']}" if self.found else "has shown no change so far"
@@ -78,6 +81,10 @@ class Operation:
         action = "update_stack" if self.before else "create_stack"
 
         def attempt() -> Json:
+            # The request has every parameter, so it would undo an update that a colleague has made since the last attempt.
+            if self.has_sent_request and self.before and changed_at(describe(self.aws, self.name)) > changed_at(self.before):
+                raise Error(f"the update was not started, because {CHANGED} {self.name} since the plan. Run this command again")
+            self.has_sent_request = True
             try:
                 return self.aws.call_once("cloudformation", action, **request, ClientRequestToken=self.token)
             except Unanswered:
@@ -141,11 +148,14 @@ class Operation:
     def result(self) -> str:
         """For a stack that is idle again. Returns nothing without evidence."""
         status, ids = self.found["StackStatus"], operation_ids(self.found)
-        if ids == {self.id}:
+        if ids == {self.id} and changed_at(self.found) > changed_at(self.before):
             return status
         if self.result_in_events:
             return self.result_in_events
         if self.id and ids and self.id not in ids:
+            return ""
+        # A rollback to what was requested is that of a later update.
+        if status == "UPDATE_ROLLBACK_COMPLETE" and self.is_as_requested(self.found):
             return ""
         return status if status not in DEPLOYED or self.is_as_requested(self.found) else ""
 

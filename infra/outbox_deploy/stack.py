@@ -61,7 +61,12 @@ class Stack:
 
     @cached_property
     def template(self) -> str:
-        return self.read_template()
+        """After a rollback, an outdated reply has the template that failed, and nothing marks it. So two replies must agree."""
+        earlier, latest = None, self.read_template()
+        while self.found.get("StackStatus") == "UPDATE_ROLLBACK_COMPLETE" and latest != earlier:
+            time.sleep(POLL_SECONDS)
+            earlier, latest = latest, self.read_template()
+        return latest
 
     def read_template(self) -> str:
         request = {"StackName": self.name, "TemplateStage": "Original"}

@@ -2,8 +2,11 @@
 
 import os
 import random
+from collections.abc import Callable
+from copy import deepcopy
 from unittest.mock import patch
 
+from botocore.exceptions import ConnectionClosedError
 from moto_account import Json, refusal
 from test_deploy_database import AGREED, SET, Case
 from test_deploy_team import AGAIN, KEEP
@@ -98,3 +101,62 @@ class Waiting(Case):
         with patch.object(self.account, "scripted", lagging):
             self.deploys()
         self.assertEqual(codes, {})
+
+    def answer_once(self, wanted: str, answer: Callable[[], Json], stack: str = "outbox") -> None:
+        """Replaces the reply to the next such call about the stack."""
+        answers, scripted = [answer], self.account.scripted
+
+        def replaced(operation: str, request: Json) -> Json | None:
+            if answers and operation == wanted and request["StackName"] == stack:
+                return answers.pop()()
+            return scripted(operation, request)
+
+        self.enterContext(patch.object(self.account, "scripted", replaced))
+
+    def test_a_repeated_request_undoes_no_update_that_a_colleague_has_made_meanwhile(self) -> None:
+        self.deploys()
+        errors = [refusal("UpdateStack", "Throttling", "Rate exceeded"), ConnectionClosedError(endpoint_url="http://127.0.0.1")]
+        for poll_ms, error in enumerate(errors, 701):
+
+            def colleague_is_faster(poll_ms: int = poll_ms, error: Exception = error) -> Json:
+                stack = self.account.stacks["outbox"] = deepcopy(self.account.final("outbox"))
+                next(one for one in stack["Parameters"] if one["ParameterKey"] == "PollMs")["ParameterValue"] = str(poll_ms)
+                self.account.add_run("outbox", {"ClientRequestToken": f"colleague-{poll_ms}"}, self.clock.now, succeeds=True)
+                self.settle()
+                raise error
+
+            self.answer_once("UpdateStack", colleague_is_faster)
+            line = f"{KEEP} {SET} BatchSize={poll_ms - 700}"
+            self.fails(line, "Run this command again")
+            self.deploys(line)
+            self.has(PollMs=str(poll_ms), BatchSize=str(poll_ms - 700))
+
+    def test_the_template_of_an_update_that_was_rolled_back_is_not_taken_for_the_stacks(self) -> None:
+        self.deploys()
+        (self.folder / "relay-arm64.zip").write_text("newer")
+        self.account.chances = Chances(fails=1)
+        self.fails(AGAIN, "UPDATE_ROLLBACK_COMPLETE")
+        undone = next(state.template for state in reversed(self.account.history["outbox"]) if "ROLLBACK" not in state.events[0]["EventId"])
+        self.answer_once("GetTemplate", lambda: {"TemplateBody": undone})
+        self.fails(AGAIN, "UPDATE_ROLLBACK_COMPLETE")
+
+    def test_an_operation_that_has_left_the_stack_as_it_was_is_no_success(self) -> None:
+        self.deploys()
+
+        def accept_and_do_nothing() -> Json:
+            self.account.final("outbox")["LastOperations"] = [{"OperationType": "UPDATE_STACK", "OperationId": "own"}]
+            return {"StackId": "outbox", "OperationId": "own"}
+
+        self.answer_once("UpdateStack", accept_and_do_nothing)
+        self.fails(f"{KEEP} {SET} BatchSize=7", "the result is unknown")
+
+    def test_after_a_lost_reply_a_colleagues_rollback_is_not_reported_as_its_own(self) -> None:
+        self.deploys()
+
+        def lose_the_reply() -> None:
+            self.settle()
+            raise ConnectionClosedError(endpoint_url="http://127.0.0.1")
+
+        self.account.chances, self.account.denied = Chances(overtaken=1), {"DescribeStackEvents"}
+        self.account.after_start = lose_the_reply
+        self.fails(f"{KEEP} {SET} BatchSize=7", "the result is unknown")

@@ -128,7 +128,8 @@ class UnreliableAccount(Account):
         reply = {"StackId": name} | ({"OperationId": f"id-{run.token}"} if self.has_ids else {})
         if "UsePreviousTemplate" in request and self.happens(self.chances.overtaken):
             self.stacks[name] = deepcopy(self.final(name))
-            next(one for one in self.stacks[name]["Parameters"] if one["ParameterKey"] == "PollMs")["ParameterValue"] = str(len(self.runs))
+            poll_ms = next(one for one in self.stacks[name]["Parameters"] if one["ParameterKey"] == "PollMs")
+            poll_ms["ParameterValue"] = str(100 + len(self.runs))
             other = {"ClientRequestToken": f"colleague-{len(self.runs)}"}
             self.add_run(name, other, self.history[name][-1].since + 0.01, succeeds=not run.succeeds)
         self.after_start()
