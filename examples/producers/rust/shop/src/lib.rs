@@ -1,5 +1,7 @@
 //! The order and the scenario that all Rust examples share. Their check verifies the stored rows.
 
+#![expect(clippy::print_stdout, reason = "the check reads the orders' ids")]
+
 pub mod wake;
 
 use std::env;
@@ -52,7 +54,6 @@ pub fn database_url() -> anyhow::Result<String> {
 }
 
 /// Places an order twice and has another one declined; prints the ids of both.
-#[expect(clippy::print_stdout, reason = "the check reads the orders' ids")]
 pub async fn run(place: impl AsyncFnMut(&Order) -> anyhow::Result<()>) -> anyhow::Result<()> {
     wake::start().await;
     let result = place_orders(place).await;
