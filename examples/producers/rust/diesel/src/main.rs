@@ -1,5 +1,7 @@
 //! An order and its message in one transaction, with Diesel (diesel-async).
 
+#![expect(missing_docs, reason = "`table!` makes public items")]
+
 use diesel::insert_into;
 use diesel::prelude::*;
 use diesel::sql_types::{Text, Uuid};
