@@ -5,7 +5,7 @@ import re
 import time
 from functools import cached_property
 
-from .aws import Aws, Missing, patiently
+from .aws import Aws, Denied, Missing, patiently
 from .common import Error, Json
 from .operation import DEPLOYED, NO_UPDATES, POLL_SECONDS, Operation, changed_at, describe, events, is_busy
 from .progress import Progress
@@ -145,7 +145,14 @@ class Stack:
             request["OnFailure"] = "DELETE"
 
         def is_as_requested(found: Json) -> bool:
-            return parameters_of(found) == parameters and (not template or is_same(self.read_template(), template))
+            try:
+                return parameters_of(found) == parameters and (not template or is_same(self.read_template(), template))
+            except Denied as denied:
+                # A first deploy needs no GetTemplate. A new stack or new parameters then show that the request was carried out.
+                if self.found and self.parameters == parameters:
+                    raise
+                print(f"Not checked: the template of {self.name}, because {denied}")
+                return True
 
         print(f"{'Updating' if self.found else 'Creating'} the stack {self.name}. CloudFormation continues if you stop this.", flush=True)
         operation = Operation(self.aws, self.name, self.found, is_as_requested)
