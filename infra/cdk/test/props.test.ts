@@ -324,7 +324,8 @@ test('an hourly timer and a database that pauses change defaults, but no other v
   };
   assert.deepEqual(timing(PAUSING), { intervals: [3600], connect: 40, purge: 'rate(1 day)', purgeAlarm: 48 });
   const own = { ...PAUSING, alarmPeriodSeconds: 7200, databaseConnectTimeoutSeconds: 10, purgeSchedule: 'rate(3 hours)' };
-  assert.deepEqual(timing(own), { intervals: [7200], connect: 10, purge: 'rate(3 hours)', purgeAlarm: 6 });
+  assert.deepEqual(timing(own), { intervals: [7200], connect: 10, purge: 'rate(3 hours)', purgeAlarm: 48 });
+  assert.equal(timing({ ...own, purgeAlarmHours: 12 }).purgeAlarm, 12);
 });
 
 function propertiesOf(template: Template, prefix: string): Record<string, Value> {
