@@ -5,7 +5,7 @@ use serde_json::Value;
 
 /// `make check-examples ONLY=producers` builds a copy of this workspace, and names the checkout.
 fn file() -> Value {
-    let checkout = std::env::var("CHECKOUT").unwrap_or_else(|_| "../../../..".to_owned());
+    let checkout = std::env::var("CHECKOUT").unwrap_or_else(|_| "../..".to_owned());
     serde_json::from_slice(&std::fs::read(checkout + "/clients/cases.json").unwrap()).unwrap()
 }
 
