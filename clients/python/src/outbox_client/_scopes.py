@@ -50,6 +50,13 @@ def _has_unread_error(caller: Caller) -> bool:
     return getattr(caller, "_log_traceback", False)
 
 
+def has_raised(caller: Caller) -> bool:
+    """Whether it is a task that failed or was cancelled. An unread error stays unread, so that asyncio still logs it."""
+    if not isinstance(caller, asyncio.Task) or not caller.done():
+        return False
+    return caller.cancelled() or _has_unread_error(caller) or caller.exception() is not None
+
+
 Outcome = Literal["committed", "rolled back", "closed"]
 
 

@@ -96,9 +96,10 @@ class Run:
                     await library.run_job(partial(job, library, step, effect))
                     if step in ("job that commits", "job that leaves its work"):
                         self.meant.append(effect)
+                    has_handlers_session = type(library) is Scoped  # A thread has no inner scope.
                     if step == "job that commits":
-                        committed = list(self.meant)
-                    elif step == "job that rolls back" and type(library) is Scoped:  # A thread has no inner scope.
+                        committed = list(self.meant) if has_handlers_session else [*committed, effect]
+                    elif step == "job that rolls back" and has_handlers_session:
                         self.meant = list(committed)
                 case "raise":
                     raise Undo

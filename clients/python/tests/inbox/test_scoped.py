@@ -4,19 +4,23 @@ import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
+from random import Random
 from typing import Any
 
 import pytest
+from celery import Celery
 from psycopg import Connection
 from sqlalchemy import event, func, select, text
+from sqlalchemy.exc import DBAPIError
 from sqlalchemy.orm import scoped_session
 
 from outbox_client import NotCommitted, NotInTransaction, ReceivedMessage
 from outbox_client._coroutines import resolved, run_now
+from outbox_client.celery import use_sqlalchemy
 
 from ..clients import Undo, wait
 from .conftest import Effects, only
-from .libraries import new_record
+from .libraries import FAILS, new_record
 from .scoped import SCOPED, Scoped
 from .test_frameworks import Effect
 
@@ -67,39 +71,142 @@ def test_a_write_that_looks_like_a_text_query_is_not_lost(library: Scoped, owner
 
 
 @only("flask", "scoped_by_task")
-@pytest.mark.parametrize("method", ["expire_all", "expunge_all"])
-def test_a_job_may_clear_only_its_own_rows(library: Scoped, effects: Effects, method: str) -> None:
-    async def clears() -> None:
-        getattr(library.database, method)()
-
-    async def handler(scoped: Any, message: ReceivedMessage) -> None:
-        await library.run_job(clears)
+@pytest.mark.parametrize("method", ["expire_all", "expunge_all", "rollback", "begin", "connection", "close"])
+def test_a_job_has_a_session_of_its_own(library: Scoped, effects: Effects, method: str) -> None:
+    async def handler(scoped: Any, _: ReceivedMessage) -> None:
         scoped.add(row := Effect(name="before"))
         await resolved(scoped.flush())
         row.name = "after"
-        if message.text() == "clears again":
-            await library.run_job(clears)
+        await library.run_job(lambda: resolved(getattr(scoped, method)()))
 
-    with pytest.raises(NotCommitted, match="only its own rows"):
-        library.handle(library.inbox(), new_record("clears again"), handler)
     assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["after"])
 
 
 @only("flask", "scoped_by_task")
-def test_a_job_may_roll_back_only_its_own_work(library: Scoped, effects: Effects) -> None:
+def test_a_job_rolls_back_only_its_own_work(library: Scoped, effects: Effects) -> None:
     async def gives_up() -> None:
-        await library.write(library.database, "undone")
+        await library.enqueue(library.database, "undone")
         await resolved(library.database.rollback())
 
     async def handler(scoped: Any, message: ReceivedMessage) -> None:
         await library.write_body(scoped, message)
-        if message.text() == "committed":
-            await resolved(scoped.commit())
         await library.run_job(gives_up)
+        with pytest.raises(DBAPIError):
+            await library.run_job(partial(library.execute, scoped, FAILS))
 
-    with pytest.raises(NotCommitted, match="with it other work"):
-        library.handle(library.inbox(), new_record("uncommitted"), handler)
-    assert (library.handle(library.inbox(), new_record("committed"), handler), effects()) == ("handled", ["committed"])
+    assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["a"])
+
+
+@only("flask", "scoped_by_task")
+def test_a_handlers_rollback_never_loses_what_a_job_has_committed(library: Scoped, effects: Effects) -> None:
+    async def handler(scoped: Any, message: ReceivedMessage) -> None:
+        await library.execute(scoped, message.text())
+        await library.run_job(partial(service, library, "job"))
+        await library.write(scoped, "undone")
+        await resolved(scoped.rollback())
+
+    with pytest.raises(NotCommitted, match="another app context or task had written"):
+        library.handle(library.inbox(), new_record("DELETE FROM effect"), handler)
+    assert (library.handle(library.inbox(), new_record("SELECT 1"), handler), effects()) == ("handled", ["job"])
+
+
+@only("flask")
+def test_a_job_may_load_a_row_of_the_handler(library: Scoped, effects: Effects) -> None:
+    async def job(row: Effect) -> None:
+        await library.write(library.database, "first")
+        await service(library, f"{row.name} again")
+
+    async def handler(scoped: Any, _: ReceivedMessage) -> None:
+        scoped.add(row := Effect(name="a"))
+        scoped.commit()
+        await library.run_job(partial(job, row))
+
+    assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["a", "a again", "first"])
+
+
+@only("flask", "scoped_by_task")
+def test_a_session_with_options_stays_in_the_transaction(library: Scoped, effects: Effects) -> None:
+    async def job() -> None:
+        library.database(autoflush=False)
+        await service(library, "undone")
+        raise Undo
+
+    with pytest.raises(Undo):
+        library.handle(library.inbox(), new_record(), lambda *_: library.run_job(job))
+    assert effects() == []
+
+
+@only("scoped_by_task")
+def test_the_inbox_commits_for_a_task_unless_that_has_failed(library: Scoped, effects: Effects) -> None:
+    async def fails() -> None:
+        await library.write(library.database, "half")
+        raise Undo
+
+    async def handler(scoped: Any, _: ReceivedMessage) -> None:
+        await asyncio.create_task(library.write(scoped, "whole"))
+        with pytest.raises(Undo):
+            await asyncio.create_task(fails())
+
+    assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["whole"])
+
+
+@only("scoped_by_task")
+@pytest.mark.parametrize("may_roll_back", [False, True])
+def test_parallel_tasks_have_exactly_the_effects_that_they_commit(library: Scoped, effects: Effects, may_roll_back: bool) -> None:
+    async def job(name: str, meant: list[str]) -> None:
+        random, scoped, uncommitted = Random(name), library.database, list[str]()
+        habits = ["read", "read", "write", "enqueue", "savepoint", "commit"] + (["rollback"] if may_roll_back else [])
+        for index, step in enumerate([*random.choices(habits, k=4), "commit"]):
+            effect = f"{name}.{index}"
+            match step:
+                case "read":
+                    await scoped.scalars(select(Effect))
+                case "write" | "enqueue":
+                    await getattr(library, step)(scoped, effect)
+                    uncommitted.append(effect)
+                case "savepoint":
+                    async with scoped.begin_nested():
+                        scoped.add(Effect(name=effect))
+                    uncommitted.append(effect)
+                case _:
+                    await getattr(scoped, step)()
+                    meant += uncommitted if step == "commit" else []
+                    uncommitted.clear()
+
+    async def handler(meant: list[str], _: object, message: ReceivedMessage) -> None:
+        tasks = asyncio.gather(*(library.run_job(partial(job, f"{message.text()}.{n}", meant)) for n in range(2)))
+        await job(f"{message.text()}.handler", meant)
+        await tasks
+
+    inbox, acknowledged = library.inbox(), []
+    for seed in range(40):
+        meant: list[str] = []
+        with suppress(NotCommitted):
+            library.handle(inbox, new_record(str(seed)), partial(handler, meant))
+            acknowledged.append(meant)
+    assert effects() == sorted(effect for meant in acknowledged for effect in meant)
+    assert len(acknowledged) >= (10 if may_roll_back else 40)
+
+
+@only("scoped_by_task")
+def test_a_task_that_outlives_its_handler_goes_on_by_itself(library: Scoped, effects: Effects) -> None:
+    async def slow_branch() -> None:
+        async with library.database.begin():
+            row = await library.database.get(Effect, "a")
+            has_read.set()
+            await may_go_on.wait()
+            row.name = "later"
+
+    async def handler(scoped: Any, message: ReceivedMessage) -> None:
+        await library.write_body(scoped, message)
+        tasks.append(asyncio.create_task(library.run_job(slow_branch)))
+        await has_read.wait()
+
+    has_read, may_go_on, tasks = asyncio.Event(), asyncio.Event(), list[asyncio.Task[None]]()
+    assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["a"])
+    may_go_on.set()
+    wait(tasks[0])
+    assert effects() == ["later"]
 
 
 @only("scoped_by_task")
@@ -143,6 +250,25 @@ def test_a_task_whose_first_half_was_rolled_back_cannot_commit_the_second(librar
     with pytest.raises(NotInTransaction):
         wait(tasks[0])
     assert effects() == []
+
+
+@only("flask", "scoped_by_task")
+def test_a_jobs_celery_task_commits_with_the_message(library: Scoped, effects: Effects) -> None:
+    async def job(name: str) -> None:
+        await library.execute(library.database, "SELECT 1")
+        app.send_task(name)
+        if name == "undone":
+            await resolved(library.database.rollback())
+
+    async def handler(scoped: Any, message: ReceivedMessage) -> None:
+        use_sqlalchemy(app, scoped.get_bind().engine, strict=True)
+        await library.write_body(scoped, message)
+        app.send_task("handler")
+        await library.run_job(partial(job, "undone"))
+        await library.run_job(partial(job, "job"))
+
+    with Celery(broker="memory://", set_as_current=False) as app:
+        assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["a", "handler", "job"])
 
 
 @only("scoped_by_thread")

@@ -19,10 +19,18 @@ from .base import AsyncAdapter, SyncAdapter, T
 from .sqlalchemy_events import follow_transactions, wake_after_commit
 from .sqlalchemy_transactions import latest
 
+KIND_OPTION = "outbox_client_kind"  # An execution option of our calls, because their text doesn't show that they write.
+
 
 @lru_cache(maxsize=1024)  # Bounded, because each tenant may have a schema.
 def _clause(sql: str) -> TextClause:
     return text(sql)
+
+
+def _kind_of(call: Call[Any]) -> str:
+    if call.name in ("task_outlook", "enqueue_task"):  # Unlike a message, a Celery task is still sent if its session is only closed.
+        return "function"
+    return "change" if call.needs_transaction else "read"
 
 
 def flush(session: object) -> None:
@@ -74,7 +82,7 @@ class SqlAlchemy(SyncAdapter):
             flush(self._given)  # A generator of messages may have changed more rows.
         check()  # Other tasks may have run during the flush.
         with self.translating_errors(call):
-            result = call.result(self._fetch(*statement(call.name, arguments, schema, self.style)))
+            result = call.result(self._fetch(*statement(call.name, arguments, schema, self.style), _kind_of(call)))
         if (transaction := latest.get(self._given)) and transaction.follows_commit:
             transaction.ids_after_commit.update((schema, id) for id in call.enqueued_ids(result))
         if call.needs_transaction:
@@ -89,9 +97,9 @@ class SqlAlchemy(SyncAdapter):
         if self.connection.dialect.name != "postgresql":
             raise SetupError(f"the outbox needs PostgreSQL, but this database is {self.connection.dialect.name}")
 
-    def _fetch(self, sql: str, arguments: dict[str, Any]) -> object:
+    def _fetch(self, sql: str, arguments: dict[str, Any], kind: str) -> object:
         try:
-            return self.connection.scalar(_clause(sql), arguments)
+            return self.connection.scalar(_clause(sql), arguments, execution_options={KIND_OPTION: kind})
         except StatementError as error:
             error.hide_parameters = True  # Its text would list the payload.
             raise

@@ -34,7 +34,7 @@ def follow_transactions() -> None:
         event.listen(Engine, f"begin{suffix}", lambda connection, *_: _begin(connection, is_explicit=False))
         event.listen(Engine, f"commit{suffix}", _connection_commits)
         event.listen(Engine, f"rollback{suffix}", _connection_rolls_back)
-    event.listen(Engine, "prepare_twophase", _write)
+    event.listen(Engine, "prepare_twophase", run_pending_writes)
     event.listen(Engine, "savepoint", _connection_begins_savepoint)
     event.listen(Engine, "release_savepoint", lambda connection, *_: _end_savepoint(connection, is_kept=True))
     event.listen(Engine, "rollback_savepoint", lambda connection, *_: _end_savepoint(connection, is_kept=False))
@@ -146,7 +146,7 @@ def _session_ended(session: Session, transaction: SessionTransaction) -> None:
 
 def _connection_executes(connection: Connection, _cursor: object, statement: str, *_: object) -> None:
     if transaction := latest.get(connection):
-        _write(connection)
+        run_pending_writes(connection)
         transaction.note_use(kind_of(statement))
         transaction.is_aborted = False  # This statement either fails too, or rolls back to a savepoint.
 
@@ -171,7 +171,7 @@ def _note_failed_commit(transaction: Transaction) -> None:
 
 
 def _connection_begins_savepoint(connection: Connection, *_: object) -> None:
-    _write(connection)
+    run_pending_writes(connection)
     _begin_savepoint(connection)
 
 
@@ -181,7 +181,7 @@ def _connection_commits(connection: Connection, *_: object) -> None:
             _end_savepoint(connection, is_kept=True)
         if level:
             level.check_complete()
-        _write(connection)
+        run_pending_writes(connection)
         if level and latest[connection].is_aborted:
             _note_failed_commit(latest[connection])
         _end(connection, is_kept=True)
@@ -211,7 +211,7 @@ def _rolling_back_on_error(connection: Connection) -> Generator[None]:
         raise
 
 
-def _write(connection: Connection, *_: object) -> None:
+def run_pending_writes(connection: Connection, *_: object) -> None:
     level = top_of(connection)
     while level and (writes := level.writes):
         level.writes = []  # Removed first, because each write is a statement too.

@@ -14,6 +14,7 @@ from .._calls import Call, T
 from .._errors import NotCommitted, SetupError
 from .._statements import Style, statement
 from .database import ABORTED, ENDED, OUTER_TRANSACTION, Checkout, Database, Work, allow_commit, explaining_failed_check, plain_sql
+from .sqlalchemy_inner import InnerSessions
 from .sqlalchemy_scoped import HandlerRegistry
 from .sqlalchemy_session import HandlerSession, handler_session_class
 
@@ -49,6 +50,7 @@ class Sessions(Database):
 
 class _SessionCheckout(Checkout):
     _connection: Connection
+    _inner: InnerSessions | None = None  # Only with a scoped session
 
     def __init__(self, session: Any, registry: HandlerRegistry | None, schema: str) -> None:
         self.schema = schema
@@ -87,6 +89,8 @@ class _SessionCheckout(Checkout):
     async def finish(self, work: Work) -> None:
         self._session.join_inbox(self._connection)
         of_inboxes.add(self._connection)
+        if self._registry:
+            self._inner = InnerSessions(self._connection, self._session)
         with self._as_scoped_session():
             await work(self._given)
         with self._as_scoped_session():  # For the commit's listeners. Tasks that the handler has started are left out.
@@ -123,7 +127,10 @@ class _SessionCheckout(Checkout):
             raise NotCommitted(ENDED)
         with explaining_failed_check():
             try:
-                self._session.commit_to_inbox()
+                if self._inner:
+                    self._inner.commit()
+                else:
+                    self._session.commit_to_inbox()
             except PendingRollbackError:  # The handler caught the error of a flush.
                 raise NotCommitted(ABORTED) from None
             self._session.leave_inbox()
@@ -136,6 +143,9 @@ class _SessionCheckout(Checkout):
 
     def _roll_back(self) -> None:
         """Raises nothing, because that would hide the handler's error."""
+        if self._inner:
+            with suppress(Exception):
+                self._inner.roll_back()
         with suppress(Exception):  # The session's savepoint may have gone with its transaction.
             self._session.leave_inbox()
         try:
@@ -148,4 +158,4 @@ class _SessionCheckout(Checkout):
             self._connection.invalidate()
 
     def _as_scoped_session(self) -> AbstractContextManager[None]:
-        return nullcontext() if self._registry is None else self._registry.lending(self._given, self._session)
+        return self._registry.lending(self._given, self._inner) if self._registry and self._inner else nullcontext()

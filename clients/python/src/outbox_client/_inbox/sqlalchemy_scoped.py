@@ -1,4 +1,4 @@
-"""Makes a scoped session, such as Flask's `db.session`, return the handler's session in every scope that the handler enters."""
+"""Makes a scoped session, such as Flask's `db.session`, stay in the inbox's transaction in every scope that a handler enters."""
 
 import threading
 from collections.abc import Callable, Generator
@@ -7,17 +7,17 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
 
-from .sqlalchemy_session import HandlerSession
+from .sqlalchemy_inner import InnerSessions
 
 
 @dataclass
 class _Loan:
-    """A handler's session, as the scoped session returns it."""
+    """What the scoped session returns during one handler."""
 
     given: Any
-    session: HandlerSession  # An async session wraps it.
-    home: object  # The handler's own scope
-    inner_scopes: set[object] = field(default_factory=set)  # Those that have taken the session
+    home: object  # The handler's own scope, which has `given`
+    inner: InnerSessions
+    by_scope: dict[object, Any] = field(default_factory=dict)  # The sessions of the other scopes
     has_ended: bool = False
 
 
@@ -37,14 +37,13 @@ class HandlerRegistry:
         return registry
 
     @contextmanager
-    def lending(self, given: Any, session: HandlerSession) -> Generator[None]:
-        """A task that outlives the block gets a session of its own, unless its work so far was rolled back."""
-        loan = _Loan(given, session, self._scope())
+    def lending(self, given: Any, inner: InnerSessions) -> Generator[None]:
+        """A task that first needs a session after the block gets an ordinary one."""
+        loan = _Loan(given, self._scope(), inner)
         token = self._inherited.set(loan)
         self._by_home[loan.home] = loan
         try:
             yield
-            loan.inner_scopes.clear()
         finally:
             loan.has_ended = True
             self._by_home.pop(loan.home, None)
@@ -54,25 +53,25 @@ class HandlerRegistry:
         loan = self._loan()
         if loan is None:
             return self._own()
-
-        scope = self._scope()
-        if scope == loan.home:
-            loan.session.enter_scope(None)
-        else:
-            loan.inner_scopes.add(scope)
-            loan.session.enter_scope(scope)
-        return loan.given
+        if not self.has():
+            self.set(self._own.createfunc())
+        return loan.by_scope.get(self._scope(), loan.given)
 
     def has(self) -> bool:
-        return self._loan() is not None or bool(self._own.has())
+        if loan := self._loan():
+            return self._scope() == loan.home or self._scope() in loan.by_scope
+        return bool(self._own.has())
 
     def set(self, session: object) -> None:
-        self._own.set(session)
+        if loan := self._loan():
+            loan.inner.add(session)
+            loan.by_scope[self._scope()] = session
+        else:
+            self._own.set(session)
 
     def clear(self) -> None:
         if loan := self._loan():
-            loan.inner_scopes.discard(self._scope())
-            loan.session.enter_scope(None)
+            loan.by_scope.pop(self._scope(), None)
         else:
             self._own.clear()
 
@@ -94,5 +93,5 @@ class HandlerRegistry:
         loan = self._inherited.get()
         if loan is None:
             return self._by_home.get(self._scope())
-        is_open = not (loan.has_ended or loan.session.has_left_inbox())
-        return loan if is_open or (loan.inner_scopes and self._scope() in loan.inner_scopes) else None
+        is_open = not (loan.has_ended or loan.inner.has_ended)
+        return loan if is_open or self._scope() in loan.by_scope else None

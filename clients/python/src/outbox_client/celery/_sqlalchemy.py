@@ -66,7 +66,9 @@ class SqlAlchemyDatabase:
         owners = [owner for owner in owners if self._has_outbox(owner)]
         binds = [bind_of(owner) for owner in owners if isinstance(owner, Session)]
         owners = [owner for owner in owners if owner not in binds and _session_of(owner) not in owners]
-        return [owner for owner in owners if latest[owner].last_user() is current_caller()]
+        owners = [owner for owner in owners if latest[owner].last_user() is current_caller()]
+        share_an_inbox = len(set(map(bind_of, owners))) == 1 and bind_of(owners[0]) in of_inboxes
+        return owners[-1:] if share_an_inbox else owners
 
     def _has_outbox(self, owner: Owner) -> bool:
         bind = bind_of(owner)

@@ -1,0 +1,141 @@
+"""The sessions of a handler's inner scopes, such as a Flask app context or an asyncio task. They share the inbox's connection."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from functools import lru_cache
+from typing import Any
+
+from sqlalchemy import Connection, Engine
+from sqlalchemy.orm import Session
+
+from .._errors import NotCommitted, NotInTransaction
+from .._scopes import Caller, current_caller, has_raised
+from .sqlalchemy_session import CLOSED, HAS_RETURNED, HandlerSession, has_unflushed_changes
+from .sqlalchemy_shared import SharedConnection
+
+
+class InnerSessions:
+    """Those of one message. They end together with the handler's session."""
+
+    def __init__(self, connection: Connection, handlers_session: HandlerSession) -> None:
+        self._shared = SharedConnection(connection, handlers_session)
+        self._handlers_session = handlers_session
+        self._callers: dict[_InnerSession, Caller] = {}
+        self._share_with(handlers_session, _TakingTurns)
+
+    @property
+    def has_ended(self) -> bool:
+        return self._shared.has_ended
+
+    def add(self, given: Any) -> None:
+        session = getattr(given, "sync_session", given)
+        if not isinstance(session, _TakingTurns) and not session.in_transaction():
+            session.join_transaction_mode = "create_savepoint"
+            self._share_with(session, _InnerSession)
+            self._callers[session] = current_caller()
+
+    def commit(self) -> None:
+        """A task that is still running goes on with a connection of its own."""
+        with self._shared.turn_of(self._handlers_session):
+            left_open = [(session, caller) for session, caller in reversed(self._callers.items()) if session.in_transaction()]
+            for session, caller in left_open:
+                if has_raised(caller):
+                    session.rollback()
+            for session, caller in left_open:
+                if session.in_transaction() and not _is_other_running_task(caller):
+                    session.commit()
+            self._raise_failure()
+            self._handlers_session.commit_to_inbox()
+            self._raise_failure()  # The commit's listeners may have entered a scope.
+            self._shared.end()
+
+    def roll_back(self) -> None:
+        try:
+            with self._shared.turn_of(self._handlers_session):
+                for session in [*reversed(self._callers), self._handlers_session]:
+                    with suppress(Exception):  # Its savepoint may have gone with the transaction.
+                        session.rollback()
+        finally:
+            self._shared.end()
+            for session in self._callers:
+                session._inbox_has_failed = True
+
+    def _raise_failure(self) -> None:
+        if self._shared.failure:
+            raise self._shared.failure
+
+    def _share_with(self, session: Any, mixin: type) -> None:
+        session.__class__ = _subclass(mixin, session.__class__)
+        session._inbox_shared = self._shared
+
+
+def _is_other_running_task(caller: Caller) -> bool:
+    return isinstance(caller, asyncio.Task) and not caller.done() and caller is not current_caller()
+
+
+@lru_cache  # Bounded, because each sessionmaker() creates a class.
+def _subclass(mixin: type, own: type) -> type:
+    return type(own.__name__, (mixin, own), {})
+
+
+def _in_turn(name: str) -> Callable[..., Any]:
+    def method(self: "_TakingTurns", *args: Any, **kwargs: Any) -> Any:
+        own_method = getattr(super(_TakingTurns, self), name)
+        with self._inbox_shared.turn_of(self):
+            if not self._inbox_shared.has_ended:
+                return own_method(*args, **kwargs)
+        return own_method(*args, **kwargs)
+
+    return method
+
+
+class _TakingTurns(Session):
+    """All of a session's statements pass through these methods."""
+
+    _inbox_shared: SharedConnection
+
+    execute = _in_turn("execute")
+    scalar = _in_turn("scalar")
+    scalars = _in_turn("scalars")
+    flush = _in_turn("flush")
+    bulk_save_objects = _in_turn("bulk_save_objects")
+    bulk_insert_mappings = _in_turn("bulk_insert_mappings")
+    bulk_update_mappings = _in_turn("bulk_update_mappings")
+
+    def connection(self, *args: Any, **kwargs: Any) -> Connection:
+        with self._inbox_shared.turn_of(self):
+            connection = super().connection(*args, **kwargs)
+            if connection is self._inbox_shared.connection:
+                self._inbox_shared.lenders.pop(self, None)
+                self._inbox_shared.lenders[self] = current_caller()
+            return connection
+
+
+class _InnerSession(_TakingTurns):
+    _inbox_has_failed = False
+    _inbox_later_engine: Engine | None = None
+
+    def get_bind(self, *args: Any, **kwargs: Any) -> Engine | Connection:
+        if self._inbox_has_failed:
+            raise NotInTransaction(HAS_RETURNED)
+        bind, shared = super().get_bind(*args, **kwargs), self._inbox_shared
+        if bind is not shared.connection.engine:
+            return bind
+        if not shared.has_ended:
+            return shared.connection
+        # For the engine itself, an open transaction would keep the inbox's connection. So it gets a copy.
+        self._inbox_later_engine = self._inbox_later_engine or shared.connection.engine.execution_options()
+        return self._inbox_later_engine
+
+    def close(self) -> None:
+        self._inbox_refuse_lost_changes()
+        super().close()
+
+    def reset(self) -> None:
+        self._inbox_refuse_lost_changes()
+        super().reset()
+
+    def _inbox_refuse_lost_changes(self) -> None:
+        if has_unflushed_changes(self) or self._inbox_shared.has_changes(self):
+            self._inbox_shared.failure = NotCommitted(CLOSED)
