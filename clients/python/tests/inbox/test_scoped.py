@@ -2,7 +2,7 @@
 
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from random import Random
 from typing import Any
@@ -53,7 +53,7 @@ def test_a_job_that_discards_its_work_fails_the_message(library: Scoped, effects
 
 
 @only("flask", "scoped_by_task")
-@pytest.mark.parametrize("query", [select(Effect), select(func.now()), text("SELECT name FROM effect")], ids=str)
+@pytest.mark.parametrize("query", [select(Effect), select(func.now()), text("/* all */ (SELECT name FROM effect)")], ids=str)
 def test_a_job_that_only_reads_leaves_the_handlers_rows_alone(library: Scoped, effects: Effects, query: Any) -> None:
     async def handler(scoped: Any, _: ReceivedMessage) -> None:
         scoped.add(row := Effect(name="before"))
@@ -108,6 +108,20 @@ def test_a_handlers_rollback_never_loses_what_a_job_has_committed(library: Scope
     with pytest.raises(NotCommitted, match="another app context or task had written"):
         library.handle(library.inbox(), new_record("DELETE FROM effect"), handler)
     assert (library.handle(library.inbox(), new_record("SELECT 1"), handler), effects()) == ("handled", ["job"])
+
+
+@only("flask", "scoped_by_task")
+def test_a_handler_may_roll_back_after_a_job_that_only_read(library: Scoped, effects: Effects) -> None:
+    async def reads() -> None:
+        await resolved(library.database.get(Effect, "a"))
+        await resolved(library.database.commit())
+
+    async def handler(scoped: Any, _: ReceivedMessage) -> None:
+        await library.write(scoped, "undone")
+        await library.run_job(reads)
+        await resolved(scoped.rollback())
+
+    assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", [])
 
 
 @only("flask")
@@ -186,6 +200,81 @@ def test_parallel_tasks_have_exactly_the_effects_that_they_commit(library: Scope
             acknowledged.append(meant)
     assert effects() == sorted(effect for meant in acknowledged for effect in meant)
     assert len(acknowledged) >= (10 if may_roll_back else 40)
+
+
+@only("scoped_by_task")
+def test_a_row_lock_keeps_parallel_tasks_apart(library: Scoped, owner: Connection[Any]) -> None:
+    async def count(number: int) -> None:
+        row = await library.database.get(Effect, "counter", with_for_update=True)
+        row.once += 1
+        await library.database.flush()
+        await (library.database.rollback() if number == 2 else library.database.commit())
+
+    async def handler(scoped: Any, _: ReceivedMessage) -> None:
+        scoped.add(Effect(name="counter", once=0))
+        await scoped.flush()
+        await asyncio.gather(*(library.run_job(partial(count, number)) for number in range(5)))
+
+    library.handle(library.inbox(), new_record(), handler)
+    assert owner.execute("SELECT once FROM effect").fetchall() == [{"once": 4}]
+
+
+@only("scoped_by_task")
+@pytest.mark.parametrize(("end", "expected"), [("commits", ["first half", "second half"]), ("raises", []), ("hangs", [])])
+def test_the_inbox_never_commits_half_of_a_running_tasks_work(
+    library: Scoped, effects: Effects, monkeypatch: pytest.MonkeyPatch, end: str, expected: list[str]
+) -> None:
+    async def branch() -> None:
+        await library.write(library.database, "first half")
+        has_written.set()
+        await asyncio.sleep(60 if end == "hangs" else 0.02)
+        if end == "raises":
+            raise Undo
+        await service(library, "second half")
+
+    async def handler(*_: object) -> None:
+        tasks.append(asyncio.create_task(branch()))
+        await has_written.wait()
+
+    has_written, tasks = asyncio.Event(), list[asyncio.Task[None]]()
+    if end == "hangs":
+        monkeypatch.setattr("outbox_client._inbox.sqlalchemy_turns.WAIT_SECONDS", 0.05)
+    with pytest.raises(NotCommitted, match="keeps its transaction open") if end == "hangs" else nullcontext():
+        library.handle(library.inbox(), new_record(), handler)
+    tasks[0].cancel()
+    with suppress(Undo, asyncio.CancelledError):
+        wait(tasks[0])
+    assert effects() == expected
+
+
+@only("flask", "scoped_by_task")
+def test_a_job_that_raises_leaves_nothing_and_can_be_reported_before_its_rollback(library: Scoped, effects: Effects) -> None:
+    async def fails() -> None:
+        await library.write(library.database, "half")
+        try:
+            await library.execute(library.database, FAILS)
+        finally:
+            await library.run_job(partial(service, library, "report"))
+
+    async def raises() -> None:
+        await library.write(library.database, "half")
+        raise Undo
+
+    async def handler(*_: object) -> None:
+        for job in (fails, raises):
+            with pytest.raises((DBAPIError, Undo)):
+                await library.run_job(job)
+
+    assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["report"])
+
+
+@only("flask", "scoped_by_task")
+def test_a_jobs_schema_map_does_not_move_the_handlers_rows(library: Scoped, effects: Effects) -> None:
+    async def handler(scoped: Any, _: ReceivedMessage) -> None:
+        await library.run_job(lambda: resolved(scoped.connection(execution_options={"schema_translate_map": {None: "tenant"}})))
+        scoped.add(Effect(name="a"))
+
+    assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["a"])
 
 
 @only("scoped_by_task")

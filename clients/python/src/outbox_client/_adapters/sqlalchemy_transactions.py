@@ -27,6 +27,7 @@ _KINDS = {
     "read": r"(SELECT|SHOW|SET|SAVEPOINT|RELEASE|ROLLBACK|WITH(?!.*\b(INSERT|UPDATE|DELETE|MERGE)\b))\b",
 }
 _KIND = re.compile("|".join(f"(?P<{kind}>{pattern})" for kind, pattern in _KINDS.items()), re.IGNORECASE | re.DOTALL)
+_PREAMBLE = re.compile(r"\A(\s|\(|--[^\n]*|/\*.*?\*/)+", re.DOTALL)  # Comments, and the parentheses of a UNION
 
 
 class Level(Scope):
@@ -88,7 +89,7 @@ def used_by_caller() -> tuple[Transaction, ...]:
 
 
 def kind_of(statement: str) -> str:
-    found = _KIND.match(statement.lstrip())
+    found = _KIND.match(_PREAMBLE.sub("", statement))
     return str(found.lastgroup) if found else "other"
 
 

@@ -70,12 +70,18 @@ class _SessionCheckout(Checkout):
     @asynccontextmanager
     async def transaction(self) -> AsyncGenerator[None]:
         self._transaction = await self._call(self._begin)
+        is_committed = False
         try:
             yield
         except BaseException:
             await self._call(self._roll_back)
             raise
-        await self._call(self._transaction.commit)
+        else:
+            await self._call(self._transaction.commit)
+            is_committed = True
+        finally:
+            if self._inner:
+                self._inner.end(is_committed=is_committed)
 
     async def run(self, call: Call[T]) -> T:
         style: Style = "dollar" if self._connection.dialect.paramstyle == "numeric_dollar" else "percent"

@@ -1,8 +1,9 @@
 """The sessions of a handler's inner scopes, such as a Flask app context or an asyncio task. They share the inbox's connection."""
 
 import asyncio
+import sys
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import lru_cache
 from typing import Any
 
@@ -22,6 +23,7 @@ class InnerSessions:
         self._shared = SharedConnection(connection, handlers_session)
         self._handlers_session = handlers_session
         self._callers: dict[_InnerSession, Caller] = {}
+        self._last_turn = ExitStack()
         self._share_with(handlers_session, _TakingTurns)
 
     @property
@@ -33,35 +35,47 @@ class InnerSessions:
         if not isinstance(session, _TakingTurns) and not session.in_transaction():
             session.join_transaction_mode = "create_savepoint"
             self._share_with(session, _InnerSession)
+            session._inbox_error_before = sys.exc_info()[1]
             self._callers[session] = current_caller()
+            self._shared.turns.note_task()
+
+    def removed(self, given: Any) -> None:
+        """Code that ends with an error means to discard its changes."""
+        session = getattr(given, "sync_session", given)
+        if session in self._callers and sys.exc_info()[1] not in (None, session._inbox_error_before):
+            session._inbox_has_lost_changes = False
 
     def commit(self) -> None:
-        """A task that is still running goes on with a connection of its own."""
-        with self._shared.turn_of(self._handlers_session):
-            left_open = [(session, caller) for session, caller in reversed(self._callers.items()) if session.in_transaction()]
-            for session, caller in left_open:
-                if has_raised(caller):
-                    session.rollback()
-            for session, caller in left_open:
-                if session.in_transaction() and not _is_other_running_task(caller):
-                    session.commit()
-            self._raise_failure()
-            self._handlers_session.commit_to_inbox()
-            self._raise_failure()  # The commit's listeners may have entered a scope.
-            self._shared.end()
+        """Waits for the tasks that are writing. Other running tasks then wait for `end`, and go on with connections of their own."""
+        self._last_turn.enter_context(self._shared.turn_of(self._handlers_session))
+        self._shared.turns.start_writing(self._handlers_session)
+        for session, caller in reversed(list(self._callers.items())):
+            if has_raised(caller):
+                session.rollback()
+            elif session.in_transaction() and not _is_other_running_task(caller):
+                session.commit()
+        self._raise_failure()
+        self._handlers_session.commit_to_inbox()
+        self._raise_failure()  # The commit's listeners may have entered a scope.
+        self._shared.end()
 
     def roll_back(self) -> None:
         try:
-            with self._shared.turn_of(self._handlers_session):
-                for session in [*reversed(self._callers), self._handlers_session]:
-                    with suppress(Exception):  # Its savepoint may have gone with the transaction.
-                        session.rollback()
+            self._last_turn.enter_context(self._shared.turns.taking())
+            for session in [*reversed(self._callers), self._handlers_session]:
+                with suppress(Exception):  # Its savepoint may have gone with the transaction.
+                    session.rollback()
         finally:
             self._shared.end()
-            for session in self._callers:
-                session._inbox_has_failed = True
+
+    def end(self, *, is_committed: bool) -> None:
+        for session in self._callers:
+            session._inbox_has_failed = not is_committed
+        self._last_turn.close()
 
     def _raise_failure(self) -> None:
+        if any(session._inbox_has_lost_changes for session in self._callers):
+            raise NotCommitted(CLOSED)
         if self._shared.failure:
             raise self._shared.failure
 
@@ -106,7 +120,8 @@ class _TakingTurns(Session):
     def connection(self, *args: Any, **kwargs: Any) -> Connection:
         with self._inbox_shared.turn_of(self):
             connection = super().connection(*args, **kwargs)
-            if connection is self._inbox_shared.connection:
+            if connection is self._inbox_shared.connection and not self._inbox_shared.has_ended:
+                self._inbox_shared.prepare(self, "function")  # What its raw cursors do can't be seen.
                 self._inbox_shared.lenders.pop(self, None)
                 self._inbox_shared.lenders[self] = current_caller()
             return connection
@@ -114,6 +129,8 @@ class _TakingTurns(Session):
 
 class _InnerSession(_TakingTurns):
     _inbox_has_failed = False
+    _inbox_has_lost_changes = False
+    _inbox_error_before: BaseException | None = None
     _inbox_later_engine: Engine | None = None
 
     def get_bind(self, *args: Any, **kwargs: Any) -> Engine | Connection:
@@ -131,6 +148,7 @@ class _InnerSession(_TakingTurns):
     def close(self) -> None:
         self._inbox_refuse_lost_changes()
         super().close()
+        self._inbox_has_failed = False
 
     def reset(self) -> None:
         self._inbox_refuse_lost_changes()
@@ -138,4 +156,4 @@ class _InnerSession(_TakingTurns):
 
     def _inbox_refuse_lost_changes(self) -> None:
         if has_unflushed_changes(self) or self._inbox_shared.has_changes(self):
-            self._inbox_shared.failure = NotCommitted(CLOSED)
+            self._inbox_has_lost_changes = True

@@ -18,6 +18,7 @@ class _Loan:
     home: object  # The handler's own scope, which has `given`
     inner: InnerSessions
     by_scope: dict[object, Any] = field(default_factory=dict)  # The sessions of the other scopes
+    thread: int = field(default_factory=threading.get_ident)
     has_ended: bool = False
 
 
@@ -27,7 +28,7 @@ class HandlerRegistry:
     def __init__(self, own: Any) -> None:
         self._own = own
         self._inherited: ContextVar[_Loan | None] = ContextVar("outbox_client.scoped_session", default=None)
-        self._by_home: dict[object, _Loan] = {}  # A thread inherits no context, but it may be in the handler's scope.
+        self._by_home: dict[object, _Loan] = {}  # Another thread takes part only if it is in the handler's scope.
 
     @classmethod
     def of(cls, given: Any) -> "HandlerRegistry":
@@ -71,7 +72,7 @@ class HandlerRegistry:
 
     def clear(self) -> None:
         if loan := self._loan():
-            loan.by_scope.pop(self._scope(), None)
+            loan.inner.removed(loan.by_scope.pop(self._scope(), None))
         else:
             self._own.clear()
 
@@ -91,7 +92,7 @@ class HandlerRegistry:
 
     def _loan(self) -> _Loan | None:
         loan = self._inherited.get()
-        if loan is None:
+        if loan is None or loan.thread != threading.get_ident():
             return self._by_home.get(self._scope())
         is_open = not (loan.has_ended or loan.inner.has_ended)
         return loan if is_open or self._scope() in loan.by_scope else None

@@ -6,62 +6,88 @@ would undo another session's writes fails the message.
 
 from __future__ import annotations
 
-import asyncio
-import threading
 from collections.abc import Generator
 from contextlib import contextmanager
-from typing import Any, NamedTuple
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
 
 from sqlalchemy import Connection, NestedTransaction, event
 from sqlalchemy.orm import Session
-from sqlalchemy.util import await_only
 
 from .._adapters.sqlalchemy import KIND_OPTION
 from .._adapters.sqlalchemy_events import run_pending_writes
 from .._adapters.sqlalchemy_transactions import kind_of
 from .._errors import NotCommitted, NotInTransaction, OutboxError
 from .._scopes import Caller, current_caller
+from .database import ABORTED
+from .sqlalchemy_turns import TaskTurns, Turns
 
-_MIXED = "a session rolled back after another app context or task had written; commit before that starts, and await such tasks in turn"
-_TOO_LATE = "this task's first changes went with its handler's transaction; await the task, or give it a session from session_factory()"
+_MIXED = "a session rolled back after another app context or task had written; commit or roll back before that one starts"
+_TOO_LATE = "the handler's transaction ended during this task's work; await the task, or give it a session from session_factory()"
 
 
-class _Write(NamedTuple):
+@dataclass
+class _Write:
+    """Something that may have written or locked. Its kind is "commit", or one of `kind_of`."""
+
     session: Session
     kind: str
+    has_changed_rows: bool = False
 
 
 class SharedConnection:
     def __init__(self, connection: Connection, handlers_session: Session) -> None:
         self.connection = connection
+        self.turns = TaskTurns() if connection.dialect.is_async else Turns()
         self.failure: OutboxError | None = None  # It fails the message, even if the handler catches it.
         self.has_ended = False
         self.is_aborted = False
         self.writes: list[_Write] = []  # In order, without those that were rolled back
-        self.savepoints: dict[Session, list[_Savepoint]] = {}
+        self.savepoints: dict[Session, list[_Savepoint]] = {}  # Of each session that has a transaction
         self.lenders: dict[Session, Caller] = {}  # Sessions whose `connection()` was called, the latest last
         self._unused: set[NestedTransaction] = set()
-        self._lock = _TaskLock() if connection.dialect.is_async else threading.RLock()
-        self._user: Session | None = None
+        self._users: dict[Caller, Session | None] = {}
         self._last_user = self._handlers_session = handlers_session
+        self._schemas: dict[Session, Any] = {}  # Each session's `schema_translate_map`
+        self._default_schemas = connection.get_execution_options().get("schema_translate_map")
+        self._running: _Write | None = None
 
-        vars(connection)["begin_nested"] = self._begin_nested  # No hook lets a session's savepoint end later.
+        # No hook lets a session's savepoint end later, or encloses a whole statement.
+        self._patches = {name: partial(self._run, name) for name in ("execute", "scalar", "exec_driver_sql")}
+        vars(connection).update(self._patches, begin_nested=self._begin_nested)
         event.listen(connection, "before_cursor_execute", self._before_statement)
         event.listen(connection, "after_cursor_execute", self._after_statement)
 
     @contextmanager
     def turn_of(self, session: Session) -> Generator[None]:
-        """No other task or thread gets the connection during the block, and its statements count as that session's."""
-        with self._lock:
-            outer = self._user
+        """The block's statements count as that session's."""
+        caller = current_caller()
+        outer = self._users.get(caller)
+        with self.turns.taking():
             try:
-                if outer is None and session is not self._last_user and not self.has_ended:
-                    self._user = self._last_user
-                    run_pending_writes(self.connection)  # The Celery tasks of the last turn
-                self._user = self._last_user = session
+                self._switch_to(session)
                 yield
             finally:
-                self._user = outer
+                self._users[caller] = outer
+            if outer:
+                self._switch_to(outer)
+
+    def prepare(self, session: Session, kind: str, *, may_call_function: bool = False) -> _Write | None:
+        """Readies the session's savepoints for work of that kind, and records it unless it is a read."""
+        if kind != "read" and not self.has_ended:
+            self.turns.start_writing(session)
+            self._switch_to(session)
+        if self.has_ended:
+            raise NotInTransaction(_TOO_LATE)
+        for savepoint in self.savepoints.get(session, []):
+            if savepoint.is_outdated():
+                savepoint.renew()
+            savepoint.may_have_written |= kind != "read" or may_call_function
+        if kind == "read":
+            return None
+        self.writes.append(_Write(session, kind))
+        return self.writes[-1]
 
     def has_changes(self, session: Session) -> bool:
         return any(savepoint.has_changes() for savepoint in self.savepoints.get(session, []))
@@ -76,42 +102,55 @@ class SharedConnection:
     def end(self) -> None:
         if not self.has_ended:
             self.has_ended = True
-            vars(self.connection).pop("begin_nested", None)
+            for name in (*self._patches, "begin_nested"):
+                vars(self.connection).pop(name, None)
             event.remove(self.connection, "before_cursor_execute", self._before_statement)
             event.remove(self.connection, "after_cursor_execute", self._after_statement)
 
+    def _switch_to(self, session: Session) -> None:
+        last = self._last_user
+        if session is not last and not self.has_ended:
+            self._users[current_caller()] = last
+            if self.is_aborted and last in self.savepoints:
+                self.savepoints[last][-1].undo_failed_statement()
+            run_pending_writes(self.connection)  # Its Celery tasks
+            self._schemas[last] = self.connection.get_execution_options().get("schema_translate_map")
+            self.connection.execution_options(schema_translate_map=self._schemas.get(session, self._default_schemas))
+        self._users[current_caller()] = self._last_user = session
+
+    def _user(self) -> Session:
+        """A statement on the connection itself belongs to the session from which the caller last took that."""
+        caller = current_caller()
+        lenders = (session for session, taker in reversed(self.lenders.items()) if taker is caller)
+        return self._users.get(caller) or next(lenders, self._handlers_session)
+
+    def _run(self, method: str, /, *args: Any, **kwargs: Any) -> Any:
+        with self.turn_of(self._user()):
+            if self.has_ended:
+                raise NotInTransaction(_TOO_LATE)
+            return getattr(Connection, method)(self.connection, *args, **kwargs)
+
     def _begin_nested(self) -> _Savepoint:
-        with self._lock, self.turn_of(session := self._user or self._lender()):
-            self._catch_up(session)
+        with self.turn_of(session := self._user()):
+            self.prepare(session, "read")
             savepoint = _Savepoint(self, session)
             self.savepoints.setdefault(session, []).append(savepoint)
             return savepoint
 
     def _before_statement(self, _connection: object, _cursor: object, sql: str, _values: object, context: Any, _is_many: bool) -> None:
         if sql.startswith(("SAVEPOINT", "RELEASE", "ROLLBACK")):
+            self._running = None
             return
         kind = context.execution_options.get(KIND_OPTION) or kind_of(sql)
-        with self._lock:
-            if self.has_ended:
-                raise NotInTransaction(_TOO_LATE)
-            with self.turn_of(session := self._user or self._lender()):
-                self._catch_up(session)
-                if kind != "read":
-                    self.writes.append(_Write(session, kind))
-                self.is_aborted = True  # Until it succeeds
+        if kind == "read" and "_advisory_" in sql:
+            kind = "lock"
+        self._running = self.prepare(self._user(), kind, may_call_function="(" in sql)
+        self.is_aborted = True  # Until it succeeds
 
-    def _after_statement(self, *_: object) -> None:
+    def _after_statement(self, _connection: object, cursor: Any, *_: object) -> None:
         self.is_aborted = False
-
-    def _lender(self) -> Session:
-        """A statement on the connection itself belongs to the session from which the caller last took that."""
-        to_caller = [session for session, caller in self.lenders.items() if caller is current_caller()]
-        return to_caller[-1] if to_caller else self._handlers_session
-
-    def _catch_up(self, session: Session) -> None:
-        for savepoint in self.savepoints.get(session, []):
-            if savepoint.is_outdated():
-                savepoint.renew()
+        if write := self._running:
+            write.has_changed_rows = write.kind in ("change", "other") and cursor.rowcount != 0
 
 
 class _Savepoint:
@@ -119,31 +158,38 @@ class _Savepoint:
 
     def __init__(self, shared: SharedConnection, session: Session) -> None:
         self.is_active = True
+        self.may_have_written = False
+        self._has_failed = False
         self._shared = shared
         self._session = session
         self._begin()
 
     def is_outdated(self) -> bool:
-        first_write = self._shared.writes[self._n_writes_before : self._n_writes_before + 1]
-        return not self._real.is_active or any(write.session is not self._session for write in first_write)
+        writes, first = self._shared.writes, self._n_writes_before
+        return not self._real.is_active or (first < len(writes) and writes[first].session is not self._session)
 
     def renew(self) -> None:
         self._shared.release(self._real)
         self._begin()
 
     def has_changes(self) -> bool:
-        return any(write.session is self._session and write.kind in ("change", "other") for write in self._writes())
+        return any(write.session is self._session and write.has_changed_rows for write in self._writes())
+
+    def undo_failed_statement(self) -> None:
+        """Lets another session go on before this one has rolled back."""
+        self._has_failed = True
+        self._undo()
 
     def commit(self) -> None:
         with self._ending():
-            self._shared.writes.append(_Write(self._session, "commit"))  # Even a SELECT may have written.
+            if self._has_failed:
+                self._shared.failure = NotCommitted(ABORTED)
+            if self.may_have_written and not self._shared.has_ended:
+                self._shared.prepare(self._session, "commit")
 
     def rollback(self) -> None:
         with self._ending():
-            if self._shared.has_ended:
-                if self.has_changes():
-                    raise NotInTransaction(_TOO_LATE)
-            elif self.is_active and not self.is_outdated():
+            if self.is_active and not self._shared.has_ended and not self.is_outdated():
                 self._undo()
 
     def close(self) -> None:
@@ -169,7 +215,8 @@ class _Savepoint:
         return self._shared.writes[self._n_writes_before :]
 
     def _undo(self) -> None:
-        if any(write.session is not self._session for write in self._writes()):
+        others = (write for write in self._writes() if write.session is not self._session)
+        if any(write.kind == "commit" or write.session in self._shared.savepoints for write in others):
             self._shared.failure = NotCommitted(_MIXED)
         while self._real.is_active and (top := self._shared.connection.get_nested_transaction()):
             top.rollback()
@@ -184,27 +231,8 @@ class _Savepoint:
                 self.is_active = False
                 shared.savepoints[session].remove(self)
                 if not shared.savepoints[session]:
+                    del shared.savepoints[session]
                     shared.lenders.pop(session, None)
+                    shared.turns.end_writing(session)
                 if not shared.has_ended:
                     shared.release(self._real)
-
-
-class _TaskLock:
-    """Like `threading.RLock`, for the sync code that an async session runs in a greenlet."""
-
-    def __init__(self) -> None:
-        self._holder: Caller | None = None
-        self._depth = 0
-        self._lock = asyncio.Lock()
-
-    def __enter__(self) -> None:
-        if self._holder is not current_caller():
-            await_only(self._lock.acquire())
-            self._holder = current_caller()
-        self._depth += 1
-
-    def __exit__(self, *_: object) -> None:
-        self._depth -= 1
-        if self._depth == 0:
-            self._holder = None
-            self._lock.release()

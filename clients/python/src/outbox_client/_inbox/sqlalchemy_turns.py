@@ -1,0 +1,118 @@
+"""Makes a handler's asyncio tasks take turns on the inbox's connection. This is sync code, which an async session runs in a greenlet.
+
+Postgres's locks don't keep the users of one connection apart. So a session that writes or locks waits for other tasks' writing sessions
+to end. It doesn't wait for the handler, or for another task that has started it, because those may be waiting for it.
+"""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Generator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any, NamedTuple
+
+from sqlalchemy.orm import Session
+from sqlalchemy.util import await_only
+
+from .._errors import NotCommitted
+from .._scopes import has_raised
+
+WAIT_SECONDS: float = 30  # As for a connection from SQLAlchemy's pool
+_STUCK = "a task of the handler keeps its transaction open; commit before it waits, or give it a session from session_factory()"
+
+_lineage: ContextVar[frozenset[object]] = ContextVar("outbox_client.tasks", default=frozenset())  # A task, and those that started it
+
+
+class _Writer(NamedTuple):
+    task: asyncio.Task[Any]
+    ended: asyncio.Future[None]
+
+
+class Turns:
+    """Sync sessions run one at a time, and need no turns."""
+
+    @contextmanager
+    def taking(self) -> Generator[None]:
+        """No other task gets the connection during the block. Blocks may be nested."""
+        yield
+
+    def note_task(self) -> None:
+        """The current task has a session."""
+
+    def start_writing(self, session: Session) -> None:
+        """Call it during a turn. Other tasks get the connection while it waits."""
+
+    def end_writing(self, session: Session) -> None:
+        """That session's transaction has ended."""
+
+
+class TaskTurns(Turns):
+    def __init__(self) -> None:
+        self._lock = asyncio.Lock()
+        self._holder: object = None
+        self._writers: dict[Session, _Writer] = {}
+        self._lines: dict[object, asyncio.Lock] = defaultdict(asyncio.Lock)  # Sibling tasks wait in line, so that only one wakes up.
+        self._handlers_task = asyncio.current_task()
+
+    @contextmanager
+    def taking(self) -> Generator[None]:
+        if self._holder is asyncio.current_task():
+            yield
+            return
+        await_only(self._acquire())
+        try:
+            yield
+        finally:
+            self._release()
+
+    def note_task(self) -> None:
+        _lineage.set(_lineage.get() | {asyncio.current_task()})
+
+    def start_writing(self, session: Session) -> None:
+        task = asyncio.current_task()
+        assert task
+        if self._rival(session):
+            await_only(self._wait_for_rivals(session))
+        for other, writer in reversed(list(self._writers.items())):
+            if other is not session and writer.task.done():  # It has left its session open.
+                self.end_writing(other)
+                if has_raised(writer.task):
+                    other.rollback()
+                else:
+                    other.flush()
+                    self.end_writing(other)
+        if task is not self._handlers_task:
+            self._writers.setdefault(session, _Writer(task, asyncio.Future()))
+
+    def end_writing(self, session: Session) -> None:
+        if writer := self._writers.pop(session, None):
+            writer.ended.set_result(None)
+
+    def _rival(self, session: Session) -> _Writer | None:
+        own_tasks = _lineage.get() | {asyncio.current_task()}
+        others = (writer for other, writer in self._writers.items() if other is not session)
+        return next((writer for writer in others if writer.task not in own_tasks and not writer.task.done()), None)
+
+    async def _wait_for_rivals(self, session: Session) -> None:
+        self._release()
+        try:
+            async with self._lines[_lineage.get() - {asyncio.current_task()}]:
+                await self._acquire()
+                while rival := self._rival(session):
+                    self._release()
+                    done, _ = await asyncio.wait([rival.task, rival.ended], timeout=WAIT_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+                    if not done:
+                        raise NotCommitted(_STUCK)
+                    await self._acquire()
+        finally:
+            await self._acquire()
+
+    async def _acquire(self) -> None:
+        if self._holder is not asyncio.current_task():
+            await self._lock.acquire()
+            self._holder = asyncio.current_task()
+
+    def _release(self) -> None:
+        if self._holder is asyncio.current_task():
+            self._holder = None
+            self._lock.release()
