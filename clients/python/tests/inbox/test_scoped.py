@@ -220,6 +220,77 @@ def test_a_row_lock_keeps_parallel_tasks_apart(library: Scoped, owner: Connectio
 
 
 @only("scoped_by_task")
+def test_a_row_lock_outlasts_the_task_that_ran_its_statement(library: Scoped, owner: Connection[Any]) -> None:
+    async def count() -> None:
+        row = await asyncio.create_task(library.database().get(Effect, "counter", with_for_update=True))
+        await asyncio.sleep(0.02)
+        row.once += 1
+        await library.database.commit()
+
+    async def handler(*_: object) -> None:
+        await asyncio.gather(count(), count())
+
+    owner.execute("INSERT INTO effect (name, once) VALUES ('counter', 0)")
+    library.handle(library.inbox(), new_record(), handler)
+    assert owner.execute("SELECT once FROM effect").fetchall() == [{"once": 2}]
+
+
+@only("scoped_by_task")
+def test_a_failed_task_does_not_roll_back_a_session_that_it_borrowed(library: Scoped, effects: Effects) -> None:
+    async def fails(session: Any) -> None:
+        await library.write(session, "borrowed")
+        raise Undo
+
+    async def handler(scoped: Any, _: ReceivedMessage) -> None:
+        await library.write(scoped, "handler")
+        with pytest.raises(Undo):
+            await asyncio.create_task(fails(library.database()))
+        await library.run_job(partial(service, library, "job"))
+
+    assert (library.handle(library.inbox(), new_record(), handler), sorted(effects())) == ("handled", ["borrowed", "handler", "job"])
+
+
+@only("scoped_by_task")
+@pytest.mark.parametrize("closes", [False, True])
+def test_a_retry_does_not_see_the_rows_of_a_failed_task(library: Scoped, effects: Effects, closes: bool) -> None:
+    async def fails() -> None:
+        async with library.database() if closes else nullcontext():
+            await library.write(library.database, "invoice")
+            raise Undo
+
+    async def handler(scoped: Any, _: ReceivedMessage) -> None:
+        with pytest.raises(Undo):
+            await asyncio.create_task(fails())
+        if not await scoped.get(Effect, "invoice"):
+            await service(library, "invoice")
+
+    assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["invoice"])
+
+
+@only("scoped_by_task")
+def test_a_writing_task_does_not_wait_behind_one_that_waits_for_it(library: Scoped, effects: Effects) -> None:
+    async def child() -> None:
+        await library.write(library.database, "b")
+        has_written.set()
+        await asyncio.sleep(0.02)
+        await library.database.commit()
+
+    async def parent() -> None:
+        await library.write(library.database, "a")
+        task = asyncio.create_task(child())
+        await has_written.wait()
+        await service(library, "c")
+        await task
+
+    async def handler(*_: object) -> None:
+        await asyncio.gather(parent(), service(library, "d"))
+
+    has_written = asyncio.Event()
+    library.handle(library.inbox(), new_record(), handler)
+    assert effects() == ["a", "b", "c", "d"]
+
+
+@only("scoped_by_task")
 @pytest.mark.parametrize(("end", "expected"), [("commits", ["first half", "second half"]), ("raises", []), ("hangs", [])])
 def test_the_inbox_never_commits_half_of_a_running_tasks_work(
     library: Scoped, effects: Effects, monkeypatch: pytest.MonkeyPatch, end: str, expected: list[str]

@@ -37,7 +37,7 @@ class InnerSessions:
             self._share_with(session, _InnerSession)
             session._inbox_error_before = sys.exc_info()[1]
             self._callers[session] = current_caller()
-            self._shared.turns.note_task()
+            self._shared.turns.note_task(session)
 
     def removed(self, given: Any) -> None:
         """Code that ends with an error means to discard its changes."""
@@ -74,7 +74,7 @@ class InnerSessions:
         self._last_turn.close()
 
     def _raise_failure(self) -> None:
-        if any(session._inbox_has_lost_changes for session in self._callers):
+        if any(session._inbox_has_lost_changes and not has_raised(caller) for session, caller in self._callers.items()):
             raise NotCommitted(CLOSED)
         if self._shared.failure:
             raise self._shared.failure

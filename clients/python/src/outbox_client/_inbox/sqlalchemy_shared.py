@@ -75,8 +75,11 @@ class SharedConnection:
 
     def prepare(self, session: Session, kind: str, *, may_call_function: bool = False) -> _Write | None:
         """Readies the session's savepoints for work of that kind, and records it unless it is a read."""
-        if kind != "read" and not self.has_ended:
-            self.turns.start_writing(session)
+        if not self.has_ended:
+            if kind == "read":
+                self.turns.undo_failed_tasks()
+            else:
+                self.turns.start_writing(session)
             self._switch_to(session)
         if self.has_ended:
             raise NotInTransaction(_TOO_LATE)
@@ -144,7 +147,7 @@ class SharedConnection:
         kind = context.execution_options.get(KIND_OPTION) or kind_of(sql)
         if kind == "read" and "_advisory_" in sql:
             kind = "lock"
-        self._running = self.prepare(self._user(), kind, may_call_function="(" in sql)
+        self._running = self.prepare(self._user(), kind, may_call_function="(" in sql.replace("%(", ""))  # Not a %(parameter)s
         self.is_aborted = True  # Until it succeeds
 
     def _after_statement(self, _connection: object, cursor: Any, *_: object) -> None:

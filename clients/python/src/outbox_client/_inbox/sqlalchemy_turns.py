@@ -7,7 +7,7 @@ to end. It doesn't wait for the handler, or for another task that has started it
 import asyncio
 from collections import defaultdict
 from collections.abc import Generator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from contextvars import ContextVar
 from typing import Any, NamedTuple
 
@@ -36,8 +36,11 @@ class Turns:
         """No other task gets the connection during the block. Blocks may be nested."""
         yield
 
-    def note_task(self) -> None:
-        """The current task has a session."""
+    def note_task(self, session: Session) -> None:
+        """The current task has created that session."""
+
+    def undo_failed_tasks(self) -> None:
+        """Rolls back the sessions that they have left open. Call it during a turn."""
 
     def start_writing(self, session: Session) -> None:
         """Call it during a turn. Other tasks get the connection while it waits."""
@@ -50,6 +53,7 @@ class TaskTurns(Turns):
     def __init__(self) -> None:
         self._lock = asyncio.Lock()
         self._holder: object = None
+        self._owners: dict[Session, asyncio.Task[Any]] = {}  # The task that created each session, unless that is the handler's
         self._writers: dict[Session, _Writer] = {}
         self._lines: dict[object, asyncio.Lock] = defaultdict(asyncio.Lock)  # Sibling tasks wait in line, so that only one wakes up.
         self._handlers_task = asyncio.current_task()
@@ -65,20 +69,29 @@ class TaskTurns(Turns):
         finally:
             self._release()
 
-    def note_task(self) -> None:
-        _lineage.set(_lineage.get() | {asyncio.current_task()})
+    def note_task(self, session: Session) -> None:
+        task = asyncio.current_task()
+        _lineage.set(_lineage.get() | {task})
+        if task and task is not self._handlers_task:
+            self._owners[session] = task
+
+    def undo_failed_tasks(self) -> None:
+        for session, writer in reversed(list(self._writers.items())):
+            if has_raised(writer.task) and writer.task is self._owners.get(session):
+                self.end_writing(session)
+                session.rollback()
 
     def start_writing(self, session: Session) -> None:
-        task = asyncio.current_task()
+        owner = self._owners.get(session)  # `wait_for` may run one of its statements in another task.
+        task = owner if owner and not owner.done() else asyncio.current_task()
         assert task
         if self._rival(session):
             await_only(self._wait_for_rivals(session))
+        self.undo_failed_tasks()
         for other, writer in reversed(list(self._writers.items())):
             if other is not session and writer.task.done():  # It has left its session open.
                 self.end_writing(other)
-                if has_raised(writer.task):
-                    other.rollback()
-                else:
+                if other in self._owners:
                     other.flush()
                     self.end_writing(other)
         if task is not self._handlers_task:
@@ -94,9 +107,11 @@ class TaskTurns(Turns):
         return next((writer for writer in others if writer.task not in own_tasks and not writer.task.done()), None)
 
     async def _wait_for_rivals(self, session: Session) -> None:
+        task = asyncio.current_task()
+        is_writing = any(writer.task is task for writer in self._writers.values())  # Then the line is waiting for this task.
         self._release()
         try:
-            async with self._lines[_lineage.get() - {asyncio.current_task()}]:
+            async with nullcontext() if is_writing else self._lines[_lineage.get() - {task}]:
                 await self._acquire()
                 while rival := self._rival(session):
                     self._release()
