@@ -124,6 +124,20 @@ def test_a_handler_may_roll_back_after_a_job_that_only_read(library: Scoped, eff
     assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", [])
 
 
+@only("scoped_by_task")
+def test_a_task_sees_what_an_earlier_one_has_left_unflushed(library: Scoped, effects: Effects) -> None:
+    async def append(letter: str) -> None:
+        row = await library.database.scalar(select(Effect))
+        row.name += letter
+
+    async def handler(scoped: Any, message: ReceivedMessage) -> None:
+        await library.write_body(scoped, message)
+        await asyncio.create_task(append("b"))
+        await asyncio.create_task(append("c"))
+
+    assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["abc"])
+
+
 @only("flask")
 def test_a_job_may_load_a_row_of_the_handler(library: Scoped, effects: Effects) -> None:
     async def job(row: Effect) -> None:

@@ -77,7 +77,7 @@ class SharedConnection:
         """Readies the session's savepoints for work of that kind, and records it unless it is a read."""
         if not self.has_ended:
             if kind == "read":
-                self.turns.undo_failed_tasks()
+                self.turns.start_reading(session)
             else:
                 self.turns.start_writing(session)
             self._switch_to(session)

@@ -39,8 +39,8 @@ class Turns:
     def note_task(self, session: Session) -> None:
         """The current task has created that session."""
 
-    def undo_failed_tasks(self) -> None:
-        """Rolls back the sessions that they have left open. Call it during a turn."""
+    def start_reading(self, session: Session) -> None:
+        """Call it during a turn."""
 
     def start_writing(self, session: Session) -> None:
         """Call it during a turn. Other tasks get the connection while it waits."""
@@ -75,11 +75,8 @@ class TaskTurns(Turns):
         if task and task is not self._handlers_task:
             self._owners[session] = task
 
-    def undo_failed_tasks(self) -> None:
-        for session, writer in reversed(list(self._writers.items())):
-            if has_raised(writer.task) and writer.task is self._owners.get(session):
-                self.end_writing(session)
-                session.rollback()
+    def start_reading(self, session: Session) -> None:
+        self._settle_finished_tasks(session)
 
     def start_writing(self, session: Session) -> None:
         owner = self._owners.get(session)  # `wait_for` may run one of its statements in another task.
@@ -87,19 +84,27 @@ class TaskTurns(Turns):
         assert task
         if self._rival(session):
             await_only(self._wait_for_rivals(session))
-        self.undo_failed_tasks()
-        for other, writer in reversed(list(self._writers.items())):
-            if other is not session and writer.task.done():  # It has left its session open.
-                self.end_writing(other)
-                if other in self._owners:
-                    other.flush()
-                    self.end_writing(other)
+        self._settle_finished_tasks(session)
         if task is not self._handlers_task:
             self._writers.setdefault(session, _Writer(task, asyncio.Future()))
 
     def end_writing(self, session: Session) -> None:
         if writer := self._writers.pop(session, None):
             writer.ended.set_result(None)
+
+    def _settle_finished_tasks(self, session: Session) -> None:
+        """The session must see the changes that other tasks have left open, unless those tasks raised."""
+        for other in [other for other, writer in self._writers.items() if writer.task.done()]:
+            self.end_writing(other)
+        finished = {other: task for other, task in self._owners.items() if task.done() and other is not session}
+        for other in finished:
+            del self._owners[other]
+        for other, task in reversed(finished.items()):
+            if has_raised(task):
+                other.rollback()
+        for other in finished:
+            other.flush()
+            self.end_writing(other)
 
     def _rival(self, session: Session) -> _Writer | None:
         own_tasks = _lineage.get() | {asyncio.current_task()}
