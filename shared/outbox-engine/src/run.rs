@@ -306,6 +306,13 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
     /// Awaits a query while the sender keeps working.
     async fn while_sending<T>(&mut self, query: impl Future<Output = T>) -> T {
         let mut query = std::pin::pin!(query);
+        // The connection's task writes the query first, so that Postgres works while this thread
+        // signs requests.
+        tokio::select! {
+            biased;
+            answer = &mut query => return answer,
+            () = tokio::task::yield_now() => {}
+        }
         loop {
             tokio::select! {
                 biased;
