@@ -1,11 +1,14 @@
 //! Sends with the plain SDK, for the peers that are part of this program.
 
 use aws_sdk_sqs::Client;
+use aws_sdk_sqs::config::StalledStreamProtectionConfig;
 use aws_sdk_sqs::types::{MessageAttributeValue, SendMessageBatchRequestEntry};
 use uuid::Uuid;
 
 pub(super) fn client(queue: &str) -> Client {
-    Client::new(&crate::endpoint::sdk_config(queue))
+    let config = crate::endpoint::sdk_config(queue).into_builder();
+    let as_the_relay = StalledStreamProtectionConfig::disabled();
+    Client::new(&config.stalled_stream_protection(as_the_relay).build())
 }
 
 #[derive(Clone, Copy)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use aws_config::SdkConfig;
 use aws_config::retry::RetryConfig;
+use aws_config::stalled_stream_protection::StalledStreamProtectionConfig;
 use aws_config::timeout::TimeoutConfig;
 use futures_util::{StreamExt, stream};
 use outbox::{ClaimCheck, Destination, Entry, Failure, Outcome, StoredBody, Target};
@@ -43,6 +44,8 @@ macro_rules! configured {
         $sdk::config::Builder::from($config)
             .retry_config(RetryConfig::standard().with_max_attempts(MAX_ATTEMPTS))
             .timeout_config(timeouts())
+            // It costs CPU for each request, and `ATTEMPT_TIMEOUT` ends a stalled one anyway.
+            .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
             .interceptor(NoteRetries)
             .interceptor(WithoutRunTrace)
             .build()
