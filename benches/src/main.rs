@@ -31,6 +31,11 @@ mod traffic;
 
 use clap::{Parser, Subcommand};
 
+/// The senders for `PgQ` and the poller are this program, so it has the relay's allocator.
+#[cfg(target_os = "linux")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[derive(Parser)]
 #[command(name = "bench", about = "Measures the relay and its peers, in one run")]
 struct Args {

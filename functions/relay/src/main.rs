@@ -17,8 +17,16 @@ use outbox_store::Store;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
+#[cfg(target_os = "linux")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
+    // In KiB. See contributing/decisions.md#the-relay-uses-mimalloc.
+    #[cfg(target_os = "linux")]
+    mimalloc::option_set(mimalloc::sys::mi_option_arena_purge_immediate_size, 1_536);
+
     let settings = Settings::from_env(Program::Relay)?;
     let traces = Traces::start(Program::Relay);
     logs::init_function(&settings.logs, &traces);

@@ -38,6 +38,8 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("aws-sdk-s3", &["outbox-s3"]),
     ("outbox-s3", &["outbox-archive", "outbox-publish"]),
     ("lambda_runtime", &["relay", "purge", "admin"]),
+    // A library must leave the choice of the allocator to its user's program.
+    ("mimalloc", &["relay", "outbox-admin"]),
     ("clap", &["outbox-cli", "outbox-ops"]),
     ("metrique-writer-format-emf", &["outbox-runtime"]),
     ("opentelemetry", &["outbox-runtime", "outbox-publish"]),
