@@ -101,7 +101,8 @@ pub struct AwsPublisher {
 
 impl AwsPublisher {
     /// A publisher with the configuration's credentials and endpoints. Its region is the default
-    /// for targets that name none. Its retries and timeouts are replaced by this crate's.
+    /// for targets that name none. Its retries and timeouts are replaced by this crate's, which
+    /// sends messages without stalled stream protection.
     #[must_use]
     pub fn new(config: &SdkConfig) -> Self {
         Self {
