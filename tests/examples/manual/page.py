@@ -57,4 +57,4 @@ def comparable(output: str) -> list[str]:
     """Only the words count, because the width of a table's column depends on its values."""
     for pattern in VARYING:
         output = re.sub(pattern, " ~ ", output)
-    return re.sub(r"-{2,}", "--", output).split()
+    return re.sub(r"[-─]{2,}", "--", output).split()

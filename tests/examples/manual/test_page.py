@@ -44,3 +44,8 @@ class Pages(unittest.TestCase):
         self.assertTrue(is_same("2 dead, 5s ago", "2  dead, 1m 12s ago"))
         self.assertFalse(is_same("2 dead, 5s ago", "3 dead, 5s ago"))
         self.assertFalse(is_same("healthy", "not healthy"))
+
+    def test_a_table_may_differ_in_width(self) -> None:
+        """Postgres leaves out a time's trailing zeros."""
+        for rule in "-─":
+            self.assertTrue(is_same(f"{rule * 27}\n2026-12-03T04:53:30.440956Z", f"{rule * 26}\n2026-12-03T11:53:37.57309Z"))
