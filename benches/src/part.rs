@@ -37,6 +37,8 @@ impl Part {
         Self::CatchUp,
         Self::Load,
         Self::Pinned,
+        Self::Enqueue,
+        Self::CommitOrder,
         Self::Storage,
     ];
 
