@@ -64,7 +64,7 @@ pub enum Error {
     },
     /// A migration failed; the schema's version is as it was before it.
     #[error("{}{}", step(.0), cause(.0))]
-    Migration(#[from] refinery::Error),
+    Migration(#[from] refinery_core::Error),
     /// The database can't hold every message: its encoding is not UTF8. Nothing was done.
     #[error(
         "the database's encoding is {found}, but the outbox needs UTF8; use a database created \
@@ -259,20 +259,20 @@ fn state_of<'a>(error: &'a tokio_postgres::Error, otherwise: &'static str) -> &'
 }
 
 /// Which step failed, without the driver's "db error".
-fn step(error: &refinery::Error) -> String {
+fn step(error: &refinery_core::Error) -> String {
     match error.kind() {
-        refinery::error::Kind::Connection(step, _) => step.clone(),
+        refinery_core::error::Kind::Connection(step, _) => step.clone(),
         _ => error.to_string(),
     }
 }
 
 /// The server's message for a failed migration. Refinery's own names only the migration.
-fn cause(error: &refinery::Error) -> String {
+fn cause(error: &refinery_core::Error) -> String {
     let said = driver_error(error).map(describe);
     said.map(|said| format!(":{}", said.trim_start_matches(':'))).unwrap_or_default()
 }
 
-fn driver_error(error: &refinery::Error) -> Option<&tokio_postgres::Error> {
+fn driver_error(error: &refinery_core::Error) -> Option<&tokio_postgres::Error> {
     let mut sources =
         std::iter::successors(std::error::Error::source(error), |&source| source.source());
     sources.find_map(|source| source.downcast_ref())

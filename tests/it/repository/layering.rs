@@ -24,7 +24,7 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("tokio-postgres", &["outbox-producer", "outbox-store", "outbox-runtime", "outbox-consumer"]),
     ("deadpool-postgres", &["outbox-store", "outbox-runtime", "outbox-consumer"]),
     ("sqlx", &["outbox-producer", "outbox-consumer"]),
-    ("refinery", &["outbox-store"]),
+    ("refinery-core", &["outbox-store"]),
     ("aws-sdk-sqs", &["outbox-publish", "outbox-wake"]),
     ("aws-sdk-eventbridge", &["outbox-publish", "outbox-receivers"]),
     ("aws-sdk-eventbridgev2", &["outbox-publish", "outbox-receivers"]),

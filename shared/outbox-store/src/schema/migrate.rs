@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use refinery::error::WrapMigrationError;
+use refinery_core::error::WrapMigrationError;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
