@@ -58,7 +58,8 @@ export function describe(error: unknown): Record<string, string | undefined> {
   }
   if (isDisconnected(error)) return { "error.type": code ?? "connection", error: "the database connection was lost", ...origin };
   const text = textOf(error);
-  const cause = CAUSES.find((words) => text.includes(words)) ?? "text hidden, as it may quote the payload; the option onError gets it";
+  const cause =
+    CAUSES.find((words) => text.includes(words)) ?? "text hidden, as it may quote the payload; onError gets a failed message's error";
   return { "error.type": code ?? "handler", error: cause, ...origin };
 }
 

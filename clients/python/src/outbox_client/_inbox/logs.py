@@ -12,7 +12,7 @@ from .._wake import log
 from .deadline import OutOfTime
 
 _MOST_FRAMES = 10
-_HIDDEN = "text hidden, as it may quote the payload; on_error gets the whole error"
+_HIDDEN = "text hidden, as it may quote the payload; on_error gets a failed message's whole error"
 # A driver also quotes the parts of a URL that it has split in the wrong place.
 _MAY_BE_SECRET = re.compile(r"\w+://.*|password\s*=.*|[^\s\"']*@[^\s\"']*|(?<=invalid integer value ).*", re.DOTALL)
 # What Postgres and the libraries say to a handler that doesn't fit its transaction. Only these words are logged.
