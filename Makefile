@@ -129,7 +129,7 @@ audit: ## Also check them for known vulnerabilities (needs the network)
 IS_RELEASE := $(filter release,$(PROFILE))
 
 fault: $(if $(IS_RELEASE),,build) ## Inject faults into the real programs, and check the guarantees (SECONDS=120)
-	@env -u STACK tools/local/up
+	@env -u STACK -u SECONDS tools/local/up
 	@$(if $(IS_RELEASE),cargo build --release --package outbox-fault --package relay --package outbox-admin --bins)
 	@$(WITH_SERVERS) $(WITH_POSTGRES) exec "$(TARGET_DIR)/$(if $(IS_RELEASE),release,debug)/fault" \
 		$(if $(SEED),--seed $(SEED)) $(if $(MESSAGES),--messages $(MESSAGES),--seconds $(or $(SECONDS),120)) \
