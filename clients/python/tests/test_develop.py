@@ -29,10 +29,10 @@ def test_a_local_relay_sends_a_message_to_the_emulator(tmp_path: Path, empty_url
     text = page("start/develop.md").replace("4566", str(free_port()))
     text = re.sub(r"postgres://\S+", lambda _: f"'{empty_url}'", text)
     commands = [STOP_JOBS_AT_EXIT]
-    for _, code in blocks(text):
+    for language, code in blocks(text):
         if code.startswith("# outbox.env\n"):
             (project.folder / "outbox.env").write_text(code, "utf-8")
-        else:
+        elif language == "sh":
             commands.append(code)
 
     printed = project.run("\n".join([*commands, "wait"]))  # This returns only if the page's last command stops both programs.

@@ -62,6 +62,42 @@ a_dead_message() {
     the_relay_has_run
 }
 
+a_send_has_failed() {
+    export OUTBOX_DESTINATIONS="{\"invoices\": \"$queues:missing\"}"
+    sql -c "SELECT outbox.enqueue('invoices', 'invoice.created.v1', '{\"id\": 42}')"
+    the_relay_has_run
+}
+
+an_order_and_its_invoice_were_sent() {
+    an_outbox
+    a_second_queue
+    export OUTBOX_DESTINATIONS="{\"orders\": \"$queues:orders\", \"billing\": \"$queues:invoices\"}"
+    sql <<'SQL'
+SELECT outbox.enqueue('orders', 'order.placed.v1', '{"order_id":4711,"customer":"M\u00fcller","total":4200,"currency":"EUR"}');
+SELECT outbox.enqueue('billing', 'invoice.created.v1', '{"invoice": 88, "order_id": 4711}');
+SQL
+    the_relay_has_run
+    sql -c "UPDATE outbox.message SET created_at = created_at - interval '2 hours', dispatched_at = dispatched_at - interval '2 hours'"
+}
+
+seven_hundred_emails_wait() {
+    sql -c "SELECT outbox.enqueue('emails', 'email.v1', '{}') FROM generate_series(1, 300)" \
+        -c "SELECT outbox.enqueue('emails', 'email.v1', '{}', available_at => now() + interval '1 day') FROM generate_series(1, 400)"
+}
+
+# No relay runs, so the replay stops at its limit of unsent copies.
+a_replay_was_interrupted() {
+    sql -c "INSERT INTO outbox.message (destination, message_type, payload) SELECT 'audit', 'seen.v1', '{}' FROM generate_series(1, 10001)" \
+        -c "UPDATE outbox.message SET dispatched_at = now() WHERE destination = 'audit'"
+    outbox replay --destination audit --ids new --rate 10000 --reason "new consumer" --yes 2>replay.log &
+    until grep -qs "waiting for the relay" replay.log; do
+        kill -0 $! # Fails if the replay has ended.
+        sleep 0.2
+    done
+    kill $!
+    wait $! || true
+}
+
 an_expired_code() {
     an_outbox
     call sqs Action=CreateQueue QueueName=codes
