@@ -164,7 +164,7 @@ class StackModel:
         wakes = IDLE_POLLS * request + (1 / self.interval + self.wakes(rate)) * MONTH * self.wake()
         traffic = rate * MONTH * BYTES_OF_A_MESSAGE / 1e9 * PRICES["interface_endpoint_gb"]
         return {
-            "functions, with their timers and logs": relay + purge,
+            "functions, with their schedules and logs": relay + purge,
             "wakes": wakes if self.has_wakes else 0,
             "requests": self.requests(rate) * MONTH * request,
             "metrics": self.billed_metrics(rate) * PRICES["metric_month"],

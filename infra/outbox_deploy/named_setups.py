@@ -18,7 +18,7 @@ class NamedSetup:
 
 SETUPS = {
     "fast": NamedSetup("The relay keeps running", {"Linger": "on", "MemorySize": "128", "Metrics": "lean"}),
-    "cheapest": NamedSetup("A timer starts the relay", {"Metrics": "lean"}),
+    "cheapest": NamedSetup("A schedule starts the relay", {"Metrics": "lean"}),
     "pausing": NamedSetup(
         "Your application wakes the relay, so the database can pause",
         {"WakeUp": "true", "DatabasePauses": "true", "Schedule": "rate(1 hour)", "Metrics": "lean"},

@@ -64,7 +64,7 @@ def limits(model: StackModel) -> list[str]:
     if model.linger_seconds and model.values["Doorbell"] == "true":
         lines.append("Commits that enqueue use NOTIFY, and can wait for others that do. Doorbell=false turns that off")
     if model.values["DatabasePauses"] == "true":
-        lines.append("Your application must send a wake after each commit, or messages wait for the timer (docs/deploying/wake-ups.md)")
+        lines.append("Your application must send a wake after each commit, or messages wait for the schedule (docs/deploying/wake-ups.md)")
     return lines
 
 

@@ -74,7 +74,7 @@ def of_database(plan: Plan, model: StackModel) -> list[str]:
     hour = prices["smallest_units"] * prices["unit_hour"]
     awake = f"keeps {provider} from scaling to zero. At its smallest size, that costs ${MONTH / HOUR * hour:.2f} a month"
     if lets_pause:
-        idle = f"While idle, the timers wake {provider} for ${model.awake_hours() * hour:.2f} a month"
+        idle = f"While idle, the schedules wake {provider} for ${model.awake_hours() * hour:.2f} a month"
         lines = [idle, f"A message every five minutes {awake}"]
     else:
         lines = [f"The relay {awake}. See --setup pausing"]

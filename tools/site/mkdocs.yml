@@ -63,7 +63,7 @@ nav:
       - Transaction checks: libraries/transactions.md
   - Deploying:
       - Ways to deploy:
-          - The deploy command: deploying/deploy.md
+          - The deploy script: deploying/deploy.md
           - SAM: deploying/deploy-by-hand.md
           - CDK: deploying/cdk.md
           - Terraform: deploying/terraform.md
