@@ -34,8 +34,6 @@ a_shop() {
     sql -c "CREATE TABLE orders (id bigint PRIMARY KEY, customer_id bigint, expires_at timestamptz)"
 }
 
-two_expired_orders() { sql -c "INSERT INTO orders VALUES (7, 1, '2026-01-01'), (8, 2, '2026-01-01')"; }
-
 a_second_queue() { call sqs Action=CreateQueue QueueName=invoices; }
 
 a_wake_queue() {
