@@ -9,6 +9,7 @@ from e2e import report, temporary_folder
 from emulator import Emulator
 from release_page import Machine, commands, release_page
 from shop import new_shop
+from shown_output import check_shown
 from steps import expect, step
 from wake_stack import Build
 
@@ -34,6 +35,10 @@ def main(zips: str, architecture: str, outbox: str, *options: str) -> None:
         step("The release's own CLI verifies the stack")
         if "--show" in options:
             print(deployed, verified, sep="\n")
+
+        check_shown("deploying/deploy.md", deployed)
+        check_shown("deploying/verify.md", verified)
+        step("The manual shows the plan and the report as they are printed")
 
 
 def first_deploy(machine: Machine, script: str, *parameters: str) -> str:
