@@ -109,7 +109,9 @@ async fn every_documented_outbox_command_parses() {
     for (path, line) in snippets(is_command) {
         let mut args = arguments(&line);
         // These need no settings and would write files.
-        args.extend((args[0] == "man" || args.contains(&"--into")).then_some("--help"));
+        if args[0] == "man" || args.iter().any(|arg| arg == "--into") {
+            args.push("--help".to_owned());
+        }
         let mut command = program("outbox");
         command.args(&args);
         let output = Process::start(command).ended().await.output;
@@ -208,12 +210,9 @@ fn assert_all_exist(is_wanted: impl Fn(&str) -> bool, exists: impl Fn(&str) -> b
 }
 
 /// The arguments of a command line as a shell passes them, with a number for the placeholder `ID`.
-fn arguments(line: &str) -> Vec<&str> {
+fn arguments(line: &str) -> Vec<String> {
     let command = line.split(['#', '>', '<', '|', '&']).next().unwrap();
-    let parts = command.split(['"', '\'']).enumerate();
-    let words =
-        parts.flat_map(
-            |(n, part)| if n % 2 == 1 { vec![part] } else { part.split_whitespace().collect() },
-        );
-    words.skip(1).map(|word| if matches!(word, "ID" | "ID...") { "1" } else { word }).collect()
+    let words = shlex::split(command).unwrap_or_else(|| panic!("a quote is not closed: {line}"));
+    let is_id = |word: &str| matches!(word, "ID" | "ID...");
+    words.into_iter().skip(1).map(|word| if is_id(&word) { "1".to_owned() } else { word }).collect()
 }
