@@ -1,9 +1,11 @@
-//! The properties of this machine that move the figures most.
+//! The properties of this machine that move the figures most, and how busy it is.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::Instant;
+
+use anyhow::Context;
 
 use crate::cluster::Cluster;
 use crate::figures::{median, two_digits};
@@ -49,9 +51,41 @@ fn flush_ms(path: &Path) -> std::io::Result<f64> {
     Ok(median(times))
 }
 
+/// The time that all CPUs have spent since the machine started.
+pub(crate) struct CpuTicks {
+    all: f64,
+    idle: f64,
+}
+
+impl CpuTicks {
+    pub(crate) fn now() -> anyhow::Result<Self> {
+        Self::parse(&std::fs::read_to_string("/proc/stat")?)
+    }
+
+    pub(crate) fn busy_share_since(&self, earlier: &Self) -> f64 {
+        1.0 - (self.idle - earlier.idle) / (self.all - earlier.all)
+    }
+
+    /// The first line is the sum of all CPUs. Its fields after the eighth repeat earlier ones.
+    fn parse(stat: &str) -> anyhow::Result<Self> {
+        let fields = stat.split_whitespace().skip(1).take(8).map(str::parse);
+        let ticks: Vec<f64> = fields.collect::<Result<_, _>>()?;
+        let idle_and_iowait = ticks.get(3..5).context("/proc/stat has too few fields")?;
+        Ok(Self { all: ticks.iter().sum(), idle: idle_and_iowait.iter().sum() })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cpu_that_waits_for_the_disk_is_not_busy() -> anyhow::Result<()> {
+        let earlier = CpuTicks::parse("cpu  100 0 100 100 100 0 0 0 0 0\ncpu0 1 2 3")?;
+        let later = CpuTicks::parse("cpu  150 0 120 115 110 0 5 0 50 0\ncpu0 1 2 3")?;
+        assert_eq!(two_digits(later.busy_share_since(&earlier)), "0.75");
+        Ok(())
+    }
 
     #[test]
     fn a_processor_is_named_with_or_without_sha_instructions() {

@@ -19,7 +19,7 @@ use crate::load::{self, Groups};
 const CONNECTIONS: usize = 10;
 
 /// How long messages may still arrive after the last one was due.
-pub(crate) const GRACE: Duration = Duration::from_secs(15);
+const GRACE: Duration = Duration::from_secs(15);
 
 /// A system keeps up while half of the messages arrive within this time.
 pub(crate) const ON_TIME: Duration = Duration::from_secs(1);
@@ -153,6 +153,22 @@ impl Deliveries {
         }
     }
 
+    /// A sentence for each thing that was measured to go wrong.
+    pub(crate) fn troubles(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        if self.producers_late_by > ON_TIME {
+            let seconds = self.producers_late_by.as_secs();
+            sentences.push(format!(
+                "The producers could not commit at this rate, and were {seconds} s late."
+            ));
+        }
+        if self.n_missing() > 0 {
+            let seconds = GRACE.as_secs();
+            sentences.push(format!("Some messages had not arrived {seconds} s after the end."));
+        }
+        sentences
+    }
+
     pub(crate) fn slowest_ms(&self, seconds: Range<u64>) -> f64 {
         percentile_ms(&self.times(seconds).collect::<Vec<_>>(), 100.0)
     }
@@ -229,6 +245,16 @@ mod tests {
     fn a_system_that_sends_everything_but_seconds_late_fell_behind() {
         let arrivals = [Some(Duration::from_secs(7)); 2].into();
         assert_eq!(Deliveries { arrivals, ..deliveries() }.latency_cell(0..1), "fell behind");
+    }
+
+    #[test]
+    fn the_producers_are_named_as_a_cause_only_if_they_were_late() {
+        let unsent = "Some messages had not arrived 15 s after the end.";
+        assert_eq!(deliveries().troubles(), [unsent]);
+
+        let late = Deliveries { producers_late_by: Duration::from_secs(3), ..deliveries() };
+        let producers = "The producers could not commit at this rate, and were 3 s late.";
+        assert_eq!(late.troubles(), [producers, unsent]);
     }
 
     #[test]

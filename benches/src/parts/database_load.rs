@@ -48,6 +48,7 @@ struct Sample {
     p50_ms: Option<f64>,
     n_missing: usize,
     kept_up: bool,
+    troubles: Vec<String>,
 }
 
 impl Sample {
@@ -109,12 +110,17 @@ fn table<'a>(all: impl Iterator<Item = &'a Series<'a>>) -> Table {
          {} ms. The textbook poller keeps no order.",
         LIKE_SQS.as_millis(),
     );
+    let mut troubles = Vec::new();
     for series in all {
+        troubles.extend(series.troubles());
         let cells =
             RATES.map(|rate| series.by_rate.get(&rate).map(Sample::cell).unwrap_or_default());
         table
             .rows
             .push([series.name.clone(), series.groups.label()].into_iter().chain(cells).collect());
+    }
+    if !troubles.is_empty() {
+        table.notes.push(troubles.join("\n"));
     }
     table
 }
@@ -156,6 +162,18 @@ impl<'a> Series<'a> {
         Ok(Self { system, groups, name, by_rate })
     }
 
+    /// An item of a list for each rate at which something was measured to go wrong.
+    fn troubles(&self) -> impl Iterator<Item = String> {
+        let troubled = self.by_rate.iter().filter(|(_, sample)| !sample.troubles.is_empty());
+        troubled.map(|(rate, sample)| {
+            let (name, groups) = (&self.name, self.groups.label());
+            format!(
+                "- **{name} (groups: {groups}), {rate} a second.** {}",
+                sample.troubles.join(" ")
+            )
+        })
+    }
+
     fn key(&self, rate: u64) -> String {
         format!("load_{}_{}_{rate}", self.system.key(), self.groups.key())
     }
@@ -185,7 +203,13 @@ async fn idle(setup: &Setup, seconds: u64) -> anyhow::Result<Sample> {
     };
     wait(2).await?; // A sender works more just after its start.
     let ((), cpu_ms) = cpu::measure(&setup.client, wait(seconds)).await?;
-    Ok(Sample { cpu_ms: cpu_ms / seconds as f64, p50_ms: None, n_missing: 0, kept_up: true })
+    Ok(Sample {
+        cpu_ms: cpu_ms / seconds as f64,
+        p50_ms: None,
+        n_missing: 0,
+        kept_up: true,
+        troubles: Vec::new(),
+    })
 }
 
 /// The CPU counts until the last message has arrived, so a sender gains nothing by falling behind.
@@ -208,5 +232,6 @@ async fn live(
         p50_ms: Some(deliveries.latency(0..seconds).p50_ms),
         n_missing: deliveries.n_missing(),
         kept_up: deliveries.kept_up(0..seconds),
+        troubles: deliveries.troubles(),
     })
 }

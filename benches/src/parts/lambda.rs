@@ -28,7 +28,7 @@ const SIZES_MB: [u32; 3] = [128, 256, 1_769];
 const STAGGER: Duration = Duration::from_millis(700);
 
 /// The figures that the page shows. tools/cost/cost.py finds them by these labels.
-const ROWS: [(&str, &str); 18] = [
+const ROWS: [(&str, &str); 19] = [
     ("linger_p50_ms", "Lingering at 5 a second: median latency, ms"),
     ("linger_p99_ms", "Lingering at 5 a second: 99th percentile, ms"),
     ("linger_requests_5", "Lingering at 5 a second: requests a second"),
@@ -37,6 +37,7 @@ const ROWS: [(&str, &str); 18] = [
     ("linger_requests_500", "Lingering at 500 a second: requests a second"),
     ("backlog_per_second", "Backlog: messages a second"),
     ("backlog_cpu_percent", "Backlog: share of the function's CPU in use, %"),
+    ("backlog_machine_cpu_percent", "Backlog: share of the machine's CPU in use, %"),
     ("backlog_peak_mib", "Backlog: peak memory, MiB"),
     ("woken_latency_ms", "Woken: latency, ms"),
     ("woken_billed_ms", "Woken: billed ms"),
@@ -109,10 +110,15 @@ fn table(columns: &[Column]) -> Results {
         results.table.rows.push([label.to_owned()].into_iter().chain(cells).collect());
     }
     let limits = SIZES_MB.into_iter().zip(columns).map(|(memory_mb, column)| {
-        let limit = limit(column["backlog_per_second"], column["backlog_cpu_percent"] / 100.0);
+        let cpu_percent = column["backlog_cpu_percent"].max(column["backlog_machine_cpu_percent"]);
+        let limit = limit(column["backlog_per_second"], cpu_percent / 100.0);
         format!("\n- At {} MB: {limit}.", count(memory_mb.into()))
     });
     results.note(format!("What limits the rate of a backlog:\n{}", limits.collect::<String>()));
+    results.note(
+        "\"The CPU\" is the function's or the machine's, whichever is busier. The machine also runs \
+         Postgres and the model's network.",
+    );
     results.note(format!(
         "The model assumes:\n\n\
          - The function starts on a whole core. It then gets its share of every 20 ms, which is a \

@@ -12,7 +12,7 @@ use crate::load::Groups;
 use crate::peers::{self, Peer};
 use crate::plot::{Line, Panel, Plot, Scale};
 use crate::table::Table;
-use crate::traffic::{GRACE, ON_TIME};
+use crate::traffic::ON_TIME;
 
 const WHOLE: Schedule =
     Schedule { before: 2..10, snapshot: 10..28, after: 31..35, purge_seconds: 4, step: 1 };
@@ -102,18 +102,7 @@ fn table(schedule: &Schedule, runs: &[&Run<'_>]) -> Table {
 
 /// An item of a list that says what was measured to go wrong in the run, if anything did.
 fn trouble(run: &Run<'_>) -> Option<String> {
-    let (late_by, n_missing) = (run.deliveries.producers_late_by, run.deliveries.n_missing());
-    let mut sentences = Vec::new();
-    if late_by > ON_TIME {
-        sentences.push(format!(
-            "The producers could not commit at this rate, and were {} s late.",
-            late_by.as_secs()
-        ));
-    }
-    if n_missing > 0 {
-        sentences
-            .push(format!("Some messages had not arrived {} s after the end.", GRACE.as_secs()));
-    }
+    let mut sentences = run.deliveries.troubles();
     if run.n_failed_purges > 0 {
         sentences.push(format!("{} of the purges failed.", run.n_failed_purges));
     }

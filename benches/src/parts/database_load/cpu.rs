@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use anyhow::Context;
 use tokio_postgres::Client;
+
+use crate::process::main_thread_cpu_seconds;
 
 /// Sessions with this `application_name` don't count.
 pub(super) const PRODUCER: &str = "producer";
@@ -18,12 +19,12 @@ pub(in crate::parts) async fn measure<T>(
     client: &Client,
     work: impl Future<Output = anyhow::Result<T>>,
 ) -> anyhow::Result<(T, f64)> {
-    let mut latest = nanoseconds(client).await?;
-    let at_start: u64 = latest.values().sum();
+    let mut latest = seconds_by_session(client).await?;
+    let at_start: f64 = latest.values().sum();
     let watch = async {
         loop {
             tokio::time::sleep(INTERVAL).await;
-            match nanoseconds(client).await {
+            match seconds_by_session(client).await {
                 Ok(read) => latest.extend(read),
                 Err(error) => return error,
             }
@@ -33,10 +34,10 @@ pub(in crate::parts) async fn measure<T>(
         result = Box::pin(work) => result?,
         error = watch => return Err(error),
     };
-    latest.extend(nanoseconds(client).await?);
-    let at_end: u64 = latest.values().sum();
-    anyhow::ensure!(at_end > 0, "the sender has no session, or /proc has no schedstat");
-    Ok((result, (at_end - at_start) as f64 / 1e6))
+    latest.extend(seconds_by_session(client).await?);
+    let at_end: f64 = latest.values().sum();
+    anyhow::ensure!(at_end > 0.0, "the sender has no session, or /proc has no schedstat");
+    Ok((result, (at_end - at_start) * 1e3))
 }
 
 /// The process ids of the sender's sessions.
@@ -45,13 +46,12 @@ pub(super) async fn sessions(client: &Client) -> anyhow::Result<Vec<i32>> {
     Ok(rows.iter().map(|row| row.get(0)).collect())
 }
 
-async fn nanoseconds(client: &Client) -> anyhow::Result<HashMap<i32, u64>> {
+async fn seconds_by_session(client: &Client) -> anyhow::Result<HashMap<i32, f64>> {
     let mut by_process = HashMap::new();
     for pid in sessions(client).await? {
         // The session may have just ended.
-        if let Ok(text) = std::fs::read_to_string(format!("/proc/{pid}/schedstat")) {
-            let (on_cpu, _) = text.split_once(' ').context("schedstat has three fields")?;
-            by_process.insert(pid, on_cpu.parse()?);
+        if let Ok(seconds) = main_thread_cpu_seconds(&pid.to_string()) {
+            by_process.insert(pid, seconds);
         }
     }
     Ok(by_process)

@@ -13,7 +13,7 @@ use crate::figures::{Results, count, two_digits};
 use crate::link::Link;
 use crate::parts::Bench;
 use crate::parts::enqueue::webhook;
-use crate::process::cpu_seconds_of;
+use crate::process::{cpu_seconds_of, main_thread_cpu_seconds};
 use crate::programs::Programs;
 
 /// The template's timeout and memory, and the memory that `--setup` gives.
@@ -53,8 +53,7 @@ struct Capacity {
 
 impl Capacity {
     fn cell(&self) -> String {
-        // The function starts on a whole core, so a short run can get more than its share.
-        format!("{} ({:.0}%)", two_digits(self.hourly), 100.0 * self.cpu_share.min(1.0))
+        format!("{} ({:.0}%)", two_digits(self.hourly), 100.0 * self.cpu_share)
     }
 }
 
@@ -116,7 +115,9 @@ async fn measure(
     command.env("AWS_LAMBDA_FUNCTION_MEMORY_SIZE", memory_mb.to_string());
     command.envs(case.is_archived.then_some(("OUTBOX_ARCHIVE", "s3://archive/outbox")));
     let function = Function::start(command).await;
+    let process = function.process.id().to_string();
 
+    let cpu_at_start = main_thread_cpu_seconds(&process)?;
     let began = Instant::now();
     let answer = function.invoke_throttled(&json!({}), TIMEOUT).await;
     let took = began.elapsed();
@@ -129,11 +130,11 @@ async fn measure(
         "expected {n_messages} messages: {report}"
     );
 
-    let cpu_seconds = cpu_seconds_of(&function.process.id().to_string())?;
+    let cpu_in_run = main_thread_cpu_seconds(&process)? - cpu_at_start;
     Ok(Capacity {
         hourly: n_messages as f64 * TIMEOUT.div_duration_f64(took) / 3_600.0,
-        cpu_us_per_message: cpu_seconds * 1e6 / n_messages as f64,
-        cpu_share: cpu_share(cpu_seconds, took, memory_mb),
+        cpu_us_per_message: cpu_seconds_of(&process)? * 1e6 / n_messages as f64,
+        cpu_share: cpu_share(cpu_in_run, took, memory_mb),
     })
 }
 

@@ -6,6 +6,7 @@ use tokio::time::sleep;
 
 use super::stack::{Instance, Mode, Run, Stack, Woken, cpu_share};
 use crate::figures::median;
+use crate::machine::CpuTicks;
 
 pub(super) type Figures = Vec<(String, f64)>;
 
@@ -162,14 +163,16 @@ async fn beside_a_run<T>(
 pub(super) async fn backlog(stack: &Stack<'_>, n: u64) -> anyhow::Result<Figures> {
     let mut instance = stack.instance(Mode::Timer).await?;
     instance.backlog(1).await?;
-    let cpu_before = instance.cpu_seconds()?;
-    let took = Duration::from_secs_f64(instance.backlog(n).await?.billed_ms / 1e3);
+    stack.load_backlog(n).await?;
+
+    let (function_before, machine_before) = (instance.cpu_seconds()?, CpuTicks::now()?);
+    let took = Duration::from_secs_f64(instance.send_backlog(n).await?.billed_ms / 1e3);
+    let machine_share = CpuTicks::now()?.busy_share_since(&machine_before);
+    let function_seconds = instance.cpu_seconds()? - function_before;
     let figures = [
         ("per_second", n as f64 / took.as_secs_f64()),
-        (
-            "cpu_percent",
-            100.0 * cpu_share(instance.cpu_seconds()? - cpu_before, took, stack.memory_mb),
-        ),
+        ("cpu_percent", 100.0 * cpu_share(function_seconds, took, stack.memory_mb)),
+        ("machine_cpu_percent", 100.0 * machine_share),
         ("peak_mib", instance.peak_mib()?),
     ];
     Ok(named("backlog", &figures))

@@ -18,7 +18,7 @@ use crate::link::Link;
 use crate::load::{self, Groups};
 use crate::parts::earlier;
 use crate::parts::sources::functions::wake_event;
-use crate::process::{cpu_seconds_of, peak_rss_mib};
+use crate::process::{main_thread_cpu_seconds, peak_rss_mib};
 use crate::programs::Programs;
 use crate::traffic::{Deliveries, Producers};
 
@@ -31,10 +31,11 @@ const MB_OF_A_CORE: u32 = 1_769;
 /// A cold start reads all of these.
 const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
 
-/// The share of its CPU time that a function of that size has used in a run.
+/// The share of its CPU time that a function of that size has used in a run. A run's first and last
+/// periods have a whole quota although they are shorter, so the result is capped.
 pub(super) fn cpu_share(cpu_seconds: f64, run: Duration, memory_mb: u32) -> f64 {
     let cores = f64::from(memory_mb) / f64::from(MB_OF_A_CORE);
-    cpu_seconds / (cores * run.as_secs_f64())
+    (cpu_seconds / (cores * run.as_secs_f64())).min(1.0)
 }
 
 /// The certificate of the database and of AWS, and the files that make a function trust it.
@@ -119,6 +120,10 @@ impl<'a> Stack<'a> {
         Ok(())
     }
 
+    pub(super) async fn load_backlog(&self, n: u64) -> anyhow::Result<()> {
+        load::backlog(&self.client, n, Groups::None).await
+    }
+
     /// Commits messages at random moments, and waits until all have arrived.
     pub(super) async fn traffic(&self, rate: u64, seconds: u64) -> anyhow::Result<Deliveries> {
         let url = self.cluster.url(&self.database);
@@ -159,7 +164,12 @@ impl Instance<'_> {
 
     /// A timer run that finds `n` messages.
     pub(super) async fn backlog(&mut self, n: u64) -> anyhow::Result<Run> {
-        load::backlog(&self.stack.client, n, Groups::None).await?;
+        self.stack.load_backlog(n).await?;
+        self.send_backlog(n).await
+    }
+
+    /// A timer run that must send the `n` messages of [`Stack::load_backlog`].
+    pub(super) async fn send_backlog(&mut self, n: u64) -> anyhow::Result<Run> {
         let run = self.timer().await?;
         let n_sent = self.stack.endpoint.collect(n, Instant::now()).await.n_messages;
         ensure!(n_sent == n, "a timer run sent {n_sent} of {n} messages");
@@ -182,7 +192,7 @@ impl Instance<'_> {
     }
 
     pub(super) fn cpu_seconds(&self) -> anyhow::Result<f64> {
-        cpu_seconds_of(&self.process_id()?)
+        main_thread_cpu_seconds(&self.process_id()?)
     }
 
     fn process_id(&self) -> anyhow::Result<String> {
