@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use outbox::RunPolicy;
+use outbox::{Destinations, RunPolicy};
 use outbox_engine::{Relay, RunReport};
 use outbox_publish::AwsPublisher;
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
@@ -44,16 +44,40 @@ async fn a_lingering_run_sends_newly_committed_messages() {
     assert_eq!(report.unwrap().dispatched, 4);
 }
 
-/// Runs the relay. Returns its report and the number of transactions that the server counted.
-async fn run_counting_transactions(db: &Database, relay: Relay<AwsPublisher>) -> (RunReport, i64) {
-    let count = "SELECT xact_commit FROM pg_stat_database WHERE datname = current_database()";
-    // A session publishes its statistics with a delay, or when it ends. The count includes this
-    // test's own queries.
-    let before: i64 = db.value(count).await;
+/// Runs a relay. Returns its report and the number of its transactions.
+///
+/// A proxy counts them. The server's counter would include autovacuum, and each session's catching
+/// up with schema changes in other databases.
+async fn run_counting_transactions(
+    db: &Database,
+    endpoint: &Endpoint,
+    to: Destinations,
+    policy: RunPolicy,
+) -> (RunReport, u64) {
+    let (proxy, url) = Proxy::to_database(&db.url()).await;
+    proxy.record();
+    let publisher = AwsPublisher::new(&endpoint.sdk_config());
+    let relay = Relay::new(db.store_as(&url), publisher, to, policy, "test".to_owned());
     let report = relay.run(None, &CancellationToken::new()).await.unwrap();
-    drop(relay);
-    db.sessions_end().await;
-    (report, db.value::<i64>(count).await - before)
+    (report, transactions_in(&proxy.steps()))
+}
+
+/// A statement outside `BEGIN` and `COMMIT` is a transaction of its own.
+fn transactions_in(steps: &[String]) -> u64 {
+    let (mut n_transactions, mut n_open) = (0, 0);
+    for step in steps {
+        match step.as_str() {
+            "begin" => {
+                n_transactions += 1;
+                n_open += 1;
+            }
+            "commit" | "rollback" => n_open -= 1,
+            "connect" => {}
+            _ if n_open == 0 => n_transactions += 1,
+            _ => {}
+        }
+    }
+    n_transactions
 }
 
 /// Scans, claims and marks each cover many destinations. No query runs once per destination.
@@ -65,29 +89,29 @@ async fn the_transaction_count_stays_low_with_two_hundred_destinations() {
     let to = destinations((0..200).map(|i| queue_at(&format!("d{i}"), &endpoint.queue_url("q"))));
     // Poll rarely, or the count would depend on the machine's speed.
     let policy = RunPolicy { poll: Duration::from_secs(80), ..RunPolicy::default() };
-    let (report, n_transactions) =
-        run_counting_transactions(&db, relay(&db, &endpoint.sdk_config(), to, policy)).await;
+    let (report, n_transactions) = run_counting_transactions(&db, &endpoint, to, policy).await;
     assert_eq!((report.dispatched, report.drained), (1_000, true));
-    // Allow 25 for the run's setup, its claims and this test's queries. Each second adds one scan,
-    // and four marks for each of two active claims.
-    let most = 25 + i64::try_from(9 * report.duration_ms / 1_000).unwrap();
-    assert!(n_transactions <= most, "{n_transactions} transactions, at most {most}");
+    // Allow 22 for the run's setup and its claims. Each second adds one scan, and four marks for
+    // each of two active claims.
+    let most = 22 + 9 * report.duration_ms / 1_000;
+    assert!((3..=most).contains(&n_transactions), "{n_transactions} transactions, at most {most}");
 }
 
-/// Each poll is a transaction that the server counts. The twenty messages are not due.
+/// Each poll is a transaction. The twenty messages are not due.
 #[tokio::test]
 async fn an_idle_lingering_run_polls_at_its_interval_and_sends_nothing() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
     db.insert(20, "'orders'", "CASE WHEN i % 2 = 0 THEN 'g' || i END").await;
     db.run("UPDATE outbox.message SET available_at = now() + interval '1 hour'").await;
-    let (report, n_transactions) =
-        run_counting_transactions(&db, lingering(&db, &endpoint, LINGER)).await;
+    let to = destinations([queue_at("orders", &endpoint.queue_url("orders.fifo"))]);
+    let policy = RunPolicy { linger: LINGER, ..RunPolicy::default() };
+    let (report, n_transactions) = run_counting_transactions(&db, &endpoint, to, policy).await;
     assert_eq!((report.claimed, report.drained, endpoint.calls()), (0, true, 0));
     let took = Duration::from_millis(report.duration_ms);
     assert!(took + Duration::from_millis(200) >= LINGER, "the run ended after {took:?}");
     // One poll per 200 ms, after a few quicker ones. With groups, a poll may take three queries.
-    let most = 3 * i64::try_from(LINGER.as_millis() / 200 + 4).unwrap();
+    let most = 3 * u64::try_from(LINGER.as_millis() / 200 + 4).unwrap();
     assert!((10..=most).contains(&n_transactions), "{n_transactions} transactions, at most {most}");
 }
 
