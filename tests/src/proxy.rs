@@ -28,6 +28,9 @@ use tokio::task::JoinHandle;
 /// The error message of [`Way::Fatal`], with its type and length.
 const FATAL: &[u8] = b"E\0\0\0\x27SFATAL\0VFATAL\0CXX000\0Mserver lost\0\0";
 
+/// Postgres's message `ReadyForQuery`, when no transaction is open.
+const READY_AND_IDLE: &[u8] = b"Z\0\0\0\x05I";
+
 /// How [`requests`] reports a statement that gets that answer. No socket returns this kind.
 const FATAL_IS_DUE: io::ErrorKind = io::ErrorKind::Other;
 
@@ -82,6 +85,7 @@ struct Shared {
     losses: watch::Sender<Loss>,
     n_lost_requests: AtomicUsize,
     n_fatal_answers: AtomicUsize,
+    n_transactions: AtomicUsize,
     armed: Mutex<Option<Arc<TrapState>>>,
     seen: Mutex<Option<Vec<String>>>,
 }
@@ -120,6 +124,7 @@ impl Proxy {
             losses: watch::Sender::new(Loss::Silence),
             n_lost_requests: AtomicUsize::new(0),
             n_fatal_answers: AtomicUsize::new(0),
+            n_transactions: AtomicUsize::new(0),
             armed: Mutex::default(),
             seen: Mutex::default(),
         });
@@ -178,6 +183,11 @@ impl Proxy {
     /// How many statements it has answered because of [`Way::Fatal`].
     pub fn n_fatal_answers(&self) -> usize {
         self.shared.n_fatal_answers.load(Ordering::Relaxed)
+    }
+
+    /// How many Postgres transactions have ended. A login is one too, as in the server's counters.
+    pub fn n_transactions(&self) -> usize {
+        self.shared.n_transactions.load(Ordering::Relaxed)
     }
 
     /// Holds the connection that reaches the `nth` such step from now, counted from 1. It replaces
@@ -392,6 +402,8 @@ async fn answers(
             return to.shutdown().await;
         }
         shared.passable().await;
+        let n_ended = steps::places(&buffer[..n], READY_AND_IDLE).len();
+        shared.n_transactions.fetch_add(n_ended, Ordering::Relaxed);
         let state = lock(awaited).take();
         if let Some(state) = state {
             state.hold().await?;

@@ -53,31 +53,12 @@ async fn run_counting_transactions(
     endpoint: &Endpoint,
     to: Destinations,
     policy: RunPolicy,
-) -> (RunReport, u64) {
+) -> (RunReport, usize) {
     let (proxy, url) = Proxy::to_database(&db.url()).await;
-    proxy.record();
     let publisher = AwsPublisher::new(&endpoint.sdk_config());
     let relay = Relay::new(db.store_as(&url), publisher, to, policy, "test".to_owned());
     let report = relay.run(None, &CancellationToken::new()).await.unwrap();
-    (report, transactions_in(&proxy.steps()))
-}
-
-/// A statement outside `BEGIN` and `COMMIT` is a transaction of its own.
-fn transactions_in(steps: &[String]) -> u64 {
-    let (mut n_transactions, mut n_open) = (0, 0);
-    for step in steps {
-        match step.as_str() {
-            "begin" => {
-                n_transactions += 1;
-                n_open += 1;
-            }
-            "commit" | "rollback" => n_open -= 1,
-            "connect" => {}
-            _ if n_open == 0 => n_transactions += 1,
-            _ => {}
-        }
-    }
-    n_transactions
+    (report, proxy.n_transactions())
 }
 
 /// Scans, claims and marks each cover many destinations. No query runs once per destination.
@@ -91,9 +72,9 @@ async fn the_transaction_count_stays_low_with_two_hundred_destinations() {
     let policy = RunPolicy { poll: Duration::from_secs(80), ..RunPolicy::default() };
     let (report, n_transactions) = run_counting_transactions(&db, &endpoint, to, policy).await;
     assert_eq!((report.dispatched, report.drained), (1_000, true));
-    // Allow 22 for the run's setup and its claims. Each second adds one scan, and four marks for
-    // each of two active claims.
-    let most = 22 + 9 * report.duration_ms / 1_000;
+    // Allow 25 for the run's logins, its setup and its claims. Each second adds one scan, and four
+    // marks for each of two active claims.
+    let most = 25 + usize::try_from(9 * report.duration_ms / 1_000).unwrap();
     assert!((3..=most).contains(&n_transactions), "{n_transactions} transactions, at most {most}");
 }
 
@@ -111,7 +92,7 @@ async fn an_idle_lingering_run_polls_at_its_interval_and_sends_nothing() {
     let took = Duration::from_millis(report.duration_ms);
     assert!(took + Duration::from_millis(200) >= LINGER, "the run ended after {took:?}");
     // One poll per 200 ms, after a few quicker ones. With groups, a poll may take three queries.
-    let most = 3 * u64::try_from(LINGER.as_millis() / 200 + 4).unwrap();
+    let most = 3 * usize::try_from(LINGER.as_millis() / 200 + 4).unwrap();
     assert!((10..=most).contains(&n_transactions), "{n_transactions} transactions, at most {most}");
 }
 
