@@ -11,7 +11,7 @@ from test_deploy_database import AGREED, SET
 from test_deploy_team import AGAIN, ASKED, INVOICES, KEEP, Team
 
 PAGES = INFRA.parent / "docs/deploying"
-RELEASES = {"1773b0c": "0.6.0", "c9ab96c4": "0.7.0", "51b70642": "0.8.0"}
+RELEASES = {"1773b0c": "0.6.0", "c9ab96c4": "0.7.0", "51b70642": "0.8.0", "ad8e2a8a": "0.9.0"}
 LAST_RELEASE = list(RELEASES)[-1]
 CHOSEN = f"--setup fast {SET} PurgeMemorySize=128 ArchiveLocation=s3://archive RetentionHours=48 Concurrency=16 PurgeAlarmHours=12"
 
@@ -44,7 +44,7 @@ class Releases(Team):
         self.assertEqual(self.parameters(), before | {"BatchSize": "7"})
 
     def test_a_candidate_comes_before_its_release(self) -> None:
-        versions = ["0.9.0", "1.0.0-rc.2", "1.0.0-rc.10", "1.0.0"]
+        versions = ["0.9.0", "0.10.0-rc.1", "0.10.0", "1.0.0-rc.2", "1.0.0-rc.10", "1.0.0"]
         releases = [of_template(f"Code: release {version}, schema 24") for version in versions]
         self.assertEqual([release.version for release in sorted(reversed(releases))], versions)
         self.assertEqual([of_version_line(f"outbox {version} (0123abc)") for version in versions], releases)
