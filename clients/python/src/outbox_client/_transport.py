@@ -36,9 +36,13 @@ def bus_events(event: object) -> list[object]:
     """A Custom Event Bus sends a list, unless its subscriber's MaxBatchSize is 1."""
     given = as_mapping(event)
     events = [as_mapping(it) for it in given] if isinstance(given, list) else [given]
-    if not all(isinstance(it, Mapping) and ("detail-type" in it or is_detail(it)) for it in events):
+    if not all(is_bus_event(it) for it in events):
         raise TypeError("expected EventBridge events; check the function's trigger, and that the subscriber's transformer is RAW")
     return events
+
+
+def is_bus_event(event: object) -> bool:
+    return isinstance(event, Mapping) and ("detail-type" in event or is_detail(event))
 
 
 def as_mapping(record: Any) -> Any:

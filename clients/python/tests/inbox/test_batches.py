@@ -22,6 +22,7 @@ from .conftest import Effects, only
 from .libraries import DISCONNECTS, FAILS, LIBRARIES, Library, entered, lambda_context, new_record
 
 CASES = json.loads((servers.CHECKOUT / "clients/batches.json").read_text("utf-8"))
+RUNS = [(case, "consume") for case in CASES if case["via"] != "bus"] + [(case, "consume_events") for case in CASES]
 SQL = {
     "end": "ROLLBACK",
     "lose": DISCONNECTS,
@@ -65,28 +66,32 @@ def reported(response: Any) -> list[str]:
 
 # The cases expect one connection for a batch, and the drivers' pools rotate or reset theirs.
 @only("psycopg_function", "asyncpg_function", "sqlalchemy_psycopg2", "sqlalchemy_psycopg_async", "django")
-@pytest.mark.parametrize("case", CASES, ids=lambda case: case["name"])
-def test_a_shared_case(case: Any, library: Library, effects: Effects, caplog: pytest.LogCaptureFixture) -> None:
+@pytest.mark.parametrize(("case", "method"), RUNS, ids=lambda it: it if isinstance(it, str) else it["name"])
+def test_a_shared_case(case: Any, method: str, library: Library, effects: Effects, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO, "outbox_client")
     inbox, handler = library.inbox(), library.native(partial(scripted, library))
     for delivery in case["deliveries"]:
         caplog.clear()
         records = [as_record(case["via"], *it) for it in enumerate(delivery["records"])]
+        event = records if case["via"] == "bus" else {"Records": records}
         context, counts = lambda_context(delivery.get("remaining_ms", 60_000)), delivery["counts"]
 
-        if case["via"] != "bus":
-            assert reported(inbox.consume({"Records": records}, context, handler)) == delivery["reported"]
+        if method == "consume":
+            assert reported(inbox.consume(event, context, handler)) == delivery["reported"]
         elif counts["failed"] or counts["not_tried"]:
             with pytest.raises(BatchFailed) as failure:
-                wait(inbox.consume_events(records, context, handler))
+                wait(inbox.consume_events(event, context, handler))
             assert {name: getattr(failure.value.counts, name) for name in counts} == counts
         else:
-            assert json.loads(json.dumps(wait(inbox.consume_events(records, context, handler)))) == counts
+            assert json.loads(json.dumps(wait(inbox.consume_events(event, context, handler)))) == counts
 
         (summary,) = (it for it in caplog.records if it.message.startswith("batch consumed"))
         assert {name: getattr(summary, name) for name in counts} == counts
         assert caplog.text.count("message failed") == counts["failed"]
         assert effects() == delivery["effects"]
+        for it in caplog.records:
+            if it.message.startswith(("message failed", "deadline reached")):
+                assert getattr(it, "needs", None) == ("ReportBatchItemFailures" if method == "consume" else None)
 
 
 @only("psycopg_function")
@@ -95,8 +100,31 @@ def test_another_kind_of_event_is_never_acknowledged(library: Library) -> None:
     for event in ({}, [], new_record(), {"Records": [{"Sns": {"Message": "a"}}]}):
         with pytest.raises(TypeError, match="not an SQS event"):
             library.inbox().consume(event, None, print)
-    with pytest.raises(TypeError, match="expected EventBridge events"):
-        library.inbox().consume_events({"Records": [new_record()]}, None, print)
+    for event in (None, {}, new_record(), [new_record()], [{"Records": [new_record()]}]):
+        with pytest.raises(TypeError, match="expected EventBridge events"):
+            library.inbox().consume_events(event, None, print)
+    for records in (None, {}, [None], [new_record(), {"body": "a"}], [{"Sns": {"Message": "a"}}], [{"s3": {}}]):
+        with pytest.raises(TypeError, match="not an SQS event"):
+            library.inbox().consume_events({"Records": records}, None, print)
+
+
+@only("psycopg_function")
+def test_a_payload_with_the_key_records_is_still_the_event_of_a_bus(library: Library) -> None:
+    payloads: list[dict[str, Any]] = [{"Records": []}, {"Records": [new_record()]}, {"Records": 1}]
+    inbox, received = library.inbox(), []
+    for n, payload in enumerate(payloads):
+        detail = payload | {"_outbox": {"message_id": str(UUID(int=n))}}
+        assert inbox.consume_events(detail, None, lambda _, message: received.append(message.json())).handled == 1
+        assert inbox.consume_events({"detail-type": "t", "detail": detail, "Records": []}, None, print).copies == 1
+    assert received == payloads
+
+
+@only("psycopg_function")
+def test_handle_does_not_name_the_triggers_setting(library: Library, caplog: pytest.LogCaptureFixture) -> None:
+    with pytest.raises(ZeroDivisionError):
+        library.inbox().handle(new_record(), lambda *_: 1 / 0)
+    assert "message failed" in caplog.text
+    assert "ReportBatchItemFailures" not in caplog.text
 
 
 @only("psycopg_function", "asyncpg_function", "sqlalchemy_psycopg", "django")
@@ -104,8 +132,12 @@ def test_without_a_database_the_batch_fails_with_one_log_line(name: str, produce
     with socket.socket() as not_listening:
         not_listening.bind(("127.0.0.1", 0))
         with closing(LIBRARIES[name](servers.with_port(producer_url, not_listening.getsockname()[1]), False)) as library:
-            assert len(reported(library.inbox().consume({"Records": [new_record(), new_record()]}, None, print))) == 2
-    assert [it.partition(" {")[0] for it in caplog.messages] == ["no connection to the database"]
+            event = {"Records": [new_record(), new_record()]}
+            assert len(reported(library.inbox().consume(event, None, print))) == 2
+            with pytest.raises(BatchFailed, match="2 not tried"):
+                wait(library.inbox().consume_events(event, None, print))
+    lines = [(it.message.partition(" {")[0], getattr(it, "needs", None)) for it in caplog.records]
+    assert lines == [("no connection to the database", "ReportBatchItemFailures"), ("no connection to the database", None)]
 
 
 @only("asyncpg", "sqlalchemy_psycopg_async")

@@ -65,11 +65,14 @@ class Inbox(_Base, Generic[Tx]):
         return run_now(self._consumer.handle(record, handler))
 
     def consume(self, event: object, context: LambdaContext | None, handler: Callable[[Tx, ReceivedMessage], object]) -> BatchResponse:
-        """Handles Lambda's SQS event, and lists the records to deliver again. The trigger needs `ReportBatchItemFailures`."""
+        """Handles Lambda's SQS event, and lists the records to deliver again.
+
+        Lambda deletes those too, unless you return the result and the trigger has `ReportBatchItemFailures`.
+        """
         return run_now(self._consumer.consume(event, context, handler))
 
     def consume_events(self, event: object, context: LambdaContext | None, handler: Callable[[Tx, ReceivedMessage], object]) -> Counts:
-        """Handles what an event bus gives to Lambda. At the first failure it raises BatchFailed, which must end the function."""
+        """Handles Lambda's event from a queue or a bus. If a message is unfinished, it raises BatchFailed, which must end the function."""
         return run_now(self._consumer.consume_events(event, context, handler))
 
     def close(self) -> None:
@@ -92,13 +95,16 @@ class AsyncInbox(_Base, Generic[Tx]):
     async def consume(
         self, event: object, context: LambdaContext | None, handler: Callable[[Tx, ReceivedMessage], Awaitable[object]]
     ) -> BatchResponse:
-        """Handles Lambda's SQS event, and lists the records to deliver again. The trigger needs `ReportBatchItemFailures`."""
+        """Handles Lambda's SQS event, and lists the records to deliver again.
+
+        Lambda deletes those too, unless you return the result and the trigger has `ReportBatchItemFailures`.
+        """
         return await self._consumer.consume(event, context, handler)
 
     async def consume_events(
         self, event: object, context: LambdaContext | None, handler: Callable[[Tx, ReceivedMessage], Awaitable[object]]
     ) -> Counts:
-        """Handles what an event bus gives to Lambda. At the first failure it raises BatchFailed, which must end the function."""
+        """Handles Lambda's event from a queue or a bus. If a message is unfinished, it raises BatchFailed, which must end the function."""
         return await self._consumer.consume_events(event, context, handler)
 
     async def close(self) -> None:

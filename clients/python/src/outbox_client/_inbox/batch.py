@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol, TypedDict
 
 from .._errors import OutboxError
-from .._transport import as_mapping, bus_events
+from .._transport import as_mapping, bus_events, is_bus_event
 
 
 class LambdaContext(Protocol):
@@ -48,7 +48,7 @@ class Counts(dict[str, int]):
 
 
 class BatchFailed(OutboxError):
-    """Some events were not handled. Let it end the function, so that the bus delivers the batch again."""
+    """Some messages are unfinished. Let it end the function, so that the queue or the bus delivers the batch again."""
 
     def __init__(self, counts: Counts) -> None:
         super().__init__(counts)
@@ -73,9 +73,12 @@ def items_of_queue(event: object) -> list[Item]:
     return [Item(record, _fifo_group(record)) for record in records]
 
 
-def items_of_bus(event: object) -> list[Item]:
-    """Events don't name their groups, so one failure holds them all."""
-    return [Item(record, ("bus",)) for record in bus_events(event)]
+def items_of_queue_or_bus(event: object) -> list[Item]:
+    given = as_mapping(event)
+    if isinstance(given, Mapping) and "Records" in given and not is_bus_event(given):  # A payload may have the key "Records" too.
+        return items_of_queue(given)
+    # A bus's events don't name their groups, so one failure holds them all.
+    return [Item(record, ("bus",)) for record in bus_events(given)]
 
 
 def _fifo_group(record: Mapping[str, Any]) -> tuple[str, str] | None:
