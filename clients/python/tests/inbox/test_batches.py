@@ -97,6 +97,7 @@ def test_a_shared_case(case: Any, method: str, library: Library, effects: Effect
 @only("psycopg_function")
 def test_another_kind_of_event_is_never_acknowledged(library: Library) -> None:
     event: object
+    records: object
     for event in ({}, [], new_record(), {"Records": [{"Sns": {"Message": "a"}}]}):
         with pytest.raises(TypeError, match="not an SQS event"):
             library.inbox().consume(event, None, print)
