@@ -72,6 +72,7 @@ nav:
           - Terraform: deploying/terraform.md
           - Kubernetes, ECS or systemd: deploying/service.md
       - Configure:
+          - For the DBA: deploying/dba.md
           - Connect to the database: deploying/database.md
           - Schema migrations: deploying/migration-tools.md
           - Tuning the stack: deploying/stack.md
