@@ -5,8 +5,9 @@ from itertools import product
 from typing import Any
 
 import pytest
+from asgiref.sync import async_to_sync, sync_to_async
 from celery import Celery
-from django.db import connections, transaction
+from django.db import IntegrityError, connections, transaction
 from django.test import TestCase
 from sqlalchemy import create_engine, event, func, insert, select, text
 from sqlalchemy.exc import DataError
@@ -20,7 +21,7 @@ from outbox_client.django.testing import assert_enqueued
 from ..clients import entered, wait
 from . import libraries
 from .conftest import Effects, only
-from .libraries import FAILS, Library, SqlAlchemy, new_record
+from .libraries import FAILS, FAILS_AT_COMMIT, Library, SqlAlchemy, new_record
 
 
 class Base(DeclarativeBase):
@@ -227,3 +228,33 @@ def test_djangos_hooks_run_only_after_a_real_commit(library: Library) -> None:
         with pytest.raises(NotCommitted):
             handle(step)
     assert (handle(list), committed) == ("handled", [True])
+
+
+@only("django")
+def test_an_async_handler_on_django_is_sent_to_async_to_sync_which_works(library: Library, effects: Effects) -> None:
+    async def handler(message: ReceivedMessage) -> None:
+        await sync_to_async(library.native(library.write_body))(message)  # As Django's async queries do
+        if failures:
+            raise failures.pop()
+
+    inbox, record, failures = library.inbox(), new_record(), [TimeoutError()]
+    with pytest.raises(NotCommitted, match="async_to_sync") as refusal:
+        inbox.handle(record, handler)
+    assert "AsyncInbox" not in str(refusal.value)
+    with pytest.raises(TimeoutError):
+        inbox.handle(record, async_to_sync(handler))
+    assert (inbox.handle(record, async_to_sync(handler)), effects()) == ("handled", ["a"])
+
+
+@only("django")
+def test_a_deferred_constraints_error_can_be_caught_only_after_check_constraints(library: Library, effects: Effects) -> None:
+    async def handler(tx: Any, message: ReceivedMessage) -> None:
+        with suppress(IntegrityError), library.savepoint(tx):
+            await library.execute(tx, FAILS_AT_COMMIT)
+            if message.text() == "checked":
+                tx.check_constraints()
+        await library.write_body(tx, message)
+
+    with pytest.raises(IntegrityError):
+        library.handle(library.inbox(), new_record("unchecked"), handler)
+    assert (library.handle(library.inbox(), new_record("checked"), handler), effects()) == ("handled", ["checked"])

@@ -48,6 +48,7 @@ class Database:
     """A source of connections."""
 
     is_async = False
+    how_to_run_async = "use AsyncInbox, or a function that is not async"  # The advice if a sync inbox is given an async function
 
     async def check_out(self, timeout: float | None) -> Checkout:
         """The timeout is for a sync pool. Async code is cancelled instead."""

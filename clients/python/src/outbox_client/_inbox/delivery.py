@@ -59,7 +59,7 @@ class Delivery:
             self.stage = "handling"
             token = being_handled.set(receive.make_arguments())
             try:
-                await call_handler(handler, *connection, message, is_async=self._database.is_async)
+                await call_handler(handler, *connection, message, database=self._database)
             except Exception as error:
                 if is_forbidden_commit(error):
                     raise NotCommitted(ENDED) from error

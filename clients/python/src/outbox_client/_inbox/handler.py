@@ -12,13 +12,14 @@ from typing import Any
 from .._consumer import ReceivedMessage
 from .._errors import NotCommitted
 from .._message import trace_propagator
+from .database import Database
 
 Handler = Callable[..., Any]
 
 
-async def call_handler(handler: Handler, *arguments: object, is_async: bool) -> None:
+async def call_handler(handler: Handler, *arguments: object, database: Database) -> None:
     result = handler(*arguments)
-    if is_async:
+    if database.is_async:
         if not inspect.isawaitable(result):  # It could not await its statements.
             raise NotCommitted("AsyncInbox needs a handler that is an async def, without yield")
         result = await result
@@ -26,7 +27,7 @@ async def call_handler(handler: Handler, *arguments: object, is_async: bool) -> 
             result = await result
     elif inspect.isawaitable(result):
         _abandon(result)
-        raise NotCommitted("the handler returned an awaitable, so its work has not run; use AsyncInbox, or a handler that is not async")
+        raise NotCommitted(f"the handler returned an awaitable, so its work has not run; {database.how_to_run_async}")
 
     if unfinished := [it for it in (result if isinstance(result, list | tuple | set) else [result]) if _is_unfinished(it)]:
         for it in unfinished:

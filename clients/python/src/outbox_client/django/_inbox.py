@@ -48,15 +48,21 @@ class Inbox:
         return run_now(self._consumer.handle(record, handler))
 
     def consume(self, event: object, context: LambdaContext | None, handler: Handler) -> BatchResponse:
-        """Handles Lambda's SQS event, and lists the records to deliver again. The trigger needs `ReportBatchItemFailures`."""
+        """Handles Lambda's SQS event, and lists the records to deliver again.
+
+        Lambda deletes those too, unless you return the result and the trigger has `ReportBatchItemFailures`.
+        `consume_events` needs neither.
+        """
         return run_now(self._consumer.consume(event, context, handler))
 
     def consume_events(self, event: object, context: LambdaContext | None, handler: Handler) -> Counts:
-        """Handles what an event bus gives to Lambda. At the first failure it raises BatchFailed, which must end the function."""
+        """Handles Lambda's event from a queue or a bus. If a message is unfinished, it raises BatchFailed, which must end the function."""
         return run_now(self._consumer.consume_events(event, context, handler))
 
 
 class _Alias(Database):
+    how_to_run_async = "wrap the function in asgiref.sync.async_to_sync. Under asyncio.run, its queries would commit by themselves"
+
     def __init__(self, using: str) -> None:
         self._using = using
 
