@@ -75,6 +75,26 @@ def test_messages_are_matched_by_their_fields(placed: Any, fields: dict[str, Any
     assert [message.message_type for message in enqueued(placed, **fields)] == types
 
 
+@pytest.mark.parametrize("more", [{}, {"priority": 1}])
+def test_args_and_kwargs_match_a_task_of_djangos_recipe(owner: Any, more: dict[str, int]) -> None:
+    with outbox.transaction(owner):
+        outbox.enqueue(owner, "default", "task", {"args": [UUID(int=7)], "kwargs": {"to": "Zoë", "copy": True}, **more})
+    task = assert_enqueued(owner, args=[UUID(int=7)], kwargs={"to": ANY})
+    assert (task.args, task.kwargs) == ([str(UUID(int=7))], {"to": "Zoë", "copy": True})
+    assert_not_enqueued(owner, args=[])
+    with pytest.raises(AssertionError, match="found 1"):
+        assert_not_enqueued(owner, kwargs={"to": "Zoë"})
+
+
+@pytest.mark.parametrize(
+    "payload", [{"args": []}, {"args": 1, "kwargs": {}}, {"args": [], "kwargs": []}, [1], "text", b"\xff", '{"args": [NaN], "kwargs": {}}']
+)
+def test_args_and_kwargs_pass_over_a_message_that_is_no_task(owner: Any, payload: object) -> None:
+    with outbox.transaction(owner):
+        outbox.enqueue(owner, "orders", "placed", payload, content_type="text/plain" if isinstance(payload, str) else None)
+    assert enqueued(owner, args=ANY) == enqueued(owner, kwargs={}) == []
+
+
 def test_a_failure_lists_what_is_there(placed: Any) -> None:
     with pytest.raises(AssertionError, match=r"(?s)found 0.*orders placed .*message_group='7'.*files stored"):
         assert_enqueued(placed, "orders", message_group=8)

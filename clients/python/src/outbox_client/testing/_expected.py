@@ -39,7 +39,7 @@ def check_for(name: str, wanted: object) -> Check:
 
 
 def _arguments_check(name: str, wanted: object, check: Check) -> Check:
-    """Compares a Celery task's arguments as if they were a payload."""
+    """Compares a task's arguments as if they were a payload."""
     if wanted is None or isinstance(wanted, (str, int, float, *_SENT_AS_TEXT, *((Mapping,) if name == "args" else (list, tuple)))):
         raise TypeError("a task's args are a list, and its kwargs a dict")
     return lambda message: message.args is not None and check(json.loads(to_json(getattr(message, name), name)))

@@ -16,7 +16,7 @@ from .._errors import NotInTransaction
 from .._message import Options
 from .._schema import schema_name
 from ._expected import check_for
-from ._task import arguments_in
+from ._task import arguments_in, celerys_arguments_in
 
 __tracebackhide__ = True  # pytest shows the test's own line.
 
@@ -44,12 +44,12 @@ class EnqueuedMessage:
 
     @property
     def args(self) -> list[Any] | None:
-        """A Celery task's positional arguments. None for any other message."""
+        """The positional arguments of a task of Celery, or of the recipe for Django's tasks. None for any other message."""
         return arguments_in(self.body)[0]
 
     @property
     def kwargs(self) -> dict[str, Any] | None:
-        """A Celery task's keyword arguments. None for any other message."""
+        """The keyword arguments of a task of Celery, or of the recipe for Django's tasks. None for any other message."""
         return arguments_in(self.body)[1]
 
 
@@ -129,6 +129,7 @@ class Search:
         lines = ["The outbox has:" if len(messages) <= _MOST_LISTED else f"The last {_MOST_LISTED} of {len(messages)}:"]
         for it in messages[-_MOST_LISTED:]:
             fields = [f"{name}={getattr(it, name)!r}" for name in others]
-            contents = f"{it.payload!r:.300}" if it.args is None else f"args={it.args!r:.300} kwargs={it.kwargs!r:.300}"
+            args, kwargs = celerys_arguments_in(it.body)  # Celery's payload is encoded, so it would say nothing.
+            contents = f"{it.payload!r:.300}" if args is None else f"args={args!r:.300} kwargs={kwargs!r:.300}"
             lines.append(" ".join([f"  {it.destination} {it.message_type} {contents}", *fields]))
         return "\n".join(lines)
