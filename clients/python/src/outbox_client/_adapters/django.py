@@ -38,7 +38,7 @@ class Django(SyncAdapter):
         ids = {id for block in self.connection.atomic_blocks for its_schema, id in _strays_by_block.get(block, ()) if its_schema == schema}
         return ids, (
             "only the test's own transaction was open, so production would raise NotInTransaction, "
-            f"or send a Celery task without the outbox; {self.how_to_begin}"
+            f"commit a task of Django by itself, or send a Celery task without the outbox; {self.how_to_begin}"
         )
 
     def run(self, call: Call[T], schema: str, waker: Waker | None = None) -> T:
