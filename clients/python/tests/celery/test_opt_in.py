@@ -150,6 +150,8 @@ def test_the_guides_first_steps_work(app: Celery, database: DjangoClient, engine
     task, for_django, for_sqlalchemy, *_ = (code for language, code in blocks(page("libraries/celery.md")) if language == "python")
     names = {"__name__": "shop.tasks", "app": app, "engine": engine, "Session": Session, "transaction": transaction, "order": Order()}
     exec(task + for_sqlalchemy, names)
+    defined = app.tasks["shop.tasks.send_receipt"]
+    assert (defined.acks_late, defined.reject_on_worker_lost) == (True, True)  # Without both, a worker that dies loses the task.
     names["Order"] = Mock(**{"objects.create.return_value.id": 1})
     exec(re.sub(r"(use_django\(app, |atomic\()", rf"\1using={database.alias!r}, ", for_django), names)
     assert counts() == {"outbox": 2, "direct": 0}
