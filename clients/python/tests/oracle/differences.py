@@ -5,7 +5,19 @@ from collections.abc import Iterator
 from enum import Enum
 from typing import NamedTuple
 
-from .handlers import ERRORS, HIDDEN_WRITE, INDIRECT_WRITES, PLAIN_WRITES, ROLLBACKS, TENANT_CHANGES, WRITES, Job, Step, Transaction
+from .handlers import (
+    ERRORS,
+    HIDDEN_WRITE,
+    INDIRECT_WRITES,
+    PLAIN_WRITES,
+    READS_IN_TEXT,
+    ROLLBACKS,
+    TENANT_CHANGES,
+    WRITES,
+    Job,
+    Step,
+    Transaction,
+)
 from .runs import Outcome
 
 # A driver refuses a second statement, or another task's rollback has closed the stream's cursor.
@@ -123,6 +135,7 @@ def _is_undone(transaction: Transaction) -> bool:
 
 
 def _is_closed_with_work(transaction: Transaction) -> bool:
-    """In the handler's own session, any statement in SQL counts as work."""
+    """In the handler's own session, `text()` and a `select()` that only calls a function count as work too."""
     is_handlers = transaction.steps[0].name.count(".") == 1
-    return transaction.end in ("close", "ignore an error") and (is_handlers or bool(transaction.steps_with(*WRITES)))
+    work = [*WRITES, *READS_IN_TEXT, "read the clock"] if is_handlers else WRITES
+    return transaction.end in ("close", "ignore an error") and bool(transaction.steps_with(*work))

@@ -16,6 +16,7 @@ HIDDEN_WRITE = "function in a query"
 WRITES = [*PLAIN_WRITES, *INDIRECT_WRITES, HIDDEN_WRITE]
 TENANT_CHANGES = ["SET", "set_config"]  # Each is followed by a read of the tenant.
 QUERIES = ["read", "count", "read the clock", "read tenant", "set timeout", "savepoint that fails"]
+READS_IN_TEXT = ["read", "stream", "read tenant", "set timeout", "savepoint that fails", *TENANT_CHANGES]  # They use text().
 ROLLBACKS = ["rollback", "conflict"]
 ERRORS = ["raise", "fail"]
 ENDS = ["commit", *ROLLBACKS, *ERRORS, "ignore an error", "close"]  # They end a transaction.

@@ -13,12 +13,13 @@ from typing import Any
 import psycopg
 import pytest
 
-from outbox_client import install_sql
+from outbox_client import NotCommitted, install_sql
+from outbox_client._inbox.sqlalchemy_session import CLOSED
 
 from .. import servers
 from ..test_guides import page
 from .differences import Comparison, Line
-from .handlers import Job, random_handler
+from .handlers import Job, Step, random_handler
 from .runs import Outcome, Run
 from .setups import SETUPS, Setup
 
@@ -67,6 +68,19 @@ def test_a_handler_does_what_it_would_do_without_an_inbox(
     if failures:
         pytest.fail("\n\n".join(failures), pytrace=False)
     assert n_acknowledged > len(seeds) / 3  # Only acknowledged messages have rows and reads to compare.
+
+
+@pytest.mark.parametrize("name", SETUPS)
+@pytest.mark.filterwarnings("ignore::DeprecationWarning:sqlalchemy")
+def test_the_oracle_excuses_exactly_the_closes_that_the_inbox_refuses(name: str, url: str) -> None:
+    """A random handler always reads with `text()` before it closes its session, so these are written by hand."""
+    with closing(SETUPS[name](url)) as setup:
+        for action, is_refused in {"commit": False, "count": False, "read": True, "read the clock": True, "add": True}.items():
+            handler = Job("h", [Step("h.0", action), Step("h.1", "close")], "commit")
+            error = Run(setup, has_inbox=True).handle(handler).error
+            assert (str(error) if error else None) == (CLOSED if is_refused else None), action
+            (refusal,) = Comparison(handler, Outcome(), Outcome(NotCommitted(CLOSED))).differences()
+            assert refusal.line == (Line.CLOSING if is_refused else None), action
 
 
 def test_the_manual_lists_each_difference_that_the_oracle_accepts() -> None:
