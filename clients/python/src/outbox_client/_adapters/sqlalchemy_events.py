@@ -1,4 +1,11 @@
-"""Follows SQLAlchemy's transactions and savepoints. All of the package's listeners are here."""
+"""Follows SQLAlchemy's transactions and savepoints. The inbox has three more listeners, in `_inbox/sqlalchemy_{session,shared}.py`.
+
+The listeners serve three purposes:
+
+- They keep each connection's and session's stack of levels, so that a late call is refused.
+- They pass a level's `wakers` outwards, or drop them with a savepoint. `wake_after_commit` sends the wake after the real COMMIT.
+- They run a level's `writes` and `at_end`. Only Celery's tasks add those, and `enqueue` never does. The inbox also runs pending writes.
+"""
 
 import sys
 import threading

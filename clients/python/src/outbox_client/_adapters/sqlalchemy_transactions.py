@@ -36,8 +36,10 @@ class Level(Scope):
     def __init__(self, *, is_exclusive: bool) -> None:
         super().__init__(is_exclusive=is_exclusive)
         self.wakers: set[Waker] = set()
-        self.writes: list[Callable[[Connection], None]] = []  # They run before the connection's next statement or commit.
-        self.at_end: dict[object, Callable[[Outcome], None]] = {}  # They run when the whole transaction has ended.
+        # Each inserts a Celery task. They run before the connection's next statement or commit.
+        self.writes: list[Callable[[Connection], None]] = []
+        # Each sends a Celery task directly, or logs what became of it. They run when the whole transaction has ended.
+        self.at_end: dict[object, Callable[[Outcome], None]] = {}
         self.connection: Callable[[], Connection | None] = lambda: None  # A session connects only for its first statement.
 
 
