@@ -32,12 +32,12 @@ def unwrap_record(record: object) -> Contents:
     return contents
 
 
-def bus_events(event: object) -> list[object]:
+def bus_events(event: object, expected: str = "EventBridge events") -> list[object]:
     """A Custom Event Bus sends a list, unless its subscriber's MaxBatchSize is 1."""
     given = as_mapping(event)
     events = [as_mapping(it) for it in given] if isinstance(given, list) else [given]
     if not all(is_bus_event(it) for it in events):
-        raise TypeError("expected EventBridge events; check the function's trigger, and that the subscriber's transformer is RAW")
+        raise TypeError(f"expected {expected}; check the function's trigger, and that a bus subscriber's transformer is RAW")
     return events
 
 

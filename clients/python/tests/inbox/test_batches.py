@@ -102,7 +102,7 @@ def test_another_kind_of_event_is_never_acknowledged(library: Library) -> None:
         with pytest.raises(TypeError, match="not an SQS event"):
             library.inbox().consume(event, None, print)
     for event in (None, {}, new_record(), [new_record()], [{"Records": [new_record()]}]):
-        with pytest.raises(TypeError, match="expected EventBridge events"):
+        with pytest.raises(TypeError, match="expected EventBridge events or an SQS event"):
             library.inbox().consume_events(event, None, print)
     for records in (None, {}, [None], [new_record(), {"body": "a"}], [{"Sns": {"Message": "a"}}], [{"s3": {}}]):
         with pytest.raises(TypeError, match="not an SQS event"):

@@ -78,7 +78,7 @@ def items_of_queue_or_bus(event: object) -> list[Item]:
     if isinstance(given, Mapping) and "Records" in given and not is_bus_event(given):  # A payload may have the key "Records" too.
         return items_of_queue(given)
     # A bus's events don't name their groups, so one failure holds them all.
-    return [Item(record, ("bus",)) for record in bus_events(given)]
+    return [Item(record, ("bus",)) for record in bus_events(given, expected="EventBridge events or an SQS event")]
 
 
 def _fifo_group(record: Mapping[str, Any]) -> tuple[str, str] | None:
