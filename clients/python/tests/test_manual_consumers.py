@@ -1,60 +1,181 @@
-"""Runs the consumers that the project's README and the guide to consuming show."""
+"""Runs the manual's Lambda consumers, as its pages show them, behind a stand-in for the queue's trigger."""
 
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
 from typing import Any
-from uuid import UUID
 
 import psycopg
 import pytest
+from aws_lambda_powertools.utilities.batch import BatchProcessor, EventType, SqsFifoPartialProcessor, process_partial_response
 
-from outbox_client import install_sql
+from outbox_client import Message, install_sql
+from outbox_client.testing import sqs_record
 
 from . import servers
 from .test_guides import blocks, page
+from .trigger import Trigger
+
+README = (servers.CHECKOUT / "README.md").read_text("utf-8")
+GUIDE = page("guides/consumers.md")
+FIRST_EXAMPLES = {
+    "README": README,
+    "consumers": GUIDE.partition("\n## ")[0],
+    "python": page("libraries/python.md").partition("## Consume")[2].partition("\n### ")[0],
+}
+ORDERS = list(range(1, 11))
+REFUSE_ORDER_2 = "ALTER TABLE invoice ADD CONSTRAINT fault CHECK (order_id <> 2)"
+ACCEPT_ORDER_2 = "ALTER TABLE invoice DROP CONSTRAINT fault"
+
+Load = Callable[..., dict[str, Any]]
+
+with_any_trigger = pytest.mark.parametrize("reports_failures", [False, True], ids=["default", "ReportBatchItemFailures"])
 
 
-class LambdaContext:
-    def get_remaining_time_in_millis(self) -> int:
-        return 600_000
+@dataclass
+class Billing:
+    connection: psycopg.Connection[Any]
+
+    def invoices(self) -> list[int]:
+        """The orders, as they were billed."""
+        return [order for (order,) in self.connection.execute("SELECT order_id FROM invoice ORDER BY position")]
+
+    def deliver_during_fault(self, trigger: Trigger, timeout_seconds: float = 600) -> None:
+        for _ in range(2):
+            trigger.deliver(timeout_seconds)
+            invoices = self.invoices()
+            assert set(ORDERS) - set(invoices) <= set(waiting(trigger)), "an unfinished message was deleted"
+            assert len(invoices) == len(set(invoices)), "an effect was repeated"
+
+    def deliver_after_fault(self, trigger: Trigger) -> None:
+        trigger.deliver()
+        assert (sorted(self.invoices()), waiting(trigger)) == (ORDERS, [])
+
+
+@pytest.fixture(scope="module")
+def billing_url() -> Iterator[str]:
+    with servers.empty_database() as url:
+        servers.execute(url, install_sql())
+        yield url
 
 
 @pytest.fixture
-def billing_url(empty_url: str, monkeypatch: pytest.MonkeyPatch) -> str:
-    monkeypatch.setenv("DATABASE_URL", empty_url)
-    servers.execute(empty_url, install_sql())
-    servers.execute(empty_url, "CREATE TABLE invoice (order_id int, amount int)")
-    return empty_url
+def billing(billing_url: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[Billing]:
+    monkeypatch.setenv("DATABASE_URL", billing_url)
+    with psycopg.connect(billing_url, autocommit=True) as connection:
+        connection.execute("DROP TABLE IF EXISTS invoice; CREATE TABLE invoice (order_id int, amount int, position serial)")
+        yield Billing(connection)
 
 
-def python_of(text: str) -> str:
-    return "\n".join(code for language, code in blocks(text) if language == "python")
-
-
-def record(n: int, body: str) -> dict[str, Any]:
-    attributes = {"message_id": {"stringValue": str(UUID(int=n)), "dataType": "String"}}
-    return {"messageId": str(n), "body": body, "messageAttributes": attributes}
-
-
-def rows(url: str, query: str) -> list[tuple[Any, ...]]:
-    with psycopg.connect(url) as connection:
-        return connection.execute(query).fetchall()
-
-
-def test_the_readmes_consumer_bills_a_duplicate_once(billing_url: str) -> None:
+@pytest.fixture
+def load(billing: Billing) -> Iterator[Load]:
+    """Runs the Python blocks of some texts as one module."""
     module: dict[str, Any] = {}
-    exec(python_of((servers.CHECKOUT / "README.md").read_text("utf-8")), module)
 
-    order = record(1, '{"id": 42, "amount": 30}')
-    assert module["handler"]({"Records": [order, order]}, LambdaContext()) == {"batchItemFailures": []}
-    assert rows(billing_url, "TABLE invoice") == [(42, 30)]
+    def run(*texts: str) -> dict[str, Any]:
+        exec("\n".join(code for text in texts for language, code in blocks(text) if language == "python"), module)
+        return module
+
+    yield run
+    module["inbox"].close()
 
 
-def test_the_guides_consumer_bills_one_order_and_records_the_failure_of_another(billing_url: str) -> None:
-    servers.execute(billing_url, "CREATE TABLE failure (sqs_id text, error_type text)")
-    module: dict[str, Any] = {}
-    exec(python_of(page("guides/consumers.md")), module)
+def section(heading: str) -> str:
+    return GUIDE.split(f"\n## {heading}\n")[1].partition("\n## ")[0]
 
-    records = [record(1, '{"id": 42, "amount": 30}'), record(2, '{"id": 43, "amount": "thirty"}')]
+
+def records(orders: Iterable[int] = ORDERS, *, fifo: bool = False) -> list[dict[str, Any]]:
+    """On a FIFO queue, the even orders are one group, and the odd ones another."""
+    messages = {n: Message("orders", "order.placed.v1", {"id": n, "order_id": n, "amount": 30}, message_group=n % 2) for n in orders}
+    return [sqs_record(message, fifo=fifo) | {"messageId": str(n)} for n, message in messages.items()]
+
+
+def waiting(trigger: Trigger) -> list[int]:
+    return [int(record["messageId"]) for record in trigger.queue]
+
+
+def test_the_readmes_consumer_bills_a_duplicate_once(billing: Billing, load: Load) -> None:
+    trigger = Trigger(load(README)["handler"], records([42]) * 2)
+    trigger.deliver()
+    assert (billing.connection.execute("SELECT order_id, amount FROM invoice").fetchall(), waiting(trigger)) == ([(42, 30)], [])
+
+
+@with_any_trigger
+@pytest.mark.parametrize("example", FIRST_EXAMPLES)
+def test_a_first_example_keeps_a_failing_message(example: str, reports_failures: bool, billing: Billing, load: Load) -> None:
+    trigger = Trigger(load(FIRST_EXAMPLES[example])["handler"], records(), reports_failures)
+    billing.connection.execute(REFUSE_ORDER_2)
+    billing.deliver_during_fault(trigger)
+    assert billing.invoices() == [1, *ORDERS[2:]]
+
+    billing.connection.execute(ACCEPT_ORDER_2)
+    billing.deliver_after_fault(trigger)
+
+
+@with_any_trigger
+def test_the_readmes_consumer_keeps_the_order_of_a_fifo_group(reports_failures: bool, billing: Billing, load: Load) -> None:
+    trigger = Trigger(load(README)["handler"], records(fifo=True), reports_failures)
+    billing.connection.execute(REFUSE_ORDER_2)
+    billing.deliver_during_fault(trigger)
+    assert billing.invoices() == [1, 3, 5, 7, 9]
+
+    billing.connection.execute(ACCEPT_ORDER_2)
+    billing.deliver_after_fault(trigger)
+    assert billing.invoices()[5:] == [2, 4, 6, 8, 10]
+
+
+@with_any_trigger
+def test_the_readmes_consumer_keeps_what_does_not_fit_in_three_seconds(reports_failures: bool, billing: Billing, load: Load) -> None:
+    trigger = Trigger(load(README)["handler"], records(), reports_failures)
+    billing.connection.execute("ALTER TABLE invoice ADD slow text DEFAULT pg_sleep(0.25)::text")
+    billing.deliver_during_fault(trigger, timeout_seconds=3)
+    assert len(billing.invoices()) < len(ORDERS)
+
+    billing.connection.execute("ALTER TABLE invoice DROP slow")
+    billing.deliver_after_fault(trigger)
+
+
+@with_any_trigger
+def test_the_readmes_consumer_keeps_its_batch_while_the_database_is_down(reports_failures: bool, billing: Billing, load: Load) -> None:
+    trigger = Trigger(load(README)["handler"], records(ORDERS[:1]), reports_failures)
+    trigger.deliver()  # The function now has an open connection.
+    trigger.queue += records(ORDERS[1:])
+
+    allow_connections = f"ALTER DATABASE {billing.connection.info.dbname} ALLOW_CONNECTIONS"
+    servers.execute(servers.SERVER_URL, f"{allow_connections} false")
+    try:
+        billing.connection.execute(
+            "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()"
+        )
+        billing.deliver_during_fault(trigger)
+        assert billing.invoices() == [1]
+    finally:
+        servers.execute(servers.SERVER_URL, f"{allow_connections} true")
+    billing.deliver_after_fault(trigger)
+
+
+@pytest.mark.parametrize(("reports_failures", "kept"), [(True, [2]), (False, [])])
+def test_consume_keeps_a_failing_message_only_with_the_setting(
+    reports_failures: bool, kept: list[int], billing: Billing, load: Load
+) -> None:
+    trigger = Trigger(load(FIRST_EXAMPLES["consumers"], section("Report single failures"))["handler"], records(), reports_failures)
+    billing.connection.execute(REFUSE_ORDER_2)
+    trigger.deliver()
+    assert (billing.invoices(), waiting(trigger)) == ([1, *ORDERS[2:]], kept)
+
+
+def test_the_guides_on_error_records_a_failure(billing: Billing, load: Load) -> None:
+    billing.connection.execute(f"CREATE TABLE failure (sqs_id text, error_type text); {REFUSE_ORDER_2}")
+    module = load(FIRST_EXAMPLES["consumers"], section("Use existing code as a handler"))
     with module["pool"]:
-        assert module["handler"]({"Records": records}, LambdaContext()) == {"batchItemFailures": [{"itemIdentifier": "2"}]}
-    assert rows(billing_url, "TABLE invoice") == [(42, 30)]
-    assert rows(billing_url, "TABLE failure") == [("2", "InvalidTextRepresentation")]
+        Trigger(module["handler"], records([1, 2])).deliver()
+    assert billing.invoices() == [1]
+    assert billing.connection.execute("TABLE failure").fetchall() == [("2", "CheckViolation")]
+
+
+@pytest.mark.parametrize(("keeps_order", "invoices"), [(True, [0]), (False, [0, 4])])
+def test_only_powertools_fifo_processor_holds_a_group(keeps_order: bool, invoices: list[int], billing: Billing, load: Load) -> None:
+    module, processor = load(README), SqsFifoPartialProcessor() if keeps_order else BatchProcessor(EventType.SQS)
+    billing.connection.execute(REFUSE_ORDER_2)
+    event = {"Records": records([0, 2, 4], fifo=True)}
+    process_partial_response(event, lambda record: module["inbox"].handle(record, module["bill"]), processor)
+    assert billing.invoices() == invoices

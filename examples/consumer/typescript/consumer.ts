@@ -17,4 +17,5 @@ async function addOrder(client: pg.ClientBase, message: ReceivedMessage): Promis
   await client.query(ADD, [order.customer, order.cents]);
 }
 
+// The trigger must have ReportBatchItemFailures, as in ../template.yaml. Otherwise Lambda deletes unfinished messages.
 export const handler = (event: SQSEvent, context: Context) => inbox.consume(event, context, addOrder);
