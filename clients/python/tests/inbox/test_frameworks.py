@@ -247,6 +247,19 @@ def test_an_async_handler_on_django_is_sent_to_async_to_sync_which_works(library
 
 
 @only("django")
+def test_an_async_on_error_on_django_is_sent_to_async_to_sync_which_works(library: Library) -> None:
+    async def on_error(error: Exception, _: object) -> None:
+        errors.append(type(error))
+
+    errors = list[type]()
+    with pytest.raises(TypeError, match="async_to_sync"):
+        library.inbox(on_error=on_error)
+    with pytest.raises(ZeroDivisionError):
+        library.inbox(on_error=async_to_sync(on_error)).handle(new_record(), lambda _: 1 / 0)
+    assert errors == [ZeroDivisionError]
+
+
+@only("django")
 def test_a_deferred_constraints_error_can_be_caught_only_after_check_constraints(library: Library, effects: Effects) -> None:
     async def handler(tx: Any, message: ReceivedMessage) -> None:
         with suppress(IntegrityError), library.savepoint(tx):
