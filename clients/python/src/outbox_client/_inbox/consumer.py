@@ -54,7 +54,7 @@ class Consumer:
         if self.on_error is not None and not callable(self.on_error):
             raise TypeError("on_error must be a function that takes (error, record)")
         if inspect.iscoroutinefunction(self.on_error) and not self.database.is_async:
-            raise TypeError("only AsyncInbox can run an async on_error")
+            raise TypeError(f"this inbox can't await on_error; {self.database.how_to_run_async}")
 
         self._has_handled = False
         self._n_cleanings_due = 0
