@@ -4,6 +4,9 @@
 //! A sum is not idempotent by itself. The inbox makes it so: `Inbox::consume` remembers the message
 //! in the transaction that `add_order` writes in. `template.yaml` deploys it; the table is in
 //! `schema.sql`.
+//!
+//! The trigger must have `ReportBatchItemFailures`, as in that template. Otherwise Lambda deletes
+//! unfinished messages.
 
 use std::time::Duration;
 
