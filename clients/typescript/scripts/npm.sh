@@ -13,6 +13,7 @@ lock() {
 }
 
 # install_dependencies FOLDER: runs npm ci, unless the lock file is unchanged.
+# With NODE_ENV=production, npm would leave out the compiler.
 install_dependencies() {
     local stamp
     if grep --quiet '"resolved"' "$1/package-lock.json"; then
@@ -21,7 +22,7 @@ install_dependencies() {
     fi
     stamp=$(cksum <"$1/package-lock.json")
     [[ $(cat "$1/node_modules/.stamp" 2>/dev/null) != "$stamp" ]] || return 0
-    (cd "$1" && npm ci --ignore-scripts --prefer-offline --no-audit --no-fund --loglevel error >&2) &&
+    (cd "$1" && npm ci --include=dev --ignore-scripts --prefer-offline --no-audit --no-fund --loglevel error >&2) &&
         printf '%s' "$stamp" >"$1/node_modules/.stamp"
 }
 

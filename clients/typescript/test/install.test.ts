@@ -1,7 +1,7 @@
 // Installs the package outside the checkout, as a user would, and delivers a message there.
 
 import assert from "node:assert/strict";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
@@ -83,8 +83,28 @@ const INSTALLS: Record<string, (cwd: string, packages: string[]) => Promise<unkn
   Bun: (cwd, packages) => npx(cwd, BUN, "add", ...packages),
 };
 
-test("the packed file, built with npm 10", async (t) => {
-  const file = (await npx(work, "--package", NPM[10], "--", inCheckout("clients/typescript/build"), work)).trim();
+/** Copies what a fresh clone has of the package. The files are the working tree's, so that changes count before they are committed. */
+async function copyCheckout(name: string): Promise<string> {
+  const list = ["ls-files", "--cached", "--others", "--exclude-standard", "Cargo.toml", "LICENSE", ".gitignore", "sql", "clients/typescript"];
+  const files = (await run("git", list, { cwd: inCheckout("") })).trim().split("\n");
+  for (const file of files.filter((listed) => existsSync(inCheckout(listed)))) cpSync(inCheckout(file), join(work, name, file));
+  return join(work, name);
+}
+
+test("each install command of the manual fails if the build fails", async () => {
+  const search = ["grep", "-h", "--only-matching", "[^`]*CLONE/clients/typescript/build[^`]*", "--", "*.md"];
+  const commands = (await run("git", search, { cwd: inCheckout("") })).trim().split("\n");
+  const cwd = createProject("failed-build");
+  for (const command of new Set(commands.map((line) => line.trim()))) {
+    // There is no folder CLONE, as after a typing mistake.
+    await assert.rejects(run("bash", ["-c", command], { cwd }), /No such file or directory/, command);
+    assert.equal(readFileSync(join(cwd, "package.json"), "utf8"), "{}");
+  }
+});
+
+test("the packed file, built in a fresh clone with npm 10 and NODE_ENV=production", async (t) => {
+  const build = join(await copyCheckout("clone"), "clients/typescript/build");
+  const file = (await npx(work, "--package", NPM[10], "--", "env", "NODE_ENV=production", build, work)).trim();
   for (const [manager, install] of Object.entries(INSTALLS)) {
     await t.test(`installs with ${manager} and delivers`, async (t) => {
       const cwd = createProject(manager.replace(" ", "-"));
@@ -96,11 +116,7 @@ test("the packed file, built with npm 10", async (t) => {
 });
 
 test("a git URL installs and delivers, also from the lock file, and installs with pnpm", async (t) => {
-  // A repository with the working tree's files, so that the test also covers changes that are not committed yet.
-  const repository = join(work, "repository");
-  const list = ["ls-files", "--cached", "--others", "--exclude-standard", "LICENSE", ".gitignore", "sql", "clients/typescript"];
-  const files = (await run("git", list, { cwd: inCheckout("") })).trim().split("\n");
-  for (const file of files.filter((listed) => existsSync(inCheckout(listed)))) cpSync(inCheckout(file), join(repository, file));
+  const repository = await copyCheckout("repository");
   const git = (...args: string[]) => run("git", ["-c", "user.name=test", "-c", "user.email=test@localhost", ...args], { cwd: repository });
   await git("init");
   await git("add", ".");
