@@ -11,7 +11,7 @@ import { inCheckout, run } from "./support/environment.js";
 
 /** The commands that can't run as written, and what runs in their place. install.test.ts covers the installs. */
 const SUBSTITUTES: [RegExp, string][] = [
-  [/^npm install /, "true"],
+  [/ && npm install /, "true"],
   [/^npx prisma migrate deploy$/, "node ../../dist/support/apply.js prisma/migrations/*_outbox_*/migration.sql"],
 ];
 
@@ -120,13 +120,33 @@ test("the example of the project's README sends its order", async (t) => {
   assert.deepEqual(await runExample("README.md", cwd, database), ['{"id":43,"amount":30}']);
 });
 
+/** Delivers a batch with a bad message twice, and then its good message alone. */
+const INVOKE_CONSUMER = `
+import { sqsRecord } from "outbox-relay-client/testing";
+import { handler } from "./consumer.js";
+
+const [bad, good] = ["not a UUID", crypto.randomUUID()].map((id) => sqsRecord({ messageType: "t", payload: { id } }));
+const context = { getRemainingTimeInMillis: () => 600_000 };
+const invoke = (...Records) => handler({ Records }, context).then(() => "returned", (error) => error.name);
+console.log(await invoke(bad, good), await invoke(bad, good), await invoke(good));
+process.exit();
+`;
+
 test("the guide for TypeScript works with Drizzle, after an earlier migration", async (t) => {
   const config = 'export default { dialect: "postgresql", schema: "src/orders.ts", dbCredentials: { url: process.env.DATABASE_URL } };';
-  const { wakes } = await follow(t, "typescript", "CREATE TABLE receipts (order_id uuid)", {
+  const { wakes, cwd, database } = await follow(t, "typescript", "CREATE TABLE receipts (order_id uuid)", {
     files: { "drizzle.config.ts": config },
     before: ["drizzle-kit generate --name orders", "drizzle-kit migrate"],
   });
   assert.equal((await wakes.receive())[0]?.Body, "wake");
+
+  await t.test("its Lambda function fails if one message fails, and handles the others once", async () => {
+    await database.owner.query("TRUNCATE receipts");
+    writeFileSync(join(cwd, "src/invoke.ts"), INVOKE_CONSUMER);
+    const output = await run("tsx", ["src/invoke.ts"], { cwd, env: { DATABASE_URL: database.ownerUrl } });
+    assert.match(output, /^BatchFailedError BatchFailedError returned$/m);
+    assert.equal((await database.owner.query("TABLE receipts")).rowCount, 1);
+  });
 });
 
 test("the guide for NestJS works with both @Transactional packages", async (t) => {

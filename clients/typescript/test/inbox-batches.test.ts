@@ -11,6 +11,7 @@ import { libraries } from "./support/libraries.js";
 type Item = { id: number | null; body: string; group?: string };
 type Delivery = { remaining_ms?: number; records: Item[]; counts: Record<string, number>; reported?: string[]; effects: string[] };
 type Case = { name: string; via: "standard" | "fifo" | "bus"; deliveries: Delivery[] };
+type Call = "consume" | "consumeEvents";
 
 const cases: Case[] = JSON.parse(readFileSync(inCheckout("clients/batches.json"), "utf8"));
 
@@ -30,18 +31,9 @@ function handlerOf({ sql, write, savepoint }: Consumer): Handler<unknown> {
   };
 }
 
-async function deliver(consumer: Consumer, { name, via }: Case, { records, remaining_ms = 600_000, counts, reported }: Delivery) {
+function eventOf({ name, via }: Case, records: Item[]): object {
   const idOf = (id: number | null) => (id === null ? undefined : messageIdFor(name, id));
-  const context = contextWith(remaining_ms);
-
-  if (via === "bus") {
-    const events = records.map(({ id, body }) => ({ "detail-type": "t", detail: { metadata: { message_id: idOf(id) }, data: body } }));
-    const { not_tried: notTried, ...others } = counts;
-    const consuming = consumer.inbox.consumeEvents(events, context, handlerOf(consumer));
-    if (counts.failed || notTried) await assert.rejects(consuming, { name: BatchFailedError.name, counts: { ...others, notTried } });
-    else assert.deepEqual(await consuming, { ...others, notTried });
-    return;
-  }
+  if (via === "bus") return records.map(({ id, body }) => ({ "detail-type": "t", detail: { metadata: { message_id: idOf(id) }, data: body } }));
 
   const Records = records.map(({ id, body, group }, place) => ({
     messageId: String(place),
@@ -50,30 +42,44 @@ async function deliver(consumer: Consumer, { name, via }: Case, { records, remai
     messageAttributes: { message_id: { stringValue: idOf(id) } },
     eventSourceARN: `arn:aws:sqs:us-east-1:000000000000:orders${via === "fifo" ? ".fifo" : ""}`,
   }));
-  const response = await consumer.inbox.consume({ Records }, context, handlerOf(consumer));
-  assert.deepEqual(response, { batchItemFailures: reported?.map((itemIdentifier) => ({ itemIdentifier })) });
+  return { Records };
+}
+
+async function deliver(consumer: Consumer, call: Call, batch: Case, { records, remaining_ms = 600_000, counts, reported }: Delivery) {
+  const consuming = consumer.inbox[call](eventOf(batch, records) as never, contextWith(remaining_ms), handlerOf(consumer));
+  const { not_tried: notTried, ...others } = counts;
+
+  if (call === "consume") assert.deepEqual(await consuming, { batchItemFailures: reported?.map((itemIdentifier) => ({ itemIdentifier })) });
+  else if (counts.failed || notTried) await assert.rejects(consuming, { name: BatchFailedError.name, counts: { ...others, notTried } });
+  else assert.deepEqual(await consuming, { ...others, notTried });
 }
 
 const database = await createConsumerDatabase();
 after(() => database.drop());
 
+async function runCase(consumer: Consumer, call: Call, batch: Case) {
+  await database.reset();
+  for (const delivery of batch.deliveries) {
+    await deliver(consumer, call, batch, delivery);
+    const log = consumer.log.splice(0);
+    const summary = { message: "batch consumed", consumer: "billing", received: delivery.records.length, ...delivery.counts };
+    assert.deepEqual(log.find(({ message }) => message === summary.message), summary);
+    assert.equal(log.filter(({ message }) => message === "message failed").length, delivery.counts.failed);
+    assert.deepEqual(await database.effects(), delivery.effects);
+  }
+}
+
 describe("the shared batches", () => {
   for (const [name, connect] of Object.entries(libraries)) {
     test(name, async (t) => {
       const consumer = await database.consumer(t, connect);
-      for (const batch of cases) {
-        await t.test(batch.name, async () => {
-          await database.reset();
-          for (const delivery of batch.deliveries) {
-            await deliver(consumer, batch, delivery);
-            const log = consumer.log.splice(0);
-            const summary = { message: "batch consumed", consumer: "billing", received: delivery.records.length, ...delivery.counts };
-            assert.deepEqual(log.find(({ message }) => message === summary.message), summary);
-            assert.equal(log.filter(({ message }) => message === "message failed").length, delivery.counts.failed);
-            assert.deepEqual(await database.effects(), delivery.effects);
-          }
-        });
-      }
+      for (const batch of cases) await t.test(batch.name, () => runCase(consumer, batch.via === "bus" ? "consumeEvents" : "consume", batch));
     });
   }
+
+  // The two calls differ only outside the transaction, so one library is enough.
+  test("consumeEvents follows a queue's rules, and throws if a message is unfinished", async (t) => {
+    const consumer = await database.consumer(t, libraries.pg ?? assert.fail());
+    for (const batch of cases.filter(({ via }) => via !== "bus")) await t.test(batch.name, () => runCase(consumer, "consumeEvents", batch));
+  });
 });

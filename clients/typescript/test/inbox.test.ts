@@ -80,6 +80,33 @@ test("without a database, no message is tried, even if onError fails", async (t)
   const response = await inbox.consume({ Records: [recordOf(), recordOf()] }, undefined, nothing);
   assert.deepEqual(log.map(({ message }) => message), ["no connection to the database", "onError failed", "batch consumed"]);
   assert.deepEqual([response.batchItemFailures.length, log[2]?.not_tried], [2, 2]);
+  assert.equal(log[0]?.needs, "ReportBatchItemFailures");
+  await assert.rejects(inbox.consumeEvents({ Records: [recordOf(), recordOf()] }, undefined, nothing), /0 failed, 2 not tried/);
+});
+
+test("only consume names the trigger's setting when a message fails or there is no time", async (t) => {
+  const { inbox, log } = await database.consumer(t, pg);
+  const fail = () => Promise.reject(new Error("declined"));
+  const settings = () => log.splice(0).flatMap(({ message, needs }) => (message === "batch consumed" ? [] : [needs]));
+
+  for (const context of [undefined, contextWith(0)]) {
+    await inbox.consume({ Records: [recordOf()] }, context, fail);
+    assert.deepEqual(settings(), ["ReportBatchItemFailures"]);
+    await assert.rejects(inbox.consumeEvents({ Records: [recordOf()] }, context, fail), { name: "BatchFailedError" });
+    assert.deepEqual(settings(), [undefined]);
+  }
+  await assert.rejects(inbox.handle(recordOf(), fail));
+  assert.deepEqual(settings(), [undefined]);
+});
+
+test("a bus's payload with a key Records is one message, and no queue's batch", async (t) => {
+  const { inbox } = await database.consumer(t, pg);
+  for (const Records of [[], [recordOf("inner")], "text"]) {
+    const payloads: unknown[] = [];
+    const detail = { Records, _outbox: { message_id: crypto.randomUUID() } };
+    await inbox.consumeEvents(detail, undefined, async (_, message) => payloads.push(message.json()));
+    assert.deepEqual(payloads, [JSON.parse(JSON.stringify({ Records }))]);
+  }
 });
 
 test("the log says why connecting failed, and hides a URL", async () => {
@@ -160,7 +187,8 @@ test("wrong arguments are refused", async (t) => {
   assert.throws(() => new Inbox(outbox, "billing", { onError: console as never }), /onError/);
   assert.throws(() => new Inbox(outbox, "billing", { keep: 7 } as never), /keep is unknown/);
   await assert.rejects(inbox.consume({ Records: [{ Sns: {} }] }, undefined, nothing), /not an SQS event/);
-  await assert.rejects(inbox.consumeEvents({ Records: [] }, undefined, nothing), /expected EventBridge events/);
+  await assert.rejects(inbox.consumeEvents({ Records: [{ Sns: {} }] }, undefined, nothing), /not an SQS event/);
+  await assert.rejects(inbox.consumeEvents({ Messages: [] }, undefined, nothing), /expected EventBridge events or an SQS event/);
   await assert.rejects(inbox.consume({ Records: [] }, nothing as never, undefined as never), /must be the handler/);
   await assert.rejects(inbox.handle(recordOf(), async function* () {} as never), /generator/);
 });

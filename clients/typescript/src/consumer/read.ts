@@ -79,10 +79,10 @@ export async function* readEvents(event: object): AsyncIterable<ReceivedMessage>
   for (const each of busEventsIn(event)) yield await readMessage(each);
 }
 
-export function busEventsIn(event: object): object[] {
+export function busEventsIn(event: object, expected = "EventBridge events"): object[] {
   const events: object[] = Array.isArray(event) ? event : [event];
   if (!events.every((it) => isBusEvent(asObject(it) ?? {}))) {
-    throw new TypeError("expected EventBridge events: check the function's trigger, and that the subscriber's transformer is RAW");
+    throw new TypeError(`expected ${expected}: check the function's trigger, and that the subscriber's transformer is RAW`);
   }
   return events;
 }

@@ -1,11 +1,11 @@
 import { asObject, asString } from "../consumer/json.js";
-import { busEventsIn, type ReadOptions, type ReceivedMessage, readMessage } from "../consumer/read.js";
+import { type ReadOptions, type ReceivedMessage, readMessage } from "../consumer/read.js";
 import { isBusEvent } from "../consumer/transport.js";
 import type { Outbox } from "../outbox.js";
 import { receiveFor } from "../statements.js";
 import { inTraceOf } from "../trace.js";
 import type { Library } from "../transaction/traits.js";
-import { BatchFailedError, type BatchResponse, type Counts, type GroupOf, groupInQueue, groupOnBus, type Outcome, runBatch, sqsRecordsIn } from "./batch.js";
+import { type Batch, BatchFailedError, type BatchResponse, batchOfQueue, batchOfQueueOrBus, type Counts, type Outcome, runBatch } from "./batch.js";
 import { Cleaner } from "./cleaner.js";
 import { Delivery, type Result, testScope } from "./delivery.js";
 import { describe, describeWithText, isFromAws } from "./failure.js";
@@ -34,6 +34,13 @@ const FLUSH_MS = 2000;
 const MOST_DAYS = 36_500;
 
 type Attempt = Outcome & ({ result: Result } | { error: unknown });
+
+/** What the attempts of one call share. */
+interface Session {
+  wasConnected: boolean;
+  /** The trigger's setting without which Lambda deletes an unfinished message. The log names it, because the inbox can't check it. */
+  needs?: string | undefined;
+}
 
 /** Makes each message take effect once. Create one for each consumer, at startup. Its login needs the role `outbox_consumer`. */
 export class Inbox<Tx, Options = never> {
@@ -80,38 +87,44 @@ export class Inbox<Tx, Options = never> {
   /**
    * Handles Lambda's SQS event, one record after the other. Return the result to Lambda. It lists the failed records, the rest of
    * their FIFO groups, and the rest of the batch once time has run out or the database is gone.
+   *
+   * **The trigger needs `ReportBatchItemFailures`, or Lambda deletes those records.** `consumeEvents` is safe without that setting.
    */
   async consume(event: { Records: object[] }, context: Context, handler: Handler<Tx>): Promise<BatchResponse> {
-    const { unfinished } = await this.#consume(sqsRecordsIn(event), groupInQueue, context, handler);
+    const { unfinished } = await this.#consume(batchOfQueue(event), context, handler, "ReportBatchItemFailures");
     return { batchItemFailures: unfinished.map(({ messageId }) => ({ itemIdentifier: messageId })) };
   }
 
-  /** Handles what an event bus gives to Lambda: one event, or an array. It stops at the first failure, and throws `BatchFailedError`. */
+  /**
+   * Handles what a queue or an event bus gives to Lambda, and throws `BatchFailedError` if any message is unfinished. The whole batch
+   * then comes again, and the inbox skips the finished messages. A queue's batch follows the rules of `consume`. A bus's events, one or
+   * an array, stop at the first failure.
+   */
   async consumeEvents(event: object, context: Context, handler: Handler<Tx>): Promise<Counts> {
-    const { counts, unfinished } = await this.#consume(busEventsIn(event), groupOnBus, context, handler);
+    const { counts, unfinished } = await this.#consume(batchOfQueueOrBus(event), context, handler);
     if (unfinished.length > 0) throw new BatchFailedError(counts);
     return counts;
   }
 
-  async #consume<Item extends object>(records: Item[], groupOf: GroupOf, context: Context, handler: Handler<Tx>) {
+  async #consume<Item extends object>(batch: Batch<Item>, context: Context, handler: Handler<Tx>, needs?: string) {
     requireFunction(handler);
     const { marginMs } = this.#options;
     const timeLeft = countDown((context?.getRemainingTimeInMillis?.() ?? Infinity) - marginMs);
-    if (timeLeft() <= 0) this.#log("warn", "no time for any message: raise the function's timeout, or lower marginMs");
+    if (timeLeft() <= 0) this.#log("warn", "no time for any message: raise the function's timeout, or lower marginMs", { needs });
 
-    const session = { wasConnected: false };
-    const batch = await runBatch(records, groupOf, async (record) =>
+    const session = { wasConnected: false, needs };
+    const result = await runBatch(batch, async (record) =>
       timeLeft() > 0 ? this.#attempt(record, handler, timeLeft, session) : { count: "notTried" },
     );
-    const { notTried, ...counts } = batch.counts;
-    this.#log("info", "batch consumed", { received: records.length, ...counts, not_tried: notTried });
+    const { notTried, ...counts } = result.counts;
+    this.#log("info", "batch consumed", { received: batch.records.length, ...counts, not_tried: notTried });
 
     await this.#clean(counts.handled, timeLeft);
     await this.#outbox.flush(Math.min(FLUSH_MS, timeLeft() + marginMs / 2));
-    return batch;
+    return result;
   }
 
-  async #attempt(record: object, handler: Handler<Tx>, timeLeft: TimeLeft, session = { wasConnected: false }): Promise<Attempt> {
+  async #attempt(record: object, handler: Handler<Tx>, timeLeft: TimeLeft, session: Session = { wasConnected: false }): Promise<Attempt> {
     let delivery: Delivery<Tx, Options> | undefined;
     try {
       // A fetch from S3 that hangs gets half of the time, so that its neighbours don't follow it to the dead-letter queue.
@@ -131,7 +144,8 @@ export class Inbox<Tx, Options = never> {
     } catch (error) {
       const mayQuotePayload = delivery ? delivery.hasCalledHandler : !isFromAws(error);
       const cause = mayQuotePayload ? describe(error) : describeWithText(error, delivery ? "connection" : "body_in_s3");
-      this.#log("error", delivery?.isConnecting ? "no connection to the database" : "message failed", { ...cause, ...identify(record) });
+      const fields = { ...cause, ...identify(record), needs: session.needs };
+      this.#log("error", delivery?.isConnecting ? "no connection to the database" : "message failed", fields);
       await this.#callOnError(error, record, timeLeft);
 
       return { error, count: delivery?.isConnecting ? "notTried" : "failed", endsBatch: delivery?.endsBatch(error) };
