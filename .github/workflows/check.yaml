@@ -51,7 +51,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: ${{ inputs.node }}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       # make up could get the server from npm, but the tests also need psql and pg_dump of the same version.
