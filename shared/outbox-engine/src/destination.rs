@@ -289,9 +289,9 @@ impl DestinationState {
             return None;
         }
         let queue = self.queue.iter_mut().enumerate();
-        let mut open = queue.filter(|(_, batch)| batch.may_send(&self.breaker, now));
+        let mut sendable = queue.filter(|(_, batch)| batch.may_send(&self.breaker, now));
         let (place, entries) =
-            open.find_map(|(place, batch)| Some((place, batch.next_request(now)?)))?;
+            sendable.find_map(|(place, batch)| Some((place, batch.next_request(now)?)))?;
         let batch = &self.queue[place];
         let request =
             OutgoingRequest { token: batch.token, until: batch.deadlines.response, entries };

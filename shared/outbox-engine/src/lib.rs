@@ -47,6 +47,7 @@
 //! | Request | One call of AWS, with an *entry* for each message. | batch call |
 //! | Pass | The requests that a batch sends before the next batch goes. | round-robin quantum |
 //! | Mark | The result that is written to a message's row. To *release* is to mark it as unsent. | ack, nack |
+//! | Fenced | A mark is *fenced* if another claim has taken its row. It then changes nothing. | fencing token |
 //! | Free group | A group whose first message can be claimed. A *search* finds those. | |
 //! | Busy group | A group that has more messages than its claim got. | |
 //! | Room | The memory that the queues leave for the next claim. | memory budget, backpressure |
@@ -62,6 +63,7 @@
 //! ```text
 //! destination/batch.rs       no send starts too close to the end of its lease
 //! destination/breaker.rs     when the circuit breaker opens, and whom a failure counts against
+//! probe.sql, in the store    which relay gets a trial (requests_failed.sql: when)
 //! breaker/failed_entries.rs  when entries that AWS fails open the breaker, and when a trial has a second step
 //! destination.rs             which message a trial takes, and when a failed request's messages are sent alone
 //! breaker/request_limit.rs   how many requests a destination gets at once (sender.rs: in total)

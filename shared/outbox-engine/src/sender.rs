@@ -36,9 +36,9 @@ use crate::table_check::CheckOutcome;
 
 use open_claim::{FreedGroups, MARK_WITHIN, OpenClaim};
 
-/// A run stops claiming while the marks of this many batches are unwritten. A crash would send
+/// A run stops claiming while this many times `batch_size` marks are unwritten. A crash would send
 /// those messages again.
-const MAX_BATCHES_UNWRITTEN: usize = 6;
+const MAX_UNWRITTEN_FULL_CLAIMS: usize = 6;
 
 /// Sends the queued messages of all destinations, and marks them. It works only while the loop
 /// awaits [`Sender::advance`].
@@ -149,7 +149,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
         let policy = &self.context.policy;
         let batch_size = policy.batch_size as usize;
         let n_unwritten: usize = self.claims.values().map(OpenClaim::n_unwritten).sum();
-        let marks_keep_up = n_unwritten / MAX_BATCHES_UNWRITTEN < batch_size;
+        let marks_keep_up = n_unwritten / MAX_UNWRITTEN_FULL_CLAIMS < batch_size;
         let queues = self.rotation.iter().map(|&index| &self.destinations.all[index]);
         let moving =
             queues.filter(|state| !state.breaker.awaits_verdict()).flat_map(|state| &state.queue);

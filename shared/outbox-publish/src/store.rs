@@ -1,7 +1,7 @@
 //! Uploads a large body to S3, before the message that points to it is sent.
 //!
-//! An error of S3 is never the message's fault, so the message waits and keeps its attempt. S3's
-//! codes get the prefix `S3.`, so that nobody mistakes a bucket's error for a queue's.
+//! An error of S3 is never the message's fault, so the message waits and gets its attempt back.
+//! S3's codes get the prefix `S3.`, so that nobody mistakes a bucket's error for a queue's.
 
 use std::time::Duration;
 

@@ -1,4 +1,14 @@
 //! Connections to the database and to AWS: credentials, TLS, the pool, and what a failure means.
+//!
+//! Five files deal with failures. From the driver to the user:
+//!
+//! ```text
+//! error.rs     the kinds of failure to connect
+//! explain.rs   the driver's error as one of those, with what to check
+//! refusal.rs   its advice for a refused sign-in
+//! describe.rs  any error of the store as a code and a sentence, for logs and responses
+//! failure.rs   any error as the `Failure` that a command reports
+//! ```
 
 pub(crate) mod aws;
 mod carried;

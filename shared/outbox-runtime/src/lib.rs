@@ -13,7 +13,7 @@
 //! ```text
 //! settings/table.rs               each setting's text, default and range
 //! settings/source.rs              a source's database and login
-//! connect/database.rs             opening connections, and waiting for a paused database
+//! connect/connector.rs            opening a connection, after a refused login or a paused database
 //! connect/lifetime.rs             when a connection is replaced
 //! connect/credentials/secret.rs   a rotated password
 //! connect/aws/http.rs             connections to AWS after Lambda has frozen the process

@@ -29,7 +29,8 @@ pub enum Error {
     /// succeeded.
     #[error("the database did not answer within {:.1} s", .0.as_secs_f64())]
     Timeout(Duration),
-    /// The caller's deadline passed before the next batch, so that batch was not started.
+    /// The work stopped between two batches: the caller's deadline had passed, a step had reached
+    /// its normal end, or the operator had interrupted it.
     #[error("deadline reached before the next batch")]
     OutOfTime,
     /// The database is a replica, or is set to read-only. Nothing was done.

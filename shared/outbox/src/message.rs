@@ -161,7 +161,7 @@ pub struct Message {
     pub attempts: i32,
     /// Claims in a row before this one that ended without an outcome.
     pub lost_claims: i32,
-    /// Whether it has been sent alone since then, and that claim was lost too.
+    /// Whether it has since been isolated as the suspect of a crash, and that claim was lost too.
     pub was_alone: bool,
     /// Whether an attempt has failed since it was enqueued or redriven.
     pub has_failed: bool,

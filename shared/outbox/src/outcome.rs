@@ -163,7 +163,7 @@ pub enum Mark {
         holds_group: bool,
     },
     /// It was not sent, or the relay itself was at fault. It can be claimed again at once, and
-    /// keeps its attempt.
+    /// its attempt is given back.
     Released,
 }
 

@@ -24,15 +24,17 @@ pub struct Packer {
     batches_groups: bool,
     /// Messages without a group, and the first message of each group that may go on.
     ready: VecDeque<Entry>,
-    /// Entries whose bodies must be uploaded before they are ready.
-    to_store: VecDeque<Entry>,
+    /// Entries whose bodies must be uploaded before they are ready. The released methods call that
+    /// *storing*, which means S3 and not the database.
+    to_upload: VecDeque<Entry>,
     /// How many of those are being uploaded.
-    n_storing: usize,
+    n_uploading: usize,
     groups: HashMap<String, Group>,
     stopped: Vec<Entry>,
     max_entries: usize,
-    /// The ids of the messages that each get a request of their own.
-    alone: HashSet<i64>,
+    /// The messages of a failed request that was split. Each gets a request of its own, and can't
+    /// die of that. [`Message::was_alone`] is about something else: a suspect of a crash.
+    split_ids: HashSet<i64>,
 }
 
 /// A group whose first message is ready, on its way to S3 or in flight.
@@ -49,7 +51,7 @@ struct OpenRequest<'a> {
     entries: Vec<Entry>,
     max_entries: usize,
     bytes_left: usize,
-    alone: &'a HashSet<i64>,
+    split_ids: &'a HashSet<i64>,
 }
 
 impl OpenRequest<'_> {
@@ -58,8 +60,8 @@ impl OpenRequest<'_> {
         let Some(first) = self.entries.first() else { return true };
         self.entries.len() < self.max_entries
             && entry.bytes <= self.bytes_left
-            && !self.alone.contains(&first.message.id)
-            && !self.alone.contains(&entry.message.id)
+            && !self.split_ids.contains(&first.message.id)
+            && !self.split_ids.contains(&entry.message.id)
     }
 
     fn push(&mut self, entry: Entry) {
@@ -141,12 +143,12 @@ impl Packer {
             max_bytes,
             batches_groups: false,
             ready: VecDeque::new(),
-            to_store: VecDeque::new(),
-            n_storing: 0,
+            to_upload: VecDeque::new(),
+            n_uploading: 0,
             groups: HashMap::new(),
             stopped: Vec::new(),
             max_entries: MAX_ENTRIES,
-            alone: HashSet::new(),
+            split_ids: HashSet::new(),
         };
         for entry in entries {
             packer.add(entry);
@@ -175,20 +177,20 @@ impl Packer {
     }
 
     fn queue(&mut self, entry: Entry) {
-        let queue = if entry.to_store.is_some() { &mut self.to_store } else { &mut self.ready };
+        let queue = if entry.to_store.is_some() { &mut self.to_upload } else { &mut self.ready };
         queue.push_back(entry);
     }
 
     /// The next entry whose body must be uploaded to S3. Ready entries don't wait for it.
     pub fn next_to_store(&mut self) -> Option<Entry> {
-        let entry = self.to_store.pop_front()?;
-        self.n_storing += 1;
+        let entry = self.to_upload.pop_front()?;
+        self.n_uploading += 1;
         Some(entry)
     }
 
     /// Takes back an entry whose body is uploaded, and makes it ready.
     pub fn stored(&mut self, entry: Entry) {
-        self.n_storing -= 1;
+        self.n_uploading -= 1;
         self.ready.push_back(entry);
     }
 
@@ -201,7 +203,7 @@ impl Packer {
 
     /// Reports a failed upload. The rest of that entry's group stays unsent.
     pub fn not_stored(&mut self, group: Option<&str>) {
-        self.n_storing -= 1;
+        self.n_uploading -= 1;
         if let Some(group) = group {
             self.stopped(group);
         }
@@ -209,7 +211,7 @@ impl Packer {
 
     /// Whether a request or a body to store can be handed out now.
     pub fn has_next(&self) -> bool {
-        self.is_ready() || !self.to_store.is_empty()
+        self.is_ready() || !self.to_upload.is_empty()
     }
 
     /// Whether a request is ready.
@@ -220,9 +222,9 @@ impl Packer {
     /// How many messages may still be handed out. Stopped groups don't count. While any upload is
     /// pending, the later messages of groups don't count either.
     pub fn n_waiting(&self) -> usize {
-        let is_storing = self.n_storing > 0 || !self.to_store.is_empty();
+        let is_uploading = self.n_uploading > 0 || !self.to_upload.is_empty();
         let behind = self.groups.values().map(|group| group.behind.len()).sum::<usize>();
-        self.ready.len() + if is_storing { 0 } else { behind }
+        self.ready.len() + if is_uploading { 0 } else { behind }
     }
 
     /// How many entries could go into a request now, not counting the later messages of groups.
@@ -234,7 +236,7 @@ impl Packer {
     /// The entries that wait only for a request or an upload.
     #[doc(hidden)]
     pub fn sendable(&self) -> impl Iterator<Item = &Entry> {
-        self.ready.iter().chain(&self.to_store)
+        self.ready.iter().chain(&self.to_upload)
     }
 
     /// The entries that wait for an earlier message of their group.
@@ -257,7 +259,7 @@ impl Packer {
             entries: Vec::with_capacity(self.ready.len().min(self.max_entries)),
             max_entries: self.max_entries,
             bytes_left: self.max_bytes,
-            alone: &self.alone,
+            split_ids: &self.split_ids,
         };
         while let Some(entry) = self.ready.pop_front_if(|entry| request.has_room_for(entry)) {
             let name = entry.message.message_group.as_ref();
@@ -286,8 +288,8 @@ impl Packer {
     }
 
     /// Reports that an entry of this group was not accepted. The rest of the group stays unsent,
-    /// even after a permanent failure. If the dead mark were fenced, the later messages would
-    /// otherwise have overtaken it.
+    /// even after a permanent failure. If another relay has taken over the claim, the dead mark is
+    /// ignored and the message is sent again. The later messages would then have overtaken it.
     pub fn stopped(&mut self, group: &str) {
         if let Some(group) = self.groups.get_mut(group) {
             self.stopped.extend(group.behind.drain(..));
@@ -298,7 +300,7 @@ impl Packer {
     /// own. Call it instead of [`Packer::stopped`]. Groups keep their order.
     #[doc(hidden)]
     pub fn resend_alone(&mut self, entries: Vec<Entry>) {
-        self.alone.extend(entries.iter().map(|entry| entry.message.id));
+        self.split_ids.extend(entries.iter().map(|entry| entry.message.id));
         let names = entries.iter().filter_map(|entry| entry.message.message_group.as_ref());
         let groups = names.filter_map(|name| self.groups.remove(name));
         let later: Vec<Entry> = groups.flat_map(|group| group.behind).collect();
@@ -310,7 +312,7 @@ impl Packer {
     /// Whether [`Packer::resend_alone`] has taken that entry back.
     #[doc(hidden)]
     pub fn is_alone(&self, entry: &Entry) -> bool {
-        self.alone.contains(&entry.message.id)
+        self.split_ids.contains(&entry.message.id)
     }
 
     /// Keeps these messages out of all later requests, and with each the rest of its group. They
@@ -322,7 +324,7 @@ impl Packer {
                 self.stopped.extend(group.behind.drain(first..));
             }
         }
-        for queue in [&mut self.ready, &mut self.to_store] {
+        for queue in [&mut self.ready, &mut self.to_upload] {
             while let Some(entry) = take_first(queue, &is_held) {
                 let name = entry.message.message_group.as_ref();
                 if let Some(group) = name.and_then(|name| self.groups.get_mut(name)) {
@@ -335,7 +337,7 @@ impl Packer {
 
     /// Everything that was never handed out.
     pub fn into_unsent(self) -> impl Iterator<Item = Entry> {
-        let ready = self.ready.into_iter().chain(self.to_store);
+        let ready = self.ready.into_iter().chain(self.to_upload);
         let behind = self.groups.into_values().flat_map(|group| group.behind);
         ready.chain(behind).chain(self.stopped)
     }
@@ -351,8 +353,8 @@ fn prepare(
     destination: &Arc<Destination>,
     max_attempts: u32,
 ) -> Result<Entry, Box<Rejected>> {
-    // A message that kills its relays arrives here over the cap. Only one that was sent alone is
-    // known to be the cause.
+    // A message that kills its relays arrives here over the cap. Only one that was isolated as
+    // a suspect is known to be the cause.
     if message.was_alone && i64::from(message.attempts) > i64::from(max_attempts) {
         let defect = Defect::NoOutcome { attempts: message.attempts, max_attempts };
         return Err(Box::new(Rejected { message, defect }));

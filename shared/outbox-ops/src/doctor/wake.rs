@@ -6,7 +6,7 @@ use outbox_wake::WakeQueue;
 
 use super::{Doctor, Finding, subjects};
 
-/// The relay function drops this wake without a run (`OwnWake::Probe`).
+/// The relay function drops this wake without a run (`OwnWake::SelfTest`).
 const TEST_WAKE: &str = r#"{"probe":{}}"#;
 
 impl Doctor {

@@ -1,8 +1,11 @@
-//! The database's credentials, which are requested again for each new connection.
+//! Where a new connection gets its login.
 //!
 //! A container lives for hours, but an IAM token lasts fifteen minutes, and a password only until
-//! its rotation. So nothing is fetched at the start. Each new connection requests its
-//! [`Credentials`], and an open one keeps working when they change. `database.rs` calls this.
+//! its rotation. So `connector.rs` asks [`Credentials`] for the login of each new connection. An open
+//! connection keeps working when the login changes.
+//!
+//! Asking is cheap. A secret is cached, and fetched again only after the server has refused it. An
+//! IAM token is signed locally.
 
 mod iam;
 mod secret;

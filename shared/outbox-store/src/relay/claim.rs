@@ -261,10 +261,13 @@ impl<'a> From<&'a Wanted> for WantedArrays<'a> {
     }
 }
 
+/// The position of `is_fresh` in the rows of `claim.sql`, right after a [`Message`]'s columns.
+const IS_FRESH_COLUMN: usize = 16;
+
 /// Each destination's highest fresh id.
 fn ends<'a>(rows: impl Iterator<Item = &'a Row>) -> BTreeMap<String, i64> {
     let mut ends: BTreeMap<String, i64> = BTreeMap::new();
-    let is_fresh = |row: &&Row| row.get(16);
+    let is_fresh = |row: &&Row| cell(row, IS_FRESH_COLUMN);
     for row in rows.filter(is_fresh) {
         let (id, destination): (i64, &str) = (row.get(0), row.get(2));
         match ends.get_mut(destination) {

@@ -31,7 +31,7 @@
 -- too, and the statistics of a drained table make that walk over all history look as cheap as the partial index.
 --
 -- claim_unordered.sql has other lines for the marked variant.
-WITH open AS MATERIALIZED (
+WITH allowed AS MATERIALIZED (
     SELECT asked.destination, asked.quota, asked.after, b.scheduled_from, b.since_from,
            EXISTS (
                SELECT FROM outbox.destination AS state WHERE state.name = asked.destination AND state.probe_token = $1::uuid
@@ -52,14 +52,14 @@ WITH open AS MATERIALIZED (
 -- Destinations share the bytes in the same order. No payload is read before its message is leased.
 chosen AS MATERIALIZED (
     SELECT due.id, sum(due.n_bytes) OVER (ORDER BY due.place, due.id ROWS UNBOUNDED PRECEDING) <= greatest($9::bigint, due.n_bytes) AS fits
-    FROM open
+    FROM allowed
     CROSS JOIN LATERAL (
         SELECT fresh.id, fresh.n_bytes, row_number() OVER () AS place, NULL::timestamptz AS rank_in_trial
         FROM (
             SELECT m.id, coalesce(octet_length(m.payload), 0) + pg_column_size(m.headers) AS n_bytes
             FROM outbox.message AS m
-            WHERE (m.destination, m.id) > (open.destination, open.after)
-              AND m.destination <= open.destination
+            WHERE (m.destination, m.id) > (allowed.destination, allowed.after)
+              AND m.destination <= allowed.destination
               AND m.message_group IS NULL
               AND m.available_at IS NULL
               AND m.dispatched_at IS NULL
@@ -67,30 +67,30 @@ chosen AS MATERIALIZED (
               AND (m.locked_until IS NULL OR m.locked_until <= now())
               AND m.lost_claims + (m.locked_until IS NOT NULL)::integer BETWEEN $4::integer AND $5::integer
             ORDER BY m.destination, m.id
-            LIMIT open.quota
+            LIMIT allowed.quota
             FOR UPDATE OF m SKIP LOCKED
         ) AS fresh
         UNION ALL
         SELECT retrying.id, retrying.n_bytes, row_number() OVER () AS place, retrying.rank_in_trial
         FROM (
             SELECT m.id, coalesce(octet_length(m.payload), 0) + pg_column_size(m.headers) AS n_bytes,
-                   CASE WHEN open.is_trial AND m.first_failed_at IS NOT NULL THEN m.available_at END AS rank_in_trial
+                   CASE WHEN allowed.is_trial AND m.first_failed_at IS NOT NULL THEN m.available_at END AS rank_in_trial
             FROM outbox.message AS m
-            WHERE m.destination = open.destination
+            WHERE m.destination = allowed.destination
               AND m.dispatched_at IS NULL
               AND m.dead_at IS NULL
               AND (m.locked_until IS NULL OR m.locked_until <= now())
               AND m.lost_claims + (m.locked_until IS NOT NULL)::integer BETWEEN $4::integer AND $5::integer
               -- begin variant
               AND m.message_group IS NULL
-              AND m.available_at BETWEEN open.scheduled_from AND now()
+              AND m.available_at BETWEEN allowed.scheduled_from AND now()
             ORDER BY m.available_at, m.id
               -- end variant
-            LIMIT CASE WHEN open.is_trial THEN greatest(open.quota, 100) ELSE open.quota END
+            LIMIT CASE WHEN allowed.is_trial THEN greatest(allowed.quota, 100) ELSE allowed.quota END
             FOR UPDATE OF m SKIP LOCKED
         ) AS retrying
         ORDER BY rank_in_trial NULLS FIRST, place, id
-        LIMIT open.quota
+        LIMIT allowed.quota
     ) AS due
 )
 UPDATE outbox.message AS m

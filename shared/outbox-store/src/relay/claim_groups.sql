@@ -14,7 +14,7 @@
 -- Uses message_group_idx, message_pkey.
 -- Never leases more than the quotas, nor a message while an earlier one of its group is unfinished and not in this
 -- claim; for destinations see claim.sql. Groups that wait for something cost one look each.
-WITH open AS MATERIALIZED (
+WITH allowed AS MATERIALIZED (
     SELECT asked.destination, asked.message_group, asked.quota, asked.number,
            least((b.groups ->> asked.message_group)::bigint, b.unlisted_from) AS from_id
     -- begin bounds $6::text[]
@@ -33,8 +33,8 @@ WITH open AS MATERIALIZED (
 -- In this snapshot, no unfinished message of the group has an id below from_id. The comparison of rows starts the scan there, and the
 -- upper bound ends it with the group. An equality on the group would let the planner walk the primary key instead.
 unfinished AS MATERIALIZED (
-    SELECT open.number, next.id, next.place, next.n_bytes, next.is_claimable
-    FROM open
+    SELECT allowed.number, next.id, next.place, next.n_bytes, next.is_claimable
+    FROM allowed
     CROSS JOIN LATERAL (
         SELECT in_order.*, row_number() OVER () AS place
         FROM (
@@ -46,16 +46,16 @@ unfinished AS MATERIALIZED (
                    AND m.lost_claims + (m.locked_until IS NOT NULL)::integer BETWEEN $4::integer AND $5::integer
                        AS is_claimable
             FROM outbox.message AS m
-            WHERE m.destination = open.destination
-              AND (m.message_group, m.id) >= (open.message_group, open.from_id)
-              AND m.message_group <= open.message_group
+            WHERE m.destination = allowed.destination
+              AND (m.message_group, m.id) >= (allowed.message_group, allowed.from_id)
+              AND m.message_group <= allowed.message_group
               AND m.dispatched_at IS NULL
               AND (m.dead_at IS NULL OR m.holds_group)
             ORDER BY m.message_group, m.id
-            LIMIT open.quota
+            LIMIT allowed.quota
         ) AS in_order
     ) AS next
-    WHERE open.from_id IS NOT NULL
+    WHERE allowed.from_id IS NOT NULL
 ),
 unbroken AS MATERIALIZED (
     SELECT number, id, place,

@@ -9,6 +9,6 @@
 -- begin variant
   AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL)
   AND (m.available_at IS NULL OR m.available_at <= now())
-  AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) BETWEEN open.since_from AND now()
+  AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) BETWEEN allowed.since_from AND now()
 ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
 -- end variant

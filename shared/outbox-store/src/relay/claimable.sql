@@ -8,7 +8,7 @@
 -- Uses message_fresh_idx, message_scheduled_idx and message_group_idx.
 --
 -- claimable_unordered.sql has other lines for the marked variant.
-WITH open AS MATERIALIZED (
+WITH allowed AS MATERIALIZED (
     SELECT b.*
     -- begin bounds $1::text[]
     FROM outbox.bounds($1::text[])
@@ -23,33 +23,33 @@ WITH open AS MATERIALIZED (
 SELECT count(*) AS n_messages
 FROM (
     SELECT
-    FROM open
+    FROM allowed
     CROSS JOIN LATERAL (
         (SELECT m.locked_until
          FROM outbox.message AS m
-         WHERE open.fresh_from IS NOT NULL
-           AND (m.destination, m.id) >= (open.destination, open.fresh_from) AND m.destination <= open.destination
+         WHERE allowed.fresh_from IS NOT NULL
+           AND (m.destination, m.id) >= (allowed.destination, allowed.fresh_from) AND m.destination <= allowed.destination
            AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.destination, m.id)
         UNION ALL
         (SELECT m.locked_until
          FROM outbox.message AS m
          -- begin variant
-         WHERE m.destination = open.destination AND m.available_at BETWEEN open.scheduled_from AND now()
+         WHERE m.destination = allowed.destination AND m.available_at BETWEEN allowed.scheduled_from AND now()
            AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.available_at, m.id)
     ) AS ungrouped
     WHERE ungrouped.locked_until IS NULL OR ungrouped.locked_until <= now()
     UNION ALL
     SELECT
-    FROM open
-    CROSS JOIN LATERAL outbox.due_groups(open.destination, open.groups, open.unlisted_from, '', NULL) AS due
+    FROM allowed
+    CROSS JOIN LATERAL outbox.due_groups(allowed.destination, allowed.groups, allowed.unlisted_from, '', NULL) AS due
     -- Half a second of visits, however many of the groups can't be claimed.
-    CROSS JOIN LATERAL outbox.group_heads(open.destination, due.groups, due.unlisted_from, '', 50000 / greatest(cardinality($1), 1)) AS head
+    CROSS JOIN LATERAL outbox.group_heads(allowed.destination, due.groups, due.unlisted_from, '', 50000 / greatest(cardinality($1), 1)) AS head
     CROSS JOIN LATERAL (
         SELECT m.available_at, m.locked_until
         FROM outbox.message AS m
-        WHERE m.destination = open.destination
+        WHERE m.destination = allowed.destination
           AND (m.message_group, m.id) >= (head.message_group, head.id) AND m.message_group <= head.message_group
           AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
           AND m.dead_at IS NULL

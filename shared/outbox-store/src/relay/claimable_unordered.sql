@@ -7,8 +7,8 @@
 --
 -- This file has only the lines that replace the variant marked in claimable.sql.
 -- begin variant
-         WHERE m.destination = open.destination
-           AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) BETWEEN open.since_from AND now()
+         WHERE m.destination = allowed.destination
+           AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) BETWEEN allowed.since_from AND now()
            AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
            AND (m.available_at IS NULL OR m.available_at <= now())
          ORDER BY coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)))

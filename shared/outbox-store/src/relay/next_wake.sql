@@ -18,7 +18,7 @@ coming AS MATERIALIZED (
     SELECT min(due_at) AS first_at, count(*) AS n_wakes
     FROM outbox.wake WHERE due_at > now() AND extract(epoch FROM due_at) * 1000 <> $2::bigint
 ),
-open AS MATERIALIZED (
+allowed AS MATERIALIZED (
     SELECT b.*, (SELECT state.probe_at FROM outbox.destination AS state WHERE state.name = b.destination)
     -- begin bounds $1::text[]
     FROM outbox.bounds($1::text[])
@@ -27,37 +27,37 @@ open AS MATERIALIZED (
     WHERE NOT EXISTS (SELECT FROM outbox.destination AS state WHERE state.name IN (b.destination, '*') AND state.paused_at IS NOT NULL)
 ),
 needed AS MATERIALIZED (
-    SELECT min(CASE WHEN greatest(waiting.until, open.probe_at) > now()
-                    THEN least(greatest(waiting.until, open.probe_at), now() + interval '1 day')
+    SELECT min(CASE WHEN greatest(waiting.until, allowed.probe_at) > now()
+                    THEN least(greatest(waiting.until, allowed.probe_at), now() + interval '1 day')
                     ELSE now() + $3::bigint * interval '1 second' END) AS at
-    FROM open
+    FROM allowed
     CROSS JOIN LATERAL (
         -- begin waiting
         WITH oldest AS (
             SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) AS since
             FROM outbox.message AS m
-            WHERE m.destination = open.destination
-              AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= open.since_from
+            WHERE m.destination = allowed.destination
+              AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) >= allowed.since_from
               AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
             ORDER BY 1
             LIMIT 1
         ),
         -- The groups to visit, unless everything is scheduled for later.
         due AS (
-            SELECT * FROM outbox.due_groups(open.destination, open.groups, open.unlisted_from, '', 5001)
+            SELECT * FROM outbox.due_groups(allowed.destination, allowed.groups, allowed.unlisted_from, '', 5001)
             WHERE (SELECT since <= now() FROM oldest)
         ),
         head AS (
-            SELECT head.* FROM due CROSS JOIN LATERAL outbox.group_heads(open.destination, due.groups, due.unlisted_from, '', 5001) AS head
+            SELECT head.* FROM due CROSS JOIN LATERAL outbox.group_heads(allowed.destination, due.groups, due.unlisted_from, '', 5001) AS head
         )
         SELECT since AS until FROM oldest WHERE since > now()
         UNION ALL
         -- If groups were left out, the first scheduled message stands for them. That wake is in vain if its group is blocked.
         (SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
          FROM outbox.message AS m
-         WHERE m.destination = open.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) > now()
+         WHERE m.destination = allowed.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) > now()
            AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-           AND (SELECT due.unlisted_from IS DISTINCT FROM open.unlisted_from FROM due)
+           AND (SELECT due.unlisted_from IS DISTINCT FROM allowed.unlisted_from FROM due)
          ORDER BY 1
          LIMIT 1)
         UNION ALL
@@ -67,22 +67,22 @@ needed AS MATERIALIZED (
         UNION ALL
         (SELECT m.locked_until
          FROM outbox.message AS m
-         WHERE open.fresh_from IS NOT NULL
-           AND (m.destination, m.id) >= (open.destination, open.fresh_from) AND m.destination <= open.destination
+         WHERE allowed.fresh_from IS NOT NULL
+           AND (m.destination, m.id) >= (allowed.destination, allowed.fresh_from) AND m.destination <= allowed.destination
            AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.destination, m.id
          LIMIT 5000)
         UNION ALL
         (SELECT greatest(m.available_at, m.locked_until)
          FROM outbox.message AS m
-         WHERE m.destination = open.destination AND m.available_at BETWEEN open.scheduled_from AND now()
+         WHERE m.destination = allowed.destination AND m.available_at BETWEEN allowed.scheduled_from AND now()
            AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.available_at, m.id
          LIMIT 5000)
         UNION ALL
         (SELECT m.available_at
          FROM outbox.message AS m
-         WHERE m.destination = open.destination AND m.available_at > now() AND m.available_at >= open.scheduled_from
+         WHERE m.destination = allowed.destination AND m.available_at > now() AND m.available_at >= allowed.scheduled_from
            AND m.message_group IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
          ORDER BY m.available_at, m.id
          LIMIT 1)

@@ -11,8 +11,8 @@
 WITH oldest AS (
     SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) AS since, m.available_at, m.locked_until
     FROM outbox.message AS m
-    WHERE m.destination = open.destination
-      AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) BETWEEN open.since_from AND now()
+    WHERE m.destination = allowed.destination
+      AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) BETWEEN allowed.since_from AND now()
       AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
     ORDER BY 1
     LIMIT 5001
@@ -24,7 +24,7 @@ SELECT now() + greatest($3::bigint, 10) * interval '1 second' FROM oldest HAVING
 UNION ALL
 (SELECT coalesce(m.first_failed_at, greatest(m.created_at, m.available_at))
  FROM outbox.message AS m
- WHERE m.destination = open.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) > now()
+ WHERE m.destination = allowed.destination AND coalesce(m.first_failed_at, greatest(m.created_at, m.available_at)) > now()
    AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
  ORDER BY 1
  LIMIT 1)

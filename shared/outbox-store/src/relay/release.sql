@@ -1,5 +1,5 @@
 -- outbox.release
--- Release claimed messages that were never sent. They can be claimed at once, and keep their attempt.
+-- Release claimed messages that were never sent. They can be claimed at once, and their attempt is given back.
 -- It removes the note of isolate.sql, because a message must not die of an attempt that was never made.
 --   $1 uuid     claim token
 --   $2 bigint[] ids, ascending
