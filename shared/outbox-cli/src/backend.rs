@@ -82,7 +82,7 @@ impl Backend {
         self.send_as(request, &Who { operator: None }, &ProgressBar::hidden()).await
     }
 
-    /// The same for any request, in an operator's name.
+    /// Runs any request in an operator's name, and reads the reply as its type `T`.
     pub(crate) async fn send_as<T: DeserializeOwned>(
         &self,
         request: Request,
@@ -116,6 +116,8 @@ impl Backend {
             return Ok((reply, None));
         }
 
+        // A redrive or a discard runs in steps, so that no invocation of the admin function times
+        // out, and Ctrl-C can report what was done. Any other request has no action, and one step.
         let mut progress = Progress::default();
         let mut needs_wake = false;
         let ended = loop {
@@ -123,7 +125,7 @@ impl Backend {
             if let (Some(action), Err(failure)) = (action, check_interruption()) {
                 break Err(failure.and(&action.so_far(progress.operation, progress.n_messages)));
             }
-            let (answered, step_needs_wake) = self.answer_in_full(&request, &actor).await;
+            let (answered, step_needs_wake) = self.answer_despite_signal(&request, &actor).await;
             needs_wake |= step_needs_wake;
             let Some(action) = action else { break answered };
             match answered.as_ref().map(Reply::progress) {
@@ -136,6 +138,7 @@ impl Backend {
         };
         bar.finish_and_clear();
 
+        // The wake comes before the error is returned, because finished steps stay committed.
         let warning = match self {
             Self::Database { store, .. } if needs_wake => {
                 wake_or_check_timer(store, self.source()).await
@@ -183,7 +186,7 @@ impl Backend {
 
     /// Awaits the answer even after a signal, so that the operator learns exactly what was done. A
     /// direct step then ends after its batch, and the admin function's within seconds.
-    async fn answer_in_full(
+    async fn answer_despite_signal(
         &self,
         request: &Request,
         actor: &str,
@@ -209,7 +212,7 @@ impl Backend {
             Self::Database { context, store } => Box::pin(async move {
                 let run = request.run(store, actor, TimeLimits::default()).await;
                 let needs_wake =
-                    run.as_ref().map_or_else(VerbError::needs_wake, |it| it.needs_wake);
+                    run.as_ref().map_or_else(VerbError::needs_wake, |reply| reply.needs_wake);
                 (run.map_err(|error| context.failure(error)), needs_wake)
             }),
             // The function wakes the relay itself.

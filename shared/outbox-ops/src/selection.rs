@@ -128,7 +128,7 @@ impl MessageSelection {
     /// Its status, or the one that its times imply. Only a sent message has a time of sending, and
     /// only a dead one a time of death.
     pub(crate) fn implied_state(&self) -> Option<State> {
-        self.status.or(self.ranges_of_a_state().next().map(|(_, state)| state))
+        self.status.or(self.ranges_that_imply_a_state().next().map(|(_, state)| state))
     }
 
     /// Turns its ages into times, so that it still means the same messages later.
@@ -199,7 +199,7 @@ impl MessageSelection {
         ]
     }
 
-    fn ranges_of_a_state(&self) -> impl Iterator<Item = (TimeRange, State)> {
+    fn ranges_that_imply_a_state(&self) -> impl Iterator<Item = (TimeRange, State)> {
         let [_, sent, died] = self.ranges();
         let both = [(sent, State::Dispatched), (died, State::Dead)];
         both.into_iter().filter(|(range, _)| range.start.1.or(range.end.1).is_some())
@@ -207,7 +207,8 @@ impl MessageSelection {
 
     fn wrong_state(&self, state: Option<State>) -> Option<String> {
         let state = state.or(self.implied_state())?;
-        let (range, needed) = self.ranges_of_a_state().find(|(_, needed)| *needed != state)?;
+        let (range, needed) =
+            self.ranges_that_imply_a_state().find(|(_, needed)| *needed != state)?;
         Some(format!(
             "`{}` and `{}` apply only to {} messages, and this selects {} ones. For the time of \
              enqueue, use `since` and `until`",

@@ -35,6 +35,7 @@
 //! mark_dispatched.sql         a mark needs its claim's token
 //! requests_failed.sql         opens a circuit breaker for all relays, and times its trials
 //! missed.sql                  finds a message that the bookmark hides
+//! operator/messages/change.rs what a redrive or a discard does (cutoff.rs: what a count keeps it to)
 //! redrive.sql                 a redrive's rate
 //! relay/doorbell.rs           the doorbell's locks (doorbell_obstacle.sql: where it stays off)
 //! connection/prepared.rs      prepared statements, and a session's settings
@@ -85,7 +86,8 @@ pub use operator::doctor::checkup::Fact;
 pub use operator::doctor::doorbell::DoorbellState;
 pub use operator::doctor::examine::Examination;
 pub use operator::doctor::plans::Plan;
-pub use operator::messages::batches::{Done, Interrupted, Progress, Reach};
+pub use operator::messages::batches::{Done, Interrupted, Progress};
+pub use operator::messages::change::{Change, ChangeRequest, Reach, Takes};
 pub use operator::messages::criteria::{Criteria, State, When};
 pub use operator::messages::cutoff::Cutoff;
 pub use operator::messages::dead::{DeadCount, Selection};

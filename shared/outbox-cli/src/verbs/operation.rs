@@ -1,5 +1,6 @@
 //! `outbox redrive` and `outbox discard`: count, ask, do it, and report.
 
+mod count;
 mod redrive_all;
 mod summary;
 
@@ -7,7 +8,7 @@ use std::io::{self, IsTerminal};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use outbox_ops::{Action, Discarded, Failure, Operation, Preview, Redriven, Request};
-use outbox_store::Cutoff;
+use outbox_store::{Change, Cutoff};
 use uuid::Uuid;
 
 use crate::args::{self, ChangeArgs, Who};
@@ -17,7 +18,8 @@ use crate::output::{Output, messages, plain};
 use crate::prompt::{ask, can_ask};
 use crate::signals::catch_interruption;
 use crate::wake::warn;
-use summary::{OperationSummary, left_out_of_count, scheduled_note, selected};
+use count::{left_out_note, scheduled_note, table_of_matches};
+use summary::OperationSummary;
 
 const OUTLASTS_RETRIES: &str =
     "a message that is retried meanwhile is still taken, unless a relay holds it or has sent it";
@@ -28,7 +30,7 @@ pub(crate) async fn redrive(
     output: Output,
 ) -> Result<Exit, Failure> {
     let args::RedriveArgs { request, to, rate, new_dedup_id, all_sources, terms } = args;
-    let operation = Operation { to, rate, new_dedup_id, ..operation(request, &terms) };
+    let operation = Operation { to, rate, new_dedup_id, ..with_terms(request, &terms) };
     if all_sources {
         check(Action::Redrive, &operation, terms.yes)?;
         return Box::pin(redrive_all::run(&operation, &terms, via, output)).await;
@@ -44,12 +46,12 @@ pub(crate) async fn discard(
     output: Output,
 ) -> Result<Exit, Failure> {
     let args::DiscardArgs { request, terms } = args;
-    let operation = operation(request, &terms);
+    let operation = with_terms(request, &terms);
     execute(Action::Discard, &operation, terms.yes, &terms.who, via, output).await
 }
 
 /// Completes the selection with the options that both verbs have.
-fn operation(mut selected: Operation, terms: &ChangeArgs) -> Operation {
+fn with_terms(mut selected: Operation, terms: &ChangeArgs) -> Operation {
     selected.selection.sort_ids();
     let reason = terms.reason.clone().unwrap_or_default();
     Operation { dry_run: terms.dry_run, reason, ..selected }
@@ -83,12 +85,13 @@ async fn execute(
         None => false,
     };
     let dry_run = request(action, Operation { dry_run: true, ..operation.clone() });
+    // It runs only if it is awaited, so a script with --yes pays for no count.
     let count = backend.send::<Preview>(dry_run);
     let mut summary = OperationSummary::new(action, operation, is_to_unused);
     if operation.dry_run {
         // No flag takes the count's cutoff.
         let preview = Preview { counted: None, ..count.await? };
-        return summary.of_dry_run(&preview).show(&preview, output);
+        return summary.with_dry_run(&preview).show(&preview, output);
     }
 
     let mut agreed = operation.clone();
@@ -97,10 +100,10 @@ async fn execute(
         agreed = operation.as_counted(&preview);
         // Without a match nobody is asked, so a message that arrives now must stay as it is.
         if preview.matched == 0 {
-            let skipped = if operation.reports_claimed(action) { preview.skipped } else { Some(0) };
+            let skipped = if summary.reports_claimed() { preview.skipped } else { Some(0) };
             return show_no_change(action, skipped, summary, output);
         }
-        if !agrees(action, operation, &preview, is_to_unused)? {
+        if !confirm(operation.change(action), operation, &preview, is_to_unused)? {
             return Err(Failure::problem(format!("nothing was {}", action.past())));
         }
         summary = summary.after(&preview);
@@ -111,16 +114,17 @@ async fn execute(
     } else {
         ProgressBar::hidden()
     };
+    // Until here, Ctrl-C simply ends the program. From here on it must report what was changed.
     catch_interruption()?;
     let request = request(action, agreed);
     match action {
         Action::Redrive => {
             let reply: Redriven = backend.send_as(request, who, &bar).await?;
-            summary.of_redrive(&reply).show(&reply, output)
+            summary.with_redrive(&reply).show(&reply, output)
         }
         Action::Discard => {
             let reply: Discarded = backend.send_as(request, who, &bar).await?;
-            summary.of_discard(&reply).show(&reply, output)
+            summary.with_discard(&reply).show(&reply, output)
         }
     }
 }
@@ -135,11 +139,11 @@ fn show_no_change(
     match action {
         Action::Redrive => {
             let reply = Redriven { redriven: 0, skipped, operation, already_there: 0, progress };
-            summary.of_redrive(&reply).show(&reply, output)
+            summary.with_redrive(&reply).show(&reply, output)
         }
         Action::Discard => {
             let reply = Discarded { discarded: 0, skipped, operation, progress };
-            summary.of_discard(&reply).show(&reply, output)
+            summary.with_discard(&reply).show(&reply, output)
         }
     }
 }
@@ -158,30 +162,32 @@ fn progress_bar(preview: &Preview) -> ProgressBar {
     bar.with_style(style.expect("the template is well formed"))
 }
 
-fn agrees(
-    action: Action,
+/// Shows the count, and asks whether to go on.
+fn confirm(
+    change: Change,
     operation: &Operation,
     preview: &Preview,
     is_to_unused: bool,
 ) -> Result<bool, Failure> {
     let matched = messages(preview.matched.unsigned_abs());
-    let question = match (action, operation.to.as_deref()) {
-        _ if operation.sends_now(action) => format!("Send {matched} now?"),
-        (Action::Redrive, None) => format!("Redrive {matched}?"),
-        (Action::Redrive, Some(to)) => {
+    let question = match change {
+        Change::Redrive => format!("Redrive {matched}?"),
+        Change::SendNow => format!("Send {matched} now?"),
+        Change::Move(_) => {
+            let to = operation.to.as_deref().unwrap_or_default();
             let note =
                 if is_to_unused { " (no message has used this destination yet)" } else { "" };
             format!("Move {matched} to {}{note}?", plain(to))
         }
-        (Action::Discard, _) => format!("Delete {matched} permanently?"),
+        Change::Discard(_) => format!("Delete {matched} permanently?"),
     };
     let outlasts_retries = operation.tried && preview.counted.is_some_and(Cutoff::has_every_id);
     let notes = [
         scheduled_note([preview]),
-        left_out_of_count(action, operation, preview),
+        left_out_note(change, preview),
         outlasts_retries.then(|| OUTLASTS_RETRIES.to_owned()),
     ];
-    let mut lines = vec![selected(preview)];
+    let mut lines = vec![table_of_matches(preview)];
     lines.extend(notes.into_iter().flatten().chain([question]));
     ask(&lines.join("\n"))
 }

@@ -214,7 +214,8 @@ impl Erase {
             }
             emptied.push((message.id, message.message_id));
             if row.is_some_and(|row| row.holds_group) {
-                let (id, discard) = (message.id, Command::new("discard").arg(message.id).reason());
+                let (id, discard) =
+                    (message.id, Command::new("discard").arg(message.id).because("erased"));
                 erased.left.push(format!(
                     "dead message {id} holds its group, so it keeps the group's name: {discard}"
                 ));
@@ -226,7 +227,7 @@ impl Erase {
     /// Whether it is sent or dead now, but wasn't when the operator's count began.
     fn is_too_late(&self, message: &Found) -> bool {
         self.counted.zip(message.finished_us).is_some_and(|(cutoff, finished_us)| {
-            finished_us > cutoff.at_us || Some(message.id) > cutoff.last_id
+            finished_us > cutoff.at_us() || Some(message.id) > cutoff.last_id()
         })
     }
 
@@ -277,7 +278,7 @@ impl Erase {
         let (replay_ids, columns): (Vec<i64>, Vec<String>) =
             store.guarded(sql!("erasure_obstacles.sql", self.key(), store.schema())).await?;
         let replays = replay_ids.iter().map(|id| {
-            let cancel = Command::new("replay").option("cancel", id).reason();
+            let cancel = Command::new("replay").option("cancel", id).because("erasure");
             format!("replay {id} names this group or correlation id. Let it finish, or cancel it: {cancel}")
         });
         let samples = columns.iter().map(|name| old_samples(&format!("the column {name}")));

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
 use outbox_store::{
-    Criteria, Cutoff, DeadCount, Discard, Done, Interrupted, PendingCount, Progress, Reach,
-    Redrive, State, Store, TimeLimits,
+    Change, ChangeRequest, Criteria, Cutoff, DeadCount, Done, Interrupted, PendingCount, Progress,
+    Reach, Rerouted, State, Store, Takes, TimeLimits,
 };
 use serde::{Deserialize, Serialize, Serializer};
 use uuid::Uuid;
@@ -135,6 +135,14 @@ pub struct Preview {
     pub selection: Option<MessageSelection>,
 }
 
+/// What one request has done: the whole change, or a step of it.
+struct Outcome {
+    done: Done,
+    n_already_there: u64,
+    /// Set if another step must follow.
+    progress: Option<Progress>,
+}
+
 impl Operation {
     pub(crate) async fn redrive(
         &self,
@@ -142,30 +150,13 @@ impl Operation {
         actor: &str,
         limits: TimeLimits,
     ) -> Result<Redriven, VerbError> {
-        self.check(Action::Redrive)?;
-        store.check_version().await?;
-        self.selection.check_now(store).await?;
-
-        let redrive = Redrive {
-            rate: self.rate.and_then(|rate| u32::try_from(rate).ok()).and_then(NonZeroU32::new),
-            new_dedup_id: self.new_dedup_id,
-            actor: actor.to_owned(),
-            reason: self.reason.trim().to_owned(),
-            ..Redrive::default()
-        };
-        let with_claimed = self.reports_claimed(Action::Redrive);
-        let criteria = Criteria { with_claimed, ..self.criteria() };
-        let mut progress = self.progress.clone();
-        let ended =
-            store.run_redrive(&redrive, &criteria, &self.reach(), limits, progress.as_mut()).await;
-
-        let already_there = ended.as_ref().map_or(0, |ended| ended.n_already_there);
-        let (done, progress) = outcome(ended.map(|ended| ended.done), Action::Redrive, progress)?;
+        let Outcome { done, n_already_there, progress } =
+            self.run(Action::Redrive, store, actor, limits).await?;
         Ok(Redriven {
             redriven: done.n_messages,
             skipped: done.n_skipped,
             operation: done.operation,
-            already_there,
+            already_there: n_already_there,
             progress,
         })
     }
@@ -176,28 +167,51 @@ impl Operation {
         actor: &str,
         limits: TimeLimits,
     ) -> Result<Discarded, VerbError> {
-        self.check(Action::Discard)?;
-        store.check_version().await?;
-        self.selection.check_now(store).await?;
-
-        let discard = Discard {
-            actor: actor.to_owned(),
-            reason: self.reason.trim().to_owned(),
-            ..Discard::default()
-        };
-        let with_claimed = self.reports_claimed(Action::Discard);
-        let criteria = Criteria { with_claimed, ..self.criteria() };
-        let mut progress = self.progress.clone();
-        let ended =
-            store.run_discard(&discard, &criteria, &self.reach(), limits, progress.as_mut()).await;
-
-        let (done, progress) = outcome(ended, Action::Discard, progress)?;
+        let Outcome { done, progress, .. } =
+            self.run(Action::Discard, store, actor, limits).await?;
         Ok(Discarded {
             discarded: done.n_messages,
             skipped: done.n_skipped,
             operation: done.operation,
             progress,
         })
+    }
+
+    async fn run(
+        &self,
+        action: Action,
+        store: &Store,
+        actor: &str,
+        limits: TimeLimits,
+    ) -> Result<Outcome, VerbError> {
+        self.check(action)?;
+        store.check_version().await?;
+        self.selection.check_now(store).await?;
+
+        let request = ChangeRequest {
+            change: self.change(action),
+            criteria: Criteria { cutoff: self.counted, ..criteria(&self.effective_selection()) },
+            reach: self.reach(),
+            rate: self.rate.and_then(|rate| u32::try_from(rate).ok()).and_then(NonZeroU32::new),
+            new_dedup_id: self.new_dedup_id,
+            actor: actor.to_owned(),
+            reason: self.reason.trim().to_owned(),
+        };
+        let mut progress = self.progress.clone();
+        match store.run_change(&request, limits, progress.as_mut()).await {
+            Ok(Rerouted { done, n_already_there, .. }) => {
+                Ok(Outcome { done, n_already_there, progress: None })
+            }
+            // A step that stops between two batches has not failed. The last one reports the totals.
+            Err(Interrupted { operation, n_messages, source: outbox_store::Error::OutOfTime })
+                if progress.is_some() =>
+            {
+                let done = Done { operation, n_messages, n_skipped: None };
+                Ok(Outcome { done, n_already_there: 0, progress })
+            }
+            Err(Interrupted { n_messages: 0, source, .. }) => Err(VerbError::Store(source)),
+            Err(interrupted) => Err(VerbError::Interrupted { action, interrupted }),
+        }
     }
 
     /// The dry run of that action.
@@ -207,40 +221,44 @@ impl Operation {
         action: Action,
     ) -> Result<Preview, VerbError> {
         self.check(action)?;
-        let tried = self.tried || self.sends_now(action);
-        Self { tried, ..self.clone() }.count(store).await
+        self.count_for(self.change(action), store).await
     }
 
-    /// Counts the selected messages.
+    /// Counts the selected messages, as for a move.
     pub async fn count(&self, store: &Store) -> Result<Preview, VerbError> {
+        self.count_for(Change::Move(Takes::from(&self.reach())), store).await
+    }
+
+    async fn count_for(&self, change: Change, store: &Store) -> Result<Preview, VerbError> {
         store.check_version().await?;
         self.selection.check_now(store).await?;
+        // The cutoff is read first, so that the count sees every message that the change may take.
         let cutoff = store.cutoff().await?;
-        let fixed = self.selected().fixed_at(cutoff.at_us / 1_000);
-        // This query doesn't ask which rows have changed, so that any reader may run it.
-        let counted = Some(Cutoff { next_xid: None, ..cutoff });
-        let criteria = Self { selection: fixed.clone(), counted, ..self.clone() }.criteria();
+        let selection = self.effective_selection();
+        let with_times = selection.fixed_at(cutoff.at_us() / 1_000);
+        let criteria = criteria(&with_times).up_to(cutoff.while_counting());
 
         let mut preview = Preview {
-            selection: (fixed != self.selected()).then_some(fixed),
+            selection: (with_times != selection).then_some(with_times),
             counted: Some(cutoff),
             ..Preview::default()
         };
-        if self.selects_pending() {
-            let criteria = Criteria { with_claimed: true, ..criteria };
-            let counts = store.count_pending(&criteria, self.tried).await?;
-            preview.matched = counts.by_destination.iter().map(|count| count.messages).sum();
-            preview.pending = counts.by_destination;
-            preview.scheduled = Some(counts.n_scheduled);
-            preview.last_scheduled_at = optional_time(counts.last_scheduled_ms);
-            preview.skipped = Some(counts.n_left_out);
-            let ids: BTreeSet<_> = self.selection.ids().iter().collect();
-            if !ids.is_empty() && usize::try_from(preview.matched) == Ok(ids.len()) {
-                preview.counted = Some(cutoff.with_every_id());
-            }
-        } else {
+        if change.takes() == Takes::Dead {
             preview.dead_letters = store.count_dead(&criteria).await?;
             preview.matched = preview.dead_letters.iter().map(|count| count.messages).sum();
+            return Ok(preview);
+        }
+
+        let criteria = Criteria { with_claimed: true, ..criteria };
+        let counts = store.count_pending(&criteria, change.takes() == Takes::Unclaimed).await?;
+        preview.matched = counts.by_destination.iter().map(|count| count.messages).sum();
+        preview.pending = counts.by_destination;
+        preview.scheduled = Some(counts.n_scheduled);
+        preview.last_scheduled_at = optional_time(counts.last_scheduled_ms);
+        preview.skipped = Some(counts.n_left_out);
+        let ids: BTreeSet<_> = self.selection.ids().iter().collect();
+        if !ids.is_empty() && usize::try_from(preview.matched) == Ok(ids.len()) {
+            preview.counted = Some(cutoff.with_every_id());
         }
         Ok(preview)
     }
@@ -253,65 +271,37 @@ impl Operation {
         Self { selection, counted: preview.counted, ..self.clone() }
     }
 
-    /// Whether it takes waiting messages, instead of dead ones.
-    pub fn selects_pending(&self) -> bool {
-        use State::{Due, Pending, Retrying, Scheduled};
-        self.pending || matches!(self.selection.status, Some(Pending | Due | Retrying | Scheduled))
-    }
-
-    /// Whether it makes waiting messages due.
-    pub fn sends_now(&self, action: Action) -> bool {
-        let is_later = matches!(self.selection.status, Some(State::Scheduled | State::Retrying));
-        action == Action::Redrive && is_later && self.to.is_none()
-    }
-
-    /// Whether the change reports claimed messages as skipped, because they may come back into its
-    /// selection. They never become scheduled again, and need no command that makes them due.
-    pub fn reports_claimed(&self, action: Action) -> bool {
-        let is_scheduled = self.selection.status == Some(State::Scheduled);
-        self.selects_pending() && !is_scheduled && !self.sends_now(action)
-    }
-
-    fn criteria(&self) -> Criteria {
-        let mut criteria = Criteria { cutoff: self.counted, ..self.selected().criteria() };
-        // The reach selects these two.
-        criteria.status.take_if(|status| matches!(status, State::Pending | State::Dead));
-        criteria
+    /// What that verb does with these options, and which messages it takes.
+    pub fn change(&self, action: Action) -> Change {
+        match action {
+            Action::Redrive => Change::for_redrive(&self.reach(), self.selection.status),
+            Action::Discard => Change::Discard(Takes::from(&self.reach())),
+        }
     }
 
     fn reach(&self) -> Reach {
+        use State::{Due, Pending, Retrying, Scheduled};
         let mut reach = Reach::default();
-        reach.pending = self.selects_pending();
+        reach.pending = self.pending
+            || matches!(self.selection.status, Some(Pending | Due | Retrying | Scheduled));
         reach.tried = self.tried;
         reach.to.clone_from(&self.to);
         reach
     }
 
     /// A released request may have an empty list of ids beside `all`, and means all by that.
-    fn selected(&self) -> MessageSelection {
+    fn effective_selection(&self) -> MessageSelection {
         let mut selection = self.selection.clone();
         selection.row_ids.take_if(|ids| self.all && ids.is_empty());
         selection
     }
 }
 
-/// Returns what was done, and the progress if another step must follow. A step that runs out of
-/// time has not failed.
-fn outcome(
-    ended: Result<Done, Interrupted>,
-    action: Action,
-    progress: Option<Progress>,
-) -> Result<(Done, Option<Progress>), VerbError> {
-    match ended {
-        Ok(done) => Ok((done, None)),
-        Err(Interrupted { operation, n_messages, source: outbox_store::Error::OutOfTime })
-            if progress.is_some() =>
-        {
-            Ok((Done { operation, n_messages, n_skipped: None }, progress))
-        }
-        Err(Interrupted { n_messages: 0, source, .. }) => Err(VerbError::Store(source)),
-        Err(interrupted) => Err(VerbError::Interrupted { action, interrupted }),
-    }
+fn criteria(selection: &MessageSelection) -> Criteria {
+    let mut criteria = selection.criteria();
+    // These two choose the query (`Takes`), and need no filter.
+    criteria.status.take_if(|status| matches!(status, State::Pending | State::Dead));
+    criteria
 }
 
 /// An older admin function knows `row_ids` only as `ids`.

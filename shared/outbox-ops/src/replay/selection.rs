@@ -158,7 +158,7 @@ impl ReplayPlan {
     /// A message that was still pending at the start is left out, because its first copy is only
     /// just going out.
     pub(super) fn sought(&self) -> WalkFilter<'_> {
-        let start = Cutoff::at(self.started_ms.saturating_mul(1_000));
+        let start = Cutoff::Clock { at_us: self.started_ms.saturating_mul(1_000) };
         WalkFilter {
             criteria: self.selection.messages.criteria().up_to(start),
             sent_by_ms: Some(self.started_ms),

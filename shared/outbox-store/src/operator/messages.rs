@@ -1,6 +1,7 @@
 //! Finding and showing messages, and redriving or discarding them.
 
 pub(crate) mod batches;
+pub(crate) mod change;
 pub(crate) mod criteria;
 pub(crate) mod cutoff;
 pub(crate) mod dead;
@@ -10,5 +11,6 @@ pub(crate) mod list;
 pub(crate) mod listing;
 pub(crate) mod pending;
 pub(crate) mod redrive;
+mod run;
 pub(crate) mod show;
 pub(crate) mod tail;

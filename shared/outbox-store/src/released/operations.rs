@@ -3,7 +3,8 @@
 
 #[cfg(doc)]
 use crate::error::Error;
-use crate::operator::messages::batches::{Done, Interrupted, Progress, Reach};
+use crate::operator::messages::batches::{Done, Interrupted, Progress};
+use crate::operator::messages::change::{Change, ChangeRequest, Reach};
 use crate::operator::messages::discard::Discard;
 use crate::operator::messages::redrive::{Redrive, Rerouted};
 use crate::store::Store;
@@ -55,7 +56,7 @@ impl Store {
         reach: &Reach,
         limits: TimeLimits,
     ) -> Result<Rerouted, Interrupted> {
-        self.run_redrive(redrive, &(&redrive.selection).into(), reach, limits, None).await
+        self.run_change(&redrive_request(redrive, reach), limits, None).await
     }
 
     /// Does about two seconds of [`Store::redrive_with`], at least one batch, and updates
@@ -71,7 +72,7 @@ impl Store {
         limits: TimeLimits,
         progress: &mut Progress,
     ) -> Result<Rerouted, Interrupted> {
-        self.run_redrive(redrive, &(&redrive.selection).into(), reach, limits, Some(progress)).await
+        self.run_change(&redrive_request(redrive, reach), limits, Some(progress)).await
     }
 
     /// Deletes messages for good. Only their message ids are kept, in `outbox.audit`. A group that
@@ -105,7 +106,7 @@ impl Store {
         reach: &Reach,
         limits: TimeLimits,
     ) -> Result<Done, Interrupted> {
-        self.run_discard(discard, &(&discard.selection).into(), reach, limits, None).await
+        Ok(self.run_change(&discard_request(discard, reach), limits, None).await?.done)
     }
 
     /// Does one step of [`Store::discard_with`], like [`Store::redrive_step`].
@@ -116,6 +117,33 @@ impl Store {
         limits: TimeLimits,
         progress: &mut Progress,
     ) -> Result<Done, Interrupted> {
-        self.run_discard(discard, &(&discard.selection).into(), reach, limits, Some(progress)).await
+        Ok(self.run_change(&discard_request(discard, reach), limits, Some(progress)).await?.done)
+    }
+}
+
+fn redrive_request(redrive: &Redrive, reach: &Reach) -> ChangeRequest {
+    let Redrive { selection, rate, new_dedup_id, actor, reason } = redrive.clone();
+    ChangeRequest {
+        // A `Selection` has no status.
+        change: Change::for_redrive(reach, None),
+        criteria: (&selection).into(),
+        reach: reach.clone(),
+        rate,
+        new_dedup_id,
+        actor,
+        reason,
+    }
+}
+
+fn discard_request(discard: &Discard, reach: &Reach) -> ChangeRequest {
+    let Discard { selection, actor, reason } = discard.clone();
+    ChangeRequest {
+        change: Change::Discard(reach.into()),
+        criteria: (&selection).into(),
+        reach: Reach { to: None, ..*reach },
+        rate: None,
+        new_dedup_id: false,
+        actor,
+        reason,
     }
 }

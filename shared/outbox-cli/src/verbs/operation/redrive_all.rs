@@ -8,7 +8,8 @@ use indicatif::ProgressBar;
 use outbox_ops::{Action, Failure, Operation, Preview, Redriven, Request};
 use serde::Serialize;
 
-use super::summary::{OperationSummary, UNUSED_DESTINATION, scheduled_note};
+use super::count::scheduled_note;
+use super::summary::{OperationSummary, UNUSED_DESTINATION};
 use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Rank, Summary, Trouble};
 use crate::args::ChangeArgs;
@@ -50,26 +51,28 @@ pub(super) async fn run(
     let steering = Steering::open(via).await?;
     let (previews, is_to_unused) = count(&steering, operation).await;
     let rate = operation.rate.map(|rate| SharedRate::new(rate, &previews)).transpose()?;
-    let what = |n_messages: u64| match &operation.to {
+    let in_words = |n_messages: u64| match &operation.to {
         Some(to) => format!("{} to {}", messages(n_messages), plain(to)),
         None => messages(n_messages),
     };
     let note = if is_to_unused { format!("\n{UNUSED_DESTINATION}") } else { String::new() };
 
-    let matched = what(previews.results().map(|it| it.matched.unsigned_abs()).sum());
+    let matched = in_words(previews.results().map(|preview| preview.matched.unsigned_abs()).sum());
     let verb = if operation.dry_run { "dry run: would redrive" } else { "would redrive" };
-    let plan = previews.line_where(&format!("{verb} {matched}"), |it| it.matched > 0);
-    let later = scheduled_note(previews.results()).map(|it| format!("\n{it}")).unwrap_or_default();
-    let plan = plan.map(|line| format!("{}\n{line}{later}{note}", selected(&previews)));
+    let plan = previews.line_where(&format!("{verb} {matched}"), |preview| preview.matched > 0);
+    let later =
+        scheduled_note(previews.results()).map(|note| format!("\n{note}")).unwrap_or_default();
+    let plan = plan.map(|line| format!("{}\n{line}{later}{note}", table_of_matches(&previews)));
     // Without a match nobody is asked, so a message that dies now must not be redriven.
     if operation.dry_run || (plan.is_none() && !terms.yes) {
-        return previews.expecting_any(|it| it.matched > 0, NO_MATCH).show(output, plan);
+        return previews.expecting_any(|preview| preview.matched > 0, NO_MATCH).show(output, plan);
     }
     if !terms.yes && !ask(&format!("{}\nRedrive them?", previews.text(plan)))? {
         return Err(Failure::problem("nothing was redriven"));
     }
 
     catch_interruption()?;
+    // Each source has its own cutoff, from its own count.
     let redrive = async |backend: &Backend, preview: &Preview| {
         let rate = rate.as_ref().map(|rate| rate.share(preview));
         let request =
@@ -77,12 +80,12 @@ pub(super) async fn run(
         let reply = backend.send_as(request, &terms.who, &ProgressBar::hidden()).await?;
         let summary = OperationSummary::new(Action::Redrive, operation, false)
             .after(preview)
-            .of_redrive(&reply);
+            .with_redrive(&reply);
         Ok(SourceRedrive { reply, left_out: summary.left_out() })
     };
     let all = steering.each_previewed(&previews, redrive).await;
-    let redriven = what(all.results().map(|it| it.reply.redriven).sum());
-    let has_redriven = |it: &SourceRedrive| it.reply.redriven > 0;
+    let redriven = in_words(all.results().map(|source| source.reply.redriven).sum());
+    let has_redriven = |source: &SourceRedrive| source.reply.redriven > 0;
     let totals = all.line_where(&format!("redrove {redriven}"), has_redriven);
     all.expecting_any(has_redriven, NO_MATCH).show(output, totals.map(|line| line + &note))
 }
@@ -104,7 +107,7 @@ async fn count(steering: &Steering, operation: &Operation) -> (Summary<Preview>,
 }
 
 /// The matches of all sources, by destination and code.
-fn selected(previews: &Summary<Preview>) -> String {
+fn table_of_matches(previews: &Summary<Preview>) -> String {
     let mut sums: BTreeMap<String, i64> = BTreeMap::new();
     for preview in previews.results() {
         for dead in &preview.dead_letters {
@@ -127,7 +130,7 @@ struct SharedRate {
 
 impl SharedRate {
     fn new(rate: i64, previews: &Summary<Preview>) -> Result<Self, Failure> {
-        let n_sources: i64 = previews.results().map(|it| i64::from(it.matched > 0)).sum();
+        let n_sources: i64 = previews.results().map(|preview| i64::from(preview.matched > 0)).sum();
         if rate < n_sources {
             return Err(Failure::usage(format!(
                 "--rate {rate} is too low for the {n_sources} sources that share it: give at \
@@ -136,7 +139,7 @@ impl SharedRate {
         }
         Ok(Self {
             rest: rate - n_sources,
-            n_matched: previews.results().map(|it| it.matched).sum(),
+            n_matched: previews.results().map(|preview| preview.matched).sum(),
         })
     }
 

@@ -1,19 +1,19 @@
 //! What a redrive, a discard or their dry run prints, and its exit code.
 
 use outbox_advice::Command;
-use outbox_ops::{Action, Discarded, Failure, Operation, Preview, Redriven, age_in_words};
-use outbox_store::State;
+use outbox_ops::{Action, Discarded, Failure, Operation, Preview, Redriven};
+use outbox_store::{Change, State, Takes};
 use serde::Serialize;
 
+use super::count::{left_out_note, scheduled_note, table_of_matches};
 use crate::exit::Exit;
-use crate::output::{Output, messages, plain, table};
-use crate::verbs::status::screen::dead_by_code;
+use crate::output::{Output, messages, plain};
 
 pub(super) const UNUSED_DESTINATION: &str =
     "no message had this destination before: check its name";
 
 pub(super) struct OperationSummary<'a> {
-    action: Action,
+    change: Change,
     operation: &'a Operation,
     /// Whether no message had the new destination before.
     is_to_unused: bool,
@@ -31,7 +31,7 @@ pub(super) struct OperationSummary<'a> {
 impl<'a> OperationSummary<'a> {
     pub(super) fn new(action: Action, operation: &'a Operation, is_to_unused: bool) -> Self {
         Self {
-            action,
+            change: operation.change(action),
             operation,
             is_to_unused,
             headline: String::new(),
@@ -43,31 +43,36 @@ impl<'a> OperationSummary<'a> {
         }
     }
 
+    /// Whether the change counts claimed messages among those that it skips.
+    pub(super) fn reports_claimed(&self) -> bool {
+        self.change.reports_claimed(self.operation.selection.status)
+    }
+
     /// For a change that follows this count.
     pub(super) fn after(self, preview: &Preview) -> Self {
         let n_found = n_found(preview);
-        let reports_all = self.operation.reports_claimed(self.action);
-        let n_expected = if reports_all { n_found } else { preview.matched.unsigned_abs() };
+        let n_expected =
+            if self.reports_claimed() { n_found } else { preview.matched.unsigned_abs() };
         Self { n_found: Some(n_found), n_expected, ..self }
     }
 
-    pub(super) fn of_dry_run(self, preview: &Preview) -> Self {
+    pub(super) fn with_dry_run(self, preview: &Preview) -> Self {
         let n_messages = preview.matched.unsigned_abs();
         let lines = [
-            (n_messages > 0).then(|| selected(preview)),
+            (n_messages > 0).then(|| table_of_matches(preview)),
             scheduled_note([preview]),
-            left_out_of_count(self.action, self.operation, preview),
+            left_out_note(self.change, preview),
             Some(format!("dry run: would affect {}", messages(n_messages))),
         ];
         let headline = lines.into_iter().flatten().collect::<Vec<_>>().join("\n");
         Self { headline, n_messages, n_found: Some(n_found(preview)), ..self }
     }
 
-    pub(super) fn of_redrive(self, reply: &Redriven) -> Self {
+    pub(super) fn with_redrive(self, reply: &Redriven) -> Self {
         let redriven = messages(reply.redriven);
         let headline = match &self.operation.to {
             Some(to) => format!("moved {redriven} to {}", plain(to)),
-            None if self.operation.sends_now(self.action) => format!("made {redriven} due"),
+            None if self.change == Change::SendNow => format!("made {redriven} due"),
             None => format!("redrove {redriven}"),
         };
         Self {
@@ -79,7 +84,7 @@ impl<'a> OperationSummary<'a> {
         }
     }
 
-    pub(super) fn of_discard(self, reply: &Discarded) -> Self {
+    pub(super) fn with_discard(self, reply: &Discarded) -> Self {
         let headline = format!("discarded {}", messages(reply.discarded));
         Self { headline, n_messages: reply.discarded, n_skipped: reply.skipped, ..self }
     }
@@ -115,7 +120,7 @@ impl<'a> OperationSummary<'a> {
         if self.is_to_unused && self.n_messages > 0 {
             lines.push(UNUSED_DESTINATION.to_owned());
         }
-        if let Some(unmatched) = self.unmatched() {
+        if let Some(unmatched) = self.unmatched_note() {
             lines.push(unmatched);
             lines.extend(self.hints());
         }
@@ -124,8 +129,8 @@ impl<'a> OperationSummary<'a> {
 
     /// Says that ids or filters matched nothing. A message that the count has found did match,
     /// whatever has become of it since.
-    fn unmatched(&self) -> Option<String> {
-        let default_state = if self.operation.selects_pending() { "pending" } else { "dead" };
+    fn unmatched_note(&self) -> Option<String> {
+        let default_state = if self.change.takes() == Takes::Dead { "dead" } else { "pending" };
         let state = self.operation.selection.status.map_or(default_state, State::as_str);
         let n_matched = self.n_found.or(self.n_handled())?;
         let n_unmatched_ids = self.n_ids().saturating_sub(n_matched);
@@ -142,7 +147,7 @@ impl<'a> OperationSummary<'a> {
     /// For an operator who may have meant other messages than dead ones. It proposes no wider
     /// selection, because that could delete live messages or send reminders early.
     fn hints(&self) -> Vec<String> {
-        if self.operation.selects_pending() {
+        if self.change.takes() != Takes::Dead {
             return Vec::new();
         }
         let list = Command::new("list").option("status", "pending");
@@ -153,7 +158,7 @@ impl<'a> OperationSummary<'a> {
         if self.operation.rate.is_some() {
             hints.push("messages that were already redriven keep their rate".to_owned());
         }
-        if self.action == Action::Redrive {
+        if !matches!(self.change, Change::Discard(_)) {
             let replay = Command::new("replay");
             hints.push(format!("to send messages again that were already sent, use {replay}"));
         }
@@ -168,7 +173,7 @@ impl<'a> OperationSummary<'a> {
             let to = plain(self.operation.to.as_deref().unwrap_or_default());
             lines.push(format!("did not move {stay}: {to} already has the same message ids"));
         }
-        lines.extend(self.skipped());
+        lines.extend(self.skipped_note());
         if self.n_changed_since() > 0 {
             lines.push(format!(
                 "left {} alone that changed or went out after the count: run the command again to \
@@ -179,86 +184,40 @@ impl<'a> OperationSummary<'a> {
         lines
     }
 
-    fn skipped(&self) -> Option<String> {
-        Some(match self.n_skipped {
+    /// Says why messages were skipped, and what helps.
+    fn skipped_note(&self) -> Option<String> {
+        let skipped = match self.n_skipped {
             Some(0) => return None,
-            Some(n_skipped) if self.operation.sends_now(self.action) => locked(n_skipped),
-            Some(n_skipped) if self.operation.tried => format!(
-                "skipped {} (claimed, or behind a claimed message in a group): wait for the claims \
-                 to end, then try again",
-                messages(n_skipped)
-            ),
-            Some(n_skipped) if self.operation.selects_pending() => format!(
-                "skipped {} (claimed, already attempted, or behind such a message in a group): \
-                 wait for the claims to end, then pass --tried",
-                messages(n_skipped)
-            ),
-            Some(n_skipped) if self.action == Action::Redrive => format!(
-                "skipped {} (erased, or locked by another transaction): discard those that are \
-                 erased, and try the others again",
-                messages(n_skipped)
-            ),
-            Some(n_skipped) => locked(n_skipped),
+            Some(n_skipped) => messages(n_skipped),
             None => {
                 let status = Command::new("status");
-                format!("could not count the skipped messages: {status} shows what is left")
+                return Some(format!(
+                    "could not count the skipped messages: {status} shows what is left"
+                ));
             }
+        };
+        Some(match self.change {
+            Change::SendNow | Change::Discard(Takes::Dead) => {
+                format!("skipped {skipped} locked by another transaction: try again")
+            }
+            Change::Move(Takes::Unclaimed) | Change::Discard(Takes::Unclaimed) => format!(
+                "skipped {skipped} (claimed, or behind a claimed message in a group): wait for the \
+                 claims to end, then try again"
+            ),
+            Change::Move(Takes::Untried) | Change::Discard(Takes::Untried) => format!(
+                "skipped {skipped} (claimed, already attempted, or behind such a message in a \
+                 group): wait for the claims to end, then pass --tried"
+            ),
+            Change::Redrive | Change::Move(Takes::Dead) => format!(
+                "skipped {skipped} (erased, or locked by another transaction): discard those that \
+                 are erased, and try the others again"
+            ),
         })
     }
 }
 
 fn n_found(preview: &Preview) -> u64 {
     preview.matched.unsigned_abs() + preview.skipped.unwrap_or(0)
-}
-
-fn locked(n_skipped: u64) -> String {
-    format!("skipped {} locked by another transaction: try again", messages(n_skipped))
-}
-
-/// Says how many of the counted messages are not late, but meant for later, and for when.
-pub(super) fn scheduled_note<'a>(
-    previews: impl IntoIterator<Item = &'a Preview>,
-) -> Option<String> {
-    let of_pending: Vec<_> = previews.into_iter().filter(|it| !it.pending.is_empty()).collect();
-    // An older admin function sends no time, or not even the number.
-    let last_at = of_pending.iter().filter_map(|it| it.last_scheduled_at.as_deref()).max();
-    let due = |which| last_at.map(|at| format!(", {which} at {at}")).unwrap_or_default();
-    match of_pending.iter().map(|it| it.scheduled).sum() {
-        Some(0_u64) => None,
-        Some(1) => Some(format!("1 of them is scheduled for later{}", due("and is due"))),
-        Some(n) => {
-            Some(format!("{n} of them are scheduled for later{}", due("and the last is due")))
-        }
-        None => Some("some of them may be scheduled for later".to_owned()),
-    }
-}
-
-/// Names the waiting messages that match, but are not in the count.
-pub(super) fn left_out_of_count(
-    action: Action,
-    operation: &Operation,
-    preview: &Preview,
-) -> Option<String> {
-    let others = messages(preview.skipped.filter(|&n| n > 0)?);
-    Some(if operation.tried || operation.sends_now(action) {
-        format!("this leaves out {others} that a relay has claimed")
-    } else {
-        format!(
-            "this leaves out {others} that a relay has claimed or tried: --tried includes those \
-             that are no longer claimed"
-        )
-    })
-}
-
-/// The dead messages by destination and code, or the pending ones by destination.
-pub(super) fn selected(preview: &Preview) -> String {
-    if preview.pending.is_empty() {
-        return dead_by_code(&preview.dead_letters, |_| false);
-    }
-    let rows = preview.pending.iter().map(|of| {
-        vec![of.destination.clone(), of.messages.to_string(), age_in_words(of.oldest_seconds)]
-    });
-    table(&["pending", "messages", "oldest"], rows)
 }
 
 #[cfg(test)]
@@ -276,7 +235,7 @@ mod tests {
         let (discarded, skipped) = (done.0, Some(done.1));
         let reply = Discarded { discarded, skipped, operation: Uuid::nil(), progress: None };
         let summary = OperationSummary::new(Action::Discard, &operation, false).after(&preview);
-        summary.of_discard(&reply).lines().join("\n")
+        summary.with_discard(&reply).lines().join("\n")
     }
 
     #[test]

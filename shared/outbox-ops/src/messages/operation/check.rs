@@ -1,6 +1,6 @@
 //! Validates the options of a redrive or a discard.
 
-use outbox_store::{ALL_DESTINATIONS, State};
+use outbox_store::{ALL_DESTINATIONS, Change, State, Takes};
 
 use super::Operation;
 use crate::failure::VerbError;
@@ -12,19 +12,20 @@ use crate::selection::MessageSelection;
 impl Operation {
     /// Checks the selection, the reason and each option.
     pub fn check(&self, action: Action) -> Result<(), VerbError> {
+        let change = self.change(action);
+        let state = if change.takes() == Takes::Dead { State::Dead } else { State::Pending };
         // A plain INSERT can misname a destination as `*`, and such messages must stay movable.
-        let is_pending = self.selects_pending();
-        let is_literal = is_pending || self.to.is_some();
-        let mut checked = self.selected();
-        checked.destination.take_if(|name| is_literal && name == ALL_DESTINATIONS);
-        checked.check(Some(if is_pending { State::Pending } else { State::Dead }))?;
+        let may_name_asterisk = state == State::Pending || self.to.is_some();
+        let mut selection = self.effective_selection();
+        selection.destination.take_if(|name| may_name_asterisk && name == ALL_DESTINATIONS);
+        selection.check(Some(state))?;
 
         let problem = self
             .wrong_status(action)
             .or_else(|| self.wrong_selection(action))
-            .or_else(|| self.wrong_terms(action))
+            .or_else(|| self.wrong_reason_or_rate(action))
             .or_else(|| self.wrong_destination(action))
-            .or_else(|| self.wrong_for_pending(action));
+            .or_else(|| self.wrong_for_change(change));
         problem.map_or(Ok(()), |problem| Err(VerbError::Usage(problem)))
     }
 
@@ -56,7 +57,7 @@ impl Operation {
             .then(|| format!("a {verb} takes either ids or `all`, not both"))
     }
 
-    fn wrong_terms(&self, action: Action) -> Option<String> {
+    fn wrong_reason_or_rate(&self, action: Action) -> Option<String> {
         let verb = action.name();
         if !self.dry_run && self.reason.trim().is_empty() {
             return Some(format!(
@@ -85,28 +86,33 @@ impl Operation {
         wrong_new_destination(to)
     }
 
-    fn wrong_for_pending(&self, action: Action) -> Option<String> {
-        let MessageSelection { row_ids, message_id, destination, replay_id, .. } = self.selected();
+    /// Options that don't fit the kind of change.
+    fn wrong_for_change(&self, change: Change) -> Option<String> {
+        let MessageSelection { row_ids, message_id, destination, replay_id, .. } =
+            self.effective_selection();
+        // Waiting messages are live traffic, so no command may move or delete them everywhere.
         let is_narrow = row_ids.is_some()
             || message_id.is_some()
             || destination.is_some()
             || replay_id.is_some();
-        let problem = if !self.selects_pending() {
-            self.tried
-                .then_some("`tried` only applies together with `pending` or a waiting `status`")?
-        } else if self.rate.is_some() || self.new_dedup_id {
-            "`rate` and `new_dedup_id` only apply to dead messages, not to pending ones"
-        } else if self.sends_now(action) {
-            return None;
-        } else if !is_narrow {
-            "pending messages must be selected by id or `destination`"
-        } else if action == Action::Redrive && self.to.is_none() {
-            "to move pending messages to another destination, name it with `to`. To send them now, \
-             select them with `status` scheduled or retrying"
-        } else if self.to.is_some() && self.to == destination {
-            "the messages already have that destination: give `to` a different one"
-        } else {
-            return None;
+        let problem = match change {
+            _ if change.takes() == Takes::Dead => self
+                .tried
+                .then_some("`tried` only applies together with `pending` or a waiting `status`")?,
+            _ if self.rate.is_some() || self.new_dedup_id => {
+                "`rate` and `new_dedup_id` only apply to dead messages, not to pending ones"
+            }
+            Change::Move(_) | Change::Discard(_) if !is_narrow => {
+                "pending messages must be selected by id or `destination`"
+            }
+            Change::Move(_) if self.to.is_none() => {
+                "to move pending messages to another destination, name it with `to`. To send them \
+                 now, select them with `status` scheduled or retrying"
+            }
+            Change::Move(_) if self.to == destination => {
+                "the messages already have that destination: give `to` a different one"
+            }
+            _ => return None,
         };
         Some(problem.to_owned())
     }

@@ -2,9 +2,9 @@
 //! so no transaction is long, and the audit is right wherever the operation stops.
 //!
 //! ```text
-//! begin: a cutoff            ──▶ next batch: find, lock nothing ──▶ redrive.sql or discard.sql: lock, recheck, change
-//!                                      ▲                                                       │
-//!                                      └────────────────── until nothing is left ──────────────┘
+//! begin: a cutoff ──▶ next batch: find, lock nothing ──▶ its statement (run.rs): lock, recheck, change
+//!                           ▲                                       │
+//!                           └──────── until nothing is left ────────┘
 //! ```
 //!
 //! Messages that arrive or die after the cutoff are left alone, so a redrive ends even if its
@@ -22,7 +22,8 @@ use thiserror::Error as ThisError;
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::operator::messages::criteria::{Criteria, State};
+use crate::operator::messages::change::{ChangeRequest, Reach, Takes};
+use crate::operator::messages::criteria::Criteria;
 use crate::operator::messages::cutoff::Cutoff;
 use crate::operator::messages::dead::SortKey;
 use crate::store::Store;
@@ -31,28 +32,12 @@ use crate::time_limits::TimeLimits;
 /// The most messages in one transaction, which is about 0.2 s of work for the server.
 const BATCH_SIZE: usize = 5_000;
 
-/// Pending messages to find at once. Each search reads all scheduled and retrying messages without
-/// a group, so it is large.
-const PENDING_AT_ONCE: usize = 50_000;
+/// How many waiting messages one search finds. Each search reads all scheduled and retrying messages
+/// without a group, so there must be few searches.
+const WAITING_PER_SEARCH: usize = 50_000;
 
 /// A step starts no further batch after this time, so that its caller can show progress.
-const STEP: Duration = Duration::from_secs(2);
-
-/// Extends a redrive or a discard to pending messages or another destination. The default does
-/// neither.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct Reach {
-    /// Pending messages instead of dead ones: those that no relay has tried to send since they were
-    /// enqueued or redriven.
-    pub pending: bool,
-    /// With `pending`: also those that a relay has tried, once their lease is over. Their
-    /// destination may have them.
-    pub tried: bool,
-    /// For a redrive: the destination to move them to.
-    pub to: Option<String>,
-}
+const STEP_TIME: Duration = Duration::from_secs(2);
 
 /// What an operation did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +62,7 @@ pub struct Interrupted {
     /// Messages that it had changed before the failed batch.
     pub n_messages: u64,
     /// Why it stopped. After [`Error::Timeout`] or a lost connection, the last batch may have
-    /// committed. [`Error::OutOfTime`] means that there was no time for another batch.
+    /// committed. [`Error::OutOfTime`] means that it stopped between two batches.
     pub source: Error,
 }
 
@@ -89,15 +74,16 @@ pub struct Progress {
     pub operation: Uuid,
     /// Messages changed so far.
     pub n_messages: u64,
+    /// Messages that were not moved, because the new destination has their message id.
     pub(crate) n_already_there: u64,
-    /// By the database's clock; 0 before the first step.
+    /// When it began, by the database's clock. The released JSON has 0 before the first step.
     pub(crate) began_us: i64,
     /// The highest id at that time. An older program drops it between two steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     last_id: Option<i64>,
     /// Messages that could not be made due, because they were locked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) n_locked: Option<u64>,
+    n_locked: Option<u64>,
     /// The last message of the last finished batch.
     after: SortKey,
     /// Messages changed in the destination of `after`. Destinations are handled one after the
@@ -128,10 +114,37 @@ impl Progress {
     }
 
     /// Moves past a finished batch.
-    pub(crate) fn pass(&mut self, batch: IdBatch, n_messages: i64) {
-        self.n_of_destination = self.n_before(&batch) + n_messages;
-        self.n_messages += n_messages.unsigned_abs();
+    pub(crate) fn record(&mut self, batch: IdBatch, result: BatchResult) {
+        self.n_of_destination = self.n_before(&batch) + result.changed;
+        self.n_messages += result.changed.unsigned_abs();
+        self.n_already_there += result.already_there.unsigned_abs();
+        if let Some(n_locked) = result.locked {
+            *self.n_locked.get_or_insert(0) += n_locked.unsigned_abs();
+        }
         self.after = batch.last;
+    }
+
+    /// The cutoff of an operation that had no count.
+    fn beginning(&self) -> Cutoff {
+        match self.last_id {
+            Some(last_id) => Cutoff::ArrivedBy { at_us: self.began_us, last_id },
+            None => Cutoff::DeadBy { at_us: self.began_us },
+        }
+    }
+}
+
+/// What one batch's transaction did, in numbers of messages. [`Progress`] adds them up.
+#[derive(Clone, Copy)]
+pub(crate) struct BatchResult {
+    pub(crate) changed: i64,
+    pub(crate) already_there: i64,
+    /// Only `send_now.sql` counts these.
+    pub(crate) locked: Option<i64>,
+}
+
+impl BatchResult {
+    pub(crate) fn new(changed: i64) -> Self {
+        Self { changed, already_there: 0, locked: None }
     }
 }
 
@@ -147,176 +160,178 @@ pub(crate) struct IdBatch {
 
 /// The batches of an operation that is under way.
 pub(crate) struct Batches<'a> {
-    criteria: &'a Criteria,
-    pub(crate) reach: &'a Reach,
+    pub(crate) request: &'a ChangeRequest,
     pub(crate) limits: TimeLimits,
     pub(crate) progress: Progress,
     /// Set if the caller continues with another step.
     step_until: Option<Instant>,
-    waiting: VecDeque<IdBatch>,
+    /// The batches of the last search that have not been started.
+    queue: VecDeque<IdBatch>,
     /// The first message after those batches.
     next_id: Option<i64>,
     /// Whether another search may find more.
     has_more: bool,
     /// Whether this call has started a batch.
-    has_worked: bool,
-    n_skipped: Option<u64>,
+    has_started_batch: bool,
+}
+
+/// What one search has found.
+struct Found {
+    messages: Vec<SortKey>,
+    /// The message after those, if there is one.
+    next_id: Option<i64>,
+}
+
+impl Found {
+    /// A search fetches one message more than its limit, to learn whether any follow.
+    fn up_to(limit: usize, mut messages: Vec<SortKey>) -> Self {
+        let next_id = messages.get(limit).map(|next| next.id);
+        messages.truncate(limit);
+        Self { messages, next_id }
+    }
 }
 
 impl<'a> Batches<'a> {
     /// With `step_from`, it does one step that continues from there.
     pub(crate) fn new(
-        criteria: &'a Criteria,
-        reach: &'a Reach,
+        request: &'a ChangeRequest,
         limits: TimeLimits,
         step_from: Option<&Progress>,
     ) -> Self {
         Self {
-            criteria,
-            reach,
+            request,
             limits,
             progress: step_from.cloned().unwrap_or_default(),
-            step_until: step_from.map(|_| Instant::now() + STEP),
-            waiting: VecDeque::new(),
+            step_until: step_from.map(|_| Instant::now() + STEP_TIME),
+            queue: VecDeque::new(),
             next_id: None,
             has_more: true,
-            has_worked: false,
-            n_skipped: None,
+            has_started_batch: false,
         }
     }
 
     /// The requested selection and the operation's id, for the audit. Every batch but the last also
     /// has `next_id`, the id of a message of the next batch. `stopped_operations.sql` reads that.
     pub(crate) fn for_audit(&self) -> Value {
-        let mut asked = self.criteria.for_audit();
-        asked["operation"] = self.progress.operation.to_string().into();
-        for (name, is_set) in [("pending", self.reach.pending), ("tried", self.reach.tried)] {
+        let Reach { pending, tried, to } = &self.request.reach;
+        let mut selection = self.request.criteria.for_audit();
+        selection["operation"] = self.progress.operation.to_string().into();
+        for (name, is_set) in [("pending", *pending), ("tried", *tried)] {
             if is_set {
-                asked[name] = true.into();
+                selection[name] = true.into();
             }
         }
-        if let Some(to) = self.reach.to.as_deref() {
-            asked["to"] = to.into();
+        if let Some(to) = to.as_deref() {
+            selection["to"] = to.into();
         }
-        if let Some(id) = self.waiting.front().map(|batch| batch.ids[0]).or(self.next_id) {
-            asked["next_id"] = id.into();
+        if let Some(id) = self.queue.front().map(|batch| batch.ids[0]).or(self.next_id) {
+            selection["next_id"] = id.into();
         }
-        asked
+        selection
     }
 
+    /// Notes the beginning in the first step. Later steps keep it.
     pub(crate) async fn begin(&mut self, store: &Store) -> Result<(), Error> {
         if self.progress.began_us == 0 {
-            let Cutoff { at_us, last_id, .. } = self.limits.in_time(store.cutoff()).await?;
-            (self.progress.began_us, self.progress.last_id) = (at_us, last_id);
+            let now = self.limits.in_time(store.cutoff()).await?;
+            (self.progress.began_us, self.progress.last_id) = (now.at_us(), now.last_id());
         }
         Ok(())
-    }
-
-    /// Whether a redrive makes waiting messages due, instead of moving them.
-    pub(crate) fn sends_now(&self) -> bool {
-        let is_later = matches!(self.criteria.status, Some(State::Scheduled | State::Retrying));
-        is_later && self.reach.to.is_none()
     }
 
     /// The next batch; `None` if nothing is left.
     ///
     /// # Errors
-    /// [`Error::OutOfTime`] if it is too late for another batch. Unless the operator has interrupted
-    /// it, that never happens before the call has made progress.
+    /// [`Error::OutOfTime`] if work is left, but must stop here. That has three causes: the step's
+    /// normal end, the caller's time limit, and the operator's Ctrl-C. Only the last can stop a call
+    /// before it has made progress.
     pub(crate) async fn next(&mut self, store: &Store) -> Result<Option<IdBatch>, Error> {
-        if self.waiting.is_empty() && self.has_more {
-            if self.has_worked && self.is_step_over() {
+        if self.queue.is_empty() && self.has_more {
+            if self.has_started_batch && self.is_step_over() {
                 return Err(Error::OutOfTime);
             }
-            let started = Instant::now();
-            let (mut found, n_most) = self.limits.in_time(self.search(store)).await?;
-            // The next step repeats this search, so a slow one gets more time for its batches.
-            self.step_until = self.step_until.map(|until| until + 3 * started.elapsed());
-            self.next_id = found.get(n_most).map(|next| next.id);
-            self.has_more = self.next_id.is_some();
-            found.truncate(n_most);
-            self.waiting = cut(found);
+            self.fill_queue(store).await?;
         }
-        // The next step continues after a batch that changed nothing. A new operation would repeat
-        // it.
-        let has_advanced =
-            self.has_worked && (self.step_until.is_some() || self.progress.n_messages > 0);
-        self.has_worked = true;
-        match self.waiting.pop_front() {
-            Some(_) if store.is_interrupted.load(Ordering::Relaxed) => Err(Error::OutOfTime),
-            Some(_) if has_advanced && (self.limits.is_late() || self.is_step_over()) => {
-                Err(Error::OutOfTime)
-            }
-            next => Ok(next),
+        let Some(batch) = self.queue.pop_front() else { return Ok(None) };
+
+        let is_interrupted = store.is_interrupted.load(Ordering::Relaxed);
+        let is_late = self.limits.is_late() || self.is_step_over();
+        if is_interrupted || (is_late && self.has_made_progress()) {
+            return Err(Error::OutOfTime);
         }
+        self.has_started_batch = true;
+        Ok(Some(batch))
     }
 
     fn is_step_over(&self) -> bool {
         self.step_until.is_some_and(|until| Instant::now() >= until)
     }
 
-    /// Returns the next messages, and how many of them to take. It fetches one more, which shows
-    /// whether any follow.
-    async fn search(&self, store: &Store) -> Result<(Vec<SortKey>, usize), Error> {
-        // A claim that ends after this search could leave its message in any status.
-        let criteria = &Criteria { with_claimed: false, ..self.criteria() };
+    /// Whether the next call would get further than this one. The next step continues after a batch
+    /// that changed nothing, but a new operation would repeat that batch.
+    fn has_made_progress(&self) -> bool {
+        self.has_started_batch && (self.step_until.is_some() || self.progress.n_messages > 0)
+    }
+
+    async fn fill_queue(&mut self, store: &Store) -> Result<(), Error> {
+        let started = Instant::now();
+        let Found { messages, next_id } = self.limits.in_time(self.search(store)).await?;
+        // The next step repeats this search, so a slow one gets more time for its batches.
+        self.step_until = self.step_until.map(|until| until + 3 * started.elapsed());
+        self.next_id = next_id;
+        self.has_more = next_id.is_some();
+        self.queue = into_batches(messages);
+        Ok(())
+    }
+
+    /// Finds the messages after the last finished batch.
+    async fn search(&self, store: &Store) -> Result<Found, Error> {
+        // A claimed message matches no status here: its claim may end in any of them.
+        let criteria = &self.criteria();
         let after = &self.progress.after;
-        if self.reach.pending {
-            let found = store.next_pending(criteria, after, PENDING_AT_ONCE + 1).await?;
-            return Ok((found, PENDING_AT_ONCE));
+        if self.request.change.takes() != Takes::Dead {
+            let messages = store.next_pending(criteria, after, WAITING_PER_SEARCH + 1).await?;
+            return Ok(Found::up_to(WAITING_PER_SEARCH, messages));
         }
+
         let after = (after.destination.as_str(), after.id);
         if criteria.ids.is_some() {
-            let mut found = store.dead_among(criteria).await?;
-            found.retain(|sort_key| (sort_key.destination.as_str(), sort_key.id) > after);
-            return Ok((found, usize::MAX));
+            // Ids are looked up by the primary key, which doesn't give the order of a search.
+            let mut messages = store.dead_among(criteria).await?;
+            messages.retain(|message| (message.destination.as_str(), message.id) > after);
+            return Ok(Found { messages, next_id: None });
         }
-        Ok((store.next_dead(criteria, after, BATCH_SIZE + 1).await?, BATCH_SIZE))
+        Ok(Found::up_to(BATCH_SIZE, store.next_dead(criteria, after, BATCH_SIZE + 1).await?))
     }
 
-    /// Counts the skipped messages. That reads the whole selection and may time out, which does not
-    /// fail the operation.
-    pub(crate) async fn end(&mut self, store: &Store) {
-        // Messages that were made due still match, because their status is judged at the cutoff.
+    /// Counts the messages that still match after the last batch. That reads the whole selection and
+    /// may time out. It then returns `None`, because the operation itself has succeeded.
+    pub(crate) async fn count_skipped(&self, store: &Store) -> Option<u64> {
+        // Messages that were made due still match, because their status is judged at the cutoff. So
+        // their batches have counted the skipped ones.
         if let Some(n_locked) = self.progress.n_locked {
-            self.n_skipped = Some(n_locked);
-            return;
+            return Some(n_locked);
         }
-        let n_left = async {
-            Ok(if self.reach.pending {
-                store.count_unfinished(&self.criteria(), self.reach.to.as_deref()).await?
-            } else {
-                let left = store.count_dead(&self.criteria()).await?;
-                left.iter().map(|of| of.messages.unsigned_abs()).sum()
-            })
-        };
-        let n_left = self.limits.in_time(n_left).await;
-        self.n_skipped =
-            n_left.ok().map(|n_left| n_left.saturating_sub(self.progress.n_already_there));
+        let n_left = self.limits.in_time(self.count_left(store)).await.ok()?;
+        Some(n_left.saturating_sub(self.progress.n_already_there))
     }
 
-    /// Returns the result, and saves the position for the next step.
-    pub(crate) fn outcome(
-        self,
-        ended: Result<(), Error>,
-        next_step: Option<&mut Progress>,
-    ) -> Result<Done, Interrupted> {
-        let Self { progress, n_skipped, .. } = self;
-        let Progress { operation, n_messages, .. } = progress;
-        if let Some(next_step) = next_step {
-            *next_step = progress;
+    async fn count_left(&self, store: &Store) -> Result<u64, Error> {
+        let ChangeRequest { change, criteria, reach, .. } = self.request;
+        let with_claimed = change.reports_claimed(criteria.status);
+        let criteria = Criteria { with_claimed, ..self.criteria() };
+        if change.takes() == Takes::Dead {
+            let left = store.count_dead(&criteria).await?;
+            return Ok(left.iter().map(|count| count.messages.unsigned_abs()).sum());
         }
-        match ended {
-            Ok(()) => Ok(Done { operation, n_messages, n_skipped }),
-            Err(source) => Err(Interrupted { operation, n_messages, source }),
-        }
+        // A moved message still matches by its id, so the new destination is left out.
+        store.count_unfinished(&criteria, reach.to.as_deref()).await
     }
 
     /// With the same cutoff in every step, so that all select the same messages.
     fn criteria(&self) -> Criteria {
-        let Progress { began_us, last_id, .. } = self.progress;
-        let beginning = Cutoff { last_id: last_id.or(Some(i64::MAX)), ..Cutoff::at(began_us) };
-        self.criteria.up_to(self.criteria.cutoff.unwrap_or(beginning))
+        let criteria = &self.request.criteria;
+        criteria.up_to(criteria.cutoff.unwrap_or_else(|| self.progress.beginning()))
     }
 }
 
@@ -329,17 +344,17 @@ impl Store {
 }
 
 /// Cuts the found messages into batches, each of one destination.
-fn cut(found: Vec<SortKey>) -> VecDeque<IdBatch> {
+fn into_batches(found: Vec<SortKey>) -> VecDeque<IdBatch> {
     let mut batches: VecDeque<IdBatch> = VecDeque::new();
-    for last in found {
-        let destination = last.destination.clone();
-        let id = last.id;
+    for message in found {
+        let destination = message.destination.clone();
+        let id = message.id;
         match batches.back_mut() {
             Some(batch) if batch.destination == destination && batch.ids.len() < BATCH_SIZE => {
                 batch.ids.push(id);
-                batch.last = last;
+                batch.last = message;
             }
-            _ => batches.push_back(IdBatch { destination, ids: vec![id], last }),
+            _ => batches.push_back(IdBatch { destination, ids: vec![id], last: message }),
         }
     }
     for batch in &mut batches {
@@ -360,7 +375,7 @@ mod tests {
             ..SortKey::default()
         };
         let found = (1..=5_001).map(|id| sort_key("events", id));
-        let batches = cut(found.chain([sort_key("orders", 3)]).collect());
+        let batches = into_batches(found.chain([sort_key("orders", 3)]).collect());
         let cut: Vec<_> = batches.iter().map(|b| (b.destination.as_str(), b.ids.len())).collect();
         assert_eq!(cut, [("events", 5_000), ("events", 1), ("orders", 1)]);
         assert_eq!(batches[1].ids, [5_001]);

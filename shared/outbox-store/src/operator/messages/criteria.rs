@@ -109,24 +109,27 @@ impl Criteria {
     /// Gives them a cutoff if they have times, so that several queries select alike.
     pub(crate) async fn with_fixed_times(mut self, store: &Store) -> Result<Self, Error> {
         if self.cutoff.is_none() && self.starts().chain(self.ends()).next().is_some() {
-            self.cutoff = Some(Cutoff::at(store.now_us().await?));
+            self.cutoff = Some(Cutoff::Clock { at_us: store.now_us().await? });
         }
         Ok(self)
     }
 
     /// The time from which ages count back, in microseconds since 1970.
     pub(crate) fn now_us(&self) -> i64 {
-        self.cutoff.map_or(0, |cutoff| cutoff.at_us)
+        self.cutoff.map_or(0, Cutoff::at_us)
     }
 
     /// The parameter `$2` of `selection.sql`.
     fn filters(&self) -> Value {
         let now_us = self.now_us();
         let mut filters = self.exact_values();
-        filters.extend(self.starts().map(|(name, it)| (name.into(), it.first_us(now_us).into())));
-        filters.extend(self.ends().map(|(name, it)| (name.into(), it.last_us(now_us).into())));
+        filters.extend(
+            self.starts().map(|(name, start)| (name.into(), start.first_us(now_us).into())),
+        );
+        filters.extend(self.ends().map(|(name, end)| (name.into(), end.last_us(now_us).into())));
 
         // No uncounted message can match then, so a retry of a counted one must not exclude it.
+        // Without ids that cutoff promises nothing, and its transaction id takes no waiting message.
         let has_every_id = self.ids.is_some() && self.cutoff.is_some_and(Cutoff::has_every_id);
         if has_every_id {
             filters.remove("status");
@@ -141,27 +144,27 @@ impl Criteria {
             filters["payload_text"] = json!(text);
             filters["payload_pattern"] = json!(self.payload_pattern);
         }
-        if let Some(Cutoff { at_us, last_id, next_xid }) = self.cutoff {
-            filters["at"] = json!(at_us);
-            filters["last_id"] = json!(last_id);
-            filters["next_xid"] = json!(next_xid.filter(|_| !has_every_id));
+        if let Some(cutoff) = self.cutoff {
+            filters["at"] = json!(cutoff.at_us());
+            filters["last_id"] = json!(cutoff.last_id());
+            filters["next_xid"] = json!(cutoff.next_xid().filter(|_| !has_every_id));
         }
         filters
     }
 
     /// The filters as they were given, for `outbox.audit`.
     pub(crate) fn for_audit(&self) -> Value {
-        let mut asked = self.exact_values();
-        asked.extend(self.ids.as_ref().map(|ids| ("ids".to_owned(), json!(ids))));
-        asked.extend(self.starts().chain(self.ends()).map(|(name, when)| match when {
+        let mut filters = self.exact_values();
+        filters.extend(self.ids.as_ref().map(|ids| ("ids".to_owned(), json!(ids))));
+        filters.extend(self.starts().chain(self.ends()).map(|(name, when)| match when {
             When::Ago(age) => (format!("{name}_seconds"), age.as_secs().into()),
             When::At(ms) => (format!("{name}_ms"), ms.into()),
         }));
-        asked.into()
+        filters.into()
     }
 
     pub(crate) fn starts(&self) -> impl Iterator<Item = (&'static str, When)> {
-        given([
+        that_are_set([
             ("since", self.since),
             ("sent_since", self.sent_since),
             ("dead_after", self.dead_after),
@@ -169,7 +172,7 @@ impl Criteria {
     }
 
     pub(crate) fn ends(&self) -> impl Iterator<Item = (&'static str, When)> {
-        given([
+        that_are_set([
             ("until", self.until),
             ("sent_until", self.sent_until),
             ("dead_before", self.dead_before),
@@ -177,7 +180,7 @@ impl Criteria {
     }
 
     fn exact_values(&self) -> Map<String, Value> {
-        let texts = given([
+        let texts = that_are_set([
             ("status", self.status.map(|status| status.as_str().to_owned())),
             ("message_id", self.message_id.map(|id| id.to_string())),
             ("destination", self.destination.clone()),
@@ -186,14 +189,14 @@ impl Criteria {
             ("correlation_id", self.correlation_id.clone()),
             ("code", self.code.clone()),
         ]);
-        let numbers = given([("replay_id", self.replay_id)]);
+        let numbers = that_are_set([("replay_id", self.replay_id)]);
         (texts.map(|(name, text)| (name.to_owned(), text.into())))
             .chain(numbers.map(|(name, number)| (name.to_owned(), number.into())))
             .collect()
     }
 }
 
-fn given<T, const N: usize>(
+fn that_are_set<T, const N: usize>(
     filters: [(&'static str, Option<T>); N],
 ) -> impl Iterator<Item = (&'static str, T)> {
     filters.into_iter().filter_map(|(name, value)| Some((name, value?)))
@@ -226,7 +229,7 @@ impl Store {
     pub async fn select<T: FromRows>(
         &self,
         criteria: &Criteria,
-        (file, own): Statement<'_>,
+        (file, own_values): Statement<'_>,
     ) -> Result<T, Error> {
         let filters = Box::pin(criteria.clone().with_fixed_times(self)).await?.filters();
         // These sections need privileges that other queries do without.
@@ -237,7 +240,7 @@ impl Store {
                 text = section.fill("");
             }
         }
-        let all = [params![criteria.ids, filters], own].concat();
+        let all = [params![criteria.ids, filters], own_values].concat();
         self.guarded((&text, &all)).await
     }
 }
@@ -250,7 +253,7 @@ mod tests {
     fn ages_count_back_from_the_cutoff_and_never_before_1970() {
         let start = |age| {
             let criteria = Criteria { dead_after: Some(When::Ago(age)), ..Criteria::default() };
-            criteria.up_to(Cutoff::at(9_000_000)).filters()["dead_after"].clone()
+            criteria.up_to(Cutoff::Clock { at_us: 9_000_000 }).filters()["dead_after"].clone()
         };
         assert_eq!(start(Duration::from_secs(2)), 7_000_000);
         assert_eq!(start(Duration::MAX), 0);

@@ -1,51 +1,103 @@
 //! The moment of a count. A change that follows takes only what the count could see.
 
-use macro_rules_attribute::derive;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
-use crate::statement::{FromRow, sql};
+use crate::statement::{Row, sql};
 use crate::store::Store;
 
-/// No transaction has this id. A release that doesn't know its meaning takes no waiting message.
+/// Stands in the text for [`Cutoff::CountedEveryId`], in place of a transaction id. No transaction
+/// has this id, so a release that doesn't know its meaning takes no waiting message.
 const EVERY_ID: i64 = 0;
 
-/// `selection.sql` says what each part leaves out. In JSON it is one string, because JavaScript
-/// would round a large id.
+/// What a selection leaves out because it came later. `selection.sql` has the conditions.
+///
+/// In every case, `at_us` is the database's time in microseconds since 1970, and `last_id` the
+/// highest id of a message at that time.
+///
+/// In JSON it is one string, because JavaScript would round a large id. Only the two cases of a
+/// count are read from JSON.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
-pub struct Cutoff {
-    /// The database's time, in microseconds since 1970.
-    pub at_us: i64,
-    /// The highest id of a message.
-    pub last_id: Option<i64>,
-    /// No transaction from this one on had committed.
-    pub next_xid: Option<i64>,
+pub enum Cutoff {
+    /// Leaves nothing out. It only fixes the time from which ages count back, and at which a
+    /// message is judged to be due.
+    Clock { at_us: i64 },
+    /// Also leaves out the messages that have died since.
+    DeadBy { at_us: i64 },
+    /// Also leaves out those that have arrived since.
+    ArrivedBy { at_us: i64, last_id: i64 },
+    /// Also leaves out the waiting messages that were written since, by the transaction `next_xid`
+    /// or a later one. They may have been redriven, moved or rescheduled into the selection.
+    Counted { at_us: i64, last_id: i64, next_xid: i64 },
+    /// After a count that has found every id that it was given. No other message can match, so a
+    /// counted one is taken even if a retry has changed its row, its status or its code.
+    CountedEveryId { at_us: i64, last_id: i64 },
 }
 
 impl Cutoff {
-    /// Only a time.
-    pub fn at(at_us: i64) -> Self {
-        Self { at_us, last_id: None, next_xid: None }
+    /// The database's time, in microseconds since 1970.
+    pub fn at_us(self) -> i64 {
+        match self {
+            Self::Clock { at_us }
+            | Self::DeadBy { at_us }
+            | Self::ArrivedBy { at_us, .. }
+            | Self::Counted { at_us, .. }
+            | Self::CountedEveryId { at_us, .. } => at_us,
+        }
+    }
+
+    /// The highest id that may match.
+    pub fn last_id(self) -> Option<i64> {
+        match self {
+            Self::Clock { .. } => None,
+            // `selection.sql` compares the time of death only if it gets a last id.
+            Self::DeadBy { .. } => Some(i64::MAX),
+            Self::ArrivedBy { last_id, .. }
+            | Self::Counted { last_id, .. }
+            | Self::CountedEveryId { last_id, .. } => Some(last_id),
+        }
+    }
+
+    /// The cutoff for the count's own query. It doesn't ask which rows were written since, so that
+    /// any reader may run it.
+    #[must_use]
+    pub fn while_counting(self) -> Self {
+        match self {
+            Self::Counted { at_us, last_id, .. } => Self::ArrivedBy { at_us, last_id },
+            other => other,
+        }
     }
 
     /// The cutoff of a count that has found every id that it was given.
     #[must_use]
     pub fn with_every_id(self) -> Self {
-        Self { next_xid: Some(EVERY_ID), ..self }
+        match self {
+            Self::Counted { at_us, last_id, .. } => Self::CountedEveryId { at_us, last_id },
+            other => other,
+        }
     }
 
     /// Whether the count has found every id that it was given.
     pub fn has_every_id(self) -> bool {
-        self.next_xid == Some(EVERY_ID)
+        matches!(self, Self::CountedEveryId { .. })
+    }
+
+    /// The first transaction whose writes leave a waiting message out.
+    pub(crate) fn next_xid(self) -> Option<i64> {
+        match self {
+            Self::Counted { next_xid, .. } => Some(next_xid),
+            Self::CountedEveryId { .. } => Some(EVERY_ID),
+            Self::Clock { .. } | Self::DeadBy { .. } | Self::ArrivedBy { .. } => None,
+        }
     }
 }
 
 impl From<Cutoff> for String {
-    fn from(Cutoff { at_us, last_id, next_xid }: Cutoff) -> Self {
-        let parts = [Some(at_us), last_id, next_xid].into_iter().map_while(|part| part);
-        parts.map(|part| part.to_string()).collect::<Vec<_>>().join(":")
+    fn from(cutoff: Cutoff) -> Self {
+        let parts = [Some(cutoff.at_us()), cutoff.last_id(), cutoff.next_xid()];
+        parts.iter().flatten().map(i64::to_string).collect::<Vec<_>>().join(":")
     }
 }
 
@@ -55,8 +107,11 @@ impl TryFrom<String> for Cutoff {
     fn try_from(text: String) -> Result<Self, Self::Error> {
         let parts: Result<Vec<i64>, _> = text.split(':').map(str::parse).collect();
         match parts.as_deref() {
-            Ok(&[at_us, last_id, next_xid]) if at_us >= 0 && next_xid >= 0 => {
-                Ok(Self { at_us, last_id: Some(last_id), next_xid: Some(next_xid) })
+            Ok(&[at_us @ 0..=i64::MAX, last_id, EVERY_ID]) => {
+                Ok(Self::CountedEveryId { at_us, last_id })
+            }
+            Ok(&[at_us @ 0..=i64::MAX, last_id, next_xid @ 1..=i64::MAX]) => {
+                Ok(Self::Counted { at_us, last_id, next_xid })
             }
             _ => Err("`counted` takes the value from the reply to a dry run"),
         }
@@ -67,7 +122,12 @@ impl TryFrom<String> for Cutoff {
 impl Store {
     /// The cutoff for a count that starts now.
     pub async fn cutoff(&self) -> Result<Cutoff, Error> {
-        self.guarded(sql!("cutoff.sql")).await
+        let row: Row = self.guarded(sql!("cutoff.sql")).await?;
+        Ok(Cutoff::Counted {
+            at_us: row.get("at_us"),
+            last_id: row.get("last_id"),
+            next_xid: row.get("next_xid"),
+        })
     }
 
     /// The database's time, in milliseconds since 1970.
@@ -75,8 +135,26 @@ impl Store {
         Ok(self.now_us().await? / 1_000)
     }
 
-    /// The same in microseconds.
+    /// The database's time, in microseconds since 1970.
     pub(crate) async fn now_us(&self) -> Result<i64, Error> {
         self.query(sql!("now.sql")).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A program and an admin function of different releases pass this text to each other.
+    #[test]
+    fn the_cutoff_of_a_count_has_the_released_text() {
+        let counted = Cutoff::Counted { at_us: 9, last_id: 7, next_xid: 3 };
+        for (cutoff, text) in [(counted, "9:7:3"), (counted.with_every_id(), "9:7:0")] {
+            assert_eq!(String::from(cutoff), text);
+            assert_eq!(Cutoff::try_from(text.to_owned()), Ok(cutoff));
+        }
+        for wrong in ["9", "9:7", "9:7:3:1", "-9:7:3", "-9:7:0", "9:7:-3"] {
+            assert!(Cutoff::try_from(wrong.to_owned()).is_err(), "{wrong}");
+        }
     }
 }

@@ -89,15 +89,15 @@ impl Store {
         Ok(counts)
     }
 
-    /// Up to `n_most` selected dead messages after that destination and id, in that order.
+    /// Up to `limit` selected dead messages after that destination and id, in that order.
     pub(crate) async fn next_dead(
         &self,
         criteria: &Criteria,
         (destination, id): (&str, i64),
-        n_most: usize,
+        limit: usize,
     ) -> Result<Vec<SortKey>, Error> {
-        let n_most = i64::try_from(n_most).unwrap_or(i64::MAX);
-        let next = sql!("next_dead.sql", destination, id, n_most);
+        let limit = i64::try_from(limit).unwrap_or(i64::MAX);
+        let next = sql!("next_dead.sql", destination, id, limit);
         Ok(sort_keys(self.select(criteria, next).await?))
     }
 

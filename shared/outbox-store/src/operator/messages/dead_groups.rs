@@ -10,7 +10,7 @@ use crate::statement::{FromRows, sql};
 use crate::store::Store;
 
 /// A cold disk takes about three seconds for this many table pages.
-const MOST_PAGES: i64 = 6_000;
+const MAX_PAGES: i64 = 6_000;
 
 impl Store {
     /// Counts dead messages by destination and code, largest count first. Also returns whether the
@@ -21,7 +21,7 @@ impl Store {
         destination: Option<&str>,
     ) -> Result<(Vec<DeadCount>, bool), Error> {
         let rows: Vec<Row> = self
-            .guarded(sql!("dead_groups.sql", destination, i64::from(COUNTED_ROWS), MOST_PAGES))
+            .guarded(sql!("dead_groups.sql", destination, i64::from(COUNTED_ROWS), MAX_PAGES))
             .await?;
         let is_partial = rows.iter().any(|row| row.get("is_partial"));
         Ok((Vec::from_rows(rows), is_partial))

@@ -1,12 +1,13 @@
-//! Discard: deletes dead or pending messages for good, at an operator's request.
+//! Discard: deletes dead or waiting messages for good, at an operator's request.
+//!
+//! The search for a batch locks nothing, so both statements check each row again under its lock.
 
 use crate::error::Error;
-use crate::operator::messages::batches::{Batches, Done, IdBatch, Interrupted, Progress, Reach};
-use crate::operator::messages::criteria::Criteria;
+use crate::operator::messages::batches::{BatchResult, Batches, IdBatch};
+use crate::operator::messages::change::{ChangeRequest, Takes};
 use crate::operator::messages::dead::Selection;
 use crate::statement::sql;
 use crate::store::Store;
-use crate::time_limits::TimeLimits;
 
 /// An operator's request to discard messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,46 +21,28 @@ pub struct Discard {
 }
 
 impl Store {
-    /// Discards batch after batch. With `progress` it does one step from there, and updates it.
-    /// `criteria` takes the place of the request's released `selection`.
-    #[doc(hidden)]
-    pub async fn run_discard(
+    pub(super) async fn discard_dead(
         &self,
-        discard: &Discard,
-        criteria: &Criteria,
-        reach: &Reach,
-        limits: TimeLimits,
-        progress: Option<&mut Progress>,
-    ) -> Result<Done, Interrupted> {
-        let reach = Reach { to: None, ..*reach };
-        let mut batches = Batches::new(criteria, &reach, limits, progress.as_deref());
-        let ended = Box::pin(self.discard_all(discard, &mut batches)).await;
-        batches.outcome(ended, progress)
-    }
-
-    async fn discard_all(&self, discard: &Discard, batches: &mut Batches<'_>) -> Result<(), Error> {
-        batches.begin(self).await?;
-        while let Some(batch) = batches.next(self).await? {
-            let n_messages = self.discard_batch(discard, batches, &batch).await?;
-            batches.progress.pass(batch, n_messages);
-        }
-        batches.end(self).await;
-        Ok(())
-    }
-
-    async fn discard_batch(
-        &self,
-        discard: &Discard,
         batches: &Batches<'_>,
         batch: &IdBatch,
-    ) -> Result<i64, Error> {
+    ) -> Result<BatchResult, Error> {
+        let ChangeRequest { actor, reason, .. } = batches.request;
+        // Somebody may have redriven a message since the search. If it has died again, it stays.
+        let dead_until = batches.progress.began_us;
         let for_audit = batches.for_audit();
-        let Discard { actor, reason, .. } = discard;
-        let statement = if batches.reach.pending {
-            sql!("discard_pending.sql", batch.ids, batches.reach.tried, actor, for_audit, reason)
-        } else {
-            sql!("discard.sql", batch.ids, batches.progress.began_us, actor, for_audit, reason)
-        };
-        batches.limits.in_time(self.guarded(statement)).await
+        let discard = sql!("discard.sql", batch.ids, dead_until, actor, for_audit, reason);
+        Ok(BatchResult::new(self.guarded(discard).await?))
+    }
+
+    pub(super) async fn discard_waiting(
+        &self,
+        batches: &Batches<'_>,
+        batch: &IdBatch,
+    ) -> Result<BatchResult, Error> {
+        let ChangeRequest { change, actor, reason, .. } = batches.request;
+        let with_tried = change.takes() == Takes::Unclaimed;
+        let for_audit = batches.for_audit();
+        let discard = sql!("discard_pending.sql", batch.ids, with_tried, actor, for_audit, reason);
+        Ok(BatchResult::new(self.guarded(discard).await?))
     }
 }

@@ -47,6 +47,7 @@ impl Store {
         Ok(self.count_pending(&selection.into(), tried).await?.by_destination)
     }
 
+    /// Counts the waiting messages that a change would take, and those that it would leave out.
     #[doc(hidden)]
     pub async fn count_pending(
         &self,
@@ -83,16 +84,16 @@ impl Store {
         self.select(criteria, sql!("pending_summary.sql", tried)).await
     }
 
-    /// Up to `n_most` selected unfinished messages after that position.
+    /// Up to `limit` selected unfinished messages after that position.
     pub(crate) async fn next_pending(
         &self,
         criteria: &Criteria,
         after: &SortKey,
-        n_most: usize,
+        limit: usize,
     ) -> Result<Vec<SortKey>, Error> {
-        let n_most = i64::try_from(n_most).unwrap_or(i64::MAX);
+        let limit = i64::try_from(limit).unwrap_or(i64::MAX);
         let next =
-            sql!("next_pending.sql", after.destination, after.message_group, after.id, n_most);
+            sql!("next_pending.sql", after.destination, after.message_group, after.id, limit);
         self.select(criteria, next).await
     }
 }

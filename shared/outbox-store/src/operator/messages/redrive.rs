@@ -1,18 +1,18 @@
 //! Redrive: makes dead messages pending again (`redrive.sql`), makes waiting ones due
 //! (`send_now.sql`), or moves messages to another destination (`reroute.sql`).
 //!
-//! The statements are beside this file. They get a batch of ids at a time, and check each row again
-//! under its lock.
+//! The search for a batch locks nothing, so these statements check each row again under its lock.
 
 use std::num::NonZeroU32;
 
+use serde_json::Value;
+
 use crate::error::Error;
-use crate::operator::messages::batches::{Batches, Done, IdBatch, Interrupted, Progress, Reach};
-use crate::operator::messages::criteria::Criteria;
+use crate::operator::messages::batches::{BatchResult, Batches, Done, IdBatch};
+use crate::operator::messages::change::{ChangeRequest, Takes};
 use crate::operator::messages::dead::Selection;
-use crate::statement::sql;
+use crate::statement::{Param, Row, params, sql};
 use crate::store::Store;
-use crate::time_limits::TimeLimits;
 
 /// An operator's request to redrive messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,105 +42,128 @@ pub struct Rerouted {
 }
 
 impl Store {
-    /// Redrives batch after batch. With `progress` it does one step from there, and updates it.
-    /// `criteria` takes the place of the request's released `selection`.
-    #[doc(hidden)]
-    pub async fn run_redrive(
+    pub(super) async fn redrive_dead(
         &self,
-        redrive: &Redrive,
-        criteria: &Criteria,
-        reach: &Reach,
-        limits: TimeLimits,
-        progress: Option<&mut Progress>,
-    ) -> Result<Rerouted, Interrupted> {
-        let mut batches = Batches::new(criteria, reach, limits, progress.as_deref());
-        let ended = Box::pin(self.redrive_all(redrive, &mut batches)).await;
-        let n_already_there = batches.progress.n_already_there;
-        Ok(Rerouted { n_already_there, done: batches.outcome(ended, progress)? })
-    }
-
-    async fn redrive_all(&self, redrive: &Redrive, batches: &mut Batches<'_>) -> Result<(), Error> {
-        batches.begin(self).await?;
-        while let Some(batch) = batches.next(self).await? {
-            if batches.sends_now() {
-                let (for_audit, Redrive { actor, reason, .. }) = (batches.for_audit(), redrive);
-                let send_now = sql!("send_now.sql", batch.ids, actor, for_audit, reason);
-                let (n_messages, n_locked): (i64, i64) =
-                    batches.limits.in_time(self.guarded(send_now)).await?;
-                batches.progress.pass(batch, n_messages);
-                *batches.progress.n_locked.get_or_insert(0) += n_locked.unsigned_abs();
-            } else {
-                let (n_messages, n_already_there) =
-                    self.redrive_batch(redrive, batches, &batch).await?;
-                batches.progress.pass(batch, n_messages);
-                batches.progress.n_already_there += n_already_there.unsigned_abs();
-            }
-        }
-        batches.end(self).await;
-        Ok(())
-    }
-
-    /// Returns how many messages it changed, and how many the new destination already has. A dead
-    /// message with a new destination is moved and then redriven, in one transaction.
-    async fn redrive_batch(
-        &self,
-        redrive: &Redrive,
         batches: &Batches<'_>,
         batch: &IdBatch,
-    ) -> Result<(i64, i64), Error> {
-        let reach = batches.reach;
-        let to = reach.to.as_deref();
-        let rate = redrive.rate.map(|rate| i32::try_from(rate.get()).unwrap_or(i32::MAX));
-        let n_before = batches.progress.n_before(batch);
+    ) -> Result<BatchResult, Error> {
+        let values = RedriveValues::new(batches, batch);
+        Ok(BatchResult::new(self.guarded((REDRIVE, &values.for_redrive())).await?))
+    }
+
+    /// Moves and redrives in one transaction, so that no relay sends a message to its old
+    /// destination, and none is left dead in the new one.
+    pub(super) async fn move_dead(
+        &self,
+        batches: &Batches<'_>,
+        batch: &IdBatch,
+    ) -> Result<BatchResult, Error> {
+        let values = RedriveValues::new(batches, batch);
+        let (for_reroute, for_redrive) = (values.for_reroute(), values.for_redrive());
+        let [moved, redriven] =
+            self.guarded_each([(REROUTE, &for_reroute), (REDRIVE, &for_redrive)]).await?;
+        Ok(BatchResult {
+            already_there: moved[0].get("n_there"),
+            ..BatchResult::new(redriven[0].get("n_messages"))
+        })
+    }
+
+    pub(super) async fn move_waiting(
+        &self,
+        batches: &Batches<'_>,
+        batch: &IdBatch,
+    ) -> Result<BatchResult, Error> {
+        let values = RedriveValues::new(batches, batch);
+        let moved: Row = self.guarded((REROUTE, &values.for_reroute())).await?;
+        Ok(BatchResult {
+            already_there: moved.get("n_there"),
+            ..BatchResult::new(moved.get("n_messages"))
+        })
+    }
+
+    pub(super) async fn send_now(
+        &self,
+        batches: &Batches<'_>,
+        batch: &IdBatch,
+    ) -> Result<BatchResult, Error> {
+        let ChangeRequest { actor, reason, .. } = batches.request;
+        let for_audit = batches.for_audit();
+        let send_now = sql!("send_now.sql", batch.ids, actor, for_audit, reason);
+        let (n_messages, n_locked) = self.guarded(send_now).await?;
+        Ok(BatchResult { locked: Some(n_locked), ..BatchResult::new(n_messages) })
+    }
+}
+
+const REDRIVE: &str = include_str!("redrive.sql");
+const REROUTE: &str = include_str!("reroute.sql");
+
+/// The parameters of `redrive.sql` and `reroute.sql` for one batch.
+struct RedriveValues<'a> {
+    request: &'a ChangeRequest,
+    batch: &'a IdBatch,
+    began_us: i64,
+    /// Makes `reroute.sql` take dead messages instead of waiting ones.
+    dead_until: Option<i64>,
+    with_tried: bool,
+    /// The messages' destination after the change.
+    destination: &'a str,
+    rate: Option<i32>,
+    /// The rate goes on where the destination's last batch ended.
+    n_before: i64,
+    for_audit: Value,
+}
+
+impl<'a> RedriveValues<'a> {
+    fn new(batches: &Batches<'a>, batch: &'a IdBatch) -> Self {
+        let request = batches.request;
+        let began_us = batches.progress.began_us;
+        let takes = request.change.takes();
+        let rate = request.rate.map(|rate| i32::try_from(rate.get()).unwrap_or(i32::MAX));
 
         let mut for_audit = batches.for_audit();
         if let Some(rate) = rate {
             for_audit["rate"] = rate.into();
         }
-        // The command that finishes the redrive needs this too.
-        if redrive.new_dedup_id && for_audit.get("next_id").is_some() {
+        // After an interruption, `status` builds the command for the rest from this row.
+        if request.new_dedup_id && for_audit.get("next_id").is_some() {
             for_audit["new_dedup_id"] = true.into();
         }
 
-        let destination = to.unwrap_or(&batch.destination);
-        let dead_until = (!reach.pending).then_some(batches.progress.began_us);
-        let Redrive { new_dedup_id, actor, reason, .. } = redrive;
-        let (ids, began_us) = (&batch.ids, batches.progress.began_us);
-        let reroute = sql!(
-            "reroute.sql",
-            ids,
-            destination,
-            dead_until,
-            reach.tried,
-            actor,
-            for_audit,
-            reason
-        );
-        let revive = sql!(
-            "redrive.sql",
-            ids,
+        Self {
+            request,
+            batch,
             began_us,
+            dead_until: (takes == Takes::Dead).then_some(began_us),
+            with_tried: takes == Takes::Unclaimed,
+            destination: request.reach.to.as_deref().unwrap_or(&batch.destination),
             rate,
-            n_before,
-            new_dedup_id,
-            actor,
+            n_before: batches.progress.n_before(batch),
             for_audit,
-            reason,
-            to
-        );
+        }
+    }
 
-        let statements = match (reach.pending, to) {
-            (true, _) => vec![reroute],
-            (false, Some(_)) => vec![reroute, revive],
-            (false, None) => vec![revive],
-        };
-        let batch = self.guarded_all(&statements);
-        let answers = batches.limits.in_time(batch).await?;
+    fn for_reroute(&self) -> Vec<Param<'_>> {
+        let ChangeRequest { actor, reason, .. } = self.request;
+        let Self { batch, destination, dead_until, with_tried, for_audit, .. } = self;
+        params![batch.ids, *destination, *dead_until, *with_tried, *actor, *for_audit, *reason]
+            .to_vec()
+    }
 
-        let first = &answers[0][0];
-        let last = &answers[answers.len() - 1][0];
-        let is_rerouted = reach.pending || to.is_some();
-        let n_already_there = if is_rerouted { first.get("n_there") } else { 0 };
-        Ok((last.get("n_messages"), n_already_there))
+    fn for_redrive(&self) -> Vec<Param<'_>> {
+        let ChangeRequest { reach, new_dedup_id, actor, reason, .. } = self.request;
+        let Self { batch, began_us, rate, n_before, for_audit, .. } = self;
+        // With `to`, it takes only the messages that were moved. The others must stay dead.
+        params![
+            batch.ids,
+            *began_us,
+            *rate,
+            *n_before,
+            *new_dedup_id,
+            *actor,
+            *for_audit,
+            *reason,
+            reach.to
+        ]
+        .to_vec()
     }
 }

@@ -1,0 +1,55 @@
+//! Runs a redrive or a discard: one statement for each batch, chosen by the kind of change.
+
+use crate::error::Error;
+use crate::operator::messages::batches::{Batches, Done, Interrupted, Progress};
+use crate::operator::messages::change::{Change, ChangeRequest, Takes};
+use crate::operator::messages::redrive::Rerouted;
+use crate::store::Store;
+use crate::time_limits::TimeLimits;
+
+impl Store {
+    /// Makes the change, batch after batch. With `progress` it does one step from there, and
+    /// updates it.
+    #[doc(hidden)]
+    pub async fn run_change(
+        &self,
+        request: &ChangeRequest,
+        limits: TimeLimits,
+        progress: Option<&mut Progress>,
+    ) -> Result<Rerouted, Interrupted> {
+        let mut batches = Batches::new(request, limits, progress.as_deref());
+        let ended = Box::pin(self.change_all(&mut batches)).await;
+        // The position is saved after a failure too, because the finished batches stay committed.
+        if let Some(progress) = progress {
+            progress.clone_from(&batches.progress);
+        }
+
+        let Progress { operation, n_messages, n_already_there, .. } = batches.progress;
+        match ended {
+            Ok(n_skipped) => {
+                Ok(Rerouted { done: Done { operation, n_messages, n_skipped }, n_already_there })
+            }
+            Err(source) => Err(Interrupted { operation, n_messages, source }),
+        }
+    }
+
+    /// Returns how many matching messages it skipped, if they could be counted.
+    async fn change_all(&self, batches: &mut Batches<'_>) -> Result<Option<u64>, Error> {
+        batches.begin(self).await?;
+        while let Some(batch) = batches.next(self).await? {
+            let statement = async {
+                match batches.request.change {
+                    Change::Redrive => self.redrive_dead(batches, &batch).await,
+                    Change::Move(Takes::Dead) => self.move_dead(batches, &batch).await,
+                    Change::Move(_) => self.move_waiting(batches, &batch).await,
+                    Change::SendNow => self.send_now(batches, &batch).await,
+                    Change::Discard(Takes::Dead) => self.discard_dead(batches, &batch).await,
+                    Change::Discard(_) => self.discard_waiting(batches, &batch).await,
+                }
+            };
+            let result = batches.limits.in_time(statement).await?;
+            batches.progress.record(batch, result);
+        }
+        Ok(batches.count_skipped(self).await)
+    }
+}
