@@ -24,8 +24,8 @@ test("a message's page shows its problem, and a copied command is exact whatever
     await ada.sees(`t #${id} to`);
     const problem = ada.page.getByRole("list", { name: "Problems" });
     await problem.getByText("31 waiting").waitFor();
-    const [show, resume, ...others] = await problem.locator("code").allTextContents();
-    assert.deepEqual([show, others], [`outbox show ${id}`, []]);
+    const [resume, ...others] = await problem.locator("code").allTextContents();
+    assert.deepEqual(others, []);
     await problem.getByRole("button").last().click();
     await ada.sees("Copied");
     assert.equal(await ada.page.evaluate("navigator.clipboard.readText()"), resume);
@@ -61,4 +61,48 @@ test("a failing message says since when, and backticks in its advice become code
   assert.equal(await ada.copies("the command"), command);
   await ada.inspects("failing");
   await ada.page.unrouteAll({ behavior: "ignoreErrors" });
+});
+
+test("a message's page gives its advice once, in one form of times and counts, and a copy moves no button", async (t) => {
+  const shop = outbox(t);
+  shop.sql(`
+    INSERT INTO outbox.message (destination, message_type, payload, created_at)
+    SELECT CASE n WHEN 1 THEN 'emails' WHEN 2 THEN 'orders' ELSE 'search' END, 't', '{}', now() - interval '1 hour'
+    FROM generate_series(1, 1502) AS n;
+    UPDATE outbox.message SET dead_at = now(), dead_reason = 'defect', last_error_code = 'too_large' WHERE id <> 2;
+    UPDATE outbox.message SET first_failed_at = created_at, available_at = now() + interval '1 hour', last_error_code = 'AccessDenied' WHERE id = 2`);
+  const link = await shop.ui().link();
+  const ada = await visit(t, link, 390);
+  const { page } = ada;
+  await ada.sees(/^1,500 dead$/);
+
+  for (const id of [1, 2]) {
+    await page.goto(new URL(`#/message?id=${id}`, link).href);
+    await ada.sees(`t #${id} to`);
+    const cure = page.locator('dt:text-is("What to do") + dd');
+    const text = await page.getByRole("main").innerText();
+    assert.equal(text.split((await cure.innerText()).slice(1, 40)).length, 2, text);
+    assert.doesNotMatch(text, /outbox show|\dT\d\d:/);
+    assert.ok((await cure.boundingBox()).width > 300);
+  }
+  await ada.sees(/Its next attempt, at [\d-]+ [\d:.]+ UTC/);
+  await ada.inspects("advice-once");
+
+  const problem = { code: "other", title: "Two commands", text: "", next: "run `outbox ui` or `outbox tail`" };
+  await page.route("**/command", async (route) => {
+    if (route.request().postDataJSON().command !== "status") return route.fallback();
+    await route.fulfill({ json: { ...(await (await route.fetch()).json()), problems: [problem] } });
+  });
+  await ada.follows("Overview");
+  await ada.sees("Two commands");
+  const [first, second] = await page.getByRole("button", { name: "Copy the command" }).all();
+  const before = await second.boundingBox();
+  await first.click();
+  await ada.sees("Copied");
+  assert.deepEqual(await second.boundingBox(), before);
+  await ada.inspects("copied");
+  await second.click();
+  await second.locator("..").getByText("Copied").waitFor();
+  assert.equal(await page.evaluate("navigator.clipboard.readText()"), "outbox tail");
+  await page.unrouteAll({ behavior: "ignoreErrors" });
 });

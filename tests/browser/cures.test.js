@@ -119,7 +119,7 @@ test("an hour of traffic shows in the charts, beside the one problem", async (t)
     INSERT INTO outbox.run (function, run_by, started_at, ended_at, report)
     SELECT 'relay', 'shop-relay', ended_at - interval '59 s', ended_at, jsonb_build_object(
         'dispatched', (5200 + 1500 * sin(n / 7.0) + 500 * sin(n * 1.7))::int, 'retried', CASE WHEN n IN (23, 24) THEN 30 - n ELSE 0 END,
-        'dead', CASE n WHEN 8 THEN 3 ELSE 0 END, 'oldest_due_seconds', CASE WHEN n IN (23, 24) THEN 28 - n ELSE 1 END)
+        'dead', CASE n WHEN 8 THEN 3 ELSE 0 END, 'oldest_due_seconds', CASE WHEN n IN (23, 24) THEN 500 - 19 * n ELSE 3 + n * 7 % 5 END)
     FROM generate_series(60, 0, -1) AS n, LATERAL (SELECT now() - n * interval '1 minute') AS run (ended_at);
     SELECT outbox.record_run('purge', 'shop-purge', 900, NULL, '{"purged": 310000}');
     ${enqueued("orders", 41)} ${enqueued("search", 12)} ${enqueued("billing", 6)} ${enqueued("emails", 1280, { available_at: NEXT_WEEK })}
@@ -127,6 +127,12 @@ test("an hour of traffic shows in the charts, beside the one problem", async (t)
     ${enqueued("emails", 3, { dead_at: "now() - interval '8 minutes'", dead_reason: "'defect'", last_error_code: "'too_large'" })}`);
   const ada = await visit(t, await shop.ui().link());
   for (const text of ["1 problem", /Sent 3\d\d,\d{3}/, "Failed attempts 16", "shop-search"]) await ada.sees(text);
+  await ada.sees("Oldest due when a run ended up to 63 s");
   await ada.inspects("ordinary-day");
+
+  // No relay runs here, so the due messages have grown older than the chart says.
+  shop.sql("UPDATE outbox.message SET created_at = now() WHERE dead_at IS NULL");
+  await ada.page.reload();
+  for (const text of ["up to 63 s", "shop-search"]) await ada.sees(text);
   await ada.pictures("console", 850);
 });

@@ -1,6 +1,7 @@
 // The search page itself: its bar, tabs and chips, the list, and the keyboard.
 
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import { test } from "node:test";
 import { outbox, visit } from "./stage.js";
 
@@ -121,4 +122,85 @@ test("the keyboard reaches the search and its first row, and ages ignore the bro
 
   for (const key of ["Tab", "Enter", "Tab"]) await page.keyboard.press(key);
   assert.equal(await focused(page), "Tick #1");
+});
+
+test("an id in the wrong place, a malformed id and a wrong time each say what to correct", async (t) => {
+  const ada = await searchPage(t);
+  const { page } = ada;
+  const opens = (address) => page.goto(new URL(address, page.url()).href);
+  await ada.follows("order.placed.v1 #60");
+  const id = await page.locator('dt:text-is("Message id") + dd').textContent();
+
+  await ada.follows("Search");
+  await ada.types("Payload contains", `${id} `);
+  await ada.presses("Search");
+  await ada.sees("This search reads only payloads");
+  await ada.inspects("id-as-payload");
+  await ada.follows("message id");
+  await ada.sees("1 message found");
+  assert.equal(await page.getByRole("note").count(), 0);
+
+  const ofAws = randomUUID();
+  await opens(`#/search?message_id=${ofAws}`);
+  await ada.sees(/Is this AWS's id\? .* attribute message_id/);
+  await opens(`#/message?id=${ofAws}`);
+  await ada.sees(/is not in the outbox: .*(AWS|SQS)/);
+
+  for (const [address, error] of [
+    ["#/search?message_id=order-42", "The message id must be a UUID"],
+    ["#/search?replay_id=last", "The replay's id must be a whole number"],
+  ]) {
+    await opens(address);
+    await ada.sees(error);
+  }
+
+  await opens("#/search?destination=orders");
+  await ada.sees("24 messages found");
+  await ada.filters({ "Enqueued since": "teatime" });
+  await ada.presses("Search");
+  await ada.sees('"teatime" is not allowed');
+  await page.getByLabel("Enqueued since", { exact: true }).fill("1day");
+  await ada.inspects("wrong-time");
+  await ada.presses("Search");
+  await ada.sees("24 messages found");
+  assert.equal(await page.getByRole("button", { name: "Filters" }).getAttribute("aria-expanded"), "false");
+});
+
+test("a phone shows two rows of tabs, whole words and short chips, and no action for a state that no message has", async (t) => {
+  const shop = outbox(t);
+  const words = ["customer.", "subscription.", "trial_", "will_", "end.", "acknowledged.", "v1"];
+  shop.sql(`
+    INSERT INTO outbox.message (destination, message_type, payload, available_at)
+    SELECT 'orders', '${words.join("")}', '{}', CASE WHEN n % 2 = 0 THEN now() + interval '1 day' END FROM generate_series(1, 4000) AS n`);
+  const ada = await visit(t, await shop.ui().link(), 390, 844);
+  const { page } = ada;
+  await ada.follows("Search");
+  for (const text of ["Scheduled 2,000", "50 messages so far"]) await ada.sees(text);
+  for (const nav of await page.getByRole("navigation").all()) {
+    const middles = await nav.getByRole("link").evaluateAll((tabs) => tabs.map((tab) => tab.offsetTop + tab.offsetHeight / 2));
+    assert.equal(middles.filter((middle, n) => n > 0 && middle - middles[n - 1] > 10).length, 1, "one line break");
+  }
+  const nLinesOfWords = await page.locator("#message-4000").evaluate((link) =>
+    [...link.childNodes]
+      .filter((node) => /[a-z]/.test(node.nodeValue ?? ""))
+      .map((node) => {
+        const range = new Range();
+        range.selectNode(node);
+        return range.getClientRects().length;
+      }),
+  );
+  assert.deepEqual(nLinesOfWords, Array(words.length).fill(1));
+
+  await ada.ticks("All matches");
+  await ada.sees("50+ ticked");
+  assert.equal(await page.getByRole("button", { name: "Discard dead messages" }).count(), 0);
+  shop.sql("UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused' WHERE id = 1");
+  await page.getByRole("button", { name: "Discard dead messages" }).waitFor();
+
+  const group = "customer-".repeat(14);
+  await page.goto(new URL(`#/search?group=${group}`, page.url()).href);
+  assert.ok((await page.getByTitle(group).boundingBox()).height < 30);
+  await ada.inspects("long-chip");
+  await ada.presses("Remove Group");
+  await ada.sees("50 messages so far");
 });

@@ -130,7 +130,8 @@ test("a redrive says that its messages wait, died again, or were sent", async (t
 
   // They die before the page has the redrive's reply.
   await ada.page.route("**/command", async (route) => {
-    if (route.request().postDataJSON().command !== "redrive") return route.fallback();
+    const { command, dry_run } = route.request().postDataJSON();
+    if (command !== "redrive" || dry_run) return route.fallback();
     const response = await route.fetch();
     await shop.relay(destinations, "--until-drained").ended;
     await route.fulfill({ response });
@@ -139,15 +140,18 @@ test("a redrive says that its messages wait, died again, or were sent", async (t
   await ada.sees(/^37 dead again \(payload_not_json\)0 sent$/);
   await ada.sees("37 dead, the oldest");
   await ada.inspects("dead-again");
-  await ada.pictures("console-dead", 530);
   await ada.page.unrouteAll();
 
   await redrive();
   await ada.sees(/^0 sent37 still waiting$/);
   await ada.follows("37 still waiting");
+  await ada.sees("Count by type");
+  await ada.follows("Dead letters");
   await shop.relay({ emails: destinations.emails.target }, "--until-drained").ended;
   await ada.sees(/^37 sent$/);
+  await ada.sees("4 messages, 1 cause");
   await ada.inspects("sent");
+  await ada.pictures("console-dead", 490);
 });
 
 test("an expired message is a row of its own, and its page says why it was not sent", async (t) => {

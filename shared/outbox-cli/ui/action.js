@@ -1,11 +1,12 @@
 // The changes to messages and destinations. Each shows a dry run if it has one, and takes a reason.
 
-import { send, session, useKnownDestinations, useOnce } from "./api.js";
-import { Dialog, dryRun, openDialog, rateField, reasonField, UNANSWERED, Warnings } from "./dialog.js";
-import { html, useLayoutEffect, useRef, useState } from "./libraries.js";
-import { DestinationField, selectionPairs } from "./parts.js";
+import { send, session, useKnownDestinations } from "./api.js";
+import { DryRun } from "./counts.js";
+import { Dialog, openDialog, rateField, reasonField, UNANSWERED, useStatus, Warnings } from "./dialog.js";
+import { html, useRef, useState } from "./libraries.js";
+import { DestinationField, useFirst } from "./parts.js";
 import { deadIds } from "./result.js";
-import { count, counted, exactTime } from "./words.js";
+import { ago, counted, time, visible } from "./words.js";
 
 const VERBS = /** @type {const} */ ({
   Redrive: { command: "redrive", past: "Redrove", effect: "The relay will try again. Fix the cause first." },
@@ -16,7 +17,11 @@ const VERBS = /** @type {const} */ ({
   },
   "Re-route": { command: "redrive", past: "Re-routed", effect: "The relay will send to the new destination instead." },
   Discard: { command: "discard", past: "Discarded", effect: "Discarded messages are deleted. This can't be undone." },
-  Pause: { command: "pause", past: "Paused", effect: "Messages wait in the database until you resume." },
+  Pause: {
+    command: "pause",
+    past: "Paused",
+    effect: "Messages wait in the database until you resume. With a max_age, they expire during a pause too.",
+  },
   Resume: { command: "resume", past: "Resumed", effect: "The relay will send the waiting messages." },
   Retry: { command: "resume", past: "Closed the breaker of", effect: "The relay will try again now. Fix the cause first." },
 });
@@ -68,12 +73,20 @@ function Action({ verb, what, selected, isLarge, destination }) {
     if (!isOpen()) return { text: "Cancelled. Nothing changed." };
     begin();
     const outcome = await send(command, { ...asCounted, counted: preview?.counted, ...terms, rate: rate && Number(rate) }, UNANSWERED);
-    const { redriven: nRedriven, skipped, already_there } = outcome;
+    const { redriven: nRedriven, skipped, already_there, pause } = outcome;
     const redrive = nRedriven && ids.length ? { ids, nRedriven, nLeftDead: (skipped ?? 0) + (already_there ?? 0) } : undefined;
-    return { text: describe(verb, what, outcome, preview?.matched), redrive };
+    // The pause may be newer than the status that the dialog showed.
+    const details = pause && html`<p>${command === "pause" ? "It was already paused" : "This ended the pause"} ${whose(pause)}</p>`;
+    return {
+      text: describe(verb, what, outcome, preview?.matched),
+      details,
+      redrive,
+      tone: pause && command === "pause" ? "warn" : "info",
+    };
   }
 
   const hasDryRun = isCounted && (command === "redrive" || command === "discard");
+  const isAboutPause = (command === "pause" || command === "resume") && !selected.group;
   const others = known.filter(({ name }) => name !== selected.destination);
   const canIncludeTried = selected.pending && verb !== "Send now";
   const triedLabel = "Include messages that were already attempted, and may have arrived";
@@ -85,41 +98,34 @@ function Action({ verb, what, selected, isLarge, destination }) {
   return html`
     <${Dialog} title="${verb} ${what}" effect=${effect} verb=${verb} isDestructive=${verb === "Discard"}
       isReady=${hasDryRun ? Boolean(preview?.matched) : verb !== "Discard"} onConfirm=${confirm}>
+      ${isAboutPause && html`<${Pauses} command=${command} destination=${destination} />`}
       ${verb === "Re-route" && html`<${DestinationField} label="New destination" name="to" known=${others} required />`}
-      ${reasonField()}
+      ${reasonField({ autofocus: isAboutPause })}
       ${command === "redrive" && !selected.pending && selected.ids?.length !== 1 && rateField("Messages a second, per destination (can't be changed later)", "no limit")}
       ${canIncludeTried && html`<label class="check"><input type="checkbox" onChange=${() => setTried(!tried)} />${triedLabel}</label>`}
       ${!isCounted && html`<p>A dry run may take a while. <button type="button" onClick=${() => setCounted(true)}>Count them</button></p>`}
       ${hasDryRun && html`<${DryRun} verb=${verb} selection=${selection} onCount=${setPreview} />`}
-      <${Warnings} destination=${destination} except=${verb === "Discard" ? "paused" : undefined} />
+      <${Warnings} destination=${destination} except=${verb === "Discard" || isAboutPause ? "paused" : undefined} />
     <//>`;
 }
 
-/** @param {{verb: Button, selection: Selected, onCount: (preview?: Outcome) => void}} props */
-function DryRun({ verb, selection, onCount }) {
-  // A re-route selects like a discard, which needs no new destination yet.
-  const live = useOnce(verb === "Send now" ? "redrive" : "discard", { ...selection, dry_run: true });
-  useLayoutEffect(() => onCount(live.data), [live.data]);
-
-  const { all, pending, tried, ...filters } = selection;
-  const attempted = tried || verb === "Send now" ? "" : "already attempted, ";
-  const why = pending ? `${attempted}being sent, or no longer ${filters.status ?? "pending"}` : "no longer dead";
-  return dryRun(live, ({ matched = 0, scheduled, last_scheduled_at, skipped, selection: fixed }) => {
-    const nLeftOut = filters.ids ? filters.ids.length - matched : (skipped ?? 0);
-    const { row_ids, ...times } = fixed ?? {};
-    return html`
-      <p>Dry run: this matches <b>${counted(matched)}</b>.${nLeftOut > 0 && ` It leaves out ${counted(nLeftOut)}: ${why}.`}</p>
-      ${pending && matched > 0 && scheduledNote(scheduled, last_scheduled_at)}
-      ${selectionPairs({ ...filters, ...times })}`;
-  });
+/** Says whose pause a pause would find, or a resume would end, and which pauses stay.
+ * @param {{command: string, destination?: string}} props */
+function Pauses({ command, destination = "*" }) {
+  const pauses = useStatus()?.pauses ?? [];
+  const own = pauses.find((pause) => pause.destination === destination);
+  const others = pauses.filter((pause) => pause !== own && [destination, pause.destination].includes("*"));
+  const [shown, more] = useFirst(others, 3);
+  /** @param {string} heading @param {ActivePause} pause */
+  const note = (heading, pause) => html`<p class="box warn" role="note"><b>${heading}.</b> Paused ${whose(pause)}</p>`;
+  /** @param {ActivePause} pause */
+  const stays = (pause) => note(`The pause of ${pause.destination === "*" ? "all destinations" : visible(pause.destination)} stays`, pause);
+  return [own && note(command === "pause" ? "There is a pause already" : "This ends a pause", own), shown.map(stays), more];
 }
 
-/** An older admin function doesn't count them, or doesn't say when they are due. @param {number | null} [n] @param {string | null} [lastAt] */
-function scheduledNote(n, lastAt) {
-  const howMany = n ? `${count(n)} of them ${n === 1 ? "is" : "are"}` : "Some of them may be";
-  const reach = lastAt && `, ${n === 1 ? "for" : "the last for"} ${exactTime(lastAt)}`;
-  return n !== 0 && html`<p><b>${howMany} scheduled for later${reach}.</b></p>`;
-}
+/** @param {ActivePause} pause */
+const whose = ({ by, since, seconds, reason }) =>
+  html`by <bdi>${by}</bdi> ${ago(seconds)}, at ${time(since)}${reason ? html`: <q><bdi>${reason}</bdi></q>` : "."}`;
 
 /** @param {Button} verb @param {Selected} selection @param {string | undefined} to @param {Outcome} [preview] */
 async function warningFor(verb, selection, to, preview) {

@@ -43,7 +43,7 @@ function charts({ points, step_seconds, recorded_since, is_partial }) {
   return html`
     <div class="charts">
       ${counts("Sent", "published", "accent")}
-      <${Chart} title="Oldest left waiting" summary=${longest} tone="warn" data=${[times, waits]} format=${age} />
+      <${Chart} title="Oldest due when a run ended" summary=${longest} tone="warn" data=${[times, waits]} format=${age} />
       ${counts("Failed attempts", "failed", "bad")}
     </div>
     <small>

@@ -58,6 +58,20 @@ export const advice = (text) => asSentences(piecesOf(text, IN_ADVICE));
 export const errorText = (text) =>
   asSentences(piecesOf(text, IN_ANY_TEXT).map((it) => (it.kind === "command" ? { ...it, kind: "code" } : it)));
 
+/** For a message's own page, which has all that `outbox show` would print. Advice that ends in that command may be left out.
+ * @param {string} text @param {ShownMessage} message */
+export function adviceOnMessage(text, { id, last_error }) {
+  /** @param {Piece} piece */
+  const showsIt = (piece) => piece.kind === "command" && new RegExp(`^outbox (--\\S+ \\S+ )*show ${id}\\b`).test(piece.text);
+  const pieces = piecesOf(text, IN_ADVICE);
+  if (endsInCommand(pieces) && showsIt(pieces[pieces.length - 2])) {
+    return last_error && text.includes(last_error.advice) ? null : adviceBeforeCommand(text);
+  }
+  /** @param {string} before */
+  const thisPage = (before) => (/(^|\. )$/.test(before) ? "This page" : "this page");
+  return asSentences(pieces.map((piece, n) => (showsIt(piece) ? { kind: "words", text: thisPage(pieces[n - 1].text) } : piece)));
+}
+
 /** Leaves out the last sentence if it ends in a command, for a place where a button does that job. @param {string} text */
 export function adviceBeforeCommand(text) {
   const pieces = piecesOf(text, IN_ADVICE);

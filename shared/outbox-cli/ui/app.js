@@ -88,7 +88,7 @@ function Frame({ route, query, visit }) {
     <main>
       <h1 tabindex="-1">${title}</h1>
       <${route.view} key=${visit} query=${query} status=${status} />
-      <${Dialogs} problems=${status.data?.problems} />
+      <${Dialogs} status=${status.data} />
       <${Results} />
     </main>`;
 }

@@ -15,23 +15,26 @@ export const openDialog = (dialog) => dispatchEvent(new CustomEvent("dialog", { 
 
 const removeDialog = () => dispatchEvent(new CustomEvent("dialog", { detail: null }));
 
-const Problems = createContext(/** @type {Problem[]} */ ([]));
+const LatestStatus = createContext(/** @type {Status | undefined} */ (undefined));
 
-/** Stands outside the pages, so that a refresh can't remove an open dialog. @param {{problems?: Problem[]}} props */
-export function Dialogs({ problems = [] }) {
+/** Gives a dialog the status that the page has. */
+export const useStatus = () => useContext(LatestStatus);
+
+/** Stands outside the pages, so that a refresh can't remove an open dialog. @param {{status?: Status}} props */
+export function Dialogs({ status }) {
   const [dialog, setDialog] = useState(/** @type {View} */ (null));
   useEvent("dialog", (event) => setDialog(/** @type {CustomEvent<View>} */ (event).detail));
   useEvent("hashchange", () => setDialog(null));
-  return html`<${Problems.Provider} value=${problems}>${dialog}<//>`;
+  return html`<${LatestStatus.Provider} value=${status}>${dialog}<//>`;
 }
 
 /** What `status` advises for this destination, or for all. The change may end a problem, and its advice would vanish unread.
- * @param {{destination?: string, except?: string}} props `except` is the code of a problem whose advice would undo the change. */
+ * @param {{destination?: string, except?: string}} props `except` is the code of a problem whose advice would undo or repeat the change. */
 export function Warnings({ destination, except }) {
   /** @param {Problem} it */
   const applies = (it) =>
     it.code !== except && (it.destination ? !destination || it.destination === destination : it.severity === "critical");
-  const [shown, more] = useFirst(useContext(Problems).filter(applies), 3);
+  const [shown, more] = useFirst(useStatus()?.problems.filter(applies) ?? [], 3);
   const warnings = shown.map(
     ({ title, text, next, destination: name }) =>
       html`<p class="box warn" role="note"><b>${title ?? text}${name && !destination && ` (${name})`}:</b> ${next && advice(next)}</p>`,

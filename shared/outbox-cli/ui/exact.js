@@ -5,6 +5,9 @@ import { html, useState } from "./libraries.js";
 /** Isolates each character that changes the direction of writing, so that it can't reverse the text after it. @param {string} text */
 export const inOrder = (text) => text.split(/(\p{Bidi_Control})/u).map((part, n) => (n % 2 ? html`<bdi>${part}</bdi>` : part));
 
+/** Lets a long name wrap between its parts, instead of inside a word. @param {string} name */
+export const breakable = (name) => name.split(/(?<=[._:/])/).map((part, n) => [n > 0 && html`<wbr />`, inOrder(part)]);
+
 /** @param {string} text @param {string} refusal What to say if the browser refuses. @returns {[attributes: object, status: View]} */
 function useCopy(text, refusal) {
   const [said, say] = useState("");
@@ -16,7 +19,10 @@ function useCopy(text, refusal) {
       say(refusal);
     }
   }
-  return [{ type: "button", onClick: copy, onBlur: () => say("") }, html`<small role="status">${said}</small>`];
+  return [
+    { type: "button", onClick: copy, onBlur: () => say("") },
+    html`<small role="status" class=${said === refusal ? "refusal" : "tip"}>${said}</small>`,
+  ];
 }
 
 /** A button beside the text that it copies. @param {{text: string, what: string}} props */

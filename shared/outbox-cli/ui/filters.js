@@ -7,11 +7,11 @@ import { visible } from "./words.js";
 
 /** @typedef {{label: string, value: string, remove: () => void}} Chip */
 
-/** The filters in force. A long value wraps, so that none is hidden. @param {Chip[]} inForce */
+/** The filters in force. A long value is cut, and its tooltip has all of it. @param {Chip[]} inForce */
 export function chips(inForce) {
   /** @param {Chip} filter */
   const chip = ({ label, value, remove }) => html`<li>
-    <span>${label}: <b>${inOrder(visible(value))}</b></span>
+    <span title=${value}>${label}: <b>${inOrder(visible(value))}</b></span>
     <button type="button" onClick=${remove}><span class="unseen">Remove ${label}</span><span aria-hidden="true">×</span></button>
   </li>`;
   return inForce.length > 0 && html`<ul class="chips" aria-label="Filters in force">${inForce.map(chip)}</ul>`;

@@ -3,7 +3,7 @@
 import { errorText } from "./advice.js";
 import { session, useEvent } from "./api.js";
 import { BulkActions, tickAll } from "./bulk.js";
-import { Abridged, inOrder } from "./exact.js";
+import { Abridged, breakable, inOrder } from "./exact.js";
 import { SKIP_TARGET } from "./keyboard.js";
 import { html, useEffect, useRef, useState } from "./libraries.js";
 import { useMatches } from "./matches.js";
@@ -11,14 +11,17 @@ import { badge, destinationLink, empty, table } from "./parts.js";
 import { remember } from "./suggestions.js";
 import { age, ago, counted, exactTime, link } from "./words.js";
 
-/** @param {{filter: Filter, isEdited: boolean}} props */
-export function MessageList({ filter, isEdited }) {
+/** @param {{filter: Filter, status?: Status, isEdited: boolean, onFailure: () => void}} props */
+export function MessageList({ filter, status, isEdited, onFailure }) {
   const [ticks, setTicks] = useState(/** @type {Ticks} */ (new Set()));
   useEvent("result", () => setTicks(new Set()));
   const [showsPayloads, setShowsPayloads] = useState(Boolean(filter.payload_matches));
   const { matches, isBusy, isLive, error, goOn } = useMatches(filter, ticks === "all" || ticks.size > 0, showsPayloads);
   const { found, nSteps } = matches;
   useEffect(() => remember(found), [found]);
+  useEffect(() => {
+    if (error && nSteps === 0) onFailure();
+  }, [error]);
   useReturnToOpened(found, isBusy);
   const canAct = !session().read_only && found.length > 0;
 
@@ -30,7 +33,7 @@ export function MessageList({ filter, isEdited }) {
   /** @param {Item} item */
   const name = ({ id, message_type, excerpt }) => html`<div class="check">
     ${canAct && html`<input type="checkbox" aria-label="Tick #${id}" checked=${ticks === "all" || ticks.has(id)} onChange=${() => toggle(id)} />`}
-    <a id=${linkId(id)} href=${link("message", { id })} onClick=${() => history.replaceState({ opened: id }, "")}>${message_type} #${id}</a>
+    <a id=${linkId(id)} href=${link("message", { id })} onClick=${() => history.replaceState({ opened: id }, "")}>${breakable(message_type)} #${id}</a>
   </div>${showsPayloads && excerpt && excerptOf(excerpt)}`;
   const payloadSwitch = html`<button onClick=${() => setShowsPayloads(!showsPayloads)}>${showsPayloads ? "Hide" : "Show"} payloads</button>`;
   const tools = [canAct && tickAll(found, ticks, setTicks), found.length > 0 && !filter.payload_matches && payloadSwitch];
@@ -40,8 +43,9 @@ export function MessageList({ filter, isEdited }) {
     ${matches.skipped && skippedNote(matches.skipped, () => isBusy || goOn("skipped"))}
     ${matches.isExact && html`<p class="box warn" role="note">The admin function is older, so this finds only the exact spelling of the text.</p>`}
     ${tools.some(Boolean) && html`<div class="list-tools">${tools}</div>`}
-    ${canAct && html`<${BulkActions} filter=${{ ...filter, ...matches.fixed }} ...${{ matches, ticks, isEdited }} onTicks=${setTicks} />`}
+    ${canAct && html`<${BulkActions} filter=${{ ...filter, ...matches.fixed }} ...${{ matches, status, ticks, isEdited }} onTicks=${setTicks} />`}
     <div class="list" ...${SKIP_TARGET}>
+      ${nSteps > 0 && found.length === 0 && likelyMistake(filter)}
       ${found.length > 0 && table("Messages", found, [["Message", name], ...COLUMNS], (item) => item.id)}
       ${nSteps === 0 ? !error && empty("Loading…") : ending(matches, isBusy, isLive, () => isBusy || goOn("older"))}
     </div>`;
@@ -98,6 +102,27 @@ const skippedNote = ({ after, downTo }, goOn) => html`
     <span role="status">To reach your time range, the search skipped #${downTo} to #${after - 1}. Some of those may match.</span>
     <button onClick=${goOn}>Search the skipped messages</button>
   </p>`;
+
+/** A row id or a UUID. */
+const ID = /^(#?\d{1,18}|[\da-f]{8}(-?[\da-f]{4}){3}-?[\da-f]{12})$/i;
+
+/** Why a search for an id may have found nothing, although the message is there. @param {Filter} filter */
+function likelyMistake({ message_id, payload_matches = "" }) {
+  /** @param {string} question @param {View} answer */
+  const note = (question, answer) => html`<p class="box info" role="note"><b>${question}</b> ${answer}</p>`;
+  if (message_id) {
+    const attribute = html`<code class="term">message_id</code>`;
+    const answer = html`SQS, SNS and EventBridge give each message an id of their own, which this search doesn't find.
+      ${" "}Use the received message's attribute ${attribute}, or on a bus the id in the event's detail.`;
+    return note("Is this AWS's id?", answer);
+  }
+
+  const text = payload_matches.trim();
+  if (!ID.test(text)) return null;
+  const asMessageId = html`<a href=${link("search", { message_id: text })}>message id</a>`;
+  const asCorrelationId = html`<a href=${link("search", { correlation_id: text })}>correlation id</a>`;
+  return note("Is this a message's id?", html`This search reads only payloads. Search for it as a ${asMessageId} or a ${asCorrelationId}.`);
+}
 
 /** Only a search that has read everything may say that no message matches.
  * @param {Matches} matches @param {boolean} isBusy @param {boolean} isLive @param {() => void} goOn */

@@ -34,7 +34,7 @@ export const table = (name, rows, columns, key) => html`
 export const badge = (text, tone = { dead: "bad", retrying: "warn", dispatched: "good" }[text] ?? "") =>
   html`<span class="badge ${tone}">${text}</span>`;
 
-/** @param {string} text */
+/** @param {View} text */
 export const empty = (text) => html`<p class="empty" role="status">${text}</p>`;
 
 /** @param {string} label @param {string} name @param {object} attributes */

@@ -4,7 +4,7 @@ import { useLive } from "./api.js";
 import { Copy } from "./exact.js";
 import { html, useMemo, useState } from "./libraries.js";
 import { facts, loaded } from "./parts.js";
-import { count, counted, time } from "./words.js";
+import { count, counted, exactTime } from "./words.js";
 
 /** Browsers freeze while they lay out many megabytes, or colour many thousand words. */
 const SHOWN_CHARACTERS = 262_144;
@@ -17,7 +17,7 @@ const INDENTED_LEVELS = 16;
 export function Payload({ id, payload_bytes, content_type, header_names, erased_at }) {
   const [isShown, setShown] = useState(false);
   if (erased_at)
-    return html`<section class="box"><h2>Payload</h2><p>The payload and headers were erased at ${time(erased_at)}.</p></section>`;
+    return html`<section class="box"><h2>Payload</h2><p>The payload and headers were erased at ${exactTime(erased_at)}.</p></section>`;
   return html`
     <section class="box">
       <h2>Payload</h2>

@@ -1,11 +1,11 @@
 // The problems of `status`, in its order: one row for each cause, with the action that helps.
 
 import { buttons } from "./action.js";
-import { advice, adviceBeforeCommand } from "./advice.js";
+import { advice, adviceBeforeCommand, adviceOnMessage } from "./advice.js";
 import { session } from "./api.js";
 import { html } from "./libraries.js";
 import { destinationLink } from "./parts.js";
-import { age, capital, link } from "./words.js";
+import { age, capital, link, withCounts } from "./words.js";
 
 /** @type {Record<string, string>} */
 const TONES = { critical: "bad", warning: "warn", info: "info" };
@@ -20,7 +20,7 @@ export const toneOf = (problems) => TONES[Object.keys(TONES).find((severity) => 
 export const mayMissMessages = ({ problems }) =>
   problems.some((it) => ["rows_hidden", "bookmark_wrong", "table_unchecked"].includes(it.code));
 
-/** @typedef {{destination?: string, isMessage?: boolean}} Place The destination or the message whose page this is. */
+/** @typedef {{destination?: string, message?: ShownMessage}} Place The destination or the message whose page this is. */
 
 /** @param {Problem[]} problems @param {Status} status @param {Place} here */
 export function problemList(problems, status, here = {}) {
@@ -32,8 +32,8 @@ function row(problem, status, here) {
   const { code, destination, title, text, symptoms = [], next } = problem;
   const severity = severityOf(problem);
   // A message's page has its own buttons.
-  const action = !here.isMessage && actionFor(problem, status);
-  const advised = next && (action ? here.destination && adviceBeforeCommand(next) : advice(next));
+  const action = !here.message && actionFor(problem, status);
+  const advised = next && adviceAt(here, next, Boolean(action));
   const detail = title && detailOf(problem, status);
   return html`
     <li class=${TONES[severity]} key=${JSON.stringify([code, destination, problem.message_id])}>
@@ -41,11 +41,17 @@ function row(problem, status, here) {
       <span class="where">${destination ? destination !== here.destination && destinationLink(destination) : "Whole outbox"}</span>
       <div class="what">
         <b>${title ?? text}</b>
-        ${title && html`<small title=${text}>${symptoms.map((symptom) => html`<span class="symptom">${symptom}</span> · `)}${detail}</small>`}
+        ${title && html`<small title=${text}>${symptoms.map((symptom) => html`<span class="symptom">${withCounts(symptom)}</span> · `)}${detail}</small>`}
         ${advised && html`<p class="advice">${advised}</p>`}
       </div>
       <div class="do">${action}</div>
     </li>`;
+}
+
+/** @param {Place} here @param {string} text @param {boolean} hasButton */
+function adviceAt({ destination, message }, text, hasButton) {
+  if (message) return adviceOnMessage(text, message);
+  return hasButton ? destination && adviceBeforeCommand(text) : advice(text);
 }
 
 /** What the title and the symptoms leave out. The whole sentence would repeat them. @param {Problem} problem @param {Status} status */

@@ -4,7 +4,7 @@ import { refresh, send, useOnce } from "./api.js";
 import { Dialog, dryRun, openDialog, rateField, reasonField, Warnings } from "./dialog.js";
 import { html, useState } from "./libraries.js";
 import { selectionPairs } from "./parts.js";
-import { age, count, counted, link } from "./words.js";
+import { age, count, counted, link, withTimes } from "./words.js";
 
 export const UNANSWERED = ". Then continue the replay under Replays. It sends no message twice";
 
@@ -88,7 +88,7 @@ function previewed({ matched, destinations, selection, rate, notes }) {
     ${counts.length > 1 && html`<p>${counts.slice(0, 10).join(", ")}${counts.length > 10 && `, and ${count(counts.length - 10)} more`}</p>`}
     ${nLeftOut > 0 && html`<p>It leaves out ${counted(nLeftOut)}. A replay skips copies, probes, and erased or purged messages.</p>`}
     ${!selection.row_ids && selectionPairs(selection)}
-    ${notes.map((note) => html`<p><small>${note}</small></p>`)}`;
+    ${notes.map((note) => html`<p><small>${withTimes(note)}</small></p>`)}`;
 }
 
 /** The reply comes when the replay has ended. Until then the list of replays shows its progress.

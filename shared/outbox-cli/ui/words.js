@@ -28,8 +28,14 @@ export const time = (at) => `${at.slice(0, 19).replace("T", " ")} UTC`;
 /** A message's own time has its milliseconds, so that it selects the message as either end of a range. @param {string} at */
 export const exactTime = (at) => at.replace(/^([\d-]+)T(.+)Z$/, "$1 $2 UTC");
 
-/** Quotes a name whose spaces would be invisible. @param {string} name */
-export const visible = (name) => (name === name.trim() ? name : JSON.stringify(name));
+/** Gives the times in one of the program's sentences the form that they have on the pages. @param {string} text */
+export const withTimes = (text) => text.replace(/(?<=\b(?:at|after|since) )\d{4}-\d\d-\d\dT[\d:.]+Z/g, exactTime);
+
+/** Writes the counts in a text as `count` does. The text must have no ids or names. @param {string} text */
+export const withCounts = (text) => text.replace(/\b\d{4,}\b/g, (digits) => count(Number(digits)));
+
+/** Quotes a name whose spaces or control characters would be invisible. @param {string} name */
+export const visible = (name) => (/^\s|\s$|\p{Cc}/u.test(name) ? JSON.stringify(name) : name);
 
 /** Leaves a first word alone if it is a code or a name, such as no_route. @param {string} text */
 export const capital = (text) => text.replace(/^[a-z](?=[a-z]*([ ,:]|$))/, (first) => first.toUpperCase());

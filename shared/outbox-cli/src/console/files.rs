@@ -15,6 +15,7 @@ const FILES: &[(&str, &str)] = files![
     "app.js",
     "bulk.js",
     "chart.js",
+    "counts.js",
     "dialog.js",
     "exact.js",
     "filters.js",

@@ -2,9 +2,10 @@
 
 import { buttons } from "../action.js";
 import { activitySection, totals } from "../activity.js";
-import { session, useLive } from "../api.js";
+import { session, useEvent, useLive } from "../api.js";
+import { WaitingTypes } from "../counts.js";
 import { Copy } from "../exact.js";
-import { html } from "../libraries.js";
+import { html, useState } from "../libraries.js";
 import { empty, facts, loaded, useFirst } from "../parts.js";
 import { problemList } from "../problems.js";
 import { age, count, link } from "../words.js";
@@ -41,7 +42,7 @@ function Named({ query, status }) {
       ${totals(row, row.is_bounded, destination)}
       ${activitySection(activity, "destination", query)}
       ${Boolean(row.dead) && html`<h2>Dead letters</h2><${DeadCauses} destination=${destination} />`}
-      ${waiting(row) > 0 && !session().read_only && waitingMessages(row)}`;
+      ${waiting(row) > 0 && html`<${Waiting} row=${row} />`}`;
   });
 }
 
@@ -62,17 +63,25 @@ function DeadCauses({ destination }) {
   return loaded(live, ({ meanings, is_partial }) => [shown.map((group) => deadCard(group, meanings[group.code ?? ""], is_partial)), more]);
 }
 
-/** At the end of the page, away from Pause and Resume. @param {Destination} row */
-function waitingMessages(row) {
+/** At the end of the page, away from Pause and Resume. @param {{row: Destination}} props */
+function Waiting({ row }) {
   const { destination, is_bounded: isLarge } = row;
+  const [nCounts, setCounts] = useState(0);
+  // A change makes the count wrong.
+  useEvent("result", () => setCounts(0));
+  const changes = html`
+    <p>Re-route and Discard leave out messages that were already attempted, such as one that keeps failing, unless you include them.</p>
+    <p class="actions">
+      ${buttons(["Re-route", "Discard"], `the waiting messages of ${destination}`, { destination, pending: true }, { isLarge })}
+    </p>`;
   return html`
     <h2>Waiting messages</h2>
     <section class="box">
-      <p>
-        ${count(waiting(row), isLarge)} waiting. Re-route and Discard leave out messages that were already attempted, such as one that keeps failing, unless you include them.
-      </p>
       <p class="actions">
-        ${buttons(["Re-route", "Discard"], `the waiting messages of ${destination}`, { destination, pending: true }, { isLarge })}
+        <span><b>${count(waiting(row), isLarge)}</b> waiting</span>
+        <button onClick=${() => setCounts(nCounts + 1)}>${nCounts ? "Count again" : "Count by type"}</button>
       </p>
+      ${nCounts > 0 && html`<${WaitingTypes} key=${nCounts} destination=${destination} />`}
+      ${!session().read_only && changes}
     </section>`;
 }

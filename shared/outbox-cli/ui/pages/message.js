@@ -1,22 +1,23 @@
 // One message: what it waits for, its story, its copies, and its payload on request.
 
 import { buttons, redriveVerbs } from "../action.js";
-import { advice } from "../advice.js";
+import { advice, errorText } from "../advice.js";
 import { session, useLive } from "../api.js";
+import { breakable } from "../exact.js";
 import { html } from "../libraries.js";
 import { badge, destinationLink, empty, facts, loaded } from "../parts.js";
 import { Payload } from "../payload.js";
 import { problemList } from "../problems.js";
 import { openReplay } from "../replay.js";
-import { ago, counted, exactTime, link, sentence } from "../words.js";
+import { ago, counted, exactTime, link, sentence, withTimes } from "../words.js";
 
 /** @param {PageProps} props */
 export function MessagePage({ query, status }) {
   const which = /^\d+$/.test(query.id) ? { id: Number(query.id) } : { message_id: query.id };
   return loaded(useLive("show", which), ({ messages: [message], audit, audit_is_cut, advice: why, copies = [], copies_are_cut }) => {
     const unsent = unsentCopies(copies, copies_are_cut);
-    if (!message)
-      return html`${empty(`Message #${query.id} is not in the outbox: ${why}.`)}${unsent}${story(audit.map(stepOf), audit_is_cut)}`;
+    const missing = `Message ${"id" in which ? "#" : ""}${query.id} is not in the outbox: ${why}`;
+    if (!message) return html`${empty(errorText(missing))}${unsent}${story(audit.map(stepOf), audit_is_cut)}`;
     return html`
       ${summary(message)}
       ${status.data && problemsOf(message, status.data)}
@@ -30,11 +31,11 @@ export function MessagePage({ query, status }) {
 }
 
 /** The problems of `status` that name this message. @param {ShownMessage} message @param {Status} status */
-function problemsOf({ id, destination }, status) {
-  const problems = status.problems.filter((problem) => problem.message_id === id);
-  return (
-    problems.length > 0 && html`<section class="verdict whole">${problemList(problems, status, { destination, isMessage: true })}</section>`
-  );
+function problemsOf(message, status) {
+  const { id, destination } = message;
+  // The summary already says that it is dead, and why.
+  const problems = status.problems.filter((problem) => problem.message_id === id && problem.code !== "dead");
+  return problems.length > 0 && html`<section class="verdict whole">${problemList(problems, status, { destination, message })}</section>`;
 }
 
 /** The message's age gives the database's time. @param {ShownMessage} message */
@@ -69,9 +70,9 @@ function summary(message) {
   const selected = isDead ? { ids: [id] } : { ids: [id], pending: true };
   return html`
     <section class="box">
-      <h2>${message_type} #${id} to ${destinationLink(destination)} ${badge(isLater ? pending_status : status)} ${message.erased_at && badge("erased")}</h2>
+      <h2>${breakable(message_type)} #${id} to ${destinationLink(destination)} ${badge(isLater ? pending_status : status)} ${message.erased_at && badge("erased")}</h2>
       ${facts({
-        "Waits for": waits_for.map(sentence).join(" "),
+        "Waits for": waits_for.map(withTimes).map(sentence).join(" "),
         "Failing since": failingSince(message),
         "Last error": error && html`<code>${error.code}</code><div>${error.text}</div>`,
         Meaning: error && advice(error.meaning),

@@ -63,6 +63,9 @@ function queryOf({ payload_matches: text, ...others }) {
 export function Search({ query, status }) {
   const values = valuesOf(query);
   const [draft, setDraft] = useState(values);
+  const [isOpen, setOpen] = useState(false);
+  // A wrong value can only be corrected in its field.
+  const onFailure = () => Object.keys(FIELDS).some((name) => values[name] && !CHOICES.includes(name)) && setOpen(true);
   const isEdited = Object.keys(FIELDS).some((name) => (draft[name] ?? "") !== (values[name] ?? ""));
 
   /** Searches for what is typed, with this change. @param {Query} change */
@@ -85,22 +88,22 @@ export function Search({ query, status }) {
   const lost = html`<p class="box warn" role="alert">This search had a payload text, which the address doesn't keep. Type it again.</p>`;
   return html`
     ${skipLink()}
-    <${SearchForm} draft=${draft} onEdit=${setDraft} onSearch=${() => search({})}>
+    <${SearchForm} draft=${draft} isOpen=${isOpen} onToggle=${() => setOpen(!isOpen)} onEdit=${setDraft} onSearch=${() => search({})}>
       ${inForce.length > 0 && html`<div class="in-force">${chips(inForce)}${!session().read_only && followUps(values)}</div>`}
     <//>
     <${Suggestions} status=${status.data} />
     ${tabs(values, counts, isEdited ? search : undefined)}
-    ${values.payload ? html`<div ...${SKIP_TARGET}>${lost}</div>` : outcome(values, isEdited, status)}`;
+    ${values.payload ? html`<div ...${SKIP_TARGET}>${lost}</div>` : outcome(values, isEdited, status, onFailure)}`;
 }
 
 /** @param {string} name @param {string} value */
 const chipOf = (name, value) =>
   name === "payload" ? { label: FIELDS.payload_matches[0], value: "(not kept)" } : { label: FIELDS[name]?.[0] ?? name, value };
 
-/** The bar, and the other fields on request. @param {{draft: Query, onEdit: (draft: Query) => void, onSearch: () => void, children: View}} props */
-function SearchForm({ draft, onEdit, onSearch, children }) {
+/** The bar, and the other fields on request.
+ * @param {{draft: Query, isOpen: boolean, onToggle: () => void, onEdit: (draft: Query) => void, onSearch: () => void, children: View}} props */
+function SearchForm({ draft, isOpen, onToggle, onEdit, onSearch, children }) {
   const [choice, setChoice] = useState([lastChoice, ...CHOICES].find((name) => draft[name]) ?? lastChoice);
-  const [isOpen, setOpen] = useState(false);
   /** @param {Event} event */
   const textOf = (event) => /** @type {HTMLInputElement} */ (event.target).value;
 
@@ -140,7 +143,7 @@ function SearchForm({ draft, onEdit, onSearch, children }) {
           <kbd aria-hidden="true">/</kbd>
         </div>
         <button class="primary">Search</button>
-        <button type="button" class="opener" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>Filters</button>
+        <button type="button" class="opener" aria-expanded=${isOpen} onClick=${onToggle}>Filters</button>
       </div>
       ${children}
       ${isOpen && html`<div class="box panel"><div>${others.map(input)}</div><div>${TIMES.map(input)}</div></div>`}
@@ -185,8 +188,8 @@ function tabs(values, counts, searchEdited) {
   return html`<nav class="tabs" aria-label="State">${STATES.map(tab)}</nav>`;
 }
 
-/** A single row id shows its message. @param {Query} values @param {boolean} isEdited @param {Live<Status>} status */
-function outcome(values, isEdited, status) {
+/** A single row id shows its message. @param {Query} values @param {boolean} isEdited @param {Live<Status>} status @param {() => void} onFailure */
+function outcome(values, isEdited, status, onFailure) {
   const { type, group, message_id, replay_id, ...others } = values;
   const ids = /^#?\d{1,18}([ ,]+#?\d{1,18})*$/.test(message_id) ? message_id.match(/\d+/g) : null;
   if (ids?.length === 1 && Object.keys(values).length === 1) {
@@ -201,5 +204,5 @@ function outcome(values, isEdited, status) {
     ...others,
     ...(ids ? { ids: ids.map(Number) } : { message_id }),
   };
-  return html`<${MessageList} filter=${filter} isEdited=${isEdited} />`;
+  return html`<${MessageList} filter=${filter} status=${status.error ? undefined : status.data} ...${{ isEdited, onFailure }} />`;
 }

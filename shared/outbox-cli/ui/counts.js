@@ -1,0 +1,72 @@
+// What a count of messages has found: how many, of which types, and what else the change would do.
+
+import { useOnce } from "./api.js";
+import { dryRun } from "./dialog.js";
+import { breakable } from "./exact.js";
+import { html, useLayoutEffect } from "./libraries.js";
+import { loaded, selectionPairs } from "./parts.js";
+import { count, counted, exactTime, link, visible } from "./words.js";
+
+/** The count in a dialog. @param {{verb: Button, selection: Selected, onCount: (preview?: Outcome) => void}} props */
+export function DryRun({ verb, selection, onCount }) {
+  const { all, pending, tried, ...filters } = selection;
+  // A re-route of pending messages selects like a discard, which needs no new destination yet.
+  const command = verb === "Discard" || (verb === "Re-route" && pending) ? "discard" : "redrive";
+  const live = useOnce(command, { ...selection, dry_run: true });
+  useLayoutEffect(() => onCount(live.data), [live.data]);
+
+  const attempted = tried || verb === "Send now" ? "" : "already attempted, ";
+  const why = pending ? `${attempted}being sent, or no longer ${filters.status ?? "pending"}` : "no longer dead";
+  return dryRun(live, ({ matched = 0, scheduled, last_scheduled_at, skipped, types, releases_held, selection: fixed }) => {
+    const nLeftOut = filters.ids ? filters.ids.length - matched : (skipped ?? 0);
+    const { row_ids, ...times } = fixed ?? {};
+    return html`
+      <p>Dry run: this matches <b>${counted(matched)}</b>.${nLeftOut > 0 && ` It leaves out ${counted(nLeftOut)}: ${why}.`}</p>
+      ${pending && matched > 0 && scheduledNote(scheduled, last_scheduled_at)}
+      ${verb === "Discard" && !pending && matched > 0 && releaseNote(releases_held)}
+      ${types && matched > 0 && typeList(types, matched)}
+      ${selectionPairs({ ...filters, ...times })}`;
+  });
+}
+
+/** An older admin function doesn't count them, or doesn't say when they are due. @param {number | null} [n] @param {string | null} [lastAt] */
+function scheduledNote(n, lastAt) {
+  const howMany = n ? `${count(n)} of them ${n === 1 ? "is" : "are"}` : "Some of them may be";
+  const reach = lastAt && `, ${n === 1 ? "for" : "the last for"} ${exactTime(lastAt)}`;
+  return n !== 0 && html`<p><b>${howMany} scheduled for later${reach}.</b></p>`;
+}
+
+/** The number is missing if its query has failed, or if the admin function is older. @param {number | null} [n] */
+function releaseNote(n) {
+  if (n === 0) return null;
+  if (!n) return html`<p>Any groups that they hold go on without them. The held messages could not be counted.</p>`;
+  return html`<p><b>This releases ${counted(n, "held message")}.</b> Their groups go on without the deleted ones.</p>`;
+}
+
+/** Reads every waiting message of the destination, so it is shown only on request. @param {{destination: string}} props */
+export function WaitingTypes({ destination }) {
+  const live = useOnce("discard", { destination, pending: true, tried: true, dry_run: true });
+  /** @param {string} type */
+  const searchFor = (type) => link("search", { status: "pending", destination, type });
+  return loaded(live, ({ matched = 0, skipped, types }) => {
+    if (!types)
+      return html`<p role="status">The admin function is too old to count by type. Deploy this release, or list the messages.</p>`;
+    const claimed = skipped ? ` That leaves out ${count(skipped)} that a relay is sending.` : "";
+    return html`<p role="status">Counted ${counted(matched)}.${claimed}</p>${matched > 0 && typeList(types, matched, searchFor)}`;
+  });
+}
+
+/** @param {TypeCounts} types @param {number} total @param {(type: string) => string} [addressOf] Makes each type a link. */
+function typeList({ largest, other_types, other_messages }, total, addressOf) {
+  /** @param {string} type */
+  function name(type) {
+    const text = html`<bdi>${breakable(visible(type))}</bdi>`;
+    return addressOf ? html`<a href=${addressOf(type)}>${text}</a>` : text;
+  }
+  /** @param {View} label @param {number} n */
+  const row = (label, n) => html`<li>${label} <b>${count(n)}</b><progress aria-hidden="true" value=${n} max=${total} /></li>`;
+  return html`<ul class="types" aria-label="Messages by type">
+    ${largest.map(({ message_type, messages }) => row(name(message_type), messages))}
+    ${other_types > 0 && row(html`<span class="muted">${counted(other_types, "other type")}</span>`, other_messages)}
+  </ul>`;
+}
