@@ -13,7 +13,7 @@ from shown_output import check_shown
 from steps import expect, step
 from wake_stack import Build
 
-FIRST_RUN = commands("start/install.md", "Deploy a release")
+FIRST_RUN = commands("start/downloads.md", "Deploy a release")
 
 
 def main(zips: str, architecture: str, outbox: str, *options: str) -> None:
@@ -31,7 +31,7 @@ def main(zips: str, architecture: str, outbox: str, *options: str) -> None:
         deployed = first_deploy(machine, FIRST_RUN)
         step("With only curl, tar and uv, the guide's commands download a release, deploy it and verify it")
 
-        with machine.shell(f"{commands('start/install.md', 'The CLI')}\n./outbox verify outbox") as command:
+        with machine.shell(f"{commands('start/downloads.md', 'The CLI')}\n./outbox verify outbox") as command:
             verified = command.finish(0)
         expect("\n0 problems" in verified, f"outbox verify has found problems:\n{verified}")
         step("The release's own CLI verifies the stack")

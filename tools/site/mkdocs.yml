@@ -121,6 +121,7 @@ nav:
           - Metrics and spans: reference/metrics.md
       - The project:
           - What is tested: reference/tested.md
+          - Downloads: start/downloads.md
           - Alternatives: reference/alternatives.md
           - Changelog: repository/CHANGELOG.md
           - Upgrade notes: repository/UPGRADING.md

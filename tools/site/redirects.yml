@@ -41,4 +41,11 @@ start/fit.md#kafka-debezium-and-change-data-capture-cdc: reference/alternatives.
 start/fit.md#libraries-for-net-the-jvm-and-nestjs: reference/alternatives.md#libraries-for-net-the-jvm-and-nestjs
 start/fit.md#other-pollers: reference/alternatives.md#other-pollers
 start/fit.md#what-is-tested: reference/tested.md
+start/install.md#build-them-yourself: start/downloads.md#build-them-yourself
+start/install.md#deploy-a-release: start/downloads.md#deploy-a-release
+start/install.md#from-the-release-files: start/downloads.md
+start/install.md#roll-back-to-a-release: start/downloads.md#roll-back-to-a-release
+start/install.md#the-cdk-and-terraform: start/downloads.md#the-cdk-and-terraform
+start/install.md#the-cli: start/downloads.md#the-cli
+start/install.md#upgrade-to-a-release: start/downloads.md#upgrade-to-a-release
 verify.md: deploying/verify.md
