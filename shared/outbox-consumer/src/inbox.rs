@@ -139,6 +139,9 @@ impl Inbox {
     /// [`Unreadable`](crate::Unreadable). On a FIFO queue, the rest of its group fails too. So does
     /// the rest of the batch when time runs out or the database is gone.
     ///
+    /// **Lambda deletes those records too, unless the trigger has `ReportBatchItemFailures`.**
+    /// [`BatchResponse::into_result`] is safe without that setting.
+    ///
     /// Only the queue retries, even after a serialization failure or a deadlock. Its visibility
     /// timeout sets the pause, and its redrive policy ends the retries.
     ///
@@ -187,7 +190,7 @@ impl Inbox {
         H: AsyncFn(&mut Transaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
-        self.run(Batch::of_bus(&self.consumer, events, deadline), handler).await.for_bus()
+        self.run(Batch::of_bus(&self.consumer, events, deadline), handler).await.into_result()
     }
 
     async fn run<H, E>(&self, mut batch: Batch<'_>, handler: H) -> BatchResponse

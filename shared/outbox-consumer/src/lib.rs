@@ -3,13 +3,13 @@
 //!
 //! [`Inbox::consume`] takes Lambda's batch. For each record it finds the `message_id` that every
 //! copy carries, and calls `outbox.receive` and your handler in one transaction. So the inbox
-//! records the message exactly if its effect was committed. Failures are reported by record, so SQS
-//! delivers only those again. This crate depends on neither Lambda's runtime nor an AWS SDK.
+//! records the message exactly if its effect was committed. This crate depends on neither Lambda's
+//! runtime nor an AWS SDK.
 //!
 //! ```no_run
 //! use std::time::Instant;
 //!
-//! use outbox_consumer::{BatchResponse, HandlerError, Inbox, Message, SqsEvent, Transaction};
+//! use outbox_consumer::{BatchFailed, HandlerError, Inbox, Message, SqsEvent, Transaction};
 //!
 //! async fn count(transaction: &mut Transaction<'_>, message: &Message) -> Result<(), HandlerError> {
 //!     let sql = "UPDATE orders_placed SET n = n + 1";
@@ -17,15 +17,20 @@
 //!     Ok(())
 //! }
 //!
-//! async fn handle(inbox: &Inbox, event: SqsEvent, deadline: Instant) -> BatchResponse {
-//!     inbox.consume(event, deadline, count).await
+//! async fn handle(inbox: &Inbox, event: SqsEvent, deadline: Instant) -> Result<(), BatchFailed> {
+//!     inbox.consume(event, deadline, count).await.into_result()?;
+//!     Ok(())
 //! }
 //! ```
 //!
-//! The event source mapping needs `FunctionResponseTypes: [ReportBatchItemFailures]`. Without it,
-//! Lambda treats every response as a success and deletes the failed messages. `examples/consumer`
-//! is a whole function with its template, and `docs/guides/consumers.md` says what else a consumer
-//! needs.
+//! If one message fails, the function must fail with that error. SQS then delivers the whole batch
+//! again, and the inbox skips the finished messages. Give the function a timeout of 30 seconds, and
+//! the queue a dead-letter queue.
+//!
+//! For a FIFO or busy queue, return the [`BatchResponse`] instead, so that SQS delivers only the
+//! unfinished messages again. The trigger then needs `ReportBatchItemFailures`, or Lambda deletes
+//! them. `examples/consumer` is such a function with its template, and `docs/guides/consumers.md`
+//! says what else a consumer needs.
 //!
 //! If an event bus invokes the function without a queue between them, use
 //! [`Inbox::consume_events`].

@@ -4,7 +4,8 @@ use serde::Serialize;
 use thiserror::Error;
 
 /// The response to Lambda for a batch, if the mapping has `ReportBatchItemFailures`. Lambda deletes
-/// every message that it doesn't list.
+/// every message that it doesn't list. Without that setting, use [`BatchResponse::into_result`].
+#[must_use = "return it to Lambda or call `into_result`, or Lambda deletes the failed messages"]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BatchResponse {
@@ -37,9 +38,9 @@ pub struct Counts {
     pub not_tried: usize,
 }
 
-/// Some events of a batch were not handled. Return this as the function's error, so that the batch
-/// is delivered again.
-// Never derive Serialize: a function could then return this as its result, which the bus counts as
+/// Some messages of a batch were not handled. Return this as the function's error, so that the
+/// batch is delivered again.
+// Never derive Serialize: a function could then return this as its result, which Lambda counts as
 // a success.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[error(
@@ -49,13 +50,18 @@ pub struct Counts {
 )]
 #[non_exhaustive]
 pub struct BatchFailed {
-    /// What happened to the batch's events.
+    /// What happened to the batch's messages.
     pub counts: Counts,
 }
 
 impl BatchResponse {
-    /// A bus takes no list of failures, so one failure fails the batch.
-    pub(crate) fn for_bus(self) -> Result<Counts, BatchFailed> {
+    /// Fails the whole batch if any message is unfinished. That is safe with or without
+    /// `ReportBatchItemFailures`. When the batch comes again, the inbox skips the finished messages.
+    ///
+    /// # Errors
+    /// [`BatchFailed`], unless every message was handled or was a duplicate. The function must fail
+    /// with it.
+    pub fn into_result(self) -> Result<Counts, BatchFailed> {
         let counts = self.counts;
         if self.batch_item_failures.is_empty() { Ok(counts) } else { Err(BatchFailed { counts }) }
     }

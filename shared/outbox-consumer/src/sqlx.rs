@@ -106,7 +106,7 @@ impl Inbox {
         H: AsyncFn(&mut PgTransaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
-        self.run(Batch::of_bus(&self.consumer, events, deadline), handler).await.for_bus()
+        self.run(Batch::of_bus(&self.consumer, events, deadline), handler).await.into_result()
     }
 
     async fn run<H, E>(&self, mut batch: Batch<'_>, handler: H) -> BatchResponse

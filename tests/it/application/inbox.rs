@@ -278,7 +278,7 @@ async fn a_failure_to_connect_is_logged_with_its_cause() {
         (Logs { level: LevelFilter::ERROR, format: LogFormat::Json }, buffer.clone());
     let _guard = logs::subscriber(&errors, move || writer.clone()).set_default();
 
-    inbox.consume(event(&batch(["a"])), in_a_minute(), handler).await;
+    inbox.consume(event(&batch(["a"])), in_a_minute(), handler).await.into_result().unwrap_err();
     let text = buffer.text();
     assert!(text.contains("3D000") && text.contains("misspelt"), "{text}");
 }
@@ -475,7 +475,7 @@ async fn no_message_is_started_after_the_deadline() {
 async fn each_consumer_handles_a_message_once() {
     let (db, inbox) = set_up().await;
     let records = batch(["a"]);
-    inbox.consume(event(&records), in_a_minute(), handler).await;
+    inbox.consume(event(&records), in_a_minute(), handler).await.into_result().unwrap();
     let url = db.url_as("outbox_consumer").await;
     let settings =
         Settings::from_vars(Program::Consumer, [("OUTBOX_DATABASE_URL", &*url)]).unwrap();

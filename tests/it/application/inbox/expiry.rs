@@ -63,13 +63,15 @@ async fn purges_take_small_steps_and_reach_every_row_that_is_not_locked() {
 #[tokio::test]
 async fn the_inbox_stops_growing_even_if_each_process_handles_one_message() {
     let (db, plain) = set_up().await;
-    let long_lived = plain.clone().keeping(MOMENT);
-    long_lived.consume(event(&batch(["a"; 250])), in_a_minute(), handler).await;
+    let consume = async |inbox: outbox_consumer::Inbox, records: Vec<serde_json::Value>| {
+        inbox.consume(event(&records), in_a_minute(), handler).await.into_result().unwrap();
+    };
+    consume(plain.clone().keeping(MOMENT), batch(["a"; 250])).await;
     assert_eq!(db.value::<i64>(N_ROWS).await, 49);
 
-    plain.consume(event(&batch(["kept"])), in_a_minute(), handler).await;
+    consume(plain.clone(), batch(["kept"])).await;
     for _ in 0..3 {
-        plain.clone().keeping(MOMENT).consume(event(&batch(["a"])), in_a_minute(), handler).await;
+        consume(plain.clone().keeping(MOMENT), batch(["a"])).await;
         assert_eq!(db.value::<i64>(N_ROWS).await, 1);
     }
 }

@@ -51,7 +51,7 @@ async fn a_handler_that_receives_its_own_message_fails_with_or_without_keeping()
         let records = batch(["a"]);
         let refused = inbox.consume(event(&records), in_a_minute(), as_before).await;
         assert_eq!(refused.counts, counts(0, 0, 1, 0));
-        inbox.consume(event(&records), in_a_minute(), handler).await;
+        inbox.consume(event(&records), in_a_minute(), handler).await.into_result().unwrap();
     }
     assert_eq!(effects(&db).await, ["a", "a"]);
 }
@@ -83,7 +83,7 @@ async fn an_inbox_without_keeping_works_where_the_schema_or_the_login_allows_no_
         db.run(grants).await;
         let inbox = inbox(&db.url_as("outbox_consumer").await);
         let records = batch(["SELECT 1", "ROLLBACK"]);
-        inbox.consume(event(&records), in_a_minute(), execute).await;
+        inbox.consume(event(&records), in_a_minute(), execute).await.into_result().unwrap_err();
         let again = inbox.consume(event(&records), in_a_minute(), execute).await;
         assert_eq!(again.counts, counts(0, 1, 1, 0), "{version}: {grants}");
     }

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use outbox_consumer::{Counts, Inbox};
+use outbox_consumer::{BatchFailed, Counts, Inbox};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -47,17 +47,22 @@ async fn deliver(inbox: &Inbox, via: &str, delivery: &Value) -> (Counts, Value) 
 
     if via == "bus" {
         let events = serde_json::from_value(records.map(bus_event).collect()).unwrap();
-        let result = inbox.consume_events(events, deadline, handler).await;
-        let counts = result.unwrap_or_else(|error| error.counts);
-        assert_eq!(result.is_err(), counts.failed + counts.not_tried > 0);
-        return (counts, Value::Null);
+        return (counts_of(inbox.consume_events(events, deadline, handler).await), Value::Null);
     }
 
     let queue = if via == "fifo" { "orders.fifo" } else { "orders" };
     let records: Vec<_> =
         records.enumerate().map(|(n, record)| sqs_record(n, record, queue)).collect();
     let response = inbox.consume(event(&records), deadline, handler).await;
-    (response.counts, json!(reported(&response)))
+    let reported = json!(reported(&response));
+    (counts_of(response.into_result()), reported)
+}
+
+/// Checks that the batch has failed exactly if a message is unfinished.
+fn counts_of(result: Result<Counts, BatchFailed>) -> Counts {
+    let counts = result.unwrap_or_else(|error| error.counts);
+    assert_eq!(result.is_err(), counts.failed + counts.not_tried > 0);
+    counts
 }
 
 fn message_id(record: &Value) -> Option<Uuid> {
