@@ -73,6 +73,7 @@ const FOREIGN: &[&str] = &[
     "MessageStructure",
     "NewStateReason",
     "NumberOfNotificationsFailed",
+    "SqsFifoPartialProcessorAsync",
 ];
 
 #[test]
