@@ -33,7 +33,7 @@ mod terminal;
 mod ui;
 mod usage;
 mod verify;
-mod via;
+pub(crate) mod via;
 pub(crate) mod wake;
 
 /// A password that must not appear in any output.

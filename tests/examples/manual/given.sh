@@ -123,3 +123,15 @@ two_sources() {
     outbox --source acme relay --until-drained
     outbox --source globex relay --until-drained
 }
+
+# A service with a purge login records its retention and archive.
+the_purge_job_has_an_archive() {
+    aws s3 mb s3://archive-111122223333
+    OUTBOX_PURGE_DATABASE_URL=$DATABASE_URL OUTBOX_RETENTION_HOURS=168 OUTBOX_ARCHIVE=s3://archive-111122223333/shop outbox relay &
+    until [[ $(outbox purge --dry-run 2>&1) == *"would archive them"* ]]; do
+        kill -0 $! # Fails if the service has ended.
+        sleep 0.2
+    done
+    kill $!
+    wait $! || true
+}

@@ -10,7 +10,7 @@ mod parity;
 mod read_only;
 mod receivers;
 mod replay;
-mod runbook;
+pub(crate) mod runbook;
 mod selection;
 mod sources;
 
