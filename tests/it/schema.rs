@@ -1,7 +1,9 @@
 //! Installing, upgrading, copying and repairing the schema.
 
 mod copied_database;
+mod dba_pages;
 mod existing_database;
+mod extra_grants;
 mod identity;
 mod install_file;
 mod migrate;

@@ -51,6 +51,9 @@ pub enum Migrated {
         /// Differences that only a person can repair.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         unrepaired: Vec<String>,
+        /// After a new install, the roles that got further rights on it from default privileges.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        extra_grantees: Vec<String>,
     },
 }
 
@@ -85,7 +88,7 @@ impl Migrate {
             let missing = statements(&lacking);
             return Ok(Migrated::Checked { pending, missing, unrepaired: unrepaired(&lacking) });
         }
-        let UpToDate { applied, repaired, finished, unfinished, .. } =
+        let UpToDate { applied, repaired, finished, unfinished, extra_grantees, .. } =
             bring_up_to_date(client, schema).await?;
         Ok(Migrated::Done {
             applied,
@@ -93,6 +96,7 @@ impl Migrate {
             finished,
             unfinished,
             unrepaired: unrepaired(&repaired),
+            extra_grantees,
         })
     }
 }
@@ -127,7 +131,7 @@ impl fmt::Display for Migrated {
                 list("missing", missing);
                 list("cannot repair:", unrepaired);
             }
-            Self::Done { applied, repaired, unfinished, unrepaired, .. } => {
+            Self::Done { applied, repaired, unfinished, unrepaired, extra_grantees, .. } => {
                 if i32::try_from(applied.len()) == Ok(SCHEMA_VERSION) {
                     list("installed the outbox, schema version", &[SCHEMA_VERSION.to_string()]);
                 } else {
@@ -139,12 +143,24 @@ impl fmt::Display for Migrated {
                 if !unfinished.is_empty() {
                     lines.push(format!("Then run `{}` again.", Command::new("migrate")));
                 }
+                lines.extend(extra_grants_note(extra_grantees));
             }
         }
 
         let text = lines.join("\n");
         f.write_str(if text.is_empty() { "up to date" } else { &text })
     }
+}
+
+fn extra_grants_note(grantees: &[String]) -> Option<String> {
+    let doctor = Command::new("doctor").option("as", "admin");
+    (!grantees.is_empty()).then(|| {
+        format!(
+            "note: default privileges gave further rights on the outbox to {}. `{doctor}` lists \
+             them, with the SQL that revokes them.",
+            grantees.join(", ")
+        )
+    })
 }
 
 fn statements(repairs: &Repairs) -> Vec<String> {
@@ -160,7 +176,8 @@ mod tests {
         let done = |unfinished, unrepaired| {
             let applied = vec![];
             let repaired = vec![];
-            Migrated::Done { applied, repaired, finished: false, unfinished, unrepaired }
+            let (finished, extra_grantees) = (false, vec![]);
+            Migrated::Done { applied, repaired, finished, unfinished, unrepaired, extra_grantees }
         };
         assert_eq!(done(vec![], vec![]).to_string(), "up to date");
         let left = || vec!["a reason".to_owned()];

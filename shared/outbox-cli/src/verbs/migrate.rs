@@ -22,6 +22,9 @@ use crate::context::Context;
 use crate::exit::Exit;
 use crate::output::{Output, plain};
 
+const EXTRA_GRANTS: &str =
+    "note: default privileges gave further rights, which doctor lists with --source,";
+
 /// The JSON that this verb prints. Only the admin function sets up logins.
 #[derive(Serialize)]
 struct Printed {
@@ -97,6 +100,7 @@ async fn migrate_all(
     let all = Summary::of(visit_with_bar(&sources.list(true).await?, of).await);
     let n_changed = all.results().filter(|it| it.has_changed()).count();
     let mut totals: Vec<_> = all.results().filter_map(Printed::new_name).collect();
+    totals.extend(all.line_where(EXTRA_GRANTS, Printed::has_extra_grants));
     totals.push(format!("migrated {}", sources_in_words(n_changed)));
     all.show(output, (!command.check).then(|| totals.join("\n")))
 }
@@ -131,7 +135,7 @@ impl From<MigrateReport> for Printed {
 impl Printed {
     fn lines(&self) -> Vec<String> {
         let label = if matches!(self.schema, Migrated::Checked { .. }) { "missing" } else { "ran" };
-        let mut lines = vec![self.schema.to_string()];
+        let mut lines = self.schema.to_string().lines().map(plain).collect::<Vec<_>>();
         lines.extend(self.logins.iter().map(|sql| format!("logins: {label} {sql}")));
         lines.extend(self.problems.iter().map(|problem| format!("logins: {problem}")));
         lines.extend(self.new_name());
@@ -145,6 +149,10 @@ impl Printed {
             Some(from) => format!("renamed: the outbox of {} now belongs to {to}", plain(from)),
             None => format!("renamed: an outbox without a source now belongs to {to}"),
         })
+    }
+
+    fn has_extra_grants(&self) -> bool {
+        matches!(&self.schema, Migrated::Done { extra_grantees, .. } if !extra_grantees.is_empty())
     }
 
     fn has_changed(&self) -> bool {

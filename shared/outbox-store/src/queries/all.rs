@@ -177,8 +177,8 @@
     Query {
         name: "dead_summary",
         sql: include_str!("../operator/messages/dead_summary.sql"),
-        params: &[Type::INT8_ARRAY, Type::JSONB],
-        columns: &["destination", "code", "n_messages", "oldest_dead_seconds"],
+        params: &[Type::INT8_ARRAY, Type::JSONB, Type::BOOL],
+        columns: &["destination", "code", "n_messages", "oldest_dead_seconds", "types"],
     },
     Query {
         name: "discard",
@@ -249,8 +249,8 @@
     Query {
         name: "pending_summary",
         sql: include_str!("../operator/messages/pending_summary.sql"),
-        params: &[Type::INT8_ARRAY, Type::JSONB, Type::BOOL],
-        columns: &["destination", "n_messages", "n_scheduled", "oldest_seconds", "n_left_out", "last_scheduled_ms"],
+        params: &[Type::INT8_ARRAY, Type::JSONB, Type::BOOL, Type::BOOL],
+        columns: &["destination", "n_messages", "n_scheduled", "oldest_seconds", "n_left_out", "last_scheduled_ms", "types"],
     },
     Query {
         name: "redrive",
@@ -647,6 +647,12 @@
         sql: include_str!("../schema/catalog.sql"),
         params: &[Type::TEXT],
         columns: &["object"],
+    },
+    Query {
+        name: "grants",
+        sql: include_str!("../schema/catalog/grants.sql"),
+        params: &[Type::TEXT],
+        columns: &["role_name", "grantee", "privilege", "is_grantable", "kind", "name", "sql_name", "column_name", "sql_column", "catalog_name", "n_of_kind"],
     },
     Query {
         name: "hidden_rows",

@@ -2,10 +2,11 @@
 //! `catalog/expected.ndjson`.
 //!
 //! Objects that users have added are left alone. `catalog/cure.rs` decides what to do about each
-//! difference.
+//! difference. `catalog/grants.rs` finds extra grants, and `lacking.sql` missing ones.
 
 mod comments;
 pub(super) mod cure;
+pub(super) mod grants;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -14,7 +15,7 @@ use serde::Deserialize;
 
 use crate::error::Error;
 use crate::schema::name::{SCHEMA_VERSION, Schema};
-use crate::statement::sql;
+use crate::statement::{params, sql};
 use crate::store::Store;
 
 const EXPECTED: &str = include_str!("catalog/expected.ndjson");
@@ -76,7 +77,6 @@ enum ObjectKind {
     View,
     Trigger,
     Index,
-    Grant,
 }
 
 /// A row of `catalog.sql`.
@@ -114,7 +114,11 @@ impl Store {
             return Ok(None);
         }
         let rows: Vec<String> = self.query(sql!("catalog.sql", self.schema())).await?;
-        Ok(Some(differences(&rows, &self.schema)))
+        let mut differences = differences(&rows, &self.schema);
+        let found = self.query((grants::GRANTS, params![self.schema()])).await?;
+        let extra = grants::extra_grants(found, &self.schema);
+        differences.extend(extra.iter().map(|grants| grants.difference(&self.schema)));
+        Ok(Some(differences))
     }
 }
 
@@ -147,11 +151,6 @@ pub(crate) fn differences(rows: &[String], schema: &Schema) -> Vec<Difference> {
         default.kind == ObjectKind::Default && ours.contains(&default.name)
     };
     differences.extend(found.values().filter(is_ours).map(|it| cure::extra_default(it, schema)));
-    let is_on_ours =
-        |grant: &&CatalogObject| grant.table_name.as_ref().is_some_and(|it| ours.contains(it));
-    let grants =
-        found.values().filter(|object| object.kind == ObjectKind::Grant).filter(is_on_ours);
-    differences.extend(cure::extra_grants(&grants.collect::<Vec<_>>()));
     differences
 }
 

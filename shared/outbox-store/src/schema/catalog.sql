@@ -13,7 +13,7 @@ WITH place AS (
     LEFT JOIN pg_catalog.pg_class AS m ON m.relnamespace = n.oid AND m.relname = 'message'
     WHERE n.nspname = $1::text
 ), relations AS (
-    SELECT c.oid, c.relname::text AS name, c.relkind, c.relpersistence, c.relowner, c.relacl
+    SELECT c.oid, c.relname::text AS name, c.relkind, c.relpersistence, c.relowner
     FROM place
     JOIN pg_catalog.pg_class AS c ON c.relnamespace = place.oid AND c.relkind IN ('r', 'p', 'v')
 ), columns AS (
@@ -92,16 +92,6 @@ WITH place AS (
     FROM relations AS r
     JOIN pg_catalog.pg_index AS i ON i.indrelid = r.oid AND NOT i.indisprimary
     JOIN pg_catalog.pg_class AS c ON c.oid = i.indexrelid
-    UNION ALL
-    -- Grants to the shared roles and to PUBLIC. The definition is the grantee.
-    SELECT DISTINCT 10, 'grant', format('%s ON %s TO %s', right_text, r.name, role_name), r.name, role_name, NULL, NULL, NULL, NULL::oid
-    FROM relations AS r
-    CROSS JOIN LATERAL (SELECT NULL::name AS attname, r.relacl AS items
-                        UNION ALL SELECT attname, attacl FROM pg_catalog.pg_attribute WHERE attrelid = r.oid AND NOT attisdropped) AS acl
-    CROSS JOIN aclexplode(acl.items) AS a
-    CROSS JOIN concat(a.privilege_type, ' (' || quote_ident(acl.attname) || ')') AS right_text
-    CROSS JOIN coalesce((SELECT rolname::text FROM pg_catalog.pg_roles WHERE oid = a.grantee), 'PUBLIC') AS role_name
-    WHERE role_name IN ('PUBLIC', 'outbox_producer', 'outbox_consumer', 'outbox_relay', 'outbox_admin') AND a.grantee <> r.relowner
 )
 SELECT json_strip_nulls(json_build_object(
            'kind', o.kind, 'name', o.name, 'table_name', o.table_name, 'definition', o.definition, 'source', o.source, 'comment', o.comment,

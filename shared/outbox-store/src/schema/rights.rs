@@ -62,6 +62,15 @@ const PURGE: &[Right] = &[
 pub(crate) const GROUPS: [Login; 4] =
     [Login::Relay, Login::Admin, Login::Producer, Login::Consumer];
 
+/// Whether a new install gives PUBLIC this privilege on one of its objects.
+pub(crate) fn is_open_to_everybody(privilege: &str, object: &str) -> bool {
+    match privilege {
+        "EXECUTE" => !granted::CLOSED.contains(&object),
+        "SELECT" => object == "late_below",
+        _ => false,
+    }
+}
+
 impl Login {
     /// The rights that such a login needs.
     pub const fn rights(self) -> &'static [Right] {

@@ -3,8 +3,6 @@
 //! `outbox migrate` recreates what holds no data, if it can do so without keeping producers
 //! waiting. The rest is left to a person.
 
-use std::collections::BTreeSet;
-
 use super::{CatalogObject, Cure, Difference, Malfunction, ObjectKind};
 use crate::schema::name::Schema;
 use crate::schema::script::{LOCK_TABLES, RESTORE_LATE_BELOW};
@@ -16,13 +14,12 @@ const RESTORE: &str =
 /// queue behind its wait.
 pub(crate) const WAIT_BRIEFLY: &str = "SET LOCAL lock_timeout = '3s';";
 
-/// A missing object. `lacking.sql` judges missing grants, because a schema may be closed on
-/// purpose.
+/// A missing object.
 pub(super) fn missing(expected: &CatalogObject, schema: &Schema) -> Option<Difference> {
     let CatalogObject { kind, name, definition, .. } = expected;
     let table = table_of(expected, schema);
     let (is_harmful, cure) = match kind {
-        ObjectKind::Grant | ObjectKind::Schema => return None,
+        ObjectKind::Schema => return None,
         ObjectKind::Table | ObjectKind::Column => (true, Cure::ByHand(RESTORE.to_owned())),
         ObjectKind::Domain => {
             let sql = format!("CREATE DOMAIN {} AS {definition}", qualified(name, schema));
@@ -57,7 +54,7 @@ pub(super) fn changed(
     let object = qualified(name, schema);
 
     let (is_harmful, cure) = match kind {
-        ObjectKind::Grant | ObjectKind::NotNull | ObjectKind::Sequence => return None,
+        ObjectKind::NotNull | ObjectKind::Sequence => return None,
         ObjectKind::Statistics => return Some(sampled(expected, "have old samples")),
         ObjectKind::Schema => return Some(owner_shut_out(found, schema)),
         ObjectKind::Table => (true, run(&format!("ALTER TABLE {object} SET {definition}"))),
@@ -129,23 +126,6 @@ pub(super) fn extra_default(found: &CatalogObject, schema: &Schema) -> Differenc
     difference(found, &format!("is {}, and not NULL", found.definition), is_harmful, cure)
 }
 
-/// Grants beyond those of a new install, one difference for each role. They may be deliberate.
-pub(super) fn extra_grants(grants: &[&CatalogObject]) -> Vec<Difference> {
-    let roles: BTreeSet<_> = grants.iter().map(|grant| grant.definition.as_str()).collect();
-    let of_role = |role: &str| {
-        let to_role = format!(" TO {role}");
-        let rights: Vec<_> =
-            grants.iter().filter_map(|it| it.name.strip_suffix(&to_role)).collect();
-        Difference {
-            subject: "rights",
-            text: format!("{role} has more rights than it needs: {}", rights.join(", ")),
-            is_harmful: false,
-            cure: Cure::ByHand("Revoke those that none of your logins uses".to_owned()),
-        }
-    };
-    roles.into_iter().map(of_role).collect()
-}
-
 /// A team may want statistics for its own queries, so this is only a note.
 fn sampled(statistics: &CatalogObject, what: &str) -> Difference {
     let advice = "An erasure leaves samples in pg_stats. To remove them, see docs/reference/schema.md#planner-statistics";
@@ -190,7 +170,6 @@ const fn word(kind: ObjectKind) -> &'static str {
         ObjectKind::View => "view",
         ObjectKind::Trigger => "trigger",
         ObjectKind::Index => "index",
-        ObjectKind::Grant => "grant",
     }
 }
 
