@@ -598,8 +598,9 @@ Rules:
 
 Mappings:
   # A run's time limits, with Linger off and on. The lease must outlast the run, or messages could be sent twice.
-  # A lingering run overlaps the next one by two seconds, which covers a late timer and a cold start. With a reserved concurrency of
-  # 1, the overlap would throttle the next run, so it ends earlier (LingerAloneSeconds).
+  # A lingering run lasts two seconds longer than a minute, which covers the next one's cold start. The timer may fire anywhere in its
+  # minute, so a later one still leaves a gap. With a reserved concurrency of 1, the overlap would throttle the next run, so it ends
+  # earlier (LingerAloneSeconds).
   Run:
     "off":
       TimeoutSeconds: 60
@@ -742,6 +743,9 @@ Resources:
 
   RelayFunction:
     Type: AWS::Serverless::Function
+    # The functions share their network interfaces, and Lambda deletes those with the role of the function that created them. So the
+    # admin function must be that one: it is deleted last, and its role after it.
+    DependsOn: AdminFunction
     # checkov:skip=CKV_AWS_116: Failed runs go to the failure queue.
     # checkov:skip=CKV_AWS_173: Nothing in the environment is a secret.
     Metadata:
@@ -1080,6 +1084,7 @@ Resources:
 
   PurgeFunction:
     Type: AWS::Serverless::Function
+    DependsOn: AdminFunction # For the network interfaces, as in the relay.
     # checkov:skip=CKV_AWS_116: Failed runs go to the failure queue.
     # checkov:skip=CKV_AWS_173: Nothing in the environment is a secret.
     # checkov:skip=CKV_AWS_115: Only the timer starts it, and reserved concurrency would take from the account's other functions.

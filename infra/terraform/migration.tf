@@ -1,4 +1,5 @@
 # With migrate_in_deploy, the admin function migrates after its own update. The relay and the purge wait for that.
+# Even without a migration, they wait for the admin function, so its role creates the network interfaces and is destroyed last.
 
 locals {
   creates_password_logins = var.migrate_in_deploy && !local.uses_iam

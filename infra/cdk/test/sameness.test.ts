@@ -89,7 +89,8 @@ function plain(template: Template, resolver: Resolver, rename: (id: string) => s
   const entries = made.map(([id, resource]) => {
     const { Type, Properties = {}, DeletionPolicy, UpdateReplacePolicy, DependsOn } = resource;
     const properties = (resolver.resolve(Properties) ?? {}) as Record<string, Value>;
-    const whole = { Type, DeletionPolicy, UpdateReplacePolicy, DependsOn, ...readable(properties) };
+    const awaited = [(DependsOn as string | string[] | undefined) ?? []].flat().map(rename);
+    const whole = { Type, DeletionPolicy, UpdateReplacePolicy, DependsOn: awaited, ...readable(properties) };
     return [rename(id), whole] as const;
   });
   return Object.fromEntries(entries);

@@ -105,6 +105,15 @@ fn the_template_has_exactly_one_function_for_each_folder_in_functions() {
     assert_eq!(found.collect::<Vec<_>>(), names);
 }
 
+/// Lambda deletes the shared network interfaces with the role of the function that created them.
+#[test]
+fn the_admin_function_is_created_before_the_others_and_so_deleted_after_them() {
+    let template = template();
+    for id in functions(&template).keys().filter(|id| *id != "AdminFunction") {
+        assert_eq!(template["Resources"][id]["DependsOn"], "AdminFunction", "{id}");
+    }
+}
+
 /// Otherwise an upgrade with `MigrateInDeploy` would skip its migration.
 #[test]
 fn each_release_and_schema_version_changes_the_migration_resource() {

@@ -102,6 +102,14 @@ test('the migration comes after the admin function and its permissions, and befo
   }
 });
 
+// Lambda deletes the shared network interfaces with the role of the function that created them.
+test('the admin function comes before the relay and the purge, also without a migration', () => {
+  const found = applied.resources(`module.case[${cases.findIndex(([, props]) => !props.migrateInDeploy)}]`);
+  for (const name of ['relay', 'purge']) {
+    assert.ok(found[`module.${name}.aws_lambda_function.this`].awaited.includes('module.case.module.admin.aws_lambda_function.this'), name);
+  }
+});
+
 test('the relay may send to a queue, a topic and a bus that the same apply creates', () => {
   const found = applied.resources('module.complete');
   const policy = JSON.parse(found['module.outbox.module.relay.aws_iam_role_policy.this'].values.policy as string);
