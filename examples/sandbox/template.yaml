@@ -308,12 +308,13 @@ Resources:
 
 Outputs:
   DeployParameters:
-    Description: For the deploy command's --parameter-overrides. With a claim_check_above of 0, even a small body goes through S3.
+    Description: For the deploy command's --parameter-overrides.
+    # With a claim_check_above of 0, even a small body goes through S3. An archive would give the purge more memory than some new accounts allow.
     Value: !Sub >-
       Destinations='{"queue": "${FifoQueue.Arn}", "topic": "${Topic}", "bus": "${Bus.Arn}",
       "large": {"target": "${LargeQueue.Arn}", "claim_check": "s3://${Bucket}/bodies", "claim_check_above": 0}}'
       ClaimCheckLocation=s3://${Bucket}/bodies ClaimCheckKmsKeyArn=${Key.Arn}
-      ArchiveLocation=s3://${Bucket}/archive ArchiveKmsKeyArn=${Key.Arn}
+      ArchiveLocation=s3://${Bucket}/archive ArchiveKmsKeyArn=${Key.Arn} PurgeMemorySize=128
       AlarmTopicArn=${AlarmTopic}
   FifoQueue:
     Description: The URL of the destination queue.
