@@ -41,7 +41,10 @@ pub(crate) fn group(group: Option<&str>, destination: &Destination) -> Result<()
     } else if n_chars > MAX_GROUP_CHARS {
         format!("has {n_chars} characters")
     } else if let Some((at, c)) = group.char_indices().find(|(_, c)| !c.is_ascii_graphic()) {
-        format!("has the character U+{:04X} at byte {at}", u32::from(c))
+        match c {
+            ' ' => format!("has a space at byte {at}"),
+            _ => format!("has the character U+{:04X} at byte {at}", u32::from(c)),
+        }
     } else {
         return Ok(());
     };
@@ -372,7 +375,7 @@ mod tests {
     fn the_error_for_an_invalid_group_gives_the_cause_without_showing_the_group() {
         let long = "g".repeat(129);
         for (wrong, expected) in [
-            ("tenant a", "has the character U+0020 at byte 6"),
+            ("tenant a", "has a space at byte 6"),
             ("zürich", "has the character U+00FC at byte 1"),
             (long.as_str(), "has 129 characters"),
         ] {
