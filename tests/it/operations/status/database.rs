@@ -143,3 +143,28 @@ async fn the_size_of_a_used_inbox_is_shown_without_waiting_for_its_lock() {
     db.run("BEGIN; LOCK outbox.inbox").await;
     assert_eq!(inbox_line().await, None);
 }
+
+/// A crash or a failover resets the counters too.
+#[tokio::test]
+async fn a_table_whose_counters_are_lost_is_not_called_empty() {
+    let db = Database::fresh().await;
+    let table_line = async || {
+        let text = outbox(&db.url(), &["status"]).await.stdout;
+        text.lines().find_map(|line| Some(line.strip_prefix("table")?.trim().to_owned())).unwrap()
+    };
+    db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
+    assert!(table_line().await.starts_with("about 0 rows in "));
+
+    db.pending(500).await;
+    for (before, expected) in
+        [("", "an unknown number of rows in "), ("ANALYZE outbox.message;", "about 500 rows in ")]
+    {
+        db.run(before).await;
+        // The session may report its inserts only after a reset.
+        let is_shown = async || {
+            db.run("SELECT pg_stat_reset()").await;
+            table_line().await.starts_with(expected).then_some(())
+        };
+        eventually(expected, is_shown).await;
+    }
+}

@@ -236,14 +236,24 @@ fn database(database: &DatabaseStatus) -> String {
     parts.join("; ")
 }
 
+/// An empty table has one page, for the index of its TOAST table.
+const EMPTY_TABLE_BYTES: i64 = 8_192;
+
 fn storage(storage: &Storage) -> String {
     let Storage { live_rows, dead_rows, table_bytes, index_bytes, vacuumed_seconds_ago } = storage;
     let vacuumed = vacuumed_seconds_ago.map_or("not vacuumed yet".to_owned(), |seconds| {
         format!("vacuumed {} ago", age_in_words(seconds))
     });
+    // After a crash or a failover, Postgres may have no estimate until the next vacuum.
+    let is_uncounted =
+        *live_rows == 0 && vacuumed_seconds_ago.is_none() && *table_bytes > EMPTY_TABLE_BYTES;
+    let rows = if is_uncounted {
+        "an unknown number of rows".to_owned()
+    } else {
+        format!("about {}", counted(*live_rows, "row"))
+    };
     format!(
-        "about {} in {}, {}, indexes {}; {vacuumed}",
-        counted(*live_rows, "row"),
+        "{rows} in {}, {}, indexes {}; {vacuumed}",
         size(*table_bytes),
         counted(*dead_rows, "dead row version"),
         size(*index_bytes)

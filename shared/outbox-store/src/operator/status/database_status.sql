@@ -5,6 +5,7 @@
 --   the oldest prepared transaction's name and age
 --   the replication slot that holds back vacuum most: its name, whether it is in use, and its age in transactions
 --   the message table's live and dead row versions, its bytes with payloads, its indexes' bytes, and its last vacuum
+-- A crash or a failover resets n_live_tup, but not reltuples.
 -- A login that is itself set read-only says nothing about the relay's login, so that setting is ignored.
 SELECT NOT pg_is_in_recovery()
            AND (current_setting('transaction_read_only') = 'off'
@@ -22,7 +23,10 @@ SELECT NOT pg_is_in_recovery()
        slot.slot_name::text AS slot_name,
        slot.active AS slot_in_use,
        slot.age_transactions AS slot_age_transactions,
-       stats.n_live_tup AS live_rows,
+       CASE WHEN greatest(stats.last_analyze, stats.last_autoanalyze, stats.last_vacuum, stats.last_autovacuum) IS NULL
+            THEN greatest(stats.n_live_tup, message.reltuples::bigint)
+            ELSE stats.n_live_tup
+       END AS live_rows,
        stats.n_dead_tup AS dead_rows,
        pg_table_size(stats.relid) AS table_bytes,
        pg_indexes_size(stats.relid) AS index_bytes,
@@ -30,6 +34,7 @@ SELECT NOT pg_is_in_recovery()
            AS vacuumed_seconds_ago
 FROM outbox.oldest_transaction() AS oldest
 JOIN pg_catalog.pg_stat_all_tables AS stats ON stats.relid = 'outbox.message'::regclass
+JOIN pg_catalog.pg_class AS message ON message.oid = stats.relid
 LEFT JOIN (
     SELECT p.gid, extract(epoch FROM now() - p.prepared)::double precision AS age_seconds
     FROM pg_catalog.pg_prepared_xacts AS p
