@@ -10,6 +10,7 @@ mod examples;
 mod groups;
 mod headings;
 pub(crate) mod hints;
+mod ids;
 mod messages;
 mod migrate;
 mod replay;
@@ -60,14 +61,17 @@ pub(crate) struct Args {
 
 /// The verbs and their options, with headings and examples in their help.
 pub(crate) fn program() -> Command {
-    Args::command().mut_subcommands(|verb| examples::with_examples(headings::with_headings(verb)))
+    Args::command()
+        .mut_subcommands(ids::with_id_parsers)
+        .mut_subcommands(headings::with_headings)
+        .mut_subcommands(examples::with_examples)
 }
 
 const GLOBAL: &str = "Options of every command";
 
 const SETTINGS_AND_EXIT_CODES: &str = "\
-Settings are environment variables. Set OUTBOX_DATABASE_URL (or DATABASE_URL), and for relay and \
-doctor also OUTBOX_DESTINATIONS. `outbox settings` lists them all.
+Settings are environment variables. Set OUTBOX_DATABASE_URL (or DATABASE_URL), and for the relay \
+also OUTBOX_DESTINATIONS. `outbox settings` lists them all.
 
 Add --help to a command for its options and examples. `outbox man` writes the man pages. The manual starts at \
 docs/README.md in the clone.
@@ -138,7 +142,8 @@ pub(crate) enum Verb {
     Health(HealthArgs),
     /// Check the database, the login and, as the relay, each target
     ///
-    /// Changes nothing. Exits 1 if it finds a problem; notes don't count.
+    /// Changes nothing. Exits 1 if it finds a problem; notes don't count. Exits 3 if the database
+    /// can't be reached, or a table stays locked.
     ///
     /// Run it with the relay's settings and credentials. It tests the permission to send with an
     /// empty request. To inspect the destinations it also needs sqs:GetQueueAttributes,
@@ -147,7 +152,8 @@ pub(crate) enum Verb {
     /// It names the message types that no filter of a topic and no rule of a bus would accept.
     ///
     /// For the role admin it checks the database and those filters. For the other roles except
-    /// relay it checks only the database.
+    /// relay it checks only the database. They need none of the relay's settings. The schema's
+    /// owner counts as a relay, unless you pass --as admin.
     Doctor(Doctor),
     /// Prove that a deployed stack works
     ///
@@ -221,13 +227,14 @@ pub(crate) enum Verb {
     Erase(Box<EraseArgs>),
     /// Stop sending to one destination, or to all
     ///
-    /// Takes effect at the next claim. Producers can still enqueue. Exits 1 if it was already
-    /// paused.
+    /// Takes effect at the next claim. Producers can still enqueue. If it was already paused, the
+    /// command says by whom, since when and why, and exits 1. Leave that pause to its owner.
     Pause(PauseArgs),
     /// End a pause, close a circuit breaker or unblock a group
     ///
-    /// Ending the pause of all destinations does not end pauses of single ones, or the other way
-    /// round. Exits 1 if there was nothing to resume.
+    /// It ends a pause whoever made it, and then says whose it was. `outbox status` shows that
+    /// beforehand. Ending the pause of all destinations does not end pauses of single ones, or the
+    /// other way round. Exits 1 if there was nothing to resume.
     Resume(ResumeArgs),
     /// Send each group of a destination in the order of its commits
     ///

@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
+use uuid::Uuid;
 
 use crate::failure::VerbError;
 use crate::protocol::Request;
@@ -140,7 +141,20 @@ pub fn read_request(json: Value) -> Result<Request, String> {
     if let Some((name, _)) = json.as_object().into_iter().flatten().find(|(_, of)| has_nul(of)) {
         return Err(format!("{name:?} has a NUL character, which Postgres does not allow in text"));
     }
-    serde_json::from_value(json).map_err(|problem| problem.to_string())
+    let malformed_id = malformed_id(&json);
+    let request = serde_json::from_value(json);
+    request.map_err(|problem| malformed_id.map_or_else(|| problem.to_string(), str::to_owned))
+}
+
+/// The parsers' own errors name neither the field nor what it takes.
+fn malformed_id(request: &Value) -> Option<&'static str> {
+    if Option::<Uuid>::deserialize(&request["message_id"]).is_err() {
+        Some("the message id must be a UUID, such as 6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d")
+    } else if Option::<i64>::deserialize(&request["replay_id"]).is_err() {
+        Some("the replay's id must be a whole number, such as 3")
+    } else {
+        None
+    }
 }
 
 fn has_nul(json: &Value) -> bool {
@@ -215,6 +229,9 @@ mod tests {
             (r#"{"command": "list", "status": "lost"}"#, "`lost`"),
             (r#"{"command": "list", "since": "2"}"#, "the time \"2\""),
             (r#"{"command": "show", "id": "7"}"#, "\"7\""),
+            (r#"{"command": "show", "message_id": "order-42"}"#, "message id must be a UUID"),
+            (r#"{"command": "search", "message_id": 7}"#, "message id must be a UUID"),
+            (r#"{"command": "search", "replay_id": "x"}"#, "id must be a whole number"),
             (r#"{"command": "resume", "key": "customer-7", "reason": "r"}"#, "`key`"),
             (r#"{"command": "pause", "reason": "a\u0000"}"#, "\"reason\" has a NUL"),
             (r#"{"command": "migrate", "deploy": true, "check": true}"#, "`deploy`"),

@@ -25,12 +25,15 @@ async fn the_help_starts_with_the_five_verbs_of_a_beginner() {
 
 /// A valid example ends only for lack of a database, a terminal, its file or its source.
 #[tokio::test]
-async fn every_example_in_the_help_is_a_valid_command_without_yes() {
-    for verb in "list show tail redrive discard replay erase pause resume enqueue purge".split(' ')
-    {
+async fn the_examples_come_before_the_options_and_are_valid_commands_without_yes() {
+    let verbs =
+        "status doctor list show tail redrive discard replay erase pause resume enqueue purge";
+    for verb in verbs.split(' ') {
         let help = outbox(&[verb, "--help"]).await.stdout;
-        let (_, examples) = help.split_once("\nExamples:\n").unwrap_or_else(|| panic!("{help}"));
-        let lines = examples.lines().map(str::trim);
+        let (above, rest) = help.split_once("\nExamples:\n").unwrap_or_else(|| panic!("{help}"));
+        assert!(!above.contains("\n      --") && rest.contains("\n      --"), "{help}");
+        let lines =
+            rest.lines().take_while(|it| it.is_empty() || it.starts_with(' ')).map(str::trim);
         let examples: Vec<_> = lines.filter(|it| !it.is_empty() && !it.starts_with('#')).collect();
         assert!((2..=3).contains(&examples.len()), "{help}");
 

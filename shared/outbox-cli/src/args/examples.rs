@@ -1,10 +1,24 @@
-//! The examples at the end of a verb's help. None has `--yes`, so pasting one skips no question.
+//! The examples in a verb's help. None has `--yes`, so pasting one skips no question.
 
 use clap::Command;
+
+/// Puts the examples before the options, which can fill several screens.
+const TEMPLATE: &str = "{about-with-newline}\n{usage-heading} {usage}{after-help}\n\n{all-args}";
 
 /// What each example does, and its command. A line must fit 80 columns, or clap would wrap it.
 fn examples(verb: &str) -> &'static [(&'static str, &'static str)] {
     match verb {
+        "status" => &[
+            ("What is wrong, and what to do", "status"),
+            (
+                "For a monitor: JSON, and exit 1 once a message has been due for 2 minutes",
+                "status --oldest-due-limit 2m --output json",
+            ),
+        ],
+        "doctor" => &[
+            ("Check this login for its own role", "doctor"),
+            ("Check the database as its owner, without the relay's settings", "doctor --as admin"),
+        ],
         "list" => &[
             ("The dead messages of a destination", "list --status dead --destination orders"),
             ("Find an order from the last three hours", "list --payload-matches 4711 --since 3h"),
@@ -82,5 +96,5 @@ pub(super) fn with_examples(verb: Command) -> Command {
     }
     let blocks: Vec<_> =
         examples.iter().map(|(what, command)| format!("  # {what}\n  outbox {command}")).collect();
-    verb.after_help(format!("Examples:\n{}", blocks.join("\n\n")))
+    verb.help_template(TEMPLATE).after_help(format!("Examples:\n{}", blocks.join("\n\n")))
 }
