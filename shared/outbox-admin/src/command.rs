@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-use outbox_ops::{Diagnosis, EXAMPLES, Paused, Resumed, StatusOptions, operator_name};
+use outbox_ops::{Diagnosis, EXAMPLES, StatusOptions, operator_name};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use crate::doctor::Doctor;
 use crate::error::Error;
 use crate::options::{List, Operation, Pause, Resume, Show};
-use crate::replies::{Discarded, Page, Preview, Redriven, Shown};
+use crate::replies::{Discarded, Page, Paused, Preview, Redriven, Resumed, Shown};
 use crate::status::Status;
 
 /// What an operator asks for; in JSON an object with the verb as its `command`.

@@ -49,7 +49,7 @@ impl Error {
     pub(crate) fn of(error: VerbError) -> Self {
         match error {
             VerbError::Usage(problem) | VerbError::Unreadable(problem) => Self::Usage(problem),
-            VerbError::Store(error) => Self::Store(error),
+            VerbError::Store(error) | VerbError::Locked { error, .. } => Self::Store(error),
             VerbError::TooMuch(error) => Self::TooMuch(error),
             VerbError::Interrupted { action, interrupted } => {
                 Self::Interrupted { action, interrupted }

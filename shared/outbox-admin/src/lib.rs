@@ -31,14 +31,16 @@ pub use options::{List, Operation, Pause, Resume, Show};
 pub use outbox_ops::address;
 pub use outbox_ops::{
     Action, Age, Diagnosis, Examined, Finding, Migrate, Migrated, Moment, OLDEST_DUE_LIMIT_SECONDS,
-    PURGE_LIMIT_SECONDS, PastAction as Deed, Paused, RELAY_LIMIT_SECONDS, Resumed,
-    SLOT_LIMIT_TRANSACTIONS, Severity, StatusOptions, TRANSACTION_LIMIT_SECONDS, age_in_words,
-    for_a_shell, how_to_grant, lost_ids, lost_rights, meaning, messages_in_words,
-    messages_wait_in_words, operator_name, read_time,
+    PURGE_LIMIT_SECONDS, PastAction as Deed, RELAY_LIMIT_SECONDS, SLOT_LIMIT_TRANSACTIONS,
+    Severity, StatusOptions, TRANSACTION_LIMIT_SECONDS, age_in_words, for_a_shell, how_to_grant,
+    lost_ids, lost_rights, meaning, messages_in_words, messages_wait_in_words, operator_name,
+    read_time,
 };
 #[cfg(feature = "purge")]
 pub use outbox_ops::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeReport};
 pub use outbox_store::{Login, Reach, Role, State, TimeLimits};
 pub use query::Query;
-pub use replies::{Discarded, Item, LastError, Page, Preview, Redriven, Shown, ShownMessage};
+pub use replies::{
+    Discarded, Item, LastError, Page, Paused, Preview, Redriven, Resumed, Shown, ShownMessage,
+};
 pub use status::{Facts, Problem, Status, status};

@@ -8,6 +8,26 @@ use uuid::Uuid;
 
 use crate::convert::{FixedText, convert, fixed_text};
 
+/// What a pause did.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Paused {
+    /// False if it was already paused.
+    pub paused: bool,
+    /// A warning, for example that no message has that destination.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}
+
+/// What a resume did.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Resumed {
+    /// False if it was neither paused nor held, and its breaker was closed.
+    pub resumed: bool,
+    /// A warning, for example that another pause still applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}
+
 /// What a redrive did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Redriven {

@@ -72,6 +72,7 @@ pub struct Problem {
 
 /// Gathers the facts and judges them. It does a limited amount of work however long the backlog is.
 pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Error> {
+    let store = &store.with_server_timeouts();
     let current = outbox_ops::status(store, options).await.map_err(Error::of)?;
     let mut status: Status = convert(&current);
     // They have fields that JSON leaves out.

@@ -38,12 +38,8 @@ impl Command {
         self.with(format!("--{name}"))
     }
 
-    /// Adds a reason for the operator to fill in. Every command that changes something needs one.
-    pub fn reason(self) -> Self {
-        self.because("...")
-    }
-
-    /// Adds this reason.
+    /// Adds the reason that every change needs. Operators paste commands as they are, so it must
+    /// make sense in the audit.
     pub fn because(self, reason: &'static str) -> Self {
         self.with(format!("--reason \"{reason}\""))
     }
@@ -92,8 +88,9 @@ mod tests {
 
     #[test]
     fn adding_the_source_option_leaves_a_commands_arguments_unchanged() {
-        let resume = Command::new("resume").arg("my outbox status").option("group", "-x").reason();
-        let rest = "resume 'my outbox status' --group='-x' --reason \"...\"";
+        let resume =
+            Command::new("resume").arg("my outbox status").option("group", "-x").because("why");
+        let rest = "resume 'my outbox status' --group='-x' --reason \"why\"";
         let named = scope::about_source("a", || resume.to_string());
         assert_eq!(named, format!("outbox --source a {rest}"));
         assert_eq!(resume.to_string(), format!("outbox {rest}"));

@@ -27,7 +27,7 @@ pub async fn of_source<T>(name: &str, work: impl Future<Output = T>) -> T {
     SOURCE.scope(name.to_owned(), work).await
 }
 
-/// Like [`of_source`], for work that doesn't wait.
+/// [`of_source`] for work that is not async. The two differ in nothing else.
 pub fn about_source<T>(name: &str, work: impl FnOnce() -> T) -> T {
     SOURCE.sync_scope(name.to_owned(), work)
 }

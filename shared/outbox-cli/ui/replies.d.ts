@@ -242,6 +242,7 @@ type PastAction = {
 
 type Paused = {
   paused: boolean;
+  pause?: ActivePause | null;
   note?: string | null;
 };
 
@@ -260,6 +261,8 @@ type Preview = {
   matched: number;
   dead_letters: Array<DeadCount>;
   pending?: Array<PendingCount>;
+  types?: TypeCounts;
+  releases_held?: number;
   scheduled?: number | null;
   last_scheduled_at?: string;
   skipped?: number | null;
@@ -354,6 +357,7 @@ type Replays = {
 
 type Resumed = {
   resumed: boolean;
+  pause?: ActivePause | null;
   note?: string | null;
 };
 
@@ -438,4 +442,15 @@ type TableStorage = {
   table_bytes: number;
   index_bytes: number;
   vacuumed_seconds_ago: number | null;
+};
+
+type TypeCount = {
+  message_type: string;
+  messages: number;
+};
+
+type TypeCounts = {
+  largest: Array<TypeCount>;
+  other_types: number;
+  other_messages: number;
 };

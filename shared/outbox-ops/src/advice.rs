@@ -11,6 +11,11 @@ use crate::meaning::{can_be_redriven, class_of};
 /// The code of messages that outlived their destination's `max_age`.
 pub const EXPIRED: &str = "expired";
 
+/// For a message id that matches nothing. AWS's own ids are UUIDs too.
+pub const MAY_BE_AWS_ID: &str = "if the id comes from a consumer's log, it may be AWS's own, such \
+    as SQS's MessageId. Use the message_id that the message carries \
+    (docs/reference/received-messages.md#find-the-message-id)";
+
 /// The relay can't tell an outage from a message that AWS always fails, and AWS's health page may
 /// lag. So this proposes no command, and the runbook explains how to find out.
 macro_rules! if_aws_fails {
@@ -61,22 +66,34 @@ impl DeadCure {
     }
 }
 
-/// Ends a pause, and makes an open breaker try at once.
+/// The reason of a redrive that is suggested for after a fix.
+pub(crate) const CAUSE_FIXED: &str = "cause fixed";
+
+/// The reason of a discard for a code whose cure is [`DeadCure::Discard`].
+pub(crate) fn discard_reason(code: Option<&str>) -> &'static str {
+    if code == Some(EXPIRED) { "too late" } else { "erased" }
+}
+
+/// Ends a pause.
 pub(crate) fn resume(destination: &str) -> Command {
-    if destination == ALL_DESTINATIONS {
-        return Command::new("resume").reason();
-    }
-    Command::new("resume").arg(destination).reason()
+    let resume = Command::new("resume");
+    if destination == ALL_DESTINATIONS { resume } else { resume.arg(destination) }
+        .because("pause is over")
+}
+
+/// Makes an open breaker try at once. It would also end a pause, so don't suggest it during one.
+pub(crate) fn retry_now(destination: &str) -> Command {
+    Command::new("resume").arg(destination).because("retry now")
 }
 
 /// Lets a group continue without the dead message that holds it.
 pub(crate) fn resume_group(destination: &str, group: &str) -> Command {
-    Command::new("resume").arg(destination).option("group", group).reason()
+    Command::new("resume").arg(destination).option("group", group).because("not needed first")
 }
 
 /// Makes a scheduled or retrying message due.
 pub(crate) fn send_now(id: i64, status: State) -> Command {
-    Command::new("redrive").arg(id).option("status", status.as_str()).reason()
+    Command::new("redrive").arg(id).option("status", status.as_str()).because("send it now")
 }
 
 pub(crate) fn show(id: i64) -> Command {
@@ -168,7 +185,7 @@ mod tests {
         for name in ["g7", "customer 7", "o'hara --group x", "-x", "a\\", "it's \u{1b}\\", ""] {
             assert_eq!(
                 advice_for_any(&format!("it's held: {}", resume_group("orders", name))),
-                "it's held: outbox resume DESTINATION --group GROUP --reason \"...\"",
+                "it's held: outbox resume DESTINATION --group GROUP --reason \"not needed first\"",
                 "{name}"
             );
         }

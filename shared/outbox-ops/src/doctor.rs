@@ -29,6 +29,7 @@ use crate::advice::from_store;
 use crate::bookmark::BookmarkTrouble;
 use crate::commit_order::with_commit_order;
 use crate::failure::VerbError;
+use crate::locks::name_lock;
 use crate::status;
 use crate::words::schema_in_sql;
 #[cfg(feature = "destinations")]
@@ -85,8 +86,14 @@ impl Doctor {
     /// Checks the database and the login, and writes nothing.
     ///
     /// # Errors
-    /// [`VerbError::Store`] if the database is down. A statement that it refuses becomes a finding.
+    /// If the database is down, or a table stays locked. A statement that the database refuses
+    /// becomes a finding.
     pub async fn examine_as(store: &Store, role: Option<Login>) -> Result<Examined, VerbError> {
+        let store = &store.with_server_timeouts();
+        name_lock(store, Box::pin(Self::examine_database(store, role)).await).await
+    }
+
+    async fn examine_database(store: &Store, role: Option<Login>) -> Result<Examined, VerbError> {
         let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let schema = &schema_in_sql(store.schema());
         let queried_at = now();

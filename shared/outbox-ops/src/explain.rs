@@ -16,6 +16,9 @@ impl VerbError {
             Self::Usage(problem) => Failure::usage(problem),
             Self::Store(error) => database.failure(error, role),
             Self::TooMuch(error) => Failure::new(error.code(), self.to_string()),
+            Self::Locked { error, .. } => {
+                Failure { is_transient: true, ..Failure::new(error.code(), self.to_string()) }
+            }
             Self::Interrupted { action, interrupted } => {
                 let Interrupted { operation, n_messages, source } = interrupted;
                 action.failed_halfway(*operation, *n_messages, database.failure(source, role))

@@ -27,6 +27,14 @@ pub enum VerbError {
          filter"
     )]
     TooMuch(outbox_store::Error),
+    /// A read timed out, because a table is locked.
+    #[error("{lock} ({error}); see docs/operations.md#producers-wait-in-enqueue")]
+    Locked {
+        /// Which table, and who locks it.
+        lock: String,
+        /// The server's timeout.
+        error: outbox_store::Error,
+    },
     /// A redrive or a discard stopped halfway. Its changes stay, and the same request does the
     /// rest.
     #[error("{interrupted}; {}", action.so_far(interrupted.operation, interrupted.n_messages))]

@@ -51,6 +51,7 @@ mod failure;
 mod filters;
 mod json;
 mod limits;
+mod locks;
 pub mod meaning;
 mod messages;
 mod migrate;
@@ -73,7 +74,7 @@ pub mod via;
 mod walk;
 mod words;
 
-pub use advice::{EXPIRED, advice_for_any};
+pub use advice::{EXPIRED, MAY_BE_AWS_ID, advice_for_any};
 pub use age::Age;
 #[cfg(feature = "args")]
 pub use args::state_listing;
@@ -91,7 +92,8 @@ pub use messages::action::Action;
 pub use messages::dead::{DeadLetters, Meaning};
 pub use messages::excerpt::Excerpt;
 pub use messages::list::{Item, List, Page};
-pub use messages::operation::{Discarded, Operation, Preview, Redriven};
+pub use messages::operation::count::Preview;
+pub use messages::operation::{Discarded, Operation, Redriven};
 pub use messages::payload_text::PayloadText;
 pub use messages::show::{
     Explanation, LastError, PastAction, ReplayCopy, Show, Shown, ShownMessage,
@@ -101,7 +103,7 @@ pub use migrate::{Migrate, MigrateReport, Migrated};
 pub use moment::{Moment, read_time};
 pub use outbox_advice::{Failure, FailureKind, for_a_shell};
 pub use outbox_store::{KnownDestination, KnownDestinations};
-pub use pause::{Pause, Paused, Resume, Resumed};
+pub use pause::{Pause, Paused, Resume, Resumed, whose_pause};
 pub use protocol::{Effect, Reply, Request};
 #[cfg(feature = "purge")]
 pub use purge::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeReport};

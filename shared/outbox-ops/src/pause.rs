@@ -52,22 +52,28 @@ pub struct Resume {
 }
 
 /// What a pause did.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Paused {
     /// False if it was already paused.
     pub paused: bool,
+    /// The pause that was there already. An older admin function leaves it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause: Option<ActivePause>,
     /// A warning, for example that no message has that destination.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }
 
 /// What a resume did.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Resumed {
     /// False if it was neither paused nor held, and its breaker was closed.
     pub resumed: bool,
+    /// The pause that has ended. An older admin function leaves it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause: Option<ActivePause>,
     /// A warning, for example that another pause still applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
@@ -82,7 +88,9 @@ impl Pause {
     pub(crate) async fn run(&self, store: &Store, actor: &str) -> Result<Paused, VerbError> {
         self.check()?;
         store.check_source().await?;
-        let paused = store.pause(name(self.destination.as_deref()), actor, &self.reason).await?;
+        let destination = name(self.destination.as_deref());
+        let paused = store.pause(destination, actor, &self.reason).await?;
+        let pause = if paused { None } else { pause_of(destination, &pauses(store).await) };
         let note = match self.destination.as_deref() {
             None | Some(ALL_DESTINATIONS) => None,
             // The pause stands, because the first message may be yet to come. A failed lookup only
@@ -92,7 +100,7 @@ impl Pause {
                 Ok(true) | Err(_) => None,
             },
         };
-        Ok(Paused { paused, note })
+        Ok(Paused { paused, pause, note })
     }
 }
 
@@ -118,13 +126,15 @@ impl Resume {
         let destination = name(self.destination.as_deref());
         let reason = self.reason.as_str();
         store.check_source().await?;
+        // The resume clears who paused it and why, so they are read first.
+        let pauses = pauses(store).await;
         let resumed = match &self.message_group {
             Some(group) => store.resume_group(destination, group, actor, reason).await?,
             None => store.resume(destination, actor, reason).await?,
         };
-        let states = store.destination_states().await.unwrap_or_default();
-        let note = self.still_paused(&states.pauses);
-        Ok(Resumed { resumed, note })
+        let ends_pause = resumed && self.message_group.is_none();
+        let pause = pause_of(destination, &pauses).filter(|_| ends_pause);
+        Ok(Resumed { resumed, pause, note: self.still_paused(&pauses) })
     }
 
     /// Lists the other pauses that still hold these messages back. Each needs a resume of its own.
@@ -138,13 +148,30 @@ impl Resume {
         let standing: Vec<String> = pauses
             .iter()
             .filter(stands)
-            .map(|pause| match pause.destination.as_str() {
-                ALL_DESTINATIONS => format!("all destinations (run {})", resume(ALL_DESTINATIONS)),
-                name => format!("{name} (run {})", resume(name)),
+            .map(|pause| {
+                let name = pause.destination.as_str();
+                let what = if name == ALL_DESTINATIONS { "all destinations" } else { name };
+                format!("{what}, {}, until somebody runs {}", whose_pause(pause), resume(name))
             })
             .collect();
         (!standing.is_empty()).then(|| format!("still paused: {}", standing.join("; ")))
     }
+}
+
+/// `by ada@host since 2026-11-30T18:00:00Z ("new queue")`. The name and the reason are not escaped.
+pub fn whose_pause(ActivePause { by, since, reason, .. }: &ActivePause) -> String {
+    let since = since.split_once('.').map_or(since.clone(), |(seconds, _)| format!("{seconds}Z"));
+    let why = if reason.is_empty() { "no reason given" } else { &format!("\"{reason}\"") };
+    format!("by {by} since {since} ({why})")
+}
+
+/// A failed lookup must not stop a pause or a resume, so it only loses what the reply says of them.
+async fn pauses(store: &Store) -> Vec<ActivePause> {
+    store.destination_states().await.unwrap_or_default().pauses
+}
+
+fn pause_of(destination: &str, pauses: &[ActivePause]) -> Option<ActivePause> {
+    pauses.iter().find(|pause| pause.destination == destination).cloned()
 }
 
 fn unknown(name: &str) -> String {

@@ -1,6 +1,6 @@
 //! The one request and the one reply between the command line, the console and the admin function.
 //!
-//! A new verb is a variant of [`Request`] and an arm in [`Request::run`]. The JSON of both is
+//! A new verb is a variant of [`Request`] and an arm in `Request::run_verb`. The JSON of both is
 //! released: fields may be added, but never renamed or removed.
 
 use outbox_advice::Failure;
@@ -13,6 +13,7 @@ use crate::commit_order::CommitOrder;
 use crate::doctor::Doctor;
 use crate::erase::Erase;
 use crate::failure::VerbError;
+use crate::locks::name_lock;
 use crate::messages::action::Action;
 use crate::messages::list::List;
 use crate::messages::operation::Operation;
@@ -139,6 +140,18 @@ impl Request {
     /// Checks and runs the request. `actor` is the operator's name, for the audit. A redrive or a
     /// discard stops at the limits, and every other statement has a time limit of its own.
     pub async fn run(
+        &self,
+        store: &Store,
+        actor: &str,
+        limits: TimeLimits,
+    ) -> Result<Reply, VerbError> {
+        let is_read = self.effect() == Effect::Reads;
+        let store = if is_read { &store.with_server_timeouts() } else { store };
+        let reply = Box::pin(self.run_verb(store, actor, limits)).await;
+        if is_read { name_lock(store, reply).await } else { reply }
+    }
+
+    async fn run_verb(
         &self,
         store: &Store,
         actor: &str,

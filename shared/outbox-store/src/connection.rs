@@ -31,14 +31,18 @@ use settings::BEGIN_GUARDED;
 
 /// Each method takes the statements of [`sql!`], and renders them for the store's schema.
 impl Store {
-    /// Takes a connection and runs one statement outside a transaction of ours.
+    /// Takes a connection and runs one statement with the server's own planner settings. It opens a
+    /// transaction only for [`Store::with_server_timeouts`].
     #[doc(hidden)]
     pub async fn query<T: FromRows>(&self, (file, params): Statement<'_>) -> Result<T, Error> {
         let sql = self.schema.statement(file);
         let mut connection = PooledConnection::acquire(self, IfAbandoned::Cancel).await?;
         let answer = within_time(async {
             reset_settings(&mut connection).await?;
-            Ok(connection.query_typed(&sql, params).await?)
+            let query = connection.query_typed(&sql, params);
+            let Some(begin) = self.begin_query else { return Ok(query.await?) };
+            let answers = Box::pin(in_transaction(&connection, begin, vec![query]));
+            Ok(answers.await?.swap_remove(0))
         })
         .await;
         connection.release(answer).map(T::from_rows)
@@ -95,12 +99,7 @@ impl Store {
         let queries: Vec<_> = std::iter::zip(&texts, statements)
             .map(|(sql, (_, params))| connection.query_typed(sql, params))
             .collect();
-        // Joined futures are first polled in order, and the first poll sends the statement.
-        let begin = connection.batch_execute(BEGIN_GUARDED);
-        let commit = connection.batch_execute("COMMIT");
-        let (opened, rows) = future::join(begin, run_then(queries, Some(commit))).await;
-        opened?;
-        rows
+        in_transaction(connection, BEGIN_GUARDED, queries).await
     }
 
     fn render(
@@ -127,6 +126,20 @@ async fn reset_settings(connection: &mut PooledConnection<'_>) -> Result<(), Err
         connection.session.has_settings = false;
     }
     Ok(())
+}
+
+/// Runs the queries between `begin` and a COMMIT, in one round trip.
+async fn in_transaction(
+    connection: &PooledConnection<'_>,
+    begin: &str,
+    queries: Vec<impl Future<Output = Result<Vec<Row>, tokio_postgres::Error>>>,
+) -> Result<Vec<Vec<Row>>, Error> {
+    // Joined futures are first polled in order, and the first poll sends the statement.
+    let begin = connection.batch_execute(begin);
+    let commit = connection.batch_execute("COMMIT");
+    let (opened, rows) = future::join(begin, run_then(queries, Some(commit))).await;
+    opened?;
+    rows
 }
 
 /// Sends the queries and the COMMIT behind them, without waiting in between.

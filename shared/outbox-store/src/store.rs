@@ -9,6 +9,7 @@ use deadpool_postgres::Pool;
 use crate::connection::cancel::Canceller;
 use crate::connection::renewing_pool::RenewingPool;
 use crate::connection::session::Sessions;
+use crate::connection::settings::BEGIN_TIMED;
 use crate::error::Error;
 use crate::identity::observation::{ListedSource, Observation};
 use crate::relay::doorbell_config::Doorbell;
@@ -35,6 +36,8 @@ pub struct Store {
     pub(crate) sessions: Arc<Sessions>,
     /// See [`Store::owning_its_pool`].
     pub(crate) owns_pool: bool,
+    /// Opens a transaction around each [`Store::query`]. See [`Store::with_server_timeouts`].
+    pub(crate) begin_query: Option<&'static str>,
     /// `None` without sources.
     pub(crate) source: Option<Arc<dyn ListedSource>>,
     /// Set for `outbox migrate`, which confirms that two sources have swapped their outboxes.
@@ -65,6 +68,7 @@ impl Store {
             has_no_bookmark: Arc::default(),
             sessions: Arc::default(),
             owns_pool: false,
+            begin_query: None,
             source: None,
             confirms_swap: false,
             adopted: Arc::default(),
@@ -84,6 +88,14 @@ impl Store {
         Self { owns_pool: true, ..self }
     }
 
+    /// The same store, but the server also ends the statements of [`Store::query`], shortly before
+    /// we would abandon them. A program that exits then leaves no session waiting for a lock.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_server_timeouts(&self) -> Self {
+        Self { begin_query: Some(BEGIN_TIMED), ..self.clone() }
+    }
+
     /// A new store for another schema, which shares this one's connections.
     #[doc(hidden)]
     #[must_use]
@@ -91,6 +103,7 @@ impl Store {
         Self {
             sessions: Arc::clone(&self.sessions),
             owns_pool: self.owns_pool,
+            begin_query: self.begin_query,
             renewing_pool: self.renewing_pool.clone(),
             ..Self::new(self.pool.clone(), schema)
         }

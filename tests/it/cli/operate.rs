@@ -387,10 +387,12 @@ async fn a_pause_takes_effect_at_the_next_claim_and_is_audited() {
         assert_eq!((paused, code), (json!({"paused": true}), Some(0)));
         assert!(claim().await.is_empty(), "{name:?}");
         let (again, code) = answer(&db, &[&["pause"], name, &["--reason", "other"]].concat()).await;
-        assert_eq!((again, code), (json!({"paused": false}), Some(1)));
+        assert_eq!((&again["paused"], code), (&json!(false), Some(1)));
+        assert_eq!(again["pause"]["reason"], "repair");
         let (resumed, code) =
             answer(&db, &[&["resume"], name, &["--reason", "done"]].concat()).await;
-        assert_eq!((resumed, code), (json!({"resumed": true}), Some(0)));
+        assert_eq!((&resumed["resumed"], code), (&json!(true), Some(0)));
+        assert_eq!(resumed["pause"]["reason"], "repair");
     }
     assert_eq!(claim().await, pending);
     let (resumed, code) = answer(&db, &["resume", "events", "--reason", "done"]).await;

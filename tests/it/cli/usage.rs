@@ -94,6 +94,12 @@ async fn commonly_guessed_commands_and_flags_either_work_or_print_a_hint() {
         ("discard --payload-contains x", 2, "use the ids"),
         ("replay 1 --dry-run", 0, "would replay 1 message"),
         ("replay 1 2 --dry-run", 1, "1 of the ids matched no"),
+        ("list --message-id order-42", 2, "a message id is a UUID"),
+        ("discard --message-id 7 --dry-run", 2, "Pass it without --message-id"),
+        ("list --replay last", 2, "a number from `outbox replay --list`"),
+        ("replay --continue last", 2, "a number from `outbox replay --list`"),
+        ("list --after 2h", 2, "use --since"),
+        ("pause --reason ...", 0, "paused all destinations"),
         ("status --json", 2, "--output json"),
     ] {
         assert_ends(&db, args, code, text).await;
@@ -113,4 +119,56 @@ async fn show_asks_for_the_destinations_only_if_a_filter_could_drop_the_message(
     for (args, asks) in [("show 1", false), ("show 2", true)] {
         assert_eq!(run(&db, args).await.stdout.contains("OUTBOX_DESTINATIONS"), asks, "{args}");
     }
+}
+
+#[tokio::test]
+async fn an_id_that_finds_nothing_names_the_likely_mistake() {
+    const OF_AWS: &str = "6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d";
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    let sent = format!("dispatched_at = now(), broker_message_id = '{OF_AWS}'");
+    db.run(&format!("UPDATE outbox.message SET {sent}")).await;
+    let ours: String = db.value("SELECT message_id::text FROM outbox.message").await;
+
+    for (args, code) in [
+        ("show", 1),
+        ("show --payload-only", 1),
+        ("show --output json", 1),
+        ("list --message-id", 0),
+        ("list --output json --message-id", 0),
+        ("replay --dry-run --message-id", 1),
+    ] {
+        assert_ends(&db, &format!("{args} {OF_AWS}"), code, "may be AWS's own").await;
+        let found = run(&db, &format!("{args} {ours}")).await.output;
+        assert!(!found.contains("AWS's own"), "{args}: {found}");
+    }
+    for verb in ["redrive", "discard", "discard --pending"] {
+        let args = format!("{verb} --dry-run --message-id {OF_AWS}");
+        assert_ends(&db, &args, 1, "may be AWS's own").await;
+    }
+    for filter in ["--payload-contains", "--payload-matches", "--correlation-id"] {
+        assert_ends(&db, &format!("list {filter} {ours}"), 0, "use --message-id").await;
+        let of_text = run(&db, &format!("list {filter} order-4711")).await.output;
+        assert!(!of_text.contains("--message-id"), "{of_text}");
+    }
+    assert_ends(&db, "show 4711", 1, "an id of your application").await;
+}
+
+#[tokio::test]
+async fn doctor_asks_for_the_relays_settings_only_if_it_needs_them() {
+    let db = Database::fresh().await;
+    let refused = db.url_as("outbox_admin").await.replacen("://", "://misspelt_", 1);
+    for (url, code, named) in [
+        (refused.as_str(), 3, "misspelt_"),
+        ("postgres://nobody@127.0.0.1:1/nothing", 3, "127.0.0.1:1"),
+        ("", 2, "OUTBOX_DATABASE_URL"),
+    ] {
+        let Ended { code: exit, output, .. } = outbox(url, &["doctor"]).await;
+        assert!(exit == Some(code) && output.contains(named), "{output}");
+        assert!(!output.contains("OUTBOX_DESTINATIONS"), "{output}");
+    }
+
+    assert_ends(&db, "doctor", 2, "OUTBOX_DESTINATIONS").await;
+    assert_ends(&db, "doctor", 2, "run `outbox doctor --as admin`").await;
+    assert_ends(&db, "doctor --as admin", 0, "0 problems").await;
 }

@@ -13,6 +13,7 @@ mod causes;
 mod database;
 mod idle;
 mod infinity;
+mod locks;
 mod outages;
 mod pause;
 mod producers;

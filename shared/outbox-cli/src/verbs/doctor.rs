@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use outbox_advice::Command;
 use outbox_ops::{Diagnosis, Doctor, Failure, Finding, ReceiverCheck, Request, Severity};
 use outbox_publish::AwsPublisher;
 use outbox_runtime::settings::{SourceRole, wake_queue};
@@ -113,15 +114,10 @@ impl Examiner {
         store: &Store,
     ) -> Result<Vec<Finding>, Failure> {
         let examined = Doctor::examine_as(store, self.role).await;
-        let examined = match (examined, &self.lacks_destinations) {
-            (Ok(examined), _) if examined.role != Role::Relay => examined,
-            (Ok(examined), None) => examined,
-            (Ok(examined), Some(failure)) => {
-                return Err(with_problems(failure, &examined.findings));
-            }
-            (Err(_), Some(failure)) => return Err(failure.clone()),
-            (Err(error), None) => return Err(context.failure(error)),
-        };
+        let examined = examined.map_err(|error| context.failure(error))?;
+        if let (Role::Relay, Some(failure)) = (examined.role, &self.lacks_destinations) {
+            return Err(with_problems(or_as_admin(failure), &examined.findings));
+        }
 
         let mut findings = examined.findings;
         if examined.role == Role::Relay {
@@ -171,10 +167,18 @@ impl Examiner {
     }
 }
 
+/// The schema's owner and a superuser count as a relay too, but rarely have its settings.
+fn or_as_admin(failure: &Failure) -> Failure {
+    let as_admin = Command::new("doctor").option("as", "admin");
+    failure.clone().and(&format!(
+        "if this login is not the relay's, but for example the owner's, run `{as_admin}`"
+    ))
+}
+
 /// Adds the database's problems to a failure of the settings, which would otherwise hide them.
-fn with_problems(failure: &Failure, findings: &[Finding]) -> Failure {
+fn with_problems(failure: Failure, findings: &[Finding]) -> Failure {
     let problems = findings.iter().filter(|it| it.severity == Severity::Problem);
-    problems.fold(failure.clone(), |failure, Finding { subject, advice, .. }| {
+    problems.fold(failure, |failure, Finding { subject, advice, .. }| {
         failure.and(&plain(&format!("another problem ({subject}): {advice}")))
     })
 }
@@ -188,10 +192,7 @@ fn context(role: Option<Login>) -> Result<(Context, Option<Failure>), Failure> {
         Some(_) => Ok((Context::quiet(Program::CommandLine)?, None)),
         None => match Context::quiet(Program::Relay) {
             Ok(context) => Ok((context, None)),
-            Err(failure) => match Context::quiet(Program::CommandLine) {
-                Ok(context) => Ok((context, Some(failure))),
-                Err(_) => Err(failure),
-            },
+            Err(failure) => Ok((Context::quiet(Program::CommandLine)?, Some(failure))),
         },
     }
 }

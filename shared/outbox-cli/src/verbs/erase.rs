@@ -97,7 +97,7 @@ fn text(erased: &Erased, erase: &Erase) -> String {
         lines.push(format!("not erased: {} still waiting to be sent", messages(erased.waiting)));
         lines.push(format!("Erase again once they are sent, or delete {first} now:"));
         let discard = Command::new("discard").flag("pending").flag("tried");
-        lines.push(format!("  {}", ids.iter().fold(discard, Command::arg).reason()));
+        lines.push(format!("  {}", ids.iter().fold(discard, Command::arg).because("erasure")));
     }
 
     lines.iter().map(|line| plain(line)).collect::<Vec<_>>().join("\n")

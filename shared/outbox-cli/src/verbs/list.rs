@@ -1,7 +1,10 @@
 //! `outbox list`
 
 use outbox_advice::Command;
-use outbox_ops::{Excerpt, Failure, Item, List, Page, Request, age_in_words};
+use outbox_ops::{
+    Excerpt, Failure, Item, List, MAY_BE_AWS_ID, Page, PayloadText, Request, age_in_words,
+};
+use uuid::Uuid;
 
 use crate::args::Form;
 use crate::backend::Backend;
@@ -68,6 +71,9 @@ pub(crate) async fn run(
     output.show_list(&page, &page.messages, text)?;
     output.note_cut(cut.as_deref());
     output.note_cut(missing_excerpts(&page));
+    if page.messages.is_empty() {
+        warn(mistaken_id(&list));
+    }
     Ok(Exit::Ok)
 }
 
@@ -165,6 +171,20 @@ fn nothing_found(list: &List, page: &Page) -> String {
     }
 }
 
+/// The likely mistake if a search for a UUID finds nothing.
+fn mistaken_id(list: &List) -> Option<&'static str> {
+    let is_uuid = |text: &str| Uuid::parse_str(text.trim()).is_ok();
+    if list.selection.message_id.is_some() {
+        Some(MAY_BE_AWS_ID)
+    } else if list.payload_text().is_some_and(PayloadText::is_uuid) {
+        Some("this searched only the payloads. If the text is a message id, use --message-id")
+    } else if list.selection.correlation_id.as_deref().is_some_and(is_uuid) {
+        Some("this searched only the correlation ids. For a message id, use --message-id")
+    } else {
+        None
+    }
+}
+
 /// Says that the list may be incomplete, and how to go on.
 fn cut(page: &Page) -> Option<String> {
     let next = page.next?;
@@ -207,8 +227,6 @@ fn remarks(page: &Page, cut: Option<&str>) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use uuid::Uuid;
-
     use super::*;
 
     /// A message with realistically long names.

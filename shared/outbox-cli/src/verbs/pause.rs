@@ -1,13 +1,17 @@
 //! `outbox pause` and `outbox resume`
 
+mod older_function;
 mod resume_all;
+
+use std::collections::BTreeMap;
 
 use indicatif::ProgressBar;
 use outbox_advice::Command;
-use outbox_ops::{Failure, Paused, Request, Resumed};
+use outbox_ops::{Failure, Paused, Request, Resumed, whose_pause};
+use outbox_store::{ALL_DESTINATIONS, ActivePause};
 
 use crate::all_sources::steering::Steering;
-use crate::all_sources::summary::{Judged, Summary};
+use crate::all_sources::summary::{Judged, Summary, in_sources};
 use crate::args;
 use crate::backend::Backend;
 use crate::exit::Exit;
@@ -31,6 +35,10 @@ pub(crate) async fn pause(
         {
             reply.note = None;
         }
+        if !reply.paused && reply.pause.is_none() {
+            let destination = pause.destination.as_deref().unwrap_or(ALL_DESTINATIONS);
+            reply.pause = older_function::standing_pause(backend, destination).await;
+        }
         Ok::<_, Failure>(reply)
     };
 
@@ -41,8 +49,11 @@ pub(crate) async fn pause(
     }
 
     let reply = send(&Backend::open(via).await?).await?;
-    let text =
-        if reply.paused { format!("paused {what}") } else { format!("{what}: already paused") };
+    let text = match &reply.pause {
+        _ if reply.paused => format!("paused {what}"),
+        Some(earlier) => format!("{what}: already paused {}", whose(earlier)),
+        None => format!("{what}: already paused; see {}", Command::new("status")),
+    };
     output.show(&reply, || with_note(text, reply.note.as_deref()))?;
     Ok(if reply.paused { Exit::Ok } else { Exit::Problem })
 }
@@ -52,6 +63,8 @@ impl Judged for Paused {}
 fn totals(all: &Summary<Paused>, what: &str) -> String {
     let mut lines = Vec::from_iter(all.line_where(&format!("paused {what}"), |it| it.paused));
     lines.extend(all.line_where("already paused", |it| !it.paused));
+    let earlier = all.named_results().filter_map(|(source, it)| Some((source, it.pause.as_ref()?)));
+    lines.extend(by_owner(earlier));
     if all.results().all(|it| it.note.is_some()) {
         lines.push("no message has that destination yet, so check its spelling".to_owned());
     }
@@ -81,15 +94,40 @@ pub(crate) async fn resume(
     }
 
     let backend = Backend::open(via).await?;
-    let reply: Resumed =
+    let mut reply: Resumed =
         backend.send_as(Request::Resume(resume.clone()), who, &ProgressBar::hidden()).await?;
-    let text = if reply.resumed {
-        format!("resumed {what}")
-    } else {
-        format!("{what}: nothing to resume; see {}", Command::new("status"))
+    if reply.resumed && reply.pause.is_none() && resume.message_group.is_none() {
+        let destination = resume.destination.as_deref().unwrap_or(ALL_DESTINATIONS);
+        reply.pause = older_function::ended_pause(&backend, destination).await;
+    }
+    let text = match &reply.pause {
+        Some(ended) => format!("resumed {what}\nthis ended the pause {}", whose(ended)),
+        None if reply.resumed => format!("resumed {what}"),
+        None => format!("{what}: nothing to resume; see {}", Command::new("status")),
     };
     output.show(&reply, || with_note(text, reply.note.as_deref()))?;
     Ok(if reply.resumed { Exit::Ok } else { Exit::Problem })
+}
+
+fn whose(pause: &ActivePause) -> String {
+    plain(&whose_pause(pause))
+}
+
+/// A line for each name and reason, with its sources and the time of its earliest pause.
+fn by_owner<'a>(pauses: impl Iterator<Item = (&'a str, &'a ActivePause)>) -> Vec<String> {
+    let mut owners = BTreeMap::new();
+    for (source, pause) in pauses {
+        let (earliest, sources) =
+            owners.entry((&pause.by, &pause.reason)).or_insert((pause, Vec::new()));
+        if pause.since < earliest.since {
+            *earliest = pause;
+        }
+        sources.push(source);
+    }
+    let lines = owners.into_values();
+    lines
+        .map(|(pause, sources)| format!("  paused {} {}", whose(pause), in_sources(&sources)))
+        .collect()
 }
 
 fn what(destination: Option<&str>) -> String {

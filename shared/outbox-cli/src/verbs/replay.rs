@@ -2,8 +2,8 @@
 
 use outbox_advice::Command;
 use outbox_ops::{
-    CancelReplay, Failure, Replay, ReplayPreview, ReplaySelection, ReplayState, Replayed, Replays,
-    Request, age_in_words,
+    CancelReplay, Failure, MAY_BE_AWS_ID, Replay, ReplayPreview, ReplaySelection, ReplayState,
+    Replayed, Replays, Request, age_in_words,
 };
 
 use crate::args;
@@ -147,8 +147,11 @@ async fn finish(
     Ok(if is_done { Exit::Ok } else { Exit::Problem })
 }
 
-/// Warns if some of the given ids matched nothing.
+/// Warns if some of the given ids matched nothing, or the message id.
 fn has_every_id(selection: &ReplaySelection, n_matched: u64) -> bool {
+    if n_matched == 0 && selection.messages.message_id.is_some() {
+        warn(Some(MAY_BE_AWS_ID));
+    }
     let n_unmatched = (selection.messages.ids().len() as u64).saturating_sub(n_matched);
     if n_unmatched > 0 {
         warn(Some(&format!(
@@ -184,7 +187,7 @@ fn fewer_than_counted(Replayed { id, replayed, .. }: &Replayed, n_counted: u64) 
 /// The relay still sends the copies of a replay that has ended.
 fn unsent_copies(replay: &Replayed) -> String {
     let discard = Command::new("discard").flag("pending").flag("tried");
-    let discard = discard.option("replay", replay.id).reason();
+    let discard = discard.option("replay", replay.id).because("replay cancelled");
     match replay.unsent_copies {
         Some(0) => "none of its copies still waits".to_owned(),
         Some(1) => format!("1 copy still waits, and will be sent. To delete it:\n  {discard}"),

@@ -18,6 +18,11 @@ impl PayloadText {
         &self.0
     }
 
+    /// Whether it looks like a message id.
+    pub fn is_uuid(&self) -> bool {
+        uuid::Uuid::parse_str(self.0.trim()).is_ok()
+    }
+
     /// A regular expression for Postgres that finds the text however a JSON writer spells it.
     /// Returns `None` if it has only one spelling, because an exact search is faster.
     pub(crate) fn pattern(&self) -> Option<String> {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
+use crate::advice::MAY_BE_AWS_ID;
 use crate::failure::VerbError;
 use crate::json::is_default;
 use crate::meaning::{can_be_redriven, meaning};
@@ -185,7 +186,7 @@ impl Show {
         let rows = store.show_rows(self.id, self.message_id, wanted).await?;
         let messages: Vec<_> = rows.iter().map(Message::from_row).collect();
         let audit = store.audit_of(&messages, self.id, self.message_id).await?;
-        let advice = messages.is_empty().then(|| not_there(&audit));
+        let advice = messages.is_empty().then(|| not_there(&audit, self.message_id.is_some()));
         // Only a sent message has copies. A replay from the archive also copies a purged one.
         let sent = messages.iter().filter(|it| it.status == "dispatched").map(|it| it.message_id);
         let originals: Vec<_> =
@@ -211,8 +212,8 @@ impl Show {
     }
 }
 
-/// Says where a missing message may be.
-fn not_there(audit: &[AuditEntry]) -> String {
+/// Says where a missing message may be, or what else its id may mean.
+fn not_there(audit: &[AuditEntry], is_message_id: bool) -> String {
     match audit.first() {
         Some(AuditEntry { action, .. }) if action == "discard" => {
             "it was discarded. The audit log shows by whom and why".to_owned()
@@ -223,9 +224,17 @@ fn not_there(audit: &[AuditEntry]) -> String {
                 .to_owned()
         }
         None => {
-            "it was never committed, or it was dispatched and then purged. Purged messages are in \
-             the archive if OUTBOX_ARCHIVE was set (docs/operating/archive.md)"
-                .to_owned()
+            let other_id = if is_message_id {
+                MAY_BE_AWS_ID
+            } else {
+                "a number means the outbox's row id. If it is an id of your application, such as \
+                 an order's, search the payloads or the correlation ids for it"
+            };
+            format!(
+                "{other_id}. If the id is right, the message was never committed, or it was \
+                 dispatched and then purged. Purged messages are in the archive if OUTBOX_ARCHIVE \
+                 was set (docs/operating/archive.md)"
+            )
         }
     }
 }

@@ -25,6 +25,11 @@ macro_rules! guards {
 pub const BEGIN_GUARDED: &str =
     concat!("BEGIN ISOLATION LEVEL READ COMMITTED; ", guards!("SET LOCAL"));
 
+/// Opens the transaction of a statement that needs only the server's timeouts. They are just below
+/// our own limit of 20 s, so a check still outlasts the lock of a migration.
+pub(crate) const BEGIN_TIMED: &str = "BEGIN; SET LOCAL statement_timeout = '19s'; \
+    SET LOCAL lock_timeout = '18s'; SET LOCAL idle_in_transaction_session_timeout = '20s'";
+
 /// Follows [`BEGIN_GUARDED`] before prepared statements. Otherwise the server would go on planning
 /// them for their parameters.
 #[doc(hidden)]

@@ -63,7 +63,9 @@ async fn pausing_all_sources_can_be_repeated_after_one_source_fails() {
     let expected = ["failed: new", "in 1 source: acme", "already paused in 1 source: globex"];
     run_for_all(&db, "pause --reason move", 1, &expected).await;
     db.run("DELETE FROM public.tenant WHERE name = 'new'").await;
-    run_for_all(&db, "pause --reason move", 0, &["already paused in 2 sources"]).await;
+    let expected =
+        ["already paused in 2 sources", " since 20", r#"("unpaid") in 1 source: globex"#];
+    run_for_all(&db, "pause --reason move", 0, &expected).await;
 
     let expected = ["another pause still applies in 2", "no source has anything to resume"];
     run_for_all(&db, "resume orders --reason r --yes", 1, &expected).await;

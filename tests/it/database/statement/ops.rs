@@ -95,10 +95,22 @@ pub(super) const ALL: &[Query] = &[
         columns: &["id"],
     },
     Query {
+        name: "table_lock",
+        sql: include_str!("../../../../shared/outbox-ops/src/locks/table_lock.sql"),
+        params: &[Type::TEXT],
+        columns: &["relation", "pid", "waits_for"],
+    },
+    Query {
         name: "excerpts",
         sql: include_str!("../../../../shared/outbox-ops/src/messages/excerpts.sql"),
         params: &[Type::INT8_ARRAY, Type::TEXT, Type::TEXT, Type::INT4],
         columns: &["id", "before", "found", "after"],
+    },
+    Query {
+        name: "releases_held",
+        sql: include_str!("../../../../shared/outbox-ops/src/messages/operation/releases_held.sql"),
+        params: &[Type::INT8_ARRAY, Type::JSONB],
+        columns: &["n_messages"],
     },
     Query {
         name: "copies",

@@ -108,7 +108,10 @@ async fn following_each_suggestion_removes_its_problem() {
         assert!(!problems.contains(&code.to_owned()), "{found}");
     }
 
+    // A single held group gets a command of its own.
+    db.run("UPDATE outbox.message SET holds_group = false WHERE id = 3").await;
     follow(&db, problem(&status(&db).await.0, "groups_held")).await;
+    db.run("UPDATE outbox.message SET holds_group = true WHERE id = 3").await;
     let (found, _) = status(&db).await;
     assert_eq!(found["held"], 0);
     // The other group has nothing waiting, and a redrive would fail again.
@@ -118,6 +121,16 @@ async fn following_each_suggestion_removes_its_problem() {
         ("show 3".into(), &json!("warning"))
     );
     assert!(follow(&db, held).await.contains("max_bytes"));
+}
+
+#[tokio::test]
+async fn one_suggested_command_releases_several_held_groups() {
+    let db = with_seven_problems().await;
+    follow(&db, problem(&status(&db).await.0, "groups_held")).await;
+    let (found, _) = status(&db).await;
+    assert_eq!((&found["held_groups"], &found["dead"]), (&json!(0), &json!(2)), "{found}");
+    let reason = "SELECT reason FROM outbox.audit WHERE action = 'redrive'";
+    assert_eq!(db.value::<String>(reason).await, "cause fixed");
 }
 
 #[tokio::test]

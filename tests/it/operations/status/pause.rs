@@ -34,7 +34,7 @@ async fn a_pause_of_all_destinations_is_one_problem_that_lists_them() {
     let (status, problems) = status(&db).await;
     assert_eq!(problems, ["paused"]);
     assert_eq!(status["pauses"][0]["destination"], "*");
-    assert_eq!(next(&status), "outbox resume --reason \"...\"");
+    assert_eq!(next(&status), "outbox resume --reason \"pause is over\"");
     let text = status["problems"][0]["text"].as_str().unwrap();
     assert!(text.contains("events, orders"), "{text}");
 }
@@ -88,6 +88,59 @@ async fn a_resume_names_the_pause_that_still_applies() {
     assert!(all.contains("outbox resume --reason") && !all.contains("events"), "{all}");
     let events = resume(&[]).await.unwrap();
     assert!(events.contains("outbox resume events --reason"), "{events}");
+    assert!(events.contains("events, by ") && events.contains("(\"repair\")"), "{events}");
     assert_eq!(events.matches("outbox resume").count(), 1, "{events}");
     assert_eq!(resume(&["events"]).await, None);
+}
+
+#[tokio::test]
+async fn a_second_pause_and_a_resume_say_whose_pause_it_is_as_plain_text() {
+    const WHOSE: &str = r#"by ada\u{1b}[2J since 2026-01-02T03:04:05Z ("ledger\nresumed")"#;
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    let pause_by_ada = "UPDATE outbox.destination
+        SET paused_at = '2026-01-02 03:04:05.678Z', paused_by = E'ada\\x1b[2J', pause_reason = E'ledger\\nresumed'";
+    for (name, what) in [(&["orders"][..], "destination orders"), (&[], "all destinations")] {
+        let args = |verb| [&[verb], name, &["--reason", "mine"]].concat();
+        db.run("DELETE FROM outbox.destination").await;
+        answer(&db, &args("pause")).await;
+        db.run(pause_by_ada).await;
+
+        let again = outbox(&db.url(), &args("pause")).await;
+        assert_eq!(
+            (again.stdout, again.code),
+            (format!("{what}: already paused {WHOSE}\n"), Some(1))
+        );
+        let resumed = outbox(&db.url(), &args("resume")).await;
+        let expected = format!("resumed {what}\nthis ended the pause {WHOSE}\n");
+        assert_eq!((resumed.stdout, resumed.code), (expected, Some(0)));
+
+        db.run(pause_by_ada).await;
+        for verb in ["pause", "resume"] {
+            let pause = &answer(&db, &args(verb)).await.0["pause"];
+            let facts = json!([pause["by"], pause["since"], pause["reason"]]);
+            assert_eq!(
+                facts,
+                json!(["ada\u{1b}[2J", "2026-01-02T03:04:05.678Z", "ledger\nresumed"])
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_resume_of_a_group_or_a_breaker_does_not_claim_to_have_ended_a_pause() {
+    let db = Database::fresh().await;
+    db.insert(1, "'orders'", "'g'").await;
+    db.run(
+        "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', holds_group = true;
+         INSERT INTO outbox.destination (name, breaker_opened_at, probe_at) VALUES ('events', now(), now())",
+    )
+    .await;
+    answer(&db, &["pause", "orders", "--reason", "ledger"]).await;
+
+    let (of_breaker, _) = answer(&db, &["resume", "events", "--reason", "r"]).await;
+    assert_eq!(of_breaker, json!({ "resumed": true }));
+    let (of_group, _) = answer(&db, &["resume", "orders", "--group", "g", "--reason", "r"]).await;
+    assert_eq!((&of_group["resumed"], of_group.get("pause")), (&json!(true), None));
+    assert!(of_group["note"].as_str().unwrap().contains("ledger"), "{of_group}");
 }

@@ -7,7 +7,8 @@ use super::{codes, next, status};
 use crate::cli::{command, outbox};
 
 async fn run(db: &Database, args: &str, code: i32) {
-    let ended = outbox(&db.url(), &args.split(' ').collect::<Vec<_>>()).await;
+    let words = shlex::split(args).unwrap();
+    let ended = outbox(&db.url(), &words.iter().map(String::as_str).collect::<Vec<_>>()).await;
     assert_eq!(ended.code, Some(code), "{args}: {}", ended.output);
 }
 

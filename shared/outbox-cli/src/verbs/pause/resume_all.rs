@@ -1,19 +1,18 @@
 //! `outbox resume --all-sources`. It shows who made each pause and why, because a source may be
 //! paused for a reason of its own.
 
-use std::collections::BTreeMap;
-
 use indicatif::ProgressBar;
 use outbox_ops::{Failure, Request, Resume, Resumed, Status, StatusOptions};
 use outbox_store::{ALL_DESTINATIONS, ActivePause};
 use serde::Serialize;
 
+use super::by_owner;
 use crate::all_sources::steering::Steering;
-use crate::all_sources::summary::{Judged, Summary, in_sources};
+use crate::all_sources::summary::{Judged, Summary};
 use crate::args;
 use crate::backend::Backend;
 use crate::exit::Exit;
-use crate::output::{Output, plain};
+use crate::output::Output;
 use crate::prompt::{ask, can_ask};
 
 /// What a resume did in one source, or would do.
@@ -64,7 +63,9 @@ pub(super) async fn run(
         }
         let request = Request::Resume(resume.clone());
         let reply: Resumed = backend.send_as(request, &args.who, &ProgressBar::hidden()).await?;
-        Ok(SourceResume { resumed: reply.resumed, ..preview.clone() })
+        // Somebody may have replaced the pause since the preview.
+        let pause = reply.pause.or_else(|| preview.pause.clone());
+        Ok(SourceResume { resumed: reply.resumed, pause, ..*preview })
     };
     show(steering.each_previewed(&previews, change).await, "resumed")
 }
@@ -84,18 +85,10 @@ async fn preview(backend: &Backend, resume: &Resume) -> Result<SourceResume, Fai
 }
 
 fn totals(all: &Summary<SourceResume>, verb: &str, what: &str) -> String {
-    let mut by_reason: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for (source, change) in all.named_results().filter(|(_, it)| it.resumed) {
-        let reason = match &change.pause {
-            Some(pause) => plain(&format!("paused by {} (\"{}\")", pause.by, pause.reason)),
-            None => "circuit breaker open".to_owned(),
-        };
-        by_reason.entry(reason).or_default().push(source);
-    }
     let mut lines = Vec::from_iter(all.line_where(&format!("{verb} {what}"), |it| it.resumed));
-    lines.extend(
-        by_reason.iter().map(|(reason, names)| format!("  {reason} {}", in_sources(names))),
-    );
+    let resumed = all.named_results().filter(|(_, it)| it.resumed);
+    lines.extend(by_owner(resumed.filter_map(|(source, it)| Some((source, it.pause.as_ref()?)))));
+    lines.extend(all.line_where("  circuit breaker open", |it| it.resumed && it.pause.is_none()));
     lines.extend(all.line_where("another pause still applies", |it| it.still_paused));
     lines.join("\n")
 }

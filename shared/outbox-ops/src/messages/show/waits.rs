@@ -3,7 +3,9 @@
 use outbox_advice::{Command, for_a_shell};
 use outbox_store::{BreakerOf, GroupHead, Message, PauseOf, State};
 
-use crate::advice::{DeadCure, resume, resume_group, send_now, show};
+use crate::advice::{
+    CAUSE_FIXED, DeadCure, discard_reason, resume, resume_group, retry_now, send_now, show,
+};
 use crate::meaning::{is_lasting, is_like, meaning};
 use crate::moment::time;
 use crate::status::Status;
@@ -18,20 +20,24 @@ pub(super) fn judge(message: &Message, status: Option<&Status>) -> (Vec<String>,
         "dispatched" => (Vec::new(), Vec::new()),
         "dead" => {
             let code = message.last_error_code.as_deref();
-            let redrive = Command::new("redrive").arg(id).reason();
+            let redrive = Command::new("redrive").arg(id).because(CAUSE_FIXED);
             let after_the_fix = format!("{redrive}   # after the fix, or it dies again");
             let (task, mut next) = match DeadCure::of(code) {
                 DeadCure::Redrive => ("redrive it", vec![redrive.to_string()]),
                 DeadCure::FixFirst => ("fix the cause and redrive it", vec![after_the_fix]),
                 DeadCure::Correct => ("correct and redrive it", vec![after_the_fix]),
                 DeadCure::Reroute => {
-                    let reroute = Command::new("redrive").arg(id).option("to", "NAME").reason();
+                    let reroute = Command::new("redrive")
+                        .arg(id)
+                        .option("to", "NAME")
+                        .because("new destination");
                     let redrive = format!("{redrive}   # after fixing OUTBOX_DESTINATIONS");
                     ("redrive it", vec![redrive, reroute.to_string()])
                 }
-                DeadCure::Discard => {
-                    ("discard it", vec![Command::new("discard").arg(id).reason().to_string()])
-                }
+                DeadCure::Discard => (
+                    "discard it",
+                    vec![Command::new("discard").arg(id).because(discard_reason(code)).to_string()],
+                ),
             };
             let mut waits = vec![format!("an operator to {task}")];
 
@@ -75,8 +81,10 @@ fn pending(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<Stri
             next_trial.unwrap_or_default(),
             explanation(code, message)
         ));
-        let retry = resume(&message.destination);
-        next.push(format!("{retry}   # retries now; fix the cause first"));
+        if message.pause.is_none() {
+            let retry = retry_now(&message.destination);
+            next.push(format!("{retry}   # fix the cause first"));
+        }
     }
 
     if let Some(GroupHead { id, is_dead }) = message.head {
@@ -247,15 +255,18 @@ mod tests {
     fn a_dead_message_gets_the_commands_for_its_code_and_for_a_held_group() {
         let (waits, next) = judge(&message("dead"));
         assert_eq!(waits, ["an operator to redrive it"]);
-        assert_eq!(next, ["outbox redrive 7 --reason \"...\""]);
+        assert_eq!(next, ["outbox redrive 7 --reason \"cause fixed\""]);
         let of = |code: &str| Message { last_error_code: Some(code.into()), ..message("dead") };
         let (_, next) = judge(&of("no_route"));
         assert!(next[0].contains("OUTBOX_DESTINATIONS") && next[1].contains(" --to "), "{next:?}");
         let (_, next) = judge(&of("invalid_character"));
         assert!(next[0].starts_with("outbox redrive 7") && next[0].contains("after the fix"));
-        assert_eq!(judge(&of("erased")).1, ["outbox discard 7 --reason \"...\""]);
+        assert_eq!(judge(&of("erased")).1, ["outbox discard 7 --reason \"erased\""]);
         let (_, next) = judge(&Message { holds_group: true, ..message("dead") });
-        assert_eq!(next[1], "outbox resume orders --group 'customer 7' --reason \"...\"");
+        assert_eq!(
+            next[1],
+            "outbox resume orders --group 'customer 7' --reason \"not needed first\""
+        );
     }
 
     #[test]

@@ -5,13 +5,15 @@ use outbox_advice::Command;
 use outbox_store::{Backlog, DeadCount, DestinationStatus, NotSentReason};
 
 use super::Facts;
+use super::destinations::has_pause;
 use super::waiting::{at_least, first_of, oldest};
-use crate::advice::{DeadCure, EXPIRED, resume_group, show};
+use crate::advice::{CAUSE_FIXED, DeadCure, EXPIRED, discard_reason, resume_group, show};
 use crate::meaning::{correct, is_too_large, meaning};
 use crate::status::code::Code;
 use crate::status::counted::latest_first;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
+use crate::status::waits::Wait;
 use crate::words::messages_in_words;
 
 /// How many error codes a sentence names.
@@ -34,7 +36,7 @@ pub(super) fn problems(of: &DestinationStatus, facts: &Facts) -> impl Iterator<I
     let dead = (n_failed > 0).then(|| dead(of, n_failed, &failed, facts));
     let dead =
         dead.map(|dead| if of.backlog.held_groups > 0 { holding(dead, of, facts) } else { dead });
-    dead.into_iter().chain((n_expired > 0).then(|| self::expired(of, n_expired)))
+    dead.into_iter().chain((n_expired > 0).then(|| self::expired(of, n_expired, facts)))
 }
 
 /// Whether only the newest dead messages' codes were read. Their total may still be exact.
@@ -68,22 +70,26 @@ fn dead(of: &DestinationStatus, n_dead: i64, counts: &[&DeadCount], facts: &Fact
 
 fn advice(of: &DestinationStatus, code: Option<&str>, id: Option<i64>) -> String {
     let name = &of.backlog.destination;
-    let those =
-        |verb, code: &str| Command::new(verb).option("destination", name).option("code", code);
+    let those = |verb, code| with_code(verb, name, code);
 
     match (DeadCure::of(code), code, id) {
         (DeadCure::Redrive, Some(code), _) => {
-            format!("once the target works again: {}", those("redrive", code).reason())
+            format!(
+                "once the target works again: {}",
+                those("redrive", code).because("target works again")
+            )
         }
         (DeadCure::Reroute, Some(code), _) => format!(
             "add it to OUTBOX_DESTINATIONS and redrive, or send them elsewhere: {}",
-            those("redrive", code).option("to", "NAME").reason()
+            those("redrive", code).option("to", "NAME").because("new destination")
         ),
-        (DeadCure::Discard, Some(code), _) => those("discard", code).reason().to_string(),
+        (DeadCure::Discard, Some(code), _) => {
+            those("discard", code).because(discard_reason(Some(code))).to_string()
+        }
         (DeadCure::Correct, Some(code), _) => format!(
             "{}, then: {}",
             correct!("a redrive alone would fail again. Fix the producer,", "the messages"),
-            those("redrive", code).reason()
+            those("redrive", code).because(CAUSE_FIXED)
         ),
         (_, Some(code), Some(id)) if is_too_large(code) => {
             let (cause, cure) = meaning(code);
@@ -94,6 +100,10 @@ fn advice(of: &DestinationStatus, code: Option<&str>, id: Option<i64>) -> String
             Command::new("list").option("status", "dead").option("destination", name).to_string()
         }
     }
+}
+
+fn with_code(verb: &'static str, destination: &str, code: &str) -> Command {
+    Command::new(verb).option("destination", destination).option("code", code)
 }
 
 /// Adds the held groups to the problem of the dead messages.
@@ -136,19 +146,33 @@ fn holding(dead: Problem, of: &DestinationStatus, facts: &Facts) -> Problem {
         problem.symptoms.push(oldest(wait.oldest_seconds));
         problem.message_id = Some(wait.id);
         problem.message_group = Some(group.clone());
-        problem.next = Some(format!(
-            "correct or redrive the dead message (`{}` says which). If consumers don't need it \
-             first, let its group continue without it: {}",
-            show(wait.id),
-            resume_group(name, group)
-        ));
+        problem.next = Some(release(wait, group, n_groups));
     }
     problem
 }
 
+/// How to release the held groups. `wait` has the dead message that holds `group`.
+fn release(wait: &Wait, group: &str, n_groups: i64) -> String {
+    let (name, show) = (&wait.destination, show(wait.id));
+    let redrivable =
+        wait.error_code.as_deref().filter(|code| DeadCure::of(Some(code)) != DeadCure::Discard);
+    match redrivable {
+        Some(code) if n_groups > 1 => format!(
+            "`{show}` says what to fix, and how a group can continue without its dead message. \
+             After the fix, redrive all messages with that error, and their groups follow: {}",
+            with_code("redrive", name, code).because(CAUSE_FIXED)
+        ),
+        _ => format!(
+            "correct or redrive the dead message (`{show}` says which). If consumers don't need it \
+             first, let its group continue without it: {}",
+            resume_group(name, group)
+        ),
+    }
+}
+
 /// Expired messages are expected losses, unless there are so many that they may hide other dead
 /// messages.
-fn expired(of: &DestinationStatus, n_expired: i64) -> Problem {
+fn expired(of: &DestinationStatus, n_expired: i64, facts: &Facts) -> Problem {
     let name = &of.backlog.destination;
     let n_expired = n_expired.min(of.backlog.dead);
     let messages = messages_in_words(n_expired.unsigned_abs());
@@ -158,8 +182,14 @@ fn expired(of: &DestinationStatus, n_expired: i64) -> Problem {
     } else {
         (Info, text)
     };
+    let cause = if of.backlog.paused || has_pause(name, facts) {
+        "the destination is paused, so more will expire until the pause ends"
+    } else {
+        "first find what delayed them: a pause, an outage, a blocked group or a stopped relay"
+    };
+    let discard = advice(of, Some(EXPIRED), None);
     Problem::new(severity, Code::Expired, "Messages expired", text)
         .about(name)
         .showing([format!("{} expired", at_least(n_expired, are_codes_cut(of)))])
-        .advise(advice(of, Some(EXPIRED), None))
+        .advise(format!("{cause}. If nobody needs the expired messages: {discard}"))
 }

@@ -5,7 +5,7 @@ use outbox_store::{ALL_DESTINATIONS, ActivePause, Backlog, DestinationStatus, Op
 
 use super::waiting::Waiting;
 use super::{Facts, exceeds, failures};
-use crate::advice::{if_aws_fails, resume};
+use crate::advice::{if_aws_fails, resume, retry_now, show};
 use crate::meaning::{class_of, is_lasting, is_like, meaning};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
@@ -53,7 +53,7 @@ pub(super) fn is_stopped(of: &DestinationStatus, facts: &Facts) -> bool {
     is_paused || *breaker_open || facts.has_listed_breaker(name) || facts.unknown.contains(name)
 }
 
-fn has_pause(name: &str, facts: &Facts) -> bool {
+pub(super) fn has_pause(name: &str, facts: &Facts) -> bool {
     facts.pause_of(name).or_else(|| facts.pause_of(ALL_DESTINATIONS)).is_some()
 }
 
@@ -72,7 +72,7 @@ pub fn unknown_destination(of: &DestinationStatus) -> Problem {
         .showing(Waiting::at(of).symptoms())
         .advise(format!(
             "add it to OUTBOX_DESTINATIONS, or if it is misspelt: {}",
-            redrive.option("to", "NAME").reason()
+            redrive.option("to", "NAME").because("misspelt")
         ))
 }
 
@@ -118,24 +118,28 @@ fn breaker_open(name: &str, code: Option<&str>, details: &str, facts: &Facts) ->
     let title = code.and_then(failures::title).unwrap_or("Requests keep failing");
     let fix = match code {
         // The advice for other classes is about single messages.
-        Some(code) if is_lasting(code) || class_of(code) == Some("DestinationFault") => {
+        Some(code)
+            if is_lasting(code)
+                || matches!(class_of(code), Some("DestinationFault" | "Throttled")) =>
+        {
             meaning(code).1
         }
         Some(code) if is_like(code, "InternalError") => if_aws_fails!().to_owned(),
         _ => "check the target and the network".to_owned(),
     };
-    // `resume` would also end a pause.
+    let failed_id = code.and_then(|code| facts.failures.get(name)?.get(code));
+    let see_error = failed_id.map(|&id| format!("`{}` has the error's own text. ", show(id)));
     let retry = if has_pause(name, facts) {
         "The relay tries again after the pause".to_owned()
     } else {
-        format!("The breaker closes once a message is accepted. To retry now: {}", resume(name))
+        format!("The breaker closes once a message is accepted. To retry now: {}", retry_now(name))
     };
     let text = format!("breaker open for {name}{details}{}", failures::its_target(name, facts));
     Problem::new(severity, Code::BreakerOpen, title, text)
         .about(name)
         .showing(symptoms)
         .showing(code.and_then(failures::possible_loss))
-        .advise(format!("{fix}. {retry}"))
+        .advise(format!("{fix}. {}{retry}", see_error.unwrap_or_default()))
 }
 
 /// `in 12 s`, or `right now`.

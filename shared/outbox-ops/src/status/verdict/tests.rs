@@ -170,7 +170,7 @@ fn overdue_messages_are_reported_with_their_cause() {
                 f.destinations.push(late("orders"));
             }),
             &["paused"],
-            "outbox resume orders --reason \"...\"",
+            "outbox resume orders --reason \"pause is over\"",
         ),
         (
             healthy_except(|f| {
@@ -178,7 +178,7 @@ fn overdue_messages_are_reported_with_their_cause() {
                 f.destinations.extend([late("events"), late("orders")]);
             }),
             &["paused"],
-            "outbox resume --reason \"...\"",
+            "outbox resume --reason \"pause is over\"",
         ),
         (
             healthy_except(|f| {
@@ -186,7 +186,7 @@ fn overdue_messages_are_reported_with_their_cause() {
                 f.destinations.extend([late("events"), late("orders")]);
             }),
             &["paused", "paused"],
-            "outbox resume orders --reason \"...\"",
+            "outbox resume orders --reason \"pause is over\"",
         ),
     ]);
 }
@@ -197,7 +197,7 @@ fn a_problem_that_needs_an_operator_comes_with_its_command() {
         (
             healthy_except(|f| f.breakers.push(open("orders"))),
             &["breaker_open"],
-            "outbox resume orders --reason \"...\"",
+            "outbox resume orders --reason \"retry now\"",
         ),
         (
             healthy_except(|f| {
@@ -208,7 +208,7 @@ fn a_problem_that_needs_an_operator_comes_with_its_command() {
                 f.destinations.push(held);
             }),
             &["groups_held"],
-            "outbox resume orders --group 'customer 7' --reason \"...\"",
+            "outbox resume orders --group 'customer 7' --reason \"not needed first\"",
         ),
         (
             healthy_except(|f| {

@@ -36,7 +36,7 @@ fn replay(replay: &StoredReplay) -> Problem {
     let age = age_in_words(*idle_seconds);
     let text =
         format!("replay {id} by {actor} was interrupted {age} ago, after copying {n_messages}");
-    let cancel = Command::new("replay").option("cancel", id).reason();
+    let cancel = Command::new("replay").option("cancel", id).because("no longer needed");
     Problem::new(Warning, CODE, "A replay stopped half-way", text)
         .advise(format!("end it with `{cancel}`, or finish it: {go_on}"))
 }
@@ -60,7 +60,7 @@ fn erasure(erasure: &UnfinishedErasure) -> Problem {
     };
     found.advise(format!(
         "unless it is still running, repeat it with release 0.4 or later until it exits 0: {}",
-        erase.reason()
+        erase.because("finish the erasure")
     ))
 }
 
@@ -113,7 +113,7 @@ fn same_command(verb: &'static str, selection: &Value) -> Option<Command> {
             _ => return None,
         };
     }
-    Some(command.reason())
+    Some(command.because("finish the rest"))
 }
 
 #[cfg(test)]
@@ -127,11 +127,11 @@ mod tests {
         let same = |selection| same_command("discard", &selection).map(|it| it.to_string());
         assert_eq!(
             same(json!({"message_group": "a b", "next_id": 7, "pending": true})).unwrap(),
-            r#"outbox discard --group 'a b' --pending --reason "...""#
+            r#"outbox discard --group 'a b' --pending --reason "finish the rest""#
         );
         assert_eq!(
             same(json!({"message_type": "t", "since_ms": 1})).unwrap(),
-            r#"outbox discard --type t --since 1970-01-01T00:00:00.001Z --reason "...""#
+            r#"outbox discard --type t --since 1970-01-01T00:00:00.001Z --reason "finish the rest""#
         );
         assert_eq!(same(json!({"ids": [1, 2]})), None);
         assert_eq!(same(json!({"destination": "a", "dead_before_seconds": 60})), None);

@@ -48,12 +48,14 @@ pub(super) fn next_step(of: &NotSent) -> Option<String> {
                 .flag("pending")
                 .option("destination", &of.destination)
                 .option("to", "NAME")
-                .reason()
+                .because("misspelt")
         ),
-        Reason::Paused => Command::new("resume").arg(&of.destination).reason().to_string(),
-        Reason::AllPaused => Command::new("resume").reason().to_string(),
+        Reason::Paused => {
+            Command::new("resume").arg(&of.destination).because("pause is over").to_string()
+        }
+        Reason::AllPaused => Command::new("resume").because("pause is over").to_string(),
         Reason::BreakerOpen => Command::new("doctor").to_string(),
-        Reason::BehindDead => on_message("redrive").reason().to_string(),
+        Reason::BehindDead => on_message("redrive").because("cause fixed").to_string(),
         Reason::BehindScheduled | Reason::Retrying | Reason::Due => on_message("show").to_string(),
         _ => return None,
     })
@@ -95,9 +97,13 @@ pub(super) mod tests {
         let next = |reason| next_step(&left(reason, None));
         assert_eq!(
             next(Reason::Paused).unwrap(),
-            "outbox resume 'customer orders' --reason \"...\""
+            "outbox resume 'customer orders' --reason \"pause is over\""
         );
-        assert!(next(Reason::BehindDead).unwrap().starts_with("outbox redrive 7 --reason \"...\""));
+        assert!(
+            next(Reason::BehindDead)
+                .unwrap()
+                .starts_with("outbox redrive 7 --reason \"cause fixed\"")
+        );
         assert_eq!(next(Reason::Scheduled), None);
     }
 }

@@ -140,8 +140,9 @@ fn expired_messages_rank_below_other_dead_messages() {
         (Some(Warning), "1 message dead for codes: 1 timeout")
     );
     assert_eq!(expired.severity, Some(Info));
-    let discard = "outbox discard --destination codes --code expired --reason \"...\"";
-    assert_eq!(expired.next.as_deref(), Some(discard));
+    let discard = "outbox discard --destination codes --code expired --reason \"too late\"";
+    let next = expired.next.as_deref().unwrap();
+    assert!(next.starts_with("first find what delayed them") && next.ends_with(discard), "{next}");
 
     facts.destinations = vec![with_dead("codes", &[("expired", 1_000)])];
     facts.destinations[0].backlog.dead = 60_000;
@@ -188,6 +189,47 @@ fn a_truncated_list_of_pauses_gets_a_note_that_there_may_be_more() {
 #[test]
 fn erased_dead_messages_are_not_blamed_on_the_producer() {
     let facts = Facts { destinations: vec![with_dead("orders", &[("erased", 2)])], ..healthy() };
-    let discard = "outbox discard --destination orders --code erased --reason \"...\"";
+    let discard = "outbox discard --destination orders --code erased --reason \"erased\"";
     assert_eq!(ranked(&facts)[0].next.as_deref(), Some(discard));
+}
+
+#[test]
+fn during_a_pause_the_advice_for_expired_messages_says_that_more_will_expire() {
+    for name in ["codes", "*"] {
+        let mut facts =
+            healthy_except(|f| f.destinations.push(with_dead("codes", &[("expired", 9)])));
+        facts.pauses.push(paused(name));
+        let next = ranked(&facts).remove(0).next.unwrap();
+        assert!(next.starts_with("the destination is paused, so more will expire"), "{next}");
+    }
+}
+
+#[test]
+fn several_held_groups_get_one_redrive_unless_their_dead_message_was_erased() {
+    for (n_groups, code, command) in [
+        (150, "InvalidParameterValue", "redrive --destination orders --code InvalidParameterValue"),
+        (150, "timeout", "redrive --destination orders --code timeout"),
+        (150, "erased", "resume orders --group 'customer 7'"),
+        (1, "timeout", "resume orders --group 'customer 7'"),
+    ] {
+        let mut of = with_dead("orders", &[(code, n_groups)]);
+        (of.backlog.held_groups, of.backlog.held) = (n_groups, 1_500);
+        let waits = vec![Wait { error_code: Some(code.to_owned()), ..wait("orders", BehindDead) }];
+        let facts = Facts { destinations: vec![of], waits, ..healthy() };
+        let next = ranked(&facts).remove(0).next.unwrap();
+        assert!(next.contains("`outbox show 7`"), "{next}");
+        assert!(next.contains(&format!(": outbox {command} --reason")), "{next}");
+    }
+}
+
+#[test]
+fn an_open_breaker_gives_the_advice_for_its_code_and_names_a_message_that_failed_with_it() {
+    for (code, advice) in [("AccessDenied", "sqs:SendMessage"), ("RequestThrottled", "quota")] {
+        let mut facts = healthy();
+        facts.breakers.push(OpenBreaker { error_code: Some(code.to_owned()), ..open("orders") });
+        let failures = [("timeout".to_owned(), 3), (code.to_owned(), 12)];
+        facts.failures.insert("orders".to_owned(), failures.into());
+        let next = ranked(&facts).remove(0).next.unwrap();
+        assert!(next.contains(advice) && next.contains("`outbox show 12`"), "{next}");
+    }
 }
