@@ -90,7 +90,7 @@ pub use operator::messages::batches::{Done, Interrupted, Progress};
 pub use operator::messages::change::{Change, ChangeRequest, Reach, Takes};
 pub use operator::messages::criteria::{Criteria, State, When};
 pub use operator::messages::cutoff::Cutoff;
-pub use operator::messages::dead::{DeadCount, Selection};
+pub use operator::messages::dead::{DeadCount, DeadCounts, Selection};
 pub use operator::messages::discard::Discard;
 pub use operator::messages::list::{Filter, Listed, ListedMessage};
 pub use operator::messages::listing::{ListedRows, Listing};
@@ -100,6 +100,7 @@ pub use operator::messages::show::{
     AuditEntry, BreakerOf, GroupHead, Message, PauseOf, WantedContent,
 };
 pub use operator::messages::tail::{Followed, Seen};
+pub use operator::messages::type_counts::{TypeCount, TypeCounts};
 pub use operator::pause::ALL_DESTINATIONS;
 pub use operator::purge::archived::{ArchivedRow, PurgeableMessage};
 pub use operator::purge::delete::{BEFORE_FIRST_ID, PurgeWindow, PurgeableCount, PurgedWindow};

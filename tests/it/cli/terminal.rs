@@ -124,6 +124,29 @@ async fn the_question_names_the_scheduled_messages_and_the_tried_ones_that_it_le
     }
 }
 
+#[tokio::test]
+async fn the_question_names_the_types_as_text_and_the_held_messages_that_a_discard_releases() {
+    let db = Database::fresh().await;
+    let values =
+        r"'orders', 'g' || i % 12, CASE WHEN i = 1 THEN E'a\n\x1b[2J\u202e' ELSE 'type' || i END";
+    db.run(&format!(
+        "INSERT INTO outbox.message (destination, message_group, message_type, payload)
+         SELECT {values}, '{{}}' FROM generate_series(1, 15) AS i ORDER BY i;
+         UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', holds_group = true WHERE id <= 12"
+    ))
+    .await;
+    let args = ["discard", "--all", "--reason", "r"];
+    let shown = Process::start(on_a_terminal(&command(&db.url(), &args))).ended().await.output;
+    for text in [
+        r"a\n\u{1b}[2J\u{202e} ",
+        "(2 other types)",
+        "releases 3 held messages",
+        "Delete 12 messages",
+    ] {
+        assert!(shown.contains(text), "{shown}");
+    }
+}
+
 /// Each destination is a batch. The signal comes while the second one waits.
 #[tokio::test]
 async fn an_interrupted_redrive_ends_after_its_batch_and_says_what_it_has_done() {

@@ -176,7 +176,7 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("purge_archived", vec![format!("1000, {ids}, ARRAY['7', '8']")]),
         ("next_dead", vec![format!("NULL, {FILTERS}, 'orders', 7, 100")]),
         ("dead_among", vec![format!("{ids}, {FILTERS}")]),
-        ("dead_summary", vec![format!("NULL, {FILTERS}"), format!("{ids}, NULL")]),
+        ("dead_summary", vec![format!("NULL, {FILTERS}, true"), format!("{ids}, NULL, false")]),
         (
             "next_pending",
             vec![
@@ -184,7 +184,11 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
                 format!("{ids}, NULL, '', '', 0, 100"),
             ],
         ),
-        ("pending_summary", vec![format!("NULL, {FILTERS}, false"), format!("{ids}, NULL, true")]),
+        (
+            "pending_summary",
+            vec![format!("NULL, {FILTERS}, false, true"), format!("{ids}, NULL, true, false")],
+        ),
+        ("releases_held", vec![format!("NULL, {FILTERS}"), format!("{ids}, NULL")]),
         ("redrive", vec![format!("{ids}, {NOW}, 10, 0, true, 'test', '{{}}', 'test', 'orders'")]),
         ("discard", vec![format!("{ids}, {NOW}, 'test', '{{}}', 'test'")]),
         ("resume_group", vec!["'orders', 'g', 'test', 'test'".to_owned()]),

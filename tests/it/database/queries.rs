@@ -51,6 +51,7 @@ fn every_query_that_selects_messages_includes_the_shared_filters() {
         ("dead_summary", 1),
         ("next_pending", 4),
         ("pending_summary", 2),
+        ("releases_held", 2),
         ("walk", 1),
     ] {
         let sql = statement::named(name).render(&Schema::default());

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::console::query;
 
 mod after_the_count;
+mod counts;
 mod older_releases;
 mod payloads;
 mod random;

@@ -18,7 +18,7 @@ use crate::output::{Output, messages, plain};
 use crate::prompt::{ask, can_ask};
 use crate::signals::catch_interruption;
 use crate::wake::warn;
-use count::{left_out_note, scheduled_note, table_of_matches};
+use count::count_lines;
 use summary::OperationSummary;
 
 const OUTLASTS_RETRIES: &str =
@@ -182,12 +182,8 @@ fn confirm(
         Change::Discard(_) => format!("Delete {matched} permanently?"),
     };
     let outlasts_retries = operation.tried && preview.counted.is_some_and(Cutoff::has_every_id);
-    let notes = [
-        scheduled_note([preview]),
-        left_out_note(change, preview),
-        outlasts_retries.then(|| OUTLASTS_RETRIES.to_owned()),
-    ];
-    let mut lines = vec![table_of_matches(preview)];
-    lines.extend(notes.into_iter().flatten().chain([question]));
+    let mut lines = count_lines(change, preview);
+    lines.extend(outlasts_retries.then(|| OUTLASTS_RETRIES.to_owned()));
+    lines.push(question);
     ask(&lines.join("\n"))
 }

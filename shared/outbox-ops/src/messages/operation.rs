@@ -2,13 +2,13 @@
 //! destination, or are deleted.
 
 mod check;
+pub(crate) mod count;
 
-use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
 use outbox_store::{
-    Change, ChangeRequest, Criteria, Cutoff, DeadCount, Done, Interrupted, PendingCount, Progress,
-    Reach, Rerouted, State, Store, Takes, TimeLimits,
+    Change, ChangeRequest, Criteria, Cutoff, Done, Interrupted, Progress, Reach, Rerouted, State,
+    Store, Takes, TimeLimits,
 };
 use serde::{Deserialize, Serialize, Serializer};
 use uuid::Uuid;
@@ -16,7 +16,6 @@ use uuid::Uuid;
 use crate::failure::VerbError;
 use crate::json::is_default;
 use crate::messages::action::Action;
-use crate::moment::optional_time;
 use crate::selection::MessageSelection;
 
 /// The options of a redrive or a discard. A message must match every filter, and `all` is needed if
@@ -104,37 +103,6 @@ pub struct Discarded {
     pub progress: Option<Progress>,
 }
 
-/// What a redrive or a discard would select.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
-pub struct Preview {
-    /// How many messages.
-    pub matched: i64,
-    /// The dead ones by destination and code.
-    pub dead_letters: Vec<DeadCount>,
-    /// The pending ones by destination.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub pending: Vec<PendingCount>,
-    /// For pending messages: how many of them are scheduled for later.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub scheduled: Option<u64>,
-    /// When the last of the scheduled ones is due.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "_typescript", ts(optional))]
-    pub last_scheduled_at: Option<String>,
-    /// For pending messages: the matches that it leaves out, because they are attempted or claimed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub skipped: Option<u64>,
-    /// Pass it on with the change. An older admin function doesn't send it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
-    pub counted: Option<Cutoff>,
-    /// If the selection has ages: the same with the times that were counted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "_typescript", ts(optional))]
-    pub selection: Option<MessageSelection>,
-}
-
 /// What one request has done: the whole change, or a step of it.
 struct Outcome {
     done: Done,
@@ -212,63 +180,6 @@ impl Operation {
             Err(Interrupted { n_messages: 0, source, .. }) => Err(VerbError::Store(source)),
             Err(interrupted) => Err(VerbError::Interrupted { action, interrupted }),
         }
-    }
-
-    /// The dry run of that action.
-    pub(crate) async fn preview(
-        &self,
-        store: &Store,
-        action: Action,
-    ) -> Result<Preview, VerbError> {
-        self.check(action)?;
-        self.count_for(self.change(action), store).await
-    }
-
-    /// Counts the selected messages, as for a move.
-    pub async fn count(&self, store: &Store) -> Result<Preview, VerbError> {
-        self.count_for(Change::Move(Takes::from(&self.reach())), store).await
-    }
-
-    async fn count_for(&self, change: Change, store: &Store) -> Result<Preview, VerbError> {
-        store.check_version().await?;
-        self.selection.check_now(store).await?;
-        // The cutoff is read first, so that the count sees every message that the change may take.
-        let cutoff = store.cutoff().await?;
-        let selection = self.effective_selection();
-        let with_times = selection.fixed_at(cutoff.at_us() / 1_000);
-        let criteria = criteria(&with_times).up_to(cutoff.while_counting());
-
-        let mut preview = Preview {
-            selection: (with_times != selection).then_some(with_times),
-            counted: Some(cutoff),
-            ..Preview::default()
-        };
-        if change.takes() == Takes::Dead {
-            preview.dead_letters = store.count_dead(&criteria).await?;
-            preview.matched = preview.dead_letters.iter().map(|count| count.messages).sum();
-            return Ok(preview);
-        }
-
-        let criteria = Criteria { with_claimed: true, ..criteria };
-        let counts = store.count_pending(&criteria, change.takes() == Takes::Unclaimed).await?;
-        preview.matched = counts.by_destination.iter().map(|count| count.messages).sum();
-        preview.pending = counts.by_destination;
-        preview.scheduled = Some(counts.n_scheduled);
-        preview.last_scheduled_at = optional_time(counts.last_scheduled_ms);
-        preview.skipped = Some(counts.n_left_out);
-        let ids: BTreeSet<_> = self.selection.ids().iter().collect();
-        if !ids.is_empty() && usize::try_from(preview.matched) == Ok(ids.len()) {
-            preview.counted = Some(cutoff.with_every_id());
-        }
-        Ok(preview)
-    }
-
-    /// The operation for only the messages of its dry run. Others arrive, die and fall due while
-    /// the operator reads the count.
-    #[must_use]
-    pub fn as_counted(&self, preview: &Preview) -> Self {
-        let selection = preview.selection.as_ref().unwrap_or(&self.selection).clone();
-        Self { selection, counted: preview.counted, ..self.clone() }
     }
 
     /// What that verb does with these options, and which messages it takes.

@@ -14,3 +14,4 @@ pub(crate) mod redrive;
 mod run;
 pub(crate) mod show;
 pub(crate) mod tail;
+pub(crate) mod type_counts;

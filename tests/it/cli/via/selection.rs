@@ -77,3 +77,15 @@ async fn a_filter_that_an_older_function_refuses_is_never_dropped() {
         assert!(lambda.invoked().iter().all(|it| !it.event[field].is_null()), "{args}");
     }
 }
+
+#[tokio::test]
+async fn a_count_of_an_older_function_is_shown_without_types() {
+    let lambda = ScriptedLambda::start(Return(
+        r#"{"outbox_admin": "0.9.0", "result": {"Ok": {"matched": 7, "counted": "9:7:3", "dead_letters":
+            [{"destination": "orders", "code": "timeout", "messages": 7, "oldest_dead_seconds": 1.0}]}}}"#,
+    ));
+    let ended = via(&lambda, "discard --all --dry-run").await;
+    assert_eq!(ended.code, Some(0), "{}", ended.output);
+    let below_the_table: Vec<_> = ended.output.lines().skip(3).collect();
+    assert_eq!(below_the_table, ["dry run: would affect 7 messages"], "{}", ended.output);
+}

@@ -8,7 +8,7 @@ use indicatif::ProgressBar;
 use outbox_ops::{Action, Failure, Operation, Preview, Redriven, Request};
 use serde::Serialize;
 
-use super::count::scheduled_note;
+use super::count::{scheduled_note, table_of_types};
 use super::summary::{OperationSummary, UNUSED_DESTINATION};
 use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Rank, Summary, Trouble};
@@ -60,9 +60,15 @@ pub(super) async fn run(
     let matched = in_words(previews.results().map(|preview| preview.matched.unsigned_abs()).sum());
     let verb = if operation.dry_run { "dry run: would redrive" } else { "would redrive" };
     let plan = previews.line_where(&format!("{verb} {matched}"), |preview| preview.matched > 0);
-    let later =
-        scheduled_note(previews.results()).map(|note| format!("\n{note}")).unwrap_or_default();
-    let plan = plan.map(|line| format!("{}\n{line}{later}{note}", table_of_matches(&previews)));
+    let plan = plan.map(|line| {
+        let lines = [
+            Some(table_of_matches(&previews)),
+            table_of_types(previews.results()),
+            Some(line),
+            scheduled_note(previews.results()),
+        ];
+        lines.into_iter().flatten().collect::<Vec<_>>().join("\n") + &note
+    });
     // Without a match nobody is asked, so a message that dies now must not be redriven.
     if operation.dry_run || (plan.is_none() && !terms.yes) {
         return previews.expecting_any(|preview| preview.matched > 0, NO_MATCH).show(output, plan);

@@ -1,11 +1,11 @@
 //! What a redrive, a discard or their dry run prints, and its exit code.
 
 use outbox_advice::Command;
-use outbox_ops::{Action, Discarded, Failure, Operation, Preview, Redriven};
+use outbox_ops::{Action, Discarded, Failure, MAY_BE_AWS_ID, Operation, Preview, Redriven};
 use outbox_store::{Change, State, Takes};
 use serde::Serialize;
 
-use super::count::{left_out_note, scheduled_note, table_of_matches};
+use super::count::count_lines;
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain};
 
@@ -58,13 +58,9 @@ impl<'a> OperationSummary<'a> {
 
     pub(super) fn with_dry_run(self, preview: &Preview) -> Self {
         let n_messages = preview.matched.unsigned_abs();
-        let lines = [
-            (n_messages > 0).then(|| table_of_matches(preview)),
-            scheduled_note([preview]),
-            left_out_note(self.change, preview),
-            Some(format!("dry run: would affect {}", messages(n_messages))),
-        ];
-        let headline = lines.into_iter().flatten().collect::<Vec<_>>().join("\n");
+        let mut lines = count_lines(self.change, preview);
+        lines.push(format!("dry run: would affect {}", messages(n_messages)));
+        let headline = lines.join("\n");
         Self { headline, n_messages, n_found: Some(n_found(preview)), ..self }
     }
 
@@ -122,6 +118,7 @@ impl<'a> OperationSummary<'a> {
         }
         if let Some(unmatched) = self.unmatched_note() {
             lines.push(unmatched);
+            lines.extend(self.operation.selection.message_id.map(|_| MAY_BE_AWS_ID.to_owned()));
             lines.extend(self.hints());
         }
         lines

@@ -321,7 +321,7 @@ impl<'a> Batches<'a> {
         let with_claimed = change.reports_claimed(criteria.status);
         let criteria = Criteria { with_claimed, ..self.criteria() };
         if change.takes() == Takes::Dead {
-            let left = store.count_dead(&criteria).await?;
+            let left = store.count_dead(&criteria, false).await?.by_code;
             return Ok(left.iter().map(|count| count.messages.unsigned_abs()).sum());
         }
         // A moved message still matches by its id, so the new destination is left out.

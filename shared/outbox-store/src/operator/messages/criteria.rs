@@ -19,6 +19,7 @@ pub(crate) fn shared_file(path: &str) -> &'static str {
     match path.rsplit('/').next() {
         Some("selection.sql") => include_str!("selection.sql"),
         Some("list.sql") => include_str!("list.sql"),
+        Some("type_counts.sql") => include_str!("type_counts.sql"),
         _ => panic!("add {path} to the files that queries may include"),
     }
 }

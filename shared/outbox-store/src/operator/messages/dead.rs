@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::error::Error;
 use crate::operator::messages::criteria::{Criteria, When};
-use crate::statement::{FromRow, sql};
+use crate::operator::messages::type_counts::TypeCounts;
+use crate::statement::{FromRow, Row, sql};
 use crate::store::Store;
 
 /// Selects dead or pending messages. Every field that is set must match.
@@ -65,6 +66,16 @@ pub struct DeadCount {
     pub oldest_dead_seconds: f64,
 }
 
+/// The dead messages that a change would take.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct DeadCounts {
+    /// In order of destination and code.
+    pub by_code: Vec<DeadCount>,
+    /// Set if they were requested.
+    pub types: Option<TypeCounts>,
+}
+
 /// A message's position in the order in which an operation finds messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
 pub(crate) struct SortKey {
@@ -79,14 +90,19 @@ impl Store {
     /// Counts the selected dead messages by destination and code. It reads every one of them, so it
     /// is too slow for a relay's run.
     pub async fn dead_summary(&self, selection: &Selection) -> Result<Vec<DeadCount>, Error> {
-        self.count_dead(&selection.into()).await
+        Ok(self.count_dead(&selection.into(), false).await?.by_code)
     }
 
     #[doc(hidden)]
-    pub async fn count_dead(&self, criteria: &Criteria) -> Result<Vec<DeadCount>, Error> {
-        let mut counts: Vec<DeadCount> = self.select(criteria, sql!("dead_summary.sql")).await?;
-        counts.sort_unstable_by(|a, b| (&a.destination, &a.code).cmp(&(&b.destination, &b.code)));
-        Ok(counts)
+    pub async fn count_dead(
+        &self,
+        criteria: &Criteria,
+        with_types: bool,
+    ) -> Result<DeadCounts, Error> {
+        let rows: Vec<Row> = self.select(criteria, sql!("dead_summary.sql", with_types)).await?;
+        let mut by_code: Vec<_> = rows.iter().map(DeadCount::from_row).collect();
+        by_code.sort_unstable_by(|a, b| (&a.destination, &a.code).cmp(&(&b.destination, &b.code)));
+        Ok(DeadCounts { by_code, types: with_types.then(|| TypeCounts::from_count(&rows)) })
     }
 
     /// Up to `limit` selected dead messages after that destination and id, in that order.

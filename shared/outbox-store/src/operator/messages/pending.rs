@@ -7,6 +7,7 @@ use tokio_postgres::Row;
 use crate::error::Error;
 use crate::operator::messages::criteria::Criteria;
 use crate::operator::messages::dead::{Selection, SortKey};
+use crate::operator::messages::type_counts::TypeCounts;
 use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
@@ -29,6 +30,8 @@ pub struct PendingCount {
 #[derive(Debug, Default)]
 pub struct PendingCounts {
     pub by_destination: Vec<PendingCount>,
+    /// Set if they were requested.
+    pub types: Option<TypeCounts>,
     /// Those of them that are scheduled for after the cutoff.
     pub n_scheduled: u64,
     /// When the last of those is due, in milliseconds since 1970.
@@ -44,7 +47,7 @@ impl Store {
         selection: &Selection,
         tried: bool,
     ) -> Result<Vec<PendingCount>, Error> {
-        Ok(self.count_pending(&selection.into(), tried).await?.by_destination)
+        Ok(self.count_pending(&selection.into(), tried, false).await?.by_destination)
     }
 
     /// Counts the waiting messages that a change would take, and those that it would leave out.
@@ -53,9 +56,12 @@ impl Store {
         &self,
         criteria: &Criteria,
         tried: bool,
+        with_types: bool,
     ) -> Result<PendingCounts, Error> {
-        let mut counts = PendingCounts::default();
-        for row in self.pending_rows(criteria, tried).await? {
+        let rows = self.pending_rows(criteria, tried, with_types).await?;
+        let types = with_types.then(|| TypeCounts::from_count(&rows));
+        let mut counts = PendingCounts { types, ..PendingCounts::default() };
+        for row in rows {
             counts.n_scheduled += row.get::<_, i64>("n_scheduled").unsigned_abs();
             counts.last_scheduled_ms = counts.last_scheduled_ms.max(row.get("last_scheduled_ms"));
             counts.n_left_out += row.get::<_, i64>("n_left_out").unsigned_abs();
@@ -74,14 +80,19 @@ impl Store {
         criteria: &Criteria,
         except: Option<&str>,
     ) -> Result<u64, Error> {
-        let rows = self.pending_rows(criteria, true).await?;
+        let rows = self.pending_rows(criteria, true, false).await?;
         let others = rows.iter().filter(|row| Some(row.get::<_, &str>("destination")) != except);
         let count = |row: &Row| row.get::<_, i64>("n_messages") + row.get::<_, i64>("n_left_out");
         Ok(others.map(count).sum::<i64>().unsigned_abs())
     }
 
-    async fn pending_rows(&self, criteria: &Criteria, tried: bool) -> Result<Vec<Row>, Error> {
-        self.select(criteria, sql!("pending_summary.sql", tried)).await
+    async fn pending_rows(
+        &self,
+        criteria: &Criteria,
+        tried: bool,
+        with_types: bool,
+    ) -> Result<Vec<Row>, Error> {
+        self.select(criteria, sql!("pending_summary.sql", tried, with_types)).await
     }
 
     /// Up to `limit` selected unfinished messages after that position.
