@@ -148,6 +148,8 @@ BEGIN
             UNION ALL
             SELECT id FROM outbox.message
             WHERE available_at IS NOT NULL AND dispatched_at IS NULL AND dead_at IS NULL
+              -- A message that is scheduled for later stays, because the old table has no column for its time.
+              AND (available_at <= now() OR first_failed_at IS NOT NULL)
         )
           AND m.headers ->> 'aggregatetype' IS NOT NULL
         ORDER BY m.id
@@ -175,6 +177,6 @@ BEGIN
     RETURN n_moved;
 END
 $function$;
-COMMENT ON FUNCTION migrate_in.return_outboxevent IS 'Moves what was neither dispatched nor dead from the outbox to the old table, in order, and returns how many.';
+COMMENT ON FUNCTION migrate_in.return_outboxevent IS 'Moves the due and retrying messages from the outbox to the old table, in order, and returns how many.';
 
 REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA migrate_in FROM PUBLIC;

@@ -137,6 +137,8 @@ BEGIN
             UNION ALL
             SELECT id FROM outbox.message
             WHERE available_at IS NOT NULL AND dispatched_at IS NULL AND dead_at IS NULL
+              -- A message that is scheduled for later stays, because the old table has no column for its time.
+              AND (available_at <= now() OR first_failed_at IS NOT NULL)
         )
           AND m.destination IN (SELECT r.destination FROM migrate_in.route AS r WHERE r.old_table = 'public.outbox_messages')
         ORDER BY m.id
@@ -160,6 +162,6 @@ BEGIN
     RETURN n_moved;
 END
 $function$;
-COMMENT ON FUNCTION migrate_in.return_outbox_messages IS 'Moves what was neither dispatched nor dead from the outbox to the old table, in order, and returns how many.';
+COMMENT ON FUNCTION migrate_in.return_outbox_messages IS 'Moves the due and retrying messages from the outbox to the old table, in order, and returns how many.';
 
 REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA migrate_in FROM PUBLIC;

@@ -7,6 +7,7 @@ use tokio_postgres::error::DbError;
 mod debezium;
 mod hand_made;
 mod import;
+mod manual;
 mod numeric_ids;
 mod privileges;
 mod switch;

@@ -14,7 +14,7 @@ async fn unsent_messages_return_to_the_old_table_in_order_and_producers_write_to
         db.run(&format!(
             "UPDATE outbox.message SET dispatched_at = now() WHERE {};
              UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused' WHERE {};
-             UPDATE outbox.message SET available_at = now() + interval '1 minute' WHERE {}",
+             UPDATE outbox.message SET available_at = now() + interval '1 minute', first_failed_at = now() WHERE {}",
             n_of(1),
             n_of(2),
             n_of(5)
@@ -28,6 +28,24 @@ async fn unsent_messages_return_to_the_old_table_in_order_and_producers_write_to
         );
         assert_eq!(db.value::<Vec<i64>>(&rows).await, [3, 4, 5, 6, 7, 8, 9], "{}", shape.file);
         assert_eq!(numbers(&db).await, [1, 2], "published and dead ones stay");
+    }
+}
+
+/// The old table has no column for the time, so its poller would send the message at once.
+#[tokio::test]
+async fn a_message_that_is_scheduled_for_later_stays_and_one_whose_time_has_come_returns() {
+    for shape in ALL {
+        let db = shape.switched().await;
+        db.run(
+            r#"SELECT outbox.enqueue('orders', 'reminder', json_build_object('n', days), 'o-7', gen_random_uuid(),
+                                     '{"aggregatetype": "order"}', now() + days * interval '1 day')
+               FROM unnest('{-1, 7}'::int[]) AS days"#,
+        )
+        .await;
+        db.run(&shape.sql("-back")).await;
+        assert_eq!(numbers(&db).await, [7], "{}", shape.file);
+        let only_row = format!("SELECT {}::jsonb ->> 'n' FROM {}", shape.payload, shape.table);
+        assert_eq!(db.value::<String>(&only_row).await, "-1", "{}", shape.file);
     }
 }
 
