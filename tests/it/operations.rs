@@ -4,6 +4,7 @@
 pub(crate) mod archive;
 pub(crate) mod console;
 mod discard;
+mod procedures;
 pub(crate) mod purge;
 mod redaction;
 pub(crate) mod redrive;

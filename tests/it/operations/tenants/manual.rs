@@ -1,116 +1,119 @@
-//! Runs the commands of `docs/many-outboxes/tenants.md`. The Python package's tests run its section
-//! on django-tenants.
-
-use std::path::Path;
+//! Pastes the blocks of `docs/many-outboxes/tenants.md` into a reader's shell. The Python package's
+//! tests run its section on django-tenants.
 
 use outbox_tests::endpoint::Endpoint;
-use outbox_tests::{Bucket, Database, Process, Queue, postgres_bin, program};
+use outbox_tests::{Bucket, Database, Queue};
 use serde_json::json;
-use tokio::process::Command;
 
-use crate::repository::markdown::page;
+use crate::cli::via::runbook::reader::{Shell, blocks};
 
-const REPLAY: &str =
-    "replay --archive $OUTBOX_ARCHIVE --destination orders --ids new --yes --reason bug";
+mod untidy;
 
-/// A shell that runs the page's code blocks in order, as a reader would.
-struct Reader {
-    /// The blocks that have not run yet, each with its heading.
-    blocks: std::vec::IntoIter<(String, String)>,
-    /// The `export` lines so far.
-    exports: Vec<String>,
-    environment: Vec<(&'static str, String)>,
+const PAGE: &str = "docs/many-outboxes/tenants.md";
+
+/// A catalogue, an empty database to move or restore to, and a shell with the page's variables.
+struct Tenants {
+    old: Database,
+    new: Database,
+    queues: Endpoint,
+    shell: Shell,
 }
 
-impl Reader {
-    fn new(environment: Vec<(&'static str, String)>) -> Self {
-        let mut blocks = Vec::new();
-        for section in page("docs/many-outboxes/tenants.md").split("\n## ") {
-            let heading = section.lines().next().unwrap();
-            for rest in section.split("```sh\n").skip(1).filter(|_| heading != "django-tenants") {
-                blocks.push((heading.to_owned(), rest.split_once("```").unwrap().0.to_owned()));
-            }
+impl Tenants {
+    async fn new() -> Self {
+        let (old, new) = tokio::join!(Database::empty(), Database::empty());
+        let queues = Endpoint::start();
+        let destinations = json!({
+            "orders": {"target": queues.queue_url("{source}.fifo"), "on_dead": "hold"},
+            "emails": queues.queue_url("emails-{source}.fifo"),
+        });
+        let url = new.url();
+        let (_, address) = url.rsplit_once('@').unwrap();
+        let host = address.split([':', '/']).next().unwrap();
+        let shell = Shell::new(&[
+            ("DATABASE_URL", &old.url()),
+            ("ORIGINAL_URL", &old.url()),
+            ("TENANT_URL", &old.url()),
+            ("NEW_DATABASE_URL", &url),
+            ("NEW_HOST", host),
+            ("NEW_DATABASE", new.name()),
+            ("COPY_URL", &url),
+            ("COPY_HOST", host),
+            ("COPY_DATABASE", new.name()),
+            ("OUTBOX_DESTINATIONS", &destinations.to_string()),
+            ("AWS_ENDPOINT_URL", queues.url()),
+            ("AWS_ENDPOINT_URL_S3", &Queue::endpoint_url()),
+        ]);
+        let [catalogue] = blocks(PAGE, "Manage tenants");
+        shell.follow(&catalogue).await;
+        Self { old, new, queues, shell }
+    }
+
+    /// Runs every block of a section. Each must succeed.
+    async fn follow<const N: usize>(&self, heading: &str) {
+        for block in blocks::<N>(PAGE, heading) {
+            self.shell.follow(&block).await;
         }
-        Self { blocks: blocks.into_iter(), exports: Vec::new(), environment }
     }
 
-    /// Runs the next block, which must be under that heading.
-    async fn follow(&mut self, heading: &str) -> String {
-        let (found, code) = self.blocks.next().unwrap();
-        assert!(found.starts_with(heading), "{found}");
-        self.exports.extend(code.lines().filter(|it| it.starts_with("export ")).map(str::to_owned));
-        self.run(&code).await
-    }
-
-    async fn run(&self, code: &str) -> String {
-        let outbox = program("outbox").into_std();
-        let built = Path::new(outbox.get_program()).parent().unwrap().display();
-        let path =
-            format!("{built}:{}:{}", postgres_bin().display(), std::env::var("PATH").unwrap());
-        let mut bash = Command::new("bash");
-        bash.args(["-euo", "pipefail", "-c", &format!("{}\n{code}", self.exports.join("\n"))]);
-        bash.env_clear().envs(outbox.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        bash.env("PATH", path).envs(self.environment.clone()).kill_on_drop(true);
-        let ended = Process::start(bash).ended().await;
-        assert_eq!(ended.code, Some(0), "{code}\n{}", ended.output);
-        ended.stdout
+    /// Sends what is due. The exit code is 1 if messages still wait.
+    async fn relay(&self, source: &str) {
+        let ended =
+            self.shell.paste(&format!("outbox --source {source} relay --until-drained")).await;
+        assert!(matches!(ended.code, Some(0 | 1)), "{}", ended.output);
     }
 }
 
 async fn enqueue(db: &Database, tenant: &str, payload: &str) {
-    db.run(&format!("SELECT {tenant}_outbox.enqueue('orders', 't', '{payload}')")).await;
+    db.run(&format!("SELECT {tenant}_outbox.enqueue('orders', 't', '{payload}', 'g')")).await;
 }
 
 #[tokio::test]
 async fn the_documented_commands_take_a_tenant_from_creation_to_deletion() {
-    let (old, new, bucket) = tokio::join!(Database::empty(), Database::empty(), Bucket::create());
-    let queues = Endpoint::start();
-    let mut reader = Reader::new(vec![
-        ("DATABASE_URL", old.url()),
-        ("NEW_DATABASE", new.name().to_owned()),
-        ("NEW_DATABASE_URL", new.url()),
-        ("OUTBOX_DESTINATIONS", json!({"orders": queues.queue_url("{source}")}).to_string()),
-        ("OUTBOX_ARCHIVE", bucket.archive_url()),
-        ("OUTBOX_RETENTION_HOURS", "0".to_owned()),
-        ("AWS_ENDPOINT_URL", queues.url().to_owned()),
-        ("AWS_ENDPOINT_URL_S3", Queue::endpoint_url()),
-    ]);
-    reader.follow("# ").await;
-    reader.follow("Create").await;
-    reader.follow("Create").await;
-    enqueue(&old, "acme", "archived").await;
-    reader.run("outbox --source acme relay --until-drained; outbox purge").await;
-    enqueue(&old, "acme", "pending during the clone").await;
+    let (tenants, bucket) = tokio::join!(Tenants::new(), Bucket::create());
+    let (Tenants { old, new, queues, shell }, archive) = (&tenants, bucket.archive_url());
+    tenants.follow::<2>("Create").await;
+    enqueue(old, "acme", "archived").await;
+    tenants.relay("acme").await;
+    shell.follow(&format!("OUTBOX_ARCHIVE={archive} OUTBOX_RETENTION_HOURS=0 outbox purge")).await;
+    enqueue(old, "acme", "pending during the clone").await;
 
-    reader.follow("Clone").await;
-    enqueue(&old, "sandbox", "its own").await;
-    reader.run("outbox --source sandbox relay --until-drained").await;
+    tenants.follow::<2>("Clone").await;
+    enqueue(old, "sandbox", "its own").await;
+    for block in blocks::<2>(PAGE, "Clone") {
+        assert_ne!(shell.paste(&block).await.code, Some(0), "the clone exists: {block}");
+    }
+    tenants.relay("sandbox").await;
 
-    reader.follow("Rename").await;
-    enqueue(&old, "apex", "pending during the move").await;
-    reader.follow("Move").await;
-    reader
-        .run(&format!("outbox --source apex relay --until-drained; outbox --source apex {REPLAY}"))
-        .await;
+    tenants.follow::<2>("Rename").await;
+    enqueue(old, "apex", "pending during the move").await;
+    tenants.follow::<4>("Move").await;
+    tenants.relay("apex").await;
+    let replay = format!("replay --archive {archive} --destination orders --ids new --reason bug");
+    shell.follow(&format!("TENANT_URL='{}'; outbox --source apex {replay}", new.url())).await;
 
-    reader.follow("Suspend").await;
-    reader.run("outbox --source apex relay --until-drained || [ $? = 1 ]").await;
+    let [suspend, resume] = blocks(PAGE, "Suspend");
+    shell.follow(&suspend).await;
+    tenants.relay("apex").await;
     assert_eq!(queues.accepted().len(), 4);
-    reader.follow("Suspend").await;
+    shell.follow(&resume).await;
 
-    reader.follow("Delete").await;
-    let places = reader.follow("Delete").await;
-    assert!(places.contains(&format!("{}/acme", bucket.archive_url())), "{places}");
-    assert_eq!(reader.blocks.next(), None);
+    let [look, delete] = blocks(PAGE, "Delete");
+    let places = shell.follow(&look).await;
+    assert!(places.contains(&format!("{archive}/acme")), "{places}");
+    shell.follow(&delete).await;
+    assert_eq!(old.value::<String>("SELECT string_agg(name, ' ') FROM tenant").await, "sandbox");
+    assert!(new.value::<bool>("SELECT to_regnamespace('apex_outbox') IS NULL").await);
+
     let sent = queues.accepted().into_iter();
     let sent: Vec<_> =
         sent.map(|it| format!("{}: {}", it.target.rsplit('/').next().unwrap(), it.body)).collect();
     let expected = [
-        "acme: archived",
-        "sandbox: its own",
-        "acme: pending during the clone",
-        "apex: pending during the move",
-        "apex: archived",
+        "acme.fifo: archived",
+        "sandbox.fifo: its own",
+        "acme.fifo: pending during the clone",
+        "apex.fifo: pending during the move",
+        "apex.fifo: archived",
     ];
     assert_eq!(sent, expected);
 }

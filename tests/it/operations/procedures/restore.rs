@@ -1,0 +1,99 @@
+//! `docs/operating/restore.md`, with the steps of `docs/operating/erasure.md` that it links to.
+
+use outbox_tests::Database;
+
+use crate::cli::via::runbook::reader::{Shell, blocks};
+use crate::cli::via::runbook::untidy::{Fate, Untidy, usual};
+use crate::schema::upgrade::{dump, run_psql};
+
+const PAGE: &str = "docs/operating/restore.md";
+
+/// Two databases that were equal at the backup. The original then goes on with these commands.
+async fn after_a_backup(commands: &str) -> (Database, Untidy, Shell) {
+    let (original, copy) = tokio::join!(Database::empty(), Untidy::new("orders"));
+    run_psql(&original.url(), &dump(&copy.db, &["--schema", "outbox"]).await, &[]).await.unwrap();
+    original.expire_leases().await;
+    let shell = Shell::new(&[
+        ("DATABASE_URL", &original.url()),
+        ("ORIGINAL_URL", &original.url()),
+        ("COPY_URL", &copy.db.url_of("owner")),
+    ]);
+    shell.follow(commands).await;
+    shell.follow("export OUTBOX_VIA=shop-admin").await;
+    (original, copy, shell)
+}
+
+async fn assert_sends_nothing(copy: &Untidy) {
+    copy.relay().await;
+    assert_eq!(copy.endpoint.calls(), 0);
+}
+
+#[tokio::test]
+async fn a_restored_copy_sends_nothing_that_was_discarded_erased_or_paused_since_the_backup() {
+    let bad = "--destination orders --type order.placed.v2 --reason bad";
+    let (_original, copy, shell) = after_a_backup(&format!(
+        "outbox discard --pending --tried {bad} && outbox discard {bad} && outbox pause emails --reason theirs"
+    ))
+    .await;
+    let [pause, prepare, count, discard, resume] = blocks(PAGE, "Switching to a copy");
+    shell.follow(&pause).await;
+    assert!(shell.follow(&prepare).await.ends_with("the copy is paused\n"));
+    assert_sends_nothing(&copy).await;
+
+    // The backup has a claim, so the first discard leaves that message.
+    for n_left in [13, 1] {
+        assert!(shell.follow(&count).await.ends_with(&format!(": {n_left}\n")));
+        assert_ne!(shell.paste(&resume).await.code, Some(0));
+        shell.follow(&discard).await;
+        copy.db.expire_leases().await;
+    }
+    for block in blocks::<2>("docs/operating/erasure.md", "After a restore") {
+        shell.follow(&block.replace("customer-7", "v1-busy")).await;
+    }
+    assert_sends_nothing(&copy).await;
+
+    shell.follow(&resume).await;
+    let erased = ["v1 due 1", "v1 due 2", "v1 new"];
+    copy.assert_fates(|name| match name {
+        _ if name.starts_with("v2") || erased.contains(&name) => Fate::Deleted,
+        _ if name.starts_with("emails") => Fate::Waits,
+        _ => usual(name),
+    })
+    .await;
+    let sent = "SELECT erased_at IS NOT NULL FROM outbox.message WHERE id = 1";
+    assert!(copy.db.value::<bool>(sent).await);
+}
+
+#[tokio::test]
+async fn a_pause_of_all_destinations_that_is_newer_than_the_backup_stays() {
+    let (_original, copy, shell) = after_a_backup("outbox pause --reason theirs").await;
+    for block in blocks::<5>(PAGE, "Switching to a copy") {
+        shell.paste(&block).await;
+    }
+    assert_sends_nothing(&copy).await;
+    let reason = "SELECT pause_reason FROM outbox.destination WHERE name = '*'";
+    assert_eq!(copy.db.value::<String>(reason).await, "theirs");
+}
+
+#[tokio::test]
+async fn without_the_original_a_copy_stays_paused_until_the_reader_leaves_out_the_check() {
+    let (_original, copy, shell) = after_a_backup("unset ORIGINAL_URL DATABASE_URL").await;
+    let steps = blocks::<5>(PAGE, "Switching to a copy");
+    for block in &steps {
+        shell.paste(block).await;
+    }
+    assert_sends_nothing(&copy).await;
+    shell.follow(steps[4].split_once('\n').unwrap().1).await;
+    copy.assert_fates(usual).await;
+}
+
+#[tokio::test]
+async fn the_step_for_a_staging_copy_deletes_nothing_in_production() {
+    let production = Untidy::new("orders").await;
+    production.claims_and_backoffs_end().await;
+    production.relay().await;
+    let [truncate] = blocks(PAGE, "A copy for staging");
+    let error = run_psql(&production.db.url_of("owner"), &truncate, &[]).await.unwrap_err();
+    assert!(error.contains("nothing was deleted"), "{error}");
+    production.assert_fates(usual).await;
+}
