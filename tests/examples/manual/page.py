@@ -20,6 +20,7 @@ VARYING = [
     r"\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|\+00(:00)?)?",
     r"\b(\d+(\.\d+)? ?(ms|s|m|min|h|d|days?)\b ?)+",
     r'"duration_ms": \d+',
+    r"(?<=the pause by ).*?(?= since )",  # The operator's user and host.
     # In `outbox status`: the relay's host and process, the server's other sessions, and Postgres's estimates.
     r"\(\S+/\d+\)",
     r"(?<=writable; ).*(\n {10}.*)*",

@@ -33,6 +33,8 @@ async fn a_second_team_gets_new_events_by_a_topic_and_old_ones_by_a_replay() {
     let filled =
         |text: &str| text.replace("TOPIC_ARN", topic.arn()).replace("QUEUE_URL", second.url());
     sent(&db, 2).await;
+    // This one was a reminder, enqueued long before it was sent.
+    db.run("UPDATE outbox.message SET created_at = now() - interval '30 days' WHERE id = 1").await;
     db.pending(1).await;
     relay(&db, &filled(&topic_only)).await;
     let (live, same) = (first.received(1).await, second.received(1).await);
