@@ -29,10 +29,8 @@ class Trial(Case):
         self.assertEqual(prices, [f"{endpoints:.0f}", f"{total - endpoints:.0f}"])
 
     def test_the_fallback_for_signing_in_gives_the_stack_passwords(self) -> None:
-        sandbox = Sandbox(self.aws)
-        self.deploys_the_trial(sandbox)
         [fallback] = re.findall(r"add `(\S+)` after", PAGE)
-        self.deploys_the_trial(sandbox, fallback)
+        self.deploys_the_trial(Sandbox(self.aws), fallback)
         values = self.aws.values_of("outbox-trial")
         self.assertEqual(values["DatabaseAuth"], "secret")
         self.assertTrue(values["RelaySecretArn"] and values["AdminSecretArn"], values)
