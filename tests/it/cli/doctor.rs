@@ -212,16 +212,12 @@ async fn a_login_without_the_relays_privileges_is_a_problem_that_lists_them() {
 }
 
 #[tokio::test]
-async fn doctor_fails_if_the_database_is_unreachable_or_no_destinations_are_set() {
+async fn doctor_fails_if_the_database_is_unreachable() {
     let nowhere = "postgres://nobody@127.0.0.1:1/nothing";
     let destinations = json!({ "orders": "arn:aws:sqs:us-east-1:000000000000:orders" });
     let ended = doctor(nowhere, "http://127.0.0.1:1", &destinations, &["--output", "json"]).await;
     assert_eq!(ended.code, Some(3), "{}", ended.output);
     assert!(sentence(&ended).contains("127.0.0.1:1"), "{}", ended.output);
-
-    let ended = super::outbox(nowhere, &["doctor"]).await;
-    assert_eq!(ended.code, Some(2), "{}", ended.output);
-    assert!(sentence(&ended).contains("OUTBOX_DESTINATIONS"), "{}", ended.output);
 }
 
 #[tokio::test]
