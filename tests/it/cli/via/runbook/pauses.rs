@@ -32,13 +32,28 @@ async fn no_command_of_the_runbook_ends_a_colleagues_pause() {
 }
 
 #[tokio::test]
+async fn every_resume_says_so_if_the_shell_has_forgotten_its_pause() {
+    let [pause, _] = steps("Pause sending");
+    let untidy = Untidy::new("orders").await;
+    untidy.shell.follow(&pause).await;
+    untidy.shell.follow(&pause).await;
+
+    let page = page(RUNBOOK);
+    let lines: Vec<_> = page.lines().filter(|it| it.contains("$my_pause")).collect();
+    assert!(lines.len() > 5, "{lines:#?}");
+    for line in lines {
+        assert!(untidy.shell.paste(line).await.output.starts_with("NOT RESUMED"), "{line}");
+    }
+}
+
+#[tokio::test]
 async fn the_readers_own_pause_ends_once_and_closing_a_breaker_leaves_none() {
     let ([pause, resume], [close_breaker]) = (steps("Pause sending"), steps("breaker-open"));
     let untidy = Untidy::new("orders").await;
     let (db, shell) = (&untidy.db, &untidy.shell);
     assert!(shell.follow(&pause).await.contains("paused destination orders"));
     assert!(shell.follow(&resume).await.contains("resumed destination orders"));
-    assert_eq!(shell.paste(&resume).await.output, "");
+    assert!(shell.paste(&resume).await.output.starts_with("NOT RESUMED"));
 
     db.run("UPDATE outbox.destination SET breaker_opened_at = now(), probe_at = now() + interval '1 hour'").await;
     shell.follow(&close_breaker).await;
