@@ -88,6 +88,38 @@ async fn without_the_original_a_copy_stays_paused_until_the_reader_leaves_out_th
 }
 
 #[tokio::test]
+async fn the_checks_fail_after_a_failed_repair_and_if_both_addresses_lead_to_the_copy() {
+    let (_original, _copy, shell) = after_a_backup("true").await;
+    let [pause, prepare, count, _, resume] = blocks(PAGE, "Switching to a copy");
+    shell.follow(&pause).await;
+    shell.follow(r#"outbox() { test "$1" != migrate && command outbox "$@"; }"#).await;
+    assert!(!shell.paste(&prepare).await.output.contains("the copy is paused"));
+
+    shell.follow("unset -f outbox; ORIGINAL_URL=$COPY_URL").await;
+    shell.follow(&prepare).await;
+    for block in [count, resume] {
+        let ended = shell.paste(&block).await;
+        assert_ne!(ended.code, Some(0), "{block}");
+        assert!(ended.output.contains("two different databases"), "{}", ended.output);
+    }
+}
+
+#[tokio::test]
+async fn a_message_that_is_newer_than_the_backup_reaches_the_copy_once() {
+    let (original, copy, shell) = after_a_backup("true").await;
+    original.run("SELECT outbox.enqueue('orders', 't', 'newer', 'g')").await;
+    let [pause, prepare, _, _, _] = blocks(PAGE, "Switching to a copy");
+    let [take_over] = blocks(PAGE, "Messages that are newer");
+    let highest_id = copy.db.value::<i64>("SELECT max(id) FROM outbox.message").await;
+    for block in [&pause, &prepare, &take_over, &take_over] {
+        shell.follow(block).await;
+    }
+    let added =
+        format!("SELECT string_agg(payload, ', ') FROM outbox.message WHERE id > {highest_id}");
+    assert_eq!(copy.db.value::<String>(&added).await, "newer");
+}
+
+#[tokio::test]
 async fn the_step_for_a_staging_copy_deletes_nothing_in_production() {
     let production = Untidy::new("orders").await;
     production.claims_and_backoffs_end().await;
