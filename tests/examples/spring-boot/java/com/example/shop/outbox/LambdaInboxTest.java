@@ -1,6 +1,7 @@
 package com.example.shop.outbox;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatIllegalStateException;
 
 import com.example.shop.BillingFunction;
 import com.example.shop.Order;
@@ -15,15 +16,20 @@ import org.springframework.transaction.support.DefaultTransactionDefinition;
 
 class LambdaInboxTest extends LambdaTest {
   @Test
-  void thePagesFunctionBillsAnOrderOnce() {
+  void thePagesFunctionFailsIfOneMessageFailsAndBillsTheOthersOnce() {
     var order = new Order.Placed(UUID.randomUUID(), "Zoë", 1250);
-    var event = asLambdaReadsIt(batchOf(JSON.writeValueAsString(order), "broken"));
+    var event = asLambdaReadsIt(batchOf("broken", JSON.writeValueAsString(order)));
     var function = new BillingFunction();
 
     for (int delivery = 0; delivery < 2; delivery++) {
-      assertThat(reported(function.handleRequest(event, context(60_000))))
-          .containsExactly("broken");
+      assertThatIllegalStateException()
+          .isThrownBy(() -> function.handleRequest(event, context(60_000)))
+          .withMessage("the batch must be delivered again");
     }
+    assertThat(count("invoice WHERE order_id = '" + order.orderId() + "'")).isOne();
+
+    event.setRecords(event.getRecords().subList(1, 2));
+    assertThat(reported(function.handleRequest(event, context(60_000)))).isEmpty();
     assertThat(count("invoice WHERE order_id = '" + order.orderId() + "'")).isOne();
   }
 
@@ -32,10 +38,11 @@ class LambdaInboxTest extends LambdaTest {
     System.setProperty("outbox.wake-queue-url", System.getenv("AWS_ENDPOINT_URL") + "/0/wake");
     try {
       var function = new BillingFunction();
+      var order = new Order.Placed(UUID.randomUUID(), "Zoë", 1250);
+      var event = asLambdaReadsIt(batchOf(JSON.writeValueAsString(order)));
 
-      var response = function.handleRequest(asLambdaReadsIt(batchOf("broken")), context(60_000));
-
-      assertThat(reported(response)).containsExactly("broken");
+      assertThat(reported(function.handleRequest(event, context(60_000)))).isEmpty();
+      assertThat(count("invoice WHERE order_id = '" + order.orderId() + "'")).isOne();
     } finally {
       System.clearProperty("outbox.wake-queue-url");
     }
