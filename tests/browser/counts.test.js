@@ -99,7 +99,7 @@ test("only a discard says how many held messages it releases, and an older admin
     await route.fulfill({ json: older });
   });
   await ada.presses("Count by type");
-  await ada.sees("too old to count by type");
+  await ada.sees("Could not count by type");
   await counts("Discard");
   await ada.sees("held messages could not be counted");
   await ada.confirms("Discard", "obsolete");

@@ -7,6 +7,8 @@ import { html, useLayoutEffect } from "./libraries.js";
 import { loaded, selectionPairs } from "./parts.js";
 import { count, counted, exactTime, link, visible } from "./words.js";
 
+const NO_TYPES = "Could not count by type: the admin function is older than this program, or there are too many types.";
+
 /** The count in a dialog. @param {{verb: Button, selection: Selected, onCount: (preview?: Outcome) => void}} props */
 export function DryRun({ verb, selection, onCount }) {
   const { all, pending, tried, ...filters } = selection;
@@ -49,8 +51,7 @@ export function WaitingTypes({ destination }) {
   /** @param {string} type */
   const searchFor = (type) => link("search", { status: "pending", destination, type });
   return loaded(live, ({ matched = 0, skipped, types }) => {
-    if (!types)
-      return html`<p role="status">The admin function is too old to count by type. Deploy this release, or list the messages.</p>`;
+    if (!types) return html`<p role="status">${NO_TYPES}</p>`;
     const claimed = skipped ? ` That leaves out ${count(skipped)} that a relay is sending.` : "";
     return html`<p role="status">Counted ${counted(matched)}.${claimed}</p>${matched > 0 && typeList(types, matched, searchFor)}`;
   });
