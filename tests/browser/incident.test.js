@@ -31,7 +31,8 @@ for (const width of [1280, 390]) {
     await ada.sees("1 message found");
     await ada.inspects("search");
     await ada.follows("order.placed.v1 #42");
-    for (const text of ["U+0020", "change the target and redrive", "Given up", TRACE, "events dispatched"]) await ada.sees(text);
+    for (const text of ["has a space at byte", "change the target and redrive", "Given up", TRACE, "events dispatched"])
+      await ada.sees(text);
     await ada.inspects("message");
     const order42 = ada.page.url();
 
