@@ -153,6 +153,14 @@ async fn in_a_shared_schema_the_sql_keeps_the_grants_on_the_applications_own_obj
 }
 
 #[tokio::test]
+async fn an_application_may_create_objects_in_a_schema_that_has_its_tables() {
+    let db = Database::fresh().await;
+    let app = login(&db, "outbox_producer").await;
+    db.run(&format!("CREATE TABLE outbox.orders (); GRANT ALL ON SCHEMA outbox TO {app}")).await;
+    assert_eq!(notes(&db, "outbox").await, [""; 0]);
+}
+
+#[tokio::test]
 async fn an_outbox_of_any_release_has_no_extra_grants_after_migrate() {
     for version in [8, 15].into_iter().chain(19..=SCHEMA_VERSION) {
         let db = at_version(usize::try_from(version).unwrap()).await;

@@ -9,7 +9,7 @@ use macro_rules_attribute::derive;
 
 use super::{Cure, Difference, EXPECTED, ObjectKind, comparable, read};
 use crate::schema::name::Schema;
-use crate::schema::rights::{GROUPS, is_open_to_everybody};
+use crate::schema::rights::{GROUPS, Login, is_open_to_everybody};
 use crate::statement::FromRow;
 
 pub(crate) const GRANTS: &str = include_str!("grants.sql");
@@ -55,11 +55,21 @@ pub(crate) fn extra_grants(grants: Vec<Grant>, schema: &Schema) -> Vec<ExtraGran
         .filter(|object| object.kind.has_grants())
         .map(|object| comparable(&object.name, schema))
         .collect();
+    let is_shared = has_other_tables(&grants);
     let extra = grants.into_iter().filter(|grant| {
         grant.is_extra() && ours.contains(&comparable(&grant.catalog_name, schema))
     });
+    let extra = extra.filter(|grant| grant.kind != "SCHEMA" || !is_shared);
     let by_grantee = group_by(extra, |grant| grant.grantee.clone());
     by_grantee.into_iter().map(|(grantee, grants)| ExtraGrants { grantee, grants }).collect()
+}
+
+/// Whether the application shares the schema, and so needs its own rights on it.
+fn has_other_tables(grants: &[Grant]) -> bool {
+    let is_table = |kind| matches!(kind, ObjectKind::Table | ObjectKind::View);
+    let n_ours = EXPECTED.lines().filter(|line| is_table(read(line).kind)).count();
+    let table = grants.iter().find(|grant| grant.kind == "TABLE");
+    table.is_some_and(|table| usize::try_from(table.n_of_kind).is_ok_and(|n| n > n_ours))
 }
 
 impl ObjectKind {
@@ -71,22 +81,24 @@ impl ObjectKind {
 impl Grant {
     fn is_extra(&self) -> bool {
         let is_installed = match (self.installed_columns(), &self.column_name) {
-            (None, _) => false,
             (Some(""), _) => true,
-            (Some(_), None) => false,
+            (None, _) | (Some(_), None) => false,
             (Some(columns), Some(column)) => columns.split(", ").any(|known| known == column),
         };
         !is_installed || self.is_grantable
     }
 
+    fn outbox_role(&self) -> Option<Login> {
+        GROUPS.into_iter().find(|login| Some(login.group()) == self.role_name.as_deref())
+    }
+
     /// The columns on which a new install gives this grantee this privilege. The empty text means
     /// the whole object.
     fn installed_columns(&self) -> Option<&'static str> {
-        let Some(role_name) = &self.role_name else {
+        if self.role_name.is_none() {
             return is_open_to_everybody(&self.privilege, &self.name).then_some("");
-        };
-        let login = GROUPS.into_iter().find(|login| login.group() == role_name)?;
-        let mut rights = login.rights().iter();
+        }
+        let mut rights = self.outbox_role()?.rights().iter();
         let right = rights.find(|right| right.0 == self.privilege && right.1 == self.name)?;
         Some(right.2)
     }
@@ -107,17 +119,22 @@ impl ExtraGrants {
         let groups = self.by_privileges();
         let rights: Vec<_> = groups.iter().map(SamePrivileges::summary).collect();
         let option = if self.may_grant() { ". It may also grant some to others" } else { "" };
+        // We know only what our own roles need.
+        let limit = match self.grants[0].outbox_role() {
+            Some(_) => "it needs",
+            None => "a new install gives",
+        };
         Difference {
             subject: "rights",
             text: format!(
-                "{} has more rights than it needs: {}{option}",
+                "{} has more rights than {limit}: {}{option}",
                 self.grantee,
                 rights.join("; ")
             ),
             is_harmful: false,
             cure: Cure::ByHand(format!(
-                "A read-only or backup login is expected here. Otherwise check that each login has \
-                 the outbox roles for its work, and run this as the owner: `{}`",
+                "That is expected only for a read-only or backup login. Otherwise first give each \
+                 login the outbox role for its work, and then run this as the owner: `{}`",
                 self.sql(&groups, schema)
             )),
         }
