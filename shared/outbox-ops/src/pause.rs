@@ -167,7 +167,7 @@ pub fn whose_pause(ActivePause { by, since, reason, .. }: &ActivePause) -> Strin
 
 /// A failed lookup must not stop a pause or a resume, so it only loses what the reply says of them.
 async fn pauses(store: &Store) -> Vec<ActivePause> {
-    store.destination_states().await.unwrap_or_default().pauses
+    store.with_guards().destination_states().await.unwrap_or_default().pauses
 }
 
 fn pause_of(destination: &str, pauses: &[ActivePause]) -> Option<ActivePause> {

@@ -32,7 +32,7 @@ use settings::BEGIN_GUARDED;
 /// Each method takes the statements of [`sql!`], and renders them for the store's schema.
 impl Store {
     /// Takes a connection and runs one statement with the server's own planner settings. It opens a
-    /// transaction only for [`Store::with_server_timeouts`].
+    /// transaction only for [`Store::with_server_timeouts`] and [`Store::with_guards`].
     #[doc(hidden)]
     pub async fn query<T: FromRows>(&self, (file, params): Statement<'_>) -> Result<T, Error> {
         let sql = self.schema.statement(file);

@@ -9,7 +9,7 @@ use deadpool_postgres::Pool;
 use crate::connection::cancel::Canceller;
 use crate::connection::renewing_pool::RenewingPool;
 use crate::connection::session::Sessions;
-use crate::connection::settings::BEGIN_TIMED;
+use crate::connection::settings::{BEGIN_GUARDED, BEGIN_TIMED};
 use crate::error::Error;
 use crate::identity::observation::{ListedSource, Observation};
 use crate::relay::doorbell_config::Doorbell;
@@ -94,6 +94,13 @@ impl Store {
     #[must_use]
     pub fn with_server_timeouts(&self) -> Self {
         Self { begin_query: Some(BEGIN_TIMED), ..self.clone() }
+    }
+
+    /// The same store, but [`Store::query`] waits for a lock only as long as a change does.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_guards(&self) -> Self {
+        Self { begin_query: Some(BEGIN_GUARDED), ..self.clone() }
     }
 
     /// A new store for another schema, which shares this one's connections.

@@ -152,6 +152,8 @@ async fn an_id_that_finds_nothing_names_the_likely_mistake() {
         assert!(!of_text.contains("--message-id"), "{of_text}");
     }
     assert_ends(&db, "show 4711", 1, "an id of your application").await;
+    let of_other_state = run(&db, &format!("list --status dead --message-id {ours}")).await.output;
+    assert!(!of_other_state.contains("AWS's own"), "{of_other_state}");
 }
 
 #[tokio::test]

@@ -2,7 +2,8 @@
 
 use outbox_advice::Command;
 use outbox_ops::{
-    Excerpt, Failure, Item, List, MAY_BE_AWS_ID, Page, PayloadText, Request, age_in_words,
+    Excerpt, Failure, Item, List, MAY_BE_AWS_ID, MessageSelection, Page, PayloadText, Request,
+    age_in_words,
 };
 use uuid::Uuid;
 
@@ -174,8 +175,12 @@ fn nothing_found(list: &List, page: &Page) -> String {
 /// The likely mistake if a search for a UUID finds nothing.
 fn mistaken_id(list: &List) -> Option<&'static str> {
     let is_uuid = |text: &str| Uuid::parse_str(text.trim()).is_ok();
-    if list.selection.message_id.is_some() {
-        Some(MAY_BE_AWS_ID)
+    let message_id = list.selection.message_id;
+    if message_id.is_some() {
+        // Another filter may have excluded the message.
+        let is_only_filter = list.payload_text().is_none()
+            && list.selection == MessageSelection { message_id, ..MessageSelection::default() };
+        is_only_filter.then_some(MAY_BE_AWS_ID)
     } else if list.payload_text().is_some_and(PayloadText::is_uuid) {
         Some("this searched only the payloads. If the text is a message id, use --message-id")
     } else if list.selection.correlation_id.as_deref().is_some_and(is_uuid) {

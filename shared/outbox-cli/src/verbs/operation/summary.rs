@@ -118,8 +118,8 @@ impl<'a> OperationSummary<'a> {
         }
         if let Some(unmatched) = self.unmatched_note() {
             lines.push(unmatched);
-            lines.extend(self.operation.selection.message_id.map(|_| MAY_BE_AWS_ID.to_owned()));
             lines.extend(self.hints());
+            lines.extend(self.operation.selection.message_id.map(|_| MAY_BE_AWS_ID.to_owned()));
         }
         lines
     }
