@@ -9,13 +9,14 @@ from unittest.mock import patch
 from outbox_deploy.characters import escaped
 from test_deploy import QUEUE
 from test_deploy_database import AGREED, SET
-from test_deploy_second_day import LAST_RELEASE
 from test_deploy_team import AGAIN, ASKED, INVOICES, KEEP, Team
 
 DESTINATIONS = {"bücher": {"target": QUEUE, "envelope": "cloudevents", "source": "/shop?a=b"}, "注文📦": QUEUE}
 AS_TYPED = json.dumps(DESTINATIONS, ensure_ascii=False)
 FIRST = f"{AGREED.replace(f'--destination orders={QUEUE}', '')} {SET} {shlex.quote(f'Destinations={AS_TYPED}')}"
 ADD = f"{AGAIN} --destination invoices={INVOICES}"
+# 0.8.0, the last release that sent such characters as they were typed.
+WITHOUT_ESCAPES = "51b70642"
 
 
 class Escapes(unittest.TestCase):
@@ -39,10 +40,10 @@ class HiddenCharacters(Team):
         self.aws.set_queue("invoices", MaximumMessageSize="1048576")
         self.aws.hides_characters = True
 
-    def create_with_the_last_release(self, line: str) -> None:
+    def create_without_escapes(self, line: str) -> None:
         """It would wait for a reply that shows its own parameters."""
         with patch.object(self.aws, "hides_characters", False):
-            self.deploys_with_the_old_release(line, LAST_RELEASE)
+            self.deploys_with_the_old_release(line, WITHOUT_ESCAPES)
 
     def has_destinations(self, **more: str) -> None:
         self.assertEqual(json.loads(self.parameters()["Destinations"]), DESTINATIONS | more)
@@ -59,7 +60,7 @@ class HiddenCharacters(Team):
 
     def test_an_upgrade_and_another_change_keep_values_whose_reply_hides_characters(self) -> None:
         chosen = "ConsumerDatabaseUsers=josé DatabaseName=bücher PurgeSchedule='cron(0 * * * ? *)'"
-        self.create_with_the_last_release(f"{FIRST} {chosen}")
+        self.create_without_escapes(f"{FIRST} {chosen}")
         before = self.parameters()
         self.assertNotIn("outdated", self.deploys(AGAIN))
         self.assertIn('DatabaseName = "bücher"', self.config.read_text())
@@ -68,14 +69,14 @@ class HiddenCharacters(Team):
         self.assertEqual(self.parameters(), before | {"BatchSize": "7"})
 
     def test_a_new_destination_takes_the_others_from_the_relay(self) -> None:
-        self.create_with_the_last_release(FIRST)
+        self.create_without_escapes(FIRST)
         # That release now saves the reply in the file.
-        self.deploys_with_the_old_release(AGAIN, LAST_RELEASE)
+        self.deploys_with_the_old_release(AGAIN, WITHOUT_ESCAPES)
         self.assertNotIn("REMOVE", self.deploys(ADD))
         self.has_destinations(invoices=INVOICES)
 
     def test_without_the_relay_it_takes_them_from_the_file_or_stops(self) -> None:
-        self.create_with_the_last_release(FIRST)
+        self.create_without_escapes(FIRST)
         self.aws.denied = {"GetFunctionConfiguration"}
         self.colleague("")
         self.stops(f"{ADD} --config-file '{self.folder / 'colleague.toml'}'", "may hide a character", "Destinations=...")
