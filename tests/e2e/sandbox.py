@@ -10,7 +10,7 @@ from typing import Any
 from deploy_checks import check_verified
 from deployment import FUNCTIONS, Stack
 from e2e import report, temporary_folder
-from emulator import Emulator
+from emulator import REGION, Emulator
 from release_folder import Command, ReleaseFolder, current_release
 from release_page import CHECKOUT
 from shop import Shop, new_shop
@@ -59,11 +59,14 @@ class Terminal:
     def __init__(self, release: ReleaseFolder, aws_cli: str) -> None:
         self.release, self.aws_cli = release, aws_cli
         (release.path / "examples").symlink_to(CHECKOUT / "examples")
+        (release.home / ".aws").mkdir()
+        (release.home / ".aws" / "config").write_text(f"[default]\nregion = {REGION}\n")
 
     def start(self, commands: str) -> AbstractContextManager[Command]:
         database = self.release.shop.database
         variables = {"OUTBOX_DATABASE_PORT": str(database.port), "OUTBOX_DATABASE_CA_FILE": str(database.ca_file)}
-        script = STAND_INS + PREPARE + commands
+        # Only the profile names the region.
+        script = "unset AWS_REGION\n" + STAND_INS + PREPARE + commands
         return self.release.run("/bin/bash", "-euo", "pipefail", "-c", script, AWS_CLI=self.aws_cli, PYTHON=sys.executable, **variables)
 
     def run(self, commands: str) -> str:
