@@ -23,11 +23,13 @@ pub(super) async fn assert_events(tail: &Process, expected: &[(i64, &str)]) {
     assert_eq!(eventually("the events", all).await, expected);
 }
 
-/// Waits until the server has seen the first poll of `tail`.
+/// Waits until `tail` sleeps between two polls. Its start commits several times without a pause,
+/// and doesn't print what is enqueued meanwhile.
 async fn wait_for_first_poll(db: &Database) {
-    let polled = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()
-                 AND query = 'COMMIT' AND application_name LIKE 'outbox%'";
-    let has_polled = || async { (db.value::<i64>(polled).await > 0).then_some(()) };
+    let polled = "SELECT (bool_or(query = 'COMMIT') AND bool_and(state = 'idle' AND state_change < now() - interval '0.75 s')) IS TRUE
+                  FROM pg_stat_activity
+                  WHERE datname = current_database() AND pid <> pg_backend_pid() AND application_name LIKE 'outbox%'";
+    let has_polled = || async { db.value::<bool>(polled).await.then_some(()) };
     eventually("the tail's first poll", has_polled).await;
 }
 
