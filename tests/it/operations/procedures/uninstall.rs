@@ -25,6 +25,13 @@ async fn the_schema_stays_while_it_has_unsent_messages_or_the_applications_table
 }
 
 #[tokio::test]
+async fn the_schema_stays_if_row_security_hides_its_messages_from_the_owner() {
+    let untidy = Untidy::new("orders").await;
+    untidy.db.run("ALTER TABLE outbox.message FORCE ROW LEVEL SECURITY").await;
+    assert_refused(&untidy.db.url_of("owner"), "row-level security").await;
+}
+
+#[tokio::test]
 async fn the_schema_is_dropped_only_once_its_last_message_is_archived() {
     let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
     let shell =
