@@ -56,30 +56,6 @@ impl Cluster {
         self.postgres.folder.path(name).into()
     }
 
-    /// All that the server has logged.
-    pub(crate) fn log(&self) -> String {
-        self.postgres.log()
-    }
-
-    /// Runs `set_up` without waiting for the disk. Afterwards all is on disk, and commits are
-    /// durable again.
-    pub(crate) async fn without_fsync(
-        &self,
-        set_up: impl Future<Output = anyhow::Result<()>>,
-    ) -> anyhow::Result<()> {
-        let server = self.client_of("postgres").await?;
-        let reload = "SELECT pg_reload_conf()";
-        for sql in ["ALTER SYSTEM SET fsync = off", reload] {
-            server.batch_execute(sql).await?;
-        }
-        set_up.await?;
-        for sql in ["CHECKPOINT", "ALTER SYSTEM RESET fsync", reload] {
-            server.batch_execute(sql).await?;
-        }
-        output("sync", &["--file-system", &self.postgres.folder.path("data")]).await;
-        Ok(())
-    }
-
     /// Recreates the database, with an empty outbox.
     pub(crate) async fn fresh(&self, name: &str) -> anyhow::Result<Client> {
         self.empty(name).await?;

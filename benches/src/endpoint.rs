@@ -1,8 +1,6 @@
-//! A mock of SQS that notes when each message arrives. It accepts every message.
+//! A mock of SQS that notes when each message arrives. It accepts every message, and ignores wakes.
 //!
 //! It does as little as it can, to leave the CPUs to the program that is measured.
-//!
-//! A *source* is one of many outboxes that a relay serves.
 
 use std::borrow::Cow;
 use std::convert::Infallible;
@@ -20,7 +18,6 @@ use hyper_util::rt::TokioIo;
 use md5::{Digest, Md5};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
-use tokio::sync::mpsc::UnboundedSender;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use uuid::Uuid;
 
@@ -28,10 +25,6 @@ use crate::load;
 
 /// About what SQS takes to answer a request from its own region.
 pub(crate) const LIKE_SQS: Duration = Duration::from_millis(20);
-
-/// The queue of this source answers late.
-pub(crate) const SLOW_SOURCE: &str = "slow";
-const SLOW_ANSWER: Duration = Duration::from_secs(4);
 
 /// Serves on a thread of its own until it is dropped.
 pub(crate) struct Endpoint {
@@ -46,26 +39,15 @@ pub(crate) struct Arrivals {
     pub(crate) by_number: Vec<Option<Instant>>,
     pub(crate) n_messages: u64,
     pub(crate) n_requests: u64,
-    /// Messages that arrived at another source's queue, or without their own source's name.
-    pub(crate) n_misrouted: usize,
 }
 
 impl Endpoint {
     /// It answers each request after `delay`.
     pub(crate) fn start(delay: Duration) -> anyhow::Result<Self> {
-        Self::with_wakes(delay, None)
-    }
-
-    /// Also accepts `SendMessage` requests, as a wake queue. Their bodies go to `wakes` when their
-    /// delay has passed.
-    pub(crate) fn with_wakes(
-        delay: Duration,
-        wakes: Option<UnboundedSender<String>>,
-    ) -> anyhow::Result<Self> {
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let url = format!("http://{}", listener.local_addr()?);
-        let server = Arc::new(Server { delay, wakes, arrivals: Mutex::default() });
+        let server = Arc::new(Server { delay, arrivals: Mutex::default() });
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let stop = CancellationToken::new();
         let serve = stop.clone().run_until_cancelled_owned(Arc::clone(&server).serve(listener));
@@ -83,11 +65,6 @@ impl Endpoint {
 
     pub(crate) fn fifo_queue_url(&self) -> String {
         self.queue_url() + ".fifo"
-    }
-
-    /// Whether the messages numbered below `n` have all arrived.
-    pub(crate) fn has_first(&self, n: usize) -> bool {
-        self.server.arrivals().by_number.get(..n).is_some_and(|it| it.iter().all(Option::is_some))
     }
 
     /// Waits for `n_messages`, but not beyond the deadline. Returns what has arrived, and starts a
@@ -134,7 +111,6 @@ impl Arrivals {
 
 struct Server {
     delay: Duration,
-    wakes: Option<UnboundedSender<String>>,
     arrivals: Mutex<Arrivals>,
 }
 
@@ -175,15 +151,11 @@ impl Server {
         let operation = operation.clone();
         let body = request.into_body().collect().await?.to_bytes();
         let body = match operation.as_bytes() {
-            b"AmazonSQS.SendMessageBatch" => {
-                let batch: Batch<'_> = serde_json::from_slice(&body)?;
-                let taken = self.take_batch(&batch)?;
-                if batch.queue_url.ends_with(SLOW_SOURCE) {
-                    tokio::time::sleep(SLOW_ANSWER).await;
-                }
-                taken
+            b"AmazonSQS.SendMessageBatch" => self.take_batch(&serde_json::from_slice(&body)?)?,
+            b"AmazonSQS.SendMessage" => {
+                let wake: Wake = serde_json::from_slice(&body)?;
+                serde_json::to_vec(&accept("wake", &wake.message_body))?
             }
-            b"AmazonSQS.SendMessage" => self.take_wake(serde_json::from_slice(&body)?)?,
             _ => anyhow::bail!("{operation:?} is not served"),
         };
         let mut response = Response::new(Full::new(Bytes::from(body)));
@@ -192,25 +164,11 @@ impl Server {
         Ok(response)
     }
 
-    fn take_wake(&self, wake: Wake) -> anyhow::Result<Vec<u8>> {
-        let wakes = self.wakes.clone().context("there is no wake queue")?;
-        let answer = serde_json::to_vec(&accept("wake", &wake.message_body))?;
-        tokio::spawn(async move {
-            tokio::time::sleep(Duration::from_secs(wake.delay_seconds)).await;
-            // An error here means that the measurement has ended.
-            _ = wakes.send(wake.message_body);
-        });
-        Ok(answer)
-    }
-
     fn take_batch(&self, batch: &Batch<'_>) -> anyhow::Result<Vec<u8>> {
         anyhow::ensure!(batch.entries.len() <= 10, "a request has at most ten entries");
         let accepted = &batch.entries;
         let numbers = accepted.iter().filter_map(|entry| load::number_of(&entry.message_body));
         self.arrivals().note_request(numbers, Instant::now());
-        let n_misrouted =
-            accepted.iter().filter(|entry| entry.is_misrouted(&batch.queue_url)).count();
-        self.arrivals().n_misrouted += n_misrouted;
         let successful = accepted.iter().map(|it| accept(it.id, &it.message_body)).collect();
         Ok(serde_json::to_vec(&BatchResponse { successful, failed: [] })?)
     }
@@ -222,15 +180,11 @@ type Answer = Response<Full<Bytes>>;
 #[serde(rename_all = "PascalCase")]
 struct Wake {
     message_body: String,
-    #[serde(default)]
-    delay_seconds: u64,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Batch<'a> {
-    #[serde(borrow)]
-    queue_url: Cow<'a, str>,
     #[serde(borrow)]
     entries: Vec<Entry<'a>>,
 }
@@ -241,29 +195,6 @@ struct Entry<'a> {
     id: &'a str,
     #[serde(borrow)]
     message_body: Cow<'a, str>,
-    #[serde(borrow, default)]
-    message_attributes: Attributes<'a>,
-}
-
-#[derive(Default, Deserialize)]
-struct Attributes<'a> {
-    #[serde(borrow)]
-    outbox_source: Option<Attribute<'a>>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Attribute<'a> {
-    string_value: &'a str,
-}
-
-impl Entry<'_> {
-    /// A source's queue has a name that ends in `-SOURCE`.
-    fn is_misrouted(&self, queue_url: &str) -> bool {
-        let Some(source) = load::source_of(&self.message_body) else { return false };
-        let named = self.message_attributes.outbox_source.as_ref().map(|it| it.string_value);
-        named != Some(source) || queue_url.rsplit('-').next() != Some(source)
-    }
 }
 
 #[derive(Serialize)]
@@ -291,21 +222,6 @@ fn accept<'a>(id: &'a str, body: &str) -> Accepted<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_message_with_the_wrong_queue_or_source_attribute_is_misrouted() {
-        let body = load::body_of_source(7, "acme");
-        let is_misrouted = |queue_url, name: Option<&'static str>| {
-            let outbox_source = name.map(|string_value| Attribute { string_value });
-            let message_attributes = Attributes { outbox_source };
-            Entry { id: "0", message_body: Cow::from(&body), message_attributes }
-                .is_misrouted(queue_url)
-        };
-        assert!(!is_misrouted("bench-acme", Some("acme")));
-        assert!(is_misrouted("bench-globex", Some("acme")));
-        assert!(is_misrouted("bench-acme", Some("globex")));
-        assert!(is_misrouted("bench-acme", None));
-    }
 
     #[test]
     fn a_duplicate_does_not_raise_the_rate() {

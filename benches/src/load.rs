@@ -58,17 +58,6 @@ pub(crate) fn numbered_body(number: u64) -> String {
     body
 }
 
-/// A numbered body that also names its source, so that the endpoint can detect misrouting.
-pub(crate) fn body_of_source(number: u64, source: &str) -> String {
-    let mut body = numbered_body(number).replacen(' ', &format!(" @{source} "), 1);
-    body.truncate(PAYLOAD_BYTES);
-    body
-}
-
-pub(crate) fn source_of(body: &str) -> Option<&str> {
-    Some(body.split_once(' ')?.1.strip_prefix('@')?.split_once(' ')?.0)
-}
-
 pub(crate) fn number_of(body: &str) -> Option<usize> {
     body.strip_prefix('#')?.split_once(' ')?.0.parse().ok()
 }

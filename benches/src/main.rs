@@ -31,6 +31,7 @@ mod programs;
 mod report;
 mod table;
 mod traffic;
+mod wake;
 
 use clap::{Parser, Subcommand};
 

@@ -24,8 +24,6 @@ pub(crate) enum Part {
     CommitOrder,
     /// Disk and WAL per message, by payload size.
     Storage,
-    /// One relay for a thousand outboxes: its sweep, its wakes, and sources in trouble.
-    Sources,
 }
 
 impl Part {

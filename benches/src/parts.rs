@@ -8,7 +8,6 @@ mod enqueue;
 mod lambda;
 mod live;
 mod pinned;
-mod sources;
 mod storage;
 mod system;
 
@@ -113,7 +112,6 @@ async fn measure(part: Part, options: &Options) -> anyhow::Result<Results> {
     let settings = match part {
         Part::Pinned => LITTLE_WAL,
         Part::Lambda => lambda::SERVER,
-        Part::Sources => sources::SERVER,
         _ => NO_CHECKPOINTS,
     };
     let bench = &Bench {
@@ -133,7 +131,6 @@ async fn measure(part: Part, options: &Options) -> anyhow::Result<Results> {
         Part::Enqueue => enqueue::run(bench).await,
         Part::CommitOrder => commit_order::run(bench).await,
         Part::Storage => storage::run(bench).await,
-        Part::Sources => sources::run(bench).await,
     };
     Ok(Results { machine, ..results? })
 }

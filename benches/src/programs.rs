@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
 use anyhow::Context;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::process::{Child, Command};
 
 use crate::endpoint::Endpoint;
@@ -27,13 +27,9 @@ impl Programs {
             ("AWS_EC2_METADATA_DISABLED", "true".to_owned()),
             ("AWS_ENDPOINT_URL", endpoint.url.clone()),
             ("OUTBOX_DATABASE_URL", format!("{database_url}?sslmode=disable")),
+            ("OUTBOX_DESTINATIONS", json!({ DESTINATION: queue_url }).to_string()),
         ];
-        Self { checkout: None, settings }.with_destination(&queue_url.into())
-    }
-
-    /// Replaces the queue with an entry of `OUTBOX_DESTINATIONS`.
-    pub(crate) fn with_destination(self, destination: &Value) -> Self {
-        self.with("OUTBOX_DESTINATIONS", &json!({ DESTINATION: destination }).to_string())
+        Self { checkout: None, settings }
     }
 
     pub(crate) fn with(mut self, setting: &'static str, value: &str) -> Self {
@@ -89,17 +85,9 @@ impl Service {
         Ok(self.0.id().context("the relay has ended")?.to_string())
     }
 
-    /// Sends the signal of that name, unless it has ended.
-    pub(crate) async fn signal(&self, name: &str) -> anyhow::Result<()> {
-        if let Some(id) = self.0.id() {
-            Command::new("kill").args(["-s", name, &id.to_string()]).status().await?;
-        }
-        Ok(())
-    }
-
     /// Lets it finish its requests. Fails if it had already ended with an error.
     pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
-        self.signal("TERM").await?;
+        Command::new("kill").args(["-s", "TERM", &self.id()?]).status().await?;
         let status = self.0.wait().await?;
         anyhow::ensure!(status.success(), "outbox relay ended with {status}");
         Ok(())

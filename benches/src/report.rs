@@ -180,16 +180,16 @@ mod tests {
     fn an_unpublished_table_is_saved_with_its_plot_until_the_next_run() -> anyhow::Result<()> {
         let folder = std::env::temp_dir().join(format!("bench-{}", fastrand::u64(..)));
         std::fs::create_dir(&folder)?;
-        let mut results = Results::new("Sources", &["system"]);
+        let mut results = Results::new("Live", &["system"]);
         results.row(&["Relay".to_owned()]);
         results.table.plot = Some("<svg/>".to_owned());
 
-        save(&folder, Part::Sources, &results)?;
-        let table = std::fs::read_to_string(folder.join("sources.md"))?;
-        assert!(table.contains("|Relay|") && table.contains("(sources.svg)"), "{table}");
-        assert!(folder.join("sources.svg").exists());
+        save(&folder, Part::Live, &results)?;
+        let table = std::fs::read_to_string(folder.join("live.md"))?;
+        assert!(table.contains("|Relay|") && table.contains("(live.svg)"), "{table}");
+        assert!(folder.join("live.svg").exists());
 
-        forget(&folder, Part::Sources)?;
+        forget(&folder, Part::Live)?;
         assert_eq!(std::fs::read_dir(&folder)?.count(), 1, "only summary.json stays");
         Ok(std::fs::remove_dir_all(folder)?)
     }

@@ -4,16 +4,16 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use tokio::sync::mpsc;
+use anyhow::anyhow;
+use outbox_tests::Function;
 use tokio_postgres::Client;
 
 use super::cpu;
 use crate::endpoint::{Endpoint, LIKE_SQS};
 use crate::figures::{Results, two_digits};
-use crate::load;
-use crate::parts::sources::functions::Functions;
 use crate::parts::{Bench, earlier};
 use crate::programs::Programs;
+use crate::{load, wake};
 
 /// Runs that don't count. Postgres plans a prepared statement anew for its first five calls.
 const WARM_UP: u64 = 8;
@@ -21,9 +21,10 @@ const WARM_UP: u64 = 8;
 /// Lets the function notice that its connections have ended.
 const PAUSE: Duration = Duration::from_millis(30);
 
+const TIMEOUT: Duration = Duration::from_mins(1);
+
 pub(super) async fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
-    let (wakes, _unread) = mpsc::unbounded_channel();
-    let endpoint = Endpoint::with_wakes(LIKE_SQS, Some(wakes))?;
+    let endpoint = Endpoint::start(LIKE_SQS)?;
     let mut relays = vec![Relay::new(bench, &endpoint, "woken", None).await?];
     if let Some(checkout) = &bench.baseline {
         relays.push(Relay::new(bench, &endpoint, "woken_baseline", Some(checkout)).await?);
@@ -54,7 +55,7 @@ pub(super) async fn measure(bench: &Bench, results: &mut Results) -> anyhow::Res
 /// The function, with a database of its own.
 struct Relay {
     client: Client,
-    functions: Functions,
+    function: Function,
 }
 
 impl Relay {
@@ -66,9 +67,10 @@ impl Relay {
     ) -> anyhow::Result<Self> {
         let client = earlier::database(&bench.cluster, database, checkout).await?;
         load::define_enqueue(&client).await?;
-        let programs = Programs::new(&bench.cluster.url(database), endpoint, &endpoint.queue_url());
-        let functions = Functions::with_wake_ups(programs.of_checkout(checkout), endpoint);
-        let relay = Self { client, functions };
+        let programs = Programs::new(&bench.cluster.url(database), endpoint, &endpoint.queue_url())
+            .of_checkout(checkout)
+            .with("OUTBOX_WAKE_QUEUE_URL", &(endpoint.queue_url() + "_wakes"));
+        let relay = Self { client, function: Function::start(programs.command("relay")?).await };
         for _ in 0..WARM_UP {
             relay.send_one(endpoint).await?;
         }
@@ -78,8 +80,11 @@ impl Relay {
     /// Returns the run's milliseconds of CPU.
     async fn send_one(&self, endpoint: &Endpoint) -> anyhow::Result<f64> {
         self.client.execute("SELECT bench_enqueue($1, NULL)", &[&load::numbered_body(0)]).await?;
-        let (_, cpu_ms) =
-            cpu::measure(&self.client, self.functions.wake(&["wake".to_owned()])).await?;
+        let run = async {
+            let report = self.function.invoke(&wake::event()?, TIMEOUT).await;
+            report.map_err(|error| anyhow!("a woken run failed: {error}"))
+        };
+        let (_, cpu_ms) = cpu::measure(&self.client, run).await?;
         let n_sent = endpoint.collect(1, Instant::now()).await.n_messages;
         anyhow::ensure!(n_sent == 1, "a woken run did not send its message");
         Ok(cpu_ms)

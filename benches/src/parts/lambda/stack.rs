@@ -9,7 +9,6 @@ use outbox_tests::tls::{Authority, Certificate, TlsProxy};
 use rcgen::PKCS_RSA_SHA256;
 use serde_json::{Value, json};
 use tokio::process::Command;
-use tokio::sync::mpsc;
 use tokio_postgres::Client;
 
 use crate::cluster::{Cluster, number};
@@ -17,10 +16,10 @@ use crate::endpoint::{Endpoint, LIKE_SQS};
 use crate::link::Link;
 use crate::load::{self, Groups};
 use crate::parts::earlier;
-use crate::parts::sources::functions::wake_event;
 use crate::process::{main_thread_cpu_seconds, peak_rss_mib};
 use crate::programs::Programs;
 use crate::traffic::{Deliveries, Producers};
+use crate::wake;
 
 /// The template's values with `Linger`.
 const LINGER_SECONDS: u64 = 62;
@@ -98,8 +97,7 @@ impl<'a> Stack<'a> {
         let database = format!("lambda_{memory_mb}_{}", checkout.map_or("now", |_| "then"));
         let client = earlier::database(cluster, &database, checkout).await?;
         load::define_enqueue(&client).await?;
-        let (wakes, _unread) = mpsc::unbounded_channel();
-        let endpoint = Endpoint::with_wakes(LIKE_SQS, Some(wakes))?;
+        let endpoint = Endpoint::start(LIKE_SQS)?;
         let https = TlsProxy::to(&endpoint.url, &tls.certificate).await;
         Ok(Self { memory_mb, checkout, cluster, tls, database, client, endpoint, https })
     }
@@ -181,7 +179,7 @@ impl Instance<'_> {
         let Stack { client, endpoint, .. } = self.stack;
         let began = Instant::now();
         client.execute("SELECT bench_enqueue($1, NULL)", &[&load::numbered_body(0)]).await?;
-        let run = self.invoke(&wake_event(&["wake".to_owned()])?).await?;
+        let run = self.invoke(&wake::event()?).await?;
         let arrived = endpoint.collect(1, Instant::now()).await.by_number.pop().flatten();
         let latency = arrived.context("a woken run did not send its message")? - began;
         Ok(Woken { run, latency_ms: latency.as_secs_f64() * 1e3 })
