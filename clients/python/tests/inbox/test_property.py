@@ -139,6 +139,10 @@ def wrong_messages(library: Library, effects: Effects, deliver: Callable[[Run], 
     for seed in range(N_MESSAGES):
         random, record = Random(seed), new_record()
         messages.append([Run(f"{seed}.{copy}", record, random_steps(random, library, faults)) for copy in range(N_CONNECTIONS)])
+    # Only the first copy to arrive may run its handler. So each fault also gets a message whose copies all have it.
+    for fault in faults:
+        seed, record = len(messages), new_record()
+        messages.append([Run(f"{seed}.{copy}", record, ["write", fault]) for copy in range(N_CONNECTIONS)])
 
     async def worker() -> None:
         with suppress(IndexError):
