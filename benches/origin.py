@@ -9,7 +9,7 @@ import zlib
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-PAGES = [ROOT / "docs/reference/performance.md", ROOT / "benches/peers/README.md"]
+PAGES = [ROOT / "docs/reference/performance.md", ROOT / "benches/README.md", ROOT / "benches/peers/README.md"]
 BEGIN, END = "<!-- The origin, written by benches/origin.py. -->\n", "<!-- End of the origin. -->\n"
 
 

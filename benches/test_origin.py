@@ -18,7 +18,7 @@ class Origin(unittest.TestCase):
             self.assertEqual(page.read_text(), rewritten(page.read_text()), f"{page.name} is stale: run benches/origin.py")
 
     def test_a_hand_edit_anywhere_in_a_measured_section_is_refused(self) -> None:
-        for place in ("## Catching up", "|Relay|", "<!-- Commit", "<!-- Checksum", "<!-- End of what make bench"):
+        for place in ("## Load on the database", "|Relay ", "<!-- Commit", "<!-- Checksum", "<!-- End of what make bench"):
             with self.subTest(place), self.assertRaisesRegex(ValueError, "edited by hand"):
                 rewritten(PAGES[0].read_text().replace(place, f"It is faster now.\n{place}", 1))
 

@@ -68,10 +68,15 @@ impl Cluster {
 
     /// Recreates the database, without an outbox.
     pub(crate) async fn empty(&self, name: &str) -> anyhow::Result<()> {
+        self.remove(name).await?;
         let server = self.client_of("postgres").await?;
-        server.batch_execute(&format!("DROP DATABASE IF EXISTS {name} WITH (FORCE)")).await?;
-        server.batch_execute(&format!("CREATE DATABASE {name}")).await?;
-        Ok(())
+        Ok(server.batch_execute(&format!("CREATE DATABASE {name}")).await?)
+    }
+
+    /// Drops the database, if there is one.
+    pub(crate) async fn remove(&self, name: &str) -> anyhow::Result<()> {
+        let server = self.client_of("postgres").await?;
+        Ok(server.batch_execute(&format!("DROP DATABASE IF EXISTS {name} WITH (FORCE)")).await?)
     }
 
     pub(crate) async fn client_of(&self, database: &str) -> anyhow::Result<Client> {

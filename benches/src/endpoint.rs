@@ -21,7 +21,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use uuid::Uuid;
 
-use crate::load;
+use crate::load::{self, Groups};
 
 /// About what SQS takes to answer a request from its own region.
 pub(crate) const LIKE_SQS: Duration = Duration::from_millis(20);
@@ -63,8 +63,9 @@ impl Endpoint {
         format!("{}/000000000000/bench", self.url)
     }
 
-    pub(crate) fn fifo_queue_url(&self) -> String {
-        self.queue_url() + ".fifo"
+    /// Messages with groups go to a FIFO queue.
+    pub(crate) fn queue_for(&self, groups: Groups) -> String {
+        if groups == Groups::None { self.queue_url() } else { self.queue_url() + ".fifo" }
     }
 
     /// Waits for `n_messages`, but not beyond the deadline. Returns what has arrived, and starts a

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::rounds::Rounds;
+use crate::spread::Spread;
 use crate::table::Table;
 
 /// What a part has measured.
@@ -14,10 +16,13 @@ pub(crate) struct Results {
     pub(crate) commit: String,
     pub(crate) machine: String,
     pub(crate) quick: bool,
-    /// For the manual, so it has no peers.
     pub(crate) table: Table,
-    /// The relay beside its peers, if the part measures them.
-    pub(crate) comparison: Option<Table>,
+    /// More figures, for the part's second page.
+    pub(crate) details: Option<Table>,
+    /// The rounds that were dropped, because their producers were late.
+    pub(crate) n_dropped: usize,
+    /// Why the pages keep their old tables.
+    pub(crate) unpublished: Option<String>,
     /// The figures for summary.json.
     pub(crate) summary: BTreeMap<String, f64>,
 }
@@ -40,6 +45,25 @@ impl Results {
     pub(crate) fn figure(&mut self, name: &str, value: f64) {
         assert!(value.is_finite(), "{name} is {value}");
         self.summary.insert(name.to_owned(), round(value));
+    }
+
+    pub(crate) fn spread(&mut self, name: &str, spread: Spread) {
+        self.figure(name, spread.median);
+        self.figure(&format!("{name}_min"), spread.least);
+        self.figure(&format!("{name}_max"), spread.most);
+    }
+
+    /// Records the dropped rounds. If no round remains, the part's tables are not published.
+    pub(crate) fn count_dropped<T>(&mut self, name: &str, rounds: &Rounds<T>) {
+        self.figure(&format!("{name}_dropped_rounds"), rounds.n_dropped() as f64);
+        self.n_dropped += rounds.n_dropped();
+        if rounds.are_all_dropped() {
+            self.unpublished = Some(format!("the producers were late in every round of {name}"));
+        }
+    }
+
+    pub(crate) fn tables(&self) -> impl Iterator<Item = &Table> {
+        std::iter::once(&self.table).chain(&self.details)
     }
 
     pub(crate) fn latency(&mut self, name: &str, latency: Latency) {

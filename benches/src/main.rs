@@ -1,6 +1,5 @@
 //! Measures the relay, and other systems that do its job, in one run on one machine. It writes each
-//! part's table to target/bench, and the published ones also to docs/reference/performance.md. The
-//! tables with the peers go to benches/peers/README.md.
+//! part's tables to target/bench, and to the pages that publish them.
 //!
 //! The program that is measured is always a process of its own, so that its CPU time and memory can
 //! be read.
@@ -16,7 +15,6 @@
 mod cluster;
 mod endpoint;
 mod figures;
-mod limit;
 mod link;
 mod load;
 mod machine;
@@ -24,11 +22,12 @@ mod part;
 mod parts;
 mod peers;
 mod pgbench;
-mod plot;
 mod pooler;
 mod process;
 mod programs;
 mod report;
+mod rounds;
+mod spread;
 mod table;
 mod traffic;
 mod wake;

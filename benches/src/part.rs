@@ -1,46 +1,67 @@
-//! The names of the benchmark's parts.
+//! The names of the benchmark's parts, and the pages that have their tables.
 
 use clap::ValueEnum;
 
-/// The parts run in this order, which is also that of the page.
+/// The parts run in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Part {
+    /// The database's work and the requests for each message of a backlog.
+    Counts,
+    /// Disk and WAL per message, by payload size.
+    Storage,
+    /// The database's CPU under live traffic, for the relay and its peers, and for a woken run.
+    Load,
+    /// What `outbox.enqueue` adds to a transaction.
+    Enqueue,
+    /// Live traffic before, during and after an open snapshot.
+    #[value(alias = "day")]
+    Live,
     /// The relay function under Lambda's conditions, at three memory sizes.
     Lambda,
     /// The traffic that the purge function keeps up with, under the same conditions.
     LambdaPurge,
-    /// Live traffic before, during and after an open snapshot, for the relay and its peers.
-    #[value(alias = "day")]
-    Live,
-    /// How fast each of them clears a backlog.
+    /// How fast the relay and its peers clear a backlog.
     CatchUp,
-    /// The database's CPU under live traffic, and for a woken run.
-    Load,
     /// Millions of messages under one open snapshot.
     Pinned,
-    /// What `outbox.enqueue` adds to a transaction.
-    Enqueue,
     /// What commit order costs producers.
     CommitOrder,
-    /// Disk and WAL per message, by payload size.
-    Storage,
 }
 
 impl Part {
-    /// The parts with a table in the manual, because they help a user to choose or to size.
-    pub(crate) const PUBLISHED: &[Self] = &[
-        Self::Lambda,
-        Self::LambdaPurge,
-        Self::Live,
-        Self::CatchUp,
-        Self::Load,
-        Self::Pinned,
-        Self::Enqueue,
-        Self::CommitOrder,
-        Self::Storage,
-    ];
+    /// The page of the part's table, and that of its details if it has some.
+    pub(crate) fn pages(self) -> &'static [Page] {
+        match self {
+            Self::Counts | Self::Storage | Self::Enqueue | Self::Live | Self::LambdaPurge => {
+                &[Page::Manual]
+            }
+            Self::Load => &[Page::Manual, Page::Peers],
+            Self::Lambda => &[Page::Manual, Page::Maintainers],
+            Self::CatchUp => &[Page::Peers],
+            Self::Pinned | Self::CommitOrder => &[Page::Maintainers],
+        }
+    }
 
     pub(crate) fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Page {
+    /// What helps a user to choose or to size.
+    Manual,
+    Maintainers,
+    Peers,
+}
+
+impl Page {
+    /// From the checkout's root.
+    pub(crate) fn path(self) -> &'static str {
+        match self {
+            Self::Manual => "docs/reference/performance.md",
+            Self::Maintainers => "benches/README.md",
+            Self::Peers => "benches/peers/README.md",
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 mod catch_up;
 mod commit_order;
+mod counts;
 mod database_load;
 mod earlier;
 mod enqueue;
@@ -11,7 +12,7 @@ mod pinned;
 mod storage;
 mod system;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
@@ -33,12 +34,9 @@ pub(crate) struct Options {
     /// The folder for each part's figures and table, and for summary.json.
     #[arg(long, default_value = "target/bench")]
     to: PathBuf,
-    /// Write the published tables into this page, and their plots into `../pictures` from there.
+    /// Also write the tables into the pages of the checkout in the current folder.
     #[arg(long)]
-    page: Option<PathBuf>,
-    /// Write the tables with the peers into this page, and their plots beside it.
-    #[arg(long)]
-    peers_page: Option<PathBuf>,
+    publish: bool,
     /// A checkout of an earlier commit to compare with. Its `outbox` and `relay` must be
     /// built. Comparisons go only into summary.json.
     #[arg(long)]
@@ -68,7 +66,7 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
     }
     std::fs::create_dir_all(&options.to)?;
     let commit = report::commit();
-    let mut failed = Vec::new();
+    let (mut failed, mut warnings) = (Vec::new(), Vec::new());
     for part in options.parts() {
         eprintln!("bench: {}", part.name());
         let began = Instant::now();
@@ -80,13 +78,11 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
                 }
                 let results = Results { commit: commit.clone(), quick: options.quick, ..results };
                 report::save(&options.to, part, &results)?;
-                if let Some(page) = &options.page
-                    && Part::PUBLISHED.contains(&part)
-                {
-                    report::write_page(page, part, &results)?;
+                if options.publish {
+                    report::publish(Path::new("."), part, &results)?;
                 }
-                if let Some(page) = &options.peers_page {
-                    report::write_peers_page(page, part, &results)?;
+                if let Some(reason) = &results.unpublished {
+                    warnings.push(format!("{} keeps its old table, because {reason}", part.name()));
                 }
             }
             Err(error) => {
@@ -95,6 +91,9 @@ pub(crate) async fn run(options: &Options) -> anyhow::Result<()> {
             }
         }
         eprintln!("  took {} s", began.elapsed().as_secs());
+    }
+    for warning in warnings {
+        eprintln!("bench: {warning}. Run it again on an idle machine.");
     }
     anyhow::ensure!(failed.is_empty(), "these parts failed: {}", failed.join(", "));
     Ok(())
@@ -110,6 +109,8 @@ impl Options {
 /// Each part has a new server, so that the disk never holds the data of two.
 async fn measure(part: Part, options: &Options) -> anyhow::Result<Results> {
     let settings = match part {
+        Part::Counts => counts::SERVER,
+        Part::Load => database_load::SERVER,
         Part::Pinned => LITTLE_WAL,
         Part::Lambda => lambda::SERVER,
         _ => NO_CHECKPOINTS,
@@ -122,6 +123,7 @@ async fn measure(part: Part, options: &Options) -> anyhow::Result<Results> {
     };
     let machine = machine::describe(&bench.cluster).await?;
     let results = match part {
+        Part::Counts => counts::run(bench).await,
         Part::Lambda => lambda::run(bench).await,
         Part::LambdaPurge => lambda::purge::run(bench).await,
         Part::Live => live::run(bench).await,

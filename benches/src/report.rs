@@ -19,22 +19,17 @@ fn file(folder: &Path, part: Part, extension: &str) -> PathBuf {
     folder.join(part.name()).with_extension(extension)
 }
 
-/// Writes the part's figures, table and plot into the folder.
+/// Writes the part's figures and tables into the folder.
 pub(crate) fn save(folder: &Path, part: Part, results: &Results) -> anyhow::Result<()> {
     std::fs::write(file(folder, part, "json"), serde_json::to_vec_pretty(results)?)?;
-
-    let table = &results.table;
-    if !table.rows.is_empty() {
-        let (page, picture) = (file(folder, part, "md"), format!("{}.svg", part.name()));
-        write_plot(&page, &picture, table)?;
-        std::fs::write(page, markdown(table, results, &picture))?;
-    }
+    let sections: Vec<String> = results.tables().map(|table| markdown(table, results)).collect();
+    std::fs::write(file(folder, part, "md"), sections.join("\n"))?;
     summarize(folder)
 }
 
 /// Removes a part's earlier results, so that they can't stand in for a run that fails.
 pub(crate) fn forget(folder: &Path, part: Part) -> anyhow::Result<()> {
-    for extension in ["json", "md", "svg"] {
+    for extension in ["json", "md"] {
         if let Err(error) = std::fs::remove_file(file(folder, part, extension))
             && error.kind() != ErrorKind::NotFound
         {
@@ -62,6 +57,11 @@ fn summarize(folder: &Path) -> anyhow::Result<()> {
     let mut summary = Map::new();
     summary.insert("commit".to_owned(), Vec::from_iter(commits).join(", ").into());
     summary.insert("quick".to_owned(), measured.values().any(|results| results.quick).into());
+    for (part, results) in &measured {
+        if let Some(reason) = &results.unpublished {
+            summary.insert(format!("unpublished_{}", part.name()), reason.as_str().into());
+        }
+    }
     for (name, value) in measured.values().flat_map(|results| &results.summary) {
         summary.insert(name.clone(), (*value).into());
     }
@@ -69,29 +69,16 @@ fn summarize(folder: &Path) -> anyhow::Result<()> {
     Ok(std::fs::write(folder.join("summary.json"), text + "\n")?)
 }
 
-/// Rewrites a part's section of the manual's page.
-pub(crate) fn write_page(page: &Path, part: Part, results: &Results) -> anyhow::Result<()> {
-    let stem = page.file_stem().unwrap_or_default().display();
-    let picture = format!("../pictures/{stem}-{}.svg", part.name());
-    write_section(page, part, &results.table, results, &picture)
-}
-
-/// Rewrites a part's section of the peers' page, if the part measures them.
-pub(crate) fn write_peers_page(page: &Path, part: Part, results: &Results) -> anyhow::Result<()> {
-    let Some(comparison) = &results.comparison else { return Ok(()) };
-    write_section(page, part, comparison, results, &format!("{}.svg", part.name()))
-}
-
-fn write_section(
-    page: &Path,
-    part: Part,
-    table: &Table,
-    results: &Results,
-    picture: &str,
-) -> anyhow::Result<()> {
-    write_plot(page, picture, table)?;
-    let text = with_checksum(&markdown(table, results, picture));
-    Ok(std::fs::write(page, replace_section(&std::fs::read_to_string(page)?, part, &text)?)?)
+/// Rewrites the part's section of each of its pages, unless its figures must not be published.
+pub(crate) fn publish(checkout: &Path, part: Part, results: &Results) -> anyhow::Result<()> {
+    if results.unpublished.is_some() {
+        return Ok(());
+    }
+    for (page, table) in part.pages().iter().zip(results.tables()) {
+        let (path, text) = (checkout.join(page.path()), with_checksum(&markdown(table, results)));
+        std::fs::write(&path, replace_section(&std::fs::read_to_string(&path)?, part, &text)?)?;
+    }
+    Ok(())
 }
 
 /// CI can't repeat a measurement to compare it. So benches/origin.py refuses a section that no
@@ -111,15 +98,12 @@ fn replace_section(page: &str, part: Part, text: &str) -> anyhow::Result<String>
     Ok(format!("{before}{begin}\n\n{text}\n{end}{after}"))
 }
 
-/// `picture` is a path from the page.
-fn write_plot(page: &Path, picture: &str, table: &Table) -> std::io::Result<()> {
-    let Some(svg) = &table.plot else { return Ok(()) };
-    std::fs::write(page.with_file_name(picture), svg)
-}
-
 /// It ends with a comment, from which benches/origin.py names the page's commit and machine.
-fn markdown(table: &Table, results: &Results, picture: &str) -> String {
-    let mut blocks = table.blocks(picture);
+fn markdown(table: &Table, results: &Results) -> String {
+    let mut blocks = table.blocks();
+    if results.n_dropped > 0 {
+        blocks.push(format!("Rounds dropped for late producers: {}.", results.n_dropped));
+    }
     blocks.extend(results.quick.then(|| "This was a short run, with `QUICK=1`.".to_owned()));
     blocks.push(format!("<!-- Commit {}, on {} -->", results.commit, results.machine));
     blocks.join("\n\n") + "\n"
@@ -128,8 +112,7 @@ fn markdown(table: &Table, results: &Results, picture: &str) -> String {
 /// The last commit that changed more than documents and the benchmark's own output, so that the
 /// parts can run one at a time. A `+` says that such a change was not committed yet.
 pub(crate) fn commit() -> String {
-    let code =
-        ["--", ":!docs", ":!*.md", ":!benches/peers/*.svg", ":!infra/outbox_deploy/prices.json"];
+    let code = ["--", ":!docs", ":!*.md", ":!infra/outbox_deploy/prices.json"];
     let git = |args: &[&str]| {
         let output = Command::new("git").args(args).args(code).output().ok()?;
         Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
@@ -143,26 +126,64 @@ pub(crate) fn commit() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::part::Page;
+    use crate::rounds;
 
-    #[test]
-    fn the_page_has_a_section_for_each_published_part_and_no_other() -> anyhow::Result<()> {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/performance.md");
-        let mut page = std::fs::read_to_string(path)?;
-        for &part in Part::PUBLISHED.iter().chain(Part::PUBLISHED) {
-            page = replace_section(&page, part, "NEW TABLE")?;
-        }
-        assert_eq!(page.matches("NEW TABLE").count(), Part::PUBLISHED.len());
-        assert_eq!(page.matches("Written by make bench").count(), Part::PUBLISHED.len());
-        Ok(())
+    const CHECKOUT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
+    fn new_folder() -> std::io::Result<PathBuf> {
+        let folder = std::env::temp_dir().join(format!("bench-{}", fastrand::u64(..)));
+        std::fs::create_dir(&folder)?;
+        Ok(folder)
     }
 
     #[test]
-    fn the_peers_page_has_a_section_for_each_part_that_measures_them() -> anyhow::Result<()> {
-        let page =
-            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/peers/README.md"))?;
-        for part in [Part::Live, Part::CatchUp, Part::Load] {
-            assert!(replace_section(&page, part, "NEW TABLE")?.contains("NEW TABLE"));
+    fn each_page_has_a_section_for_each_of_its_parts_and_no_other() -> anyhow::Result<()> {
+        for page in [Page::Manual, Page::Maintainers, Page::Peers] {
+            let mut text = std::fs::read_to_string(Path::new(CHECKOUT).join(page.path()))?;
+            let parts = Part::value_variants().iter().filter(|part| part.pages().contains(&page));
+            let parts: Vec<Part> = parts.copied().collect();
+            for &part in parts.iter().chain(&parts) {
+                text = replace_section(&text, part, "NEW TABLE")?;
+            }
+            assert_eq!(text.matches("NEW TABLE").count(), parts.len());
+            assert_eq!(text.matches("Written by make bench").count(), parts.len());
         }
+        Ok(())
+    }
+
+    /// The manual's page and summary.json after `live` has had rounds with these latencies.
+    async fn after_rounds(latencies: &[u32]) -> anyhow::Result<(String, Value)> {
+        let (folder, mut results) = (new_folder()?, Results::new("New table", &["groups"]));
+        let page = folder.join(Page::Manual.path());
+        std::fs::create_dir_all(folder.join("docs/reference"))?;
+        let old = std::fs::read_to_string(Path::new(CHECKOUT).join(Page::Manual.path()))?;
+        std::fs::write(&page, replace_section(&old, Part::Live, "## Old table")?)?;
+
+        results.count_dropped("live_relay", &rounds::tests::of(latencies).await?);
+        save(&folder, Part::Live, &results)?;
+        publish(&folder, Part::Live, &results)?;
+        let summary = serde_json::from_slice(&std::fs::read(folder.join("summary.json"))?)?;
+        let page = std::fs::read_to_string(page)?;
+        std::fs::remove_dir_all(folder)?;
+        Ok((page, summary))
+    }
+
+    #[tokio::test]
+    async fn a_published_table_says_how_many_rounds_were_dropped() -> anyhow::Result<()> {
+        let (page, summary) = after_rounds(&[22, 420, 33, 25]).await?;
+        assert!(page.contains("## New table") && page.contains("late producers: 1."), "{page}");
+        assert_eq!(summary["unpublished_live"], Value::Null);
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn without_a_round_the_old_table_stays_and_the_summary_says_why() -> anyhow::Result<()> {
+        let (page, summary) = after_rounds(&[420; 5]).await?;
+        assert!(page.contains("## Old table") && !page.contains("## New table"), "{page}");
+        assert_eq!(summary["live_relay_dropped_rounds"], 5.0);
+        let reason = "the producers were late in every round of live_relay";
+        assert_eq!(summary["unpublished_live"], reason);
         Ok(())
     }
 
@@ -177,17 +198,12 @@ mod tests {
     }
 
     #[test]
-    fn an_unpublished_table_is_saved_with_its_plot_until_the_next_run() -> anyhow::Result<()> {
-        let folder = std::env::temp_dir().join(format!("bench-{}", fastrand::u64(..)));
-        std::fs::create_dir(&folder)?;
-        let mut results = Results::new("Live", &["system"]);
+    fn a_table_is_saved_until_the_next_run() -> anyhow::Result<()> {
+        let (folder, mut results) = (new_folder()?, Results::new("Live", &["system"]));
         results.row(&["Relay".to_owned()]);
-        results.table.plot = Some("<svg/>".to_owned());
 
         save(&folder, Part::Live, &results)?;
-        let table = std::fs::read_to_string(folder.join("live.md"))?;
-        assert!(table.contains("|Relay|") && table.contains("(live.svg)"), "{table}");
-        assert!(folder.join("live.svg").exists());
+        assert!(std::fs::read_to_string(folder.join("live.md"))?.contains("|Relay|"));
 
         forget(&folder, Part::Live)?;
         assert_eq!(std::fs::read_dir(&folder)?.count(), 1, "only summary.json stays");

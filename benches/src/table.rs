@@ -11,8 +11,6 @@ pub(crate) struct Table {
     pub(crate) about: String,
     pub(crate) head: Vec<String>,
     pub(crate) rows: Vec<Vec<String>>,
-    /// An SVG picture below the table.
-    pub(crate) plot: Option<String>,
     /// Paragraphs at the end.
     pub(crate) notes: Vec<String>,
 }
@@ -23,8 +21,12 @@ impl Table {
         Self { title: title.to_owned(), head, ..Self::default() }
     }
 
-    /// The section's blocks of Markdown. `picture` is the path from the page to the plot.
-    pub(crate) fn blocks(&self, picture: &str) -> Vec<String> {
+    pub(crate) fn add_row(&mut self, label: String, cells: impl IntoIterator<Item = String>) {
+        self.rows.push(std::iter::once(label).chain(cells).collect());
+    }
+
+    /// The section's blocks of Markdown.
+    pub(crate) fn blocks(&self) -> Vec<String> {
         let mut table = format!("|{}|\n|---", self.head.join("|"));
         table += &"|---:".repeat(self.head.len().saturating_sub(1));
         table.push('|');
@@ -33,9 +35,6 @@ impl Table {
         }
 
         let mut blocks = vec![format!("## {}", self.title), self.about.clone(), table];
-        if self.plot.is_some() {
-            blocks.push(format!("![Latency and table size over time]({picture})"));
-        }
         blocks.extend(self.notes.iter().cloned());
         blocks.retain(|block| !block.is_empty());
         blocks

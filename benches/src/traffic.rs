@@ -2,7 +2,8 @@
 //! endpoint.
 //!
 //! Latency counts from the moment at which a message was due to be enqueued. So a database that
-//! holds up the producers raises the latency, and doesn't just lower the load.
+//! holds up the producers raises the latency, and doesn't just lower the load. [`crate::rounds`]
+//! drops a round in which they were late.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -14,6 +15,7 @@ use crate::cluster;
 use crate::endpoint::{Arrivals, Endpoint};
 use crate::figures::{Latency, percentile_ms};
 use crate::load::{self, Groups};
+use crate::rounds::Round;
 
 /// It divides the number of groups, so each group has one producer.
 const CONNECTIONS: usize = 10;
@@ -22,10 +24,10 @@ const CONNECTIONS: usize = 10;
 const GRACE: Duration = Duration::from_secs(15);
 
 /// A system keeps up while half of the messages arrive within this time.
-pub(crate) const ON_TIME: Duration = Duration::from_secs(1);
+const ON_TIME: Duration = Duration::from_secs(1);
 
-/// A table shows this in place of the figures of a system that didn't keep up.
-pub(crate) const FELL_BEHIND: &str = "fell behind";
+/// The producers were late if more than one enqueue in 100 began this long after it was due.
+const LATE: Duration = Duration::from_millis(20);
 
 pub(crate) struct Producers {
     clients: Vec<Client>,
@@ -35,27 +37,27 @@ pub(crate) struct Producers {
 }
 
 impl Producers {
-    /// The database must have the function `bench_enqueue`.
+    /// The database must have the function `bench_enqueue`. A session's first enqueue is slow, so
+    /// each makes one and rolls it back.
     pub(crate) async fn connect(
         url: &str,
         per_second: u64,
         groups: Groups,
     ) -> anyhow::Result<Self> {
         let clients = try_join_all((0..CONNECTIONS).map(|_| cluster::connect(url))).await?;
+        for client in &clients {
+            client.batch_execute("BEGIN; SELECT bench_enqueue('1', NULL); ROLLBACK").await?;
+        }
         Ok(Self { clients, per_second, groups, due: evenly })
+    }
+
+    pub(crate) fn at_rate(self, per_second: u64) -> Self {
+        Self { per_second, ..self }
     }
 
     /// Commits at random moments, so that the traffic can't fall into step with a sender's polls.
     pub(crate) fn irregular(self) -> Self {
         Self { due: irregularly, ..self }
-    }
-
-    /// A session's first enqueue is slow, which would set the 99th percentile of a few messages.
-    pub(crate) async fn warm_up(&self) -> anyhow::Result<()> {
-        for client in &self.clients {
-            client.batch_execute("BEGIN; SELECT bench_enqueue('1', 'warm-up'); ROLLBACK").await?;
-        }
-        Ok(())
     }
 
     /// Commits each message in a transaction of its own, and waits for all of them at the endpoint.
@@ -70,11 +72,10 @@ impl Producers {
         let producers = self.clients.iter().zip(0..).map(|(client, first)| {
             self.produce(client, began, (first..n_messages).step_by(CONNECTIONS))
         });
-        // A message that is not enqueued by the deadline counts as one that never arrived.
-        if let Ok(done) = tokio::time::timeout_at(deadline.into(), try_join_all(producers)).await {
-            done?;
-        }
-        let producers_late_by = began.elapsed().saturating_sub(Duration::from_secs(seconds));
+        let delays = match tokio::time::timeout_at(deadline.into(), try_join_all(producers)).await {
+            Ok(delays) => delays?.concat(),
+            Err(_) => vec![GRACE],
+        };
         let Arrivals { by_number: mut arrivals, n_requests, .. } =
             endpoint.collect(n_messages, deadline).await;
         arrivals.resize(n_messages as usize, None);
@@ -84,24 +85,28 @@ impl Producers {
             due: self.due,
             arrivals,
             gave_up_at: deadline - began,
-            producers_late_by,
+            delays,
             n_requests,
         })
     }
 
+    /// Returns how long after it was due each enqueue began.
     async fn produce(
         &self,
         client: &Client,
         began: Instant,
         numbers: impl Iterator<Item = u64>,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Vec<Duration>> {
+        let mut delays = Vec::new();
         let enqueue = client.prepare("SELECT bench_enqueue($1, $2)").await?;
         for number in numbers {
-            tokio::time::sleep_until((began + (self.due)(number, self.per_second)).into()).await;
+            let due = began + (self.due)(number, self.per_second);
+            tokio::time::sleep_until(due.into()).await;
+            delays.push(due.elapsed());
             let (body, group) = (load::numbered_body(number), self.groups.of_message(number));
             client.execute(&enqueue, &[&body, &group]).await?;
         }
-        Ok(())
+        Ok(delays)
     }
 }
 
@@ -125,9 +130,15 @@ pub(crate) struct Deliveries {
     due: Schedule,
     arrivals: Vec<Option<Duration>>,
     gave_up_at: Duration,
-    /// How far the producers were behind their schedule at the end.
-    pub(crate) producers_late_by: Duration,
+    /// How long after they were due the enqueues began.
+    delays: Vec<Duration>,
     pub(crate) n_requests: u64,
+}
+
+impl Round for Deliveries {
+    fn has_late_producers(&self) -> bool {
+        self.producers_late_ms() > LATE.as_secs_f64() * 1e3
+    }
 }
 
 impl Deliveries {
@@ -143,60 +154,28 @@ impl Deliveries {
             && self.latency(seconds).p50_ms <= ON_TIME.as_secs_f64() * 1e3
     }
 
-    /// The latency for a table. For a system that fell behind, a figure would only say how long the
-    /// benchmark ran.
-    pub(crate) fn latency_cell(&self, seconds: Range<u64>) -> String {
-        if self.kept_up(seconds.clone()) {
-            self.latency(seconds).cell()
-        } else {
-            FELL_BEHIND.to_owned()
-        }
+    /// The 99th percentile of the enqueues' delays.
+    pub(crate) fn producers_late_ms(&self) -> f64 {
+        percentile_ms(&self.delays, 99.0)
     }
 
-    /// A sentence for each thing that was measured to go wrong.
-    pub(crate) fn troubles(&self) -> Vec<String> {
-        let mut sentences = Vec::new();
-        if self.producers_late_by > ON_TIME {
-            let seconds = self.producers_late_by.as_secs();
-            sentences.push(format!(
-                "The producers could not commit at this rate, and were {seconds} s late."
-            ));
-        }
-        if self.n_missing() > 0 {
-            let seconds = GRACE.as_secs();
-            sentences.push(format!("Some messages had not arrived {seconds} s after the end."));
-        }
-        sentences
+    /// Fails if the sender left messages unsent. Late producers may not have enqueued them all.
+    pub(crate) fn require_all(&self) -> anyhow::Result<()> {
+        let n_missing = self.n_missing();
+        let is_complete = n_missing == 0 || self.has_late_producers();
+        anyhow::ensure!(
+            is_complete,
+            "{n_missing} messages had not arrived {GRACE:?} after the end"
+        );
+        Ok(())
     }
 
     pub(crate) fn slowest_ms(&self, seconds: Range<u64>) -> f64 {
         percentile_ms(&self.times(seconds).collect::<Vec<_>>(), 100.0)
     }
 
-    /// How many messages a second, of those due in these seconds, arrived within `limit`.
-    pub(crate) fn rate_within(&self, seconds: Range<u64>, limit: Duration) -> f64 {
-        let n_seconds = (seconds.end - seconds.start) as f64;
-        self.times(seconds).filter(|&time| time <= limit).count() as f64 / n_seconds
-    }
-
     pub(crate) fn n_missing(&self) -> usize {
         self.arrivals.iter().filter(|at| at.is_none()).count()
-    }
-
-    /// The messages that were due and had not arrived, at the end of each second.
-    pub(crate) fn backlogs(&self) -> Vec<u64> {
-        let mut arrived_in = vec![0; self.arrivals.len() / self.per_second as usize];
-        for at in self.arrivals.iter().flatten() {
-            if let Some(n_arrived) = arrived_in.get_mut(at.as_secs() as usize) {
-                *n_arrived += 1;
-            }
-        }
-        let mut backlog = 0;
-        let after_second = |n_arrived| {
-            backlog = (backlog + self.per_second).saturating_sub(n_arrived);
-            backlog
-        };
-        arrived_in.into_iter().map(after_second).collect()
     }
 
     /// A message that never arrived counts with the time that it had waited at the end.
@@ -221,7 +200,7 @@ mod tests {
             due: evenly,
             arrivals,
             gave_up_at: Duration::from_secs(10),
-            producers_late_by: Duration::ZERO,
+            delays: Vec::new(),
             n_requests: 5,
         }
     }
@@ -232,33 +211,35 @@ mod tests {
         assert_eq!(deliveries.n_missing(), 1);
         assert_eq!(deliveries.latency(0..1).cell(), "10 / 10");
         assert_eq!(deliveries.latency(0..3).cell(), "10 / 8,500");
-        assert!((deliveries.rate_within(0..2, Duration::from_secs(1)) - 1.0).abs() < f64::EPSILON);
+        assert!(deliveries.require_all().is_err());
     }
 
     #[test]
-    fn a_table_shows_no_latency_for_a_period_with_unsent_messages() {
-        assert_eq!(deliveries().latency_cell(0..1), "10 / 10");
-        assert_eq!(deliveries().latency_cell(0..3), "fell behind");
+    fn a_system_that_leaves_a_message_unsent_fell_behind() {
+        assert!(deliveries().kept_up(0..1));
+        assert!(!deliveries().kept_up(0..3));
     }
 
     #[test]
     fn a_system_that_sends_everything_but_seconds_late_fell_behind() {
         let arrivals = [Some(Duration::from_secs(7)); 2].into();
-        assert_eq!(Deliveries { arrivals, ..deliveries() }.latency_cell(0..1), "fell behind");
+        assert!(!Deliveries { arrivals, ..deliveries() }.kept_up(0..1));
     }
 
-    #[test]
-    fn the_producers_are_named_as_a_cause_only_if_they_were_late() {
-        let unsent = "Some messages had not arrived 15 s after the end.";
-        assert_eq!(deliveries().troubles(), [unsent]);
-
-        let late = Deliveries { producers_late_by: Duration::from_secs(3), ..deliveries() };
-        let producers = "The producers could not commit at this rate, and were 3 s late.";
-        assert_eq!(late.troubles(), [producers, unsent]);
+    /// A thousand enqueues, of which some in the middle began 100 ms late.
+    fn with_late_enqueues(n_late: usize) -> Deliveries {
+        let mut delays = vec![Duration::from_millis(1); 1_000];
+        delays[500..][..n_late].fill(Duration::from_millis(100));
+        Deliveries { delays, ..deliveries() }
     }
 
-    #[test]
-    fn the_backlog_counts_due_messages_that_have_not_arrived() {
-        assert_eq!(deliveries().backlogs(), [0, 2, 1]);
+    #[tokio::test]
+    async fn a_round_is_dropped_even_if_its_late_producers_caught_up() -> anyhow::Result<()> {
+        let mut n_late = [20, 5].into_iter();
+        let round = async || Ok(with_late_enqueues(n_late.next().unwrap_or_default()));
+        let rounds = crate::rounds::Rounds::measure(1, round).await?;
+        assert_eq!((rounds.n_dropped(), rounds.counted().len()), (1, 1));
+        assert!(rounds.counted()[0].producers_late_ms() < 2.0);
+        Ok(())
     }
 }

@@ -23,7 +23,13 @@ guides/wake-ups.md: deploying/wake-ups.md
 install.md: start/install.md
 limits.md: reference/limits.md
 parameters.md: reference/parameters.md
+reference/performance.md#catching-up: repository/benches/peers/README.md#catching-up
+reference/performance.md#how-to-read-the-tables: reference/performance.md#where-a-latency-starts
+reference/performance.md#many-messages-under-one-snapshot: repository/benches/README.md#many-messages-under-one-snapshot
+reference/performance.md#the-service-and-its-peers: repository/benches/peers/README.md
+reference/performance.md#what-commit-order-costs-producers: repository/benches/README.md#what-commit-order-costs-producers
 repository/clients/transactions.md: libraries/transactions.md
+repository/contributing/benchmarks.md: repository/benches/README.md
 schema.md: reference/schema.md
 sending/direct-publish.md: migrating/direct-publish.md
 sending/enqueue-file.md: guides/enqueue-file.md

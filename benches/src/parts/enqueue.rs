@@ -8,9 +8,10 @@ use serde_json::{Value, json};
 
 use super::{Bench, earlier};
 use crate::cluster::{Cluster, NO_CHECKPOINTS};
-use crate::figures::{Results, count, median, median_ratio, two_digits};
+use crate::figures::{Results, median, median_ratio, two_digits};
 use crate::load;
 use crate::pgbench::{self, Script};
+use crate::spread::Spread;
 
 const DATABASE: &str = "enqueue";
 
@@ -26,7 +27,6 @@ const USUAL_ARGUMENTS: &str = r#", message_group => 'customer-' || :customer, he
     traceparent => '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'"#;
 
 struct Message {
-    label: &'static str,
     /// The start of its figures' names.
     figure: &'static str,
     payload: String,
@@ -51,9 +51,8 @@ impl Message {
     }
 }
 
-/// The average microseconds of the bare transaction, and what each message adds to it.
+/// The average microseconds that each message adds to the bare transaction.
 struct Round {
-    bare: f64,
     textbook: Vec<f64>,
     enqueue: Vec<f64>,
 }
@@ -79,25 +78,20 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         }
     }
 
-    let head =
-        ["message", "payload bytes", "INSERT into a hand-written outbox", "`outbox.enqueue`"];
+    let head = ["message", "hand-written `INSERT`, µs", "`outbox.enqueue`, times that"];
     let mut results = Results::new("What enqueue costs a producer", &head);
-    results.table.about = format!(
-        "One client inserts a business row in each transaction, which takes {} microseconds. The table shows the microseconds that a \
-         message adds. The usual message and the webhook have a group, a header and a trace context, which the hand-written outbox \
-         doesn't store. The client shares a CPU with Postgres, and `fsync` is off, so this is CPU time.",
-        two_digits(median(rounds.iter().map(|round| round.bare))),
-    );
-    for (index, Message { label, figure, payload, .. }) in messages.iter().enumerate() {
-        let row = [
-            (*label).to_owned(),
-            count(payload.len() as f64),
-            two_digits(median(rounds.iter().map(|round| round.textbook[index]))),
-            two_digits(median(rounds.iter().map(|round| round.enqueue[index]))),
-        ];
+    "The CPU time that a message adds to a transaction. The two larger ones have a group, a header \
+     and a trace context, which the hand-written outbox doesn't store."
+        .clone_into(&mut results.table.about);
+    for (index, Message { figure, payload, .. }) in messages.iter().enumerate() {
         let over_textbook = |round: &Round| round.enqueue[index] / round.textbook[index];
-        results
-            .figure(&format!("{figure}_over_textbook"), median(rounds.iter().map(over_textbook)));
+        let ratios = Spread::of(rounds.iter().map(over_textbook));
+        results.spread(&format!("{figure}_over_textbook"), ratios);
+        let row = [
+            format!("{} bytes", two_digits(payload.len() as f64)),
+            two_digits(median(rounds.iter().map(|round| round.textbook[index]))),
+            ratios.cell(),
+        ];
         if baseline.is_some() {
             // The textbook INSERT is the same in both databases, so dividing by it cancels changes
             // in the machine's speed.
@@ -119,23 +113,25 @@ async fn add_connection(
     message: &Message,
     results: &mut Results,
 ) -> anyhow::Result<()> {
-    let [textbook, enqueue] =
-        connection::first_calls_us(cluster, message, bench.size(101, 11)).await?;
-    results.figure("enqueue_first_call_us", enqueue);
-    results.figure("enqueue_first_call_over_textbook", enqueue / textbook);
+    let mut rounds = Vec::new();
+    for _ in 0..bench.size(7, 3) {
+        rounds.push(connection::first_calls_us(cluster, message, bench.size(15, 3)).await?);
+    }
+    let ratios = Spread::of(rounds.iter().map(|[textbook, enqueue]| enqueue / textbook));
+    results.figure("enqueue_first_call_us", median(rounds.iter().map(|[_, enqueue]| *enqueue)));
+    results.spread("enqueue_first_call_over_textbook", ratios);
     results.row(&[
-        format!("{}, as the first on its connection", message.label),
-        count(message.payload.len() as f64),
-        two_digits(textbook),
-        two_digits(enqueue),
+        format!("{} bytes, first on its connection", two_digits(message.payload.len() as f64)),
+        two_digits(median(rounds.iter().map(|[textbook, _]| *textbook))),
+        ratios.cell(),
     ]);
 
     let megabytes =
         connection::megabytes_for_each_outbox(cluster, message, bench.size(30, 5)).await?;
     results.figure("enqueue_mb_for_each_outbox", megabytes);
     results.note(format!(
-        "The first call is slow because Postgres compiles the outbox's functions. The connection then keeps them, which takes {} MB \
-         of the server's memory [for each outbox](../many-outboxes/sources.md#memory-for-each-outbox).",
+        "The first call compiles the outbox's functions, which then take {} MB of the connection's \
+         memory [for each outbox](../many-outboxes/sources.md#memory-for-each-outbox).",
         two_digits(megabytes),
     ));
     Ok(())
@@ -149,7 +145,7 @@ async fn measure(scripts: &[Script], url: &str) -> anyhow::Result<Round> {
     anyhow::ensure!(micros.len() == scripts.len(), "pgbench left out a script's latency");
     let (&bare, pairs) = micros.split_first().context("there is no script")?;
     let (textbook, enqueue) = pairs.chunks(2).map(|pair| (pair[0] - bare, pair[1] - bare)).unzip();
-    Ok(Round { bare, textbook, enqueue })
+    Ok(Round { textbook, enqueue })
 }
 
 /// The bare transaction, and then for each message the textbook INSERT and the enqueue.
@@ -165,11 +161,11 @@ fn scripts(messages: &[Message]) -> anyhow::Result<Vec<Script>> {
 fn messages() -> [Message; 3] {
     let small = load::incompressible(load::PAYLOAD_BYTES as u64);
     [
-        ("Small", "enqueue", small, ""),
-        ("Usual", "enqueue_usual", order().to_string(), USUAL_ARGUMENTS),
-        ("Webhook", "enqueue_webhook", webhook().to_string(), USUAL_ARGUMENTS),
+        ("enqueue", small, ""),
+        ("enqueue_usual", order().to_string(), USUAL_ARGUMENTS),
+        ("enqueue_webhook", webhook().to_string(), USUAL_ARGUMENTS),
     ]
-    .map(|(label, figure, payload, arguments)| Message { label, figure, payload, arguments })
+    .map(|(figure, payload, arguments)| Message { figure, payload, arguments })
 }
 
 /// About 2 kB of JSON.

@@ -15,6 +15,7 @@ use crate::endpoint::Endpoint;
 use crate::figures::{Latency, Results, count, median, two_digits};
 use crate::load::{self, Groups};
 use crate::programs::Programs;
+use crate::rounds::Rounds;
 use crate::traffic::Producers;
 
 const DATABASE: &str = "pinned";
@@ -62,14 +63,15 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("Many messages under one snapshot", &head);
     results.table.about = format!(
         "A snapshot stays open while {} small messages are inserted and marked as sent by SQL. Before and after that, `outbox relay` sends \
-         {PER_SECOND} live messages a second to an endpoint that answers in {} ms.",
+         {PER_SECOND} live messages a second to an endpoint that answers in {} ms. A latency is the median and the 99th \
+         percentile, in milliseconds.",
         count(n as f64),
         ENDPOINT_DELAY.as_millis(),
     );
     let mut all = Vec::new();
     for groups in [Groups::None, Groups::THOUSAND, Groups::Each] {
         eprintln!("  {}", groups.key());
-        let measured = Case::new(bench, groups).await?.measure(n).await?;
+        let measured = Case::new(bench, groups).await?.measure(n, &mut results).await?;
         add_case(&mut results, groups, &measured);
         all.push(measured);
     }
@@ -125,16 +127,15 @@ impl<'a> Case<'a> {
         load::define_enqueue(&client).await?;
         client.batch_execute(include_str!("pinned.sql")).await?;
         let endpoint = Endpoint::start(ENDPOINT_DELAY)?;
-        let queue =
-            if groups == Groups::None { endpoint.queue_url() } else { endpoint.fifo_queue_url() };
+        let queue = endpoint.queue_for(groups);
         let programs = Programs::new(&bench.cluster.url(DATABASE), &endpoint, &queue);
         Ok(Self { bench, groups, client, endpoint, programs })
     }
 
-    async fn measure(&self, n: u64) -> anyhow::Result<Measured> {
+    async fn measure(&self, n: u64, results: &mut Results) -> anyhow::Result<Measured> {
         let single_run_before = self.single_run_ms().await?;
         let service = self.programs.service()?;
-        let before = self.live_latency().await?;
+        let before = self.live_latency("before", results).await?;
         let status_before = self.status_ms().await?;
 
         let snapshot = self.bench.cluster.hold_snapshot(DATABASE).await?;
@@ -142,7 +143,7 @@ impl<'a> Case<'a> {
         writer.batch_execute("BEGIN").await?;
         self.enqueue(&writer, 1).await?;
         self.insert_and_mark(n).await?;
-        let with_writer = self.live_latency().await?;
+        let with_writer = self.live_latency("with_writer", results).await?;
         let status_after = self.status_ms().await?;
         service.stop().await?;
         let single_run_after = self.single_run_ms().await?;
@@ -155,7 +156,7 @@ impl<'a> Case<'a> {
         writer.batch_execute("COMMIT").await?;
         self.wait_for(1).await.context("the late commit")?;
         let late_commit = committed.elapsed();
-        let with_snapshot = self.live_latency().await?;
+        let with_snapshot = self.live_latency("with_snapshot", results).await?;
         service.stop().await?;
         snapshot.batch_execute("COMMIT").await?;
         Ok(Measured {
@@ -187,15 +188,20 @@ impl<'a> Case<'a> {
         Ok(self.client.batch_execute("CHECKPOINT").await?)
     }
 
-    /// The first second doesn't count, because the producers and the relay are still connecting.
-    async fn live_latency(&self) -> anyhow::Result<Latency> {
+    /// The first second doesn't count, because the relay may still be connecting.
+    async fn live_latency(&self, phase: &str, results: &mut Results) -> anyhow::Result<Latency> {
         let seconds = 1 + self.bench.size(15, 2);
         let url = self.bench.cluster.url(DATABASE);
-        let producers = Producers::connect(&url, PER_SECOND, self.groups).await?;
-        let deliveries = producers.run(Instant::now(), seconds, &self.endpoint).await?;
-        // Stragglers would be taken for messages of the next measurement.
-        self.wait_for(deliveries.n_missing() as u64).await?;
-        Ok(deliveries.latency(1..seconds))
+        let round = async || {
+            let producers = Producers::connect(&url, PER_SECOND, self.groups).await?;
+            let deliveries = producers.run(Instant::now(), seconds, &self.endpoint).await?;
+            // Stragglers would be taken for messages of the next measurement.
+            self.wait_for(deliveries.n_missing() as u64).await?;
+            Ok(deliveries)
+        };
+        let rounds = Rounds::measure(1, round).await?;
+        results.count_dropped(&format!("pinned_{}_{phase}", self.groups.key()), &rounds);
+        Ok(rounds.counted()[0].latency(1..seconds))
     }
 
     /// The median of three invocations, each of a new process.

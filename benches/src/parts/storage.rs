@@ -18,7 +18,7 @@ const SNAPSHOT_PAYLOAD_BYTES: u64 = 1_200;
 
 const DATABASE: &str = "storage";
 
-const DISK_BYTES: &str = "SELECT sum(pg_total_relation_size(oid))::float8 FROM pg_class
+pub(super) const DISK_BYTES: &str = "SELECT sum(pg_total_relation_size(oid))::float8 FROM pg_class
                           WHERE relnamespace = 'outbox'::regnamespace AND relname IN ('message', 'payload')";
 
 pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
@@ -41,8 +41,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         }
     }
     results.note(
-        "Disk includes all indexes, before any vacuum. WAL is Postgres's write-ahead log, without the full pages that it writes after \
-         a checkpoint.",
+        "Disk includes all indexes, before any vacuum. WAL leaves out the full pages after a checkpoint.",
     );
 
     let more_bytes = servers.more_disk_under_snapshot(bench).await?;

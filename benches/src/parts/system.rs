@@ -12,7 +12,8 @@ use crate::peers::{About, Peer, Process, Workload};
 use crate::pooler::Pooler;
 use crate::programs::{Programs, Service};
 
-pub(super) const DATABASE: &str = "day";
+/// The interval at which a peer purges by itself. It is longer than any measurement.
+const PURGE_SECONDS: u64 = 600;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum System<'a> {
@@ -22,8 +23,6 @@ pub(super) enum System<'a> {
     PooledRelay,
     /// The relay of this checkout of an earlier commit, on that commit's schema.
     Baseline(&'a Path),
-    /// The same through `PgBouncer`.
-    PooledBaseline(&'a Path),
     Peer(Peer),
 }
 
@@ -31,7 +30,7 @@ impl<'a> System<'a> {
     /// The checkout of an earlier commit. The page shows no such system.
     pub(super) fn checkout(self) -> Option<&'a Path> {
         match self {
-            Self::Baseline(checkout) | Self::PooledBaseline(checkout) => Some(checkout),
+            Self::Baseline(checkout) => Some(checkout),
             _ => None,
         }
     }
@@ -49,7 +48,6 @@ impl<'a> System<'a> {
             Self::Relay => "relay".to_owned(),
             Self::PooledRelay => "pooled_relay".to_owned(),
             Self::Baseline(_) => "baseline".to_owned(),
-            Self::PooledBaseline(_) => "pooled_baseline".to_owned(),
             Self::Peer(peer) => peer.name().to_lowercase().replace('-', "_"),
         }
     }
@@ -57,7 +55,9 @@ impl<'a> System<'a> {
 
 /// A system that has its schema, and sends once it is started. With groups, it sends to a FIFO
 /// queue.
-pub(super) struct Setup {
+pub(super) struct Setup<'a> {
+    cluster: &'a Cluster,
+    pub(super) database: String,
     pub(super) about: About,
     pub(super) client: Client,
     pub(super) endpoint: Endpoint,
@@ -70,42 +70,35 @@ enum Sender {
     Peer(Process),
 }
 
-impl Setup {
+impl<'a> Setup<'a> {
     pub(super) async fn new(
-        cluster: &Cluster,
+        cluster: &'a Cluster,
         system: System<'_>,
         groups: Groups,
-        purge_seconds: u64,
     ) -> anyhow::Result<Self> {
-        let (endpoint, url) = (Endpoint::start(LIKE_SQS)?, cluster.url(DATABASE));
-        let (queue, workload) = match groups {
-            Groups::None => (endpoint.queue_url(), Workload::Day),
-            _ => (endpoint.fifo_queue_url(), Workload::Groups),
-        };
+        let database = format!("{}_{}", system.key(), groups.key());
+        let (endpoint, url) = (Endpoint::start(LIKE_SQS)?, cluster.url(&database));
+        let queue = endpoint.queue_for(groups);
         if let System::Peer(peer) = system {
-            cluster.empty(DATABASE).await?;
-            let process = peer.prepare(&url, &queue, workload, purge_seconds).await?;
-            let (about, client) = (process.about.clone(), cluster.client_of(DATABASE).await?);
-            return Ok(Self {
-                about,
-                client,
-                endpoint,
-                sender: Sender::Peer(process),
-                _pooler: None,
-            });
+            cluster.empty(&database).await?;
+            let workload = if groups == Groups::None { Workload::Day } else { Workload::Groups };
+            let process = peer.prepare(&url, &queue, workload, PURGE_SECONDS).await?;
+            let (about, client) = (process.about.clone(), cluster.client_of(&database).await?);
+            let sender = Sender::Peer(process);
+            return Ok(Self { cluster, database, about, client, endpoint, sender, _pooler: None });
         }
-        let checkout = system.checkout();
-        let is_pooled = matches!(system, System::PooledRelay | System::PooledBaseline(_));
+        let (checkout, is_pooled) = (system.checkout(), system == System::PooledRelay);
         let name = if is_pooled { "Relay through PgBouncer" } else { "Relay" }.to_owned();
-        let client = earlier::database(cluster, DATABASE, checkout).await?;
+        let client = earlier::database(cluster, &database, checkout).await?;
         load::define_enqueue(&client).await?;
-        let pooler = if is_pooled { Some(Pooler::start(cluster, DATABASE).await?) } else { None };
+        let pooler = if is_pooled { Some(Pooler::start(cluster, &database).await?) } else { None };
         let url = pooler.as_ref().map_or(&url, |pooler| &pooler.url);
         let programs = Programs::new(url, &endpoint, &queue)
             .of_checkout(checkout)
             .with("OUTBOX_RETENTION_HOURS", "0");
         let about = About { name, settings: "default settings".to_owned() };
-        Ok(Self { about, client, endpoint, sender: Sender::Relay(programs, None), _pooler: pooler })
+        let sender = Sender::Relay(programs, None);
+        Ok(Self { cluster, database, about, client, endpoint, sender, _pooler: pooler })
     }
 
     /// Starts the relay early, so that it is connected like a peer before [`Self::start`]. Its
@@ -138,22 +131,19 @@ impl Setup {
         }
     }
 
-    /// Deletes the messages that the relay has sent, and returns whether that worked. A peer purges
-    /// by itself.
-    pub(super) async fn purge(&self) -> anyhow::Result<bool> {
-        let Sender::Relay(programs, _) = &self.sender else { return Ok(true) };
-        let output = programs.outbox(&["purge"]).await?;
-        if !output.status.success() {
-            eprintln!("  outbox purge failed: {}", String::from_utf8_lossy(&output.stderr));
-        }
-        Ok(output.status.success())
+    /// Deletes the messages that the relay has sent. A peer purges by itself.
+    pub(super) async fn purge(&self) -> anyhow::Result<()> {
+        let Sender::Relay(programs, _) = &self.sender else { return Ok(()) };
+        programs.must(&["purge"]).await
     }
 
+    /// Also drops the database, so that its vacuum can't disturb the next system.
     pub(super) async fn stop(self) -> anyhow::Result<()> {
         match self.sender {
-            Sender::Relay(_, Some(service)) => service.stop().await,
-            Sender::Relay(_, None) => Ok(()),
-            Sender::Peer(process) => process.stop().await,
+            Sender::Relay(_, Some(service)) => service.stop().await?,
+            Sender::Relay(_, None) => {}
+            Sender::Peer(process) => process.stop().await?,
         }
+        self.cluster.remove(&self.database).await
     }
 }

@@ -1,6 +1,5 @@
 //! The database's CPU for a run of the function that is woken for one message.
 
-use std::fmt::Write as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -30,7 +29,7 @@ pub(super) async fn measure(bench: &Bench, results: &mut Results) -> anyhow::Res
         relays.push(Relay::new(bench, &endpoint, "woken_baseline", Some(checkout)).await?);
     }
     let n_runs = bench.size(30, 5);
-    let mut note = "The database's CPU for a woken run that sends one message:\n".to_owned();
+    let mut phrases = Vec::new();
     for (connection, is_new) in [("warm", false), ("new", true)] {
         let mut means = [0.0; 2];
         for _ in 0..n_runs {
@@ -43,12 +42,12 @@ pub(super) async fn measure(bench: &Bench, results: &mut Results) -> anyhow::Res
         }
         let [now, then] = means;
         results.figure(&format!("load_woken_{connection}_cpu_ms"), now);
-        _ = write!(note, "\n- On a {connection} connection: {} ms.", two_digits(now));
+        phrases.push(format!("{} ms on a {connection} connection", two_digits(now)));
         if bench.baseline.is_some() {
             results.figure(&format!("load_woken_{connection}_over_baseline"), now / then);
         }
     }
-    results.note(note);
+    results.note(format!("A woken run with one message takes {}.", phrases.join(", and ")));
     Ok(())
 }
 

@@ -23,11 +23,11 @@ fn outside_pgbench(statement: &str) -> String {
 pub(super) async fn first_calls_us(
     cluster: &Cluster,
     message: &Message,
-    n_rounds: u64,
+    n_connections: u64,
 ) -> anyhow::Result<[f64; 2]> {
     let statements = [message.insert(), outside_pgbench(&message.enqueue("outbox"))];
     let mut times = [Vec::new(), Vec::new()];
-    for _ in 0..n_rounds {
+    for _ in 0..n_connections {
         for (statement, times) in statements.iter().zip(&mut times) {
             let client = cluster.client_of(DATABASE).await?;
             // The application's own INSERT fills the caches that every statement needs.

@@ -63,8 +63,8 @@ pub(in crate::parts) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let columns = [(DEFAULT_MB, "hourly"), (SETUP_MB, "hourly"), (SETUP_MB, "daily (`pausing`)")];
     results.table.head.extend(columns.map(|(mb, when)| format!("{} MB, {when}", count(mb.into()))));
     results.table.about = format!(
-        "The traffic that the purge function keeps up with in the same model, scaled from a short \
-         run to its {} minutes. S3 answers in {} ms. The table is in memory, so a slow disk can \
+        "The traffic that the purge keeps up with in the same model, scaled from a short run to \
+         its {} minutes. S3 answers in {} ms. The table is in memory, so a slow disk can \
          [set a lower limit](../operating/archive.md#capacity).",
         TIMEOUT.as_secs() / 60,
         LIKE_S3.as_millis(),
@@ -88,10 +88,7 @@ pub(in crate::parts) async fn run(bench: &Bench) -> anyhow::Result<Results> {
             results.figure(&format!("{name}_cpu_us"), capacity.cpu_us_per_message);
         }
     }
-    results.note(
-        "The share of its CPU that the function used is in brackets. Near 100%, the CPU limits the \
-         rate. Otherwise the function also waits for its requests to Postgres and S3.",
-    );
+    results.note("The brackets give the share of its CPU that the function used.");
     Ok(results)
 }
 

@@ -7,6 +7,7 @@ use tokio::time::sleep;
 use super::stack::{Instance, Mode, Run, Stack, Woken, cpu_share};
 use crate::figures::median;
 use crate::machine::CpuTicks;
+use crate::rounds::Round;
 
 pub(super) type Figures = Vec<(String, f64)>;
 
@@ -53,51 +54,45 @@ pub(super) async fn woken(stack: &Stack<'_>, n: u64) -> anyhow::Result<Figures> 
 }
 
 /// Instances that have run once, and stay frozen while the stack lingers.
-#[derive(Default)]
 pub(super) struct Frozen<'a> {
     cold_starts: Vec<Woken>,
-    /// One instance for each of the scenarios of [`Self::thaw`].
-    rounds: Vec<[Instance<'a>; 4]>,
+    woken: Instance<'a>,
+    idle_with_wakes: Instance<'a>,
+    idle: Instance<'a>,
+    busy: Instance<'a>,
 }
 
 impl<'a> Frozen<'a> {
-    pub(super) async fn new(stack: &'a Stack<'a>, n_rounds: u64) -> anyhow::Result<Self> {
-        let mut frozen = Self::default();
-        for _ in 0..n_rounds {
-            let mut woken = stack.instance(Mode::WakeUp).await?;
-            let mut idle_with_wakes = stack.instance(Mode::WakeUp).await?;
-            frozen.cold_starts.extend([woken.wake().await?, idle_with_wakes.wake().await?]);
-            let mut idle = stack.instance(Mode::Timer).await?;
-            let mut busy = stack.instance(Mode::Timer).await?;
-            idle.timer().await?;
-            busy.backlog(MESSAGES_PER_MINUTE).await?;
-            frozen.rounds.push([woken, idle_with_wakes, idle, busy]);
-        }
-        Ok(frozen)
+    pub(super) async fn new(stack: &'a Stack<'a>) -> anyhow::Result<Self> {
+        let mut woken = stack.instance(Mode::WakeUp).await?;
+        let mut idle_with_wakes = stack.instance(Mode::WakeUp).await?;
+        let cold_starts = vec![woken.wake().await?, idle_with_wakes.wake().await?];
+        let mut idle = stack.instance(Mode::Timer).await?;
+        let mut busy = stack.instance(Mode::Timer).await?;
+        idle.timer().await?;
+        busy.backlog(MESSAGES_PER_MINUTE).await?;
+        Ok(Self { cold_starts, woken, idle_with_wakes, idle, busy })
     }
 
-    pub(super) async fn thaw(self) -> anyhow::Result<Figures> {
-        let (mut wakes, [mut idle_wake_runs, mut idle_runs, mut busy_runs]) =
-            (Vec::new(), <[Vec<Run>; 3]>::default());
-        for [mut woken, mut idle_with_wakes, mut idle, mut busy] in self.rounds {
-            wakes.push(woken.wake().await?);
-            idle_wake_runs.push(idle_with_wakes.timer().await?);
-            idle_runs.push(idle.timer().await?);
-            busy_runs.push(busy.backlog(MESSAGES_PER_MINUTE).await?);
-        }
+    pub(super) async fn thaw(mut self) -> anyhow::Result<Figures> {
         let figures = [
             of_wakes("cold", self.cold_starts),
-            of_wakes("thawed", wakes),
-            of_runs("idle_with_wakes", &idle_wake_runs),
-            of_runs("idle", &idle_runs),
-            of_runs("timer", &busy_runs),
+            of_wakes("thawed", vec![self.woken.wake().await?]),
+            of_runs("idle_with_wakes", &[self.idle_with_wakes.timer().await?]),
+            of_runs("idle", &[self.idle.timer().await?]),
+            of_runs("timer", &[self.busy.backlog(MESSAGES_PER_MINUTE).await?]),
         ];
         Ok(figures.concat())
     }
 }
 
+pub(super) struct Lingered {
+    pub(super) figures: Figures,
+    pub(super) has_late_producers: bool,
+}
+
 /// A whole run at five messages a second, and its hand-over to a new instance.
-pub(super) async fn linger(stack: &Stack<'_>, delay: Duration) -> anyhow::Result<Figures> {
+pub(super) async fn linger(stack: &Stack<'_>, delay: Duration) -> anyhow::Result<Lingered> {
     sleep(delay).await;
     // Both count seconds from the start of the traffic, which ends four seconds after the first
     // run.
@@ -119,7 +114,8 @@ pub(super) async fn linger(stack: &Stack<'_>, delay: Duration) -> anyhow::Result
         ("sign_ins", run.sign_ins),
         ("requests_5", deliveries.n_requests as f64 / end as f64),
     ];
-    Ok(named("linger", &figures))
+    let has_late_producers = deliveries.has_late_producers();
+    Ok(Lingered { figures: named("linger", &figures), has_late_producers })
 }
 
 /// The requests a second of a lingering run, which SQS bills.

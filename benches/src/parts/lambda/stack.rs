@@ -126,10 +126,8 @@ impl<'a> Stack<'a> {
     pub(super) async fn traffic(&self, rate: u64, seconds: u64) -> anyhow::Result<Deliveries> {
         let url = self.cluster.url(&self.database);
         let producers = Producers::connect(&url, rate, Groups::None).await?.irregular();
-        producers.warm_up().await?;
         let deliveries = producers.run(Instant::now(), seconds, &self.endpoint).await?;
-        let n_missing = deliveries.n_missing();
-        ensure!(n_missing == 0, "{} did not send {n_missing} messages", self.database);
+        deliveries.require_all().with_context(|| self.database.clone())?;
         Ok(deliveries)
     }
 }
