@@ -21,6 +21,10 @@ MILLION = 1e6
 USUAL_RATE = 5
 # AWS: a function has one whole CPU at this size.
 MB_OF_A_CPU = 1769
+# In the benchmark, a larger function competes with Postgres for the test machine.
+LARGEST_MB_LIMITED_BY_ITS_CPU = 256
+# Where the latencies and rates come from.
+MEASURED_IN = f"a model of Lambda on a {'slow ' if PRICES['is_measured_on_slow_machine'] else ''}test machine"
 
 MESSAGES_OF_A_REQUEST = 10
 # A run stops sending this long before its timeout.
@@ -52,6 +56,12 @@ def measured(label: str, mb: int) -> float:
     return interpolate({float(size): value for size, value in PRICES["measured"][label].items()}, mb)
 
 
+def backlog_rate(mb: int) -> float:
+    """A larger function gets more CPU, of which the relay's one thread can use at most one."""
+    base = min(mb, LARGEST_MB_LIMITED_BY_ITS_CPU)
+    return measured("Backlog: messages a second", base) * min(mb, MB_OF_A_CPU) / base
+
+
 def interval(schedule: str) -> int | None:
     """The seconds of a rate expression."""
     rate = re.fullmatch(r"rate\(\s*([1-9]\d*) +(minute|hour|day)s?\s*\)", schedule)
@@ -70,7 +80,7 @@ class StackModel:
         self.linger_seconds = self.setting("OUTBOX_LINGER_SECONDS")
         self.interval = interval(values["Schedule"]) or 60
         self.purge_interval = 24 * HOUR if self.holds("PurgesDaily") else interval(values["PurgeSchedule"]) or HOUR
-        self.backlog_rate = measured("Backlog: messages a second", self.mb)
+        self.backlog_rate = backlog_rate(self.mb)
 
     def holds(self, condition: str) -> bool:
         return evaluate({"Condition": condition}, self.values)

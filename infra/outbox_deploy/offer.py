@@ -1,7 +1,7 @@
 """Offers the named setups to a new stack, and says what the chosen one means."""
 
 from . import price, terminal
-from .cost_model import MB_OF_A_CPU, USUAL_RATE, StackModel
+from .cost_model import MB_OF_A_CPU, MEASURED_IN, USUAL_RATE, StackModel
 from .named_setups import MB_FOR_LARGE_MESSAGES, SETUPS, TIMING, name_of, needed_mb, switch
 from .plan import Plan
 
@@ -38,7 +38,8 @@ def ask(plan: Plan) -> str:
         print(f"  {name:<10}{SETUPS[name].about}.")
         for line in (speed(plan, model), cost, *limits(model), *price.of_database(plan, model)):
             print(f"{'':12}{line}.")
-    print("  The figures come from a model of Lambda. The plan adds any VPC endpoints and secrets. You can switch later with --setup.")
+    print(f"  Latencies and rates come from {MEASURED_IN}, so AWS may be slower.")
+    print("  The plan adds any VPC endpoints and secrets. You can switch later with --setup.")
     print(f"\nRecommended: {recommended}, because {reason}.")
     return terminal.choose("Which setup?", names, recommended)
 
@@ -54,7 +55,7 @@ def recommendation(plan: Plan) -> tuple[str, str]:
 def speed(plan: Plan, model: StackModel) -> str:
     is_pooled = plan.is_behind_proxy or plan["MigrationSessionPooler"] == "true"
     latency = model.latency(shares_sessions=is_pooled and plan["SessionPooler"] != "true")
-    return f"Until the request reaches SQS: {latency}. Up to {model.capacity:,.0f} messages a second"
+    return f"Until the request reaches SQS: {latency}. About {model.capacity:,.0f} messages a second"
 
 
 def limits(model: StackModel) -> list[str]:
@@ -75,6 +76,7 @@ def describe(plan: Plan, asked_for: str | None) -> None:
     check_purge_memory(plan, model.purge_mb)
     title = name or (f"{asked_for}, with your changes" if asked_for else "none named (see --setup)")
     plan.facts.append(("Setup", f"{title}. {speed(plan, model)}"))
+    plan.facts.append(("Measured", f"in {MEASURED_IN}, so AWS may be slower"))
     if plan.changes(*TIMING, "DatabaseHost"):
         plan.notes += price.of_database(plan, model)
     if asked_for and plan.changes(*TIMING, "MemorySize"):

@@ -5,7 +5,7 @@ import shlex
 import unittest
 
 from moto_account import arn
-from outbox_deploy.cost_model import PRICES, StackModel
+from outbox_deploy.cost_model import MEASURED_IN, PRICES, StackModel
 from outbox_deploy.named_setups import SETUPS, TIMING
 from outbox_deploy.template import template_defaults
 from test_deploy import QUEUE, TEMPLATE
@@ -25,6 +25,8 @@ class Choosing(Case):
             for text in (name, model.in_dollars(0), model.latency(), f"{model.capacity:,.0f} messages a second"):
                 self.assertIn(text, offer)
         self.assertRegex(offer, "(?s)1 MiB.*NOTIFY.*cheapest.*must send a wake.*Recommended: fast")
+        for text in (offer, plan):
+            self.assertIn(MEASURED_IN, text)
         self.assertIn(f"Price: about {StackModel(SETUPS['fast'].parameters).in_dollars(0)}", plan)
         self.has(**DEFAULTS | SETUPS["fast"].parameters)
         self.changes_nothing()
@@ -139,6 +141,14 @@ class Model(unittest.TestCase):
         for setup in SETUPS.values():
             archiving = StackModel(setup.parameters | {"ArchiveLocation": "s3://archive"})
             self.assertLessEqual(archiving.month(0), StackModel(setup.parameters).month(0) + 0.1)
+
+    def test_the_rate_follows_the_functions_own_cpu_up_to_a_whole_one(self) -> None:
+        rates = {mb: StackModel({"MemorySize": str(mb)}).backlog_rate for mb in (128, 256, 512, 1769, 4096)}
+        measured = PRICES["measured"]["Backlog: messages a second"]
+        self.assertEqual((rates[128], rates[256]), (measured["128"], measured["256"]))
+        self.assertAlmostEqual(rates[512], 2 * rates[256])
+        self.assertAlmostEqual(rates[1769], rates[256] * 1769 / 256)
+        self.assertEqual(rates[4096], rates[1769])
 
     def test_a_rate_at_or_beyond_the_capacity_has_no_price(self) -> None:
         small, large, rare = map(StackModel, ({}, {"MemorySize": "1024"}, {"Schedule": "rate(5 minutes)"}))

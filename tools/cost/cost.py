@@ -14,7 +14,7 @@ import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
-PERFORMANCE = ROOT / "docs/reference/performance.md"
+MEASURED_PAGES = [ROOT / "docs/reference/performance.md", ROOT / "benches/README.md"]
 TEMPLATE = ROOT / "infra/template.yaml"
 DEPLOY_PRICES = ROOT / "infra" / "outbox_deploy" / "prices.json"
 BEGIN, END = "<!-- Written by tools/cost/cost.py. -->\n", "<!-- End of what it writes. -->\n"
@@ -27,13 +27,22 @@ FREE = {"EC2::SecurityGroup", "IAM::ManagedPolicy", "IAM::Role", "Lambda::Alias"
 FREE |= {"Lambda::EventInvokeConfig", "Lambda::Function"}
 
 
-def measured() -> dict[str, dict[int, float]]:
-    """The table that `make bench` writes, by row and memory size."""
-    _, rest = PERFORMANCE.read_text().split("<!-- Written by make bench ONLY=lambda. -->")
-    lines = rest.partition("<!-- End of what")[0].splitlines()
-    head, _, *rows = (line.split("|")[1:-1] for line in lines if line.startswith("|"))
+def measured() -> dict[str, object]:
+    """What `make bench` has written of the function."""
+    begin, end = "<!-- Written by make bench ONLY=lambda. -->", "<!-- End of what"
+    sections = [page.read_text().split(begin)[1].partition(end)[0] for page in MEASURED_PAGES]
+    return {
+        # Every request to AWS is signed with SHA-256, and processors that lack those instructions are old.
+        "is_measured_on_slow_machine": "without SHA instructions" in sections[0],
+        "measured": {label: row for section in sections for label, row in medians(section).items()},
+    }
+
+
+def medians(section: str) -> dict[str, dict[int, float]]:
+    """A table by row and memory size. A cell starts with its median, and a range may follow."""
+    head, _, *rows = (line.split("|")[1:-1] for line in section.splitlines() if line.startswith("|"))
     sizes = [int(re.sub(r"\D", "", cell)) for cell in head[1:]]
-    return {label: {mb: float(cell.replace(",", "")) for mb, cell in zip(sizes, cells, strict=True)} for label, *cells in rows}
+    return {label: {mb: float(cell.split()[0].replace(",", "")) for mb, cell in zip(sizes, cells, strict=True)} for label, *cells in rows}
 
 
 def check_template() -> None:
@@ -59,7 +68,7 @@ def update(page: pathlib.Path, written: str) -> None:
 
 def main():
     check_template()
-    update(DEPLOY_PRICES, json.dumps(PRICE | {"measured": measured()}, indent=2) + "\n")
+    update(DEPLOY_PRICES, json.dumps(PRICE | measured(), indent=2) + "\n")
     # Only now, because the model reads that file when it is imported.
     sys.dont_write_bytecode = True
     sys.path.append(str(ROOT / "infra"))

@@ -2,7 +2,7 @@
 
 import math
 
-from outbox_deploy.cost_model import BYTES_OF_A_MESSAGE, MB_OF_A_CPU, MILLION, MONTH, PRICES, USUAL_RATE, StackModel
+from outbox_deploy.cost_model import BYTES_OF_A_MESSAGE, MB_OF_A_CPU, MEASURED_IN, MILLION, MONTH, PRICES, USUAL_RATE, StackModel
 from outbox_deploy.named_setups import SETUPS
 
 RATES = [0, 1, USUAL_RATE, 20, 100, 1_000, 5_000]
@@ -33,8 +33,9 @@ def for_readme() -> str:
         f"With `fast`, the stack costs about ${fast.month(0):,.0f} a month when idle, and ${fast.month(USUAL_RATE):,.0f} at"
         f" {USUAL_RATE} messages a second, with its alarms.\n"
         f"If your VPC has no NAT, add ${endpoints:,.0f} for two endpoints.\n"
-        f"In a model of Lambda, a message reaches SQS about {fast.latency()} after its commit, and the smallest function sends about"
+        f"In {MEASURED_IN}, a message reaches SQS about {fast.latency()} after its enqueue, and the smallest function sends about"
         f" {fast.capacity:,.0f} small messages a second.\n"
+        "Nothing has been measured on AWS, where both figures may be worse.\n"
     )
 
 
