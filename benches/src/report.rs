@@ -102,7 +102,7 @@ fn replace_section(page: &str, part: Part, text: &str) -> anyhow::Result<String>
 fn markdown(table: &Table, results: &Results) -> String {
     let mut blocks = table.blocks();
     if results.n_dropped > 0 {
-        blocks.push(format!("Rounds dropped for late producers: {}.", results.n_dropped));
+        blocks.push(format!("Whole rounds dropped for late producers: {}.", results.n_dropped));
     }
     blocks.extend(results.quick.then(|| "This was a short run, with `QUICK=1`.".to_owned()));
     blocks.push(format!("<!-- Commit {}, on {} -->", results.commit, results.machine));

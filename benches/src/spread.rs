@@ -26,7 +26,13 @@ impl Spread {
     /// The median, with the range in brackets unless it is too narrow to show.
     pub(crate) fn cell(self) -> String {
         let [median, least, most] = [self.median, self.least, self.most].map(two_digits);
-        if least == most { median } else { format!("{median} ({least}–{most})") }
+        if self.n_rounds == 1 {
+            format!("{median} (one round)")
+        } else if least == most {
+            median
+        } else {
+            format!("{median} ({least}–{most})")
+        }
     }
 
     /// `None` if the ranges overlap, or if one has too few rounds to be a range.
@@ -70,8 +76,7 @@ impl Ranking {
 
     /// `None` if no peer was measured.
     pub(crate) fn markdown(&self) -> Option<String> {
-        let head =
-            "|summary|the relay is ahead of|it is behind|too close to say|\n|---|---|---|---|";
+        let head = "|summary|the relay is ahead of|it is behind|ranges overlap, or too few rounds|\n|---|---|---|---|";
         (!self.rows.is_empty()).then(|| format!("{head}\n{}", self.rows.join("\n")))
     }
 }
@@ -84,6 +89,7 @@ mod tests {
     fn a_cell_has_the_median_and_the_range() {
         assert_eq!(Spread::of([33.0, 22.0, 25.0]).cell(), "25 (22–33)");
         assert_eq!(Spread::of([25.1, 24.9, 25.0]).cell(), "25");
+        assert_eq!(Spread::of([25.0]).cell(), "25 (one round)");
     }
 
     #[test]

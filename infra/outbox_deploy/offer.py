@@ -38,7 +38,7 @@ def ask(plan: Plan) -> str:
         print(f"  {name:<10}{SETUPS[name].about}.")
         for line in (speed(plan, model), cost, *limits(model), *price.of_database(plan, model)):
             print(f"{'':12}{line}.")
-    print(f"  Latencies and rates come from {MEASURED_IN}, so AWS may be slower.")
+    print(f"  Latencies and rates come from {MEASURED_IN}, not from AWS.")
     print("  The plan adds any VPC endpoints and secrets. You can switch later with --setup.")
     print(f"\nRecommended: {recommended}, because {reason}.")
     return terminal.choose("Which setup?", names, recommended)
@@ -76,7 +76,7 @@ def describe(plan: Plan, asked_for: str | None) -> None:
     check_purge_memory(plan, model.purge_mb)
     title = name or (f"{asked_for}, with your changes" if asked_for else "none named (see --setup)")
     plan.facts.append(("Setup", f"{title}. {speed(plan, model)}"))
-    plan.facts.append(("Measured", f"in {MEASURED_IN}, so AWS may be slower"))
+    plan.facts.append(("Figures", f"from {MEASURED_IN}, not from AWS"))
     if plan.changes(*TIMING, "DatabaseHost"):
         plan.notes += price.of_database(plan, model)
     if asked_for and plan.changes(*TIMING, "MemorySize"):

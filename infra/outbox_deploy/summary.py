@@ -8,7 +8,7 @@ from .template import migration_parameters
 from .terminal import section
 
 # An update shows only these facts. Its changes are in its steps.
-FACTS_OF_UPDATE = ("Outbox", "Database", "Blue/green", "Setup", "Measured")
+FACTS_OF_UPDATE = ("Outbox", "Database", "Blue/green", "Setup", "Figures")
 
 
 def show_obstacles(plan: Plan) -> None:

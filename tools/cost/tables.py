@@ -35,7 +35,7 @@ def for_readme() -> str:
         f"If your VPC has no NAT, add ${endpoints:,.0f} for two endpoints.\n"
         f"In {MEASURED_IN}, a message reaches SQS about {fast.latency()} after its enqueue, and the smallest function sends about"
         f" {fast.capacity:,.0f} small messages a second.\n"
-        "Nothing has been measured on AWS, where both figures may be worse.\n"
+        "Nothing has been measured on AWS, where both figures may differ severalfold.\n"
     )
 
 

@@ -68,10 +68,11 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
 fn about(n_messages: u64) -> String {
     format!(
         "Each system sends a backlog of {} messages, for at most {} s. It makes up to \
-         {REQUESTS_AT_ONCE} requests at once, which allows at most {} messages a second. The last \
-         three columns are the microseconds of CPU for a message.",
+         {REQUESTS_AT_ONCE} requests at once, and each takes {} ms, which allows at most {} \
+         messages a second. The last three columns are the microseconds of CPU for a message.",
         count(n_messages as f64),
         LIMIT.as_secs(),
+        LIKE_SQS.as_millis(),
         count(f64::from(REQUESTS_AT_ONCE * MESSAGES_PER_REQUEST) / LIKE_SQS.as_secs_f64()),
     )
 }

@@ -34,8 +34,9 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
     let mut results = Results::new("What sending a message costs", &["groups"]);
     results.table.head.extend(FIGURES.map(|(_, column)| column.to_owned()));
     results.table.about = format!(
-        "The relay clears a backlog of {} messages. These are its counts for each message. Buffers \
-         are the pages that Postgres accesses, and disk is what the sent message takes until it is purged.",
+        "The relay clears a backlog of {} messages. These are its counts for each message, without \
+         the enqueue. Buffers are the pages that Postgres accesses. Disk is all that the message \
+         takes afterwards, before any vacuum.",
         count(n as f64),
     );
     for groups in [Groups::None, Groups::THOUSAND] {

@@ -80,8 +80,8 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
 
     let head = ["message", "hand-written `INSERT`, µs", "`outbox.enqueue`, times that"];
     let mut results = Results::new("What enqueue costs a producer", &head);
-    "The CPU time that a message adds to a transaction. The two larger ones have a group, a header \
-     and a trace context, which the hand-written outbox doesn't store."
+    "The CPU time that a message adds to a transaction. Messages over 300 bytes also have a group, \
+     a header and a trace context, which the hand-written outbox doesn't store."
         .clone_into(&mut results.table.about);
     for (index, Message { figure, payload, .. }) in messages.iter().enumerate() {
         let over_textbook = |round: &Round| round.enqueue[index] / round.textbook[index];

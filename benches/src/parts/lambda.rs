@@ -79,7 +79,7 @@ async fn measure(bench: &Bench, tls: &Tls) -> anyhow::Result<Columns> {
     }
     let lingering = stacks.iter().zip(0..).map(|(stack, n)| scenarios::linger(stack, STAGGER * n));
     let lingered = try_join_all(lingering).await?;
-    let has_late_producers = lingered.iter().any(|it| it.has_late_producers);
+    let mut has_late_producers = lingered.iter().any(|it| it.has_late_producers);
     for ((column, lingered), frozen) in columns.iter_mut().zip(lingered).zip(frozen) {
         column.extend(lingered.figures);
         column.extend(frozen.thaw().await?);
@@ -88,7 +88,9 @@ async fn measure(bench: &Bench, tls: &Tls) -> anyhow::Result<Columns> {
         let n = (u64::from(stack.memory_mb) * 80).min(50_000);
         column.extend(scenarios::backlog(stack, bench.size(n, n / 10)).await?);
         if stack.checkout.is_none() {
-            column.extend(scenarios::requests(stack, bench.size(4, 1)).await?);
+            let requests = scenarios::requests(stack, bench.size(4, 1)).await?;
+            column.extend(requests.figures);
+            has_late_producers |= requests.has_late_producers;
         }
     }
     Ok(Columns { columns, has_late_producers })

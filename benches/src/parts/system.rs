@@ -131,9 +131,11 @@ impl<'a> Setup<'a> {
         }
     }
 
-    /// Deletes the messages that the relay has sent. A peer purges by itself.
+    /// Deletes the messages that the relay has sent.
     pub(super) async fn purge(&self) -> anyhow::Result<()> {
-        let Sender::Relay(programs, _) = &self.sender else { return Ok(()) };
+        let Sender::Relay(programs, _) = &self.sender else {
+            anyhow::bail!("a peer purges by itself")
+        };
         programs.must(&["purge"]).await
     }
 

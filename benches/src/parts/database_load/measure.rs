@@ -23,11 +23,11 @@ const LIGHT_SECONDS: u64 = 30;
 
 const USUAL_SECONDS: u64 = 6;
 
-/// A sender works more just after its start.
-const START_TIME: Duration = Duration::from_secs(2);
+/// These don't count, because a sender connects and prepares its statements after its start.
+const WARM_UP_SECONDS: u64 = 2;
 
-/// Messages a second, for one second before the measured traffic.
-const WARM_UP_RATE: u64 = 50;
+/// Messages a second. It is enough to make the relay claim and mark at the same time.
+const WARM_UP_RATE: u64 = 100;
 
 /// One system with one kind of groups.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -94,7 +94,7 @@ async fn idle<'a>(bench: &Bench, senders: &[Sender<'a>]) -> anyhow::Result<Vec<S
         setup.start().await?;
         setups.push(setup);
     }
-    tokio::time::sleep(START_TIME).await;
+    tokio::time::sleep(Duration::from_secs(WARM_UP_SECONDS)).await;
 
     let seconds = bench.size(IDLE_SECONDS, 1);
     let wait = async || {
@@ -121,7 +121,7 @@ async fn live<'a>(bench: &Bench, sender: Sender<'a>, rate: u64) -> anyhow::Resul
     let url = format!("{}?application_name={}", bench.cluster.url(&setup.database), cpu::PRODUCER);
     let producers = Producers::connect(&url, WARM_UP_RATE, sender.groups).await?.irregular();
     // Messages that are still unsent would be taken for those of the measurement.
-    producers.run(Instant::now(), 1, &setup.endpoint).await?.require_all()?;
+    producers.run(Instant::now(), WARM_UP_SECONDS, &setup.endpoint).await?.require_all()?;
 
     let producers = producers.at_rate(rate);
     let traffic = async {

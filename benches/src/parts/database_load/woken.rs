@@ -47,7 +47,10 @@ pub(super) async fn measure(bench: &Bench, results: &mut Results) -> anyhow::Res
             results.figure(&format!("load_woken_{connection}_over_baseline"), now / then);
         }
     }
-    results.note(format!("A woken run with one message takes {}.", phrases.join(", and ")));
+    results.note(format!(
+        "For a woken run with one message, that CPU time is {}.",
+        phrases.join(", and ")
+    ));
     Ok(())
 }
 

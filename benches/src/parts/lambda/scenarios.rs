@@ -86,6 +86,7 @@ impl<'a> Frozen<'a> {
     }
 }
 
+/// The figures of a scenario with live traffic.
 pub(super) struct Lingered {
     pub(super) figures: Figures,
     pub(super) has_late_producers: bool,
@@ -119,15 +120,17 @@ pub(super) async fn linger(stack: &Stack<'_>, delay: Duration) -> anyhow::Result
 }
 
 /// The requests a second of a lingering run, which SQS bills.
-pub(super) async fn requests(stack: &Stack<'_>, seconds: u64) -> anyhow::Result<Figures> {
+pub(super) async fn requests(stack: &Stack<'_>, seconds: u64) -> anyhow::Result<Lingered> {
     beside_a_run(stack, Duration::ZERO, async {
         stack.traffic(20, 1).await?; // A warm-up.
-        let mut figures = Figures::new();
+        let (mut figures, mut has_late_producers) = (Figures::new(), false);
         for rate in [20, 100, 500] {
-            let n_requests = stack.traffic(rate, seconds).await?.n_requests;
-            figures.push((format!("linger_requests_{rate}"), n_requests as f64 / seconds as f64));
+            let deliveries = stack.traffic(rate, seconds).await?;
+            let per_second = deliveries.n_requests as f64 / seconds as f64;
+            figures.push((format!("linger_requests_{rate}"), per_second));
+            has_late_producers |= deliveries.has_late_producers();
         }
-        Ok(figures)
+        Ok(Lingered { figures, has_late_producers })
     })
     .await
 }
