@@ -27,6 +27,9 @@ LARGEST_MB_LIMITED_BY_ITS_CPU = 256
 MEASURED_IN = f"a model of Lambda on a {'slow ' if PRICES['is_measured_on_slow_machine'] else ''}test machine"
 
 MESSAGES_OF_A_REQUEST = 10
+DEFAULT_CONCURRENCY = 64
+# How long SQS takes to answer in the benchmark.
+SECONDS_OF_A_REQUEST = 0.02
 # A run stops sending this long before its timeout.
 MARGIN_SECONDS = 3
 # Only the destinations with the oldest messages get a metric.
@@ -56,10 +59,11 @@ def measured(label: str, mb: int) -> float:
     return interpolate({float(size): value for size, value in PRICES["measured"][label].items()}, mb)
 
 
-def backlog_rate(mb: int) -> float:
-    """A larger function gets more CPU, of which the relay's one thread can use at most one."""
+def backlog_rate(mb: int, concurrency: int) -> float:
+    """A larger function gets more CPU, of which the relay's one thread can use at most one. Its parallel requests are a limit too."""
     base = min(mb, LARGEST_MB_LIMITED_BY_ITS_CPU)
-    return measured("Backlog: messages a second", base) * min(mb, MB_OF_A_CPU) / base
+    by_cpu = measured("Backlog: messages a second", base) * min(mb, MB_OF_A_CPU) / base
+    return min(by_cpu, concurrency * MESSAGES_OF_A_REQUEST / SECONDS_OF_A_REQUEST)
 
 
 def interval(schedule: str) -> int | None:
@@ -80,7 +84,7 @@ class StackModel:
         self.linger_seconds = self.setting("OUTBOX_LINGER_SECONDS")
         self.interval = interval(values["Schedule"]) or 60
         self.purge_interval = 24 * HOUR if self.holds("PurgesDaily") else interval(values["PurgeSchedule"]) or HOUR
-        self.backlog_rate = backlog_rate(self.mb)
+        self.backlog_rate = backlog_rate(self.mb, int(values["Concurrency"] or DEFAULT_CONCURRENCY))
 
     def holds(self, condition: str) -> bool:
         return evaluate({"Condition": condition}, self.values)

@@ -143,12 +143,16 @@ class Model(unittest.TestCase):
             self.assertLessEqual(archiving.month(0), StackModel(setup.parameters).month(0) + 0.1)
 
     def test_the_rate_follows_the_functions_own_cpu_up_to_a_whole_one(self) -> None:
-        rates = {mb: StackModel({"MemorySize": str(mb)}).backlog_rate for mb in (128, 256, 512, 1769, 4096)}
+        rates = {mb: StackModel({"MemorySize": str(mb), "Concurrency": "256"}).backlog_rate for mb in (128, 256, 512, 1769, 4096)}
         measured = PRICES["measured"]["Backlog: messages a second"]
         self.assertEqual((rates[128], rates[256]), (measured["128"], measured["256"]))
         self.assertAlmostEqual(rates[512], 2 * rates[256])
         self.assertAlmostEqual(rates[1769], rates[256] * 1769 / 256)
         self.assertEqual(rates[4096], rates[1769])
+
+    def test_the_rate_is_at_most_what_the_parallel_requests_carry(self) -> None:
+        self.assertEqual(StackModel({"MemorySize": "1769", "Concurrency": "2"}).backlog_rate, 1_000)
+        self.assertLessEqual(StackModel({"MemorySize": "1769"}).backlog_rate, 32_000)
 
     def test_a_rate_at_or_beyond_the_capacity_has_no_price(self) -> None:
         small, large, rare = map(StackModel, ({}, {"MemorySize": "1024"}, {"Schedule": "rate(5 minutes)"}))
