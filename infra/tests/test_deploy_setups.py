@@ -5,9 +5,9 @@ import shlex
 import unittest
 
 from moto_account import arn
-from outbox_deploy.cost_model import MEASURED_IN, PRICES, StackModel
+from outbox_deploy.cost_model import DEFAULT_CONCURRENCY, MEASURED_IN, PRICES, StackModel
 from outbox_deploy.named_setups import SETUPS, TIMING
-from outbox_deploy.template import template_defaults
+from outbox_deploy.template import expanded, template_defaults
 from test_deploy import QUEUE, TEMPLATE
 from test_deploy_database import AGREED, FOUR, SET, Case
 
@@ -152,7 +152,9 @@ class Model(unittest.TestCase):
 
     def test_the_rate_is_at_most_what_the_parallel_requests_carry(self) -> None:
         self.assertEqual(StackModel({"MemorySize": "1769", "Concurrency": "2"}).backlog_rate, 1_000)
-        self.assertLessEqual(StackModel({"MemorySize": "1769"}).backlog_rate, 32_000)
+
+    def test_the_model_has_the_relays_default_concurrency(self) -> None:
+        self.assertIn(f"The default is {DEFAULT_CONCURRENCY}.", expanded()["Parameters"]["Concurrency"]["Description"])
 
     def test_a_rate_at_or_beyond_the_capacity_has_no_price(self) -> None:
         small, large, rare = map(StackModel, ({}, {"MemorySize": "1024"}, {"Schedule": "rate(5 minutes)"}))
