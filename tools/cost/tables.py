@@ -33,9 +33,10 @@ def for_readme() -> str:
         f"With `fast`, the stack costs about ${fast.month(0):,.0f} a month when idle, and ${fast.month(USUAL_RATE):,.0f} at"
         f" {USUAL_RATE} messages a second, with its alarms.\n"
         f"If your VPC has no NAT, add ${endpoints:,.0f} for two endpoints.\n"
-        f"In {MEASURED_IN}, a message reaches SQS about {fast.latency()} after its enqueue, and the smallest function sends about"
-        f" {fast.capacity:,.0f} small messages a second.\n"
+        f"In {MEASURED_IN}, a message reaches SQS about {fast.latency()} after its enqueue under light traffic.\n"
+        f"The smallest function clears a backlog at about {fast.capacity:,.0f} small messages a second.\n"
         "Nothing has been measured on AWS, where both figures may differ severalfold.\n"
+        "There, [a late timer](docs/deploying/deploy.md#which-setup) can also delay messages by up to a minute.\n"
     )
 
 
