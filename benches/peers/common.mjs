@@ -63,8 +63,8 @@ function flush() {
 }
 
 /** Reports that the schema is installed, and calls `work` when the benchmark says start. */
-export function whenStarted(name, settings, work) {
+export function whenStarted(name, work) {
   const { version } = JSON.parse(readFileSync(new URL(`node_modules/${name}/package.json`, import.meta.url)));
-  console.log(JSON.stringify({ name: `${name} ${version}`, settings }));
+  console.log(JSON.stringify({ name: `${name} ${version}` }));
   process.stdin.once("data", work).on("end", () => process.exit(0));
 }

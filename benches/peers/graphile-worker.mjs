@@ -2,7 +2,7 @@
 // Settings: its page on performance, worker.graphile.org/docs/performance.
 import pg from "pg";
 import { Logger, makeWorkerUtils, run } from "graphile-worker";
-import { databaseUrl, send, whenStarted, workload } from "./common.mjs";
+import { databaseUrl, send, whenStarted } from "./common.mjs";
 
 const logger = new Logger(() => () => {});
 const utils = await makeWorkerUtils({ connectionString: databaseUrl, logger });
@@ -29,7 +29,6 @@ const worker = {
   completeJobBatchDelay: 0,
   failJobBatchDelay: 0,
 };
-const groups = workload === "groups" ? ", a named queue for each group" : "";
-whenStarted("graphile-worker", `concurrentJobs ${concurrentJobs}, localQueue ${size}, completeJobBatchDelay 0${groups}`, () =>
+whenStarted("graphile-worker", () =>
   run({ logger, preset: { worker }, taskList: { send: ({ body, group }, { job }) => send({ id: job.id, body, group }) } }),
 );

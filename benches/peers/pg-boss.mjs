@@ -40,8 +40,7 @@ await client.query(`
   END $$`);
 await client.end();
 
-const settings = ["batchSize 500", "four workers", "no pause after a batch", hasGroups && "key_strict_fifo for groups"];
-whenStarted("pg-boss", settings.filter(Boolean).join(", "), async () => {
+whenStarted("pg-boss", async () => {
   for (let worker = 0; worker < 4; worker++) {
     const options = { batchSize: 500, burstWhenBatchFull: true, pollingIntervalSeconds: 0.5 };
     const id = await boss.work("send", options, async (jobs) => {

@@ -141,7 +141,6 @@ pub(crate) fn report_missing() -> Vec<String> {
 pub(crate) struct About {
     /// With its version.
     pub(crate) name: String,
-    pub(crate) settings: String,
 }
 
 /// A peer's program. It is killed when dropped.

@@ -96,7 +96,7 @@ impl<'a> Setup<'a> {
         let programs = Programs::new(url, &endpoint, &queue)
             .of_checkout(checkout)
             .with("OUTBOX_RETENTION_HOURS", "0");
-        let about = About { name, settings: "default settings".to_owned() };
+        let about = About { name };
         let sender = Sender::Relay(programs, None);
         Ok(Self { cluster, database, about, client, endpoint, sender, _pooler: pooler })
     }

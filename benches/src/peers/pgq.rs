@@ -30,10 +30,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     client
         .execute("SELECT pgq.set_queue_config('bench', 'rotation_period', $1)", &[&period])
         .await?;
-    let about = About {
-        name: format!("PgQ {}", std::fs::read_to_string(VERSION_FILE)?.trim()),
-        settings: format!("a tick every {} ms, one consumer in Rust", TICK.as_millis()),
-    };
+    let about = About { name: format!("PgQ {}", std::fs::read_to_string(VERSION_FILE)?.trim()) };
     println!("{}", serde_json::to_string(&about)?);
     std::io::stdin().read_line(&mut String::new())?;
     tokio::try_join!(tick(&args), rotate(&args), consume(&client, &args.queue))?;

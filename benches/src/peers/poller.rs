@@ -15,10 +15,7 @@ const INTERVAL: Duration = Duration::from_millis(25);
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let (client, sqs) = (connect(&args.database).await?, wire::client(&args.queue));
     client.batch_execute(include_str!("poller/schema.sql")).await?;
-    let about = About {
-        name: format!("Textbook poller, every {} ms", INTERVAL.as_millis()),
-        settings: "prepared statements".to_owned(),
-    };
+    let about = About { name: format!("Textbook poller, every {} ms", INTERVAL.as_millis()) };
     println!("{}", serde_json::to_string(&about)?);
     std::io::stdin().read_line(&mut String::new())?;
 

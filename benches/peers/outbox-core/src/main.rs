@@ -133,8 +133,7 @@ async fn main() -> anyhow::Result<()> {
     (settings.retention_days, settings.gc_interval_secs) = (0, purge_seconds);
     let settings = Arc::new(settings);
 
-    let about = format!("batch {batch}, {n_workers} workers whose events share requests");
-    println!("{}", json!({ "name": "outbox-core 0.6", "settings": about }));
+    println!("{}", json!({ "name": "outbox-core 0.6" }));
     std::io::stdin().read_line(&mut String::new())?;
 
     // With one storage the workers share a listener, so that a notification wakes one of them and
