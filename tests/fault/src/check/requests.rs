@@ -3,7 +3,7 @@
 //!
 //! No message of a campaign is large. So a request with fewer entries than its target takes has
 //! room for the next claimed message of each of its groups. The journal shows whether there was
-//! one.
+//! one. Only the messages of a failed request that the relay has split go alone.
 
 use std::collections::{HashMap, HashSet};
 
@@ -51,12 +51,32 @@ pub(super) fn check(
                     && change.at <= request.at
                     && last_of_claims.contains(&(&*change.claim_token, &*change.message_id))
             });
-            if request.message_ids.len() < full && !had_no_follower {
+            let is_split = members.iter().any(|member| is_part_of_split(request, member));
+            if request.message_ids.len() < full && !had_no_follower && !is_split {
                 findings.underfilled += 1;
                 findings.example("underfilled", example());
             }
         }
     }
+}
+
+/// Whether the request has only this message, which its sender has already sent together with
+/// others in the same claim.
+fn is_part_of_split(request: &Request, trace: &Traces<'_>) -> bool {
+    let is_claimed_since = |earlier: &Request| {
+        trace.changes.iter().any(|change| {
+            change.kind == ChangeKind::Claimed
+                && change.who == request.sender
+                && (earlier.at..request.at).contains(&change.at)
+        })
+    };
+    request.message_ids.len() == 1
+        && trace.requests.iter().any(|earlier| {
+            earlier.sender == request.sender
+                && earlier.at < request.at
+                && earlier.message_ids.len() > 1
+                && !is_claimed_since(earlier)
+        })
 }
 
 /// The messages of a request that have a group, by group and in the request's order.

@@ -140,6 +140,25 @@ fn two_messages_of_a_batched_group_must_share_a_request_if_claimed_together() {
 }
 
 #[test]
+fn the_messages_of_a_failed_request_may_go_alone_but_only_in_the_same_claim() {
+    let n_underfilled = |first: &[&str], is_claimed_again: bool| {
+        let mut history = valid_history();
+        standard(orders(&mut history));
+        send(&mut history, &[(first, first), (&["a"], &[]), (&["b"], &[])]);
+        history.requests[0].at = 260;
+        if is_claimed_again {
+            let claimed = |id| change(id, 270, ChangeKind::Claimed, "relay_1");
+            history.journal.insert(3, claimed("b"));
+            history.journal.insert(1, claimed("a"));
+        }
+        check(&history).unwrap().underfilled
+    };
+    assert_eq!(n_underfilled(&["a", "b"], false), 0);
+    assert_eq!(n_underfilled(&["a", "b"], true), 1);
+    assert_eq!(n_underfilled(&["a"], false), 2);
+}
+
+#[test]
 fn a_request_with_ten_entries_counts_as_full_unless_the_target_is_a_bus() {
     let ids = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k"];
     let judge = |n_first: usize, is_bus: bool| {
