@@ -2,7 +2,7 @@
 
 import unittest
 
-from origin import PAGES, Section, flush_time, origins, rewritten
+from origin import PAGES, Section, flush_time, origins, rewritten, sections
 
 TABLE = """## Load
 |system|rate|
@@ -16,6 +16,11 @@ class Origin(unittest.TestCase):
     def test_the_written_origins_are_current(self) -> None:
         for page in PAGES:
             self.assertEqual(page.read_text(), rewritten(page.read_text()), f"{page.name} is stale: run benches/origin.py")
+
+    def test_no_measured_section_is_empty_or_has_a_damaged_marker(self) -> None:
+        for page in PAGES:
+            text = page.read_text()
+            self.assertEqual(len(sections(text)), text.count("Written by make bench"), f"{page} lacks a table or a marker")
 
     def test_a_hand_edit_anywhere_in_a_measured_section_is_refused(self) -> None:
         for place in ("## Load on the database", "|Relay ", "<!-- Commit", "<!-- Checksum", "<!-- End of what make bench"):

@@ -67,6 +67,8 @@ def update(page: pathlib.Path, written: str) -> None:
 
 
 def main():
+    if sys.argv[1:] not in ([], ["--check"]):
+        sys.exit("usage: tools/cost/cost.py [--check]")
     check_template()
     update(DEPLOY_PRICES, json.dumps(PRICE | measured(), indent=2) + "\n")
     # Only now, because the model reads that file when it is imported.
