@@ -35,8 +35,8 @@ def for_readme() -> str:
         f"If your VPC has no NAT, add ${endpoints:,.0f} for two endpoints.\n"
         f"In {MEASURED_IN}, a message reaches SQS about {fast.latency()} after its enqueue under light traffic.\n"
         f"The smallest function clears a backlog at about {fast.capacity:,.0f} small messages a second.\n"
-        "Nothing has been measured on AWS, where both figures may differ severalfold.\n"
-        "There, [a late timer](docs/deploying/deploy.md#which-setup) can also delay messages by up to a minute.\n"
+        "Neither figure is from AWS, and both may be several times worse there.\n"
+        "On AWS, [a late timer](docs/deploying/deploy.md#which-setup) can also delay messages by up to a minute.\n"
     )
 
 
