@@ -11,7 +11,7 @@ from test_deploy_database import AGREED, SET
 from test_deploy_team import AGAIN, ASKED, INVOICES, KEEP, Team
 
 PAGES = INFRA.parent / "docs/deploying"
-RELEASES = {"1773b0c": "0.6.0", "c9ab96c4": "0.7.0", "51b70642": "0.8.0", "ad8e2a8a": "0.9.0"}
+RELEASES = {"1773b0c": "0.6.0", "c9ab96c4": "0.7.0", "51b70642": "0.8.0", "ad8e2a8a": "0.9.0", "5717ea8d": "0.10.0"}
 LAST_RELEASE = list(RELEASES)[-1]
 CHOSEN = f"--setup fast {SET} PurgeMemorySize=128 ArchiveLocation=s3://archive RetentionHours=48 Concurrency=16 PurgeAlarmHours=12"
 
