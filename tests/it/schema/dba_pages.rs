@@ -59,4 +59,5 @@ async fn an_operator_changes_sent_as_and_first_due_at_without_an_audit_row() {
     )
     .await;
     assert_eq!(db.value::<i64>("SELECT count(sent_as) FROM outbox.message").await, 1);
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.audit").await, 0);
 }
