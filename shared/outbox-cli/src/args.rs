@@ -232,9 +232,9 @@ pub(crate) enum Verb {
     Pause(PauseArgs),
     /// End a pause, close a circuit breaker or unblock a group
     ///
-    /// It ends a pause whoever made it, and then says whose it was. `outbox status` shows that
-    /// beforehand. Ending the pause of all destinations does not end pauses of single ones, or the
-    /// other way round. Exits 1 if there was nothing to resume.
+    /// Without --mine, it ends a pause whoever made it, and then says whose it was. `outbox status`
+    /// shows that beforehand. Ending the pause of all destinations does not end pauses of single
+    /// ones, or the other way round. Exits 1 if there was nothing to resume.
     Resume(ResumeArgs),
     /// Send each group of a destination in the order of its commits
     ///
@@ -374,11 +374,11 @@ pub(crate) struct ResumeArgs {
     ///
     /// This also ends a pause that was made for one source alone. So it first lists who made each
     /// pause and why, and asks for confirmation.
-    #[arg(long, conflicts_with = "message_group")]
+    #[arg(long, conflicts_with_all = ["message_group", "mine"])]
     pub(crate) all_sources: bool,
     /// With --all-sources, only list the pauses that would end; needs no --reason
     // clap ignores `requires` if the required option conflicts with one that is given.
-    #[arg(long, requires = "all_sources", conflicts_with = "message_group")]
+    #[arg(long, requires = "all_sources", conflicts_with_all = ["message_group", "mine"])]
     pub(crate) dry_run: bool,
     /// With --all-sources, don't ask for confirmation
     #[arg(long)]

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::advice::resume;
 use crate::failure::VerbError;
+use crate::json::is_default;
 
 /// Which destination to pause, and why.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +37,13 @@ pub struct Resume {
     #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
     pub message_group: Option<String>,
+    /// End a pause only if you made it, with the same --reason
+    ///
+    /// Any other pause stays: the command names its owner, and exits 1. Without a pause, it closes
+    /// the circuit breaker. You are known by your user, your host and --operator.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[cfg_attr(feature = "args", arg(long, conflicts_with = "message_group"))]
+    pub mine: bool,
     /// Reason to record in outbox.audit
     #[serde(default)]
     #[cfg_attr(
@@ -69,9 +77,10 @@ pub struct Paused {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Resumed {
-    /// False if it was neither paused nor held, and its breaker was closed.
+    /// False if there was nothing to resume, or if `mine` has left a pause alone.
     pub resumed: bool,
-    /// The pause that has ended. An older admin function leaves it out.
+    /// The pause that has ended, or that `mine` has left alone. An older admin function leaves it
+    /// out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause: Option<ActivePause>,
     /// A warning, for example that another pause still applies.
@@ -109,6 +118,9 @@ impl Resume {
     pub fn check(&self) -> Result<(), VerbError> {
         check("resume", self.destination.as_deref(), &self.reason)?;
         let problem = match (&self.message_group, name(self.destination.as_deref())) {
+            (Some(_), _) if self.mine => {
+                "`mine` only applies to a pause, not to a message group".to_owned()
+            }
             (Some(group), ALL_DESTINATIONS) => format!(
                 "the message group {group:?} needs its destination too, for example \"orders\""
             ),
@@ -127,14 +139,22 @@ impl Resume {
         let reason = self.reason.as_str();
         store.check_source().await?;
         // The resume clears who paused it and why, so they are read first.
-        let pauses = pauses(store).await;
+        let before = pauses(store).await;
         let resumed = match &self.message_group {
             Some(group) => store.resume_group(destination, group, actor, reason).await?,
+            None if self.mine => store.resume_own(destination, actor, reason).await?,
             None => store.resume(destination, actor, reason).await?,
         };
-        let ends_pause = resumed && self.message_group.is_none();
-        let pause = pause_of(destination, &pauses).filter(|_| ends_pause);
-        Ok(Resumed { resumed, pause, note: self.still_paused(&pauses) })
+        let pause = if resumed {
+            pause_of(destination, &before).filter(|_| self.message_group.is_none())
+        } else if self.mine {
+            // Somebody may have paused since the first read. If this read fails, the reply must
+            // not say that there was nothing to resume.
+            pause_of(destination, &store.with_guards().destination_states().await?.pauses)
+        } else {
+            None
+        };
+        Ok(Resumed { resumed, pause, note: self.still_paused(&before) })
     }
 
     /// Lists the other pauses that still hold these messages back. Each needs a resume of its own.
@@ -208,6 +228,7 @@ mod tests {
             Resume {
                 destination: destination.map(str::to_owned),
                 message_group: Some(group.to_owned()),
+                mine: false,
                 reason: reason.to_owned(),
             }
             .check()

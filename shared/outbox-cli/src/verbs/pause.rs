@@ -14,6 +14,7 @@ use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Summary, in_sources};
 use crate::args;
 use crate::backend::Backend;
+use crate::context::actor;
 use crate::exit::Exit;
 use crate::output::{Output, plain};
 
@@ -96,12 +97,20 @@ pub(crate) async fn resume(
     let backend = Backend::open(via).await?;
     let mut reply: Resumed =
         backend.send_as(Request::Resume(resume.clone()), who, &ProgressBar::hidden()).await?;
-    if reply.resumed && reply.pause.is_none() && resume.message_group.is_none() {
+    if reply.resumed && reply.pause.is_none() && resume.message_group.is_none() && !resume.mine {
         let destination = resume.destination.as_deref().unwrap_or(ALL_DESTINATIONS);
         reply.pause = older_function::ended_pause(&backend, destination).await;
     }
     let text = match &reply.pause {
-        Some(ended) => format!("resumed {what}\nthis ended the pause {}", whose(ended)),
+        Some(ended) if reply.resumed => {
+            format!("resumed {what}\nthis ended the pause {}", whose(ended))
+        }
+        Some(other) => format!(
+            "{what}: still paused {}\n--mine ends only a pause by {} with the reason \"{}\"",
+            whose(other),
+            plain(&actor(who)),
+            plain(&resume.reason)
+        ),
         None if reply.resumed => format!("resumed {what}"),
         None => format!("{what}: nothing to resume; see {}", Command::new("status")),
     };

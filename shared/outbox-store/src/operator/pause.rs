@@ -33,7 +33,19 @@ impl Store {
         actor: &str,
         reason: &str,
     ) -> Result<bool, Error> {
-        self.guarded(sql!("resume.sql", destination, actor, reason)).await
+        self.guarded(sql!("resume.sql", destination, actor, reason, false)).await
+    }
+
+    /// Like [`Store::resume`], but it changes nothing and returns `false` if the destination has a
+    /// pause of another operator, or with another reason.
+    #[doc(hidden)]
+    pub async fn resume_own(
+        &self,
+        destination: &str,
+        actor: &str,
+        reason: &str,
+    ) -> Result<bool, Error> {
+        self.guarded(sql!("resume.sql", destination, actor, reason, true)).await
     }
 
     /// Resumes a group that dead messages hold (`on_dead: hold`). They stay dead, and can be

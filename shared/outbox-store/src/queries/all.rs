@@ -327,7 +327,7 @@
     Query {
         name: "resume",
         sql: include_str!("../operator/resume.sql"),
-        params: &[Type::TEXT, Type::TEXT, Type::TEXT],
+        params: &[Type::TEXT, Type::TEXT, Type::TEXT, Type::BOOL],
         columns: &["changed"],
     },
     Query {
