@@ -17,6 +17,7 @@ from outbox_client import install_sql, testing
 from . import servers
 from .clients import CLIENTS, Client
 from .queues import Queue
+from .standby import Pair, primary_and_standby
 
 settings.configure(INSTALLED_APPS=["outbox_client.django"], DATABASES={"default": {}})
 django.setup()
@@ -66,6 +67,13 @@ def client(request: pytest.FixtureRequest, producer_url: str, pooled_url: str) -
 def owners_client(request: pytest.FixtureRequest, owner_url: str) -> Iterator[Client]:
     with closing(CLIENTS[request.param](owner_url, False)) as client:
         yield client
+
+
+@pytest.fixture(scope="session")
+def replicated() -> Iterator[Pair]:
+    """Servers with the outbox, and the table of `celery.routing.Sale`."""
+    with primary_and_standby(f"{install_sql()}; CREATE TABLE sale (id serial PRIMARY KEY, number int UNIQUE INITIALLY DEFERRED)") as pair:
+        yield pair
 
 
 @pytest.fixture

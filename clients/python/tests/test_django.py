@@ -20,7 +20,7 @@ from django.test import TransactionTestCase, override_settings
 from django.utils.connection import ConnectionProxy
 from django.utils.translation import gettext_lazy
 
-from outbox_client import SCHEMA_VERSION, Outbox, SetupError, install_sql, upgrade_sql
+from outbox_client import SCHEMA_VERSION, NotInTransaction, Outbox, SetupError, install_sql, upgrade_sql
 
 from . import servers
 from .clients import DjangoClient
@@ -245,3 +245,11 @@ django.setup()
 print("boto3" in sys.modules)
 """
     assert output_of(sys.executable, "-c", script, OUTBOX_WAKE_QUEUE_URL=queue.url) == "True\n"
+
+
+def test_the_refusal_names_using_and_the_database_whose_block_is_open(owner_url: str) -> None:
+    with closing(DjangoClient(owner_url, False)) as first, closing(DjangoClient(owner_url, False)) as second:
+        with pytest.raises(NotInTransaction, match=rf"transaction.atomic\(using='{first.alias}'\) around both"):
+            first.call("enqueue", "orders", "t", {})
+        with second.transaction(), pytest.raises(NotInTransaction, match=rf"is for the database '{first.alias}'.*using='{second.alias}'"):
+            first.call("enqueue", "orders", "t", {})

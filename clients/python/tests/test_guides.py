@@ -85,7 +85,7 @@ def test_the_recipe_for_djangos_tasks_works(project: Project) -> None:
     follow(project, blocks(page("libraries/django-tasks.md")))
     project.run("python worker.py")  # As Lambda imports it, before anything has set Django up
     shutil.copy(EXAMPLES / "testing/django/test_tasks.py", project.folder / "shop")
-    assert "9 passed" in project.run("pytest --ds config.settings shop/test_tasks.py")
+    assert "10 passed" in project.run("pytest --ds config.settings shop/test_tasks.py")
 
 
 def test_the_sqlalchemy_guide_works(project: Project, queue: Queue) -> None:

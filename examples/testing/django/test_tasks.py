@@ -5,12 +5,12 @@ from functools import partial
 
 import pytest
 from asgiref.sync import async_to_sync
-from django.db import transaction
+from django.db import connections, transaction
 from django.tasks import task
 from django.tasks.exceptions import InvalidTask
 from django.test import TestCase, override_settings
 from django.utils import timezone
-from outbox_client import BatchFailed, Message
+from outbox_client import BatchFailed, Message, NotInTransaction
 from outbox_client.django.testing import assert_enqueued, assert_not_enqueued, enqueued
 from outbox_client.testing import sqs_record
 
@@ -107,3 +107,16 @@ def test_an_unlisted_task_is_neither_enqueued_nor_run() -> None:
     with pytest.raises(BatchFailed):
         handler({"Records": [record]}, None)
     assert customers() == []
+
+
+@commits
+def test_a_task_is_refused_in_another_databases_block() -> None:
+    connections.settings["orders"] = connections.settings["default"]
+    try:
+        connections["orders"].connect()
+        with transaction.atomic(using="orders"), pytest.raises(NotInTransaction, match="the open atomic block is on 'orders'"):
+            copy_order.enqueue(1, customer="Bob")
+    finally:
+        connections["orders"].close()
+        del connections["orders"], connections.settings["orders"]
+    assert enqueued() == []

@@ -5,7 +5,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from django.conf import settings
-from django.db import transaction
+from django.db import DEFAULT_DB_ALIAS, connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils.connection import ConnectionProxy
 
@@ -21,10 +21,24 @@ _strays_by_block: WeakKeyDictionary[object, set[tuple[str, int]]] = WeakKeyDicti
 
 class Django(SyncAdapter):
     style = "percent"
-    how_to_begin = (
-        "put one transaction.atomic() around both the change and this call. "
-        "For a signal's receiver, it goes around the code that saves and sends the signal. A block around this call alone protects nothing"
-    )
+
+    @property
+    def how_to_begin(self) -> str:  # type: ignore[override]
+        alias = self.connection.alias
+        others = [it.alias for it in connections.all(initialized_only=True) if it.alias != alias and is_in_own_atomic(it)]
+        if others:
+            return (
+                f"this call is for the database {alias!r}, but the open atomic block is on {others[0]!r}. "
+                f"Pass the alias of your change as using= to both atomic and this call, such as using={others[0]!r}. "
+                "Blocks on two databases commit separately"
+            )
+        argument = "" if alias == DEFAULT_DB_ALIAS else f"using={alias!r}"
+        return (
+            f"put one transaction.atomic({argument}) around both the change and this call. "
+            f"If the change is in another database than {alias!r}, pass its alias as using= to both. "
+            "For a signal's receiver, the block goes around the code that saves and sends the signal. "
+            "A block around this call alone protects nothing"
+        )
 
     def has_begun(self) -> bool:
         return bool(self.connection.in_atomic_block)
@@ -77,6 +91,11 @@ class Django(SyncAdapter):
 def is_from_test(block: object) -> bool:
     """Django sets this flag for its own `atomic(durable=True)`, and has no public way to read it."""
     return getattr(block, "_from_testcase", False)
+
+
+def is_in_own_atomic(connection: Any) -> bool:
+    """A TestCase's blocks don't count."""
+    return connection is not None and not all(map(is_from_test, connection.atomic_blocks))
 
 
 ADAPTERS = {BaseDatabaseWrapper: Django, ConnectionProxy: Django}

@@ -16,6 +16,7 @@ from .._scopes import stack_of
 from .._statements import statement
 from .._wake import Waker
 from .base import AsyncAdapter, SyncAdapter, T
+from .sqlalchemy_binds import writer_of
 from .sqlalchemy_events import follow_transactions, wake_after_commit
 from .sqlalchemy_transactions import latest
 
@@ -93,7 +94,7 @@ class SqlAlchemy(SyncAdapter):
 
     def _connect(self) -> None:
         given = self._given
-        self.connection = given if isinstance(given, Connection) else given.connection()
+        self.connection = given if isinstance(given, Connection) else given.connection(bind_arguments={"bind": writer_of(given)})
         if self.connection.dialect.name != "postgresql":
             raise SetupError(f"the outbox needs PostgreSQL, but this database is {self.connection.dialect.name}")
 

@@ -23,7 +23,8 @@ from .._errors import NotInTransaction, is_from_postgres
 from .._scopes import Outcome, current_caller, stack_of
 from .._wake import Waker
 from .base import has_failed
-from .sqlalchemy_transactions import Level, Owner, Transaction, bind_of, kind_of, latest, level_of, top_of
+from .sqlalchemy_binds import bind_of
+from .sqlalchemy_transactions import Level, Owner, Transaction, kind_of, latest, level_of, top_of
 
 _waking: WeakKeyDictionary[object, Level] = WeakKeyDictionary()  # The transaction of each pooled connection that owes a wake
 _wrapped_dialects: WeakSet[Dialect] = WeakSet()
@@ -100,6 +101,7 @@ def _session_connected(session: Session, transaction: SessionTransaction, connec
     inner = session.get_nested_transaction()
     while inner and inner is not transaction and level.parent:
         inner, level = inner.parent, cast(Level, level.parent)
+    level.connections.add(connection)
     if bind in (connection, connection.engine):
         level.connection = ref(connection)
         _hand_to_connection(session, level)
@@ -123,7 +125,7 @@ def _session_commits(session: Session) -> None:
     if (level := top_of(session)) and not level.parent:
         level.check_complete()
         if level.writes:
-            session.connection()
+            session.connection(bind_arguments={"bind": bind_of(session)})
 
 
 def _session_committed(session: Session) -> None:
@@ -188,6 +190,8 @@ def _connection_commits(connection: Connection, *_: object) -> None:
             _end_savepoint(connection, is_kept=True)
         if level:
             level.check_complete()
+            if (session := latest[connection].of_session) and len(session.connections) > 1:
+                session.commits_in_parts = True
         run_pending_writes(connection)
         if level and latest[connection].is_aborted:
             _note_failed_commit(latest[connection])

@@ -40,7 +40,8 @@ class Level(Scope):
         self.writes: list[Callable[[Connection], None]] = []
         # Each sends a Celery task directly, or logs what became of it. They run when the whole transaction has ended.
         self.at_end: dict[object, Callable[[Outcome], None]] = {}
-        self.connection: Callable[[], Connection | None] = lambda: None  # A session connects only for its first statement.
+        self.connections: WeakSet[Connection] = WeakSet()  # A session takes one for each bind, at its first statement there.
+        self.connection: Callable[[], Connection | None] = lambda: None  # Among those, the one to `bind_of(session)`
 
 
 class Transaction(Level):
@@ -50,9 +51,11 @@ class Transaction(Level):
         self.owner = ref(owner)
         self.last_user = self.opener
         self.of_session: Transaction | None = None  # Set if a session has taken this connection.
+        self.bind_of_tasks: Engine | Connection | None = None  # Set once a Celery task joins a session's transaction.
         self.kinds: set[str] = set()  # Of its statements
         self.is_aborted = False  # Postgres has refused its last statement, and would answer COMMIT with a rollback.
         self.is_in_doubt = False  # The connection was lost during its COMMIT.
+        self.commits_in_parts = False  # A session has begun to commit several connections, one after the other.
         self.if_commit_fails: list[Callable[[], None]] = []  # A connection's transaction ends before the real COMMIT.
         self.follows_commit: bool = not is_explicit and before is not None and before.state == "kept" and before.has_changes()
         self.ids_after_commit: set[tuple[str, int]] = set()  # For the test helpers: each message's schema and id
@@ -113,10 +116,3 @@ def level_of(owner: Owner) -> Level:
 def connection_of(owner: Owner) -> Connection | None:
     """None for a session that has not connected in its innermost transaction or savepoint."""
     return owner if isinstance(owner, Connection) else level_of(owner).connection()
-
-
-def bind_of(owner: Owner) -> Engine | Connection | None:
-    try:
-        return owner if isinstance(owner, Connection) else owner.get_bind()
-    except Exception:  # It has a bind for each table or shard, so its `get_bind` needs a model, and may fail in any way.
-        return None

@@ -6,6 +6,7 @@ from typing import Any, cast
 from sqlalchemy import ClauseElement, Connection, Engine, event
 from sqlalchemy.orm import Session, SessionTransaction
 
+from .._adapters.sqlalchemy_binds import ANY_WRITE
 from .._adapters.sqlalchemy_transactions import kind_of
 from .._errors import NotCommitted, NotInTransaction, OutboxError, SetupError
 from .database import CAUGHT_INSIDE
@@ -45,6 +46,8 @@ class HandlerSession(Session):
     def get_bind(self, *args: Any, **kwargs: Any) -> Engine | Connection:
         if self._inbox_has_left:
             raise NotInTransaction(HAS_RETURNED)
+        if self._inbox_connection is not None and kwargs.get("clause") is ANY_WRITE:
+            return self._inbox_connection
         bind = super().get_bind(*args, **kwargs)
         if self._inbox_connection is None:
             return bind

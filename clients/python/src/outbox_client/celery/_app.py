@@ -92,7 +92,7 @@ def _send_task(app: Celery, earlier_wrapper: Any, /, *args: Any, **options: Any)
     if is_mock or is_chosen is False or is_sent_by_worker():
         return send(*args, **options)
 
-    origin = Origin(name, setup.warned_lines, is_strict=setup.is_strict)
+    origin = Origin(name, setup.warned_lines, is_strict=setup.is_strict, is_in_tasks_in=bool(choice and choice.is_open))
     if is_chosen is None:
         if setup.database.has_transaction():
             origin.warn_of_unknown_name()

@@ -14,7 +14,7 @@ from django.utils.connection import ConnectionProxy
 
 from .._adapters import sync_adapter_for
 from .._adapters.base import has_failed
-from .._adapters.django import is_from_test
+from .._adapters.django import is_in_own_atomic
 from .._adapters.driver import Driver
 from .._outbox import Outbox
 from .._scopes import Outcome
@@ -37,20 +37,20 @@ class DjangoDatabase:
             raise CannotJoin(f"use_django names the database {self._alias!r}, which is not in DATABASES")
         if (own := connections[self._alias]).in_atomic_block:
             for other in connections.all(initialized_only=True):
-                if other is not own and _is_in_own_atomic(other):
+                if other is not own and is_in_own_atomic(other):
                     at_end(other, lambda outcome: None if outcome == "committed" else origin.note_end("other rollback"))
             return self.given(own)
         for connection in connections.all(initialized_only=True):
-            if _is_in_own_atomic(connection) and not _is_in_commit_hook():
+            if is_in_own_atomic(connection) and not _is_in_commit_hook():
                 raise CannotJoin(f"the open transaction is on the database {connection.alias!r}, but use_django names {self._alias!r}")
             if not connection.in_atomic_block and not _has_autocommit(connection):
                 raise CannotJoin(f"the database {connection.alias!r} has autocommit off, so the call needs transaction.atomic() around it")
-        if any(_is_in_own_atomic(reference()) for reference in _inherited.get({}).values()) and not _is_in_commit_hook():
+        if any(is_in_own_atomic(reference()) for reference in _inherited.get({}).values()) and not _is_in_commit_hook():
             raise CannotJoin("async code can't join an atomic block, so if the open one is yours, use: await sync_to_async(task.delay)()")
         return None
 
     def has_transaction(self) -> bool:
-        return self._alias in connections and _is_in_own_atomic(connections[self._alias])
+        return self._alias in connections and is_in_own_atomic(connections[self._alias])
 
     def given(self, connection: Any) -> Join:
         adapter = sync_adapter_for(connection)
@@ -87,11 +87,6 @@ def _report(origin: Origin, outcome: Outcome) -> None:
 
 def _remember(connection: BaseDatabaseWrapper, **_: object) -> None:
     _inherited.set(_inherited.get({}) | {connection.alias: weakref.ref(connection)})
-
-
-def _is_in_own_atomic(connection: Any) -> bool:
-    """A TestCase's blocks don't count."""
-    return connection is not None and not all(map(is_from_test, connection.atomic_blocks))
 
 
 def _is_in_commit_hook() -> bool:

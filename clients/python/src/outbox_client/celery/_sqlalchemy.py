@@ -4,16 +4,18 @@ import asyncio
 import weakref
 from collections.abc import Iterable
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 from sqlalchemy import Connection, Engine
-from sqlalchemy.exc import InvalidRequestError
+from sqlalchemy.exc import InvalidRequestError, UnboundExecutionError
 from sqlalchemy.orm import Session
 
 from .._adapters.base import has_failed
 from .._adapters.sqlalchemy import flush, mark_changed_for_zope
+from .._adapters.sqlalchemy_binds import bind_of, bind_tasks_to, writer_of
 from .._adapters.sqlalchemy_events import follow_changes
-from .._adapters.sqlalchemy_transactions import Owner, Transaction, bind_of, connection_of, latest, level_of, of_inboxes, used_by_caller
+from .._adapters.sqlalchemy_transactions import Owner, Transaction, connection_of, latest, level_of, of_inboxes, used_by_caller
+from .._errors import OutboxError, SetupError
 from .._outbox import Outbox
 from .._scopes import Outcome, current_caller
 from ._driver import join_driver
@@ -36,6 +38,7 @@ class SqlAlchemyDatabase:
             if not self._has_outbox(other) and _session_of(other) is None and latest[other].may_have_changes():
                 level_of(other).at_end[origin] = lambda outcome: None if outcome == "committed" else origin.note_end("other rollback")
         candidates = self._candidates(owners)
+        candidates = self._routing_sessions(candidates) or candidates
         if len(candidates) == 1:
             (owner,) = candidates
             if _is_meant_to_commit(owner):
@@ -70,8 +73,21 @@ class SqlAlchemyDatabase:
         share_an_inbox = len(set(map(bind_of, owners))) == 1 and bind_of(owners[0]) in of_inboxes
         return owners[-1:] if share_an_inbox else owners
 
+    def _routing_sessions(self, candidates: list[Owner]) -> list[Owner]:
+        """Those that default to a replica, but write to the outbox's database. A session that only reads is never asked for a write."""
+        if not candidates:
+            sessions = [it.owner_if_open() for it in used_by_caller() if it.last_user() is current_caller()]
+            return [it for it in sessions if it is not None and self._is_named(_writer_if_meant_to_commit(it))]
+        # Unlike its session, a connection doesn't know of a savepoint that has run no statement yet.
+        session = _session_of(candidates[0]) if len(candidates) == 1 else None
+        if session is not None and _writer_if_meant_to_commit(session) is cast(Connection, candidates[0]).engine:
+            return [session]
+        return []
+
     def _has_outbox(self, owner: Owner) -> bool:
-        bind = bind_of(owner)
+        return self._is_named(bind_of(owner))
+
+    def _is_named(self, bind: Engine | Connection | None) -> bool:
         # execution_options() copies an engine, but shares its pool.
         return bind is not None and any(bind.engine.pool is engine.pool for engine in self._engines)
 
@@ -97,33 +113,87 @@ class SqlAlchemyDatabase:
         return outlook
 
     def _join(self, owner: Owner, outlook: Outlook | None, task: Task) -> None:
+        bind = _choose_bind(owner) if isinstance(owner, Session) else owner
         if not _is_active(owner):
             raise CannotJoin(FAILED)
         if not _needs_await(owner):
-            self._write_now(owner, outlook, task)
+            self._write_now(owner, bind, outlook, task)
         elif not owner.in_transaction():
             raise CannotJoin("the async session or connection has no open transaction")
         elif _has_autocommit(owner):
+            _refuse_changes_elsewhere(owner)
             task.send_directly()
         else:  # `delay` can't await.
-            level_of(connection_of(owner) or owner).writes.append(partial(task.write, self._outbox))
+            level_of(connection_of(owner) or owner).writes.append(partial(self._write_later, task))
         if not task.is_published:
             _watch(owner, task)
 
-    def _write_now(self, owner: Owner, outlook: Outlook | None, task: Task) -> None:
+    def _write_now(self, owner: Owner, bind: Engine | Connection, outlook: Outlook | None, task: Task) -> None:
         try:
             # Only row locks keep a group in order. Otherwise a flush could only hurt, because a new row may still lack the task's id.
             if isinstance(owner, Session) and task.messages[0].message_group is not None:
                 flush(owner)
-            connection = owner.connection() if isinstance(owner, Session) else owner
-            outlook = outlook or ask_postgres(self._outbox, connection)
-            if not outlook.is_writable and not _has_autocommit(owner) and owner in latest and latest[owner].has_changes():
-                raise CannotJoin("the session has changes, but its default connection is read-only")
+            connection = _connect(owner, bind) if isinstance(owner, Session) else owner
+            outlook = outlook or self._outlook_for(task, connection)
+            if outlook.is_read_only and not outlook.has_autocommit and owner in latest and latest[owner].has_changes():
+                raise CannotJoin("the session has changes, but gives the outbox a read-only connection, so pass the writer's to tasks_in")
+            if outlook.has_autocommit:
+                _refuse_changes_elsewhere(owner)
             task.write(self._outbox, connection, outlook)
         except InvalidRequestError:  # SQLAlchemy refuses any statement now.
             raise CannotJoin(FAILED) from None
         if not task.is_published:
             mark_changed_for_zope(owner)
+
+    def _write_later(self, task: Task, connection: Connection) -> None:
+        task.write(self._outbox, connection, self._outlook_for(task, connection))
+
+    def _outlook_for(self, task: Task, connection: Connection) -> Outlook:
+        outlook = ask_postgres(self._outbox, connection)
+        if outlook.has_autocommit and task.origin.is_in_tasks_in:  # A replica's engine often has AUTOCOMMIT.
+            outlook.is_read_only = ask_postgres(self._outbox, connection, needs_transaction=False).is_read_only
+        return outlook
+
+
+def _choose_bind(session: Session) -> Engine | Connection:
+    try:
+        bind = writer_of(session)
+    except SetupError as error:
+        if isinstance(error.__cause__, UnboundExecutionError):
+            raise CannotJoin(str(error)) from None
+        raise
+    # A router that looks only at `_flushing` names its reader. An async task waits for a statement, so it can follow the flush.
+    used = latest[session].connection() if session in latest and session.in_transaction() else None
+    if used is not None and used.engine is not bind.engine and _needs_await(session) and _holds_changes(used):
+        bind = used.engine
+    bind_tasks_to(session, bind)
+    return bind
+
+
+def _connect(session: Session, bind: Engine | Connection) -> Connection:
+    connection = session.connection(bind_arguments={"bind": bind})
+    bind_tasks_to(session, bind)  # Connecting may have begun the transaction.
+    return connection
+
+
+def _writer_if_meant_to_commit(owner: Owner) -> Engine | Connection | None:
+    if not isinstance(owner, Session) or not _is_meant_to_commit(owner):
+        return None
+    try:
+        writer = writer_of(owner)
+    except OutboxError:
+        return None
+    has_autocommit = any(it.engine is writer.engine and _has_autocommit(it) for it in latest[owner].connections)
+    return None if has_autocommit else writer
+
+
+def _refuse_changes_elsewhere(owner: Owner) -> None:
+    if owner in latest and any(map(_holds_changes, latest[owner].connections)):
+        raise CannotJoin("the session gives the outbox a connection with AUTOCOMMIT, so pass the one that has its changes to tasks_in")
+
+
+def _holds_changes(connection: Connection) -> bool:
+    return connection.in_transaction() and not _has_autocommit(connection) and "change" in latest[connection].kinds
 
 
 def _open_owners() -> list[Owner]:
@@ -149,6 +219,8 @@ def _watch(owner: Owner, task: Task) -> None:
             held.if_commit_fails.append(partial(at_end, "rolled back"))
         elif held.is_in_doubt:
             task.origin.report_in_doubt()
+        elif transaction.commits_in_parts:
+            task.origin.report_in_doubt("the commit failed, but its session has several connections, which commit separately")
         elif outcome == "rolled back":
             task.origin.report_lost(ROLLED_BACK)
         elif transaction.may_have_changes():

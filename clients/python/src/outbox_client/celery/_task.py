@@ -18,6 +18,8 @@ from .._wake import log
 FAILED = "its transaction has failed"
 ROLLED_BACK = "its transaction or savepoint was rolled back"
 NO_COMMIT = "its session or connection was closed without a commit"
+_CONNECTION_LOST = "the connection was lost during the commit"
+_READ_ONLY = "tasks_in leads to a read-only connection, so give it the writer's"
 _OBSTACLES = {
     "missing": "the database has no outbox yet, or one that is too old, so run the migrations",
     "renamed": "the outbox's schema was renamed or copied, so run `outbox migrate`",
@@ -36,29 +38,31 @@ class Outlook:
     """What Postgres says of a transaction before a task joins it."""
 
     has_written: bool = False
-    is_writable: bool = True
+    is_read_only: bool = False
+    has_autocommit: bool = False
     obstacle: str | None = None
 
 
-def ask_postgres(outbox: Outbox, connection: Any) -> Outlook:
-    call = _calls.Call("task_outlook", {"schema": outbox._schema}, str.split, r"(true|false) \w+")
+def ask_postgres(outbox: Outbox, connection: Any, *, needs_transaction: bool = True) -> Outlook:
+    call = _calls.Call("task_outlook", {"schema": outbox._schema}, str.split, r"(true|false) \w+", needs_transaction=needs_transaction)
     try:
         has_written, state = sync_adapter_for(connection).run(call, outbox._schema)
-    except NotInTransaction:  # Autocommit
-        return Outlook(is_writable=False)
+    except NotInTransaction:
+        return Outlook(has_autocommit=True)
     except SetupError as error:
         return Outlook(obstacle=str(error))
     except Exception as error:
         if is_aborted(error) or getattr(error, "connection_invalidated", False):  # SQLAlchemy will refuse the commit.
             return Outlook(has_written=True, obstacle=FAILED)
         raise
-    return Outlook(has_written == "true", state != "read_only", _OBSTACLES.get(state))
+    return Outlook(has_written=has_written == "true", is_read_only=state == "read_only", obstacle=_OBSTACLES.get(state))
 
 
 class Origin:
     """The application's line that sends a task."""
 
-    def __init__(self, task_name: str, warned_lines: set[str], *, is_strict: bool) -> None:
+    def __init__(self, task_name: str, warned_lines: set[str], *, is_strict: bool, is_in_tasks_in: bool) -> None:
+        self.is_in_tasks_in = is_in_tasks_in
         self._task_name = task_name
         self._warned_lines = warned_lines
         self._is_strict = is_strict
@@ -102,8 +106,8 @@ class Origin:
         """Logs every time, because this is the task's only trace. It is no error: the task's data was rolled back too."""
         log.warning("%s: the task %r was not sent: %s", self.line, self._task_name, reason)
 
-    def report_in_doubt(self) -> None:
-        log.warning("%s: the task %r may not have been sent: the connection was lost during the commit", self.line, self._task_name)
+    def report_in_doubt(self, reason: str = _CONNECTION_LOST) -> None:
+        log.warning("%s: the task %r may not have been sent: %s", self.line, self._task_name, reason)
 
     def report_closed(self) -> None:
         self.report_lost(f"{NO_COMMIT}, which rolled back any changes")
@@ -127,7 +131,9 @@ class Task:
     def write(self, outbox: Outbox, connection: Any, outlook: Outlook | None = None) -> None:
         """Enqueues it, or else sends it directly. A refusal leaves the transaction usable."""
         outlook = outlook or ask_postgres(outbox, connection)
-        if not outlook.is_writable:
+        if outlook.is_read_only or outlook.has_autocommit:
+            if self.origin.is_in_tasks_in and outlook.is_read_only:
+                self.origin.warn(_READ_ONLY)
             return self.send_directly()
         try:
             if outlook.obstacle:

@@ -1,0 +1,203 @@
+"""Sessions with several engines: a message or a task uses the connection that holds the change."""
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from typing import Any
+
+import pytest
+from celery import Celery
+from flask import Flask
+from flask_sqlalchemy import SQLAlchemy
+from sqlalchemy import Delete, Engine, Update, create_engine, make_url, text
+from sqlalchemy.exc import IntegrityError
+from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
+from sqlalchemy.ext.horizontal_shard import ShardedSession
+from sqlalchemy.orm import Session, scoped_session, sessionmaker
+
+from outbox_client import NotInTransaction, Outbox, SetupError
+from outbox_client._coroutines import resolved
+from outbox_client.celery import tasks_in, use_sqlalchemy
+from outbox_client.testing import assert_enqueued, assert_not_enqueued
+
+from ..clients import wait
+from ..inbox.libraries import entered
+from ..queues import Queue
+from ..standby import Pair
+from .routing import SECOND_COMMIT_FAILED, WAYS, Sale, Shop, reads_from_standby, send, shop_on
+from .tasks import note
+
+Router = Callable[[Session, Any], bool]  # Whether a statement goes to the primary
+OpenShop = Callable[..., Shop]
+
+READERS = ("standby", "standby with autocommit", "primary", "primary with autocommit")
+pytestmark = pytest.mark.filterwarnings(SECOND_COMMIT_FAILED)
+sync_and_async = pytest.mark.parametrize("driver", ["psycopg", "asyncpg"])
+
+
+def as_in_the_manual(session: Session, clause: Any) -> bool:
+    return session._flushing or isinstance(clause, Update | Delete)
+
+
+def by_flushing(session: Session, _: Any) -> bool:
+    return session._flushing
+
+
+@pytest.fixture
+def open_shop(app: Celery, replicated: Pair) -> Iterator[OpenShop]:
+    """Each warning is an error."""
+
+    def engine_for(url: str, driver: str, **options: Any) -> Any:
+        create: Any = create_async_engine if driver == "asyncpg" else create_engine
+        engine = create(make_url(url).set(drivername=f"postgresql+{driver}"), **options)
+        cleanup.callback(lambda: wait(engine.dispose()))
+        return engine
+
+    def open_shop(driver: str, reader: str, is_write: Router = as_in_the_manual, *, names_reader: bool = False) -> Shop:
+        url = replicated.standby_url if reader.startswith("standby") else replicated.primary_url
+        options = {"isolation_level": "AUTOCOMMIT"} if reader.endswith("autocommit") else {}
+        writer, replica = engine_for(replicated.primary_url, driver), engine_for(url, driver, **options)
+
+        class Routing(Session):
+            primary = writer
+
+            def get_bind(self, mapper: Any = None, clause: Any = None, **_: Any) -> Any:
+                engine = writer if is_write(self, clause) else replica
+                return getattr(engine, "sync_engine", engine)
+
+        use_sqlalchemy(app, writer, *([replica] if names_reader else []), strict=True)
+        sessions = async_sessionmaker(sync_session_class=Routing) if driver == "asyncpg" else sessionmaker(class_=Routing)
+        return cleanup.enter_context(shop_on(replicated.primary_url, sessions))
+
+    with ExitStack() as cleanup:
+        yield open_shop
+
+
+@sync_and_async
+@pytest.mark.parametrize("reader", READERS)
+@pytest.mark.parametrize("way", WAYS)
+def test_a_message_commits_only_with_its_change(open_shop: OpenShop, queue: Queue, driver: str, reader: str, way: str) -> None:
+    wait(open_shop(driver, reader).check_every_transaction(way))
+    assert queue.bodies() == []
+
+
+@sync_and_async
+@pytest.mark.parametrize("reader", READERS[:2])
+def test_the_guess_also_works_if_both_engines_are_named(open_shop: OpenShop, queue: Queue, driver: str, reader: str) -> None:
+    wait(open_shop(driver, reader, names_reader=True).check_every_transaction("guess"))
+    assert queue.bodies() == []
+
+
+def test_the_assertions_look_at_the_primary(open_shop: OpenShop) -> None:
+    shop = open_shop("psycopg", "standby")
+    wait(shop.sell("enqueue", "first", "commit"))
+    with shop.sessions() as session, pytest.raises(AssertionError, match="found 1"):
+        assert_not_enqueued(session)
+
+
+@sync_and_async
+def test_a_session_that_enqueues_nothing_is_never_asked_for_a_write(open_shop: OpenShop, queue: Queue, driver: str) -> None:
+    writes = []
+
+    def noting(session: Session, clause: Any) -> bool:
+        writes.append(as_in_the_manual(session, clause))
+        return writes[-1]
+
+    async def read() -> None:
+        async with entered(open_shop(driver, "standby", noting).sessions()) as session:
+            await resolved(session.execute(text("SELECT 1")))
+            note.delay()
+            async with entered(session.begin_nested()):
+                assert await reads_from_standby(session)
+            await resolved(session.commit())
+
+    wait(read())
+    assert (any(writes), len(queue.bodies())) == (False, 1)
+
+
+@sync_and_async
+@pytest.mark.parametrize("reader", READERS[:2])
+def test_a_task_that_meets_a_read_only_connection_is_refused(open_shop: OpenShop, queue: Queue, driver: str, reader: str) -> None:
+    with pytest.raises(NotInTransaction, match="read-only connection"):
+        wait(open_shop(driver, reader, by_flushing).sell("tasks_in", "first", "commit"))
+    assert queue.bodies() == []
+
+
+@sync_and_async
+def test_a_task_that_meets_autocommit_beside_a_change_is_refused(open_shop: OpenShop, driver: str) -> None:
+    with pytest.raises(NotInTransaction, match="AUTOCOMMIT"):
+        wait(open_shop(driver, "primary with autocommit", by_flushing).sell("tasks_in", "after flush and read", "commit"))
+
+
+@pytest.mark.parametrize(("driver", "way"), [("psycopg", "guess"), ("asyncpg", "guess"), ("asyncpg", "tasks_in")])
+def test_a_task_follows_the_flush_of_a_router_that_looks_only_at_flushing(open_shop: OpenShop, driver: str, way: str) -> None:
+    shop = open_shop(driver, "standby", by_flushing)
+    for end in ("commit", "rollback"):
+        wait(shop.sell(way, "after flush", end))
+    assert shop.take_counts() == (1, 1)
+
+
+@pytest.mark.parametrize("way", ["enqueue", "tasks_in"])
+def test_the_writers_connection_works_with_a_router_that_looks_only_at_flushing(open_shop: OpenShop, way: str) -> None:
+    shop = open_shop("psycopg", "standby", by_flushing)
+    for end in ("rollback", "commit"):
+        with shop.sessions() as session:
+            session.add(Sale(number=1))
+            wait(send(way, session.connection(bind_arguments={"bind": session.primary})))
+            getattr(session, end)()
+    assert shop.take_counts() == (1, 1)
+
+
+def test_a_session_without_a_router_uses_its_default_bind(engine: Engine, owner: Any) -> None:
+    class KnowsOnlyItsTables(Session):
+        def get_bind(self, mapper: Any = None, clause: Any = None, **_: Any) -> Any:
+            return engine if clause is None else {"sale": other}[clause.table.name]
+
+    other, flask = create_engine("sqlite://"), Flask(__name__)
+    flask.config.update(SQLALCHEMY_DATABASE_URI=engine.url, SQLALCHEMY_BINDS={"other": "sqlite://"})
+    database = SQLAlchemy(flask)
+    with flask.app_context():
+        sessions: list[Any] = [Session(engine, binds={Sale: other}), scoped_session(sessionmaker(engine)), database.session]
+        for session in (*sessions, KnowsOnlyItsTables()):
+            Outbox().enqueue(session, "orders", "sold", {})
+            assert_enqueued(session.connection())
+            session.close()
+        database.engine.dispose()
+
+
+def test_a_session_that_cannot_choose_a_bind_is_told_what_to_pass(app: Celery, engine: Engine, queue: Queue, owner: Any) -> None:
+    def every_shard(*_: object, **__: object) -> list[str]:
+        return ["only"]
+
+    use_sqlalchemy(app, engine, strict=True)
+    sharded = ShardedSession(lambda *_, **__: "only", every_shard, every_shard, shards={"only": engine})
+    cases: list[tuple[Session, dict[str, Any]]] = [(sharded, {"shard_id": "only"}), (Session(binds={Sale: engine}), {"mapper": Sale})]
+    for session, arguments in cases:
+        with session:
+            for way in ("enqueue", "tasks_in"):
+                with pytest.raises((SetupError, NotInTransaction), match=r"mapper.*shard_id"):
+                    wait(send(way, session))
+            wait(send("enqueue", session.connection(bind_arguments=arguments)))
+    assert queue.bodies() == []
+
+
+def test_a_failed_commit_of_several_connections_leaves_its_task_in_doubt(
+    app: Celery, engine: Engine, replicated: Pair, owner: Any, caplog: pytest.LogCaptureFixture
+) -> None:
+    sales = create_engine(make_url(replicated.primary_url).set(drivername="postgresql+psycopg"))
+    use_sqlalchemy(app, engine, sales, strict=True)
+
+    def sell_twice(end: str) -> None:
+        with Session(engine, binds={Sale: sales}) as session, tasks_in(session):
+            session.add_all([Sale(number=1), Sale(number=1)])
+            session.flush()
+            note.delay()
+            getattr(session, end)()
+
+    sell_twice("rollback")
+    for _ in range(10):  # SQLAlchemy commits the connections in no fixed order.
+        with pytest.raises(IntegrityError):
+            sell_twice("commit")
+    sales.dispose()
+    rollback, *commits = caplog.messages
+    assert "was not sent" in rollback
+    assert ["may not have been sent" in it for it in commits] == [True] * 10
