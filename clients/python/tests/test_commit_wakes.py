@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from outbox_client import MessageRefused, NotCommitted
+from outbox_client import Message, MessageRefused, NotCommitted
 
 from .clients import Client, DjangoClient, Undo, wait
 from .queues import Queue
@@ -30,6 +30,12 @@ def test_only_the_outermost_commit_wakes(waking: Client, queue: Queue) -> None:
             enqueue(waking)
             raise Undo
         assert queue.bodies() == []
+    assert queue.bodies() == ["wake"]
+
+
+def test_a_commit_of_many_messages_wakes(waking: Client, queue: Queue) -> None:
+    with waking.transaction():
+        waking.call("enqueue_many", [Message("orders", "t", {})] * 2)
     assert queue.bodies() == ["wake"]
 
 

@@ -111,6 +111,15 @@ def test_a_first_example_keeps_a_failing_message(example: str, reports_failures:
     billing.deliver_after_fault(trigger)
 
 
+@pytest.mark.parametrize("example", FIRST_EXAMPLES)
+def test_a_first_example_keeps_a_failing_message_after_a_change_to_consume(example: str, billing: Billing, load: Load) -> None:
+    handler = load(FIRST_EXAMPLES[example].replace("inbox.consume_events(", "inbox.consume("))["handler"]
+    trigger = Trigger(handler, records(), reports_failures=True)
+    billing.connection.execute(REFUSE_ORDER_2)
+    trigger.deliver()
+    assert waiting(trigger) == [2]
+
+
 @with_any_trigger
 def test_the_readmes_consumer_keeps_the_order_of_a_fifo_group(reports_failures: bool, billing: Billing, load: Load) -> None:
     trigger = Trigger(load(README)["handler"], records(fifo=True), reports_failures)

@@ -8,7 +8,7 @@ import { context, SpanKind, type SpanOptions, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import { PrismaPg } from "@prisma/adapter-pg";
 import type { Kysely } from "kysely";
-import { Inbox, readMessage } from "outbox-relay-client";
+import { BatchFailedError, Inbox, readMessage } from "outbox-relay-client";
 import { createOutbox as forPg } from "outbox-relay-client/pg";
 import { createOutbox as forPrisma } from "outbox-relay-client/prisma";
 import { sqsRecord } from "outbox-relay-client/testing";
@@ -97,6 +97,24 @@ test("only consume names the trigger's setting when a message fails or there is 
   }
   await assert.rejects(inbox.handle(recordOf(), fail));
   assert.deepEqual(settings(), [undefined]);
+});
+
+test("a batch's error names its first failure, without the payload", async (t) => {
+  const { inbox, sql } = await database.consumer(t, pg);
+  const errorOf = (event: object, context?: ReturnType<typeof contextWith>) =>
+    inbox
+      .consumeEvents(event, context, async (tx, message) => (message.text() === "sql" ? sql(tx)`SELECT 1 / 0` : BigInt(message.text())))
+      .then(() => assert.fail(), (error) => error.message.replace("the batch must be delivered again ", ""));
+
+  const [good, bad, badSql] = [recordOf("1"), recordOf("s3cret"), recordOf("sql")];
+  const first = `first failure: SyntaxError of the handler in message ${bad.messageId}`;
+  assert.equal(await errorOf({ Records: [good, bad, badSql] }), `(2 failed, 0 not tried); ${first}`);
+  assert.equal(await errorOf({ Records: [badSql] }), `(1 failed, 0 not tried); first failure: 22012 in message ${badSql.messageId}`);
+  const id = crypto.randomUUID();
+  assert.match(await errorOf({ id: "s3cret", _outbox: { message_id: id } }), new RegExp(`of the handler in message ${id}$`));
+  assert.equal(await errorOf({ Records: [bad] }, contextWith(0)), "(0 failed, 1 not tried)");
+  const counts = { handled: 0, copies: 0, failed: 1, notTried: 0 };
+  assert.equal(new BatchFailedError(counts).message, "the batch must be delivered again (1 failed, 0 not tried)");
 });
 
 test("a bus's payload with a key Records is one message, and no queue's batch", async (t) => {

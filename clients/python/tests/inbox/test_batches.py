@@ -3,8 +3,10 @@
 import asyncio
 import json
 import logging
+import pickle
 import socket
 import threading
+import time
 from contextlib import closing, suppress
 from datetime import timedelta
 from functools import partial
@@ -14,7 +16,7 @@ from uuid import UUID
 
 import pytest
 
-from outbox_client import BatchFailed, Outbox, ReceivedMessage
+from outbox_client import BatchFailed, Counts, Outbox, ReceivedMessage
 
 from .. import servers
 from ..clients import Undo, wait
@@ -171,3 +173,36 @@ def test_a_follow_up_message_wakes_the_relay(library: Library, queue: Any, sqs: 
     library.outbox = Outbox(wake_queue_url=queue.url, sqs=sqs)
     library.inbox().consume({"Records": [new_record()]}, None, library.native(lambda tx, _: library.enqueue(tx, "next")))
     assert queue.bodies() == ["wake"]
+
+
+@only("psycopg", "asyncpg", "django")
+def test_a_batchs_error_names_its_first_failure_without_the_payload(library: Library) -> None:
+    async def handler(_: object, message: ReceivedMessage) -> None:
+        int(message.text())
+
+    def error_of(event: object, context: Any = None) -> str:
+        with pytest.raises(BatchFailed) as failure:
+            wait(library.inbox().consume_events(event, context, library.native(handler)))
+        assert str(pickle.loads(pickle.dumps(failure.value))) == str(failure.value)
+        return str(failure.value).removeprefix("the batch must be delivered again ")
+
+    good, bad, unreadable = new_record("1"), new_record("s3cret"), new_record()
+    unreadable["messageAttributes"].clear()
+    first = f"first failure: ValueError in message {bad['messageId']}"
+    assert error_of({"Records": [good, bad, unreadable]}) == f"(2 failed, 0 not tried); {first}"
+    assert error_of({"Records": [unreadable]}).endswith(f"no_message_id in message {unreadable['messageId']}")
+    assert error_of({"id": "s3cret", "_outbox": {"message_id": str(UUID(int=7))}}).endswith(f"ValueError in message {UUID(int=7)}")
+    assert error_of({"Records": [bad]}, lambda_context(0)) == "(0 failed, 1 not tried)"
+    assert str(BatchFailed(Counts(failed=1))) == "the batch must be delivered again (1 failed, 0 not tried)"
+
+
+@only("psycopg", "asyncpg")
+def test_consume_waits_for_the_wake_of_a_follow_up_message(library: Library) -> None:
+    def send_slowly(**request: Any) -> None:
+        time.sleep(0.1)
+        wakes.append(request["MessageBody"])
+
+    wakes: list[str] = []
+    library.outbox = type(library.outbox)(wake_queue_url="http://127.0.0.1/unused", sqs=SimpleNamespace(send_message=send_slowly))
+    wait(library.inbox().consume({"Records": [new_record()]}, None, library.native(lambda tx, _: library.enqueue(tx, "next"))))
+    assert wakes == ["wake"]

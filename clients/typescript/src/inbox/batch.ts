@@ -25,14 +25,20 @@ export interface BatchResponse {
 export class BatchFailedError extends OutboxError {
   override name = "BatchFailedError";
 
-  constructor(readonly counts: Counts) {
-    super(`the batch must be delivered again (${counts.failed} failed, ${counts.notTried} not tried)`);
+  constructor(
+    readonly counts: Counts,
+    firstFailure?: string,
+  ) {
+    const text = `the batch must be delivered again (${counts.failed} failed, ${counts.notTried} not tried)`;
+    super(firstFailure ? `${text}; first failure: ${firstFailure}` : text);
   }
 }
 
 export interface Outcome {
   count: keyof Counts;
   endsBatch?: boolean;
+  /** The type of its error, and its id. */
+  failure?: string;
 }
 
 /** Names the group whose order a record must keep, if any. */
@@ -73,6 +79,7 @@ export async function runBatch<Item extends object>({ records, groupOf }: Batch<
   const unfinished: Item[] = [];
   const heldGroups = new Set<string | undefined>();
   let hasEnded = false;
+  let firstFailure: string | undefined;
 
   for (const record of records) {
     const group = groupOf(record);
@@ -81,8 +88,9 @@ export async function runBatch<Item extends object>({ records, groupOf }: Batch<
     if (outcome.count === "handled" || outcome.count === "copies") continue;
 
     unfinished.push(record);
+    if (outcome.count === "failed") firstFailure ??= outcome.failure;
     if (group !== undefined) heldGroups.add(group);
     if (outcome.endsBatch) hasEnded = true;
   }
-  return { counts, unfinished };
+  return { counts, unfinished, firstFailure };
 }

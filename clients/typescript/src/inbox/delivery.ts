@@ -35,8 +35,9 @@ interface Plan<Tx, Options> {
   timeLeft: TimeLeft;
   /** An earlier message of its batch has reached the database, so no connection is stale from waiting. */
   wasConnected: boolean;
-  handler(tx: Tx): unknown;
 }
+
+type Work<Tx> = (tx: Tx) => unknown;
 
 /** The transaction of `withRollback`, if the caller is in one. */
 export function testScope<Tx>(library: Library<Tx>): Scope | undefined {
@@ -78,10 +79,10 @@ export class Delivery<Tx, Options> {
     return !this.#scope || this.#isOutOfTime || this.#scope.transaction.hasLostConnection || isDisconnected(error);
   }
 
-  async run(): Promise<Result> {
+  async run(handler: Work<Tx>): Promise<Result> {
     const { library, timeLeft } = this.#plan;
     const test = testScope(library);
-    const running = test ? inSavepoint(library, test, (tx) => this.#receiveAndHandle(tx)) : this.#commit();
+    const running = test ? inSavepoint(library, test, (tx) => this.#receiveAndHandle(tx, handler)) : this.#commit(handler);
     try {
       return await within(timeLeft(), running);
     } catch (error) {
@@ -94,14 +95,14 @@ export class Delivery<Tx, Options> {
     }
   }
 
-  async #commit(): Promise<Result> {
+  async #commit(handler: Work<Tx>): Promise<Result> {
     const { library } = this.#plan;
     if (!isDeepMock(library.db)) refuseOuterTransaction(library); // A mock gets its own error below.
     this.isConnecting = !this.#plan.wasConnected;
 
     for (let reconnects = 0; ; reconnects++) {
       try {
-        return await this.#transact();
+        return await this.#transact(handler);
       } catch (error) {
         const isStale = this.isConnecting && (isDisconnected(error) || isSocketBroken(error));
         if (!isStale || this.#isOutOfTime || library.traits?.onlyConnection || reconnects === MOST_RECONNECTS) throw error;
@@ -109,12 +110,12 @@ export class Delivery<Tx, Options> {
     }
   }
 
-  async #transact(): Promise<Result> {
+  async #transact(handler: Work<Tx>): Promise<Result> {
     const { library, options, timeLeft } = this.#plan;
     const limit = timeLeft() === Infinity ? undefined : library.traits?.timeLimit?.(asTimeout(timeLeft() + ROLLBACK_MS));
     const work = async (tx: Tx) => {
       await this.#checkServer(scopeOf(tx) as Scope);
-      return this.#receiveAndHandle(tx);
+      return this.#receiveAndHandle(tx, handler);
     };
 
     this.#foundReadOnly = false;
@@ -143,8 +144,8 @@ export class Delivery<Tx, Options> {
     throw new ReadOnlyError();
   }
 
-  async #receiveAndHandle(tx: Tx): Promise<Result> {
-    const { library, schema, receive, handler } = this.#plan;
+  async #receiveAndHandle(tx: Tx, handler: Work<Tx>): Promise<Result> {
+    const { library, schema, receive } = this.#plan;
     if (this.#isOutOfTime) throw new OutOfTimeError();
     const scope = scopeOf(tx) as Scope;
     this.#scope = scope;

@@ -1,5 +1,6 @@
 // Describes a failure for the log. The text of an error may quote the payload, so it is logged only if it is known to be safe.
 
+import { types } from "node:util";
 import { postgresError, RECEIVED_AGAIN } from "../database-errors.js";
 import { OutboxError } from "../errors.js";
 
@@ -50,7 +51,9 @@ export function isDisconnected(error: unknown): boolean {
 }
 
 /** The fields have the same names as in the Rust consumer. */
-export function describe(error: unknown): Record<string, string | undefined> {
+export type Cause = { "error.type": string; error: string; "exception.type"?: string | undefined; "exception.stacktrace"?: string | undefined };
+
+export function describe(error: unknown): Cause {
   const code = codeOf(error);
   const origin = { "exception.type": Object(error).constructor?.name, "exception.stacktrace": framesOf(Object(error)) };
   if (error instanceof OutboxError) {
@@ -64,10 +67,16 @@ export function describe(error: unknown): Record<string, string | undefined> {
 }
 
 /** For an error from before any payload has reached the library. Many of these have no code, so only the text explains them. */
-export function describeWithText(error: unknown, defaultType: string): Record<string, string | undefined> {
+export function describeWithText(error: unknown, defaultType: string): Cause {
   if (error instanceof OutboxError) return describe(error);
   const text = textOf(error) || "could not connect";
   return { ...describe(error), "error.type": codeOf(error) ?? defaultType, error: text.replace(/\w+:\/\/.*/s, "(URL hidden)") };
+}
+
+/** For the batch's error. Every error of a handler without a code has the type `handler`, so its class is added. */
+export function summarize(error: unknown, cause: Cause, id: string | undefined): string {
+  const type = cause["error.type"] === "handler" && types.isNativeError(error) ? `${cause["exception.type"]} of the handler` : cause["error.type"];
+  return id === undefined ? type : `${type} in message ${id}`;
 }
 
 /** An error of the AWS SDK, which has failed to fetch a body. */
@@ -82,7 +91,8 @@ function textOf(error: unknown): string {
 /** A SQLSTATE, or a library's or the system's code. */
 function codeOf(error: unknown): string | undefined {
   const { code, cause } = Object(error);
-  return [postgresError(error).code, postgresError(cause).code, code].find((it) => typeof it === "string" && CONSTANT.test(it));
+  const ofPrismasCommit = Object(cause).originalCode;
+  return [postgresError(error).code, postgresError(cause).code, ofPrismasCommit, code].find((it) => typeof it === "string" && CONSTANT.test(it));
 }
 
 /** A stack starts with the error's text, whose lines may look like frames. */

@@ -8,7 +8,7 @@ import type { Library } from "../transaction/traits.js";
 import { type Batch, BatchFailedError, type BatchResponse, batchOfQueue, batchOfQueueOrBus, type Counts, type Outcome, runBatch } from "./batch.js";
 import { Cleaner } from "./cleaner.js";
 import { Delivery, type Result, testScope } from "./delivery.js";
-import { describe, describeWithText, isFromAws } from "./failure.js";
+import { type Cause, describe, describeWithText, isFromAws, summarize } from "./failure.js";
 import { countDown, type TimeLeft, within } from "./time-limit.js";
 
 /** Writes a message's effect through `tx`. It returns to commit, and throws to roll back. */
@@ -101,8 +101,8 @@ export class Inbox<Tx, Options = never> {
    * an array, stop at the first failure.
    */
   async consumeEvents(event: object, context: Context, handler: Handler<Tx>): Promise<Counts> {
-    const { counts, unfinished } = await this.#consume(batchOfQueueOrBus(event), context, handler);
-    if (unfinished.length > 0) throw new BatchFailedError(counts);
+    const { counts, unfinished, firstFailure } = await this.#consume(batchOfQueueOrBus(event), context, handler);
+    if (unfinished.length > 0) throw new BatchFailedError(counts, firstFailure);
     return counts;
   }
 
@@ -126,29 +126,33 @@ export class Inbox<Tx, Options = never> {
 
   async #attempt(record: object, handler: Handler<Tx>, timeLeft: TimeLeft, session: Session = { wasConnected: false }): Promise<Attempt> {
     let delivery: Delivery<Tx, Options> | undefined;
+    let messageId: string | undefined;
     try {
       // A fetch from S3 that hangs gets half of the time, so that its neighbours don't follow it to the dead-letter queue.
       const message = isRead(record) ? record : await within(timeLeft() / 2, readMessage(record, this.#options));
-      delivery = new Delivery({
+      messageId = message.messageId;
+      const started = new Delivery({
         library: this.#outbox.adapter,
         schema: this.#outbox.schema,
         options: this.#options.transaction,
         receive: receiveFor(this.#consumer, message.inboxId, this.#options.keepDays),
         timeLeft,
         wasConnected: session.wasConnected,
-        handler: (tx) => inTraceOf(message, this.#consumer, async () => handler(tx, message)),
       });
+      delivery = started;
       session.wasConnected = true; // Otherwise the batch ends here.
-      const result = await delivery.run();
+      const subject = { message, record, consumer: this.#consumer, typeOf: (error: unknown) => causeOf(error, started)["error.type"] };
+      const result = await inTraceOf(subject, (inSpan) => started.run((tx) => inSpan(async () => handler(tx, message))));
       return { result, count: result === "handled" ? "handled" : "copies" };
     } catch (error) {
-      const mayQuotePayload = delivery ? delivery.hasCalledHandler : !isFromAws(error);
-      const cause = mayQuotePayload ? describe(error) : describeWithText(error, delivery ? "connection" : "body_in_s3");
-      const fields = { ...cause, ...identify(record), needs: session.needs };
+      const cause = causeOf(error, delivery);
+      const ids = identify(record);
+      const fields = { ...cause, ...ids, needs: session.needs };
       this.#log("error", delivery?.isConnecting ? "no connection to the database" : "message failed", fields);
       await this.#callOnError(error, record, timeLeft);
 
-      return { error, count: delivery?.isConnecting ? "notTried" : "failed", endsBatch: delivery?.endsBatch(error) };
+      const failure = summarize(error, cause, ids["messaging.message.id"] ?? messageId);
+      return { error, failure, count: delivery?.isConnecting ? "notTried" : "failed", endsBatch: delivery?.endsBatch(error) };
     }
   }
 
@@ -180,6 +184,12 @@ export class Inbox<Tx, Options = never> {
 
 function requireFunction(handler: unknown): void {
   if (typeof handler !== "function") throw new TypeError("the last argument must be the handler, such as async (tx, message) => ...");
+}
+
+/** Without a delivery, the record could not be read. */
+function causeOf(error: unknown, delivery: { hasCalledHandler: boolean } | undefined): Cause {
+  const mayQuotePayload = delivery ? delivery.hasCalledHandler : !isFromAws(error);
+  return mayQuotePayload ? describe(error) : describeWithText(error, delivery ? "connection" : "body_in_s3");
 }
 
 function isRead(record: object): record is ReceivedMessage {

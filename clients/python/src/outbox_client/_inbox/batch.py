@@ -50,12 +50,14 @@ class Counts(dict[str, int]):
 class BatchFailed(OutboxError):
     """Some messages are unfinished. Let it end the function, so that the queue or the bus delivers the batch again."""
 
-    def __init__(self, counts: Counts) -> None:
+    def __init__(self, counts: Counts, first_failure: str | None = None) -> None:
         super().__init__(counts)
         self.counts = counts
+        self._first_failure = first_failure
 
     def __str__(self) -> str:
-        return f"the batch must be delivered again ({self.counts.failed} failed, {self.counts.not_tried} not tried)"
+        text = f"the batch must be delivered again ({self.counts.failed} failed, {self.counts.not_tried} not tried)"
+        return f"{text}; first failure: {self._first_failure}" if self._first_failure else text
 
 
 @dataclass
@@ -63,6 +65,7 @@ class Item:
     record: Any
     ordered_group: tuple[str, ...] | None  # After a failure, no later message of this group is tried.
     is_done: bool = False
+    failure: str | None = None  # Its type of error and its id
 
 
 def items_of_queue(event: object) -> list[Item]:

@@ -19,7 +19,8 @@ from .batch import BatchFailed, BatchResponse, Counts, Item, LambdaContext, item
 from .database import Database, is_from
 from .deadline import Deadline
 from .delivery import Delivery, HandleOutcome
-from .handler import Handler, in_trace_of
+from .handler import Handler
+from .trace import in_trace_of
 
 KEEP = timedelta(days=70)
 MARGIN = timedelta(seconds=2)
@@ -71,9 +72,10 @@ class Consumer:
         return {"batchItemFailures": [{"itemIdentifier": item.record["messageId"]} for item in items if not item.is_done]}
 
     async def consume_events(self, event: object, context: LambdaContext | None, handler: Handler) -> Counts:
-        counts = await self._run_batch(items_of_queue_or_bus(event), context, handler, log_fields={})
+        items = items_of_queue_or_bus(event)
+        counts = await self._run_batch(items, context, handler, log_fields={})
         if counts.failed or counts.not_tried:
-            raise BatchFailed(counts)
+            raise BatchFailed(counts, next((item.failure for item in items if item.failure), None))
         return counts
 
     async def _run_batch(self, items: list[Item], context: LambdaContext | None, handler: Handler, log_fields: Mapping[str, str]) -> Counts:
@@ -88,9 +90,11 @@ class Consumer:
             delivery = Delivery(self.database, deadline, may_reconnect=not (counts.handled or counts.copies))
             try:
                 outcome = await self._deliver(delivery, item.record, handler, log_fields)
-            except Exception:
+            except Exception as error:
                 if delivery.stage == "connecting":
                     break
+                id = logs.of_record(item.record).get("messaging.message.id") or delivery.message_id
+                item.failure = logs.error_type(error) + (f" in message {id}" if id else "")
                 counts["failed"] += 1
                 held_groups.add(item.ordered_group)
                 if delivery.has_lost_connection:
@@ -113,15 +117,15 @@ class Consumer:
         return Deadline(context.get_remaining_time_in_millis() / 1000 - margin, margin / 3)
 
     async def _deliver(self, delivery: Delivery, record: object, handler: Handler, log_fields: Mapping[str, str]) -> HandleOutcome:
-        message = None
         try:
             message = await self._read(record, delivery.deadline)
+            delivery.message_id = str(message.message_id)
             receive = _calls.receive_for(self.name, message, self.keep)
-            with in_trace_of(message):
+            with in_trace_of(message, record, self.name):
                 outcome = await self._within(delivery.deadline, delivery.handle(receive, message, handler))
         except Exception as error:
             event = "no connection to the database" if delivery.stage == "connecting" else "message failed"
-            about = {"consumer": self.name, "outbox.message.id": str(message.message_id) if message else None, **log_fields}
+            about = {"consumer": self.name, "outbox.message.id": delivery.message_id, **log_fields}
             may_quote_payload = delivery.stage == "handling" or (delivery.stage == "reading" and not is_from(error, "botocore"))
             logs.write(logging.ERROR, event, about | logs.of_record(record) | logs.of_error(error, may_quote_payload=may_quote_payload))
             await self._call_on_error(error, record)

@@ -30,6 +30,7 @@ class Delivery:
     def __init__(self, database: Database, deadline: Deadline, *, may_reconnect: bool = True) -> None:
         self.deadline = deadline
         self.stage: Literal["reading", "connecting", "recording", "handling"] = "reading"
+        self.message_id: str | None = None
         self.has_lost_connection = False
         self.is_in_test = False
         self._database = database

@@ -1,17 +1,13 @@
-"""Calls a handler in its message's trace, and refuses a result that shows unfinished work."""
+"""Calls a handler, and refuses a result that shows unfinished work."""
 
 import asyncio
 import inspect
-import sys
 import threading
-from collections.abc import Callable, Generator
+from collections.abc import Callable
 from concurrent.futures import Future
-from contextlib import contextmanager
 from typing import Any
 
-from .._consumer import ReceivedMessage
 from .._errors import NotCommitted
-from .._message import trace_propagator
 from .database import Database
 
 Handler = Callable[..., Any]
@@ -48,22 +44,3 @@ def _abandon(result: object) -> None:
         result.close()
     elif isinstance(result, Future | asyncio.Future):
         result.cancel()
-
-
-@contextmanager
-def in_trace_of(message: ReceivedMessage) -> Generator[None]:
-    """Makes the producer's span the parent of the handler's spans and messages."""
-    if "opentelemetry.trace" not in sys.modules or "traceparent" not in message.attributes:
-        yield
-        return
-    from opentelemetry import context, trace
-
-    current = context.get_current()
-    extracted = trace_propagator().extract(message.attributes, current)
-    # An instrumented poller may have opened its own span in that trace.
-    is_in_trace = len({trace.get_current_span(it).get_span_context().trace_id for it in (current, extracted)}) == 1
-    token = context.attach(current if is_in_trace else extracted)
-    try:
-        yield
-    finally:
-        context.detach(token)

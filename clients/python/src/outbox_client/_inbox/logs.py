@@ -52,14 +52,19 @@ def write(level: int, event: str, fields: Mapping[str, object]) -> None:
 
 
 def of_error(error: BaseException, *, may_quote_payload: bool = True) -> dict[str, object]:
-    code = type(error).__name__
-    if isinstance(error, OutboxError) and type(error).__module__.startswith("outbox_client."):
-        code = error.code if isinstance(error, UnreadableMessage) else "out_of_time" if isinstance(error, OutOfTime) else code
-        text = str(error)
-    else:
-        code = sqlstate_of(error) or code
-        text = (None if may_quote_payload else _text_without_secrets(error)) or _safe_words(error)
-    return {"error.type": code, "error": text, "stack": _stack(error) or _stack(error.__cause__) or None}
+    text = str(error) if _is_ours(error) else (None if may_quote_payload else _text_without_secrets(error)) or _safe_words(error)
+    return {"error.type": error_type(error), "error": text, "stack": _stack(error) or _stack(error.__cause__) or None}
+
+
+def error_type(error: BaseException) -> str:
+    """A code, a SQLSTATE or the name of the error's class. It never quotes the payload."""
+    if not _is_ours(error):
+        return sqlstate_of(error) or type(error).__name__
+    return error.code if isinstance(error, UnreadableMessage) else "out_of_time" if isinstance(error, OutOfTime) else type(error).__name__
+
+
+def _is_ours(error: BaseException) -> bool:
+    return isinstance(error, OutboxError) and type(error).__module__.startswith("outbox_client.")
 
 
 def _text_without_secrets(error: BaseException) -> str:
