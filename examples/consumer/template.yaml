@@ -2,7 +2,8 @@
 #
 # The queue is one of the relay's destinations: give its URL to the relay (the output QueueUrl) and its ARN to QueueArns of
 # infra/template.yaml. Or name the topic that the relay sends to, TopicArn, and the queue is subscribed to it. For a FIFO queue
-# add FifoQueue: true and a QueueName that ends with .fifo to both queues; the function needs no change.
+# add FifoQueue: true and a QueueName that ends with .fifo to both queues, and set BatchSize to 1. Otherwise a bad message
+# takes its group's next messages to the dead-letter queue (docs/guides/consumers.md#set-up). The function needs no change.
 AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
 Description: An idempotent consumer of the outbox - an SQS queue with a dead-letter queue, and a function on it.

@@ -2,12 +2,15 @@
 
 import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
 import { dirname, join } from "node:path";
+import { pipeline } from "node:stream";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { createQueue } from "./support/aws.js";
+import { createQueue, endpoint, sqs } from "./support/aws.js";
 import { createDatabase, type Database } from "./support/database.js";
 import { inCheckout, run } from "./support/environment.js";
+import { listen, withPort } from "./support/network.js";
 
 /** The commands that can't run as written, and what runs in their place. install.test.ts covers the installs. */
 const SUBSTITUTES: [RegExp, string][] = [
@@ -132,6 +135,19 @@ console.log(await invoke(bad, good), await invoke(bad, good), await invoke(good)
 process.exit();
 `;
 
+/** Returns the URL of a proxy for the emulator, which never answers its first connection. */
+async function ignoringFirstRequest(t: TestContext): Promise<string> {
+  const { hostname, port } = new URL(endpoint);
+  let connections = 0;
+  const server = createServer((client) => {
+    client.on("error", () => {});
+    if (connections++ === 0) client.resume();
+    else pipeline(client, connect(Number(port), hostname), client, () => {});
+  });
+  t.after(() => server.close());
+  return withPort(endpoint, await listen(server));
+}
+
 test("the guide for TypeScript works with Drizzle, after an earlier migration", async (t) => {
   const config = 'export default { dialect: "postgresql", schema: "src/orders.ts", dbCredentials: { url: process.env.DATABASE_URL } };';
   const { wakes, cwd, database } = await follow(t, "typescript", "CREATE TABLE receipts (order_id uuid)", {
@@ -146,6 +162,26 @@ test("the guide for TypeScript works with Drizzle, after an earlier migration", 
     const output = await run("tsx", ["src/invoke.ts"], { cwd, env: { DATABASE_URL: database.ownerUrl } });
     assert.match(output, /^BatchFailedError BatchFailedError returned$/m);
     assert.equal((await database.owner.query("TABLE receipts")).rowCount, 1);
+  });
+
+  await t.test("its worker outlives an unanswered request, pauses after a failure, and finishes its message at SIGTERM", async (t) => {
+    await database.owner.query("TRUNCATE receipts");
+    const queue = await createQueue(t);
+    for (const id of ["not a UUID", crypto.randomUUID()]) {
+      const MessageAttributes = { message_id: { DataType: "String", StringValue: crypto.randomUUID() } };
+      await sqs.sendMessage({ QueueUrl: queue.url, MessageBody: JSON.stringify({ id }), MessageAttributes });
+    }
+    const worker = readFileSync(join(cwd, "src/worker.ts"), "utf8")
+      .replace("15_000", "6000")
+      .replace("sleep(5000)", 'sleep(0, "paused").then(console.log)')
+      .replace("record, addReceipt)", 'record, (tx, message) => addReceipt(tx, message).then(() => process.kill(process.pid, "SIGTERM")))');
+    writeFileSync(join(cwd, "src/stopping.ts"), worker);
+
+    const env = { DATABASE_URL: database.ownerUrl, ORDERS_QUEUE_URL: queue.url, AWS_ENDPOINT_URL: await ignoringFirstRequest(t) };
+    assert.match(await run("tsx", ["src/stopping.ts"], { cwd, env }), /^paused$/m);
+    assert.equal((await database.owner.query("TABLE receipts")).rowCount, 1);
+    const { Attributes } = await sqs.getQueueAttributes({ QueueUrl: queue.url, AttributeNames: ["All"] });
+    assert.equal(Number(Attributes?.ApproximateNumberOfMessages) + Number(Attributes?.ApproximateNumberOfMessagesNotVisible), 1);
   });
 });
 

@@ -24,10 +24,10 @@
 //! ```
 //!
 //! If one message fails, the function must fail with that error. SQS then delivers the whole batch
-//! again, and the inbox skips the finished messages. Give the function a timeout of 30 seconds, and
-//! the queue a dead-letter queue.
+//! again, and the inbox skips the finished messages. Give the function a timeout of 30 seconds, its
+//! trigger a batch size of 1, and the queue a dead-letter queue.
 //!
-//! For a FIFO or busy queue, return the [`BatchResponse`] instead, so that SQS delivers only the
+//! With larger batches, you can return the [`BatchResponse`] instead, so that SQS delivers only the
 //! unfinished messages again. The trigger then needs `ReportBatchItemFailures`, or Lambda deletes
 //! them. `examples/consumer` is such a function with its template, and `docs/guides/consumers.md`
 //! says what else a consumer needs.
