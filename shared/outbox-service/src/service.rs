@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use outbox_advice::Failure;
 use outbox_runtime::Settings;
@@ -73,6 +74,8 @@ impl Service<'_> {
                 sources.n_at_once = 1; // The relay's connections come first.
             }
             let catalogue = catalogue_of(sources, &own, SourceRole::Admin)?;
+            // Without a value, no alert would fire for a purge that never reaches its database.
+            metrics.last_purge_was(Duration::ZERO);
             purge::start(own, catalogue, name.clone(), Arc::clone(&metrics))?;
         }
         if !relay.enabled {

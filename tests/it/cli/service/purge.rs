@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
+use outbox_tests::proxy::{Proxy, Way};
 use outbox_tests::{Database, ScriptedS3};
 use serde_json::Value;
 use tokio::process::Command;
@@ -53,7 +54,21 @@ async fn concurrent_replicas_archive_every_message_and_a_later_replica_skips_its
     let by_hand = crate::cli::outbox(&db.url(), &["purge", "--dry-run"]).await;
     assert!(by_hand.stdout.contains("2160 h"), "{by_hand:?}");
     assert_eq!(later.value("outbox_purges_total").await, Some(0.0));
-    assert!(later.value("outbox_last_purge_timestamp_seconds").await.is_some());
+    let last_purge = later.value("outbox_last_purge_timestamp_seconds").await.unwrap();
+    assert!(last_purge < later.value("process_start_time_seconds").await.unwrap());
+}
+
+#[tokio::test]
+async fn a_purge_that_never_reaches_its_database_ages_from_the_start_of_the_process() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    let (old_host, old_url) = Proxy::to_database(&db.url()).await;
+    old_host.way(Way::Closed);
+    let mut command = set_up("outbox", &db.url(), &endpoint);
+    command.env("OUTBOX_PURGE_DATABASE_URL", old_url);
+    let service = Service::start(command).await;
+    service.logs("could not look up the last purge, retrying").await;
+    let last_purge = service.value("outbox_last_purge_timestamp_seconds").await.unwrap();
+    assert!(last_purge >= service.value("process_start_time_seconds").await.unwrap());
 }
 
 #[tokio::test]
