@@ -18,8 +18,10 @@ use crate::logs;
 use crate::room::{Amount, Room};
 
 pub(crate) use batch::Batch;
+use breaker::{
+    OwnFailures, RequestLimit, Trial, Verdict, is_aws_fault_of_entry, is_refusal_of_request,
+};
 pub(crate) use breaker::{RequestKind, RunBreaker};
-use breaker::{RequestLimit, Trial, Verdict, is_aws_fault_of_entry, is_refusal_of_request};
 pub(crate) use bucket::{BucketHealth, UploadPermit};
 pub(crate) use expiry::{Expiry, ExpiryTimes};
 pub(crate) use groups::{BusyGroups, Groups, LostClaimsRange, NOT_SUSPECT, busy_groups};
@@ -62,6 +64,7 @@ pub(crate) struct DestinationCarryover {
     /// The limit on requests in flight, and when its run ended. That time is the wall clock's,
     /// because the monotonic one may stand still in a frozen function.
     request_limit: Option<(RequestLimit, SystemTime)>,
+    own_failures: OwnFailures,
 }
 
 /// The entries of one request, and when it is given up.
@@ -84,7 +87,8 @@ pub(crate) struct BodyUpload {
 /// Filling the queue.
 impl DestinationState {
     pub(crate) fn new(settings: Arc<Destination>, carryover: DestinationCarryover) -> Self {
-        let DestinationCarryover { next_group_name, bucket, request_limit } = carryover;
+        let DestinationCarryover { next_group_name, bucket, request_limit, own_failures } =
+            carryover;
         let is_recent = |at: &SystemTime| at.elapsed().is_ok_and(|age| age < REQUEST_LIMIT_HOLDS);
         let request_limit = request_limit.filter(|(_, at)| is_recent(at)).map(|(limit, _)| limit);
         Self {
@@ -96,18 +100,20 @@ impl DestinationState {
             queue: Vec::new(),
             batches_groups: false,
             is_late: false,
-            breaker: RunBreaker::with_limit(request_limit.unwrap_or_default()),
+            breaker: RunBreaker::new(request_limit.unwrap_or_default(), own_failures),
             bucket,
             expiry: Expiry::default(),
         }
     }
 
     pub(crate) fn into_carryover(self) -> DestinationCarryover {
+        let own_failures = self.breaker.own_failures();
         let request_limit = self.breaker.into_limit().map(|limit| (limit, SystemTime::now()));
         DestinationCarryover {
             next_group_name: self.groups.position,
             bucket: self.bucket,
             request_limit,
+            own_failures,
         }
     }
 
@@ -176,7 +182,7 @@ impl DestinationState {
     fn claimable(&self) -> Option<&DueDestination> {
         let due = self.due.as_ref()?;
         let passes_breaker = if is_trial_due(due) {
-            self.breaker.allows_trial()
+            self.breaker.wants_trial()
         } else {
             self.breaker.allows_requests()
         };
@@ -197,7 +203,7 @@ impl DestinationState {
 
     /// Asks a claim for up to `n_messages` of this destination. If it has messages both with and
     /// without groups, each kind gets half. If its breaker is open, this asks for the trial
-    /// instead.
+    /// instead. After a rest, it asks for one message that is chosen in the same way.
     pub(crate) fn add_quotas(&self, mut n_messages: u32, room: Room, wanted: &mut Wanted) {
         let Some(due) = &self.due else { return };
         if is_trial_due(due) {
@@ -207,6 +213,9 @@ impl DestinationState {
                 self.add_trial_quota(due, wanted);
                 return;
             }
+        } else if self.breaker.keeps_failing() {
+            self.add_trial_quota(due, wanted);
+            return;
         }
 
         let n_grouped = match (due.has_groups && self.groups.has_free(), due.has_ungrouped) {
@@ -334,6 +343,11 @@ impl DestinationState {
         let may_split = is_worth_splitting(&entries, &outcomes);
         self.breaker.assign_blame(&mut outcomes, now);
 
+        let fails_alone = self.breaker.fails_alone(now);
+        if fails_alone {
+            logs::rest(&self.settings.name);
+        }
+
         let on_dead = self.settings.on_dead;
         // Entries that AWS failed together return together, so that their requests stay full.
         let shared_jitter = fastrand::f64();
@@ -344,6 +358,9 @@ impl DestinationState {
             if is_aws_fault && let Mark::Retry { delay, .. } = &mut mark {
                 let failing_for = batch.failing_for.get(&message.id).copied().unwrap_or_default();
                 *delay = policy.backoff.aws_fault_delay(failing_for, shared_jitter);
+            } else if fails_alone && let Mark::Retry { delay, .. } = &mut mark {
+                // The relay waits instead of the message, which gets the shortest delay there is.
+                *delay = policy.backoff.delay(1, 0.0);
             }
             batch.expiry_times.shorten_retry(message.id, &mut mark, now);
             decided.push((entry, mark));

@@ -53,6 +53,7 @@
 //! | Room | The memory that the queues leave for the next claim. | memory budget, backpressure |
 //! | Request limit | How many requests a destination may have in flight. | AIMD |
 //! | Trial | The request that tests an open circuit breaker. The SQL calls it a *probe*. | half-open state |
+//! | Rest | The time in which a relay claims nothing for a destination, because its own requests keep failing. | outlier ejection |
 //! | Bad message | A message that AWS always fails. | |
 //! | Suspect | A message whose claims keep ending without a mark, so it may crash relays. | poison message |
 //! | Bookmark | Where the unsent messages start, during a long transaction. | low-water mark |
@@ -65,6 +66,7 @@
 //! destination/breaker.rs     when the circuit breaker opens, and whom a failure counts against
 //! probe.sql, in the store    which relay gets a trial (requests_failed.sql: when)
 //! breaker/failed_entries.rs  when entries that AWS fails open the breaker, and when a trial has a second step
+//! breaker/own_failures.rs    when a relay that alone can't send rests
 //! destination.rs             which message a trial takes, and when a failed request's messages are sent alone
 //! breaker/request_limit.rs   how many requests a destination gets at once (sender.rs: in total)
 //! destination/bucket.rs      the wait after a failed upload to S3

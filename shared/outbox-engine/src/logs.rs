@@ -62,6 +62,14 @@ pub(crate) fn failure(message: &Message, mark: &Mark) {
     }
 }
 
+/// Logs that this relay leaves a destination to the others. `outbox status` doesn't show that.
+pub(crate) fn rest(destination: &str) {
+    tracing::warn!(
+        messaging.destination.name = destination,
+        "relay rests, because its own requests keep failing"
+    );
+}
+
 /// Returns whether a retry is logged as a warning, and if so adds it to the recent ones.
 pub(crate) fn admit_warning(
     recent: &mut Vec<Warning>,

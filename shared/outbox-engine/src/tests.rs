@@ -19,6 +19,7 @@ mod outage;
 mod overtaken;
 mod pace;
 mod queue;
+mod replicas;
 mod report;
 mod rig;
 mod rounds;

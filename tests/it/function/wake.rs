@@ -89,6 +89,33 @@ async fn a_scheduled_message_a_retry_and_an_expired_lease_go_out_without_the_tim
     assert_eq!(endpoint.received().len(), 4, "one message was retried");
 }
 
+/// A function *rests* when its own requests keep failing, but the shared breaker is closed.
+#[tokio::test]
+async fn the_message_of_a_wake_that_meets_a_resting_function_goes_out_without_the_timer() {
+    let (db, queue, endpoint) =
+        (Database::fresh().await, Queue::standard().await, Endpoint::start());
+    let relay = woken_relay(&db, &endpoint, queue.url(), "0").await;
+    endpoint.answer_always(|_| Answer::error(403, "AuthorizationError", "not authorised"));
+    loop {
+        db.pending(1).await;
+        if relay.invoke(&wake("wake", now_ms()), MINUTE).await.unwrap()["claimed"] == 0 {
+            break;
+        }
+        // Another relay sends the message, and takes the wake that was planned for its retry.
+        db.run("TRUNCATE outbox.message, outbox.destination, outbox.wake").await;
+    }
+    assert!(relay.process.logged("relay rests, because its own requests keep failing").is_some());
+
+    endpoint.answer_always(|_| Answer::Accept);
+    while db.count("dispatched").await == 0 {
+        let planned = "SELECT (extract(epoch FROM max(due_at)) * 1000)::bigint FROM outbox.wake";
+        let key = db.value::<i64>(planned).await.to_string();
+        for body in next_bodies(&queue).await.iter().filter(|body| body.contains(&key)) {
+            relay.invoke(&wake(body, 0), MINUTE).await.unwrap();
+        }
+    }
+}
+
 /// `doctor` sends a *test wake* to check that it can write to the wake queue.
 #[tokio::test]
 async fn a_test_wake_and_a_wake_that_is_not_due_yet_open_no_connection() {

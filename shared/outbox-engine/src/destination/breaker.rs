@@ -3,20 +3,22 @@
 //! All relays share the breaker in `outbox.destination`; `requests_failed.sql` opens it and times
 //! its trial requests, and `probe.sql` gives each trial to one relay. The SQL and the store's
 //! released items call trials *probes*. The copy reacts to responses at once, and keeps the changes
-//! that are still to be written.
+//! that are still to be written. A relay that alone keeps failing rests instead (`own_failures.rs`).
 
 mod failed_entries;
+mod own_failures;
 mod request_limit;
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use outbox::{
     ClaimToken, Entry, FAILURES_TO_OPEN, Failure, FailureClass, Outcome, Scope, blame_request,
 };
-use outbox_store::{DueDestination, FailedRequests};
+use outbox_store::{Breaker, DueDestination, FailedRequests};
 use tokio::time::Instant;
 
 use failed_entries::FailedEntries;
+pub(super) use own_failures::OwnFailures;
 pub(super) use request_limit::RequestLimit;
 
 /// A destination counts as working for this long after it accepted a message.
@@ -40,6 +42,7 @@ pub(crate) struct RunBreaker {
     is_open: bool,
     /// Failed requests in a row, including those that other relays have written.
     failed_in_row: u32,
+    own_failures: OwnFailures,
     failed_entries: FailedEntries,
     accepted_at: Option<Instant>,
     unwritten: Changes,
@@ -91,8 +94,14 @@ impl RunBreaker {
     /// The limit on requests in flight that a destination starts with, once it has accepted one.
     pub(crate) const MIN_REQUEST_LIMIT: usize = request_limit::MIN_LIMIT;
 
-    pub(super) fn with_limit(limit: RequestLimit) -> Self {
-        Self { limit, ..Self::default() }
+    /// Starts with what the last run of this process has left.
+    pub(super) fn new(limit: RequestLimit, own_failures: OwnFailures) -> Self {
+        let own_failures = own_failures.for_new_run(Instant::now(), SystemTime::now());
+        Self { limit, own_failures, ..Self::default() }
+    }
+
+    pub(super) fn own_failures(&self) -> OwnFailures {
+        self.own_failures
     }
 
     /// The limit for the next run, unless this run was too light to test it.
@@ -100,15 +109,30 @@ impl RunBreaker {
         self.limit.into_tested()
     }
 
-    /// Whether ordinary requests may be sent: the breaker is closed, and the relay's credentials
-    /// work.
+    /// Whether ordinary requests may be sent: the breaker is closed, the relay's credentials work,
+    /// and it isn't resting.
     pub(crate) fn allows_requests(&self) -> bool {
-        self.own_fault.is_none() && !self.is_open
+        self.own_fault.is_none() && !self.is_open && !self.own_failures.is_resting(Instant::now())
     }
 
     /// Whether a trial may be sent. It passes an open breaker, but not a fault of the relay itself.
     pub(crate) fn allows_trial(&self) -> bool {
         self.own_fault.is_none()
+    }
+
+    /// Whether to claim a trial that is due. A relay that keeps failing lets the others go first.
+    pub(super) fn wants_trial(&self) -> bool {
+        self.allows_trial() && !self.own_failures.gives_head_start(Instant::now())
+    }
+
+    /// Whether this relay must get one message through before it claims more.
+    pub(super) fn keeps_failing(&self) -> bool {
+        self.own_failures.are_many()
+    }
+
+    /// Whether this relay rests while the breaker is closed, so that others can probably send.
+    pub(super) fn fails_alone(&self, now: Instant) -> bool {
+        self.own_failures.is_resting(now) && !self.is_open
     }
 
     /// How many messages to claim for the next trial.
@@ -151,14 +175,16 @@ impl RunBreaker {
         if self.is_backing_off {
             return self.n_requests > 0;
         }
-        let is_healthy = self.accepted_at.is_some() && self.failed_in_row == 0;
-        let limit = FAILURES_TO_OPEN.saturating_sub(self.failed_in_row).max(1);
+        let failed_in_row = self.failed_in_row.max(self.own_failures.in_row());
+        let is_healthy = self.accepted_at.is_some() && failed_in_row == 0;
+        let limit = FAILURES_TO_OPEN.saturating_sub(failed_in_row).max(1);
         !is_healthy && self.n_requests >= limit as usize
     }
 
     /// Adopts the shared state, unless this run knows something newer than the scan.
     pub(crate) fn on_scan(&mut self, due: &DueDestination, started: Instant) {
         self.has_shared_failures |= due.failed_requests > 0 && !self.is_writing;
+        self.own_failures.on_shared_state(due.breaker, started);
         if self.has_changes() || self.is_writing || self.changed_at >= Some(started) {
             return;
         }
@@ -189,6 +215,9 @@ impl RunBreaker {
         self.n_requests -= 1;
         self.is_backing_off = false;
         self.changed_at = Some(now);
+        if outcomes.iter().any(shows_relay_can_send) {
+            self.own_failures = OwnFailures::default();
+        }
 
         // An outage looks like this, but so do a few messages that AWS always fails.
         if outcomes.iter().all(is_aws_fault_of_entry) {
@@ -238,8 +267,11 @@ impl RunBreaker {
         self.is_open |= self.failed_in_row >= FAILURES_TO_OPEN;
         self.unwritten.n_failed += 1;
         self.unwritten.code.clone_from(&failures[0].code);
+        self.own_failures.count(now);
         if let Some(trial) = trial {
             self.unwritten.failed_trial = Some(trial.token);
+            // The run may end before its next scan.
+            self.own_failures.on_shared_state(Breaker::Open, now);
         }
         Verdict::Down
     }
@@ -308,6 +340,12 @@ pub(super) fn is_refusal_of_request(outcome: &Outcome) -> bool {
         && matches!(failure.class, FailureClass::DestinationFault | FailureClass::Transient)
         && !failure.is_relay_fault()
         && !NOT_CONNECTED.contains(&failure.code.as_str())
+}
+
+/// Whether AWS accepted the message, or failed it in a way that no other relay would avoid.
+fn shows_relay_can_send(outcome: &Outcome) -> bool {
+    failure(outcome)
+        .is_none_or(|failure| failure.is_aws_fault_of_entry() || !failure.gives_attempt_back())
 }
 
 fn failure(outcome: &Outcome) -> Option<&Failure> {

@@ -30,9 +30,9 @@ enum Traffic {
 /// Enqueues a bad message among up to nine good ones, and then more good ones for four minutes.
 /// Returns the longest that a good one waited, which is over 15 minutes if one was never sent.
 async fn longest_wait(bad: &str, host: Host, traffic: Traffic, seed: u64) -> Duration {
+    let rig = rig();
     fastrand::seed(seed);
     let mut random = fastrand::Rng::with_seed(seed);
-    let rig = rig();
     let percent_with_group = random.choice([0, 50, 100]).unwrap();
     let pauses_ms = match traffic {
         Traffic::Quiet => 30_000..400_000,

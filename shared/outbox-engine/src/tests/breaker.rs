@@ -61,9 +61,10 @@ fn an_earlier_success_does_not_close_a_breaker_that_another_relay_opened() {
 
 /// The run has opened its breaker, and a scan finds it closed in the database. That is out of date
 /// unless the scan started after the run wrote its failures there.
-#[test]
-fn a_scan_closes_the_breaker_only_if_it_started_after_the_failures_were_written() {
+#[tokio::test(start_paused = true)]
+async fn a_scan_closes_the_breaker_only_if_it_started_after_the_failures_were_written() {
     let mut breaker = failed_times(3);
+    tokio::time::sleep(5 * SECOND).await; // The relay's own rest ends.
     let later = Instant::now() + SECOND;
     breaker.on_scan(&due("a"), later);
     changes(&mut breaker);

@@ -162,6 +162,14 @@ impl MemoryStore {
         self.tables().breakers.entry(destination.to_owned()).or_default();
     }
 
+    /// Closes an open breaker. Like `resume.sql`, it leaves the count of a closed one.
+    pub(super) fn resume(&self, destination: &str) {
+        if self.is_breaker_open(destination) {
+            self.tables().breakers.remove(destination);
+            self.add_breaker(destination);
+        }
+    }
+
     pub(super) fn is_breaker_open(&self, destination: &str) -> bool {
         self.tables().breakers[destination].state().is_open()
     }

@@ -42,14 +42,18 @@ pub(super) const SLOW_POISON: &str = "slowly deadly";
 pub(super) const CALL_LIMIT: Duration = Duration::from_secs(25);
 
 /// How the broker fails messages that it would otherwise accept.
+#[derive(Debug)]
 pub(super) enum Outage {
+    /// No request gets a connection. Each takes up to three seconds, as with the SDK's retries.
+    NoRoute,
+    /// It denies each request at once.
+    NoPermission,
     /// It fails each request as a whole, as with HTTP 500.
     OfRequests,
     /// It accepts this share of the entries at random, and fails the others with [`INTERNAL_ERROR`].
     OfEntries { accepted_percent: u32, rng: fastrand::Rng },
 }
 
-#[derive(Default)]
 pub(super) struct Rig {
     pub(super) store: MemoryStore,
     pub(super) policy: RunPolicy,
@@ -59,6 +63,23 @@ pub(super) struct Rig {
     sent: Arc<Mutex<Vec<(i64, Instant)>>>,
     n_requests: Arc<AtomicUsize>,
     outage: Arc<Mutex<Option<Outage>>>,
+}
+
+impl Default for Rig {
+    /// Also seeds the engine's jitter, so that a failure can be repeated. To try other seeds, call
+    /// `fastrand::seed` afterwards.
+    fn default() -> Self {
+        fastrand::seed(0);
+        Self {
+            store: MemoryStore::default(),
+            policy: RunPolicy::default(),
+            stop: CancellationToken::new(),
+            destinations: None,
+            sent: Arc::default(),
+            n_requests: Arc::default(),
+            outage: Arc::default(),
+        }
+    }
 }
 
 impl Rig {
@@ -171,8 +192,20 @@ impl Broker {
         }
     }
 
+    /// The code with which that request fails as a whole, and after how many milliseconds.
+    fn refusal(&self, request: &[Entry]) -> Option<(&'static str, u64)> {
+        match *self.outage.lock().unwrap() {
+            Some(Outage::NoRoute) => Some((NOT_CONNECTED, fastrand::u64(..3_000))),
+            Some(Outage::NoPermission) => Some((DENIES_REQUEST, 1)),
+            _ => [(FAILS_REQUEST, 300), (DENIES_REQUEST, 1), (NOT_CONNECTED, 9)]
+                .into_iter()
+                .find(|(payload, _)| request.iter().any(|entry| entry.message.payload == *payload)),
+        }
+    }
+
     fn fail_in_outage(&self) -> Option<Failure> {
         let scope = match self.outage.lock().unwrap().as_mut()? {
+            Outage::NoRoute | Outage::NoPermission => return None,
             Outage::OfRequests => Scope::Request,
             Outage::OfEntries { accepted_percent, rng } => {
                 (rng.u32(..100) >= *accepted_percent).then_some(Scope::Entry)?
@@ -193,16 +226,14 @@ impl Publish for Broker {
         let sent = request.iter().map(|entry| (entry.message.id, Instant::now()));
         self.sent.lock().unwrap().extend(sent);
         self.n_requests.fetch_add(1, Ordering::Relaxed);
-        for (payload, took_ms) in [(FAILS_REQUEST, 300), (DENIES_REQUEST, 1), (NOT_CONNECTED, 9)] {
-            if request.iter().any(|entry| entry.message.payload == payload) {
-                sleep(Duration::from_millis(took_ms)).await;
-                let failure = Failure {
-                    scope: Scope::Request,
-                    code: payload.into(),
-                    ..failure(FailureClass::DestinationFault)
-                };
-                return vec![Outcome::Failed(failure); request.len()];
-            }
+        if let Some((code, took_ms)) = self.refusal(request) {
+            sleep(Duration::from_millis(took_ms)).await;
+            let failure = Failure {
+                scope: Scope::Request,
+                code: code.into(),
+                ..failure(FailureClass::DestinationFault)
+            };
+            return vec![Outcome::Failed(failure); request.len()];
         }
         sleep(Duration::from_millis(5)).await;
         let answers = request.iter().map(|entry| self.answer(&entry.message.payload));
