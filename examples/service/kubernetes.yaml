@@ -27,7 +27,7 @@ spec:
     matchLabels: { app: outbox-relay }
   template:
     metadata:
-      labels: { app: outbox-relay }
+      labels: { app: outbox-relay } # The alert rules tell outboxes apart by it, so give each its own.
       annotations: # With the Prometheus Operator, use a PodMonitor for the port http instead.
         prometheus.io/scrape: "true"
         prometheus.io/port: "9464"

@@ -10,11 +10,80 @@ tests:
         values: 0+60x10
     promql_expr_test:
       - expr: count by (job, destination) (ALERTS{alertname="OutboxBacklogAge", alertstate="firing"})
-        eval_time: 5m
+        eval_time: 6m
         exp_samples: []
       - expr: count by (job, destination) (ALERTS{alertname="OutboxBacklogAge", alertstate="firing"})
-        eval_time: 6m
+        eval_time: 7m
         exp_samples: [{ labels: '{job="outbox", destination="orders"}', value: 1 }]
+
+  - name: an old backlog that one scrape sees after a resume doesn't fire
+    interval: 1m
+    input_series:
+      - series: 'outbox_unpaused_age_seconds{job="outbox", instance="a", destination="orders"}'
+        values: 0 600 0 0
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="OutboxBacklogAge", alertstate="firing"}[5m])
+        eval_time: 3m
+        exp_samples: []
+
+  - name: an outbox that runs doesn't hide another app of its job that has stopped sending and purging
+    interval: 1m
+    input_series:
+      - series: 'outbox_last_run_timestamp_seconds{job="pods", app="shop", instance="a"}'
+        values: 0+60x10
+      - series: 'outbox_last_run_timestamp_seconds{job="pods", app="billing", instance="b"}'
+        values: 0+60x2 stale
+      - series: 'outbox_last_purge_timestamp_seconds{job="pods", app="shop", instance="a"}'
+        values: 0x10
+      - series: 'outbox_last_purge_timestamp_seconds{job="pods", app="billing", instance="b"}'
+        values: -90000x10
+    promql_expr_test:
+      - expr: count by (alertname, app) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="OutboxRelayNotRunning", app="billing"}', value: 1 }
+          - { labels: '{alertname="OutboxPurgeNotRunning", app="billing"}', value: 1 }
+
+  - name: a replica that keeps failing beside one that sends fires for itself, until it sends again
+    interval: 1m
+    input_series:
+      - series: 'outbox_sent_messages_total{job="outbox", instance="a", destination="orders", outcome="accepted"}'
+        values: 0+100x30
+      - series: 'outbox_sent_messages_total{job="outbox", instance="a", destination="orders", outcome="failed"}'
+        values: 0+1x30
+      - series: 'outbox_sent_messages_total{job="outbox", instance="b", destination="orders", outcome="accepted"}'
+        values: 0x20 1+100x9
+      - series: 'outbox_sent_messages_total{job="outbox", instance="b", destination="orders", outcome="failed"}'
+        values: 0+1x20 20x9
+    promql_expr_test:
+      - expr: count by (instance, destination) (ALERTS{alertname="OutboxReplicaCannotSend", alertstate="firing"})
+        eval_time: 11m
+        exp_samples: [{ labels: '{instance="b", destination="orders"}', value: 1 }]
+      - expr: count by (instance, destination) (ALERTS{alertname="OutboxReplicaCannotSend", alertstate="firing"})
+        eval_time: 21m
+        exp_samples: []
+
+  - name: neither one failed request nor an outage of all replicas blames a replica, though another app sends
+    interval: 1m
+    input_series:
+      - series: 'outbox_sent_messages_total{job="pods", app="shop", instance="a", destination="orders", outcome="accepted"}'
+        values: 0+1x30
+      - series: 'outbox_sent_messages_total{job="pods", app="shop", instance="b", destination="orders", outcome="accepted"}'
+        values: 0x30
+      - series: 'outbox_sent_messages_total{job="pods", app="shop", instance="b", destination="orders", outcome="failed"}'
+        values: 0x5 10x24
+      - series: 'outbox_sent_messages_total{job="pods", app="billing", instance="c", destination="orders", outcome="accepted"}'
+        values: 0x30
+      - series: 'outbox_sent_messages_total{job="pods", app="billing", instance="c", destination="orders", outcome="failed"}'
+        values: 0+1x30
+      - series: 'outbox_sent_messages_total{job="pods", app="billing", instance="d", destination="orders", outcome="accepted"}'
+        values: 0x30
+      - series: 'outbox_sent_messages_total{job="pods", app="billing", instance="d", destination="orders", outcome="failed"}'
+        values: 0+1x30
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="OutboxReplicaCannotSend", alertstate="firing"}[30m])
+        eval_time: 30m
+        exp_samples: []
 
   - name: a stop fires within five minutes, but only when the last replica stops
     interval: 1m
@@ -249,7 +318,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="OutboxRelayFailures"}', value: 1 }
 
-  - name: an alert names the sources of its own cause and job, each once and the worst first
+  - name: an alert names the sources of its own cause, job and app, each once and the worst first
     interval: 1m
     input_series:
       - series: 'outbox_unpaused_age_seconds{job="outbox", instance="a", destination="orders"}'
@@ -263,6 +332,8 @@ tests:
       - series: 'outbox_sources_worst{job="outbox", instance="a", source="initech", cause="paused"}'
         values: 2000x1
       - series: 'outbox_sources_worst{job="other", instance="c", source="hooli", cause="backlog_age"}'
+        values: 2000x1
+      - series: 'outbox_sources_worst{job="outbox", app="other", instance="d", source="umbrella", cause="backlog_age"}'
         values: 2000x1
     alert_rule_test:
       - alertname: OutboxBacklogAge

@@ -86,6 +86,9 @@ fn every_alarm_that_applies_to_the_service_has_a_rule_with_the_same_threshold_an
         };
         if alarm["Statistic"] == "Sum" {
             assert!(expression.contains(&format!("[{span}")), "{name}: {span}");
+        } else if name == "backlog-age" {
+            // A function reports the age after its run, but a scrape can come in the middle of one.
+            assert_eq!(rule["for"], "1m");
         } else if alarm["Statistic"] == "Maximum" {
             let must_last = number(&alarm["EvaluationPeriods"]) > 1;
             assert_eq!(rule["for"].as_str(), must_last.then_some(&*span), "{name}");
