@@ -10,6 +10,7 @@ use url::Url;
 mod advice;
 mod archive;
 mod bench;
+mod columns;
 mod commit_order;
 mod doctor;
 mod enqueue;

@@ -9,6 +9,7 @@ use super::console::query;
 
 mod after_the_count;
 mod counts;
+mod every_filter;
 mod older_releases;
 mod payloads;
 mod random;

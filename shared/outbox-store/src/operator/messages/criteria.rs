@@ -181,16 +181,42 @@ impl Criteria {
     }
 
     fn exact_values(&self) -> Map<String, Value> {
+        // Without `..`, so that the compiler reports a filter that would be ignored.
+        let Self {
+            status,
+            message_id,
+            destination,
+            message_type,
+            message_group,
+            correlation_id,
+            code,
+            replay_id,
+            // The parameter `$1`.
+            ids: _,
+            // In `starts` and `ends`.
+            since: _,
+            until: _,
+            sent_since: _,
+            sent_until: _,
+            dead_after: _,
+            dead_before: _,
+            // In `filters`, because the audit doesn't record them.
+            payload_text: _,
+            payload_pattern: _,
+            with_claimed: _,
+            cutoff: _,
+        } = self;
+
         let texts = that_are_set([
-            ("status", self.status.map(|status| status.as_str().to_owned())),
-            ("message_id", self.message_id.map(|id| id.to_string())),
-            ("destination", self.destination.clone()),
-            ("message_type", self.message_type.clone()),
-            ("message_group", self.message_group.clone()),
-            ("correlation_id", self.correlation_id.clone()),
-            ("code", self.code.clone()),
+            ("status", status.map(|status| status.as_str().to_owned())),
+            ("message_id", message_id.map(|id| id.to_string())),
+            ("destination", destination.clone()),
+            ("message_type", message_type.clone()),
+            ("message_group", message_group.clone()),
+            ("correlation_id", correlation_id.clone()),
+            ("code", code.clone()),
         ]);
-        let numbers = that_are_set([("replay_id", self.replay_id)]);
+        let numbers = that_are_set([("replay_id", *replay_id)]);
         (texts.map(|(name, text)| (name.to_owned(), text.into())))
             .chain(numbers.map(|(name, number)| (name.to_owned(), number.into())))
             .collect()
