@@ -443,6 +443,13 @@ pub(crate) struct RedriveArgs {
 pub(crate) struct DiscardArgs {
     #[command(flatten)]
     pub(crate) request: Operation,
+    /// Write the messages to this new file before deleting them
+    ///
+    /// `outbox enqueue --file` brings them back. The file is synced first, and only the messages in
+    /// it are deleted. A message that changes in between stays. If no message is deleted, no file
+    /// is left.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) save: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) terms: ChangeArgs,
 }

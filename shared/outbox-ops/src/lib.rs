@@ -93,6 +93,7 @@ pub use messages::dead::{DeadLetters, Meaning};
 pub use messages::excerpt::Excerpt;
 pub use messages::list::{Item, List, Page};
 pub use messages::operation::count::Preview;
+pub use messages::operation::save::{RowVersion, RowsToSave, Save, SaveStep};
 pub use messages::operation::{Discarded, Operation, Redriven};
 pub use messages::payload_text::PayloadText;
 pub use messages::show::{

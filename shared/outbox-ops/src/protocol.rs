@@ -17,6 +17,7 @@ use crate::locks::name_lock;
 use crate::messages::action::Action;
 use crate::messages::list::List;
 use crate::messages::operation::Operation;
+use crate::messages::operation::save::{Save, SaveStep};
 use crate::messages::show::Show;
 use crate::messages::{dead, tail};
 use crate::migrate::Migrate;
@@ -47,6 +48,8 @@ pub enum Request {
     /// Replies with [`Discarded`](crate::Discarded), or to a dry run with a
     /// [`Preview`](crate::Preview).
     Discard(Box<Operation>),
+    /// A step of `outbox discard --save`. [`SaveStep`] names the replies.
+    Save(Box<Save>),
     /// Replies with [`Replayed`](crate::Replayed), or to a dry run with a
     /// [`ReplayPreview`](crate::ReplayPreview).
     Replay(Box<Replay>),
@@ -178,6 +181,7 @@ impl Request {
                 // A discarded message may have blocked its group.
                 Reply::new(&reply).wake_if(reply.discarded > 0)
             }
+            Self::Save(save) => Box::pin(save.run(store, actor, limits)).await?,
             Self::Replay(replay) if replay.dry_run => Reply::new(&replay.preview(store).await?),
             Self::Replay(replay) => Reply::new(&replay.start(store, actor).await?),
             Self::ContinueReplay(step) => {
@@ -262,6 +266,7 @@ impl Request {
             Self::Redrive(operation) | Self::Discard(operation) if operation.dry_run => {
                 Effect::Reads
             }
+            Self::Save(save) if !matches!(save.step, SaveStep::Delete { .. }) => Effect::Reads,
             Self::Replay(replay) if replay.dry_run => Effect::Reads,
             Self::Erase(erase) if erase.dry_run => Effect::Reads,
             Self::Migrate(migrate) if migrate.check => Effect::Reads,
@@ -290,7 +295,7 @@ impl Reply {
         to_raw_value(reply).expect("a reply has string keys").into()
     }
 
-    fn wake_if(self, needs_wake: bool) -> Self {
+    pub(crate) fn wake_if(self, needs_wake: bool) -> Self {
         Self { needs_wake, ..self }
     }
 

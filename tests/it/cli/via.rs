@@ -12,6 +12,7 @@ mod read_only;
 mod receivers;
 mod replay;
 pub(crate) mod runbook;
+mod save;
 mod selection;
 mod sources;
 

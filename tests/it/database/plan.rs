@@ -191,6 +191,17 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("releases_held", vec![format!("NULL, {FILTERS}"), format!("{ids}, NULL")]),
         ("redrive", vec![format!("{ids}, {NOW}, 10, 0, true, 'test', '{{}}', 'test', 'orders'")]),
         ("discard", vec![format!("{ids}, {NOW}, 'test', '{{}}', 'test'")]),
+        (
+            "ids_to_save",
+            vec![
+                format!("NULL, {FILTERS}, true, 7, 100"),
+                format!("NULL, {FILTERS}, false, 7, 100"),
+                format!("{ids}, NULL, false, 0, 100"),
+            ],
+        ),
+        ("rows_to_save", vec![format!("{ids}, {FILTERS}, true, false, 1000")]),
+        ("discard_saved_dead", vec![format!("{ids}, {ids}, 'test', '{{}}', 'test'")]),
+        ("discard_saved_pending", vec![format!("{ids}, {ids}, 'test', '{{}}', 'test', true")]),
         ("resume_group", vec!["'orders', 'g', 'test', 'test'".to_owned()]),
         (
             "list",

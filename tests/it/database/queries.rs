@@ -52,6 +52,8 @@ fn every_query_that_selects_messages_includes_the_shared_filters() {
         ("next_pending", 4),
         ("pending_summary", 2),
         ("releases_held", 2),
+        ("ids_to_save", 3),
+        ("rows_to_save", 1),
         ("walk", 1),
     ] {
         let sql = statement::named(name).render(&Schema::default());

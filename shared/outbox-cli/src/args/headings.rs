@@ -35,7 +35,7 @@ fn shared_heading(id: &str, verb: &str) -> Option<&'static str> {
         "since" | "until" | "sent_since" | "sent_until" | "dead_after" | "dead_before" => {
             "Select by time"
         }
-        "dry_run" | "reason" | "yes" | "operator" => "Confirm and record",
+        "save" | "dry_run" | "reason" | "yes" | "operator" => "Confirm and record",
         "list" | "resume" | "cancel" => "Earlier replays",
         _ => return None,
     })

@@ -2,9 +2,11 @@
 
 mod count;
 mod redrive_all;
+mod save;
 mod summary;
 
 use std::io::{self, IsTerminal};
+use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use outbox_ops::{Action, Discarded, Failure, Operation, Preview, Redriven, Request};
@@ -19,6 +21,7 @@ use crate::prompt::{ask, can_ask};
 use crate::signals::catch_interruption;
 use crate::wake::warn;
 use count::count_lines;
+use save::SavingDiscard;
 use summary::OperationSummary;
 
 const OUTLASTS_RETRIES: &str =
@@ -37,7 +40,7 @@ pub(crate) async fn redrive(
     }
     // An operator who types ids has looked at each message.
     let is_agreed = terms.yes || operation.selection.row_ids.is_some();
-    execute(Action::Redrive, &operation, is_agreed, &terms.who, via, output).await
+    execute(Action::Redrive, &operation, is_agreed, None, &terms.who, via, output).await
 }
 
 pub(crate) async fn discard(
@@ -45,9 +48,9 @@ pub(crate) async fn discard(
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let args::DiscardArgs { request, terms } = args;
+    let args::DiscardArgs { request, save, terms } = args;
     let operation = with_terms(request, &terms);
-    execute(Action::Discard, &operation, terms.yes, &terms.who, via, output).await
+    execute(Action::Discard, &operation, terms.yes, save.as_deref(), &terms.who, via, output).await
 }
 
 /// Completes the selection with the options that both verbs have.
@@ -72,12 +75,17 @@ async fn execute(
     action: Action,
     operation: &Operation,
     is_agreed: bool,
+    save: Option<&Path>,
     who: &Who,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
     check(action, operation, is_agreed)?;
     let backend = Backend::open(via).await?;
+    if let Some(path) = save {
+        Box::pin(SavingDiscard { backend: &backend, discard: operation, who, path }.check())
+            .await?;
+    }
     let is_to_unused = match operation.to.clone() {
         Some(destination) => {
             !backend.send::<bool>(Request::KnowsDestination { destination }).await?
@@ -85,7 +93,7 @@ async fn execute(
         None => false,
     };
     let dry_run = request(action, Operation { dry_run: true, ..operation.clone() });
-    // It runs only if it is awaited, so a script with --yes pays for no count.
+    // It runs only if it is awaited, so a script with --yes pays for no count, unless it saves.
     let count = backend.send::<Preview>(dry_run);
     let mut summary = OperationSummary::new(action, operation, is_to_unused);
     if operation.dry_run {
@@ -95,18 +103,28 @@ async fn execute(
     }
 
     let mut agreed = operation.clone();
-    let bar = if !is_agreed {
+    let bar = if !is_agreed || save.is_some() {
         let preview = count.await?;
         agreed = operation.as_counted(&preview);
+        let skipped = if summary.reports_claimed() { preview.skipped } else { Some(0) };
         // Without a match nobody is asked, so a message that arrives now must stay as it is.
         if preview.matched == 0 {
-            let skipped = if summary.reports_claimed() { preview.skipped } else { Some(0) };
             return show_no_change(action, skipped, summary, output);
         }
-        if !confirm(operation.change(action), operation, &preview, is_to_unused)? {
+        if !is_agreed && !confirm(operation.change(action), operation, &preview, is_to_unused)? {
             return Err(Failure::problem(format!("nothing was {}", action.past())));
         }
         summary = summary.after(&preview);
+        if let Some(path) = save {
+            catch_interruption()?;
+            let saving = SavingDiscard { backend: &backend, discard: &agreed, who, path };
+            let bar = progress_bar(&preview);
+            let ended = Box::pin(saving.run(skipped, &bar)).await;
+            bar.finish_and_clear();
+            let reply = ended?;
+            reply.show_file(output)?;
+            return summary.with_discard(&reply.discard).show(&reply, output);
+        }
         progress_bar(&preview)
     } else if io::stderr().is_terminal() && operation.selection.row_ids.is_none() {
         // Only the bar needs this count, so the command runs even if counting fails.

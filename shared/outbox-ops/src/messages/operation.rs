@@ -3,6 +3,7 @@
 
 mod check;
 pub(crate) mod count;
+pub(crate) mod save;
 
 use std::num::NonZeroU32;
 
@@ -156,15 +157,7 @@ impl Operation {
         store.check_version().await?;
         self.selection.check_now(store).await?;
 
-        let request = ChangeRequest {
-            change: self.change(action),
-            criteria: Criteria { cutoff: self.counted, ..criteria(&self.effective_selection()) },
-            reach: self.reach(),
-            rate: self.rate.and_then(|rate| u32::try_from(rate).ok()).and_then(NonZeroU32::new),
-            new_dedup_id: self.new_dedup_id,
-            actor: actor.to_owned(),
-            reason: self.reason.trim().to_owned(),
-        };
+        let request = self.change_request(action, actor);
         let mut progress = self.progress.clone();
         match store.run_change(&request, limits, progress.as_mut()).await {
             Ok(Rerouted { done, n_already_there, .. }) => {
@@ -179,6 +172,18 @@ impl Operation {
             }
             Err(Interrupted { n_messages: 0, source, .. }) => Err(VerbError::Store(source)),
             Err(interrupted) => Err(VerbError::Interrupted { action, interrupted }),
+        }
+    }
+
+    fn change_request(&self, action: Action, actor: &str) -> ChangeRequest {
+        ChangeRequest {
+            change: self.change(action),
+            criteria: Criteria { cutoff: self.counted, ..criteria(&self.effective_selection()) },
+            reach: self.reach(),
+            rate: self.rate.and_then(|rate| u32::try_from(rate).ok()).and_then(NonZeroU32::new),
+            new_dedup_id: self.new_dedup_id,
+            actor: actor.to_owned(),
+            reason: self.reason.trim().to_owned(),
         }
     }
 

@@ -113,6 +113,30 @@ pub(super) const ALL: &[Query] = &[
         columns: &["n_messages"],
     },
     Query {
+        name: "discard_saved_dead",
+        sql: include_str!("../../../../shared/outbox-ops/src/messages/operation/save/discard_saved_dead.sql"),
+        params: &[Type::INT8_ARRAY, Type::INT8_ARRAY, Type::TEXT, Type::JSONB, Type::TEXT],
+        columns: &["n_messages"],
+    },
+    Query {
+        name: "discard_saved_pending",
+        sql: include_str!("../../../../shared/outbox-ops/src/messages/operation/save/discard_saved_pending.sql"),
+        params: &[Type::INT8_ARRAY, Type::INT8_ARRAY, Type::TEXT, Type::JSONB, Type::TEXT, Type::BOOL],
+        columns: &["n_messages"],
+    },
+    Query {
+        name: "ids_to_save",
+        sql: include_str!("../../../../shared/outbox-ops/src/messages/operation/save/ids_to_save.sql"),
+        params: &[Type::INT8_ARRAY, Type::JSONB, Type::BOOL, Type::INT8, Type::INT8],
+        columns: &["ids"],
+    },
+    Query {
+        name: "rows_to_save",
+        sql: include_str!("../../../../shared/outbox-ops/src/messages/operation/save/rows_to_save.sql"),
+        params: &[Type::INT8_ARRAY, Type::JSONB, Type::BOOL, Type::BOOL, Type::INT8],
+        columns: &["id", "version", "line"],
+    },
+    Query {
         name: "copies",
         sql: include_str!("../../../../shared/outbox-ops/src/messages/show/copies.sql"),
         params: &[Type::UUID_ARRAY, Type::INT8, Type::INT8],

@@ -69,8 +69,9 @@ fn erasure(erasure: &UnfinishedErasure) -> Problem {
 fn operation(operation: &StoppedOperation) -> Problem {
     let StoppedOperation { id, is_discard, selection, actor, idle_seconds } = operation;
     let verb = if *is_discard { "discard" } else { "redrive" };
+    let kind = if selection["saved"] == true { "discard with --save" } else { verb };
     let age = age_in_words(*idle_seconds);
-    let text = format!("a {verb} by {actor} has messages left (audit row {id}, {age} ago)");
+    let text = format!("a {kind} by {actor} has messages left (audit row {id}, {age} ago)");
     let command = same_command(verb, selection).map(|it| format!(": {it}")).unwrap_or_default();
     Problem::note("operation_unfinished", text).advise(format!(
         "if it stopped by accident, run it again. Check the count first, because newer messages \
@@ -109,6 +110,7 @@ fn same_command(verb: &'static str, selection: &Value) -> Option<Command> {
                 command.option(&flag, time(value.as_i64()?))
             }
             "replay_id" => command.option("replay", value),
+            "saved" => command.option("save", "NEW_FILE"),
             "rate" => command.option(key, value),
             _ => return None,
         };

@@ -22,7 +22,7 @@ use thiserror::Error as ThisError;
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::operator::messages::change::{ChangeRequest, Reach, Takes};
+use crate::operator::messages::change::{ChangeRequest, Takes};
 use crate::operator::messages::criteria::Criteria;
 use crate::operator::messages::cutoff::Cutoff;
 use crate::operator::messages::dead::SortKey;
@@ -210,24 +210,10 @@ impl<'a> Batches<'a> {
         }
     }
 
-    /// The requested selection and the operation's id, for the audit. Every batch but the last also
-    /// has `next_id`, the id of a message of the next batch. `stopped_operations.sql` reads that.
+    /// The selection for the audit row of the batch that has just been started.
     pub(crate) fn for_audit(&self) -> Value {
-        let Reach { pending, tried, to } = &self.request.reach;
-        let mut selection = self.request.criteria.for_audit();
-        selection["operation"] = self.progress.operation.to_string().into();
-        for (name, is_set) in [("pending", *pending), ("tried", *tried)] {
-            if is_set {
-                selection[name] = true.into();
-            }
-        }
-        if let Some(to) = to.as_deref() {
-            selection["to"] = to.into();
-        }
-        if let Some(id) = self.queue.front().map(|batch| batch.ids[0]).or(self.next_id) {
-            selection["next_id"] = id.into();
-        }
-        selection
+        let next_id = self.queue.front().map(|batch| batch.ids[0]).or(self.next_id);
+        self.request.for_audit(self.progress.operation, next_id)
     }
 
     /// Notes the beginning in the first step. Later steps keep it.

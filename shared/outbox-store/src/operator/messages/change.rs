@@ -13,6 +13,8 @@
 use std::num::NonZeroU32;
 
 use serde::Deserialize;
+use serde_json::Value;
+use uuid::Uuid;
 
 use crate::operator::messages::criteria::{Criteria, State};
 
@@ -118,6 +120,28 @@ pub struct ChangeRequest {
     pub new_dedup_id: bool,
     pub actor: String,
     pub reason: String,
+}
+
+impl ChangeRequest {
+    /// The requested selection and the operation's id, for the audit. Every batch but the last also
+    /// has `next_id`, the id of a message of the next batch. `stopped_operations.sql` reads that.
+    pub fn for_audit(&self, operation: Uuid, next_id: Option<i64>) -> Value {
+        let Reach { pending, tried, to } = &self.reach;
+        let mut selection = self.criteria.for_audit();
+        selection["operation"] = operation.to_string().into();
+        for (name, is_set) in [("pending", *pending), ("tried", *tried)] {
+            if is_set {
+                selection[name] = true.into();
+            }
+        }
+        if let Some(to) = to.as_deref() {
+            selection["to"] = to.into();
+        }
+        if let Some(id) = next_id {
+            selection["next_id"] = id.into();
+        }
+        selection
+    }
 }
 
 #[cfg(test)]
