@@ -11,6 +11,13 @@ from .test_guides import blocks, page
 # Bash can still list a job that has ended.
 STOP_JOBS_AT_EXIT = """trap 'kill $(jobs -p) 2>/dev/null || true' EXIT"""
 
+# A reader's shell may still have these. Any of them makes the page fail if it stays set.
+LEFT_BY_THE_RUNBOOK = {
+    "OUTBOX_DATABASE_URL": "the shared database",
+    "OUTBOX_VIA": "the shared stack",
+    "OUTBOX_SOURCES": "the shared sources",
+}
+
 
 def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as server:
@@ -22,6 +29,7 @@ def test_a_local_relay_sends_a_message_to_the_emulator(tmp_path: Path, empty_url
     # Only what the page sets may lead to a database or an emulator. make check-release tests installing the CLI.
     project.environment = {name: value for name, value in project.environment.items() if not name.startswith(("AWS_", "DATABASE_"))}
     project.environment |= {
+        **LEFT_BY_THE_RUNBOOK,
         "PIP_CONSTRAINT": str(CHECKOUT / "tests/e2e/requirements.txt"),
         "PIP_COMPILE": "false",
     }

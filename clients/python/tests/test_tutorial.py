@@ -14,6 +14,7 @@ import pytest
 from .project import Project
 from .queues import Queue
 from .servers import CHECKOUT
+from .test_develop import LEFT_BY_THE_RUNBOOK
 from .test_guides import blocks
 
 NODE_TESTS = CHECKOUT / "clients/typescript/test"
@@ -60,12 +61,19 @@ def clone(tmp_path: Path, empty_url: str, queue: Queue) -> Project:
     """A clone after `make demo`, with a database and a queue of its own."""
     folder = tmp_path / "clone"
     (folder / ".local").mkdir(parents=True)
-    (folder / ".local/env").write_text(f"DATABASE_URL={shlex.quote(empty_url)}\nORDERS_QUEUE_URL={queue.url}\nAWS_REGION=us-east-1\n")
+    settings = {
+        "DATABASE_URL": empty_url,
+        "ORDERS_QUEUE_URL": queue.url,
+        "AWS_ENDPOINT_URL": os.environ["AWS_ENDPOINT_URL"],
+        "AWS_REGION": "us-east-1",
+    }
+    (folder / ".local/env").write_text("".join(f"{name}={shlex.quote(value)}\n" for name, value in settings.items()))
     for name in ("clients", "sql", "Cargo.toml"):
         (folder / name).symlink_to(CHECKOUT / name)
     (folder / "target").symlink_to(CHECKOUT / os.environ.get("CARGO_TARGET_DIR", "target"))
     project = Project(folder)
     project.environment |= {
+        **LEFT_BY_THE_RUNBOOK,
         "output": str(tmp_path / "output"),
         "UV_BUILD_CONSTRAINT": str(CHECKOUT / "clients/python/build-requirements.txt"),
     }
