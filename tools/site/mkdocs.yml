@@ -71,6 +71,7 @@ nav:
           - CDK: deploying/cdk.md
           - Terraform: deploying/terraform.md
           - Kubernetes, ECS or systemd: deploying/service.md
+          - Move between a stack and a service: deploying/stack-or-service.md
       - Configure:
           - For the DBA: deploying/dba.md
           - Connect to the database: deploying/database.md

@@ -142,8 +142,8 @@ impl AdminHandler {
                 answered.map_err(|error| self.failure(&error, &self.settings.database))?
             }
             (None, Some(_), _) => return Err(Failure::no_sources()).inspect_err(log::failed),
-            (Some(sources), _, &Request::Sources { for_migrate }) => {
-                sources.list(for_migrate).await.inspect_err(log::failed)?
+            (Some(sources), _, &Request::Sources { for_migrate, for_doctor }) => {
+                sources.list(for_migrate, for_doctor).await.inspect_err(log::failed)?
             }
             (Some(_), None, _) => {
                 run.discard();

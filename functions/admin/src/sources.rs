@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use outbox_ops::{Failure, Reply};
+use outbox_ops::{Failure, Reply, catalogue};
 use outbox_runtime::Settings;
 use outbox_runtime::settings::{self, Migration, SourceRole};
 use outbox_sources::{Catalogue, Listing, Outbox};
@@ -38,8 +38,12 @@ impl AdminSources {
         Some(Self { catalogue, as_owner })
     }
 
-    pub(crate) async fn list(&self, for_migrate: bool) -> Result<Reply, Failure> {
-        Ok(Reply::new(&self.read(for_migrate, outbox_ops::catalogue::names).await?))
+    pub(crate) async fn list(&self, for_migrate: bool, for_doctor: bool) -> Result<Reply, Failure> {
+        let mut names = self.read(for_migrate, catalogue::names).await?;
+        if for_doctor {
+            names.notes.extend(Box::pin(catalogue::unlisted_outbox(&self.catalogue)).await);
+        }
+        Ok(Reply::new(&names))
     }
 
     pub(crate) async fn all_to_migrate(&self) -> Result<Arc<Listing>, Failure> {

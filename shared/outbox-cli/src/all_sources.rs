@@ -10,7 +10,7 @@ pub(crate) mod steering;
 pub(crate) mod summary;
 mod visits;
 
-use outbox_ops::{Failure, Request, SourceNames, catalogue};
+use outbox_ops::{Failure, Finding, Request, SourceNames, catalogue};
 use outbox_runtime::Program;
 use outbox_runtime::settings::{SourceRole, run_interval};
 use outbox_sources::Catalogue;
@@ -49,7 +49,23 @@ impl AllSources {
         match self {
             Self::Direct(direct) => Box::pin(catalogue::names(&direct.catalogue)).await,
             Self::Function(function) => {
-                Box::pin(function.on_source(None).send(Request::Sources { for_migrate })).await
+                let request = Request::Sources { for_migrate, for_doctor: false };
+                Box::pin(function.on_source(None).send(request)).await
+            }
+        }
+    }
+
+    /// The doctor's notes about the latest list.
+    pub(crate) async fn notes(&self) -> Vec<Finding> {
+        match self {
+            Self::Direct(direct) => {
+                Vec::from_iter(Box::pin(catalogue::unlisted_outbox(&direct.catalogue)).await)
+            }
+            Self::Function(function) => {
+                let request = Request::Sources { for_migrate: false, for_doctor: true };
+                // An older admin function refuses the option.
+                let reply = Box::pin(function.on_source(None).send::<SourceNames>(request)).await;
+                reply.map(|names| names.notes).unwrap_or_default()
             }
         }
     }

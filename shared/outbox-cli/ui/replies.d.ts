@@ -32,6 +32,7 @@ type ActivityRun = {
   duration_ms: number;
   error_code: string | null;
   messages: number;
+  settings?: string | null;
 };
 
 type AuditPage = {

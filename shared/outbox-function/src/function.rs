@@ -87,6 +87,7 @@ impl RelayFunction {
         let publisher = AwsPublisher::new(aws);
         let mut visitor = Visitor::new(
             publisher,
+            aws,
             destinations.clone(),
             policy.clone(),
             claimed_by(Program::Relay),

@@ -1,5 +1,7 @@
 //! Lists a function's sources for operators, and runs the function's checks on one of them.
 
+mod unlisted;
+
 use std::collections::HashMap;
 
 use outbox_advice::Failure;
@@ -9,6 +11,7 @@ use outbox_store::Store;
 
 use crate::doctor::{Diagnosis, Finding};
 use crate::sources::{SourceName, SourceNames};
+pub use unlisted::unlisted_outbox;
 
 /// With this, 20,000 wrong entries still fit into Lambda's reply.
 const MOST_PROBLEM_BYTES: usize = 180;
@@ -33,7 +36,7 @@ fn names_in(listing: &Listing, n_at_once: usize) -> SourceNames {
         let problem = problem[..problem.floor_char_boundary(MOST_PROBLEM_BYTES)].to_owned();
         SourceName { name: name.clone(), problem: Some(problem), ..SourceName::default() }
     });
-    SourceNames { n_at_once, sources: valid.chain(broken).collect() }
+    SourceNames { n_at_once, sources: valid.chain(broken).collect(), notes: Vec::new() }
 }
 
 fn number(known: &mut HashMap<String, usize>, address: String) -> usize {

@@ -109,6 +109,9 @@ pub enum Request {
         /// first migration.
         #[serde(default)]
         for_migrate: bool,
+        /// Also searches for an outbox that the list has left out.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        for_doctor: bool,
     },
     /// Replies with whether a relay has recorded that destination, or a message has it.
     KnowsDestination {

@@ -122,7 +122,10 @@ impl Purge<'_> {
         let report = PurgeReport { duration_ms: milliseconds(run.started.elapsed()), ..run.report };
         pass.n_purged_in_last_turn = report.purged;
 
-        self.record(&report, pass, end.as_ref().err(), deployed.is_some(), limits).await;
+        // The row of a purge that waits would hide the other purge's failure, and delay its next run.
+        if pass.wait_left.is_none() {
+            self.record(&report, pass, end.as_ref().err(), deployed.is_some(), limits).await;
+        }
         match end {
             Ok(()) => Ok(report),
             Err(failure) => Err(PurgeError { report, failure }),

@@ -127,7 +127,9 @@ impl Purger<'_> {
         visits.driver.run(&visits, Some(connections)).await;
 
         let n_invalid = self.catalogue.last().broken.len();
-        Purged { n_invalid, took: started.elapsed(), ..visits.ended.take() }
+        let ended = Purged { n_invalid, took: started.elapsed(), ..visits.ended.take() };
+        ended.log_waits();
+        ended
     }
 
     /// Logs the first failures and the sum. The lines name the archive, because a missing setting
@@ -218,12 +220,15 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
             retention_seconds: settings.retention.as_secs(),
             archive: settings.archive.as_ref().map(ToString::to_string),
             source: source.map(str::to_owned),
+            is_archive_given: settings.is_archive_given,
         });
         if visit.cause == VisitCause::Sweep && !(self.is_due)(store).await.map_err(explain)? {
             // A restart may have changed the settings.
             if let Some(deployed) = &deployed {
                 store.adopt().await.map_err(explain)?;
-                deployed.record(store).await.map_err(explain)?;
+                if let Some(left) = deployed.record_or_wait(store).await.map_err(explain)? {
+                    self.ended.borrow_mut().waits.insert(outbox.name().to_owned(), left);
+                }
             }
             return Ok(VisitOutcome::DONE);
         }
@@ -273,6 +278,10 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
         count(&report);
 
         let mut ended = self.ended.borrow_mut();
+        if let (Some(left), Ok(_)) = (pass.wait_left, &result) {
+            ended.waits.insert(outbox.name().to_owned(), left);
+            return Ok(VisitOutcome::DONE);
+        }
         let sum = add(ended.report(outbox.name()), report);
         ended.reports.insert(outbox.name().to_owned(), sum);
         ended.terms.insert(outbox.name().to_owned(), terms);

@@ -2,13 +2,18 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The reply to `sources`. It has no address and no login.
+use crate::doctor::Finding;
+
+/// The reply to `sources`. It has no source's address, and no login.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceNames {
     /// How many sources of one server a client may work on at once.
     pub n_at_once: usize,
     /// All sources.
     pub sources: Vec<SourceName>,
+    /// The notes about the list itself, if the request has `for_doctor`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<Finding>,
 }
 
 /// One source. The numbers only say which sources share a server or a database.

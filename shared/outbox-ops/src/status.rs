@@ -9,6 +9,8 @@ mod counted;
 pub(crate) mod inbox;
 pub(crate) mod problem;
 pub(crate) mod producers;
+pub(crate) mod purge_wait;
+mod relay_settings;
 mod unfinished;
 pub(crate) mod verdict;
 pub(crate) mod waits;
@@ -114,7 +116,9 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Ver
     // The check comes before the counts. Otherwise a relay could drop a wrong bookmark in between,
     // and wrong counts would pass.
     let bookmark = BookmarkTrouble::find(store).await;
-    let status = Status::new(gather(store, bookmark, options).await?, options);
+    let mut status = Status::new(gather(store, bookmark, options).await?, options);
+    status.notes.extend(relay_settings::note(store).await?);
+    status.notes.extend(purge_wait::note(store).await?);
     Ok(Status { inbox: InboxSize::find(store).await?, ..status })
 }
 

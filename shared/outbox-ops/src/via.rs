@@ -33,7 +33,8 @@ const MAX_REPLY_BYTES: usize = 6 * 1024 * 1024 - 1024;
 /// Says which permission the request needs.
 pub fn check_alias(function: &str, request: &Request) -> Result<(), Failure> {
     let Some(whole) = function.strip_suffix(READ_ONLY) else { return Ok(()) };
-    let is_owners = matches!(request, Request::Migrate(_) | Request::Sources { for_migrate: true });
+    let is_owners =
+        matches!(request, Request::Migrate(_) | Request::Sources { for_migrate: true, .. });
     if request.effect() == Effect::Reads && !is_owners {
         return Ok(());
     }

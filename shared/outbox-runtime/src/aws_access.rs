@@ -2,8 +2,10 @@
 //! each destination in turn.
 
 use aws_config::SdkConfig;
+use aws_types::service_config::ServiceConfigKey;
 use outbox::{Destinations, Failure as SendFailure};
 use outbox_advice::Failure;
+use outbox_store::PROBE_DESTINATION;
 
 use crate::connect::aws::{self, aws_config};
 
@@ -41,6 +43,21 @@ pub fn needing_region(destinations: &Destinations) -> Option<String> {
     let in_need =
         destinations.iter().find(|it| it.target.region().is_none() || it.claim_check.is_some());
     in_need.map(|destination| format!("destination {}", destination.name))
+}
+
+/// The digest that a relay with these settings records with its runs. Only stacks have the
+/// destination of `outbox verify`, so that is left out.
+pub fn settings_digest(destinations: &Destinations, aws: &SdkConfig) -> String {
+    let region = aws.region().map(ToString::to_string);
+    destinations.digest(PROBE_DESTINATION, region.as_deref(), &|service| endpoint(aws, service))
+}
+
+/// A service's endpoint from the environment or the profile, found as the SDK finds it.
+fn endpoint(aws: &SdkConfig, service: &str) -> Option<String> {
+    let key = ServiceConfigKey::builder().service_id(service);
+    let key = key.env("AWS_ENDPOINT_URL").profile("endpoint_url").build().ok()?;
+    let its_own = aws.service_config().and_then(|config| config.load_config(key));
+    its_own.or_else(|| aws.endpoint_url().map(str::to_owned))
 }
 
 /// Why a run could send nothing. If the profile has lost its credentials, this returns the advice

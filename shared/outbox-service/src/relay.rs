@@ -116,7 +116,8 @@ impl RelayParts {
     fn visitor(&self, destinations: &Destinations) -> Rc<Visitor<CountingPublisher>> {
         self.metrics.configured(destinations);
         let (publisher, policy) = (self.publisher.clone(), self.policy.clone());
-        let mut visitor = Visitor::new(publisher, destinations.clone(), policy, self.name.clone());
+        let mut visitor =
+            Visitor::new(publisher, &self.aws, destinations.clone(), policy, self.name.clone());
         visitor.run_interval = visitor.run_interval.or(self.sweep_every());
         let (metrics, is_single) = (Arc::clone(&self.metrics), self.catalogue.is_single());
         visitor.observer = Arc::new(move |progress| {

@@ -131,6 +131,20 @@ impl Catalogue {
         self.last().outboxes.get(UNNAMED)?.permanent_store.clone()
     }
 
+    /// The outbox in the database and schema of the settings, whether or not it exists or is listed.
+    /// `None` for a single outbox.
+    pub fn outbox_of_settings(&self) -> Option<Outbox> {
+        let ListReader { base, schema, .. } = &self.rivals.as_ref()?.reader;
+        Some(Outbox {
+            source: SourceEntry::default(),
+            database: base.clone(),
+            schema: Schema::new(schema).ok()?,
+            listed: None,
+            resembles: Resembles::default(),
+            permanent_store: None,
+        })
+    }
+
     /// Reads the list now.
     ///
     /// # Errors

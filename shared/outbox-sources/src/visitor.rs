@@ -12,8 +12,9 @@ use outbox::{Destination, Destinations, RunPolicy};
 use outbox_advice::Failure;
 use outbox_engine::{Error, FinishedRun, FullReport, Relay, RunProgress, RunReport};
 use outbox_publish::Publish;
+use outbox_runtime::aws_access::settings_digest;
 use outbox_runtime::settings::run_interval;
-use outbox_runtime::{Database, describe};
+use outbox_runtime::{Database, SdkConfig, describe};
 use outbox_store::{EndedRun, Function, NextWake, Observation, Store};
 use tokio_util::sync::CancellationToken;
 
@@ -59,6 +60,7 @@ pub struct Visitor<P> {
     pub retries_while_lingering: bool,
     publisher: P,
     destinations: Destinations,
+    settings_digest: String,
     policy: RunPolicy,
     claimed_by: String,
     /// The one used last is at the end.
@@ -107,9 +109,10 @@ pub struct VisitReport {
 }
 
 impl<P: Publish + Clone> Visitor<P> {
-    /// `destinations` are those that all sources share.
+    /// `aws` is the configuration of the publisher. `destinations` are those that all sources share.
     pub fn new(
         publisher: P,
+        aws: &SdkConfig,
         destinations: Destinations,
         policy: RunPolicy,
         claimed_by: String,
@@ -120,6 +123,7 @@ impl<P: Publish + Clone> Visitor<P> {
             observer: Arc::new(|_| ()),
             retries_while_lingering: false,
             publisher,
+            settings_digest: settings_digest(&destinations, aws),
             destinations,
             policy,
             claimed_by,
@@ -153,6 +157,7 @@ impl<P: Publish + Clone> Visitor<P> {
         options.driver.with(|scheduler, now| scheduler.on_connect(&options.visit.source, now));
 
         let store = slot.store.clone().with_run_interval(self.run_interval);
+        let store = store.with_settings_digest(&self.settings_digest);
         store.record_runs_as_woken(options.is_unscheduled);
         let served = Box::pin(self.serve(outbox, &store, &options)).await;
         let mut visited = served.unwrap_or_else(|error| VisitReport {

@@ -26,6 +26,8 @@ pub struct Store {
     pub(crate) pool: Pool,
     pub(crate) schema: Schema,
     pub(crate) run_interval: Option<std::time::Duration>,
+    /// See [`Store::with_settings_digest`].
+    pub(crate) settings_digest: Option<Arc<str>>,
     /// See [`Store::record_runs_as_woken`].
     pub(crate) is_woken: Arc<std::sync::atomic::AtomicBool>,
     /// See [`Store::interrupt_operations`].
@@ -63,6 +65,7 @@ impl Store {
             pool,
             schema,
             run_interval: None,
+            settings_digest: None,
             is_woken: Arc::default(),
             is_interrupted: Arc::default(),
             has_no_bookmark: Arc::default(),

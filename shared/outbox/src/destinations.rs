@@ -1,6 +1,7 @@
 //! The map from logical destination names to targets, as the setting `OUTBOX_DESTINATIONS` gives
 //! it.
 
+mod digest;
 mod error;
 mod given;
 mod shared;

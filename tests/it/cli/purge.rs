@@ -2,6 +2,8 @@
 //!
 //! A *source* is one of many outboxes that a relay serves.
 
+mod waiting;
+
 use std::time::Duration;
 
 use outbox_tests::endpoint::Answer;

@@ -4,6 +4,7 @@
 //! a relay serves. The *catalogue* is the SQL query that lists the sources.
 
 mod all_sources;
+mod unlisted;
 
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::proxy::{Proxy, Way};

@@ -172,6 +172,7 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("destination_status", vec!["300000, 2000".to_owned()]),
         ("waits", vec!["ARRAY['orders'], 10000".to_owned()]),
         ("stopped_operations", vec![String::new()]),
+        ("has_unsent", vec![String::new()]),
         ("knows_destination", vec!["'orders'".to_owned()]),
         ("purge_archived", vec![format!("1000, {ids}, ARRAY['7', '8']")]),
         ("next_dead", vec![format!("NULL, {FILTERS}, 'orders', 7, 100")]),

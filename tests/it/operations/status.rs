@@ -11,6 +11,7 @@ use crate::cli::{answer, outbox};
 mod bookmark;
 mod causes;
 mod database;
+mod differing_relays;
 mod idle;
 mod infinity;
 mod locks;

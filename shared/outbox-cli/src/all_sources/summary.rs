@@ -5,7 +5,7 @@ mod cause;
 
 use std::borrow::Borrow;
 
-use outbox_ops::{Failure, FailureKind};
+use outbox_ops::{Failure, FailureKind, Finding};
 use outbox_runtime::logs::about_source;
 use outbox_sources::EMPTY_CATALOGUE;
 use serde::Serialize;
@@ -48,6 +48,9 @@ pub(crate) struct Summary<T> {
     /// A problem of the whole command.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<Failure>,
+    /// What is worth knowing about the list itself.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<Finding>,
     n_ok: usize,
     n_with_problems: usize,
     n_failed: usize,
@@ -87,7 +90,13 @@ impl<T: Judged> Summary<T> {
         let n_ok = sources.iter().filter(|row| row.ok).count();
         let n_failed = sources.iter().filter(|row| row.error.is_some()).count();
         let n_with_problems = sources.len() - n_ok - n_failed;
-        Self { ok: n_ok == sources.len(), error: None, n_ok, n_with_problems, n_failed, sources }
+        let ok = n_ok == sources.len();
+        Self { ok, error: None, notes: Vec::new(), n_ok, n_with_problems, n_failed, sources }
+    }
+
+    /// Adds notes, which don't change the exit code.
+    pub(crate) fn noting(self, notes: Vec<Finding>) -> Self {
+        Self { notes, ..self }
     }
 
     /// Makes an empty list of sources a problem.
@@ -156,6 +165,7 @@ impl<T: Judged> Summary<T> {
             let n_more = causes.len() - MOST_CAUSES;
             lines.push(format!("and {n_more} more causes; see --output json\n"));
         }
+        lines.extend(self.notes.iter().map(|note| hanging("note: ", &note.advice, width())));
         lines.extend(totals.filter(|it| !it.is_empty() && self.n_failed < self.sources.len()));
         let Self { n_ok, n_with_problems, n_failed, .. } = self;
         let all = sources_in_words(self.sources.len());

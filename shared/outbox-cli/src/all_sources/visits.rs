@@ -141,7 +141,8 @@ mod tests {
                 database: Some(n % (2 * n_databases)),
                 problem: None,
             };
-            let names = SourceNames { n_at_once: 4, sources: (0..1_000).map(source).collect() };
+            let sources = (0..1_000).map(source).collect();
+            let names = SourceNames { n_at_once: 4, sources, notes: Vec::new() };
             let [n_tries, n_failed, n_open, most_open] = [0; 4].map(Cell::new);
             let work = async |name: &str| {
                 let is_down = name.starts_with("down");

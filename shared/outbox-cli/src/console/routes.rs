@@ -198,7 +198,7 @@ async fn allow(
     request: &Request,
     source: Option<&str>,
 ) -> Result<(), HttpRefusal> {
-    if matches!(request, Request::Migrate(_) | Request::Sources { for_migrate: true }) {
+    if matches!(request, Request::Migrate(_) | Request::Sources { for_migrate: true, .. }) {
         return refuse(StatusCode::BAD_REQUEST, "the console does not migrate: run outbox migrate");
     }
     if request.effect() != Effect::Reads

@@ -42,6 +42,7 @@ pub(crate) async fn run(args: Doctor, via: Option<&str>, output: Output) -> Resu
                 None => AllSources::direct(context(args.role)?.0, login)?,
             };
             let all = Summary::of(Box::pin(sources.each(of)).await?);
+            let all = all.noting(sources.notes().await);
             let doubts = doubts(&all);
             return all.expecting_sources().show(output, doubts);
         }

@@ -1,5 +1,6 @@
 //! `outbox status`
 
+mod differences;
 mod lines;
 pub(crate) mod screen;
 mod verdict;
@@ -48,7 +49,10 @@ fn totals(all: &Summary<Status>) -> String {
     let paused = all.names_where(Status::is_paused).map(|names| first_names(&names));
     let paused = paused.map(|names| format!("with a pause: {names}\n")).unwrap_or_default();
     let least = if all.results().any(Status::may_miss_messages) { "at least " } else { "" };
-    format!("{paused}messages: {least}{due} due{oldest}, {retrying} retrying, {dead} dead")
+    let differences = differences::notes(all);
+    format!(
+        "{differences}{paused}messages: {least}{due} due{oldest}, {retrying} retrying, {dead} dead"
+    )
 }
 
 impl Judged for Status {

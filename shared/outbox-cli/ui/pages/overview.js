@@ -87,6 +87,7 @@ function runs({ runs, now }) {
         ["Result", (run) => (run.error_code ? badge(run.error_code, "bad") : "ok")],
         ["Ended", (run) => time(run.ended_at)],
         ["Run by", (run) => run.run_by],
+        ["Settings", (run) => run.settings && html`<code>${run.settings}</code>`],
         ["Took", (run) => (run.duration_ms < 2000 ? `${count(run.duration_ms)} ms` : age(run.duration_ms / 1000)), "number"],
         ["Messages", (run) => count(run.messages), "number"],
       ])}

@@ -1,11 +1,24 @@
 //! The settings that a deployed purge records in each outbox, so that a purge by hand can follow
 //! them.
+//!
+//! A deployed purge without an archive setting *waits* while the record names an archive, because
+//! it would delete what another purge is meant to archive. It only adds `waiting_since` to the
+//! record. A purge that archives overwrites that mark, so only an archive that nobody uses any more
+//! lets the mark grow old.
+
+use std::time::Duration;
 
 use outbox::S3Location;
+use outbox_store::statement::sql;
 use outbox_store::{Error, Store};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use uuid::Uuid;
+
+use crate::status::purge_wait::PurgeWait;
+
+/// It outlasts a weekend, and two failed runs of a daily purge.
+const LONGEST_WAIT: Duration = Duration::from_hours(3 * 24);
 
 /// The settings of the function or the service.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -14,6 +27,9 @@ pub(crate) struct Deployed {
     /// Without the source's folder, which changes with a rename.
     pub(crate) archive: Option<String>,
     pub(crate) source: Option<String>,
+    /// Whether the setting names a place or is `off`.
+    #[serde(skip)]
+    pub(crate) is_archive_given: bool,
 }
 
 /// The column `purge` of `outbox.identity`.
@@ -33,9 +49,17 @@ impl Deployed {
     }
 
     /// Records the settings and confirms the archive, unless that is done already. The outbox must
-    /// have its id.
-    pub(crate) async fn record(&self, store: &Store) -> Result<(), Error> {
+    /// have its id. If this purge must wait, it records only that, and returns the time left.
+    pub(crate) async fn record_or_wait(&self, store: &Store) -> Result<Option<Duration>, Error> {
         let identity = store.identity().await?;
+        let names_archive = identity.purge.as_ref().is_some_and(|it| it["archive"].is_string());
+        if names_archive && !self.is_archive_given {
+            let left = mark_waiting(store).await?;
+            if !left.is_zero() {
+                return Ok(Some(left));
+            }
+        }
+
         if let Some(folder) = self.folder().map(|it| it.to_string())
             && !identity.confirmed.archives.contains(&folder)
         {
@@ -46,7 +70,7 @@ impl Deployed {
         if identity.purge.as_ref() != Some(&record) {
             store.record_purge(&record).await?;
         }
-        Ok(())
+        Ok(None)
     }
 
     /// A service that serves one source has that source's folder in its settings already.
@@ -59,4 +83,12 @@ impl Deployed {
         }
         self
     }
+}
+
+/// Returns how much of the wait is left, by the database's clock.
+async fn mark_waiting(store: &Store) -> Result<Duration, Error> {
+    store.guarded::<()>(sql!("mark_waiting.sql")).await?;
+    // If another purge has just removed the mark, the wait starts again.
+    let waited = PurgeWait::find(store).await?.map_or(0.0, |it| it.waited_seconds);
+    Ok(LONGEST_WAIT.saturating_sub(Duration::try_from_secs_f64(waited).unwrap_or_default()))
 }

@@ -90,6 +90,10 @@ impl<'a> PurgeRun<'a> {
             retries.wait_after(error.into(), &on_retry).await?;
         }
 
+        if self.pass.wait_left.is_some() {
+            return Ok(());
+        }
+
         retries.reset();
         loop {
             match self.step().await {
@@ -127,7 +131,8 @@ impl<'a> PurgeRun<'a> {
         // name no cause.
         self.limits.in_time(self.purge.store.check_takes_writes()).await?;
         if let Some(deployed) = deployed {
-            self.limits.in_time(deployed.record(self.purge.store)).await?;
+            let recorded = deployed.record_or_wait(self.purge.store);
+            self.pass.wait_left = self.limits.in_time(recorded).await?;
             self.limits.in_time(self.pass.look_up_earlier(self.purge.store)).await?;
         } else if let Some(archive) = self.purge.archive {
             // This confirms the archive even if there is nothing to purge.

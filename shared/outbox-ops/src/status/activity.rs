@@ -79,6 +79,10 @@ pub struct ActivityRun {
     /// Messages that it sent or purged.
     #[derive_args(column = "n_messages")]
     pub messages: i64,
+    /// The digest of a relay's destinations, their options and its endpoints. A purge has none, and
+    /// neither has a relay of an older release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<String>,
 }
 
 impl ActivityOptions {

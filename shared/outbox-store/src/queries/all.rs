@@ -382,7 +382,7 @@
         name: "recent_runs",
         sql: include_str!("../operator/status/recent_runs.sql"),
         params: &[],
-        columns: &["function", "run_by", "ended_ms", "duration_ms", "error_code", "n_messages"],
+        columns: &["function", "run_by", "ended_ms", "duration_ms", "error_code", "n_messages", "settings"],
     },
     Query {
         name: "unknown_destinations",

@@ -82,6 +82,9 @@ struct ExtendedReport<'a, R> {
     report: &'a R,
     #[serde(skip_serializing_if = "Option::is_none")]
     interval_seconds: Option<u64>,
+    /// See [`Store::with_settings_digest`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    settings: Option<&'a str>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     woken: bool,
     /// Why the relay could not renew its connections.
@@ -114,6 +117,14 @@ impl Store {
     #[must_use]
     pub fn with_run_interval(self, run_interval: Option<Duration>) -> Self {
         Self { run_interval, ..self }
+    }
+
+    /// Records this digest of a relay's settings with each run, so that `outbox status` finds
+    /// relays that differ.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_settings_digest(self, digest: &str) -> Self {
+        Self { settings_digest: Some(digest.into()), ..self }
     }
 
     /// Says whether something other than the timer starts the next runs, also those of this store's
@@ -152,6 +163,7 @@ impl Store {
         let report = Json(ExtendedReport {
             report: run.report,
             interval_seconds: interval.map(|interval| interval.as_secs()),
+            settings: self.settings_digest.as_deref(),
             woken: self.is_woken.load(Ordering::Relaxed),
             renewal_error: self.unrenewed().map(|it| it.code),
             figures: StoredFigures::beside(run.report, figures),

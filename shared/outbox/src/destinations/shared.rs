@@ -62,6 +62,11 @@ impl Destinations {
         self.shared.as_ref()?.source.as_deref()
     }
 
+    /// The same destinations, whichever source is chosen, if any.
+    pub(super) fn for_any_source(&self) -> Self {
+        self.for_source(SAMPLE).expect("the JSON was checked with this name")
+    }
+
     pub(super) fn await_a_source(&self) -> bool {
         self.shared.is_some() && self.source().is_none()
     }

@@ -83,3 +83,13 @@ async fn with_a_single_outbox_the_source_options_are_refused() {
         assert!(sentence(&expect_exit(pause, 2).await).contains("there are no sources"));
     }
 }
+
+#[tokio::test]
+async fn doctor_notes_an_unlisted_outbox_through_the_admin_function() {
+    let db = tenants(&["acme"]).await;
+    db.pending(1).await;
+    let url = db.url_as("outbox_admin").await;
+    let (_function, lambda) = admin(&url, &[("OUTBOX_SOURCES", QUERY)], &[Run]).await;
+    let all = json_of(laptop(&lambda, "--via shop-admin:read-only doctor"), 0).await;
+    assert!(all["notes"][0]["advice"].as_str().unwrap().contains("has unsent messages"), "{all}");
+}

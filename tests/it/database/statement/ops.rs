@@ -5,6 +5,12 @@ use tokio_postgres::types::Type;
 
 pub(super) const ALL: &[Query] = &[
     Query {
+        name: "has_unsent",
+        sql: include_str!("../../../../shared/outbox-ops/src/catalogue/has_unsent.sql"),
+        params: &[],
+        columns: &["has_unsent"],
+    },
+    Query {
         name: "open_transactions",
         sql: include_str!("../../../../shared/outbox-ops/src/commit_order/open_transactions.sql"),
         params: &[],
@@ -161,6 +167,12 @@ pub(super) const ALL: &[Query] = &[
         columns: &[],
     },
     Query {
+        name: "mark_waiting",
+        sql: include_str!("../../../../shared/outbox-ops/src/purge/mark_waiting.sql"),
+        params: &[],
+        columns: &[],
+    },
+    Query {
         name: "unfinished_runs",
         sql: include_str!("../../../../shared/outbox-ops/src/purge/unfinished_runs.sql"),
         params: &[],
@@ -231,6 +243,18 @@ pub(super) const ALL: &[Query] = &[
         sql: include_str!("../../../../shared/outbox-ops/src/status/inbox_size.sql"),
         params: &[],
         columns: &["rows", "bytes"],
+    },
+    Query {
+        name: "purge_wait",
+        sql: include_str!("../../../../shared/outbox-ops/src/status/purge_wait.sql"),
+        params: &[],
+        columns: &["archive", "waited_seconds"],
+    },
+    Query {
+        name: "relay_settings",
+        sql: include_str!("../../../../shared/outbox-ops/src/status/relay_settings.sql"),
+        params: &[],
+        columns: &["digest", "run_by"],
     },
     Query {
         name: "stopped_operations",

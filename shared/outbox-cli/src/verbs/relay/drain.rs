@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use crate::context::{Context, process_name};
 use crate::exit::Exit;
 use crate::output::{Output, hanging, messages, plain, width};
-use outbox_runtime::aws_access::{own_fault, sign_in_for};
+use outbox_runtime::aws_access::{own_fault, settings_digest, sign_in_for};
 
 /// Between two runs.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -64,6 +64,7 @@ pub(crate) async fn drain(
     let configured = context.settings.relay.destinations.clone();
     let bar = progress.clone();
     let aws = sign_in_for(&configured).await?;
+    let store = store.with_settings_digest(&settings_digest(&configured, &aws));
     let publisher = CountingPublisher::new(&aws, move |request| bar.inc(request.n_accepted));
     let policy = context.settings.relay.policy.clone();
     let engine = Relay::new(store.clone(), publisher, configured, policy, process_name());
