@@ -72,7 +72,7 @@ use crate::summary::Summary;
 use crate::wakes::WakeQueue;
 use crate::world::World;
 
-/// Half are Lambda functions, and half are services.
+/// The relays that can send. Half are Lambda functions, and half are services.
 const RELAYS: usize = 4;
 
 /// The number of producers for the mixed load. Each destination with commit order gets as many
@@ -306,6 +306,10 @@ async fn run(world: &Arc<World>, args: &Args, phase: Phase, began: Instant) -> a
     for slot in &world.slots {
         parts.spawn(relays::keep_running(Arc::clone(world), Arc::clone(slot)));
     }
+    // One more service never reaches the endpoint. It isn't among the victims of random faults,
+    // because their end would open its route.
+    let slot = Slot::new(RELAYS, false, world.cluster.port, &world.broker.url()).await;
+    parts.spawn(relays::keep_running(Arc::clone(world), Arc::new(slot.without_route())));
     if let Backend::Local(_) = &world.broker.backend {
         for destination in world.destinations {
             parts.spawn(receive(Arc::clone(world), destination));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
-use outbox_tests::proxy::Proxy;
+use outbox_tests::proxy::{Proxy, Way};
 use outbox_tests::{Function, Process, program};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -29,10 +29,15 @@ const TIME_TO_FINISH: Duration = Duration::from_secs(1);
 /// With sources, a function needs this much more time to start a sweep at all.
 const TIME_TO_SWEEP: Duration = Duration::from_secs(2);
 
+/// The kind of fault in the history, for a relay that could never reach the endpoint and has rested.
+/// It explains no duplicate.
+pub(crate) const RESTED: &str = "rested_without_route";
+
 /// Holds one relay process at a time. The proxies outlive its restarts.
 pub(crate) struct Slot {
     number: usize,
     is_function: bool,
+    has_route: bool,
     pub(crate) database: Proxy,
     pub(crate) endpoint: Proxy,
     /// The clock offset for the next relay, in seconds.
@@ -66,12 +71,19 @@ impl Slot {
         Self {
             number,
             is_function,
+            has_route: true,
             database: Proxy::to(format!("127.0.0.1:{database_port}")).await,
             endpoint: Proxy::to(endpoint).await,
             clock: AtomicI64::new(0),
             n_started: AtomicU64::new(0),
             running: Mutex::default(),
         }
+    }
+
+    /// Cuts its relays off from the endpoint for good, as in a zone that has lost its NAT.
+    pub(crate) fn without_route(self) -> Self {
+        self.endpoint.way(Way::Closed);
+        Self { has_route: false, ..self }
     }
 
     /// Locks the running relay, so that no other fault can signal it meanwhile.
@@ -109,12 +121,16 @@ pub(crate) async fn keep_running(world: Arc<World>, slot: Arc<Slot>) {
         if seconds_ahead != 0 {
             world.clock.shift(&mut command, seconds_ahead);
         }
+        let started_at = now();
         let log = if slot.is_function {
             function(&world, &slot, &login, command).await
         } else {
             process(&world, &slot, &login, command).await
         };
         world.read_log(&login, &log, seconds_ahead);
+        if !slot.has_route && log.contains("relay rests") {
+            world.log.fault(RESTED, &login, started_at, now());
+        }
         slot.clear().await;
     }
 }

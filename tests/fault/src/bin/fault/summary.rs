@@ -13,6 +13,7 @@ use serde_json::{Map, Value, json};
 
 use crate::cluster::Cluster;
 use crate::faults::Long;
+use crate::relays::RESTED;
 use crate::{RELAYS, catalogue, destination, doorbell, phase};
 
 /// The counts that must be 0.
@@ -61,7 +62,7 @@ const ENOUGH_BOOKMARKS: u64 = 3;
 
 /// A campaign of at least this length must meet the coverage checks below.
 pub(crate) const ENOUGH_SECONDS: u64 = 120;
-const ENOUGH_KINDS: u64 = 14;
+const ENOUGH_KINDS: u64 = 15;
 
 /// Figures by their names.
 pub(crate) struct Summary(pub(crate) Map<String, Value>);
@@ -164,6 +165,7 @@ impl Summary {
         for kind in Long::ALL.map(Long::name) {
             ensure!(!self.0["faults_by_kind"][kind].is_null(), "no {kind} lasted to its end");
         }
+        ensure!(!self.0["faults_by_kind"][RESTED].is_null(), "no relay without a route has rested");
         for name in ["cancelled", "cancelled_too_late"] {
             ensure!(self.number(name) > 0, "too few cancels: {name} is 0");
         }
