@@ -87,6 +87,7 @@ nav:
   - Operating:
       - Monitoring: operating/telemetry.md
       - Troubleshooting: operations.md
+      - Procedures: operating/procedures.md
       - Web console: operating/console.md
       - Replay messages: operating/replay.md
       - Purge and archive: operating/archive.md

@@ -1,6 +1,6 @@
-//! The procedures in `docs/operations.md` that delete or resend messages. Each test pastes the
-//! page's own blocks into a shell, through the admin function, and with only the logins that the
-//! page names. `contributing/procedures.md` has the rules that they check.
+//! The steps in `docs/operations.md` and `docs/operating/procedures.md` that delete or resend
+//! messages. Each test pastes the page's own blocks into a shell, through the admin function, and
+//! with only the logins that the page names. `contributing/procedures.md` has their rules.
 
 use outbox_tests::{Database, Queue};
 use serde_json::{Value, json};
@@ -19,10 +19,17 @@ pub(crate) mod reader;
 pub(crate) mod untidy;
 
 const RUNBOOK: &str = "docs/operations.md";
+const PROCEDURES: &str = "docs/operating/procedures.md";
 
-/// The runbook's code blocks under the heading that starts with this text.
+/// The code blocks of the procedure whose heading starts with this text.
 fn steps<const N: usize>(heading: &str) -> [String; N] {
-    blocks(RUNBOOK, heading)
+    blocks(PROCEDURES, heading)
+}
+
+/// The manual's command that enqueues these saved files again, with the application's login.
+fn enqueue_saved(files: &str, db: &Database) -> String {
+    let [enqueue] = blocks("docs/guides/enqueue-file.md", "Enqueue an export");
+    enqueue.replace("FILE...", files).replace("PRODUCER_URL", &db.url_of("app"))
 }
 
 /// The first two columns of what `list` printed.
@@ -30,12 +37,6 @@ fn ids_and_statuses(table: &str) -> Vec<(i64, &str)> {
     let rows = table.lines().map(str::split_whitespace);
     let rows = rows.filter_map(|mut cells| Some((cells.next()?.parse().ok()?, cells.next()?)));
     rows.collect()
-}
-
-/// The result of each dry run in this output.
-fn counts(output: &str) -> Vec<u64> {
-    let results = output.lines().filter_map(|it| it.strip_prefix("dry run: would affect "));
-    results.map(|it| it.split(' ').next().unwrap().parse().unwrap()).collect()
 }
 
 /// A database with separate logins, and an empty outbox.
@@ -114,10 +115,12 @@ async fn a_corrected_payload_arrives_under_its_id_and_the_original_is_saved() {
         let update = update.replace("MESSAGE_ID", message_id);
         let [save, update, show, redrive] =
             [&save, &update, &show, &redrive].map(|it| it.replace("ID", id));
+        let failed = incident.shell.paste(&format!("(outbox() {{ false; }}; {save})")).await;
+        assert_eq!(failed.stdout, "");
         assert_eq!(incident.follow(&save).await, "saved\n");
         incident.sql_as("owner", &update).await;
-        // Repeating it must not overwrite the file.
-        assert_eq!(incident.shell.paste(&save).await.stdout, "");
+        // Repeating it must not overwrite the original.
+        incident.follow(&save).await;
         let saved =
             std::fs::read_to_string(incident.shell.folder().join(format!("original-{id}.json")));
         assert!(saved.unwrap().contains(&"1".repeat(2_000)));
@@ -156,19 +159,16 @@ async fn a_renamed_group_arrives_in_order_whether_one_or_all_of_its_messages_wer
 
 #[tokio::test]
 async fn redriven_messages_arrive_and_a_discard_deletes_only_a_saved_one() {
-    let [count, redrive, save, discard] = steps("Redrive or discard");
+    let [redrive, discard] = steps("Redrive or discard");
     let incident = Incident::new(&["g"; 4]).await;
     incident.db.set_payloads("''", "id > 2").await;
     incident.relay(json!({"max_bytes": 1_024})).await;
-    for block in [count, redrive, save.replace("ID", "3"), discard.replace("ID", "3")] {
-        incident.follow(&block).await;
-    }
-    // A save that fails leaves an empty file.
-    let failed = incident
-        .shell
-        .paste(&format!("(outbox() {{ false; }}; {})", save.replace("ID", "4")))
-        .await;
-    assert_eq!(failed.stdout, "");
+    incident.follow(&redrive).await;
+    incident.follow(&discard.replace("ID", "3")).await;
+    let saved = incident.follow("cat message-3.ndjson").await;
+    assert!(saved.contains(&incident.ids[2]), "{saved}");
+    // The file is in the way, so the message can't be saved.
+    incident.follow("touch message-4.ndjson").await;
     incident.shell.paste(&discard.replace("ID", "4")).await;
 
     incident.assert_delivers(&[1, 2]).await;
@@ -178,8 +178,7 @@ async fn redriven_messages_arrive_and_a_discard_deletes_only_a_saved_one() {
 
 #[tokio::test]
 async fn a_message_that_was_saved_and_discarded_can_be_enqueued_again_with_all_its_fields() {
-    let [list, save, discard, enqueue] = steps("AWS always fails a message");
-    assert_eq!(steps::<4>("Redrive or discard")[2], save);
+    let [list, discard] = blocks(RUNBOOK, "AWS always fails a message");
     let incident = Incident::new(&["g"; 2]).await;
     incident.db.run(
         r#"UPDATE outbox.message SET headers = '{"tenant": "acme"}', correlation_id = 'order-7', first_failed_at = now(),
@@ -191,20 +190,17 @@ async fn a_message_that_was_saved_and_discarded_can_be_enqueued_again_with_all_i
     let before: Value = incident.db.value(fields).await;
 
     assert!(incident.follow(&list).await.contains("InternalError"));
-    for line in [save, discard] {
-        incident.follow(&line.replace("ID", "1")).await;
-    }
+    incident.follow(&discard.replace("ID", "1")).await;
     incident.assert_delivers(&[2]).await;
 
-    let enqueue = enqueue.replace("ID", "1").replace("PRODUCER_URL", &incident.db.url_of("app"));
-    incident.follow(&enqueue).await;
+    incident.follow(&enqueue_saved("message-1.ndjson", &incident.db)).await;
     assert_eq!(incident.db.value::<Value>(fields).await, before);
     incident.assert_delivers(&[1]).await;
 }
 
 #[tokio::test]
 async fn a_resumed_group_arrives_and_its_dead_message_can_follow() {
-    let ([resume], [_, redrive, _, _]) = (steps("held-groups"), steps("Redrive or discard"));
+    let ([resume], [redrive, _]) = (blocks(RUNBOOK, "held-groups"), steps("Redrive or discard"));
     let incident = Incident::new(&["customer-7"; 3]).await;
     incident.relay(json!({"max_bytes": 1_024, "on_dead": "hold"})).await;
     incident.follow(&resume).await;
@@ -228,4 +224,23 @@ async fn a_replay_fills_the_replacement_of_a_deleted_queue_also_with_delayed_mes
     );
     incident.follow(&replay).await;
     incident.assert_delivers(&[1, 2]).await;
+}
+
+#[tokio::test]
+async fn a_deleted_queue_with_two_destinations_gets_its_messages_back_by_one_replay_for_each() {
+    let [_, replay] = steps("A queue was deleted");
+    let mut incident = Incident::new(&["a", "b"]).await;
+    incident.db.run("UPDATE outbox.message SET destination = 'backfill' WHERE id = 2").await;
+    let send = async |incident: &Incident| {
+        let both = json!({"orders": incident.queue.url(), "backfill": incident.queue.url()});
+        relay(&incident.db, &both, &Queue::endpoint_url()).await;
+    };
+    send(&incident).await;
+
+    incident.queue = Queue::fifo().await;
+    for (destination, row) in [("orders", 1), ("backfill", 2)] {
+        incident.follow(&replay.replace("orders", destination)).await;
+        send(&incident).await;
+        incident.assert_delivers(&[row]).await;
+    }
 }

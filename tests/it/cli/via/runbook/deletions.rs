@@ -1,37 +1,28 @@
-//! The procedures that delete many messages, with the export and the purge that they link to.
+//! The procedures that delete many messages, and the purge.
 
 use std::time::Duration;
 
 use outbox_tests::{Bucket, Function, Queue, eventually, program};
 use serde_json::json;
 
-use super::reader::blocks;
 use super::untidy::{Fate, Untidy, usual};
-use super::{counts, ids_and_statuses, steps};
+use super::{RUNBOOK, blocks, enqueue_saved, ids_and_statuses, steps};
 use crate::operations::console::query;
 
-const FILES: &str = "docs/guides/enqueue-file.md";
+const DISCARD_MANY: &str = "Discard many messages";
 
 impl Untidy {
-    /// Pastes the linked export with this connection. Returns the lines and the file that it
-    /// prints, if any.
-    async fn export_as(&self, url: &str) -> Option<(u64, String)> {
-        let [export] = blocks(FILES, "Export messages");
-        let ended = self.shell.paste(&format!("OUTBOX_DATABASE_URL='{url}'\n{export}")).await;
-        let (n_lines, file) = ended.stdout.trim().split_once(' ')?;
-        Some((n_lines.parse().unwrap(), file.to_owned()))
+    /// Pastes a discard with a new file name for each round. Returns how many messages it deleted.
+    async fn discard(&self, block: &str, round: u32) -> usize {
+        let n_before = self.unsent().await.len();
+        self.shell.paste(&block.replace(".ndjson", &format!("-{round}.ndjson"))).await;
+        n_before - self.unsent().await.len()
     }
 
-    async fn export(&self) -> (u64, String) {
-        self.export_as(&self.db.url_of("operator")).await.unwrap()
-    }
-
-    /// Checks that these files bring back exactly the deleted messages, in their order.
-    async fn assert_restores(&self, files: &[String], fate: impl Fn(&str) -> Fate) {
-        let [enqueue] = blocks(FILES, "Enqueue an export");
-        let enqueue = enqueue.replace("FILE...", &files.join(" "));
+    /// Checks that the saved files bring back exactly the deleted messages, in their order.
+    async fn assert_restores(&self, fate: impl Fn(&str) -> Fate) {
         let n_left = self.unsent().await.len();
-        self.shell.follow(&enqueue.replace("PRODUCER_URL", &self.db.url_of("app"))).await;
+        self.shell.follow(&enqueue_saved("*.ndjson", &self.db)).await;
 
         let restored = self.unsent().await.split_off(n_left);
         let deleted: Vec<_> =
@@ -49,58 +40,66 @@ impl Untidy {
     }
 }
 
+fn after_a_stale_backlog(name: &str) -> Fate {
+    let is_kept = name.starts_with("emails") || name.contains("dead");
+    let is_kept = is_kept || name.ends_with("scheduled") || name.ends_with("new");
+    if is_kept { usual(name) } else { Fate::Deleted }
+}
+
 #[tokio::test]
 async fn a_stale_backlog_is_saved_and_discarded_and_the_reminders_keep_their_times() {
-    let [pause, count, filters, discard, resume] = steps("A backlog is too old");
+    let [pause, _, _, discard, _, _, resume] = steps(DISCARD_MANY);
     let untidy = Untidy::new("orders").await;
     let shell = &untidy.shell;
-    shell.paste(&pause).await;
+    shell.follow(&pause).await;
     untidy.claims_and_backoffs_end().await;
     untidy.relay().await;
 
-    let counted = shell.follow(&count).await;
-    assert!(counted.contains("order.placed.v2"), "{counted}");
-    shell.follow(&filters).await;
-    let (n_lines, file) = untidy.export().await;
-    assert_eq!(counts(&counted), [n_lines]);
-    assert!(shell.follow(&discard).await.contains(&format!("discarded {n_lines} messages")));
-    assert_eq!(counts(&shell.paste(&count).await.stdout), [0]);
+    shell.follow(&discard).await;
+    assert_eq!(untidy.discard(&discard, 2).await, 0);
     shell.follow(&resume).await;
 
-    let fate = |name: &str| {
-        let is_kept = name.starts_with("emails") || name.contains("dead");
-        let is_kept = is_kept || name.ends_with("scheduled") || name.ends_with("new");
-        if is_kept { usual(name) } else { Fate::Deleted }
-    };
-    untidy.assert_fates(fate).await;
-    untidy.assert_restores(&[file], fate).await;
+    untidy.assert_fates(after_a_stale_backlog).await;
+    untidy.assert_restores(after_a_stale_backlog).await;
+}
+
+#[tokio::test]
+async fn a_discard_that_comes_too_early_is_finished_with_a_second_file_and_keeps_the_first() {
+    let [pause, _, _, discard, _, _, resume] = steps(DISCARD_MANY);
+    let untidy = Untidy::new("orders").await;
+    let shell = &untidy.shell;
+    shell.follow(&pause).await;
+    shell.paste(&discard).await; // Some messages are still claimed or retrying.
+    untidy.claims_and_backoffs_end().await;
+
+    let left = untidy.unsent().await;
+    assert_eq!(shell.paste(&discard).await.code, Some(2), "the file exists");
+    assert_eq!(untidy.unsent().await, left);
+    assert!(untidy.discard(&discard, 2).await >= 4);
+    shell.follow(&resume).await;
+
+    untidy.assert_fates(after_a_stale_backlog).await;
+    untidy.assert_restores(after_a_stale_backlog).await;
 }
 
 #[tokio::test]
 async fn two_rounds_save_and_discard_a_bad_releases_messages_and_the_good_ones_arrive() {
-    let [pause, count, filters, discard_waiting, discard_dead, list, resume] =
-        steps("A bad release");
+    let [pause, discard_waiting, discard_dead, _, _, list, resume] = steps(DISCARD_MANY);
     let untidy = Untidy::new("orders").await;
     let shell = &untidy.shell;
     // The first round doesn't see this message, as if its transaction were still open.
     let move_to = "UPDATE outbox.message SET destination = 'NAME' WHERE payload = 'v2 due 1'";
     untidy.db.run(&move_to.replace("NAME", "uncommitted")).await;
-    shell.paste(&pause).await;
-    untidy.claims_and_backoffs_end().await;
+    shell.follow(&pause).await;
+    // The page doesn't wait for retries here.
+    untidy.db.expire_leases().await;
 
-    let mut files = Vec::new();
-    for expected in [[9, 2], [1, 0]] {
-        assert_eq!(counts(&shell.paste(&count).await.stdout), expected);
-        shell.follow(&filters).await;
-        let (n_lines, file) = untidy.export().await;
-        assert_eq!(n_lines, expected.iter().sum::<u64>());
-        files.push(file);
-        shell.paste(&discard_waiting).await;
-        shell.paste(&discard_dead).await;
+    for (round, n_waiting, n_dead) in [(1, 9, 2), (2, 1, 0), (3, 0, 0)] {
+        assert_eq!(untidy.discard(&discard_waiting, round).await, n_waiting);
+        assert_eq!(untidy.discard(&discard_dead, round).await, n_dead);
         untidy.db.run(&move_to.replace("NAME", "orders")).await;
         untidy.relay().await;
     }
-    assert_eq!(counts(&shell.paste(&count).await.stdout), [0, 0]);
     assert_eq!(ids_and_statuses(&shell.follow(&list).await), [(2, "dispatched")]);
     shell.follow(&resume).await;
 
@@ -108,39 +107,22 @@ async fn two_rounds_save_and_discard_a_bad_releases_messages_and_the_good_ones_a
         if name.starts_with("v2") && name != "v2 new" { Fate::Deleted } else { usual(name) }
     };
     untidy.assert_fates(fate).await;
-    untidy.assert_restores(&files, fate).await;
-}
-
-#[tokio::test]
-async fn an_export_that_fails_or_comes_too_early_does_not_print_the_count() {
-    let [_, count, filters, _, _] = steps("A backlog is too old");
-    let untidy = Untidy::new("orders").await;
-    let operator = untidy.db.url_of("operator");
-    assert_eq!(untidy.export_as(&operator).await, None, "no step has set the filters");
-
-    untidy.shell.follow(&filters).await;
-    assert_eq!(untidy.export_as(&untidy.db.url_of("app")).await, None, "it may not read payloads");
-
-    // Two messages are still claimed.
-    let (n_lines, _) = untidy.export().await;
-    assert_eq!(counts(&untidy.shell.paste(&count).await.stdout), [n_lines - 2]);
+    untidy.assert_restores(fate).await;
 }
 
 #[tokio::test]
 async fn old_dead_messages_are_saved_and_discarded_and_their_held_group_goes_on() {
-    let [pause, count, filters, discard, resume] = steps("Discard many dead messages");
+    let [pause, _, _, _, discard, _, resume] = steps(DISCARD_MANY);
     let mut untidy = Untidy::new("orders").await;
     untidy.db.run("UPDATE outbox.message SET dead_at = now() WHERE payload LIKE 'v1 dead%'").await;
     untidy.rows = untidy.unsent().await;
     let shell = &untidy.shell;
-    shell.paste(&pause).await;
-    untidy.claims_and_backoffs_end().await;
+    shell.follow(&pause).await;
+    untidy.db.expire_leases().await;
 
-    let counted = shell.follow(&count).await;
+    // A dry run prints what the confirmation shows.
+    let counted = shell.follow(&format!("{discard} --dry-run")).await;
     assert!(counted.contains("2 held messages"), "{counted}");
-    shell.follow(&filters).await;
-    let (n_lines, file) = untidy.export().await;
-    assert_eq!(counts(&counted), [n_lines]);
     shell.follow(&discard).await;
     shell.follow(&resume).await;
 
@@ -150,12 +132,12 @@ async fn old_dead_messages_are_saved_and_discarded_and_their_held_group_goes_on(
         _ => usual(name),
     };
     untidy.assert_fates(fate).await;
-    untidy.assert_restores(&[file], fate).await;
+    untidy.assert_restores(fate).await;
 }
 
 #[tokio::test]
 async fn a_replay_to_the_wrong_destination_is_taken_back_and_the_live_messages_arrive() {
-    let [pause, cancel, count, discard, list, resume] = steps("A replay went to the wrong");
+    let [pause, cancel, discard, check, resume] = steps("A replay went to the wrong");
     let untidy = Untidy::new("orders").await;
     let (db, shell) = (&untidy.db, &untidy.shell);
     db.insert(3, "'audit'", "'v1-busy'").await;
@@ -168,17 +150,19 @@ async fn a_replay_to_the_wrong_destination_is_taken_back_and_the_live_messages_a
         (query(&store, step.clone()).await["replayed"] != 0).then_some(())
     })
     .await;
-    let [cancel, count, discard, list] =
-        [cancel, count, discard, list].map(|it| it.replace("ID", &id.to_string()));
+    let [cancel, discard, check] =
+        [cancel, discard, check].map(|it| it.replace("ID", &id.to_string()));
 
     assert!(shell.follow(&pause).await.contains("to orders"));
     let cancelled = shell.follow(&cancel).await;
     assert!(cancelled.contains("1 copy still waits"), "{cancelled}");
     assert!(cancelled.contains(&format!("discard --pending --tried --replay {id}")), "{cancelled}");
-    let counted = shell.follow(&count).await;
-    assert!(counted.contains("cancelled") && counts(&counted) == [1], "{counted}");
+    let checked = shell.paste(&check).await.stdout;
+    let rows = ids_and_statuses(&checked);
+    assert!(matches!(rows[..], [(_, "cancelled"), (_, "due" | "scheduled")]), "{checked}");
     shell.follow(&discard).await;
-    assert_eq!(ids_and_statuses(&shell.paste(&list).await.stdout), []);
+    let checked = shell.paste(&check).await.stdout;
+    assert!(matches!(ids_and_statuses(&checked)[..], [(_, "cancelled")]), "{checked}");
     shell.follow(&resume).await;
 
     untidy.assert_fates(usual).await;
@@ -189,7 +173,7 @@ async fn a_replay_to_the_wrong_destination_is_taken_back_and_the_live_messages_a
 async fn every_purge_archives_what_it_deletes_and_takes_only_sent_messages() {
     let [check_as_deployed, purge_as_deployed] =
         blocks("docs/operating/archive.md", "Purge by hand");
-    let [invoke, check, purge] = steps("Table bloat");
+    let [invoke, check, purge] = blocks(RUNBOOK, "Table bloat");
     let (untidy, bucket) = tokio::join!(Untidy::new("orders"), Bucket::create());
     let (db, shell) = (&untidy.db, &untidy.shell);
     let (url, aws) = (db.url_of("operator"), Queue::endpoint_url());

@@ -4,7 +4,7 @@
 use outbox_tests::Queue;
 use serde_json::json;
 
-use super::{Incident, ids_and_statuses, steps};
+use super::{Incident, RUNBOOK, blocks, ids_and_statuses, steps};
 
 impl Incident {
     /// Uses a standard queue, because a FIFO queue would drop a replay for five minutes.
@@ -39,7 +39,7 @@ impl Incident {
 
 #[tokio::test]
 async fn a_missing_message_is_found_by_its_payload_and_sent_again_alone() {
-    let [find, replay] = steps("A message is stuck");
+    let [find, replay] = blocks(RUNBOOK, "A message is stuck");
     let incident = Incident::with_standard_queue(3).await;
     incident.db.set_payloads("json_build_object('order', 4709 + id)::text", "true").await;
     incident.relay(json!({})).await;
@@ -106,20 +106,25 @@ async fn a_destination_moves_to_a_new_queue_and_doctor_catches_a_misspelt_one() 
 }
 
 #[tokio::test]
-async fn one_consumer_repeats_two_days_of_work_and_the_other_repeats_nothing() {
+async fn one_consumer_repeats_only_the_work_of_its_bug_and_the_other_repeats_nothing() {
     let [count_messages, count_rows, delete, replay] = steps("Repeat one consumer's work");
-    let incident = Incident::with_standard_queue(3).await;
-    assert_eq!(incident.consume(3).await.len(), 6);
+    let incident = Incident::with_standard_queue(4).await;
+    assert_eq!(incident.consume(4).await.len(), 8);
     // All were delayed for weeks. Row 1 was handled before the bug, and 2 waited in the queue.
-    incident.update("created_at = now() - interval '30 days'").await;
-    incident.update("dispatched_at = now() - interval '3 days' WHERE id < 3").await;
-    let backdate = "UPDATE outbox.inbox SET received_at = now() - interval '3 days'";
-    incident.db.run(&format!("{backdate} WHERE message_id = '{}'", incident.ids[0])).await;
+    // Row 4 was handled just after the fix.
+    incident.update("created_at = '2026-11-01 00:00Z'").await;
+    let sent_and_handled = [(26, "26 12:00"), (26, "28 12:00"), (29, "29 12:00"), (30, "30 06:01")];
+    for (id, (sent, handled)) in incident.ids.iter().zip(sent_and_handled) {
+        let row = format!("WHERE message_id = '{id}'");
+        incident.update(&format!("dispatched_at = '2026-11-{sent} 06:01Z' {row}")).await;
+        let handle = format!("UPDATE outbox.inbox SET received_at = '2026-11-{handled}Z' {row}");
+        incident.db.run(&handle).await;
+    }
 
-    assert!(incident.follow(&count_messages).await.contains("would replay 3 messages"));
+    assert!(incident.follow(&count_messages).await.contains("would replay 4 messages"));
     assert_eq!(incident.db.value::<i64>(&count_rows).await, 2);
     incident.sql_as("operator", &delete).await;
     incident.follow(&replay).await;
 
-    assert_eq!(incident.consume(3).await, [("billing", 2), ("billing", 3)]);
+    assert_eq!(incident.consume(4).await, [("billing", 2), ("billing", 3)]);
 }

@@ -3,14 +3,14 @@
 use outbox_tests::Database;
 use tokio_postgres::{Client, NoTls};
 
-use super::steps;
+use super::{RUNBOOK, blocks};
 use crate::cli::outbox;
 
 const ENQUEUE: &str = "SELECT outbox.enqueue('orders', 't', '{}', 'customer-7')";
 
 /// Checks that the page finds this session as the only cause, and ends it.
 async fn end_as_the_page_says(db: &Database, cause: &Client) {
-    let [find, terminate] = steps("Producers wait in enqueue");
+    let [find, terminate] = blocks(RUNBOOK, "Producers wait in enqueue");
     let pid: i32 = cause.query_one("SELECT pg_backend_pid()", &[]).await.unwrap().get(0);
     let url = db.url_as("pg_read_all_stats").await;
     let (reader, connection) = tokio_postgres::connect(&url, NoTls).await.unwrap();

@@ -3,27 +3,32 @@
 use outbox_tests::endpoint::Answer;
 
 use super::untidy::{Fate, Untidy, usual};
-use super::{counts, ids_and_statuses, steps};
+use super::{ids_and_statuses, steps};
+
+const DENIED: &str = "A policy denies one type";
 
 #[tokio::test]
 async fn messages_of_a_misspelt_destination_arrive_before_those_of_the_fixed_producer() {
-    let [pause, count, move_dead, move_waiting, resume] = steps("No relay has the destination");
+    let [pause, move_dead, move_waiting, resume] = steps("A destination is misspelt");
     let mut untidy = Untidy::new("ordres").await;
     untidy.shell.follow(&pause).await;
     untidy.enqueue("v1 after the fix", "v1-busy").await;
     untidy.relay().await;
 
     let shell = &untidy.shell;
-    assert_eq!(counts(&shell.paste(&count).await.stdout), [4, 20]);
-    shell.follow(&move_dead).await;
-    shell.paste(&move_waiting).await;
-    // The move has skipped the claimed messages, and those behind them.
-    let left = shell.paste(&count).await.stdout;
-    assert!(counts(&left) == [0, 2] && left.contains("leaves out 2"), "{left}");
+    assert!(shell.follow(&move_dead).await.contains("moved 4 messages"));
+    // Each round skips the claimed messages, and those behind them.
+    for moved in ["moved 18 messages", "moved 0 messages"] {
+        let said = shell.paste(&move_waiting).await.stdout;
+        assert!(said.contains(moved) && said.contains("claimed"), "{said}");
+    }
     untidy.relay().await;
     untidy.claims_and_backoffs_end().await;
     shell.follow(&move_waiting).await;
-    assert_eq!(counts(&shell.paste(&count).await.stdout), [0, 0]);
+    for block in [move_dead, move_waiting] {
+        let said = shell.paste(&block).await.stdout;
+        assert!(said.contains("message matches") && !said.contains("claimed"), "{said}");
+    }
     shell.follow(&resume).await;
 
     untidy
@@ -35,7 +40,7 @@ async fn messages_of_a_misspelt_destination_arrive_before_those_of_the_fixed_pro
 
 #[tokio::test]
 async fn the_other_types_go_out_while_a_denied_one_is_parked_and_it_arrives_after_the_way_back() {
-    let [find, park, pause, move_back, check, resume] = steps("A policy denies one type");
+    let [find, park_retrying, park_due, pause, move_back, check, resume] = steps(DENIED);
     let mut untidy = Untidy::new("orders").await;
     for n in 1..=40 {
         untidy.enqueue(&format!("v2 burst {n}"), &format!("burst-{n}")).await;
@@ -57,11 +62,15 @@ async fn the_other_types_go_out_while_a_denied_one_is_parked_and_it_arrives_afte
     let open = "UPDATE outbox.destination SET breaker_opened_at = now(), probe_at = now()";
     untidy.db.run(&format!("{open} WHERE name = 'orders'")).await;
 
-    let found = untidy.shell.paste(&find).await.stdout;
-    assert!(!ids_and_statuses(&found).is_empty() && found.contains("order.placed.v2"), "{found}");
+    let (list, count) = find.split_once('\n').unwrap();
+    let denied = untidy.shell.follow(list).await;
+    assert!(!ids_and_statuses(&denied).is_empty(), "{denied}");
+    let types = untidy.shell.paste(count).await.stdout;
+    assert!(types.contains("order.placed.v2"), "{types}");
     // The first round skips the claimed message.
     for _ in 0..2 {
-        untidy.shell.paste(&park).await;
+        untidy.shell.paste(&park_retrying).await;
+        untidy.shell.paste(&park_due).await;
         untidy.claims_and_backoffs_end().await;
     }
     untidy.relay().await;
@@ -82,4 +91,39 @@ async fn the_other_types_go_out_while_a_denied_one_is_parked_and_it_arrives_afte
     shell.follow(&resume).await;
 
     untidy.assert_fates(usual).await;
+}
+
+#[tokio::test]
+async fn parking_takes_retrying_messages_and_leaves_a_reminder_to_be_postponed_or_cancelled() {
+    let [_, park_retrying, park_due, ..] = steps::<7>(DENIED);
+    let untidy = Untidy::new("orders").await;
+    for block in [park_retrying, park_due] {
+        untidy.shell.paste(&block).await;
+    }
+    let parked = "SELECT string_agg(payload, ', ' ORDER BY id) FROM outbox.message
+                  WHERE destination = 'orders-parked'";
+    let expected = "v2 due 1, v2 due 2, v2 retrying, v2 behind the retry, v2 new";
+    assert_eq!(untidy.db.value::<String>(parked).await, expected);
+
+    let id = &untidy.rows.iter().find(|it| it.name == "v2 scheduled").unwrap().message_id;
+    for (call, answer) in [
+        (format!("reschedule('orders', '{id}', now() + interval '14 days')"), "rescheduled"),
+        (format!("cancel('orders', '{id}')"), "cancelled"),
+    ] {
+        assert_eq!(untidy.db.value::<String>(&format!("SELECT outbox.{call}::text")).await, answer);
+    }
+}
+
+#[tokio::test]
+async fn the_way_back_reports_and_leaves_only_a_parked_message_that_a_producer_has_repeated() {
+    let [_, _, park_due, _, move_back, check, _] = steps(DENIED);
+    let untidy = Untidy::new("orders").await;
+    untidy.shell.paste(&park_due).await;
+    let repeat = "SELECT outbox.enqueue('orders', message_type, payload, message_group, message_id)
+                  FROM outbox.message WHERE payload = 'v2 due 1'";
+    untidy.db.run(repeat).await;
+
+    let said = untidy.shell.paste(&move_back).await.stdout;
+    assert!(said.contains("orders already has"), "{said}");
+    assert_eq!(ids_and_statuses(&untidy.shell.follow(&check).await), [(4, "due")]);
 }

@@ -1,59 +1,58 @@
 //! Every procedure leaves a pause as it found it.
 
 use super::untidy::{Untidy, usual};
-use super::{RUNBOOK, steps};
+use super::{PROCEDURES, RUNBOOK, Shell, blocks, steps};
 use crate::repository::markdown::page;
 
 const PAUSED_BY: &str = "SELECT paused_by FROM outbox.destination WHERE name = 'orders'";
 
+/// Every line of code on both pages that runs this verb.
+fn commands(verb: &str) -> Vec<String> {
+    let pages = page(RUNBOOK) + &page(PROCEDURES);
+    let code = pages.lines().filter(|it| it.starts_with("    "));
+    let lines: Vec<_> =
+        code.filter(|it| it.contains(&format!("outbox {verb}"))).map(str::to_owned).collect();
+    assert!(lines.len() > 5, "{lines:#?}");
+    lines
+}
+
 #[tokio::test]
-async fn no_command_of_the_runbook_ends_a_colleagues_pause() {
+async fn no_command_ends_the_pause_of_a_colleague_who_follows_the_same_page() {
     let [pause, _] = steps("Pause sending");
     let untidy = Untidy::new("orders").await;
-    let shell = &untidy.shell;
-    // This shell has left an earlier procedure unfinished.
-    shell.follow(&pause).await;
-    shell.follow("outbox resume orders --reason 'by hand'").await;
-    shell.follow("outbox pause orders --operator billing --reason 'restoring the ledger'").await;
+    untidy.shell.follow(&format!("{pause} --operator billing")).await;
 
-    let page = page(RUNBOOK);
-    let code = page.lines().filter(|it| it.starts_with("    "));
-    let lines: Vec<_> =
-        code.filter(|it| it.contains("outbox pause") || it.contains("outbox resume")).collect();
-    assert!(lines.len() > 10, "{lines:#?}");
-    for line in lines {
-        let ended = shell.paste(line).await;
+    for line in [commands("pause"), commands("resume")].concat() {
+        let ended = untidy.shell.paste(&line).await;
         let paused_by: Option<String> = untidy.db.value(PAUSED_BY).await;
         assert!(paused_by.is_some_and(|it| it.contains("billing")), "{line}: {}", ended.output);
-        if line.contains("outbox pause") {
-            assert!(ended.output.contains("restoring the ledger"), "{line}: {}", ended.output);
-        }
+        assert!(ended.output.contains("billing"), "{line}: {}", ended.output);
     }
 }
 
 #[tokio::test]
-async fn every_resume_says_so_if_the_shell_has_forgotten_its_pause() {
-    let [pause, _] = steps("Pause sending");
+async fn a_pause_outlasts_the_readers_other_procedures_and_ends_in_a_new_shell() {
+    let [pause, resume] = steps("Pause sending");
     let untidy = Untidy::new("orders").await;
     untidy.shell.follow(&pause).await;
-    untidy.shell.follow(&pause).await;
+    untidy.shell.paste(&pause).await;
 
-    let page = page(RUNBOOK);
-    let lines: Vec<_> = page.lines().filter(|it| it.contains("$my_pause")).collect();
-    assert!(lines.len() > 5, "{lines:#?}");
-    for line in lines {
-        assert!(untidy.shell.paste(line).await.output.starts_with("NOT RESUMED"), "{line}");
+    for line in commands("resume").iter().filter(|it| it.trim() != resume) {
+        assert_eq!(untidy.shell.paste(line).await.code, Some(1), "{line}");
     }
+    let direct = Shell::new(&[("OUTBOX_DATABASE_URL", &untidy.db.url_of("operator"))]);
+    assert!(direct.follow(&resume).await.contains("resumed destination orders"));
 }
 
 #[tokio::test]
 async fn the_readers_own_pause_ends_once_and_closing_a_breaker_leaves_none() {
-    let ([pause, resume], [close_breaker]) = (steps("Pause sending"), steps("breaker-open"));
+    let [pause, resume] = steps("Pause sending");
+    let [close_breaker] = blocks(RUNBOOK, "breaker-open");
     let untidy = Untidy::new("orders").await;
     let (db, shell) = (&untidy.db, &untidy.shell);
     assert!(shell.follow(&pause).await.contains("paused destination orders"));
     assert!(shell.follow(&resume).await.contains("resumed destination orders"));
-    assert!(shell.paste(&resume).await.output.starts_with("NOT RESUMED"));
+    assert_eq!(shell.paste(&resume).await.code, Some(1));
 
     db.run("UPDATE outbox.destination SET breaker_opened_at = now(), probe_at = now() + interval '1 hour'").await;
     shell.follow(&close_breaker).await;

@@ -17,6 +17,7 @@ _save_state() {
     for _name in $(compgen -v); do
         [[ $_name =~ ^(_|BASH|FUNCNAME$|PIPESTATUS$) || $_own_variables == *$'\n'$_name$'\n'* ]] || declare -p "$_name"
     done
+    declare -p HOSTNAME # Bash has its own, but the test sets the operator's.
     declare -f
 }
 
