@@ -32,7 +32,8 @@ async fn assert_sends_nothing(copy: &Untidy) {
 async fn a_restored_copy_sends_nothing_that_was_discarded_erased_or_paused_since_the_backup() {
     let bad = "--destination orders --type order.placed.v2 --reason bad";
     let (_original, copy, shell) = after_a_backup(&format!(
-        "outbox discard --pending --tried {bad} && outbox discard {bad} && outbox pause emails --reason theirs"
+        "outbox discard --pending --tried {bad} --save bad.ndjson && outbox discard {bad} &&
+         outbox pause emails --reason theirs"
     ))
     .await;
     let [pause, prepare, count, discard, resume] = blocks(PAGE, "Switching to a copy");
@@ -105,13 +106,19 @@ async fn the_checks_fail_after_a_failed_repair_and_if_both_addresses_lead_to_the
 }
 
 #[tokio::test]
-async fn a_message_that_is_newer_than_the_backup_reaches_the_copy_once() {
+async fn a_message_that_is_newer_than_the_backup_reaches_the_copy_once_unless_it_has_expired() {
     let (original, copy, shell) = after_a_backup("true").await;
     original.run("SELECT outbox.enqueue('orders', 't', 'newer', 'g')").await;
+    original
+        .run(
+            "INSERT INTO outbox.message (destination, message_type, payload, dead_at, dead_reason)
+             VALUES ('orders', 't', 'an old login code', now(), 'expired')",
+        )
+        .await;
     let [pause, prepare, _, _, _] = blocks(PAGE, "Switching to a copy");
-    let [take_over] = blocks(PAGE, "Messages that are newer");
+    let [save, enqueue] = blocks(PAGE, "Messages that are newer");
     let highest_id = copy.db.value::<i64>("SELECT max(id) FROM outbox.message").await;
-    for block in [&pause, &prepare, &take_over, &take_over] {
+    for block in [&pause, &prepare, &save, &enqueue, &save, &enqueue] {
         shell.follow(block).await;
     }
     let added =

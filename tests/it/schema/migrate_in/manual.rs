@@ -21,7 +21,7 @@ async fn shell(db: &Database) -> Shell {
 
 /// Follows steps 1 to 3 for an EF Core table with three unsent rows.
 async fn switch(db: &Database, shell: &Shell) {
-    let [pause, install, route, switch, ..] = blocks::<10>(PAGE, "Steps");
+    let [pause, install, route, switch, ..] = blocks::<11>(PAGE, "Steps");
     db.run(EF_CORE.create).await;
     EF_CORE.write_before(db, 3).await;
     shell.paste(&pause).await;
@@ -38,7 +38,7 @@ async fn pause_reason(db: &Database) -> Option<String> {
 async fn the_old_table_is_dropped_only_after_its_import() {
     let db = Database::fresh().await;
     let shell = shell(&db).await;
-    let [.., import, _, resume, clean_up, _] = blocks::<10>(PAGE, "Steps");
+    let [.., import, _, resume, clean_up, _, _] = blocks::<11>(PAGE, "Steps");
     switch(&db, &shell).await;
     db.run(&EF_CORE.insert(4, 4)).await;
     let error = run_psql(&db.url(), &clean_up, &[]).await.unwrap_err();
@@ -53,12 +53,41 @@ async fn the_old_table_is_dropped_only_after_its_import() {
 #[tokio::test]
 async fn debeziums_clean_up_drops_nothing_after_going_back() {
     let db = ROUTER.switched().await;
-    let [.., clean_up] = blocks::<10>(PAGE, "Steps");
+    let [.., clean_up, drop_functions] = blocks::<11>(PAGE, "Steps");
     db.run(&ROUTER.sql("-back")).await;
     run_psql(&db.url(), &clean_up, &[]).await.unwrap_err();
     db.run(&ROUTER.sql("-switch")).await;
     db.run(&clean_up).await;
+    db.run(&drop_functions).await;
     assert!(db.value::<bool>("SELECT to_regnamespace('migrate_in') IS NULL").await);
+}
+
+#[tokio::test]
+async fn cleaning_up_one_table_leaves_the_view_of_another_working() {
+    let db = ROUTER.switched().await;
+    switch(&db, &shell(&db).await).await;
+    let [.., import, _, _, clean_up, clean_up_debezium, drop_functions] =
+        blocks::<11>(PAGE, "Steps");
+    db.run(&import).await;
+    db.run(&clean_up).await;
+    let error = run_psql(&db.url(), &drop_functions, &[]).await.unwrap_err();
+    assert!(error.contains("nothing was dropped"), "{error}");
+
+    db.run(&ROUTER.insert(4, 4)).await;
+    db.run(&clean_up_debezium).await;
+    db.run(&drop_functions).await;
+    assert_eq!(numbers(&db).await, [1, 2, 3, 4]);
+}
+
+#[tokio::test]
+async fn going_back_before_the_import_ends_the_migrations_pause() {
+    let db = Database::fresh().await;
+    let shell = shell(&db).await;
+    switch(&db, &shell).await;
+    for block in blocks::<3>(PAGE, "Going back") {
+        shell.follow(&block.replace("SHAPE", EF_CORE.file)).await;
+    }
+    assert_eq!(pause_reason(&db).await, None);
 }
 
 #[tokio::test]
@@ -67,7 +96,7 @@ async fn a_colleagues_pause_outlasts_the_switch_and_the_way_back() {
     let shell = shell(&db).await;
     shell.follow("outbox pause orders --reason theirs").await;
     switch(&db, &shell).await;
-    let [.., resume, _, _] = blocks::<10>(PAGE, "Steps");
+    let [.., resume, _, _, _] = blocks::<11>(PAGE, "Steps");
     for block in [resume].into_iter().chain(blocks::<3>(PAGE, "Going back")) {
         shell.paste(&block.replace("SHAPE", EF_CORE.file)).await;
     }
@@ -84,7 +113,7 @@ async fn after_going_back_the_relay_sends_what_stayed_and_no_reminder_is_early()
     )
     .await;
     switch(db, &shell).await;
-    let [.., import, _, resume, _, _] = blocks::<10>(PAGE, "Steps");
+    let [.., import, _, resume, _, _, _] = blocks::<11>(PAGE, "Steps");
     db.run(&import).await;
     shell.follow(&resume).await;
 

@@ -62,6 +62,24 @@ impl Tenants {
         }
     }
 
+    /// Pastes a block while a job's transaction has enqueued. The job commits once the block waits.
+    async fn paste_beside_a_job(&self, block: &str) {
+        let job = self.old.connect().await;
+        let enqueue = "BEGIN; SELECT apex_outbox.enqueue('orders', 't', 'late', 'g')";
+        job.batch_execute(enqueue).await.unwrap();
+        let commit = async {
+            self.old.lock_waits(1).await;
+            job.batch_execute("COMMIT").await.unwrap();
+        };
+        // At this level, a check misses the commit if its snapshot is older than the lock.
+        let block =
+            format!("export PGOPTIONS='-c default_transaction_isolation=serializable'\n{block}");
+        let (ended, ()) = tokio::join!(self.shell.paste(&block), commit);
+        assert!(ended.output.contains("ERROR:  nothing was"), "{}", ended.output);
+        assert!(unsent(&self.old).await.iter().any(|it| it.name == "late"));
+        self.shell.follow("unset PGOPTIONS").await;
+    }
+
     async fn rehearse(&self) {
         self.shell.follow(&format!(r#"{BACKUP} | pg_restore -d "$NEW_DATABASE_URL""#)).await;
     }
@@ -129,6 +147,42 @@ async fn a_move_keeps_the_old_outbox_if_a_producer_has_written_there_since_the_d
 }
 
 #[tokio::test]
+async fn a_move_waits_for_an_open_transaction_and_takes_its_message_when_it_is_repeated() {
+    let (tenants, _) = Tenants::untidy().await;
+    let steps = blocks::<4>(PAGE, "Move");
+    tenants.paste(&steps[..1]).await;
+    tenants.paste_beside_a_job(&steps[1]).await;
+    let messages = unsent(&tenants.old).await;
+    tenants.paste(&steps[2..3]).await;
+    tenants.assert_stayed(&messages).await;
+
+    tenants.new.run("ALTER SCHEMA apex_outbox RENAME TO first_try").await;
+    tenants.paste(&steps[1..]).await;
+    assert!(!has_outbox(&tenants.old).await);
+    tenants.assert_fates(&messages, usual).await;
+}
+
+#[tokio::test]
+async fn a_move_keeps_the_old_schema_while_the_new_database_lacks_one_of_its_messages() {
+    let (tenants, _) = Tenants::untidy().await;
+    let steps = blocks::<4>(PAGE, "Move");
+    tenants.paste(&steps[..2]).await;
+    tenants.new.run("DELETE FROM apex_outbox.message WHERE payload = 'v1 new'").await;
+    let ended = tenants.shell.paste(&steps[2]).await;
+    assert!(ended.output.contains("ERROR:  nothing was changed"), "{}", ended.output);
+    assert!(has_outbox(&tenants.old).await);
+}
+
+#[tokio::test]
+async fn a_deletion_waits_for_an_open_transaction_and_keeps_the_tenant_for_its_message() {
+    let (tenants, _) = Tenants::untidy().await;
+    tenants.old.run("TRUNCATE apex_outbox.message").await;
+    let [_, delete] = blocks(PAGE, "Delete");
+    tenants.paste_beside_a_job(&delete).await;
+    assert_eq!(tenants.old.value::<i64>("SELECT count(*) FROM tenant").await, 1);
+}
+
+#[tokio::test]
 async fn a_move_to_a_wrong_address_installs_no_empty_outbox_and_drops_nothing() {
     let (tenants, messages) = Tenants::untidy().await;
     tenants.shell.follow(&format!("NEW_DATABASE={}", tenants.old.name())).await;
@@ -170,10 +224,10 @@ async fn no_block_ends_a_colleagues_pause_or_deletes_unsent_messages_or_renames_
 /// The blocks of "Restore", with those of the linked page in their places. The reader enqueues the
 /// saved file.
 fn restore() -> Vec<String> {
-    let [restore, switch, save, drop] = blocks(PAGE, "Restore");
-    let [pause, prepare, count, discard, resume] =
-        blocks("docs/operating/restore.md", "Switching to a copy");
-    let enqueue = r#"outbox enqueue --file "$saved""#.to_owned();
+    let linked = "docs/operating/restore.md";
+    let [restore, switch, drop] = blocks(PAGE, "Restore");
+    let [pause, prepare, count, discard, resume] = blocks(linked, "Switching to a copy");
+    let [save, enqueue] = blocks(linked, "Messages that are newer");
     vec![restore, pause, prepare, count, discard, switch, save, enqueue, resume, drop]
 }
 
@@ -213,4 +267,25 @@ async fn a_restore_switches_and_drops_nothing_without_a_backup_or_beside_a_rehea
     tenants.shell.follow(&format!("{BACKUP} > apex.dump")).await;
     tenants.paste(&restore()).await;
     tenants.assert_stayed(&messages).await;
+}
+
+#[tokio::test]
+async fn a_restore_waits_for_an_open_transaction_and_drops_only_once_its_message_is_saved() {
+    let (tenants, _) = Tenants::untidy().await;
+    tenants.old.run(END_CLAIMS).await;
+    tenants.shell.follow(&format!("{BACKUP} > apex.dump")).await;
+    let steps = restore();
+    let [.., save, enqueue, _, drop] = &steps[..] else { unreachable!() };
+    tenants.paste(&steps[..steps.len() - 1]).await;
+    tenants.paste_beside_a_job(drop).await;
+    let messages = unsent(&tenants.old).await;
+    tenants.shell.paste(drop).await;
+    assert!(has_outbox(&tenants.old).await);
+
+    for block in [save, &enqueue.replace("is_paused && ", ""), drop] {
+        tenants.shell.follow(block).await;
+    }
+    assert!(!has_outbox(&tenants.old).await);
+    let ids = |all: Vec<Unsent>| all.into_iter().map(|it| it.message_id).collect::<Vec<_>>();
+    assert_eq!(ids(unsent(&tenants.new).await), ids(messages));
 }
