@@ -79,8 +79,8 @@ def load(billing: Billing) -> Iterator[Load]:
     module["inbox"].close()
 
 
-def section(heading: str) -> str:
-    return GUIDE.split(f"\n## {heading}\n")[1].partition("\n## ")[0]
+def section(heading: str, text: str = GUIDE) -> str:
+    return text.split(f"\n## {heading}\n")[1].partition("\n## ")[0]
 
 
 def records(orders: Iterable[int] = ORDERS, *, fifo: bool = False) -> list[dict[str, Any]]:
@@ -172,9 +172,9 @@ def test_consume_keeps_a_failing_message_only_with_the_setting(
     assert (billing.invoices(), waiting(trigger)) == ([1, *ORDERS[2:]], kept)
 
 
-def test_the_guides_on_error_records_a_failure(billing: Billing, load: Load) -> None:
+def test_the_manuals_on_error_records_a_failure(billing: Billing, load: Load) -> None:
     billing.connection.execute(f"CREATE TABLE failure (sqs_id text, error_type text); {REFUSE_ORDER_2}")
-    module = load(FIRST_EXAMPLES["consumers"], section("Use existing code as a handler"))
+    module = load(FIRST_EXAMPLES["consumers"], section("Record a failure", page("reference/inbox.md")))
     with module["pool"]:
         Trigger(module["handler"], records([1, 2])).deliver()
     assert billing.invoices() == [1]
