@@ -105,14 +105,21 @@ pub(crate) enum Verb {
     /// Enqueue messages from a JSON file
     ///
     /// Each object needs destination, message_type and payload, and may have created_at or any
-    /// other argument of outbox.enqueue. Times without an offset are UTC. Archives (gzipped or
-    /// not), rows of outbox.message and the JSON output of `outbox show` work too.
+    /// other argument of outbox.enqueue. Times without an offset are UTC. Rows of outbox.message
+    /// and the JSON output of `outbox show` work too, and the file may be gzipped.
+    ///
+    /// Don't enqueue an archive, because it also has other destinations' messages and earlier
+    /// replays. Use `outbox replay --archive` instead.
     ///
     /// With one object per line, every 1,000 messages or 4 MiB are committed together. Lines from a
     /// slow pipe are committed within a second. After a bad line or Ctrl-C, the command says where
     /// to continue. Messages with a message_id are safe to enqueue again.
     Enqueue(EnqueueArgs),
     /// Send due messages until stopped
+    ///
+    /// OUTBOX_DESTINATIONS gives each destination its queue, topic or bus, as JSON:
+    ///
+    /// {"orders": "arn:aws:sqs:eu-west-1:111122223333:orders"}
     ///
     /// Logs a report every minute, and keeps retrying while the database is down. On SIGTERM or
     /// SIGINT it finishes the requests in flight, releases its other messages and exits 0. A second
@@ -124,7 +131,8 @@ pub(crate) enum Verb {
     /// Delete sent messages older than OUTBOX_RETENTION_HOURS
     ///
     /// Archives them first at OUTBOX_ARCHIVE. For each of the two that is not set, it follows the
-    /// deployed purge. It deletes nothing if it would have to guess.
+    /// deployed purge. If none has run yet and you set only the retention, it deletes without an
+    /// archive. It doesn't ask, so check with --dry-run first.
     Purge(PurgeArgs),
     /// Show the backlog, the last runs and any problems
     ///
@@ -152,8 +160,9 @@ pub(crate) enum Verb {
     /// It names the message types that no filter of a topic and no rule of a bus would accept.
     ///
     /// For the role admin it checks the database and those filters. For the other roles except
-    /// relay it checks only the database. They need none of the relay's settings. The schema's
-    /// owner counts as a relay, unless you pass --as admin.
+    /// relay it checks only the database. They need none of the relay's settings. A superuser, the
+    /// schema's owner or another login without a role counts as a relay if destinations are set,
+    /// and as an admin if not.
     Doctor(Doctor),
     /// Prove that a deployed stack works
     ///
@@ -196,8 +205,10 @@ pub(crate) enum Verb {
     ///
     /// With --status scheduled or retrying, it makes those messages due. Groups keep their order.
     ///
-    /// To fix a mistyped destination, move its dead messages with --to, then its pending ones with
-    /// --pending --to. A message is not moved if the new destination already has its message id.
+    /// With --to, it moves dead messages, and with --pending --to waiting ones. A group that a moved
+    /// message held continues without it. A message is not moved if the new destination already has
+    /// its message id. For a misspelt destination, pause the right one before you fix the producer,
+    /// and follow docs/operations.md#no-relay-has-the-destination.
     ///
     /// Exits 1 if nothing matched, an id did not match, or messages were skipped.
     #[command(alias = "retry")]

@@ -2,9 +2,12 @@
 //!
 //! Advice proposes a change that can't be undone only if it knows the cause. So it proposes to
 //! discard only messages that have expired or were erased.
+//!
+//! Advice gives a command that changes something only if that command is the whole procedure. If it
+//! is safe only after another step, such as a pause, the advice names the runbook's section instead.
 
 use outbox_advice::Command;
-use outbox_store::{ALL_DESTINATIONS, State};
+use outbox_store::State;
 
 use crate::meaning::{can_be_redriven, class_of};
 
@@ -26,6 +29,26 @@ macro_rules! if_aws_fails {
 }
 pub(crate) use if_aws_fails;
 
+/// Fixing the producer first would let its messages overtake the misspelt ones. No command that moves
+/// them can undo that.
+macro_rules! if_misspelt {
+    ($before:literal) => {
+        concat!(
+            $before,
+            ". If the name is misspelt, pause the right destination before you fix the producer \
+             (docs/operations.md#no-relay-has-the-destination)"
+        )
+    };
+}
+pub(crate) use if_misspelt;
+
+/// For messages whose destination a relay doesn't have.
+pub const IF_DESTINATION_UNKNOWN: &str = if_misspelt!("add it to OUTBOX_DESTINATIONS");
+
+/// A pause may be a colleague's, or one step of a procedure.
+pub const ASK_BEFORE_RESUMING: &str =
+    "ask the pause's owner before you end it (docs/operations.md#long-pause)";
+
 /// The first step towards sending messages again that a target has lost. It only counts, and shows
 /// how to choose the time. That is the time of sending, because a delayed message is much older.
 #[cfg(any(feature = "destinations", feature = "receivers"))]
@@ -44,7 +67,7 @@ pub(crate) enum DeadCure {
     /// A redrive fails again until a setting or the target changes.
     FixFirst,
     /// Its destination was unknown. Only older relays mark such messages dead.
-    Reroute,
+    AddDestination,
     /// The message itself is wrong.
     Correct,
     /// It is too late to send it, or it was erased.
@@ -55,7 +78,7 @@ impl DeadCure {
     pub(crate) fn of(code: Option<&str>) -> Self {
         match code.unwrap_or_default() {
             EXPIRED | "erased" => Self::Discard,
-            "no_route" => Self::Reroute,
+            "no_route" => Self::AddDestination,
             "payload_not_json" => Self::Correct,
             code if !can_be_redriven(code) => Self::Correct,
             code => match class_of(code) {
@@ -74,16 +97,9 @@ pub(crate) fn discard_reason(code: Option<&str>) -> &'static str {
     if code == Some(EXPIRED) { "too late" } else { "erased" }
 }
 
-/// Ends a pause.
-pub(crate) fn resume(destination: &str) -> Command {
-    let resume = Command::new("resume");
-    if destination == ALL_DESTINATIONS { resume } else { resume.arg(destination) }
-        .because("pause is over")
-}
-
-/// Makes an open breaker try at once. It would also end a pause, so don't suggest it during one.
+/// Makes an open breaker try at once. It leaves a pause alone that begins before it is pasted.
 pub(crate) fn retry_now(destination: &str) -> Command {
-    Command::new("resume").arg(destination).because("retry now")
+    Command::new("resume").arg(destination).flag("mine").because("retry now")
 }
 
 /// Lets a group continue without the dead message that holds it.
@@ -171,7 +187,7 @@ mod tests {
             ("too_large", DeadCure::FixFirst),
             ("InvalidParameterValue", DeadCure::FixFirst),
             ("no_outcome", DeadCure::FixFirst),
-            ("no_route", DeadCure::Reroute),
+            ("no_route", DeadCure::AddDestination),
             ("payload_not_json", DeadCure::Correct),
             ("invalid_character", DeadCure::Correct),
             ("expired", DeadCure::Discard),
@@ -189,7 +205,7 @@ mod tests {
                 "{name}"
             );
         }
-        let of_all = resume("*").to_string();
-        assert_eq!(advice_for_any(&of_all), of_all);
+        let of_all = "outbox resume --reason \"pause is over\"";
+        assert_eq!(advice_for_any(of_all), of_all, "from an older admin function");
     }
 }

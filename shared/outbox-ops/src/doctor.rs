@@ -80,26 +80,46 @@ pub struct Examined {
 
 impl Doctor {
     pub(crate) async fn run(self, store: &Store) -> Result<Diagnosis, VerbError> {
-        Ok(Self::examine_as(store, self.role).await?.findings.into())
+        Ok(self.examine_without_destinations(store).await?.findings.into())
     }
 
-    /// Checks the database and the login, and writes nothing.
+    /// Checks the database and the login, and writes nothing. Without a role, a login that has none
+    /// of its own counts as a relay's.
     ///
     /// # Errors
     /// If the database is down, or a table stays locked. A statement that the database refuses
     /// becomes a finding.
     pub async fn examine_as(store: &Store, role: Option<Login>) -> Result<Examined, VerbError> {
-        let store = &store.with_server_timeouts();
-        name_lock(store, Box::pin(Self::examine_database(store, role)).await).await
+        Self::examine_for(store, role, Login::Relay).await
     }
 
-    async fn examine_database(store: &Store, role: Option<Login>) -> Result<Examined, VerbError> {
+    /// Like [`Doctor::examine_as`], for a caller that lacks the relay's destinations. A login that
+    /// has no role of its own is then most likely a person's, and gets the admin's checks.
+    pub async fn examine_without_destinations(self, store: &Store) -> Result<Examined, VerbError> {
+        Self::examine_for(store, self.role, Login::Admin).await
+    }
+
+    async fn examine_for(
+        store: &Store,
+        given: Option<Login>,
+        default: Login,
+    ) -> Result<Examined, VerbError> {
+        let store = &store.with_server_timeouts();
+        name_lock(store, Box::pin(Self::examine_database(store, given, default)).await).await
+    }
+
+    async fn examine_database(
+        store: &Store,
+        given: Option<Login>,
+        default: Login,
+    ) -> Result<Examined, VerbError> {
         let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let schema = &schema_in_sql(store.schema());
         let queried_at = now();
         let examination = store.examine().await?;
         let mut findings = server::judge(&examination, queried_at..=now());
-        let role = role.unwrap_or_else(|| login::role_of(&examination.member_of));
+        let known = given.or_else(|| login::role_of(&examination.member_of));
+        let role = known.unwrap_or(default);
 
         let version = store.check_version().await;
         // After a restore without privileges, the login may not even read the version.
@@ -121,7 +141,13 @@ impl Doctor {
             let lacking = store.lacking(role).await?;
             let repairs = store.repairs().await?;
             let has_lost = repairs.rights.iter().any(|repair| repair.of == role.group());
-            findings.push(login::judge(&examination.role, role, &lacking, has_lost));
+            // It may be meant only to read, so the rights that it lacks are no problem.
+            let has_no_role = known.is_none() && role != Login::Relay && !lacking.is_empty();
+            findings.push(if has_no_role {
+                login::without_role(&examination.role)
+            } else {
+                login::judge(&examination.role, role, &lacking, has_lost)
+            });
             findings.extend(server::judge_copy(&repairs, role));
             // Missing rights are reported above, and would make the rest fail.
             if lacking.is_empty() {
@@ -141,7 +167,7 @@ impl Doctor {
                     allowed_bytes = or_finding(store.allowed_bytes().await, &mut findings)?;
                 }
             }
-            if matches!(role, Login::Relay | Login::Admin) {
+            if matches!(role, Login::Relay | Login::Admin) && !has_no_role {
                 backlog =
                     or_finding(store.limited_backlog().await, &mut findings)?.unwrap_or_default();
                 // A login that may not read this has its finding above.

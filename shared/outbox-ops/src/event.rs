@@ -18,7 +18,7 @@ pub const EXAMPLES: &[&str] = &[
     r#"{"command": "show", "id": 7, "payload": true}"#,
     r#"{"command": "redrive", "ids": [7], "reason": "queue repaired"}"#,
     r#"{"command": "redrive", "destination": "orders", "all": true, "reason": "queue repaired"}"#,
-    r#"{"command": "redrive", "pending": true, "destination": "ordres", "to": "orders", "reason": "misspelt"}"#,
+    r#"{"command": "redrive", "pending": true, "destination": "ordres", "to": "orders", "dry_run": true}"#,
     r#"{"command": "discard", "destination": "orders", "code": "too_large", "dry_run": true}"#,
     r#"{"command": "pause", "destination": "orders", "reason": "consumer is being repaired"}"#,
     r#"{"command": "resume", "destination": "orders", "reason": "consumer is back"}"#,

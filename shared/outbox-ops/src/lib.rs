@@ -74,7 +74,9 @@ pub mod via;
 mod walk;
 mod words;
 
-pub use advice::{EXPIRED, MAY_BE_AWS_ID, advice_for_any};
+pub use advice::{
+    ASK_BEFORE_RESUMING, EXPIRED, IF_DESTINATION_UNKNOWN, MAY_BE_AWS_ID, advice_for_any,
+};
 pub use age::Age;
 #[cfg(feature = "args")]
 pub use args::state_listing;
@@ -88,6 +90,7 @@ pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::{VerbError, how_to_grant};
 pub use filters::check_destination;
 pub use json::is_default;
+pub use locks::{Blocker, add_lock};
 pub use messages::action::Action;
 pub use messages::dead::{DeadLetters, Meaning};
 pub use messages::excerpt::Excerpt;
@@ -120,7 +123,7 @@ pub use sources::{SourceName, SourceNames};
 pub use status::activity::{ActivityOptions, ActivityPoint, ActivityReport, ActivityRun};
 pub use status::inbox::InboxSize;
 pub use status::problem::{Problem, ProblemSeverity};
-pub use status::producers::{BlockedProducers, Blocker};
+pub use status::producers::BlockedProducers;
 pub use status::verdict::{
     CUT_NOTES, OLDEST_DUE_LIMIT_SECONDS, PURGE_LIMIT_SECONDS, RELAY_LIMIT_SECONDS,
     SLOT_LIMIT_TRANSACTIONS, TRANSACTION_LIMIT_SECONDS, unknown_destination,

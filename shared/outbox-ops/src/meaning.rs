@@ -6,7 +6,7 @@
 
 use outbox_advice::Command;
 
-use crate::advice::if_aws_fails;
+use crate::advice::{if_aws_fails, if_misspelt};
 
 /// Codes that the relay handles in the same way.
 #[derive(Debug)]
@@ -340,7 +340,7 @@ pub const CLASSES: &[Class] = &[
         rows: &[Row {
             codes: "no_route",
             meaning: "the destination is not in the relay's OUTBOX_DESTINATIONS",
-            advice: "add it and redrive. If the name is misspelt, redrive --to the correct one",
+            advice: if_misspelt!("add it and redrive"),
         }],
     },
 ];

@@ -4,7 +4,7 @@ use outbox_advice::Command;
 use outbox_store::{ALL_DESTINATIONS, ActivePause, Store};
 use serde::{Deserialize, Serialize};
 
-use crate::advice::resume;
+use crate::advice::ASK_BEFORE_RESUMING;
 use crate::failure::VerbError;
 use crate::json::is_default;
 
@@ -105,7 +105,7 @@ impl Pause {
             // The pause stands, because the first message may be yet to come. A failed lookup only
             // loses the note.
             Some(name) => match store.knows_destination(name).await {
-                Ok(false) => Some(unknown(name)),
+                Ok(false) => Some(unknown(name, paused)),
                 Ok(true) | Err(_) => None,
             },
         };
@@ -171,10 +171,11 @@ impl Resume {
             .map(|pause| {
                 let name = pause.destination.as_str();
                 let what = if name == ALL_DESTINATIONS { "all destinations" } else { name };
-                format!("{what}, {}, until somebody runs {}", whose_pause(pause), resume(name))
+                format!("{what}, {}", whose_pause(pause))
             })
             .collect();
-        (!standing.is_empty()).then(|| format!("still paused: {}", standing.join("; ")))
+        (!standing.is_empty())
+            .then(|| format!("still paused: {}; {ASK_BEFORE_RESUMING}", standing.join("; ")))
     }
 }
 
@@ -194,9 +195,11 @@ fn pause_of(destination: &str, pauses: &[ActivePause]) -> Option<ActivePause> {
     pauses.iter().find(|pause| pause.destination == destination).cloned()
 }
 
-fn unknown(name: &str) -> String {
+/// A pause that was there already is not this operator's to undo.
+fn unknown(name: &str, is_new: bool) -> String {
+    let text = format!("no message has the destination {name}");
     let undo = Command::new("resume").arg(name).because("misspelt");
-    format!("no message has the destination {name}. If that is a typo, undo the pause: {undo}")
+    if is_new { format!("{text}. If that is a typo, undo the pause: {undo}") } else { text }
 }
 
 fn check(verb: &str, destination: Option<&str>, reason: &str) -> Result<(), VerbError> {

@@ -25,6 +25,7 @@ use serde::{Deserialize, Serialize};
 use crate::age::Age;
 use crate::bookmark::BookmarkTrouble;
 use crate::failure::VerbError;
+use crate::locks::TableLock;
 use crate::words::schema_in_sql;
 use code::Code;
 use counted::Counted;
@@ -151,6 +152,11 @@ async fn gather(
     let is_relay_listening = !counted.unrecorded.is_empty()
         && matches!(store.doorbell_state().await, Ok(DoorbellState::Armed));
 
+    let owner = match database.hidden_sessions {
+        0 => None,
+        _ => Some(store.query(sql!("status/schema_owner.sql")).await?),
+    };
+
     let last_run = last_runs.relay.as_ref();
     Ok(Facts {
         waits: Wait::of(store, &stuck).await?,
@@ -169,9 +175,11 @@ async fn gather(
         breakers: states.breakers,
         last_runs,
         database,
+        owner,
         repairs: store.repairs().await?,
         hidden_rows: store.hidden_rows().await?,
         blocked_producers: BlockedProducers::find(store).await?,
+        table_locks: TableLock::find(store).await?,
         cached_ids: store.query(sql!("status/cached_ids.sql")).await?,
         bookmark,
         unfinished: Unfinished::find(store).await?,

@@ -102,6 +102,95 @@ async fn status_and_show_report_a_destination_that_no_relay_has_in_its_settings(
     }
 }
 
+/// A move keeps groups in order only if the right destination was paused before the producer's fix.
+#[tokio::test]
+async fn all_advice_for_an_unknown_destination_names_the_runbook_and_no_move() {
+    let (db, queue) = (Database::fresh().await, Queue::standard().await);
+    db.insert(2, "'ordres'", "NULL").await;
+    db.run("UPDATE outbox.message SET dead_at = now(), dead_reason = 'defect', last_error_code = 'no_route' WHERE id = 2")
+        .await;
+    for args in [&["relay", "--until-drained"][..], &["status"], &["doctor"], &["show", "2"]] {
+        let mut outbox = command(&db.url(), args);
+        outbox.env("OUTBOX_DESTINATIONS", json!({"orders": queue.url()}).to_string());
+        let text = Process::start(outbox).ended().await.stdout;
+        assert!(text.contains("docs/operations.md#no-relay-has-the-destination"), "{text}");
+        assert!(!text.contains("--to") && !text.contains("re-route"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn no_advice_ends_a_colleagues_pause() {
+    let (db, queue) = (Database::fresh().await, Queue::standard().await);
+    db.pending(1).await;
+    db.run(
+        "UPDATE outbox.message SET created_at = now() - interval '1 hour';
+         INSERT INTO outbox.destination (name, breaker_opened_at, probe_at) VALUES ('orders', now(), now() + interval '1 hour')",
+    )
+    .await;
+    let (status, _) = answer(&db, &["status"]).await;
+    let mut problems = status["problems"].as_array().unwrap().iter();
+    let breaker = problems.find(|it| it["code"] == "breaker_open").unwrap();
+    let (_, retry) = breaker["next"].as_str().unwrap().rsplit_once(": outbox ").unwrap();
+    let retry = shlex::split(retry).unwrap();
+    let retry: Vec<_> = retry.iter().map(String::as_str).collect();
+
+    let url = db.url();
+    outbox(&url, &["pause", "orders", "--operator", "dana", "--reason", "not ready"]).await;
+    let (text, code) = output_of(&url, &retry).await;
+    assert!(text.contains("dana") && code == Some(1), "{text}");
+    for args in [&["relay", "--until-drained"][..], &["status"], &["show", "1"]] {
+        let mut outbox = command(&url, args);
+        outbox.env("OUTBOX_DESTINATIONS", json!({"orders": queue.url()}).to_string());
+        let text = Process::start(outbox).ended().await.stdout;
+        assert!(
+            text.contains("ask the pause's owner") && !text.contains("outbox resume"),
+            "{text}"
+        );
+    }
+
+    db.run("UPDATE outbox.destination SET paused_at = NULL, paused_by = NULL, pause_reason = NULL")
+        .await;
+    assert_eq!(output_of(&url, &retry).await.1, Some(0));
+    assert_eq!(answer(&db, &["status"]).await.0["breakers"], json!([]));
+}
+
+#[tokio::test]
+async fn a_move_names_the_dead_message_that_stops_it_and_the_held_ones_that_it_releases() {
+    let db = Database::fresh().await;
+    db.insert(3, "'ordres'", "'customer-7'").await;
+    db.run("UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', holds_group = true WHERE id = 1")
+        .await;
+    for (more, said) in [
+        ("--pending --tried --yes --reason r", "behind a skipped, dead or unselected one"),
+        ("--dry-run", "this releases 2 held messages: their groups go on without the moved ones"),
+    ] {
+        let args = format!("redrive --destination ordres --to orders {more}");
+        let (text, _) = output_of(&db.url(), &args.split(' ').collect::<Vec<_>>()).await;
+        assert!(text.contains(said), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_cancelled_replay_gives_the_command_that_lists_its_dead_copies() {
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now()").await;
+    let url = db.url();
+    outbox(&url, &["replay", "1", "--ids", "new", "--reason", "r", "--yes"]).await;
+    db.run("UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', last_error_code = 'Odd' WHERE id > 1")
+        .await;
+    let (text, _) = output_of(&url, &["replay", "--cancel", "1", "--reason", "r"]).await;
+    let list: Vec<_> = text.rsplit_once(": outbox ").unwrap().1.split(' ').collect();
+    assert!(output_of(&url, &list).await.0.contains("Odd"), "{text}");
+}
+
+#[tokio::test]
+async fn status_names_its_database() {
+    let db = Database::fresh().await;
+    let (text, _) = output_of(&db.url(), &["status"]).await;
+    assert!(text.contains(&format!("/{} database schema", db.name())), "{text}");
+}
+
 /// With a *claim check*, the relay stores a large body in S3 and sends a pointer to it.
 #[tokio::test]
 async fn a_claim_check_is_suggested_whether_sqs_or_the_relay_rejects_a_large_message() {

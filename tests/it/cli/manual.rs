@@ -50,6 +50,20 @@ async fn the_examples_come_before_the_options_and_are_valid_commands_without_yes
     }
 }
 
+/// They are not run, because a relay and a console don't end.
+#[tokio::test]
+async fn the_verbs_of_a_beginner_have_examples_with_their_own_options() {
+    for verb in ["migrate", "relay", "ui"] {
+        let help = outbox(&[verb, "--help"]).await.stdout;
+        let examples: Vec<_> = help.lines().filter_map(|it| it.strip_prefix("  outbox ")).collect();
+        assert!(examples.len() > 1, "{help}");
+        for example in examples {
+            let args: Vec<_> = example.split(' ').chain(["--help"]).collect();
+            assert_eq!(outbox(&args).await.stdout, help, "{example}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn the_help_groups_the_options_and_lists_only_the_statuses_that_the_verb_takes() {
     for (verb, statuses) in [

@@ -89,7 +89,7 @@ async fn status_gives_the_same_advice_once_however_many_destinations_need_it() {
     let ended = outbox(&db.url(), &["status"]).await;
     for (advice, n_times) in [
         ("outbox redrive --destination DESTINATION --code x --reason", 1),
-        ("outbox redrive --destination ordres --code no_route --to", 1),
+        ("outbox redrive --destination ordres --code no_route --reason", 1),
         ("1 message dead for", 3),
         ("outbox redrive", 2),
     ] {

@@ -98,6 +98,21 @@ async fn a_login_with_the_manuals_grants_only_reads() {
 }
 
 #[tokio::test]
+async fn doctor_suggests_no_role_for_a_login_without_one_and_fails_only_if_it_cannot_read() {
+    let db = Database::fresh().await;
+    let (url, name) = login(&db, "pg_monitor").await;
+    for (grants, exit) in [(String::new(), 1), (recipe(&name).join(";"), 0)] {
+        db.run(&grants).await;
+        let ended = outbox(&url, &["doctor"]).await;
+        assert_eq!(ended.code, Some(exit), "{}", ended.output);
+        assert!(ended.stdout.contains("has no outbox role"), "{}", ended.output);
+        for wrong in ["GRANT outbox_", "OUTBOX_DESTINATIONS"] {
+            assert!(!ended.output.contains(wrong), "{}", ended.output);
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_member_of_pg_read_all_data_is_pointed_to_the_one_grant_that_it_needs() {
     let db = troubled().await;
     let (url, name) = login(&db, "pg_read_all_data").await;

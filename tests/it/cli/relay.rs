@@ -88,12 +88,12 @@ async fn until_drained_reports_blocked_messages_and_exits_with_1() {
         (
             "INSERT INTO outbox.destination (name, paused_at, paused_by) VALUES ('orders', now(), 'me')",
             "4 messages for orders",
-            "outbox resume orders --reason",
+            "ask the pause's owner",
         ),
         (
             "INSERT INTO outbox.destination (name, paused_at, paused_by) VALUES ('*', now(), 'me')",
             "4 messages for orders",
-            "outbox resume --reason",
+            "ask the pause's owner",
         ),
         (
             "INSERT INTO outbox.destination (name, breaker_opened_at, probe_at, last_error_code)

@@ -170,7 +170,13 @@ async fn doctor_asks_for_the_relays_settings_only_if_it_needs_them() {
         assert!(!output.contains("OUTBOX_DESTINATIONS"), "{output}");
     }
 
-    assert_ends(&db, "doctor", 2, "OUTBOX_DESTINATIONS").await;
-    assert_ends(&db, "doctor", 2, "run `outbox doctor --as admin`").await;
+    assert_ends(&db, "doctor --as relay", 2, "OUTBOX_DESTINATIONS").await;
+    assert_ends(&db, "doctor", 0, "not checked: whether each queue").await;
+    for name in ["OUTBOX_DESTINATIONS", "OUTBOX_DESTINATIONS_FILE"] {
+        let mut doctor = super::command(&db.url(), &["doctor"]);
+        doctor.env(name, "{invalid");
+        let Ended { code, output, .. } = outbox_tests::Process::start(doctor).ended().await;
+        assert!(code == Some(2) && output.contains(name), "{output}");
+    }
     assert_ends(&db, "doctor --as admin", 0, "0 problems").await;
 }

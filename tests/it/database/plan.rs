@@ -189,7 +189,7 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
             "pending_summary",
             vec![format!("NULL, {FILTERS}, false, true"), format!("{ids}, NULL, true, false")],
         ),
-        ("releases_held", vec![format!("NULL, {FILTERS}"), format!("{ids}, NULL")]),
+        ("releases_held", vec![format!("NULL, {FILTERS}, NULL"), format!("{ids}, NULL, 'other'")]),
         ("redrive", vec![format!("{ids}, {NOW}, 10, 0, true, 'test', '{{}}', 'test', 'orders'")]),
         ("discard", vec![format!("{ids}, {NOW}, 'test', '{{}}', 'test'")]),
         (

@@ -174,7 +174,7 @@ async fn an_open_breaker_is_shown_with_its_age_its_code_and_its_next_trial() {
     );
     assert!((90.0..120.0).contains(&open["seconds"].as_f64().unwrap()), "{open}");
     assert!((1.0..=40.0).contains(&open["probe_in_seconds"].as_f64().unwrap()), "{open}");
-    assert!(next(&status).contains("outbox resume orders --reason"), "{status}");
+    assert!(next(&status).contains("outbox resume orders --mine --reason"), "{status}");
     let text = status["problems"][0]["text"].as_str().unwrap();
     assert!(text.contains("for 1 min 3") && text.contains("AccessDenied"), "{text}");
 }

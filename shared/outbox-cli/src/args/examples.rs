@@ -1,4 +1,5 @@
-//! The examples in a verb's help. None has `--yes`, so pasting one skips no question.
+//! The examples in a verb's help. None has `--yes`, so pasting one skips no confirmation.
+//! None is a step that is safe only after another, as `advice.rs` of outbox-ops explains.
 
 use clap::Command;
 
@@ -8,6 +9,18 @@ const TEMPLATE: &str = "{about-with-newline}\n{usage-heading} {usage}{after-help
 /// What each example does, and its command. A line must fit 80 columns, or clap would wrap it.
 fn examples(verb: &str) -> &'static [(&'static str, &'static str)] {
     match verb {
+        "migrate" => &[
+            ("Install or upgrade the schema, as its owner", "migrate"),
+            ("Only list what it would do", "migrate --check"),
+        ],
+        "relay" => &[
+            ("Send until stopped", "relay"),
+            ("Send what is due, print a summary and exit", "relay --until-drained"),
+        ],
+        "ui" => &[
+            ("Serve the console, and print its link", "ui"),
+            ("Look without being able to change anything", "ui --read-only"),
+        ],
         "status" => &[
             ("What is wrong, and what to do", "status"),
             (
@@ -17,7 +30,7 @@ fn examples(verb: &str) -> &'static [(&'static str, &'static str)] {
         ],
         "doctor" => &[
             ("Check this login for its own role", "doctor"),
-            ("Check the database as its owner, without the relay's settings", "doctor --as admin"),
+            ("Check that this login has a producer's rights", "doctor --as producer"),
         ],
         "list" => &[
             ("The dead messages of a destination", "list --status dead --destination orders"),
@@ -38,13 +51,10 @@ fn examples(verb: &str) -> &'static [(&'static str, &'static str)] {
         "redrive" => &[
             ("Count the dead messages with a code", "redrive --code too_large --dry-run"),
             (
-                "Send a destination's dead messages again, 50 a second",
-                "redrive --destination orders --rate 50 --reason \"queue repaired\"",
+                "Send those of one destination again, 50 a second",
+                "redrive --destination orders --code too_large --rate 50 --reason fixed",
             ),
-            (
-                "Move the waiting messages of a misspelt destination",
-                "redrive --pending --destination ordres --to orders --reason typo",
-            ),
+            ("Send one message again", "redrive 7 --reason corrected"),
         ],
         "discard" => &[
             ("Delete one dead message", "discard 7 --reason \"order is void\""),
@@ -71,7 +81,14 @@ fn examples(verb: &str) -> &'static [(&'static str, &'static str)] {
             ("Pause all destinations", "pause --reason \"incident 4711\""),
         ],
         "resume" => &[
-            ("End a destination's pause, and close its breaker", "resume orders --reason repaired"),
+            (
+                "End your own pause, which has this reason",
+                "resume orders --mine --reason \"new queue\"",
+            ),
+            (
+                "Close a breaker, unless somebody has paused the destination",
+                "resume orders --mine --reason \"retry now\"",
+            ),
             (
                 "Let a group continue past its dead message",
                 "resume orders --group customer-7 --reason \"not needed\"",

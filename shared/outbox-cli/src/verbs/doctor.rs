@@ -1,8 +1,8 @@
 //! `outbox doctor`: the database, and every destination against the real queue or topic.
 
 use std::collections::BTreeMap;
+use std::env;
 
-use outbox_advice::Command;
 use outbox_ops::{Diagnosis, Doctor, Failure, Finding, ReceiverCheck, Request, Severity};
 use outbox_publish::AwsPublisher;
 use outbox_runtime::settings::{SourceRole, wake_queue};
@@ -114,10 +114,14 @@ impl Examiner {
         context: &Context,
         store: &Store,
     ) -> Result<Vec<Finding>, Failure> {
-        let examined = Doctor::examine_as(store, self.role).await;
+        let examined = if has_destinations() {
+            Doctor::examine_as(store, self.role).await
+        } else {
+            Doctor { role: self.role }.examine_without_destinations(store).await
+        };
         let examined = examined.map_err(|error| context.failure(error))?;
         if let (Role::Relay, Some(failure)) = (examined.role, &self.lacks_destinations) {
-            return Err(with_problems(or_as_admin(failure), &examined.findings));
+            return Err(with_problems(failure.clone(), &examined.findings));
         }
 
         let mut findings = examined.findings;
@@ -168,12 +172,10 @@ impl Examiner {
     }
 }
 
-/// The schema's owner and a superuser count as a relay too, but rarely have its settings.
-fn or_as_admin(failure: &Failure) -> Failure {
-    let as_admin = Command::new("doctor").option("as", "admin");
-    failure.clone().and(&format!(
-        "if this login is not the relay's, but for example the owner's, run `{as_admin}`"
-    ))
+/// Whether they are set, even to something invalid.
+fn has_destinations() -> bool {
+    let is_set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());
+    is_set("OUTBOX_DESTINATIONS") || is_set("OUTBOX_DESTINATIONS_FILE")
 }
 
 /// Adds the database's problems to a failure of the settings, which would otherwise hide them.

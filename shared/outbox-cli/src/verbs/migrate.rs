@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish};
 use outbox_advice::Command;
-use outbox_ops::{Failure, MigrateReport, Migrated, Request};
+use outbox_ops::{Failure, MigrateReport, Migrated, Request, add_lock};
 use outbox_runtime::connect_directly;
 use outbox_runtime::settings::SourceRole;
 use outbox_store::{Renamed, stop_with_client};
@@ -110,7 +110,10 @@ async fn migrate(command: outbox_ops::Migrate, context: Context) -> Result<Migra
     let mut client = connect_directly(&context.settings.database).await?;
     stop_with_client(&client).await;
     let migrated = command.execute(&mut client, &context.schema).await;
-    let schema = migrated.map_err(|error| context.failure(error))?;
+    let schema = match migrated.map_err(|error| context.failure(error)) {
+        Err(failure) if command.check => return Err(add_lock(&context.store()?, failure).await),
+        migrated => migrated?,
+    };
     drop(client);
     let mut renamed = None;
     if schema.is_ready() && context.listed.is_some() {

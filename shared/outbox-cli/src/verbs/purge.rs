@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::time::Instant;
 
 use outbox_ops::purger::{PurgeTerms, Purged, Purger, Start};
-use outbox_ops::{Failure, Purge, PurgePreview, PurgeReport};
+use outbox_ops::{Failure, Purge, PurgePreview, PurgeReport, add_lock};
 use outbox_runtime::Program;
 use outbox_runtime::aws_access::sign_in;
 use outbox_runtime::settings::SourceRole;
@@ -105,10 +105,16 @@ async fn preview(context: Context, output: Output) -> Result<Exit, Failure> {
             unreachable!("a purge never goes through the admin function")
         };
         let explain = |error| context.store_failure(&error);
-        let terms = PurgeTerms::by_hand(settings, store, backend.source(), explain).await?;
-        let (retention, batch_size) = (terms.retention, settings.batch_size);
-        let purge = Purge { store, retention, batch_size, archive: None, run_by: "" };
-        let counted = purge.preview().await.map_err(explain)?;
+        let count = async {
+            let terms = PurgeTerms::by_hand(settings, store, backend.source(), explain).await?;
+            let (retention, batch_size) = (terms.retention, settings.batch_size);
+            let purge = Purge { store, retention, batch_size, archive: None, run_by: "" };
+            Ok((purge.preview().await.map_err(explain)?, terms))
+        };
+        let (counted, terms) = match count.await {
+            Ok(counted) => counted,
+            Err(failure) => return Err(add_lock(store, failure).await),
+        };
         let archive = terms.folder(backend.source()).map(|it| it.to_string());
         all_terms.borrow_mut().push(terms);
         Ok::<_, Failure>(PurgePreview { archive, ..counted })

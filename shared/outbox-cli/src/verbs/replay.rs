@@ -32,7 +32,9 @@ pub(crate) async fn run(
             Some(at) if replay.is_earlier => format!("replay {id} had already ended at {at}"),
             _ => outcome(&replay),
         };
-        output.show(&replay, || format!("{ended}\n{}", unsent_copies(&replay)))?;
+        output.show(&replay, || {
+            format!("{ended}\n{}\n{}", unsent_copies(&replay), dead_copies(id))
+        })?;
         return Ok(if replay.is_earlier { Exit::Problem } else { Exit::Ok });
     }
     if let Some(id) = args.resume {
@@ -194,6 +196,12 @@ fn unsent_copies(replay: &Replayed) -> String {
         Some(n) => format!("{n} copies still wait, and will be sent. To delete them:\n  {discard}"),
         None => "could not count its copies: those that still wait will be sent".to_owned(),
     }
+}
+
+/// Dead copies don't count as waiting, but a later redrive would send them.
+fn dead_copies(id: i64) -> String {
+    let list = Command::new("list").option("replay", id).option("status", "dead");
+    format!("a later redrive would send any copies that are dead. To list them:\n  {list}")
 }
 
 fn preview_text(preview: &ReplayPreview) -> String {

@@ -32,8 +32,12 @@ fn finding(problem: &Problem, status: &Status) -> Option<Finding> {
         Code::BreakerOpen => {
             is_critical && breaker.and_then(|it| it.error_code.as_deref()).is_some_and(is_lasting)
         }
-        // Doctor often runs before the relay that will end these has started.
-        Code::RelayNotRunning | Code::RelayFailed | Code::UnknownDestination => false,
+        // Doctor often runs before the relay that will end these has started. A lock ends with its
+        // transaction.
+        Code::RelayNotRunning
+        | Code::RelayFailed
+        | Code::UnknownDestination
+        | Code::ProducersBlocked => false,
         _ => return None,
     };
     let Problem { title, text, next, .. } = problem;

@@ -5,12 +5,23 @@ use outbox_store::{Lacking, Login};
 
 use super::finding::Finding;
 
-/// Guesses a login's role from its memberships. A superuser is a member of all roles, and the owner
-/// of none. Both count as a relay, because that is the role that most often has to work.
-pub(super) fn role_of(member_of: &[String]) -> Login {
+/// Guesses a login's role from its memberships. Returns `None` if they don't show its purpose: a
+/// superuser is a member of all roles, and the owner or a read-only login of none.
+pub(super) fn role_of(member_of: &[String]) -> Option<Login> {
     let is_member = |role: &Login| member_of.iter().any(|name| name == role.group());
     let known = [Login::Relay, Login::Admin, Login::Producer, Login::Consumer];
-    known.into_iter().find(is_member).unwrap_or(Login::Relay)
+    if known.iter().all(is_member) { None } else { known.into_iter().find(is_member) }
+}
+
+/// It suggests no role, because any of them would let a reader write.
+pub(super) fn without_role(login: &str) -> Finding {
+    Finding::note(
+        "role",
+        format!(
+            "{login} has no outbox role, so its rights were not checked. If it is to do more than \
+             read, name its role with --as (docs/deploying/database.md#roles-and-privileges)"
+        ),
+    )
 }
 
 /// The most GRANT statements to print for a role that has lost rights.
@@ -51,13 +62,14 @@ mod tests {
     #[test]
     fn a_logins_purpose_is_inferred_from_its_roles() {
         for (member_of, role) in [
-            (&["outbox_relay"][..], Login::Relay),
-            (&["outbox_admin"], Login::Admin),
-            (&["outbox_producer"], Login::Producer),
-            (&["outbox_consumer"], Login::Consumer),
-            (&["outbox_admin", "outbox_producer"], Login::Admin),
-            (&["outbox_admin", "outbox_producer", "outbox_relay"], Login::Relay),
-            (&[], Login::Relay),
+            (&["outbox_relay"][..], Some(Login::Relay)),
+            (&["outbox_admin"], Some(Login::Admin)),
+            (&["outbox_producer"], Some(Login::Producer)),
+            (&["outbox_consumer"], Some(Login::Consumer)),
+            (&["outbox_admin", "outbox_producer"], Some(Login::Admin)),
+            (&["outbox_admin", "outbox_producer", "outbox_relay"], Some(Login::Relay)),
+            (&["outbox_admin", "outbox_consumer", "outbox_producer", "outbox_relay"], None),
+            (&[], None),
         ] {
             let member_of: Vec<_> = member_of.iter().map(|&name| name.to_owned()).collect();
             assert_eq!(role_of(&member_of), role);

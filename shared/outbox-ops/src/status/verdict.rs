@@ -30,6 +30,7 @@ use super::producers::BlockedProducers;
 use super::unfinished::Unfinished;
 use super::waits::Wait;
 use crate::bookmark::BookmarkTrouble;
+use crate::locks::TableLock;
 pub use database::{SLOT_LIMIT_TRANSACTIONS, TRANSACTION_LIMIT_SECONDS};
 pub use destinations::unknown_destination;
 pub use runs::{PURGE_LIMIT_SECONDS, RELAY_LIMIT_SECONDS};
@@ -70,12 +71,16 @@ pub(super) struct Facts {
     pub(super) last_runs: LastRuns,
     /// The state of the database.
     pub(super) database: DatabaseStatus,
+    /// The schema's owner, quoted where SQL needs it. It is read only if sessions are hidden.
+    pub(super) owner: Option<String>,
     /// What a restore or a copy has lost.
     pub(super) repairs: Repairs,
     /// The tables whose rows row security hides.
     pub(super) hidden_rows: Vec<HiddenRows>,
     /// The producers that wait for commit order.
     pub(super) blocked_producers: Vec<BlockedProducers>,
+    /// The locks that block writes to one of the schema's tables.
+    pub(super) table_locks: Vec<TableLock>,
     /// How many message ids each session reserves.
     pub(super) cached_ids: i64,
     /// Set if the bookmark hides messages, or may.

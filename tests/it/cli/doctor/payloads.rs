@@ -81,7 +81,7 @@ async fn missing_destinations_do_not_hide_a_problem_in_the_database() {
     let db = Database::fresh().await;
     enqueue(&db, HEX, PROTOBUF).await;
 
-    let ended = outbox(&db.url(), &["doctor"]).await;
+    let ended = outbox(&db.url_as("outbox_relay").await, &["doctor"]).await;
     assert_eq!(ended.code, Some(2), "{}", ended.output);
     for text in ["OUTBOX_DESTINATIONS", "hex"] {
         assert!(ended.output.contains(text), "{}", ended.output);

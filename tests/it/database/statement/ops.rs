@@ -104,7 +104,7 @@ pub(super) const ALL: &[Query] = &[
         name: "table_lock",
         sql: include_str!("../../../../shared/outbox-ops/src/locks/table_lock.sql"),
         params: &[Type::TEXT],
-        columns: &["relation", "pid", "waits_for"],
+        columns: &["relation", "name", "mode", "waits_for", "n_waiting", "waited_seconds", "pid", "login", "application_name", "prepared_name", "open_seconds"],
     },
     Query {
         name: "excerpts",
@@ -115,7 +115,7 @@ pub(super) const ALL: &[Query] = &[
     Query {
         name: "releases_held",
         sql: include_str!("../../../../shared/outbox-ops/src/messages/operation/releases_held.sql"),
-        params: &[Type::INT8_ARRAY, Type::JSONB],
+        params: &[Type::INT8_ARRAY, Type::JSONB, Type::TEXT],
         columns: &["n_messages"],
     },
     Query {
@@ -255,6 +255,12 @@ pub(super) const ALL: &[Query] = &[
         sql: include_str!("../../../../shared/outbox-ops/src/status/relay_settings.sql"),
         params: &[],
         columns: &["digest", "run_by"],
+    },
+    Query {
+        name: "schema_owner",
+        sql: include_str!("../../../../shared/outbox-ops/src/status/schema_owner.sql"),
+        params: &[],
+        columns: &["name"],
     },
     Query {
         name: "stopped_operations",

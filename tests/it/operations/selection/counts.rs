@@ -1,4 +1,4 @@
-//! What a count says beside the number: the types, and the held messages that a discard releases.
+//! What a count says beside the number: the types, and the held messages that a change releases.
 
 use outbox_tests::Database;
 use serde_json::{Value, json};
@@ -111,6 +111,12 @@ async fn a_discard_counts_the_held_messages_that_can_go_out_afterwards() {
     assert_eq!(query(&store, everywhere).await["releases_held"], 18);
     let by_id = json!({"command": "discard", "ids": [1], "dry_run": true});
     assert_eq!(query(&store, by_id).await["releases_held"], 2);
+
+    // Messages that already have the new destination stay ahead of their groups.
+    for (to, n_released) in [("aside", 18), ("orders", 9)] {
+        let moved = json!({"command": "redrive", "code": "bad", "to": to, "dry_run": true});
+        assert_eq!(query(&store, moved).await["releases_held"], n_released, "{to}");
+    }
 }
 
 #[tokio::test]

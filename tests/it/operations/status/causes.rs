@@ -51,8 +51,7 @@ async fn follow(db: &Database, problem: &Value) -> String {
     if ["discard", "redrive"].contains(&words[0].as_str()) {
         words.push("--yes".to_owned());
     }
-    let words: Vec<_> =
-        words.iter().map(|word| if word == "NAME" { "events" } else { word }).collect();
+    let words: Vec<_> = words.iter().map(String::as_str).collect();
     let ended = Process::start(command(&db.url(), &words)).ended().await;
     assert_eq!(ended.code, Some(0), "{words:?}: {}", ended.output);
     ended.stdout
@@ -100,9 +99,12 @@ async fn each_cause_is_one_problem_and_the_worst_comes_first() {
 #[tokio::test]
 async fn following_each_suggestion_removes_its_problem() {
     let db = with_seven_problems().await;
-    for code in
-        ["breaker_open", "unknown_destination", "dead", "behind_scheduled", "expired", "paused"]
-    {
+    // These two need another step first, so they get the runbook's section and no command.
+    for code in ["unknown_destination", "paused"] {
+        let advice = problem(&status(&db).await.0, code)["next"].to_string();
+        assert!(advice.contains("docs/operations.md#") && !advice.contains("outbox "), "{advice}");
+    }
+    for code in ["breaker_open", "dead", "behind_scheduled", "expired"] {
         follow(&db, problem(&status(&db).await.0, code)).await;
         let (found, problems) = status(&db).await;
         assert!(!problems.contains(&code.to_owned()), "{found}");

@@ -100,6 +100,11 @@ async fn sessions_hidden_from_the_schemas_owner_are_counted_and_noted() {
     let (status, problems) = status(&db).await;
     assert!(problems.is_empty(), "{status}");
     assert!(codes(&status["notes"]).contains(&"hidden_sessions".to_owned()), "{status}");
+
+    let mut notes = status["notes"].as_array().unwrap().iter();
+    let note = notes.find(|note| note["code"] == "hidden_sessions").unwrap();
+    db.run(note["next"].as_str().unwrap().rsplit_once(": ").unwrap().1).await;
+    assert_eq!(db.store_as(&url).database_status().await.unwrap().hidden_sessions, 0);
 }
 
 #[tokio::test]

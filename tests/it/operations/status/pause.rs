@@ -19,7 +19,7 @@ async fn a_pause_is_a_problem_once_its_messages_are_overdue() {
     age_messages(&db, "10 minutes").await;
     let (old, problems) = status(&db).await;
     assert_eq!(problems, ["paused"], "one problem for one cause");
-    assert!(next(&old).contains("outbox resume orders --reason"), "{old}");
+    assert!(next(&old).starts_with("ask the pause's owner"), "{old}");
     let text = old["problems"][0]["text"].as_str().unwrap();
     assert!(text.contains("the consumer is being repaired") && text.contains("10 min"), "{text}");
 }
@@ -34,7 +34,7 @@ async fn a_pause_of_all_destinations_is_one_problem_that_lists_them() {
     let (status, problems) = status(&db).await;
     assert_eq!(problems, ["paused"]);
     assert_eq!(status["pauses"][0]["destination"], "*");
-    assert_eq!(next(&status), "outbox resume --reason \"pause is over\"");
+    assert!(next(&status).starts_with("ask the pause's owner"), "{status}");
     let text = status["problems"][0]["text"].as_str().unwrap();
     assert!(text.contains("events, orders"), "{text}");
 }
@@ -85,11 +85,11 @@ async fn a_resume_names_the_pause_that_still_applies() {
         resumed["note"].as_str().map(str::to_owned)
     };
     let all = resume(&["orders"]).await.unwrap();
-    assert!(all.contains("outbox resume --reason") && !all.contains("events"), "{all}");
+    assert!(all.contains("all destinations, by ") && !all.contains("events"), "{all}");
     let events = resume(&[]).await.unwrap();
-    assert!(events.contains("outbox resume events --reason"), "{events}");
+    assert!(events.contains("ask the pause's owner"), "{events}");
     assert!(events.contains("events, by ") && events.contains("(\"repair\")"), "{events}");
-    assert_eq!(events.matches("outbox resume").count(), 1, "{events}");
+    assert_eq!(events.matches(", by ").count(), 1, "{events}");
     assert_eq!(resume(&["events"]).await, None);
 }
 

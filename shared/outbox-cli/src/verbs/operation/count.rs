@@ -19,7 +19,7 @@ pub(super) fn count_lines(change: Change, preview: &Preview) -> Vec<String> {
         table_of_types([preview]),
         scheduled_note([preview]),
         left_out_note(change, preview),
-        release_note(change, preview),
+        release_note(change, [preview]),
     ];
     lines.into_iter().flatten().collect()
 }
@@ -57,21 +57,27 @@ fn left_out_note(change: Change, preview: &Preview) -> Option<String> {
     })
 }
 
-/// Says how many held messages a discard lets go. Their groups' order can't be restored afterwards.
-fn release_note(change: Change, preview: &Preview) -> Option<String> {
-    if change != Change::Discard(Takes::Dead) || preview.matched == 0 {
-        return None;
-    }
-    match preview.releases_held {
-        Some(0) => None,
-        Some(1) => {
-            Some("this releases 1 held message: its group goes on without the deleted ones".into())
+/// Says how many held messages go out once the dead ones have left their destination. Their groups'
+/// order can't be restored afterwards.
+pub(super) fn release_note<'a>(
+    change: Change,
+    previews: impl IntoIterator<Item = &'a Preview>,
+) -> Option<String> {
+    let gone = match change {
+        Change::Discard(Takes::Dead) => "the deleted ones",
+        Change::Move(Takes::Dead) => "the moved ones",
+        _ => return None,
+    };
+    // An admin function that doesn't count the types never counts these.
+    let counted = previews
+        .into_iter()
+        .filter(|it| it.matched > 0 && (it.releases_held.is_some() || it.types.is_some()));
+    match counted.map(|preview| preview.releases_held).sum() {
+        Some(0_u64) => None,
+        Some(1) => Some(format!("this releases 1 held message: its group goes on without {gone}")),
+        Some(n) => {
+            Some(format!("this releases {n} held messages: their groups go on without {gone}"))
         }
-        Some(n) => Some(format!(
-            "this releases {n} held messages: their groups go on without the deleted ones"
-        )),
-        // An older admin function counts neither these nor the types.
-        None if preview.types.is_none() => None,
         None => Some("this may release held messages: they could not be counted".into()),
     }
 }
@@ -162,8 +168,8 @@ mod tests {
     #[test]
     fn a_discard_says_so_if_it_could_not_count_the_held_messages() {
         let preview = Preview { matched: 2, types: Some(source("a", 2, 0)), ..Preview::default() };
-        let note = release_note(Change::Discard(Takes::Dead), &preview).unwrap();
+        let note = release_note(Change::Discard(Takes::Dead), [&preview]).unwrap();
         assert!(note.contains("may release"), "{note}");
-        assert_eq!(release_note(Change::Redrive, &preview), None);
+        assert_eq!(release_note(Change::Redrive, [&preview]), None);
     }
 }

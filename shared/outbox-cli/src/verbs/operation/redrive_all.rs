@@ -8,7 +8,7 @@ use indicatif::ProgressBar;
 use outbox_ops::{Action, Failure, Operation, Preview, Redriven, Request};
 use serde::Serialize;
 
-use super::count::{scheduled_note, table_of_types};
+use super::count::{release_note, scheduled_note, table_of_types};
 use super::summary::{OperationSummary, UNUSED_DESTINATION};
 use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Rank, Summary, Trouble};
@@ -66,6 +66,7 @@ pub(super) async fn run(
             table_of_types(previews.results()),
             Some(line),
             scheduled_note(previews.results()),
+            release_note(operation.change(Action::Redrive), previews.results()),
         ];
         lines.into_iter().flatten().collect::<Vec<_>>().join("\n") + &note
     });

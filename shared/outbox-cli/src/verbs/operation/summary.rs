@@ -12,6 +12,9 @@ use crate::output::{Output, messages, plain};
 pub(super) const UNUSED_DESTINATION: &str =
     "no message had this destination before: check its name";
 
+const MOVES_IN_ORDER: &str = "A message also stays behind a skipped, dead or unselected one of its \
+    group: move that one first";
+
 pub(super) struct OperationSummary<'a> {
     change: Change,
     operation: &'a Operation,
@@ -197,13 +200,21 @@ impl<'a> OperationSummary<'a> {
             Change::SendNow | Change::Discard(Takes::Dead) => {
                 format!("skipped {skipped} locked by another transaction: try again")
             }
-            Change::Move(Takes::Unclaimed) | Change::Discard(Takes::Unclaimed) => format!(
-                "skipped {skipped} (claimed, or behind a claimed message in a group): wait for the \
-                 claims to end, then try again"
+            Change::Discard(Takes::Unclaimed) => format!(
+                "skipped {skipped} (claimed, or locked by another transaction): wait for the claims \
+                 and locks to end, then try again"
             ),
-            Change::Move(Takes::Untried) | Change::Discard(Takes::Untried) => format!(
-                "skipped {skipped} (claimed, already attempted, or behind such a message in a \
-                 group): wait for the claims to end, then pass --tried"
+            Change::Discard(Takes::Untried) => format!(
+                "skipped {skipped} (claimed, already attempted, or locked by another transaction): \
+                 wait for the claims and locks to end, then pass --tried"
+            ),
+            Change::Move(Takes::Unclaimed) => format!(
+                "skipped {skipped} (claimed, or locked by another transaction): wait for the claims \
+                 and locks to end, then try again. {MOVES_IN_ORDER}"
+            ),
+            Change::Move(Takes::Untried) => format!(
+                "skipped {skipped} (claimed, already attempted, or locked by another transaction): \
+                 wait for the claims and locks to end, then pass --tried. {MOVES_IN_ORDER}"
             ),
             Change::Redrive | Change::Move(Takes::Dead) => format!(
                 "skipped {skipped} (erased, or locked by another transaction): discard those that \

@@ -81,7 +81,7 @@ fn heading(problem: &Problem, colour: Colour) -> Option<String> {
 
 /// Wraps advice, but never its command, so that it can be copied.
 fn advice(next: &str) -> Vec<String> {
-    let starts = ["outbox ", "SELECT ", "VACUUM "];
+    let starts = ["outbox ", "SELECT ", "VACUUM ", "GRANT "];
     let colon = starts.iter().filter_map(|start| next.find(&format!(": {start}"))).min();
     let lines = match colon {
         _ if starts.iter().any(|start| next.starts_with(start)) => vec![plain(next)],

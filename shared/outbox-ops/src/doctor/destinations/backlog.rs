@@ -3,6 +3,7 @@
 use outbox::Destinations;
 use outbox_store::Backlog;
 
+use crate::advice::if_misspelt;
 use crate::{Finding, messages_in_words, messages_wait_in_words};
 
 /// Counting may have stopped from this many messages on (`destination_status.sql`).
@@ -16,10 +17,10 @@ pub(super) fn judge(backlog: &[Backlog], known: &Destinations) -> Vec<Finding> {
         let n_waiting = (due + retrying + scheduled + claimed).unsigned_abs();
         if n_waiting > 0 {
             let advice = format!(
-                "{}{} for it, but it is not in OUTBOX_DESTINATIONS. Add it, unless another relay \
-                 serves it. If it is misspelt, re-route its messages as outbox status advises",
+                "{}{} for it, but it is not in OUTBOX_DESTINATIONS. {}",
                 at_least(n_waiting),
-                messages_wait_in_words(n_waiting)
+                messages_wait_in_words(n_waiting),
+                if_misspelt!("Add it, unless another relay serves it")
             );
             Some(Finding::problem(subject, advice))
         } else if *dead > 0 {

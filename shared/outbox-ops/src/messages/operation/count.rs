@@ -29,8 +29,8 @@ pub struct Preview {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(optional))]
     pub types: Option<TypeCounts>,
-    /// For a discard of dead messages: how many waiting ones they hold, and no other dead message
-    /// does. If a reply has `types` but lacks this, they could not be counted.
+    /// For a discard or a move of dead messages: how many waiting ones they hold, and no other dead
+    /// message does. If a reply has `types` but lacks this, they could not be counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(optional))]
     pub releases_held: Option<u64>,
@@ -89,8 +89,8 @@ impl Operation {
             preview.matched = counts.by_code.iter().map(|count| count.messages).sum();
             preview.dead_letters = counts.by_code;
             preview.types = counts.types;
-            if change == Change::Discard(Takes::Dead) {
-                preview.releases_held = count_released(store, &criteria).await;
+            if change == Change::Discard(Takes::Dead) || self.to.is_some() {
+                preview.releases_held = count_released(store, &criteria, self.to.as_deref()).await;
             }
             return Ok(preview);
         }
@@ -134,8 +134,8 @@ where
 }
 
 /// `None` if the query fails. It may time out behind a few dead messages that hold millions, and
-/// the operator must still be able to confirm the discard.
-async fn count_released(store: &Store, criteria: &Criteria) -> Option<u64> {
-    let n_released: i64 = store.select(criteria, sql!("releases_held.sql")).await.ok()?;
+/// the operator must still be able to confirm the change.
+async fn count_released(store: &Store, criteria: &Criteria, to: Option<&str>) -> Option<u64> {
+    let n_released: i64 = store.select(criteria, sql!("releases_held.sql", to)).await.ok()?;
     Some(n_released.unsigned_abs())
 }

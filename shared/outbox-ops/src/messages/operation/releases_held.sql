@@ -1,12 +1,13 @@
 -- outbox.releases_held
--- Count the waiting messages that are held now, and would not be if the dead messages of a selection were deleted.
+-- Count the waiting messages that are held now, and would not be if the dead messages of a selection were deleted or moved.
 --   $1 bigint[] ids, and $2 jsonb filters: see selection.sql
+--   $3 text     for a move: its destination, whose own dead messages stay ahead of their groups; NULL for a discard
 -- Returns n_messages. Several dead messages can hold one group. The group then goes on only up to the first of them that stays.
 -- Uses message_held_idx and message_group_idx, or message_pkey for ids.
 WITH selected AS MATERIALIZED (
     SELECT m.destination, m.message_group, min(m.id) AS first_id
     FROM outbox.message AS m
-    WHERE m.holds_group
+    WHERE m.holds_group AND m.destination IS DISTINCT FROM $3::text
       -- include selection of ../../../../outbox-store/src/operator/messages/selection.sql
     GROUP BY m.destination, m.message_group
 ),

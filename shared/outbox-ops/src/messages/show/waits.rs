@@ -4,7 +4,8 @@ use outbox_advice::{Command, for_a_shell};
 use outbox_store::{BreakerOf, GroupHead, Message, PauseOf, State};
 
 use crate::advice::{
-    CAUSE_FIXED, DeadCure, discard_reason, resume, resume_group, retry_now, send_now, show,
+    ASK_BEFORE_RESUMING, CAUSE_FIXED, DeadCure, discard_reason, resume_group, retry_now, send_now,
+    show,
 };
 use crate::meaning::{is_lasting, is_like, meaning};
 use crate::moment::time;
@@ -26,13 +27,8 @@ pub(super) fn judge(message: &Message, status: Option<&Status>) -> (Vec<String>,
                 DeadCure::Redrive => ("redrive it", vec![redrive.to_string()]),
                 DeadCure::FixFirst => ("fix the cause and redrive it", vec![after_the_fix]),
                 DeadCure::Correct => ("correct and redrive it", vec![after_the_fix]),
-                DeadCure::Reroute => {
-                    let reroute = Command::new("redrive")
-                        .arg(id)
-                        .option("to", "NAME")
-                        .because("new destination");
-                    let redrive = format!("{redrive}   # after fixing OUTBOX_DESTINATIONS");
-                    ("redrive it", vec![redrive, reroute.to_string()])
+                DeadCure::AddDestination => {
+                    ("redrive it", vec![format!("{redrive}   # after fixing OUTBOX_DESTINATIONS")])
                 }
                 DeadCure::Discard => (
                     "discard it",
@@ -67,8 +63,9 @@ fn pending(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<Stri
         let what = if name == "*" { "all destinations" } else { &message.destination };
         let since = time(*paused_ms);
         let why = reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
-        waits.push(format!("the end of a pause of {what}, since {since} by {paused_by}{why}"));
-        next.push(resume(name).to_string());
+        waits.push(format!(
+            "the end of a pause of {what}, since {since} by {paused_by}{why}; {ASK_BEFORE_RESUMING}"
+        ));
     }
 
     if let Some(BreakerOf { opened_ms, probe_ms, code }) = &message.breaker {
@@ -109,7 +106,9 @@ fn pending(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<Stri
             "the next run of a relay that has {destination} in its settings: it is due"
         ));
     }
-    next.extend((!causes.is_empty()).then(|| Command::new("status").to_string()));
+    if !causes.is_empty() || message.pause.is_some() {
+        next.push(Command::new("status").to_string());
+    }
     waits.append(&mut causes);
     (waits, next)
 }
@@ -214,18 +213,18 @@ mod tests {
             ),
             (
                 Message { pause: pause("orders"), ..message("pending") },
-                "a pause of orders, since 1970-01-01T00:00:01.000Z by ada: repair",
-                "outbox resume orders --reason",
+                "a pause of orders, since 1970-01-01T00:00:01.000Z by ada: repair; ask",
+                "outbox status",
             ),
             (
                 Message { pause: pause("*"), ..message("pending") },
                 "a pause of all destinations",
-                "outbox resume --reason",
+                "outbox status",
             ),
             (
                 Message { breaker, ..message("pending") },
                 "(NotFound)",
-                "outbox resume orders --reason",
+                "outbox resume orders --mine --reason",
             ),
             (
                 Message { head: Some(GroupHead { id: 5, is_dead: true }), ..message("pending") },
@@ -258,7 +257,7 @@ mod tests {
         assert_eq!(next, ["outbox redrive 7 --reason \"cause fixed\""]);
         let of = |code: &str| Message { last_error_code: Some(code.into()), ..message("dead") };
         let (_, next) = judge(&of("no_route"));
-        assert!(next[0].contains("OUTBOX_DESTINATIONS") && next[1].contains(" --to "), "{next:?}");
+        assert!(next.len() == 1 && next[0].contains("OUTBOX_DESTINATIONS"), "{next:?}");
         let (_, next) = judge(&of("invalid_character"));
         assert!(next[0].starts_with("outbox redrive 7") && next[0].contains("after the fix"));
         assert_eq!(judge(&of("erased")).1, ["outbox discard 7 --reason \"erased\""]);

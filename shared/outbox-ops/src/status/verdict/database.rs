@@ -147,18 +147,19 @@ fn replication_slot(database: &DatabaseStatus) -> Option<Problem> {
     })
 }
 
-pub(super) fn notes(Facts { database, schema, .. }: &Facts) -> Vec<Problem> {
+pub(super) fn notes(Facts { database, owner, schema, .. }: &Facts) -> Vec<Problem> {
     let mut notes = Vec::new();
     let DatabaseStatus { hidden_sessions, storage, schema_version, .. } = database;
     if *hidden_sessions > 0 {
         let sessions = if *hidden_sessions == 1 { "session" } else { "sessions" };
-        notes.push(Problem::note(
-            "hidden_sessions",
-            format!(
-                "the schema's owner can't see {hidden_sessions} {sessions}, so status may miss a \
-                 long transaction"
-            ),
-        ).advise("GRANT pg_read_all_stats TO the owner of the schema"));
+        let text = format!(
+            "the schema's owner can't see {hidden_sessions} {sessions}, so status may miss a long \
+             transaction"
+        );
+        let next = owner.as_ref().map(|owner| {
+            format!("as a database administrator: GRANT pg_read_all_stats TO {owner}")
+        });
+        notes.push(Problem { next, ..Problem::note("hidden_sessions", text) });
     }
 
     if storage.dead_rows > DEAD_ROWS_LIMIT.max(storage.live_rows) {

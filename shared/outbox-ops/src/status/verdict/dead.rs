@@ -7,7 +7,9 @@ use outbox_store::{Backlog, DeadCount, DestinationStatus, NotSentReason};
 use super::Facts;
 use super::destinations::has_pause;
 use super::waiting::{at_least, first_of, oldest};
-use crate::advice::{CAUSE_FIXED, DeadCure, EXPIRED, discard_reason, resume_group, show};
+use crate::advice::{
+    CAUSE_FIXED, DeadCure, EXPIRED, IF_DESTINATION_UNKNOWN, discard_reason, resume_group, show,
+};
 use crate::meaning::{correct, is_too_large, meaning};
 use crate::status::code::Code;
 use crate::status::counted::latest_first;
@@ -79,9 +81,9 @@ fn advice(of: &DestinationStatus, code: Option<&str>, id: Option<i64>) -> String
                 those("redrive", code).because("target works again")
             )
         }
-        (DeadCure::Reroute, Some(code), _) => format!(
-            "add it to OUTBOX_DESTINATIONS and redrive, or send them elsewhere: {}",
-            those("redrive", code).option("to", "NAME").because("new destination")
+        (DeadCure::AddDestination, Some(code), _) => format!(
+            "{IF_DESTINATION_UNKNOWN}. If you have added it: {}",
+            those("redrive", code).because(CAUSE_FIXED)
         ),
         (DeadCure::Discard, Some(code), _) => {
             those("discard", code).because(discard_reason(Some(code))).to_string()
@@ -158,12 +160,12 @@ fn release(wait: &Wait, group: &str, n_groups: i64) -> String {
         wait.error_code.as_deref().filter(|code| DeadCure::of(Some(code)) != DeadCure::Discard);
     match redrivable {
         Some(code) if n_groups > 1 => format!(
-            "`{show}` says what to fix, and how a group can continue without its dead message. \
+            "for what to fix, and how a group can continue without its dead message, see `{show}`. \
              After the fix, redrive all messages with that error, and their groups follow: {}",
             with_code("redrive", name, code).because(CAUSE_FIXED)
         ),
         _ => format!(
-            "correct or redrive the dead message (`{show}` says which). If consumers don't need it \
+            "correct or redrive the dead message (see `{show}`). If consumers don't need it \
              first, let its group continue without it: {}",
             resume_group(name, group)
         ),

@@ -1,11 +1,10 @@
 //! Causes that stop a whole destination: no relay has it, its breaker is open, or it is paused.
 
-use outbox_advice::Command;
 use outbox_store::{ALL_DESTINATIONS, ActivePause, Backlog, DestinationStatus, OpenBreaker};
 
 use super::waiting::Waiting;
 use super::{Facts, exceeds, failures};
-use crate::advice::{if_aws_fails, resume, retry_now, show};
+use crate::advice::{ASK_BEFORE_RESUMING, IF_DESTINATION_UNKNOWN, if_aws_fails, retry_now, show};
 use crate::meaning::{class_of, is_lasting, is_like, meaning};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
@@ -66,14 +65,10 @@ pub fn unknown_destination(of: &DestinationStatus) -> Problem {
     let least = if of.is_bounded { "at least " } else { "" };
     let shown = name_in_words(name);
     let text = format!("{least}{messages_wait} for {shown}, which no relay has in its settings");
-    let redrive = Command::new("redrive").flag("pending").option("destination", name);
     Problem::new(Critical, Code::UnknownDestination, "No relay has this destination", text)
         .about(name)
         .showing(Waiting::at(of).symptoms())
-        .advise(format!(
-            "add it to OUTBOX_DESTINATIONS, or if it is misspelt: {}",
-            redrive.option("to", "NAME").because("misspelt")
-        ))
+        .advise(IF_DESTINATION_UNKNOWN)
 }
 
 fn paused(of: &DestinationStatus, details: &str) -> Problem {
@@ -83,7 +78,7 @@ fn paused(of: &DestinationStatus, details: &str) -> Problem {
     Problem::new(Info, Code::Paused, "Paused", text)
         .about(name)
         .showing(Waiting::at(of).symptoms())
-        .advise(resume(name))
+        .advise(ASK_BEFORE_RESUMING)
 }
 
 fn pause_of_all(waiting: &Waiting<'_>, facts: &Facts) -> Option<Problem> {
@@ -91,7 +86,7 @@ fn pause_of_all(waiting: &Waiting<'_>, facts: &Facts) -> Option<Problem> {
     let text =
         format!("all destinations have been paused {}{}", who_and_why(pause), waiting.sentence());
     let problem = Problem::new(Info, Code::Paused, "All destinations are paused", text);
-    Some(problem.showing(waiting.symptoms()).advise(resume(ALL_DESTINATIONS)))
+    Some(problem.showing(waiting.symptoms()).advise(ASK_BEFORE_RESUMING))
 }
 
 /// `for 2 h 0 min by ada@host (queue is repaired)`.
@@ -132,7 +127,12 @@ fn breaker_open(name: &str, code: Option<&str>, details: &str, facts: &Facts) ->
     let retry = if has_pause(name, facts) {
         "The relay tries again after the pause".to_owned()
     } else {
-        format!("The breaker closes once a message is accepted. To retry now: {}", retry_now(name))
+        // An older program lacks the command's option, but its own runbook has this section.
+        format!(
+            "The breaker closes once a message is accepted (docs/operations.md#breaker-open). To \
+             retry now: {}",
+            retry_now(name)
+        )
     };
     let text = format!("breaker open for {name}{details}{}", failures::its_target(name, facts));
     Problem::new(severity, Code::BreakerOpen, title, text)

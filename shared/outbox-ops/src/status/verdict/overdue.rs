@@ -4,7 +4,7 @@
 //! others. An age becomes a problem of its own only if nothing explains it.
 
 use outbox_store::NotSentReason::{BehindDead, BehindScheduled, Claimed, Due, Retrying};
-use outbox_store::{DestinationStatus, State};
+use outbox_store::{DatabaseStatus, DestinationStatus, State};
 
 use super::destinations::{is_stopped, may_be_overdue, when};
 use super::runs::{self, send_now};
@@ -178,8 +178,12 @@ fn due_too_long(
         ),
         _ => (
             "Messages are overdue",
-            "nothing in the outbox holds it back",
-            format!("check that a running relay has this destination, or {}", send_now()),
+            "no relay has sent it",
+            format!(
+                "{}. Otherwise check that a running relay has this destination, or {}",
+                may_be_locked(&facts.database),
+                send_now()
+            ),
         ),
     };
 
@@ -191,6 +195,22 @@ fn due_too_long(
         Some(wait) => pointing_at(wait, problem),
         None => problem,
     }
+}
+
+/// The relay skips a locked row and the rest of its group. Postgres lists no row locks, so this can
+/// only name a suspect.
+fn may_be_locked(database: &DatabaseStatus) -> String {
+    let open = database.oldest_transaction.as_ref();
+    let open = open.map(|it| (it.age_seconds, format!("that of pid {}", it.pid)));
+    let prepared = database.prepared_transaction.as_ref();
+    let prepared = prepared.map(|it| (it.age_seconds, "a prepared one".to_owned()));
+    let oldest = open.into_iter().chain(prepared).max_by(|a, b| a.0.total_cmp(&b.0));
+    let suspect = oldest
+        .map(|(age, which)| format!(" (the oldest is {which}, open for {})", age_in_words(age)));
+    format!(
+        "if an open transaction has locked the message, end that transaction{}",
+        suspect.unwrap_or_default()
+    )
 }
 
 /// The scan stopped before it found the oldest message, which may be overdue.

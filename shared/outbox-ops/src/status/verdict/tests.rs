@@ -58,6 +58,8 @@ pub(in crate::status) fn healthy() -> Facts {
         repairs: Repairs::default(),
         hidden_rows: Vec::new(),
         blocked_producers: Vec::new(),
+        table_locks: Vec::new(),
+        owner: None,
         cached_ids: 1,
         unfinished: Unfinished::default(),
         bookmark: None,
@@ -170,7 +172,7 @@ fn overdue_messages_are_reported_with_their_cause() {
                 f.destinations.push(late("orders"));
             }),
             &["paused"],
-            "outbox resume orders --reason \"pause is over\"",
+            "docs/operations.md#long-pause",
         ),
         (
             healthy_except(|f| {
@@ -178,7 +180,7 @@ fn overdue_messages_are_reported_with_their_cause() {
                 f.destinations.extend([late("events"), late("orders")]);
             }),
             &["paused"],
-            "outbox resume --reason \"pause is over\"",
+            "docs/operations.md#long-pause",
         ),
         (
             healthy_except(|f| {
@@ -186,7 +188,7 @@ fn overdue_messages_are_reported_with_their_cause() {
                 f.destinations.extend([late("events"), late("orders")]);
             }),
             &["paused", "paused"],
-            "outbox resume orders --reason \"pause is over\"",
+            "docs/operations.md#long-pause",
         ),
     ]);
 }
@@ -197,7 +199,7 @@ fn a_problem_that_needs_an_operator_comes_with_its_command() {
         (
             healthy_except(|f| f.breakers.push(open("orders"))),
             &["breaker_open"],
-            "outbox resume orders --reason \"retry now\"",
+            "outbox resume orders --mine --reason \"retry now\"",
         ),
         (
             healthy_except(|f| {
@@ -417,7 +419,7 @@ proptest! {
     }
 }
 
-/// The advice for the first destination is not repeated for the second.
+/// Each destination still gets a problem of its own.
 #[test]
 fn ten_unknown_destinations_get_a_note_that_there_may_be_more() {
     for (n, expected) in [(9, &[][..]), (10, &["more_unknown_destinations"])] {
@@ -429,7 +431,7 @@ fn ten_unknown_destinations_get_a_note_that_there_may_be_more() {
             facts.last_runs.relay = Some(LastRun { report, ..ran(30.0) });
         });
         let (problems, notes) = verdict(&facts, OLDEST_DUE_LIMIT_SECONDS);
-        assert_ne!(problems[0].next, problems[1].next);
+        assert_ne!(problems[0].destination, problems[1].destination);
         assert_eq!(codes(&notes), expected);
     }
 }

@@ -7,6 +7,7 @@
 use outbox_store::{Backlog, LastRun};
 
 use super::{Facts, exceeds};
+use crate::advice::if_misspelt;
 use crate::status::code::Code;
 use crate::status::counted::Counted;
 use crate::status::problem::Problem;
@@ -49,7 +50,7 @@ pub(super) fn notes(facts: &Facts) -> impl Iterator<Item = Problem> {
             format!("messages wait for {shown}, which no relay has recorded in its settings");
         Problem::note(Code::UnknownDestination, text)
             .about(destination)
-            .advise("check its spelling, and that it is in OUTBOX_DESTINATIONS")
+            .advise(if_misspelt!("check that it is in OUTBOX_DESTINATIONS"))
     })
 }
 

@@ -1,10 +1,10 @@
 //! What is left in words: how much, where, why, and what to do about it.
 
 use outbox_advice::Command;
-use outbox_ops::age_in_words;
+use outbox_ops::{ASK_BEFORE_RESUMING, IF_DESTINATION_UNKNOWN, age_in_words};
 use outbox_store::{NotSent, NotSentReason as Reason};
 
-use crate::output::messages;
+use crate::output::{messages, width, wrapped};
 
 /// `2 messages for orders are behind the dead message 7 of their group (AccessDenied)`.
 pub(super) fn sentence(of: &NotSent) -> String {
@@ -40,20 +40,15 @@ pub(super) fn sentence(of: &NotSent) -> String {
 /// What a person can do, as a command where there is one.
 pub(super) fn next_step(of: &NotSent) -> Option<String> {
     let on_message = |verb| Command::new(verb).arg(of.id);
+    let in_lines = |advice: &str| wrapped(advice, width().saturating_sub(4)).join("\n");
     Some(match of.reason {
-        Reason::NotInSettings => format!(
-            "add it to OUTBOX_DESTINATIONS, or start the relay that serves it.\n\
-             If the name is a typo, move the messages:\n{}",
-            Command::new("redrive")
-                .flag("pending")
-                .option("destination", &of.destination)
-                .option("to", "NAME")
-                .because("misspelt")
-        ),
-        Reason::Paused => {
-            Command::new("resume").arg(&of.destination).because("pause is over").to_string()
+        Reason::NotInSettings => {
+            in_lines(&format!("start the relay that serves it, or {IF_DESTINATION_UNKNOWN}"))
         }
-        Reason::AllPaused => Command::new("resume").because("pause is over").to_string(),
+        Reason::Paused | Reason::AllPaused => {
+            let advice = in_lines(&format!("{ASK_BEFORE_RESUMING}. To see who that is:"));
+            format!("{advice}\n{}", Command::new("status"))
+        }
         Reason::BreakerOpen => Command::new("doctor").to_string(),
         Reason::BehindDead => on_message("redrive").because("cause fixed").to_string(),
         Reason::BehindScheduled | Reason::Retrying | Reason::Due => on_message("show").to_string(),
@@ -95,10 +90,7 @@ pub(super) mod tests {
     #[test]
     fn the_next_step_is_a_command_that_can_be_copied() {
         let next = |reason| next_step(&left(reason, None));
-        assert_eq!(
-            next(Reason::Paused).unwrap(),
-            "outbox resume 'customer orders' --reason \"pause is over\""
-        );
+        assert!(next(Reason::Paused).unwrap().ends_with("\noutbox status"));
         assert!(
             next(Reason::BehindDead)
                 .unwrap()
