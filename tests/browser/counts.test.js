@@ -1,4 +1,4 @@
-// What a count shows beside its number: the types, and the held messages that a discard releases.
+// What a count shows beside its number: the types, and the held messages that a change releases.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -68,12 +68,15 @@ test("a dialog shows the types that it would take, and a change ends the page's 
   const rows = await typeRows(ada.page.getByRole("dialog")).allTextContents();
   assert.deepEqual([rows.length, rows[0], rows[10]], [11, "com.example.warehouse.inventory.recounted.v2 1,995", "4 other types 10"]);
   await ada.inspects("discard-types");
+  await ada.page.setViewportSize({ width: 390, height: 664 });
+  const { y, height } = await ada.page.getByRole("button", { name: "Cancel" }).boundingBox();
+  assert.ok(y + height <= 664, "the buttons stay on a phone's screen");
   await ada.confirms("Discard", "a flood");
   await ada.sees("Count by type");
   assert.equal(await typeRows(ada.page).count(), 0);
 });
 
-test("only a discard says how many held messages it releases, and an older admin function's count says what it lacks", async (t) => {
+test("a discard and a re-route say how many held messages they release, and an older admin function's count says what it lacks", async (t) => {
   const shop = outbox(t);
   shop.sql(HELD);
   const ada = await visit(t, await shop.operatorUi().link(), 390);
@@ -83,12 +86,12 @@ test("only a discard says how many held messages it releases, and an older admin
     await ada.sees("this matches 7 messages");
   };
   await ada.follows("Open message");
-  await ada.sees("This page says what to fix");
+  await ada.sees("without its dead message, see this page");
   await ada.follows("orders");
   for (const verb of ["Redrive", "Re-route", "Discard"]) {
     await counts(verb);
     assert.deepEqual(await typeRows(dialog).allTextContents(), ["order.placed.v1 5", "order.changed.v1 2"]);
-    assert.equal(await dialog.getByText("This releases 91 held messages").count(), verb === "Discard" ? 1 : 0);
+    assert.equal(await dialog.getByText("This releases 91 held messages").count(), verb === "Redrive" ? 0 : 1);
     if (verb === "Discard") await ada.inspects("discard-held");
     await ada.presses("Cancel");
   }

@@ -71,7 +71,11 @@ test("a replay to the wrong destination is taken back, and the live messages arr
   await ada.presses("Cancel replay 1");
   await ada.confirms("Cancel replay", "wrong destination");
   await ada.sees(/\d+ copies still wait/);
+  assert.match(await ada.page.getByRole("link", { name: "copies that are dead" }).getAttribute("href"), /replay_id=1&status=dead/);
   await ada.inspects("cancelled-replay");
+  await ada.presses("Discard the waiting copies of replay 1");
+  assert.ok(await ada.page.getByLabel("already attempted").isChecked());
+  await ada.presses("Cancel");
   const replays = ada.page.url();
   await ada.page.goto(new URL("#/message?id=1", replays).href);
   await ada.sees(/#908 to billing, by replay 1 pending/);

@@ -74,12 +74,17 @@ test("every cause is on a laptop's first screen, with an action that helps", asy
   assert.match(await page.getByRole("banner").innerText(), /Overview\s*7\s+Destinations\s*7\s+Dead letters\s*41/);
   assert.equal(await page.getByRole("button", { name: /^Discard/ }).count(), 0);
 
-  await problemOf(page, "ordres").getByRole("button").click();
+  await ada.follows("See what to do");
+  await ada.sees("pause the right destination before you fix the producer");
+  assert.equal(await problems(page).getByRole("button").count(), 0);
+  await ada.inspects("unknown-destination");
+  await ada.presses("Re-route the waiting messages of ordres");
   await ada.sees("matches 12 messages");
   await page.locator('datalist option[value="invoices"]').waitFor({ state: "attached" });
   await ada.types("New destination", "invoices");
   await ada.inspects("re-route");
   await ada.confirms("Re-route", "misspelt");
+  await page.goBack();
   await problemOf(page, "billing").getByRole("button").click();
   await ada.confirms("Resume", "Stripe is back");
   await problemOf(page, WAREHOUSE).getByRole("button").click();

@@ -15,7 +15,11 @@ const VERBS = /** @type {const} */ ({
     past: "Brought forward",
     effect: "The messages become due, and their schedule can't be restored. Each group keeps its order.",
   },
-  "Re-route": { command: "redrive", past: "Re-routed", effect: "The relay will send to the new destination instead." },
+  "Re-route": {
+    command: "redrive",
+    past: "Re-routed",
+    effect: "The relay will send to the new destination instead. To keep groups in order, pause it before producers use it.",
+  },
   Discard: { command: "discard", past: "Discarded", effect: "Discarded messages are deleted. This can't be undone." },
   Pause: {
     command: "pause",
@@ -48,8 +52,8 @@ export function redriveVerbs(canRedrive, code) {
 /** @param {Intent} props */
 function Action({ verb, what, selected, isLarge, destination }) {
   const { command } = VERBS[verb];
-  const [tried, setTried] = useState(false);
-  const selection = { ...selected, ...(tried && { tried }) };
+  const [tried, setTried] = useState(Boolean(selected.tried));
+  const selection = { ...selected, tried: tried || undefined };
   // If even `status` gave up counting, the dry run waits for a click. Nothing is discarded without one.
   const [isCounted, setCounted] = useState(!isLarge);
   const [preview, setPreview] = useState(/** @type {Outcome | undefined} */ (undefined));
@@ -102,7 +106,7 @@ function Action({ verb, what, selected, isLarge, destination }) {
       ${verb === "Re-route" && html`<${DestinationField} label="New destination" name="to" known=${others} required />`}
       ${reasonField({ autofocus: isAboutPause })}
       ${command === "redrive" && !selected.pending && selected.ids?.length !== 1 && rateField("Messages a second, per destination (can't be changed later)", "no limit")}
-      ${canIncludeTried && html`<label class="check"><input type="checkbox" onChange=${() => setTried(!tried)} />${triedLabel}</label>`}
+      ${canIncludeTried && html`<label class="check"><input type="checkbox" checked=${tried} onChange=${() => setTried(!tried)} />${triedLabel}</label>`}
       ${!isCounted && html`<p>A dry run may take a while. <button type="button" onClick=${() => setCounted(true)}>Count them</button></p>`}
       ${hasDryRun && html`<${DryRun} verb=${verb} selection=${selection} onCount=${setPreview} />`}
       <${Warnings} destination=${destination} except=${verb === "Discard" || isAboutPause ? "paused" : undefined} />
@@ -142,7 +146,8 @@ function describe(verb, what, { redriven, discarded, skipped, already_there, pau
   const nChanged = skipped === null ? 0 : nCounted - (n ?? 0) - (skipped ?? 0) - (already_there ?? 0);
   const sentences = [
     (n ?? paused ?? resumed) ? `${VERBS[verb].past} ${n ? counted(n) : what}.` : "Nothing changed.",
-    skipped && `Skipped ${counted(skipped)}: being sent, locked, erased, already attempted, or behind an earlier message of their group.`,
+    skipped &&
+      `Skipped ${counted(skipped)}: being sent, locked, erased, already attempted, or behind an earlier message of their group, which may be dead.`,
     skipped === null && "Some messages may have been skipped.",
     already_there && `Did not move ${counted(already_there)}: the new destination has the same message ids.`,
     nChanged > 0 && `Left ${counted(nChanged)} alone that changed or went out after the count.`,

@@ -39,10 +39,14 @@ function piecesOf(text, patterns) {
 /** @param {Piece[]} pieces */
 const endsInCommand = (pieces) => pieces.at(-2)?.kind === "command" && !pieces.at(-1)?.text;
 
+/** A browser would break a line after an option's hyphens. @param {string} text */
+const withWholeOptions = (text) =>
+  text.split(/(?<= )(--[a-z-]{1,20})/).map((part, n) => (n % 2 ? html`<span class="option">${part}</span>` : inOrder(part)));
+
 /** @param {Piece} piece */
 function show({ kind, text }) {
   if (kind === "words") return text;
-  return html`<code class="term">${inOrder(text)}</code>${kind === "command" && html`<${Copy} text=${text} what="the command" />`}`;
+  return html`<code class="term">${withWholeOptions(text)}</code>${kind === "command" && html`<${Copy} text=${text} what="the command" />`}`;
 }
 
 /** Starts with a capital, and ends with a full stop unless it ends in a command. @param {Piece[]} pieces */

@@ -12,8 +12,9 @@ const NO_TYPES = "Could not count by type: the admin function is older than this
 /** The count in a dialog. @param {{verb: Button, selection: Selected, onCount: (preview?: Outcome) => void}} props */
 export function DryRun({ verb, selection, onCount }) {
   const { all, pending, tried, ...filters } = selection;
-  // A re-route of pending messages selects like a discard, which needs no new destination yet.
-  const command = verb === "Discard" || (verb === "Re-route" && pending) ? "discard" : "redrive";
+  // A re-route selects and releases like a discard, which needs no new destination yet.
+  const gone = verb === "Discard" ? "deleted" : verb === "Re-route" && "moved";
+  const command = gone ? "discard" : "redrive";
   const live = useOnce(command, { ...selection, dry_run: true });
   useLayoutEffect(() => onCount(live.data), [live.data]);
 
@@ -25,7 +26,7 @@ export function DryRun({ verb, selection, onCount }) {
     return html`
       <p>Dry run: this matches <b>${counted(matched)}</b>.${nLeftOut > 0 && ` It leaves out ${counted(nLeftOut)}: ${why}.`}</p>
       ${pending && matched > 0 && scheduledNote(scheduled, last_scheduled_at)}
-      ${verb === "Discard" && !pending && matched > 0 && releaseNote(releases_held)}
+      ${gone && !pending && matched > 0 && releaseNote(gone, releases_held)}
       ${types && matched > 0 && typeList(types, matched)}
       ${selectionPairs({ ...filters, ...times })}`;
   });
@@ -38,11 +39,11 @@ function scheduledNote(n, lastAt) {
   return n !== 0 && html`<p><b>${howMany} scheduled for later${reach}.</b></p>`;
 }
 
-/** The number is missing if its query has failed, or if the admin function is older. @param {number | null} [n] */
-function releaseNote(n) {
+/** The number is missing if its query has failed, or if the admin function is older. @param {string} gone @param {number | null} [n] */
+function releaseNote(gone, n) {
   if (n === 0) return null;
   if (!n) return html`<p>Any groups that they hold go on without them. The held messages could not be counted.</p>`;
-  return html`<p><b>This releases ${counted(n, "held message")}.</b> Their groups go on without the deleted ones.</p>`;
+  return html`<p><b>This releases ${counted(n, "held message")}.</b> Their groups go on without the ${gone} ones.</p>`;
 }
 
 /** Reads every waiting message of the destination, so it is shown only on request. @param {{destination: string}} props */

@@ -32,8 +32,9 @@ function row(problem, status, here) {
   const { code, destination, title, text, symptoms = [], next } = problem;
   const severity = severityOf(problem);
   // A message's page has its own buttons.
-  const action = !here.message && actionFor(problem, status);
-  const advised = next && adviceAt(here, next, Boolean(action));
+  const action = !here.message && actionFor(problem, status, here);
+  // An older admin function advises a move here, which can reorder groups.
+  const advised = next && adviceAt(here, next, Boolean(action) || code === "unknown_destination");
   const detail = title && detailOf(problem, status);
   return html`
     <li class=${TONES[severity]} key=${JSON.stringify([code, destination, problem.message_id])}>
@@ -48,10 +49,10 @@ function row(problem, status, here) {
     </li>`;
 }
 
-/** @param {Place} here @param {string} text @param {boolean} hasButton */
-function adviceAt({ destination, message }, text, hasButton) {
+/** @param {Place} here @param {string} text @param {boolean} omitsCommand */
+function adviceAt({ destination, message }, text, omitsCommand) {
   if (message) return adviceOnMessage(text, message);
-  return hasButton ? destination && adviceBeforeCommand(text) : advice(text);
+  return omitsCommand ? destination && adviceBeforeCommand(text) : advice(text);
 }
 
 /** What the title and the symptoms leave out. The whole sentence would repeat them. @param {Problem} problem @param {Status} status */
@@ -63,12 +64,12 @@ function detailOf({ code, destination, text }, { breakers, pauses, dead_letters 
     return `breaker open after ${breaker.error_code ?? "failures"}, next try in ${age(breaker.probe_in_seconds)}`;
   if (code === "paused" && pause) return `by ${pause.by}: ${pause.reason}`;
   if ((code === "dead" || code === "groups_held") && dead.length) return dead.map((it) => it.code ?? "no code").join(", ");
-  if (code === "unknown_destination") return "add it to OUTBOX_DESTINATIONS, or re-route if it is misspelt";
+  if (code === "unknown_destination") return "it is misspelt, or missing from OUTBOX_DESTINATIONS";
   return destination && text.startsWith(`${destination}: `) ? text.slice(destination.length + 2) : text;
 }
 
-/** Returns nothing if the console can't help. @param {Problem} problem @param {Status} status */
-function actionFor({ code, destination: name, message_id: id }, status) {
+/** Returns nothing if the console can't help. @param {Problem} problem @param {Status} status @param {Place} here */
+function actionFor({ code, destination: name, message_id: id }, status, here) {
   const destination = name ?? undefined;
   /** @param {string} text @param {string} href */
   const open = (text, href) => html`<a class="button" href=${href}>${text}</a>`;
@@ -76,14 +77,12 @@ function actionFor({ code, destination: name, message_id: id }, status) {
   if (id && code !== "dead") return open("Open message", link("message", { id }));
   if (code === "expired") return open("See them", link("dead", { destination, code }));
   if (code === "dead" || code === "groups_held") return open("See why", link("dead", { destination }));
+  if (code === "unknown_destination") return !here.destination && open("See what to do", link("destination", { name: destination }));
   if (session().read_only) return null;
   if (code === "replay_unfinished") return open("Continue or cancel", link("replays", {}));
   if (code === "paused") return buttons(["Resume"], destination ?? "all destinations", { destination });
   if (!destination) return null;
   // A resume would end its own pause too, and nothing is tried during a pause of all.
   const isPaused = status.pauses.some((pause) => [destination, "*"].includes(pause.destination));
-  if (code === "breaker_open" && !isPaused) return buttons(["Retry"], destination, { destination });
-  if (code !== "unknown_destination") return null;
-  const isLarge = status.destinations.some((row) => row.destination === destination && row.is_bounded);
-  return buttons(["Re-route"], `the waiting messages of ${destination}`, { destination, pending: true }, { isLarge });
+  return code === "breaker_open" && !isPaused && buttons(["Retry"], destination, { destination });
 }

@@ -40,9 +40,9 @@ function Named({ query, status }) {
         </p>
       </section>
       ${totals(row, row.is_bounded, destination)}
+      ${waiting(row) > 0 && html`<${Waiting} row=${row} />`}
       ${activitySection(activity, "destination", query)}
-      ${Boolean(row.dead) && html`<h2>Dead letters</h2><${DeadCauses} destination=${destination} />`}
-      ${waiting(row) > 0 && html`<${Waiting} row=${row} />`}`;
+      ${Boolean(row.dead) && html`<h2>Dead letters</h2><${DeadCauses} destination=${destination} />`}`;
   });
 }
 
@@ -63,7 +63,7 @@ function DeadCauses({ destination }) {
   return loaded(live, ({ meanings, is_partial }) => [shown.map((group) => deadCard(group, meanings[group.code ?? ""], is_partial)), more]);
 }
 
-/** At the end of the page, away from Pause and Resume. @param {{row: Destination}} props */
+/** In a box of its own, away from Pause and Resume. @param {{row: Destination}} props */
 function Waiting({ row }) {
   const { destination, is_bounded: isLarge } = row;
   const [nCounts, setCounts] = useState(0);

@@ -89,15 +89,18 @@ function actions({ id, state, rate, selection }) {
     begin();
     const { replayed, is_earlier, unsent_copies: nUnsent } = await send("cancel_replay", { id, reason });
     const text = `Replay ${id} ${is_earlier ? "had already ended" : "was cancelled"} after ${counted(replayed)}.`;
-    if (!nUnsent) return { text: `${text} ${nUnsent === 0 ? "None of its copies still waits." : "Copies that still wait will be sent."}` };
+    const deadCopies = html`<a href=${link("search", { replay_id: id, status: "dead" })}>copies that are dead</a>`;
+    const dead = html`<p>A later redrive would send any ${deadCopies}.</p>`;
+    const others = nUnsent === 0 ? "None of its copies still waits." : "Copies that still wait will be sent.";
+    if (!nUnsent) return { text: `${text} ${others}`, details: dead };
     const discard = buttons(
       ["Discard"],
       `the waiting copies of replay ${id}`,
-      { replay_id: id, pending: true },
+      { replay_id: id, pending: true, tried: true },
       { suffix: "the waiting copies", destination },
     );
     const waiting = `${count(nUnsent)} ${nUnsent === 1 ? "copy still waits" : "copies still wait"}, and will be sent.`;
-    return { text, tone: "warn", details: html`<p class="actions">${waiting} ${discard}</p>` };
+    return { text, tone: "warn", details: html`<p class="actions">${waiting} ${discard}</p>${dead}` };
   }
   const continuing = html`
     <${Dialog} title="Continue replay ${id}" effect="It goes on where it stopped, and sends no message twice." verb="Continue" onConfirm=${goOn}>
