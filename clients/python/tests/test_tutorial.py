@@ -1,4 +1,4 @@
-"""Follows the tutorial in one shell, without Docker, in each of its languages.
+"""Follows the tutorial in one shell, in each of its languages.
 
 A block of `sh` is run, and a block of `text` is the last line that it must print. Any other block is a file, named in its first line.
 """
@@ -37,10 +37,10 @@ def stand_ins() -> str:
     """
 
 
-def chosen_sections(*choices: str) -> str:
+def chosen_sections(language: str) -> str:
     """The tutorial's headings of level three are alternatives."""
     sections = re.split(r"^(?=##)", (CHECKOUT / "docs/start/tutorial.md").read_text("utf-8"), flags=re.MULTILINE)
-    wanted = ("## ", *(f"### {choice}\n" for choice in choices))
+    wanted = ("## ", f"### {language}\n")
     return "".join(section for section in sections if section.startswith(wanted))
 
 
@@ -82,7 +82,7 @@ def clone(tmp_path: Path, empty_url: str, queue: Queue) -> Project:
 
 @pytest.mark.parametrize("language", ["Python", "TypeScript", "SQL"])
 def test_the_tutorial_bills_an_order_once_and_a_rollback_never(clone: Project, language: str) -> None:
-    steps = [as_shell(*block) for block in blocks(chosen_sections("Without Docker", language))]
+    steps = [as_shell(*block) for block in blocks(chosen_sections(language))]
     printed = clone.run("\n".join([stand_ins(), *steps]))
     assert "card declined" in printed
     assert printed.count("as the tutorial says") == 5
