@@ -10,7 +10,7 @@ from test_deploy import INFRA
 from test_deploy_database import AGREED, SET
 from test_deploy_team import AGAIN, ASKED, INVOICES, KEEP, Team
 
-PAGES = INFRA.parent / "docs/deploying"
+DOCS = INFRA.parent / "docs"
 RELEASES = {"1773b0c": "0.6.0", "c9ab96c4": "0.7.0", "51b70642": "0.8.0", "ad8e2a8a": "0.9.0", "5717ea8d": "0.10.0"}
 LAST_RELEASE = list(RELEASES)[-1]
 CHOSEN = f"--setup fast {SET} PurgeMemorySize=128 ArchiveLocation=s3://archive RetentionHours=48 Concurrency=16 PurgeAlarmHours=12"
@@ -59,7 +59,7 @@ class Releases(Team):
 
 class Pipeline(Team):
     def test_the_manuals_job_upgrades_two_environments_and_keeps_the_runbooks_changes(self) -> None:
-        page = (PAGES / "pipeline.md").read_text()
+        page = (DOCS / "deploying/pipeline.md").read_text()
         job = re.findall(r"^uv run --script infra/deploy (.+)", page, re.MULTILINE)
         self.aws.add_instance("staging-db", "db-STAGING")
         for line in job:
@@ -79,5 +79,5 @@ class Pipeline(Team):
         self.deploys(f"{AGREED} {SET} DatabaseAuth=secret")
         resources = [*expanded()["Resources"].values(), *json.loads(self.aws.templates["outbox-setup"])["Resources"].values()]
         needed = {one["Type"].split("::")[1].lower() for one in resources if one["Type"].startswith("AWS::")}
-        [statement] = json.loads(re.findall(r"(?s)```json\n(.*?)```", (PAGES / "deploy.md").read_text())[0])["Statement"]
+        [statement] = json.loads(re.findall(r"(?s)```json\n(.*?)```", (DOCS / "reference/deploy-script.md").read_text())[0])["Statement"]
         self.assertLessEqual(needed, {action.partition(":")[0] for action in statement["Action"]})

@@ -21,7 +21,7 @@ PAGE = (CHECKOUT / "docs/deploying/try-on-aws.md").read_text()
 PREPARE, CREATE, DEPLOY, SEND, RING, DELETE = re.findall(r"(?s)```sh\n(.*?)```", PAGE)
 ALARM = "outbox-trial-relay-not-running"
 
-# The page lists these differences. Only the test needs DatabaseCaFile, because Amazon hasn't signed its database's certificate.
+# README.md lists these differences. Only the test needs DatabaseCaFile, because Amazon hasn't signed its database's certificate.
 STAND_INS = f"""
 aws() {{
     if [[ $1 == rds ]]; then local endpoint=$AWS_ENDPOINT_URL_RDS; else local endpoint=$AWS_ENDPOINT_URL; fi
