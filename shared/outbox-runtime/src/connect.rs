@@ -1,17 +1,21 @@
 //! Connections to the database and to AWS: credentials, TLS, the pool, and what a failure means.
 //!
-//! Five files deal with failures. From the driver to the user:
+//! Six files deal with failures. From the driver to the user:
 //!
 //! ```text
+//! classify.rs  why the driver failed
 //! error.rs     the kinds of failure to connect
 //! explain.rs   the driver's error as one of those, with what to check
-//! refusal.rs   its advice for a refused sign-in
+//! advice.rs    its advice for a refused sign-in
 //! describe.rs  any error of the store as a code and a sentence, for logs and responses
 //! failure.rs   any error as the `Failure` that a command reports
 //! ```
 
+mod advice;
+mod attempt;
 pub(crate) mod aws;
 mod carried;
+mod classify;
 pub(crate) mod closable;
 mod connector;
 pub(crate) mod credentials;
@@ -25,6 +29,5 @@ mod failure;
 pub(crate) mod hashed_login;
 mod idle;
 mod lifetime;
-mod refusal;
 pub(crate) mod relay_pool;
 pub(crate) mod tls;

@@ -13,7 +13,8 @@
 //! ```text
 //! settings/table.rs               each setting's text, default and range
 //! settings/source.rs              a source's database and login
-//! connect/connector.rs            opening a connection, after a refused login or a paused database
+//! connect/connector.rs            when a failed connection is tried again
+//! connect/classify.rs             what a failure means
 //! connect/lifetime.rs             when a connection is replaced
 //! connect/credentials/secret.rs   a rotated password
 //! connect/aws/http.rs             connections to AWS after Lambda has frozen the process

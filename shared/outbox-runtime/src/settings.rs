@@ -9,6 +9,7 @@ pub(crate) mod aws;
 mod database;
 mod database_url;
 mod migration;
+mod parameters;
 mod reader;
 mod relay;
 mod security;
@@ -42,7 +43,7 @@ pub use via::{database_setting, via};
 pub use wake::{probe_queue, run_interval, wake_queue};
 
 pub(crate) use auth::Auth;
-pub(crate) use database::DEFAULT_PORT;
+pub(crate) use parameters::{Parameters, Password};
 use reader::Reader;
 pub(crate) use security::Security;
 pub(crate) use sources::CONNECTIONS;

@@ -76,7 +76,7 @@ impl Outbox {
         Address {
             server: self.database.server().into(),
             database: hasher.hash_one(self.database.address()),
-            login: hasher.hash_one(self.database.login()),
+            login: hasher.hash_one(self.database.login_key()),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Carries our own errors through the pool, which accepts only the driver's error type.
 //!
 //! The driver passes on any error of a TLS handshake. So we run a dummy handshake that fails with
-//! our error, and `explain.rs` finds it among the sources.
+//! our error, and `classify.rs` finds it among the sources.
 
 use std::future::{Ready, ready};
 

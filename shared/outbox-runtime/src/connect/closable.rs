@@ -137,10 +137,9 @@ impl Tasks {
 }
 
 impl Connect for Tracked {
-    fn connect(&self, config: &Config) -> Pin<Box<dyn Future<Output = OpenResult> + Send + '_>> {
-        let config = config.clone();
+    fn connect(&self, _: &Config) -> Pin<Box<dyn Future<Output = OpenResult> + Send + '_>> {
         Box::pin(async move {
-            let (client, task) = self.connector.open_for_pool(&config).await?;
+            let (client, task) = self.connector.open_for_pool().await?;
             self.tasks.lock().push(task);
             // The pool aborts the task that it gets, so it gets a stand-in.
             Ok((client, tokio::spawn(async {})))

@@ -13,16 +13,15 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use tokio_postgres::error::SqlState;
-use tokio_postgres::{AsyncMessage, CancelToken, Client, Config};
+use tokio_postgres::{AsyncMessage, CancelToken, Client};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::connect::carried::{Unopened, carried};
+use crate::connect::classify::{Answer, classify};
 use crate::connect::credentials::{Asked, Credentials, Login};
 use crate::connect::error::Error;
-use crate::connect::explain::{may_be_resuming, refuses_login};
-use crate::connect::tls;
-use crate::settings::Database;
+use crate::connect::{attempt, tls};
+use crate::settings::{Database, Parameters};
 
 /// How long sending a cancel request may take.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -36,12 +35,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// Opens connections, each with the credentials that are current at that moment.
 pub(super) struct Connector {
+    database: Database,
     tls: MakeRustlsConnect,
     credentials: Arc<dyn Credentials>,
-    /// For the credentials, and again for the connection.
-    time: Duration,
-    /// Set for a database that pauses.
-    idle_timeout: Option<Duration>,
     /// Whether a pooler has refused the idle timeout.
     is_pooled: AtomicBool,
     /// It gets the payloads of the connections' notifications.
@@ -91,10 +87,9 @@ impl Connector {
         tls: MakeRustlsConnect,
     ) -> Self {
         Self {
+            database: database.clone(),
             tls,
             credentials,
-            time: database.connect_timeout,
-            idle_timeout: database.idle_timeout,
             is_pooled: AtomicBool::new(false),
             notifications: None,
         }
@@ -110,42 +105,67 @@ impl Connector {
         Arc::new(move |token| Box::pin(send_cancel(token, tls.clone())))
     }
 
+    /// Opens a connection that stays open however long it is idle.
+    pub(super) async fn open(&self) -> OpenResult {
+        Box::pin(self.open_with_retries(None)).await
+    }
+
     /// Has the server close the connection when it is idle, because a frozen function can't.
     ///
     /// A pooler refuses or drops a startup option. It would pass a `SET` on to a session that other
     /// clients share.
-    pub(super) async fn open_for_pool(&self, settings: &Config) -> OpenResult {
-        if let Some(timeout) = self.idle_timeout
-            && !self.is_pooled.load(Ordering::Relaxed)
-        {
-            let option = format!("idle_session_timeout={}s", timeout.as_secs());
-            match self.open(&with_option(settings, &option)).await {
-                Err(error) if refuses_options(&error) => {}
-                answer => return answer,
+    pub(super) async fn open_for_pool(&self) -> OpenResult {
+        let is_pooled = self.is_pooled.load(Ordering::Relaxed);
+        Box::pin(self.open_with_retries(self.database.idle_timeout.filter(|_| !is_pooled))).await
+    }
+
+    /// Tries again in three cases:
+    ///
+    /// - once without the idle timeout, if a pooler refuses it;
+    /// - once with newer credentials, if the server refuses the login;
+    /// - until the time is up, while a database that pauses may be resuming.
+    ///
+    /// In the first two cases, the time starts anew.
+    async fn open_with_retries(&self, mut idle_timeout: Option<Duration>) -> OpenResult {
+        let mut login = self.in_time(self.credentials.login()).await?;
+        let mut is_renewed = false;
+        let mut started = Instant::now();
+        loop {
+            let parameters = self.parameters(&login, idle_timeout).await?;
+            let deadline = started + self.database.connect_timeout;
+            let error = match self.attempt(&parameters, deadline).await {
+                Ok(opened) => return Ok(opened),
+                Err(error) => error,
+            };
+
+            let reason = classify(&error);
+            if idle_timeout.is_some() && reason.is(Answer::OptionRefused) {
+                tracing::info!("the pooler refused the idle timeout; its own settings apply");
+                self.is_pooled.store(true, Ordering::Relaxed);
+                (idle_timeout, started) = (None, Instant::now());
+            } else if !is_renewed
+                && reason.refuses_login()
+                && let Some(newer) = self.in_time(self.credentials.renewed(&login)).await?
+            {
+                tracing::info!("the database refused the credentials; retrying with newer ones");
+                (login, is_renewed, started) = (newer, true, Instant::now());
+            } else if reason.may_be_resuming() && self.may_wait(deadline) {
+                tracing::debug!("waiting for the database to resume");
+                tokio::time::sleep(RETRY_PAUSE).await;
+            } else {
+                return Err(error);
             }
-            self.is_pooled.store(true, Ordering::Relaxed);
-            tracing::info!("the pooler refused the idle timeout; its own settings apply");
         }
-        self.open(settings).await
     }
 
-    /// Opens a connection. If the server refuses the login, it tries once more with renewed
-    /// credentials.
-    pub(super) async fn open(&self, settings: &Config) -> OpenResult {
-        let login = self.in_time(self.credentials.login()).await?;
-        let error = match self.open_as(&login, settings).await {
-            Err(error) if error.as_db_error().is_some_and(refuses_login) => error,
-            answer => return answer,
-        };
-        let Some(other) = self.in_time(self.credentials.renewed(&login)).await? else {
-            return Err(error);
-        };
-        tracing::info!("the database refused the credentials; retrying with newer ones");
-        self.open_as(&other, settings).await
+    /// The last attempt needs time too, or a timeout would hide the server's answer.
+    fn may_wait(&self, deadline: Instant) -> bool {
+        self.database.idle_timeout.is_some() && Instant::now() + 2 * RETRY_PAUSE < deadline
     }
 
+    /// Fetching credentials has a time limit of its own, as long as that for connecting.
     async fn in_time<T>(&self, asked: Asked<'_, T>) -> Result<T, tokio_postgres::Error> {
-        let failure = match tokio::time::timeout(self.time, asked).await {
+        let failure = match tokio::time::timeout(self.database.connect_timeout, asked).await {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(error)) => Unopened::Credentials(error),
             Err(_) => Unopened::CredentialsLate,
@@ -153,67 +173,47 @@ impl Connector {
         Err(carried(failure).await)
     }
 
-    async fn open_as(&self, login: &Login, settings: &Config) -> OpenResult {
-        let config = match login.fill(settings) {
-            Ok(config) => config,
+    async fn parameters(
+        &self,
+        login: &Login,
+        idle_timeout: Option<Duration>,
+    ) -> Result<Parameters, tokio_postgres::Error> {
+        let mut parameters = match login.complete(&self.database.parameters) {
+            Ok(parameters) => parameters,
             Err(error) => return Err(carried(error.into()).await),
         };
-        let deadline = Instant::now() + self.time;
-        // The last attempt needs time too, or a timeout would hide the server's answer.
-        let may_retry =
-            || self.idle_timeout.is_some() && Instant::now() + 2 * RETRY_PAUSE < deadline;
-        loop {
-            let opening = open(&config, self.tls.clone(), self.notifications.clone());
-            match tokio::time::timeout_at(deadline, opening).await {
-                Ok(Err(error)) if may_be_resuming(&error) && may_retry() => {
-                    tracing::debug!("waiting for the database to resume");
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                }
-                Ok(answer) => return answer,
-                Err(_) => return Err(carried(Unopened::NoAnswer).await),
-            }
+        if let Some(timeout) = idle_timeout {
+            parameters.add_startup_setting(&format!("idle_session_timeout={}s", timeout.as_secs()));
         }
+        Ok(parameters)
     }
-}
 
-/// Opens a connection and starts the task that moves its bytes.
-async fn open(
-    config: &Config,
-    tls: MakeRustlsConnect,
-    notifications: Option<UnboundedSender<String>>,
-) -> OpenResult {
-    let (client, mut connection) = config.connect(tls).await?;
-    let task = tokio::spawn(async move {
-        while let Some(message) = poll_fn(|context| connection.poll_message(context)).await {
-            match (message, &notifications) {
-                (Ok(AsyncMessage::Notification(it)), Some(to)) => {
-                    _ = to.send(it.payload().to_owned());
+    async fn attempt(&self, parameters: &Parameters, deadline: Instant) -> OpenResult {
+        // If an address doesn't answer the TCP handshake, half of the time is left for the next.
+        let handshake = self.database.connect_timeout / 2;
+        let config = attempt::config(parameters, &self.database.security, handshake);
+        let opening = tokio::time::timeout_at(deadline, config.connect(self.tls.clone()));
+        let Ok(opened) = opening.await else { return Err(carried(Unopened::NoAnswer).await) };
+        let (client, mut connection) = opened?;
+
+        // This task moves the connection's bytes.
+        let notifications = self.notifications.clone();
+        let task = tokio::spawn(async move {
+            while let Some(message) = poll_fn(|context| connection.poll_message(context)).await {
+                match (message, &notifications) {
+                    (Ok(AsyncMessage::Notification(it)), Some(to)) => {
+                        _ = to.send(it.payload().to_owned());
+                    }
+                    (Ok(_), _) => {}
+                    // The client's caller gets an error too, and logs that.
+                    (Err(error), _) => return tracing::debug!(%error, "database connection lost"),
                 }
-                (Ok(_), _) => {}
-                // The client's caller gets an error too, and logs that.
-                (Err(error), _) => return tracing::debug!(%error, "database connection lost"),
             }
-        }
-    });
-    Ok((client, task))
+        });
+        Ok((client, task))
+    }
 }
 
 pub(super) async fn send_cancel(token: CancelToken, tls: MakeRustlsConnect) {
     _ = tokio::time::timeout(CANCEL_TIMEOUT, token.cancel_query(tls)).await;
-}
-
-/// Adds `NAME=VALUE` to the settings that a session starts with.
-pub(super) fn with_option(config: &Config, setting: &str) -> Config {
-    let options = config.get_options().map(|given| format!("{given} ")).unwrap_or_default();
-    let mut config = config.clone();
-    config.options(format!("{options}-c {setting}"));
-    config
-}
-
-/// `PgBouncer` returns 08P01 and RDS Proxy 0A000. Both mention the option in their message.
-pub(super) fn refuses_options(error: &tokio_postgres::Error) -> bool {
-    error.as_db_error().is_some_and(|answer| {
-        [SqlState::PROTOCOL_VIOLATION, SqlState::FEATURE_NOT_SUPPORTED].contains(answer.code())
-            && answer.message().contains("option")
-    })
 }

@@ -4,8 +4,8 @@
 //! its rotation. So `connector.rs` asks [`Credentials`] for the login of each new connection. An open
 //! connection keeps working when the login changes.
 //!
-//! Asking is cheap. A secret is cached, and fetched again only after the server has refused it. An
-//! IAM token is signed locally.
+//! A secret is cached, and fetched again only after the server has refused it. An IAM token is
+//! signed locally, with AWS credentials that are fetched for it.
 
 mod iam;
 mod secret;
@@ -17,9 +17,8 @@ use std::sync::Arc;
 
 use aws_config::SdkConfig;
 use tokio::sync::OnceCell;
-use tokio_postgres::Config;
 
-use crate::settings::{Auth, DEFAULT_PORT, Database};
+use crate::settings::{Auth, Database, Parameters, Password};
 
 /// The future that a source of credentials returns.
 pub type Asked<'a, T> = Pin<Box<dyn Future<Output = Result<T, CredentialsError>> + Send + 'a>>;
@@ -37,7 +36,7 @@ pub trait Credentials: Send + Sync {
     }
 }
 
-/// What one connection signs in with. Its `Debug` form shows no password.
+/// What one connection signs in with. A secret may add the database's address. Its `Debug` form shows no password.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Login {
     /// The role, if the source names one. It overrides the settings, because the password belongs
@@ -72,28 +71,20 @@ impl Login {
         Self { user, password, address: DatabaseAddress::default() }
     }
 
-    /// The driver's configuration: the settings, with this login filled in.
-    pub(crate) fn fill(&self, settings: &Config) -> Result<Config, CredentialsError> {
-        let mut config = settings.clone();
-        if let Some(user) = &self.user {
-            config.user(user);
+    /// The settings' parameters with this login, and with its address where they have none.
+    pub(crate) fn complete(&self, settings: &Parameters) -> Result<Parameters, CredentialsError> {
+        let DatabaseAddress { host, port, database } = self.address.clone();
+        let mut all = settings.clone();
+        if all.hosts.is_empty() {
+            all.hosts.push(host.ok_or_else(|| absent("host", "HOST"))?);
         }
-        if let Some(password) = &self.password {
-            config.password(password);
+        if all.ports.is_empty() {
+            all.ports.extend(port);
         }
-        if config.get_hosts().is_empty() {
-            config.host(self.address.host.as_ref().ok_or_else(|| absent("host", "HOST"))?);
-        }
-        if config.get_ports().is_empty() {
-            config.port(self.address.port.unwrap_or(DEFAULT_PORT));
-        }
-        if config.get_dbname().is_none() {
-            config.dbname(self.address.database.as_ref().ok_or_else(|| absent("dbname", "NAME"))?);
-        }
-        match config.get_user() {
-            Some(_) => Ok(config),
-            None => Err(absent("username", "USER")),
-        }
+        all.database = Some(all.database.or(database).ok_or_else(|| absent("dbname", "NAME"))?);
+        all.user = Some(self.user.clone().or(all.user).ok_or_else(|| absent("username", "USER"))?);
+        all.password = self.password.as_ref().map(Password::new).or(all.password);
+        Ok(all)
     }
 }
 
@@ -135,8 +126,8 @@ pub(crate) fn of(database: &Database) -> Arc<dyn Credentials> {
     SharedCredentials::default().of(database)
 }
 
-/// What the credentials of many databases share, so that each secret is fetched once and no
-/// database needs its own AWS client.
+/// The secrets, AWS clients and AWS configuration that many databases share, so that each is
+/// fetched or made once.
 #[derive(Default)]
 pub(crate) struct SharedCredentials {
     aws: Arc<OnceCell<SdkConfig>>,
@@ -150,7 +141,7 @@ impl SharedCredentials {
     pub(crate) fn of(&mut self, database: &Database) -> Arc<dyn Credentials> {
         match &database.auth {
             Auth::Password => Arc::new(FromSettings),
-            Auth::Iam => Arc::new(iam::Iam::new(&database.connection, Arc::clone(&self.aws))),
+            Auth::Iam => Arc::new(iam::Iam::new(&database.parameters, Arc::clone(&self.aws))),
             Auth::Secret { arn } => {
                 let region = arn.split(':').nth(3).unwrap_or_default();
                 let client = self.clients.entry(region.to_owned()).or_default();
@@ -185,15 +176,20 @@ mod tests {
             port: Some(6432),
             database: Some("of-secret".to_owned()),
         };
-        let mut settings = Config::new();
-        settings.user("of-settings").host("of-settings").port(5433).dbname("of-settings");
-        let config = login(address.clone()).fill(&settings).expect("complete");
-        assert_eq!(config.get_hosts(), settings.get_hosts());
-        assert_eq!((config.get_ports(), config.get_dbname()), (&[5433][..], Some("of-settings")));
-        assert_eq!(config.get_user(), Some("rotated"));
+        let settings = Parameters {
+            hosts: vec!["of-settings".to_owned()],
+            ports: vec![5433],
+            database: Some("of-settings".to_owned()),
+            user: Some("of-settings".to_owned()),
+            ..Parameters::default()
+        };
+        let all = login(address.clone()).complete(&settings).expect("complete");
+        assert_eq!(all.hosts, settings.hosts);
+        assert_eq!((all.ports, all.database.as_deref()), (vec![5433], Some("of-settings")));
+        assert_eq!(all.user.as_deref(), Some("rotated"));
 
-        let config = login(address).fill(&Config::new()).expect("complete");
-        assert_eq!((config.get_ports(), config.get_dbname()), (&[6432][..], Some("of-secret")));
+        let all = login(address).complete(&Parameters::default()).expect("complete");
+        assert_eq!((all.ports, all.database.as_deref()), (vec![6432], Some("of-secret")));
     }
 
     #[test]
@@ -203,7 +199,7 @@ mod tests {
             (DatabaseAddress::default(), "\"host\"", "OUTBOX_DATABASE_HOST"),
             (host, "\"dbname\"", "OUTBOX_DATABASE_NAME"),
         ] {
-            let error = login(address).fill(&Config::new()).expect_err(key).to_string();
+            let error = login(address).complete(&Parameters::default()).expect_err(key).to_string();
             assert!(error.contains(key) && error.contains(setting), "{error}");
         }
     }

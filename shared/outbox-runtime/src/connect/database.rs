@@ -10,7 +10,7 @@ use deadpool_postgres::{
 };
 use outbox_store::ping::is_alive;
 use outbox_store::{Cancel, Schema, Store};
-use tokio_postgres::{CancelToken, Client};
+use tokio_postgres::{CancelToken, Client, Config};
 
 use crate::connect::connector::{Connector, send_cancel};
 use crate::connect::credentials::{self, Credentials};
@@ -121,7 +121,8 @@ pub(super) fn wait_timeout(database: &Database) -> Duration {
 
 pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static, check: Hook) -> Pool {
     let without_ping = ManagerConfig { recycling_method: RecyclingMethod::Fast };
-    let manager = Manager::from_connect(database.connection.clone(), connector, without_ping);
+    // The connector knows the address, so the pool's own `Config` stays empty.
+    let manager = Manager::from_connect(Config::new(), connector, without_ping);
     // The connector sets the time limit for opening one, because it knows which step hung.
     Pool::builder(manager)
         .max_size(CONNECTIONS)
@@ -143,7 +144,7 @@ pub(super) fn pool_on(database: &Database, connector: impl Connect + 'static, ch
 /// Leaves nothing behind: a half-open connection is closed.
 pub async fn connect(database: &Database) -> Result<Client, Error> {
     let connector = Connector::new(database, credentials::of(database))?;
-    let opened = connector.open(&database.connection).await;
+    let opened = connector.open().await;
     let (client, _task) = opened.map_err(|error| explain_failure(database, &error))?;
     Ok(client)
 }

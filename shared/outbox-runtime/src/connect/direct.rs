@@ -3,7 +3,8 @@
 
 use tokio_postgres::Client;
 
-use crate::connect::connector::{Connector, refuses_options, with_option};
+use crate::connect::classify::{Answer, classify};
+use crate::connect::connector::Connector;
 use crate::connect::credentials;
 use crate::connect::database::connect;
 use crate::connect::error::Error;
@@ -22,11 +23,16 @@ pub async fn connect_directly(database: &Database) -> Result<Client, Error> {
         return Box::pin(through_session_pooler(database)).await;
     }
     // A server remembers this startup option. A pooler refuses or drops it, in any mode.
-    let connection = with_option(&database.connection, "outbox.direct=on");
+    let mut marked = database.clone();
+    marked.parameters.add_startup_setting("outbox.direct=on");
 
-    let connector = Connector::new(database, credentials::of(database))?;
-    let (client, _task) = connector.open(&connection).await.map_err(|error| {
-        if refuses_options(&error) { pooled(database) } else { explain_failure(database, &error) }
+    let connector = Connector::new(&marked, credentials::of(database))?;
+    let (client, _task) = connector.open().await.map_err(|error| {
+        if classify(&error).is(Answer::OptionRefused) {
+            pooled(database)
+        } else {
+            explain_failure(database, &error)
+        }
     })?;
     let asked = client.query_typed("SELECT current_setting('outbox.direct', true)", &[]).await;
     let rows = asked.map_err(|error| explain_failure(database, &error))?;

@@ -21,7 +21,6 @@ pub fn store_with_doorbell(database: &Database, schema: Schema) -> Result<Store,
     let database = database.clone();
     Ok(store.with_doorbell(Arc::new(move |payloads| {
         let connector = Connector::with_tls(&database, Arc::clone(&credentials), tls.clone());
-        let settings = database.connection.clone();
-        Box::pin(async move { connector.notifying(payloads).open(&settings).await })
+        Box::pin(async move { connector.notifying(payloads).open().await })
     })))
 }

@@ -7,9 +7,10 @@ use deadpool_postgres::PoolError;
 use rustls::{AlertDescription, CertificateError};
 use tokio_postgres::error::{DbError, SqlState};
 
+use crate::connect::advice;
 use crate::connect::carried::Unopened;
+use crate::connect::classify::{Answer, Reason, classify};
 use crate::connect::error::Error;
-use crate::connect::refusal;
 use crate::settings::{Database, Security};
 
 const USE_THE_PRIMARY: &str =
@@ -50,15 +51,6 @@ pub(super) fn no_session(database: &Database) -> Error {
     busy(database, problem.to_owned())
 }
 
-/// Whether the login's own `CONNECTION LIMIT` is reached. The limits of the database and the server
-/// have the same code, and the message depends on the server's language.
-pub(super) fn is_login_limit(error: &tokio_postgres::Error) -> bool {
-    error.as_db_error().is_some_and(|answer| {
-        *answer.code() == SqlState::TOO_MANY_CONNECTIONS
-            && answer.routine() == Some("InitializeSessionUserId")
-    })
-}
-
 /// Explains one of our own errors that the driver has carried.
 pub(super) fn of_unopened(database: &Database, failure: &Unopened) -> Error {
     let seconds = database.connect_timeout.as_secs();
@@ -92,105 +84,61 @@ fn of_pool(database: &Database, error: &PoolError) -> Option<Error> {
 }
 
 fn of_driver(database: &Database, error: &tokio_postgres::Error) -> Option<Error> {
-    if let Some(answer) = error.as_db_error() {
-        return of_answer(database, answer);
-    }
-    if error.is_closed() {
-        return Some(unreachable(database, "the connection was lost".to_owned()));
-    }
-    if outbox_store::found_no_writer(error) {
-        return Some(busy(database, format!("it is read-only; {USE_THE_PRIMARY}")));
-    }
-
-    let cause = error.source()?;
-    if let Some(failure) = cause.downcast_ref::<Unopened>() {
-        return Some(of_unopened(database, failure));
-    }
-    if let Some(cause) = cause.downcast_ref::<io::Error>() {
-        return Some(of_network(database, cause));
-    }
-
-    // The driver has no codes for these, and its texts may change with its version.
-    // `tests/it/database/connect.rs` and `connect/tls.rs` check that they still match.
-    match cause.to_string().as_str() {
-        "server does not support TLS" => Some(tls(
+    Some(match classify(error) {
+        Reason::Unopened(failure) => of_unopened(database, failure),
+        Reason::Network(error) => of_network(database, error),
+        Reason::Closed => unreachable(database, "the connection was lost".to_owned()),
+        Reason::Tls(error) => of_tls(database, error),
+        Reason::NoTls => tls(
             database,
             "the server does not offer TLS; enable it there, or set \
              OUTBOX_DATABASE_SSLMODE=disable if you trust the network"
                 .to_owned(),
-        )),
-        "password missing" => Some(sign_in(
+        ),
+        Reason::NoPassword => sign_in(
             database,
             "the server requires a password; set OUTBOX_DATABASE_PASSWORD".to_owned(),
-        )),
-        "server did not use channel binding" => Some(sign_in(
+        ),
+        Reason::NoChannelBinding => sign_in(
             database,
             "the server's certificate or login method does not support channel binding; remove \
              channel_binding=require from the URL"
                 .to_owned(),
-        )),
-        _ => None,
-    }
-}
-
-/// Explains the server's error by its SQLSTATE. It shows the message, but not the detail, which may
-/// quote a row.
-fn of_answer(database: &Database, answer: &DbError) -> Option<Error> {
-    let state = answer.code();
-    let said = format!("{} (SQLSTATE {})", answer.message(), state.code());
-    let is_fatal = answer.severity() == "FATAL";
-    Some(if state.code().starts_with("28") || is_poolers_refusal(answer) {
-        let blames_password = *state == SqlState::INVALID_PASSWORD || is_poolers_refusal(answer);
-        let advice = refusal::advice(database, answer.message(), blames_password);
-        sign_in(database, format!("{said}; {advice}"))
-    } else if *state == SqlState::INVALID_CATALOG_NAME {
-        sign_in(database, format!("{said}; check the name of the database"))
-    } else if *state == SqlState::INSUFFICIENT_PRIVILEGE && is_fatal {
-        sign_in(database, format!("{said}; grant CONNECT on the database to the role"))
-    } else if *state == SqlState::TOO_MANY_CONNECTIONS {
-        busy(database, format!("{said}; run fewer functions at once, or raise max_connections"))
-    } else if state.code().starts_with("57P") || state.code().starts_with("53") {
-        busy(database, said)
-    } else if *state == SqlState::READ_ONLY_SQL_TRANSACTION {
-        busy(database, format!("{said}; {USE_THE_PRIMARY}"))
-    } else if state.code().starts_with("08") {
-        unreachable(database, said)
-    } else {
-        return None;
+        ),
+        Reason::NoWriter => busy(database, format!("it is read-only; {USE_THE_PRIMARY}")),
+        Reason::Answer(meaning, answer) => return of_answer(database, meaning, answer),
+        Reason::Other => return None,
     })
 }
 
-/// Whether the server refused the login itself: a wrong role or password, or a role that may not
-/// sign in.
-pub(crate) fn refuses_login(answer: &DbError) -> bool {
-    let states = [SqlState::INVALID_PASSWORD, SqlState::INVALID_AUTHORIZATION_SPECIFICATION];
-    states.contains(answer.code()) || is_poolers_refusal(answer)
-}
-
-/// Whether a database that is resuming may fail a connection this way. A refused login or
-/// certificate is final.
-pub(crate) fn may_be_resuming(error: &tokio_postgres::Error) -> bool {
-    use io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof};
-    let kind = error.source().and_then(|cause| cause.downcast_ref()).map(io::Error::kind);
-    error.is_closed()
-        || error.code() == Some(&SqlState::CANNOT_CONNECT_NOW)
-        || matches!(
-            kind,
-            Some(BrokenPipe | ConnectionRefused | ConnectionReset | TimedOut | UnexpectedEof)
-        )
-}
-
-/// `PgBouncer` uses one SQLSTATE for all refusals. For a login, its message is "SASL authentication
-/// failed" (1.18) or "password authentication failed".
-fn is_poolers_refusal(answer: &DbError) -> bool {
-    *answer.code() == SqlState::PROTOCOL_VIOLATION
-        && answer.message().contains("authentication failed")
+/// Shows the server's message, but not its detail, which may quote a row.
+fn of_answer(database: &Database, meaning: Answer, answer: &DbError) -> Option<Error> {
+    let said = format!("{} (SQLSTATE {})", answer.message(), answer.code().code());
+    Some(match meaning {
+        Answer::WrongPassword | Answer::LoginRefused => {
+            let blames_password = meaning == Answer::WrongPassword;
+            let advice = advice::for_sign_in(database, answer.message(), blames_password);
+            sign_in(database, format!("{said}; {advice}"))
+        }
+        Answer::NoSuchDatabase => {
+            sign_in(database, format!("{said}; check the name of the database"))
+        }
+        Answer::NoConnectPrivilege => {
+            sign_in(database, format!("{said}; grant CONNECT on the database to the role"))
+        }
+        Answer::LoginLimit | Answer::SharedLimit => {
+            busy(database, format!("{said}; run fewer functions at once, or raise max_connections"))
+        }
+        Answer::Starting | Answer::Busy => busy(database, said),
+        Answer::ReadOnly => busy(database, format!("{said}; {USE_THE_PRIMARY}")),
+        // A statement can fail with this code too.
+        Answer::OptionRefused if *answer.code() == SqlState::FEATURE_NOT_SUPPORTED => return None,
+        Answer::OptionRefused | Answer::Connection => unreachable(database, said),
+        Answer::Other => return None,
+    })
 }
 
 fn of_network(database: &Database, error: &io::Error) -> Error {
-    if let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
-        return of_tls(database, error);
-    }
     let advice = match error.kind() {
         io::ErrorKind::ConnectionRefused => "nothing listens there; check host and port",
         io::ErrorKind::TimedOut => "no answer; check host, port, security groups and routes",

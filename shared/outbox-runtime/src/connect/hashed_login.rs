@@ -2,14 +2,12 @@
 //! server may log its statements.
 
 use postgres_protocol::password::scram_sha_256;
-use tokio_postgres::Config;
-use tokio_postgres::config::Host;
 
 use crate::connect::carried::Unopened;
 use crate::connect::credentials;
 use crate::connect::error::Error;
 use crate::connect::explain::of_unopened;
-use crate::settings::Database;
+use crate::settings::{Database, Parameters};
 
 /// A login to create.
 pub struct HashedLogin {
@@ -28,14 +26,14 @@ impl HashedLogin {
     /// [`Error::Credentials`] if the secret can't be read, or holds no login.
     pub async fn fetch(database: &Database) -> Result<Self, Error> {
         let secret = credentials::of(database);
-        let config = tokio::time::timeout(database.connect_timeout, secret.login())
+        let parameters = tokio::time::timeout(database.connect_timeout, secret.login())
             .await
             .map_err(|_| of_unopened(database, &Unopened::CredentialsLate))?
-            .and_then(|login| login.fill(&database.connection))
+            .and_then(|login| login.complete(&database.parameters))
             .map_err(|error| of_unopened(database, &error.into()))?;
-        let password = config.get_password().unwrap_or_default();
+        let password = parameters.password().unwrap_or_default();
         Ok(Self {
-            name: role_name(&config).to_owned(),
+            name: role_name(&parameters).to_owned(),
             password_hash: scram_sha_256(password),
             password: String::from_utf8_lossy(password).into_owned(),
         })
@@ -46,11 +44,11 @@ impl HashedLogin {
 // `ROLE.PROJECT`, and PlanetScale takes `ROLE.BRANCH`. The deploy command has the same list.
 const GATEWAYS: [&str; 2] = [".pooler.supabase.com", ".psdb.cloud"];
 
-fn role_name(config: &Config) -> &str {
-    let user = config.get_user().unwrap_or_default();
+fn role_name(parameters: &Parameters) -> &str {
+    let user = parameters.user.as_deref().unwrap_or_default();
     let is_gateway = |host: &str| GATEWAYS.iter().any(|domain| host.ends_with(domain));
-    match (config.get_hosts(), user.rsplit_once('.')) {
-        ([Host::Tcp(host)], Some((role, _))) if is_gateway(host) => role,
+    match (parameters.hosts.as_slice(), user.rsplit_once('.')) {
+        ([host], Some((role, _))) if is_gateway(host) => role,
         _ => user,
     }
 }
@@ -71,7 +69,12 @@ mod tests {
             ("notpsdb.cloud", "relay.shop", "relay.shop"),
             ("db", "relay.shop", "relay.shop"),
         ] {
-            assert_eq!(role_name(Config::new().host(host).user(user)), role, "{user} at {host}");
+            let parameters = Parameters {
+                hosts: vec![host.to_owned()],
+                user: Some(user.to_owned()),
+                ..Parameters::default()
+            };
+            assert_eq!(role_name(&parameters), role, "{user} at {host}");
         }
     }
 }

@@ -30,9 +30,10 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tokio_postgres::Config;
 
+use crate::connect::classify::{Answer, classify};
 use crate::connect::connector::{CLOSE_WITHIN, Connector, OpenResult, Opened};
 use crate::connect::error::Error;
-use crate::connect::explain::{explain_failure, is_login_limit, no_session};
+use crate::connect::explain::{explain_failure, no_session};
 use crate::settings::{CONNECTIONS, Database};
 
 /// A switchover is followed within 30 seconds. This leaves two for the sign-in and the next poll.
@@ -160,10 +161,9 @@ impl Lifetime {
         let Self { database, connector, .. } = self;
         let refusal = |error| Refusal {
             error: explain_failure(database, &error),
-            is_own_limit: is_login_limit(&error),
+            is_own_limit: classify(&error).is(Answer::LoginLimit),
         };
-        let opened =
-            Opened::from(connector.open_for_pool(&database.connection).await.map_err(refusal)?);
+        let opened = Opened::from(connector.open_for_pool().await.map_err(refusal)?);
         match timeout(database.connect_timeout, opened.client.batch_execute("")).await {
             Ok(answer) => answer.map(|()| opened).map_err(refusal),
             Err(_) => Err(Refusal { error: no_session(database), is_own_limit: true }),
@@ -203,7 +203,7 @@ impl Lifetime {
             self.changed.notify_waiters();
         }
         let started = SystemTime::now();
-        let opened = self.connector.open_for_pool(&self.database.connection).await?;
+        let opened = self.connector.open_for_pool().await?;
         self.state().note_success(started);
         Ok(opened.into())
     }

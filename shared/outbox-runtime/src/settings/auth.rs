@@ -1,8 +1,6 @@
 //! How the role signs in, and which other settings go with that.
 
-use tokio_postgres::Config;
-use tokio_postgres::config::Host;
-
+use crate::settings::parameters::Parameters;
 use crate::settings::reader::Reader;
 use crate::settings::setting::Setting;
 use crate::settings::table;
@@ -63,8 +61,8 @@ impl Auth {
     }
 
     /// Refuses a URL with a password, unless the login uses one.
-    pub(super) fn check_url(&self, reader: &mut Reader, setting: &Setting, connection: &Config) {
-        if *self != Self::Password && connection.get_password().is_some() {
+    pub(super) fn check_url(&self, reader: &mut Reader, setting: &Setting, given: &Parameters) {
+        if *self != Self::Password && given.password.is_some() {
             let problem = format!(
                 "contains a password, which conflicts with OUTBOX_DATABASE_AUTH={} (remove the \
                  password)",
@@ -72,12 +70,12 @@ impl Auth {
             );
             reader.refuse(setting, &problem);
         }
-        self.check_host(reader, setting, connection);
+        self.check_host(reader, setting, given);
     }
 
     /// A token is signed for one host and port.
-    pub(super) fn check_host(&self, reader: &mut Reader, setting: &Setting, connection: &Config) {
-        let is_one = matches!(connection.get_hosts(), [Host::Tcp(_)] | []);
+    pub(super) fn check_host(&self, reader: &mut Reader, setting: &Setting, given: &Parameters) {
+        let is_one = given.hosts.len() <= 1 && !given.servers().any(|server| server.is_socket());
         if *self == Self::Iam && !is_one {
             let problem = "must name exactly one TCP host when OUTBOX_DATABASE_AUTH=iam";
             reader.refuse(setting, problem);

@@ -4,18 +4,14 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use tokio_postgres::Config;
-use tokio_postgres::config::{Host, SslMode};
-
 use crate::settings::Program;
 use crate::settings::auth::{Auth, is_arn};
 use crate::settings::database_url::{self, GivenConnection};
+use crate::settings::parameters::{Parameters, Password};
 use crate::settings::reader::Reader;
 use crate::settings::security::Security;
 use crate::settings::setting::Setting;
 use crate::settings::table;
-
-pub(crate) const DEFAULT_PORT: u16 = 5432;
 
 /// Aurora Serverless usually resumes in 15 seconds, and can take 30. A function has 60 for its
 /// whole run.
@@ -24,8 +20,8 @@ const RESUME_TIMEOUT: Duration = Duration::from_secs(40);
 /// How to reach the database. Neither its text nor its `Debug` form shows the password.
 #[derive(Clone, Debug)]
 pub struct Database {
-    /// Everything the driver has to know; its `Debug` form leaves out the password.
-    pub(crate) connection: Config,
+    /// With a secret, they may lack the host, the port, the database and the user.
+    pub(crate) parameters: Parameters,
     pub(crate) security: Security,
     pub(crate) auth: Auth,
     /// Longest time to open one connection, all of its steps together.
@@ -46,7 +42,7 @@ impl fmt::Display for Database {
             Auth::Secret { .. } if self.is_named_in_secret() => f.write_str(&address),
             // The secret's user counts, whatever the settings say.
             Auth::Secret { arn } => write!(f, "{address} from the secret {arn}"),
-            _ => write!(f, "{address} as {}", self.connection.get_user().unwrap_or_default()),
+            _ => write!(f, "{address} as {}", self.parameters.user.as_deref().unwrap_or_default()),
         }
     }
 }
@@ -67,31 +63,22 @@ impl Database {
             return format!("named in the secret {arn}");
         }
         let hosts = self.server();
-        match self.connection.get_dbname().unwrap_or_default() {
-            "" => hosts,
-            name => format!("{hosts}/{name}"),
+        match self.name() {
+            None => hosts,
+            Some(name) => format!("{hosts}/{name}"),
         }
     }
 
     /// `host:port`. It is empty if a secret names the host.
     #[doc(hidden)]
     pub fn server(&self) -> String {
-        let ports = self.connection.get_ports();
-        let hosts = self.connection.get_hosts().iter().enumerate().map(|(i, host)| {
-            let port = ports.get(i).or(ports.first()).unwrap_or(&DEFAULT_PORT);
-            match host {
-                Host::Tcp(name) if name.contains(':') => format!("[{name}]:{port}"),
-                Host::Tcp(name) => format!("{name}:{port}"),
-                Host::Unix(directory) => format!("{}:{port}", directory.display()),
-            }
-        });
-        hosts.collect::<Vec<_>>().join(",")
+        self.parameters.servers().map(|server| server.to_string()).collect::<Vec<_>>().join(",")
     }
 
     /// The database's name, unless it is left to a secret or the server.
     #[doc(hidden)]
     pub fn name(&self) -> Option<&str> {
-        self.connection.get_dbname().filter(|name| !name.is_empty())
+        self.parameters.database.as_deref().filter(|name| !name.is_empty())
     }
 
     /// Another database of the same server, with the same login.
@@ -99,27 +86,26 @@ impl Database {
     #[must_use]
     pub fn named(&self, name: &str) -> Self {
         let mut other = self.clone();
-        other.connection.dbname(name);
+        other.parameters.database = Some(name.to_owned());
         other
     }
 
     /// Whether a connection to this database can serve for the other too: same place, same login.
     #[doc(hidden)]
     pub fn is_same(&self, other: &Self) -> bool {
-        (&self.connection, &self.auth, &self.security)
-            == (&other.connection, &other.auth, &other.security)
+        (&self.parameters, &self.auth, &self.security)
+            == (&other.parameters, &other.auth, &other.security)
     }
 
     /// The address, the user and the password, only for hashing.
     #[doc(hidden)]
-    pub fn login(&self) -> impl std::hash::Hash {
-        (self.to_string(), self.connection.get_password())
+    pub fn login_key(&self) -> impl std::hash::Hash {
+        (self.to_string(), self.parameters.password())
     }
 
     /// Whether the settings leave both the host and the database's name to a secret.
     fn is_named_in_secret(&self) -> bool {
-        self.connection.get_hosts().is_empty()
-            && self.connection.get_dbname().unwrap_or_default().is_empty()
+        self.parameters.hosts.is_empty() && self.name().is_none()
     }
 
     pub(super) fn read(reader: &mut Reader, program: Program) -> Self {
@@ -133,15 +119,10 @@ impl Database {
         let auth = Auth::read(reader);
         let mut given = read_connection(reader, &auth);
         if let Some(host) = reader.text(&table::MIGRATION_HOST) {
-            // The driver can add a host, but not replace one.
-            let proxy = std::mem::take(&mut given.connection);
-            given.connection.host(host);
-            if let Some(&port) = proxy.get_ports().first() {
-                given.connection.port(port);
-            }
-            if let Some(name) = proxy.get_dbname() {
-                given.connection.dbname(name);
-            }
+            // The URL's login and options are meant for the proxy, so only these two stay.
+            let Parameters { ports, database, .. } = given.parameters;
+            given.parameters = Parameters { ports, database, ..Parameters::default() };
+            given.parameters.move_to(Some(host), None);
         }
         Self { auth: Auth::Secret { arn }, ..Self::new(reader, Program::Admin, auth, given) }
     }
@@ -166,7 +147,7 @@ impl Database {
                 let setting = &table::PURGE_DATABASE_URL;
                 let given = database_url::parse(&url, &auth);
                 let given = given.map_err(|problem| reader.refuse(setting, &problem)).ok()?;
-                auth.check_url(reader, setting, &given.connection);
+                auth.check_url(reader, setting, &given.parameters);
                 (auth, given)
             }
             (Some(_), Some(_)) => {
@@ -181,7 +162,7 @@ impl Database {
 
     /// The login, if it signs in with IAM.
     pub(super) fn iam_user(&self) -> Option<&str> {
-        self.connection.get_user().filter(|_| self.auth == Auth::Iam)
+        self.parameters.user.as_deref().filter(|_| self.auth == Auth::Iam)
     }
 
     fn new(reader: &mut Reader, program: Program, auth: Auth, given: GivenConnection) -> Self {
@@ -192,26 +173,15 @@ impl Database {
         };
 
         let security = Security::read(reader, &given, &auth);
-        let mut connection = given.connection;
-        connection
-            .ssl_mode(if security == Security::Plain { SslMode::Disable } else { SslMode::Require })
-            // The limit is for each address, so this leaves time to try a second one.
-            .connect_timeout(connect_timeout / 2)
-            // Firewalls drop connections after some idle minutes, but the system's first keepalive
-            // comes after two hours.
-            .keepalives_idle(Duration::from_secs(30))
-            .keepalives_interval(Duration::from_secs(5))
-            .keepalives_retries(3)
-            .tcp_user_timeout(Duration::from_secs(10));
-        if connection.get_application_name().is_none() {
-            connection.application_name(format!("outbox-{}", program.name()));
-        }
+        let mut parameters = given.parameters;
+        let name = &mut parameters.options.application_name;
+        name.get_or_insert_with(|| format!("outbox-{}", program.name()));
 
         let is_session_pooler = reader.word(&table::SESSION_POOLER) == "true";
         let migrates_through_pooler =
             reader.word(&table::MIGRATION_SESSION_POOLER) == "true" || is_session_pooler;
         Self {
-            connection,
+            parameters,
             security,
             auth,
             connect_timeout,
@@ -260,47 +230,41 @@ fn from_url(reader: &mut Reader, setting: &Setting, auth: &Auth) -> GivenConnect
             return GivenConnection::default();
         }
     };
-    auth.check_url(reader, setting, &url.connection);
+    auth.check_url(reader, setting, &url.parameters);
     match reader.text(&table::DATABASE_PASSWORD) {
-        Some(_) if url.connection.get_password().is_some() => {
+        Some(_) if url.parameters.password.is_some() => {
             let problem =
                 format!("conflicts with the password in {} (set only one of them)", setting.name);
             reader.refuse(&table::DATABASE_PASSWORD, &problem);
         }
-        Some(password) => _ = url.connection.password(password),
+        Some(password) => url.parameters.password = Some(Password::new(password)),
         None => {}
     }
     url
 }
 
 fn from_parts(reader: &mut Reader, auth: &Auth) -> GivenConnection {
-    let mut connection = Config::new();
+    let mut parameters = Parameters::default();
     if let Some(host) = part(reader, &table::DATABASE_HOST, auth) {
         if is_host(&host) {
-            connection.host(host);
+            parameters.hosts.push(host);
         } else {
             reader.refuse(&table::DATABASE_HOST, "is not a single host without port or path");
         }
     }
     if reader.text(&table::DATABASE_PORT).is_some() || !auth.may_name_place() {
         let port = reader.whole(&table::DATABASE_PORT);
-        connection.port(u16::try_from(port).unwrap_or_default());
+        parameters.ports.push(u16::try_from(port).unwrap_or_default());
     }
 
-    if let Some(name) = part(reader, &table::DATABASE_NAME, auth) {
-        connection.dbname(name);
-    }
-    if let Some(user) = part(reader, &table::DATABASE_USER, auth) {
-        connection.user(user);
-    }
-    if *auth == Auth::Password
-        && let Some(password) = part(reader, &table::DATABASE_PASSWORD, auth)
-    {
-        connection.password(password);
+    parameters.database = part(reader, &table::DATABASE_NAME, auth);
+    parameters.user = part(reader, &table::DATABASE_USER, auth);
+    if *auth == Auth::Password {
+        parameters.password = part(reader, &table::DATABASE_PASSWORD, auth).map(Password::new);
     }
 
-    auth.check_host(reader, &table::DATABASE_HOST, &connection);
-    GivenConnection { connection, ..GivenConnection::default() }
+    auth.check_host(reader, &table::DATABASE_HOST, &parameters);
+    GivenConnection { parameters, ..GivenConnection::default() }
 }
 
 /// A secret may hold what is left out here.

@@ -8,15 +8,16 @@ use std::error::Error as _;
 use std::path::PathBuf;
 
 use tokio_postgres::Config;
-use tokio_postgres::config::Host;
+use tokio_postgres::config::{Host, LoadBalanceHosts};
 use url::form_urlencoded;
 
 use crate::settings::auth::Auth;
+use crate::settings::parameters::{self, Parameters, Password};
 
 /// What a URL says, or the parts in its place.
 #[derive(Default)]
 pub(super) struct GivenConnection {
-    pub(super) connection: Config,
+    pub(super) parameters: Parameters,
     pub(super) sslmode: Option<String>,
     pub(super) ca_file: Option<PathBuf>,
 }
@@ -25,7 +26,8 @@ pub(super) struct GivenConnection {
 /// follow.
 const SCHEMES: [&str; 4] = ["postgres", "postgresql", "postgis", "pgsql"];
 
-/// Options that the driver knows. Those of TLS are read here.
+/// Options that the driver's parser checks. Those of TLS are read here. Our own limits replace
+/// `connect_timeout`, `tcp_user_timeout` and the three that begin with `keepalives_`.
 const OF_THE_DRIVER: [&str; 18] = [
     "application_name",
     "channel_binding",
@@ -49,7 +51,8 @@ const OF_THE_DRIVER: [&str; 18] = [
 
 /// Prefixes of options that only other libraries read, in lower case and without hyphens. They come
 /// from Prisma, JDBC, `SQLAlchemy`, Django, Rails, node-postgres, pgx, Doctrine and hosted
-/// databases. They size pools and tune statements, so ignoring them weakens no connection.
+/// databases. Most size pools or tune statements, and `targetservertype` chooses among several
+/// hosts. Ignoring them weakens no connection.
 const OF_OTHERS: [&str; 45] = [
     "adapter",
     "advisorylocks",
@@ -131,9 +134,34 @@ pub(super) fn parse(url: &str, auth: &Auth) -> Result<GivenConnection, String> {
 
     let Options { of_the_driver, sslmode, ca_file, .. } = read;
     let url = format!("postgres://{place}?{}", of_the_driver.join("&"));
-    let connection: Config = url.parse().map_err(|error| what_the_driver_says(&error))?;
-    check_complete(&connection, auth)?;
-    Ok(GivenConnection { connection, sslmode, ca_file })
+    let parameters = read_with_driver(&url)?;
+    check_complete(&parameters, auth)?;
+    Ok(GivenConnection { parameters, sslmode, ca_file })
+}
+
+fn read_with_driver(url: &str) -> Result<Parameters, String> {
+    let read: Config = url.parse().map_err(|error| what_the_driver_says(&error))?;
+    let hosts = read.get_hosts().iter().map(|host| match host {
+        Host::Tcp(name) => name.clone(),
+        Host::Unix(directory) => directory.display().to_string(),
+    });
+    Ok(Parameters {
+        hosts: hosts.collect(),
+        ports: read.get_ports().to_vec(),
+        hostaddrs: read.get_hostaddrs().to_vec(),
+        database: read.get_dbname().map(str::to_owned),
+        user: read.get_user().map(str::to_owned),
+        password: read.get_password().map(Password::new),
+        options: parameters::Options {
+            application_name: read.get_application_name().map(str::to_owned),
+            startup: read.get_options().map(str::to_owned),
+            channel_binding: read.get_channel_binding(),
+            ssl_negotiation: read.get_ssl_negotiation(),
+            session: read.get_target_session_attrs(),
+            has_keepalives: read.get_keepalives(),
+            is_shuffled: read.get_load_balance_hosts() == LoadBalanceHosts::Random,
+        },
+    })
 }
 
 fn is_postgres(scheme: &str) -> bool {
@@ -243,15 +271,14 @@ fn what_is_wrong_with_sslmode(mode: &str) -> String {
 /// The driver would fill the gaps from the operating system's user, and fail at the first
 /// connection. A secret may supply only the user, because a URL should name its own host and
 /// database.
-fn check_complete(connection: &Config, auth: &Auth) -> Result<(), String> {
-    let has_no_host = connection.get_hosts().is_empty()
-        || connection.get_hosts().contains(&Host::Tcp(String::new()));
-    let has_no_user = connection.get_user().is_none_or(str::is_empty);
+fn check_complete(given: &Parameters, auth: &Auth) -> Result<(), String> {
+    let has_no_host = given.hosts.is_empty() || given.hosts.iter().any(String::is_empty);
+    let has_no_user = given.user.as_deref().is_none_or(str::is_empty);
     let missing = if has_no_user && !auth.may_name_place() {
         "user"
     } else if has_no_host {
         "host"
-    } else if connection.get_dbname().is_none_or(str::is_empty) {
+    } else if given.database.as_deref().is_none_or(str::is_empty) {
         "database"
     } else {
         return Ok(());

@@ -1,10 +1,6 @@
 //! Whether the connection is encrypted.
 
-use std::net::IpAddr;
 use std::path::PathBuf;
-
-use tokio_postgres::Config;
-use tokio_postgres::config::Host;
 
 use crate::settings::auth::Auth;
 use crate::settings::database_url::GivenConnection;
@@ -34,9 +30,9 @@ impl Security {
         let mode = reader.word_if_given(&table::DATABASE_SSLMODE).or(given.sslmode.as_deref());
         let is_plain = match mode {
             Some(mode) => mode == "disable",
-            None => *auth != Auth::Iam && ca_file.is_none() && is_local(&given.connection),
+            None => *auth != Auth::Iam && ca_file.is_none() && given.parameters.is_local(),
         };
-        if is_plain && *auth == Auth::Iam && !is_local(&given.connection) {
+        if is_plain && *auth == Auth::Iam && !given.parameters.is_local() {
             let problem = "turns TLS off, but OUTBOX_DATABASE_AUTH=iam needs TLS to protect its \
                            token (except on a loopback address)";
             reader.refuse(&table::DATABASE_SSLMODE, problem);
@@ -51,18 +47,4 @@ impl Security {
             _ => Self::Verified { ca_file },
         }
     }
-}
-
-/// Whether no byte of the connection leaves this machine.
-pub(super) fn is_local(connection: &Config) -> bool {
-    let is_local_host = |host: &Host| match host {
-        Host::Tcp(name) => {
-            name == "localhost" || name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
-        }
-        Host::Unix(_) => true,
-    };
-    // If a secret names the host, it may be anywhere.
-    !connection.get_hosts().is_empty()
-        && connection.get_hosts().iter().all(is_local_host)
-        && connection.get_hostaddrs().iter().all(IpAddr::is_loopback)
 }

@@ -54,7 +54,7 @@ mod tests {
         let with_password = [url, ("OUTBOX_DATABASE_PASSWORD", "the relay's")];
         let found = database(&with_password).expect("a URL is set");
         assert_eq!(found.to_string(), "db.example.com:5432/shop as purge");
-        assert_eq!((found.connection.get_password(), &found.auth), (None, &Auth::Password));
+        assert_eq!((found.parameters.password(), &found.auth), (None, &Auth::Password));
 
         let with_iam = [url, ("OUTBOX_DATABASE_AUTH", "iam")];
         assert_eq!(database(&with_iam).expect("a URL is set").iam_user(), Some("purge"));

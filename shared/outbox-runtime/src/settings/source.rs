@@ -3,14 +3,11 @@
 use std::fmt;
 
 use serde_json::{Map, Value};
-use tokio_postgres::Config;
-use tokio_postgres::config::{Host, SslMode};
 
 use crate::settings::auth::is_arn;
 use crate::settings::database::is_host;
-use crate::settings::security::is_local;
 use crate::settings::value::is_identifier;
-use crate::settings::{Auth, Database, Security, Settings};
+use crate::settings::{Auth, Database, Password, Security, Settings};
 
 const FIELDS: &str = "name, host, port, database, schema, and relay_, admin_ or owner_ followed by user, password or secret_arn";
 
@@ -171,16 +168,15 @@ impl SourceEntry {
     pub fn database(&self, base: &Database, role: SourceRole) -> Result<Database, String> {
         let mut database = base.clone();
         if self.host.is_some() || self.port.is_some() {
-            database.connection = self.on_own_server(&base.connection);
+            database.parameters.move_to(self.host.as_deref(), self.port);
             // Without TLS settings, TLS is off only for this machine.
-            let was_local = base.security == Security::Plain && is_local(&base.connection);
-            if was_local && !is_local(&database.connection) {
+            let was_local = base.security == Security::Plain && base.parameters.is_local();
+            if was_local && !database.parameters.is_local() {
                 database.security = Security::Verified { ca_file: None };
-                database.connection.ssl_mode(SslMode::Require);
             }
         }
         if let Some(name) = &self.database {
-            database.connection.dbname(name);
+            database.parameters.database = Some(name.clone());
         }
 
         let OwnLogin { user, password, secret_arn } = self.login(role);
@@ -196,49 +192,17 @@ impl SourceEntry {
         }
 
         if let Some(user) = user {
-            database.connection.user(user);
+            database.parameters.user = Some(user.clone());
         }
         if let Some(arn) = secret_arn {
             database.auth = Auth::Secret { arn: arn.clone() };
         } else if let Some(password) = password {
-            database.connection.password(password);
+            database.parameters.password = Some(Password::new(password));
             database.auth = Auth::Password;
         } else if user.is_some() && matches!(base.auth, Auth::Secret { .. }) {
             return Err("its user needs a password or a secret_arn, because the settings sign in with a secret".to_owned());
         }
         Ok(database)
-    }
-
-    /// The driver can add a host or a port, but not replace one. So this copies everything else.
-    fn on_own_server(&self, base: &Config) -> Config {
-        let mut config = Config::new();
-        match &self.host {
-            Some(host) => _ = config.host(host),
-            None => base.get_hosts().iter().for_each(|host| match host {
-                Host::Tcp(name) => _ = config.host(name),
-                Host::Unix(folder) => _ = config.host_path(folder),
-            }),
-        }
-        if let Some(port) = self.port.or(base.get_ports().first().copied()) {
-            config.port(port);
-        }
-
-        _ = base.get_user().map(|it| config.user(it));
-        _ = base.get_password().map(|it| config.password(it));
-        _ = base.get_dbname().map(|it| config.dbname(it));
-        _ = base.get_options().map(|it| config.options(it));
-        _ = base.get_application_name().map(|it| config.application_name(it));
-        _ = base.get_connect_timeout().map(|&it| config.connect_timeout(it));
-        _ = base.get_tcp_user_timeout().map(|&it| config.tcp_user_timeout(it));
-        _ = base.get_keepalives_interval().map(|it| config.keepalives_interval(it));
-        _ = base.get_keepalives_retries().map(|it| config.keepalives_retries(it));
-        config
-            .keepalives_idle(base.get_keepalives_idle())
-            .ssl_mode(base.get_ssl_mode())
-            .ssl_negotiation(base.get_ssl_negotiation())
-            .channel_binding(base.get_channel_binding())
-            .target_session_attrs(base.get_target_session_attrs());
-        config
     }
 
     /// The settings of a program that works on this source alone: its database, schema, targets,
@@ -334,7 +298,7 @@ mod tests {
         ] {
             let found = database(entry, SourceRole::Relay);
             assert_eq!(
-                (found.to_string().as_str(), found.connection.get_password()),
+                (found.to_string().as_str(), found.parameters.password()),
                 (expected, Some(&b"pw"[..]))
             );
         }

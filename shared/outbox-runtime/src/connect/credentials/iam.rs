@@ -1,7 +1,7 @@
 //! Tokens of IAM: a presigned request that RDS takes in the place of a password.
 //!
-//! A token is signed locally without any request, and lasts fifteen minutes. So none is cached, and
-//! each connection gets its own.
+//! A token is signed locally and lasts fifteen minutes, so each connection gets its own. Fetching
+//! the AWS credentials that sign it can take a request.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -13,12 +13,10 @@ use aws_sigv4::http_request::{
 };
 use aws_sigv4::sign::v4;
 use tokio::sync::OnceCell;
-use tokio_postgres::Config;
-use tokio_postgres::config::Host;
 use url::form_urlencoded::Serializer;
 
 use crate::connect::aws::advice;
-use crate::settings::DEFAULT_PORT;
+use crate::settings::Parameters;
 
 use super::{Asked, Credentials, CredentialsError, Login};
 
@@ -40,15 +38,14 @@ pub(super) struct Iam {
 
 impl Iam {
     /// For the host and role of these settings, which are already checked to have one host.
-    pub(super) fn new(connection: &Config, aws: Arc<OnceCell<SdkConfig>>) -> Self {
-        let host = match connection.get_hosts().first() {
-            Some(Host::Tcp(name)) if name.contains(':') => format!("[{name}]"),
-            Some(Host::Tcp(name)) => name.clone(),
-            _ => String::new(),
-        };
-        let port = connection.get_ports().first().unwrap_or(&DEFAULT_PORT);
-        let user = connection.get_user().unwrap_or_default().to_owned();
-        Self { address: format!("{host}:{port}"), region: region_of(&host), user, aws }
+    pub(super) fn new(parameters: &Parameters, aws: Arc<OnceCell<SdkConfig>>) -> Self {
+        let server = parameters.servers().next();
+        Self {
+            address: server.map(|server| server.to_string()).unwrap_or_default(),
+            region: server.and_then(|server| region_of(server.host)),
+            user: parameters.user.clone().unwrap_or_default(),
+            aws,
+        }
     }
 
     async fn token(&self) -> Result<String, CredentialsError> {
@@ -191,7 +188,8 @@ mod tests {
             ("shop.global-abc.global.rds.amazonaws.com", "eu-west-1"),
             ("shop.us-east-2.rds.example.com", "eu-west-1"),
         ] {
-            let iam = Iam::new(Config::new().host(host).user("u"), Arc::clone(&aws));
+            let parameters = Parameters { hosts: vec![host.to_owned()], ..Parameters::default() };
+            let iam = Iam::new(&parameters, Arc::clone(&aws));
             let token = iam.token().await.expect("it can be signed");
             assert!(token.contains(&format!("%2F{region}%2Frds-db%2F")), "{token}");
         }

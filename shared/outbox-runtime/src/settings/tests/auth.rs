@@ -67,10 +67,10 @@ fn a_secret_makes_the_other_database_settings_optional() {
     let read = database(&[SECRET, SECRET_ARN, HOST, NAME, USER]).unwrap();
     assert_eq!(read.to_string(), format!("db.example.com:5432/shop from the secret {ARN}"));
     let url = ("OUTBOX_DATABASE_URL", "postgres://db.example.com/shop");
-    assert_eq!(database(&[SECRET, SECRET_ARN, url]).unwrap().connection.get_user(), None);
+    assert_eq!(database(&[SECRET, SECRET_ARN, url]).unwrap().parameters.user, None);
     // With a secret, `DATABASE_URL` is ignored, because it may be meant for other tools.
     let other = ("DATABASE_URL", "postgres://u:p@other/shop");
-    assert!(database(&[SECRET, SECRET_ARN, other]).unwrap().connection.get_hosts().is_empty());
+    assert!(database(&[SECRET, SECRET_ARN, other]).unwrap().parameters.hosts.is_empty());
 }
 
 #[test]

@@ -34,10 +34,10 @@ fn a_url_names_host_port_database_and_role() {
 #[test]
 fn a_password_may_hold_any_character_once_it_is_escaped() {
     let database = of_url("postgres://u:p%40%3A%2F%3F%23%25%26x@host/shop").unwrap();
-    assert_eq!(database.connection.get_password(), Some(&b"p@:/?#%&x"[..]));
+    assert_eq!(database.parameters.password(), Some(&b"p@:/?#%&x"[..]));
     // A question mark and a slash also work unescaped.
     let database = of_url("postgres://u:p?a/b=c@host/shop?sslmode=disable").unwrap();
-    assert_eq!(database.connection.get_password(), Some(&b"p?a/b=c"[..]));
+    assert_eq!(database.parameters.password(), Some(&b"p?a/b=c"[..]));
     assert!(!is_verified(&database));
 }
 
@@ -113,7 +113,7 @@ fn separate_settings_can_replace_the_url_and_their_password_needs_no_escaping() 
     ];
     let read = database(&parts).unwrap();
     assert_eq!(read.to_string(), "db.example.com:5432/shop as relay");
-    assert_eq!(read.connection.get_password(), Some(&b"p@:/%?"[..]));
+    assert_eq!(read.parameters.password(), Some(&b"p@:/%?"[..]));
 
     for (missing, _) in parts {
         let rest: Vec<_> = parts.into_iter().filter(|(name, _)| *name != missing).collect();
@@ -141,30 +141,14 @@ fn outbox_database_url_overrides_database_url_and_conflicts_with_separate_settin
 fn the_password_setting_completes_a_url_without_a_password() {
     let url = ("OUTBOX_DATABASE_URL", "postgres://u@db/shop");
     let read = database(&[url, ("OUTBOX_DATABASE_PASSWORD", "p@ss")]).unwrap();
-    assert_eq!(read.connection.get_password(), Some(&b"p@ss"[..]));
+    assert_eq!(read.parameters.password(), Some(&b"p@ss"[..]));
 }
 
 #[test]
 fn the_application_name_defaults_to_the_programs_name() {
-    let name_in =
-        |url: &str| of_url(url).unwrap().connection.get_application_name().map(str::to_owned);
+    let name_in = |url: &str| of_url(url).unwrap().parameters.options.application_name;
     assert_eq!(name_in("postgres://u@db/shop"), Some("outbox-purge".to_owned()));
     assert_eq!(name_in("postgres://u@db/shop?application_name=mine"), Some("mine".to_owned()));
-}
-
-/// A long-running relay has no other way to notice a half-open connection.
-#[test]
-fn tcp_keepalives_are_set_to_detect_a_dead_connection_within_a_minute() {
-    let connection = of_url("postgres://u@db/shop").unwrap().connection;
-    let interval = connection.get_keepalives_interval().unwrap();
-    let retries = connection.get_keepalives_retries().unwrap();
-    let while_idle = connection.get_keepalives_idle() + interval * retries;
-    assert!(connection.get_keepalives() && while_idle < Duration::from_mins(1), "{while_idle:?}");
-    assert_eq!(
-        connection.get_tcp_user_timeout(),
-        Some(&Duration::from_secs(10)),
-        "while it is used"
-    );
 }
 
 #[test]

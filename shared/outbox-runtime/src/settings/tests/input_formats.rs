@@ -55,8 +55,8 @@ fn a_password_loses_its_line_end_and_nothing_else() {
             ("OUTBOX_DATABASE_URL", "postgres://relay@db/shop"),
             ("OUTBOX_DATABASE_PASSWORD", given),
         ];
-        let connection = read(&vars).unwrap().database.connection;
-        String::from_utf8(connection.get_password().unwrap().to_vec()).unwrap()
+        let parameters = read(&vars).unwrap().database.parameters;
+        String::from_utf8(parameters.password().unwrap().to_vec()).unwrap()
     };
     for (given, expected) in [("pw\n", "pw"), ("pw\r\n", "pw"), ("pw ", "pw "), ("'pw'", "'pw'")] {
         assert_eq!(password(given), expected);

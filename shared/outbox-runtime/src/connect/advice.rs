@@ -16,7 +16,7 @@ const TOKEN_EXPECTED: &str = "RDS takes no password from a login that has the ro
 const WRONG_SECRET: &str = "check that the secret's login exists and has the secret's password. \
     Changing a secret does not change the password in the database";
 
-pub(super) fn advice(database: &Database, message: &str, blames_password: bool) -> String {
+pub(super) fn for_sign_in(database: &Database, message: &str, blames_password: bool) -> String {
     let says = |words: &str| message.contains(words);
     // RDS checks tokens through PAM. RDS Proxy checks them itself.
     let checked_a_token = says("PAM authentication") || says("IAM authentication");
@@ -45,7 +45,7 @@ pub(super) fn advice(database: &Database, message: &str, blames_password: bool) 
 /// Characters that a tool may have put around the password. We don't remove them, because they may
 /// be part of it.
 fn oddity(database: &Database) -> &'static str {
-    match database.connection.get_password() {
+    match database.parameters.password() {
         Some([b'"', .., b'"'] | [b'\'', .., b'\'']) => {
             ", which is wrapped in quotes (docker --env-file keeps them)"
         }
@@ -79,7 +79,7 @@ mod tests {
             (Auth::Password, "password authentication failed", "the user and the password"),
         ] {
             database.auth = auth;
-            let advice = advice(&database, message, message.starts_with("password"));
+            let advice = for_sign_in(&database, message, message.starts_with("password"));
             assert!(advice.contains(expected), "{message}: {advice}");
             if database.auth == Auth::Iam {
                 assert!(!advice.contains("password") && !advice.contains("pg_hba"), "{advice}");

@@ -1,0 +1,140 @@
+//! Finds out why the driver failed. `connector.rs` acts on the reason, and `explain.rs` words it.
+
+use std::error::Error as _;
+use std::io;
+
+use tokio_postgres::error::{DbError, SqlState};
+
+use crate::connect::carried::Unopened;
+
+/// Why a connection or a statement failed.
+#[derive(Clone, Copy)]
+pub(super) enum Reason<'a> {
+    /// One of our own errors.
+    Unopened(&'a Unopened),
+    Network(&'a io::Error),
+    /// The other side closed the connection.
+    Closed,
+    Tls(&'a rustls::Error),
+    /// The server doesn't offer TLS.
+    NoTls,
+    /// The server wants a password, and we have none.
+    NoPassword,
+    NoChannelBinding,
+    /// The server is read-only, and the URL asks for one that isn't.
+    NoWriter,
+    /// The server sent an error.
+    Answer(Answer, &'a DbError),
+    Other,
+}
+
+/// What a server's error means.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Answer {
+    WrongPassword,
+    /// It refuses the login for another reason, or doesn't say why.
+    LoginRefused,
+    /// A pooler refuses a startup option.
+    OptionRefused,
+    NoSuchDatabase,
+    NoConnectPrivilege,
+    /// The login's own `CONNECTION LIMIT` is reached.
+    LoginLimit,
+    /// The limit of the database or the server is reached.
+    SharedLimit,
+    /// It takes no connections yet, or no longer.
+    Starting,
+    /// It is stopping, or lacks a resource.
+    Busy,
+    ReadOnly,
+    /// Any other failure of the connection.
+    Connection,
+    Other,
+}
+
+pub(super) fn classify(error: &tokio_postgres::Error) -> Reason<'_> {
+    if let Some(answer) = error.as_db_error() {
+        return Reason::Answer(meaning(answer), answer);
+    }
+    if error.is_closed() {
+        return Reason::Closed;
+    }
+    if outbox_store::found_no_writer(error) {
+        return Reason::NoWriter;
+    }
+
+    let Some(cause) = error.source() else { return Reason::Other };
+    if let Some(failure) = cause.downcast_ref::<Unopened>() {
+        return Reason::Unopened(failure);
+    }
+    if let Some(cause) = cause.downcast_ref::<io::Error>() {
+        let of_tls = cause.get_ref().and_then(|inner| inner.downcast_ref());
+        return of_tls.map_or(Reason::Network(cause), Reason::Tls);
+    }
+
+    // The driver has no codes for these, and its texts may change with its version.
+    // `tests/it/database/connect.rs` and `connect/tls.rs` check that they still match.
+    match cause.to_string().as_str() {
+        "server does not support TLS" => Reason::NoTls,
+        "password missing" => Reason::NoPassword,
+        "server did not use channel binding" => Reason::NoChannelBinding,
+        _ => Reason::Other,
+    }
+}
+
+fn meaning(answer: &DbError) -> Answer {
+    let says = |words: &str| answer.message().contains(words);
+    match *answer.code() {
+        SqlState::INVALID_PASSWORD => Answer::WrongPassword,
+        // PgBouncer has this code for all refusals. For a login, it says "SASL authentication
+        // failed" (1.18) or "password authentication failed".
+        SqlState::PROTOCOL_VIOLATION if says("authentication failed") => Answer::WrongPassword,
+        // The first is PgBouncer's, and the second RDS Proxy's.
+        SqlState::PROTOCOL_VIOLATION | SqlState::FEATURE_NOT_SUPPORTED if says("option") => {
+            Answer::OptionRefused
+        }
+        SqlState::INVALID_CATALOG_NAME => Answer::NoSuchDatabase,
+        SqlState::INSUFFICIENT_PRIVILEGE if answer.severity() == "FATAL" => {
+            Answer::NoConnectPrivilege
+        }
+        // All limits have the same code, and the message depends on the server's language.
+        SqlState::TOO_MANY_CONNECTIONS if answer.routine() == Some("InitializeSessionUserId") => {
+            Answer::LoginLimit
+        }
+        SqlState::TOO_MANY_CONNECTIONS => Answer::SharedLimit,
+        SqlState::CANNOT_CONNECT_NOW => Answer::Starting,
+        SqlState::READ_ONLY_SQL_TRANSACTION => Answer::ReadOnly,
+        _ => match answer.code().code().as_bytes() {
+            [b'2', b'8', ..] => Answer::LoginRefused,
+            [b'5', b'7', b'P', ..] | [b'5', b'3', ..] => Answer::Busy,
+            [b'0', b'8', ..] => Answer::Connection,
+            _ => Answer::Other,
+        },
+    }
+}
+
+impl Reason<'_> {
+    pub(super) fn is(self, expected: Answer) -> bool {
+        matches!(self, Self::Answer(answer, _) if answer == expected)
+    }
+
+    /// Whether newer credentials may help.
+    pub(super) fn refuses_login(self) -> bool {
+        self.is(Answer::WrongPassword) || self.is(Answer::LoginRefused)
+    }
+
+    /// Whether a database that is resuming may fail a connection this way.
+    pub(super) fn may_be_resuming(self) -> bool {
+        use io::ErrorKind::{
+            BrokenPipe, ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof,
+        };
+        match self {
+            Self::Closed | Self::Answer(Answer::Starting, _) => true,
+            Self::Network(error) => matches!(
+                error.kind(),
+                BrokenPipe | ConnectionRefused | ConnectionReset | TimedOut | UnexpectedEof
+            ),
+            _ => false,
+        }
+    }
+}
