@@ -11,6 +11,7 @@ use outbox_runtime::{
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, Function, Queue, Secret, program};
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::process::Command;
 use url::Url;
@@ -199,6 +200,44 @@ async fn a_relay_sends_an_iam_token_as_its_password() {
     }
     let output = relay.process.output();
     assert!(!output.contains("X-Amz-") && !output.contains("session/token"), "{output}");
+}
+
+/// A container's credentials endpoint that answers once, and then no longer listens.
+async fn role_that_answers_once() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/role", listener.local_addr().unwrap());
+    let keys = json!({
+        "AccessKeyId": "of-the-role", "SecretAccessKey": "test", "Token": "test", "Expiration": "2999-01-01T00:00:00Z",
+    });
+    tokio::spawn(async move {
+        let mut request = BufReader::new(listener.accept().await.unwrap().0).lines();
+        while request.next_line().await.unwrap().is_some_and(|line| !line.is_empty()) {}
+        let response = format!("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{keys}");
+        request.get_mut().write_all(response.as_bytes()).await.unwrap();
+    });
+    url
+}
+
+#[tokio::test]
+async fn the_tokens_of_all_sources_are_signed_with_aws_credentials_that_are_fetched_once() {
+    let servers = [PasswordServer::start().await, PasswordServer::start().await];
+    let sources = servers.each_ref().map(|server| {
+        let (_, port) = server.address.split_once(':').unwrap();
+        json!({ "name": port, "port": port })
+    });
+    let mut command = relay("postgres://127.0.0.1:9/shop", "iam", "", &Endpoint::start());
+    command.env("OUTBOX_DATABASE_USER", "relay").env("OUTBOX_DATABASE_SSLMODE", "disable");
+    command.env("OUTBOX_SOURCES", json!(sources).to_string());
+    command.env_remove("AWS_ACCESS_KEY_ID").env_remove("AWS_SECRET_ACCESS_KEY");
+    command.env("AWS_CONTAINER_CREDENTIALS_FULL_URI", role_that_answers_once().await);
+    let relay = Function::start(command).await;
+    // The servers refuse every token.
+    _ = relay.invoke(&json!({}), MINUTE).await;
+    for server in servers {
+        let tokens = server.passwords();
+        let is_signed = tokens.first().is_some_and(|token| token.contains("of-the-role"));
+        assert!(is_signed, "{}", relay.process.output());
+    }
 }
 
 /// A password that must not appear in any output.

@@ -5,7 +5,7 @@
 //! connection keeps working when the login changes.
 //!
 //! A secret is cached, and fetched again only after the server has refused it. An IAM token is
-//! signed locally, with AWS credentials that are fetched for it.
+//! signed locally, with AWS credentials that the whole process shares.
 
 mod iam;
 mod secret;

@@ -1,17 +1,20 @@
 //! Tokens of IAM: a presigned request that RDS takes in the place of a password.
 //!
 //! A token is signed locally and lasts fifteen minutes, so each connection gets its own. Fetching
-//! the AWS credentials that sign it can take a request.
+//! the AWS credentials that sign it can take a request to STS, so those are kept.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime};
 
 use aws_config::{Region, SdkConfig};
+use aws_credential_types::Credentials as Keys;
 use aws_credential_types::provider::ProvideCredentials;
+use aws_credential_types::provider::error::CredentialsError as KeysError;
 use aws_sigv4::http_request::{
     SignableBody, SignableRequest, SignatureLocation, SigningError, SigningSettings, sign,
 };
 use aws_sigv4::sign::v4;
+use aws_smithy_runtime::expiring_cache::ExpiringCache;
 use tokio::sync::OnceCell;
 use url::form_urlencoded::Serializer;
 
@@ -25,6 +28,42 @@ const TOKEN_LIFETIME: Duration = Duration::from_mins(15);
 
 /// The service that tokens are signed for. It differs from that of the RDS API.
 const SERVICE: &str = "rds-db";
+
+/// AWS credentials are replaced this long before they expire. A token is valid only while they are,
+/// and connecting may take 50 seconds.
+const MARGIN: Duration = Duration::from_mins(1);
+
+/// How long AWS credentials are kept if they have no expiry.
+const KEPT_WITHOUT_EXPIRY: Duration = Duration::from_mins(15);
+
+/// A process has one AWS identity, so all its pools and sources share these.
+static KEYS: LazyLock<KeptKeys> = LazyLock::new(KeptKeys::new);
+
+/// The AWS credentials that were fetched last.
+struct KeptKeys(ExpiringCache<Keys, KeysError>);
+
+impl KeptKeys {
+    fn new() -> Self {
+        Self(ExpiringCache::new(MARGIN))
+    }
+
+    /// Callers at the same time share one fetch.
+    async fn get(
+        &self,
+        from: &impl ProvideCredentials,
+        now: SystemTime,
+    ) -> Result<Keys, KeysError> {
+        if let Some(keys) = self.0.yield_or_clear_if_expired(now).await {
+            return Ok(keys);
+        }
+        let fetch = async {
+            let keys = from.provide_credentials().await?;
+            let expiry = keys.expiry().unwrap_or(now + KEPT_WITHOUT_EXPIRY + MARGIN);
+            Ok((keys, expiry))
+        };
+        self.0.get_or_load(|| fetch).await
+    }
+}
 
 /// Signs a token for each connection.
 pub(super) struct Iam {
@@ -56,8 +95,7 @@ impl Iam {
             )
         })?;
         let provider = aws.credentials_provider().expect("the default chain is there");
-        // Fetch them each time, because a role's credentials change while a container lives.
-        let Ok(identity) = provider.provide_credentials().await else {
+        let Ok(identity) = KEYS.get(&provider, SystemTime::now()).await else {
             let problem = format!("cannot sign an IAM token: {}", advice().await);
             return Err(CredentialsError::transient(problem));
         };
@@ -126,9 +164,12 @@ fn query<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::future::ready;
+    use std::sync::atomic::{AtomicU32, Ordering};
     use std::time::UNIX_EPOCH;
 
     use aws_credential_types::Credentials;
+    use aws_credential_types::credential_fn::provide_credentials_fn;
     use aws_credential_types::provider::SharedCredentialsProvider;
 
     use super::*;
@@ -192,6 +233,22 @@ mod tests {
             let iam = Iam::new(&parameters, Arc::clone(&aws));
             let token = iam.token().await.expect("it can be signed");
             assert!(token.contains(&format!("%2F{region}%2Frds-db%2F")), "{token}");
+        }
+    }
+
+    #[tokio::test]
+    async fn aws_credentials_are_kept_until_a_minute_before_they_expire_or_else_for_15_minutes() {
+        let second = |n: u64| UNIX_EPOCH + Duration::from_secs(1_796_066_582 + n);
+        for (expiry, replaced_at) in [(Some(second(3_600)), 3_540), (None, 900)] {
+            let (kept, n_fetches) = (KeptKeys::new(), AtomicU32::new(0));
+            let provider = provide_credentials_fn(|| {
+                n_fetches.fetch_add(1, Ordering::SeqCst);
+                ready(Ok(Credentials::new("akid", "skid", None, expiry, "test")))
+            });
+            for (now, expected) in [(0, 1), (replaced_at - 1, 1), (replaced_at, 2)] {
+                kept.get(&provider, second(now)).await.expect("the provider has some");
+                assert_eq!(n_fetches.load(Ordering::SeqCst), expected, "{expiry:?} at {now}");
+            }
         }
     }
 
