@@ -5,21 +5,15 @@ use std::path::{Path, PathBuf};
 
 use tokio::process::Command;
 
-/// An `LD_PRELOAD` library that shifts a program's wall clock. It is built with `cc`, so nothing
-/// needs installing, and is removed when dropped.
+use crate::preload;
+
+/// An `LD_PRELOAD` library that shifts a program's wall clock. It is removed when dropped.
 pub struct ClockShift(PathBuf);
 
 impl ClockShift {
     /// Builds it.
     pub async fn build() -> Self {
-        let name = format!("outbox-clock-{}.so", uuid::Uuid::new_v4().simple());
-        let library = std::env::temp_dir().join(name);
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/clock/shift.c");
-        let mut compiler = Command::new("cc");
-        compiler.args(["-shared", "-fPIC", "-o"]).arg(&library).args([source, "-ldl"]);
-        let output = compiler.output().await.expect("Rust links with cc, so it is there");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        Self(library)
+        Self(preload::build("clock/shift.c").await)
     }
 
     /// The library's path.

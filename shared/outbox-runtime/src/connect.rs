@@ -6,7 +6,7 @@
 //! classify.rs  why the driver failed
 //! error.rs     the kinds of failure to connect
 //! explain.rs   the driver's error as one of those, with what to check
-//! advice.rs    its advice for a refused sign-in
+//! advice.rs    its advice for a refused sign-in, a certificate or a tunnel
 //! describe.rs  any error of the store as a code and a sentence, for logs and responses
 //! failure.rs   any error as the `Failure` that a command reports
 //! ```

@@ -43,7 +43,7 @@ pub use via::{database_setting, via};
 pub use wake::{probe_queue, run_interval, wake_queue};
 
 pub(crate) use auth::Auth;
-pub(crate) use parameters::{Parameters, Password};
+pub(crate) use parameters::{Parameters, Password, Server};
 use reader::Reader;
 pub(crate) use security::Security;
 pub(crate) use sources::CONNECTIONS;

@@ -23,6 +23,8 @@ pub(super) enum Reason<'a> {
     NoChannelBinding,
     /// The server is read-only, and the URL asks for one that isn't.
     NoWriter,
+    /// The server is writable, and the URL asks for one that isn't.
+    NoReader,
     /// The server sent an error.
     Answer(Answer, &'a DbError),
     Other,
@@ -52,6 +54,18 @@ pub(super) enum Answer {
     Other,
 }
 
+/// How much a failure says about the database. Of several failures, the weightiest is reported.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Weight {
+    /// This machine can't use the address at all, as with IPv6 in an IPv4 network.
+    NoRoute,
+    NoAnswer,
+    /// A server answered, but another address or a later attempt may do better.
+    PassingAnswer,
+    /// Waiting won't change this answer.
+    FinalAnswer,
+}
+
 pub(super) fn classify(error: &tokio_postgres::Error) -> Reason<'_> {
     if let Some(answer) = error.as_db_error() {
         return Reason::Answer(meaning(answer), answer);
@@ -67,9 +81,9 @@ pub(super) fn classify(error: &tokio_postgres::Error) -> Reason<'_> {
     if let Some(failure) = cause.downcast_ref::<Unopened>() {
         return Reason::Unopened(failure);
     }
-    if let Some(cause) = cause.downcast_ref::<io::Error>() {
-        let of_tls = cause.get_ref().and_then(|inner| inner.downcast_ref());
-        return of_tls.map_or(Reason::Network(cause), Reason::Tls);
+    let of_io = cause.downcast_ref::<io::Error>();
+    if let Some(error) = of_io.and_then(|error| error.get_ref()?.downcast_ref()) {
+        return Reason::Tls(error);
     }
 
     // The driver has no codes for these, and its texts may change with its version.
@@ -78,7 +92,8 @@ pub(super) fn classify(error: &tokio_postgres::Error) -> Reason<'_> {
         "server does not support TLS" => Reason::NoTls,
         "password missing" => Reason::NoPassword,
         "server did not use channel binding" => Reason::NoChannelBinding,
-        _ => Reason::Other,
+        "database is not read only" => Reason::NoReader,
+        _ => of_io.map_or(Reason::Other, Reason::Network),
     }
 }
 
@@ -123,13 +138,31 @@ impl Reason<'_> {
         self.is(Answer::WrongPassword) || self.is(Answer::LoginRefused)
     }
 
+    pub(super) fn weight(self) -> Weight {
+        match self {
+            Self::Unopened(_) | Self::Network(_) if !self.may_be_resuming() => Weight::NoRoute,
+            Self::Unopened(_) | Self::Network(_) | Self::Closed => Weight::NoAnswer,
+            Self::NoWriter
+            | Self::NoReader
+            | Self::Answer(Answer::Starting | Answer::Busy | Answer::Connection, _)
+            | Self::Other => Weight::PassingAnswer,
+            Self::Tls(_)
+            | Self::NoTls
+            | Self::NoPassword
+            | Self::NoChannelBinding
+            | Self::Answer(..) => Weight::FinalAnswer,
+        }
+    }
+
     /// Whether a database that is resuming may fail a connection this way.
     pub(super) fn may_be_resuming(self) -> bool {
         use io::ErrorKind::{
             BrokenPipe, ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof,
         };
         match self {
-            Self::Closed | Self::Answer(Answer::Starting, _) => true,
+            Self::Closed
+            | Self::Unopened(Unopened::NoAnswer)
+            | Self::Answer(Answer::Starting, _) => true,
             Self::Network(error) => matches!(
                 error.kind(),
                 BrokenPipe | ConnectionRefused | ConnectionReset | TimedOut | UnexpectedEof

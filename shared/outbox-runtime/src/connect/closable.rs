@@ -25,7 +25,8 @@ use crate::settings::{Database, Security};
 /// nothing.
 #[derive(Default)]
 pub struct Connectors {
-    tls: Vec<(Security, MakeRustlsConnect)>,
+    /// By security, and by whether TLS is direct.
+    tls: Vec<((Security, bool), MakeRustlsConnect)>,
     credentials: credentials::SharedCredentials,
 }
 
@@ -52,7 +53,7 @@ struct Tracked {
 impl Connectors {
     /// A pool that has no connection yet.
     pub fn pool(&mut self, database: &Database) -> Result<ClosablePool, Error> {
-        let tls = self.tls(&database.security)?;
+        let tls = self.tls(database)?;
         let connector = Connector::with_tls(database, self.credentials.of(database), tls);
         let tasks = Tasks::default();
         let cancel = connector.cancel();
@@ -66,12 +67,13 @@ impl Connectors {
         Ok(ClosablePool { pool, first, cancel, made_at: SystemTime::now(), tasks })
     }
 
-    fn tls(&mut self, security: &Security) -> Result<MakeRustlsConnect, Error> {
-        if let Some((_, tls)) = self.tls.iter().find(|(known, _)| known == security) {
+    fn tls(&mut self, database: &Database) -> Result<MakeRustlsConnect, Error> {
+        let kind = (database.security.clone(), database.parameters.has_direct_tls());
+        if let Some((_, tls)) = self.tls.iter().find(|(known, _)| *known == kind) {
             return Ok(tls.clone());
         }
-        let tls = tls::connector(security)?;
-        self.tls.push((security.clone(), tls.clone()));
+        let tls = tls::connector(database)?;
+        self.tls.push((kind, tls.clone()));
         Ok(tls)
     }
 }

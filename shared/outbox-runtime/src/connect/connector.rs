@@ -17,7 +17,7 @@ use tokio_postgres::{AsyncMessage, CancelToken, Client};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::connect::carried::{Unopened, carried};
-use crate::connect::classify::{Answer, classify};
+use crate::connect::classify::{Answer, Reason, Weight, classify};
 use crate::connect::credentials::{Asked, Credentials, Login};
 use crate::connect::error::Error;
 use crate::connect::{attempt, tls};
@@ -78,7 +78,7 @@ impl Connector {
         database: &Database,
         credentials: Arc<dyn Credentials>,
     ) -> Result<Self, Error> {
-        Ok(Self::with_tls(database, credentials, tls::connector(&database.security)?))
+        Ok(Self::with_tls(database, credentials, tls::connector(database)?))
     }
 
     pub(super) fn with_tls(
@@ -125,32 +125,42 @@ impl Connector {
     /// - once with newer credentials, if the server refuses the login;
     /// - until the time is up, while a database that pauses may be resuming.
     ///
-    /// In the first two cases, the time starts anew.
+    /// In the first two cases, the time starts anew. One address's failure is enough for each case.
     async fn open_with_retries(&self, mut idle_timeout: Option<Duration>) -> OpenResult {
         let mut login = self.in_time(self.credentials.login()).await?;
         let mut is_renewed = false;
         let mut started = Instant::now();
+        // The failure that began a wait. If the time runs out, it may say more than the last one.
+        let mut earlier = None;
         loop {
             let parameters = self.parameters(&login, idle_timeout).await?;
             let deadline = started + self.database.connect_timeout;
-            let error = match self.attempt(&parameters, deadline).await {
-                Ok(opened) => return Ok(opened),
-                Err(error) => error,
-            };
+            let errors =
+                match attempt::connect(&self.database, &parameters, &self.tls, deadline).await {
+                    Ok((client, connection)) => return Ok((client, self.spawn(connection))),
+                    Err(errors) => errors,
+                };
 
-            let reason = classify(&error);
-            if idle_timeout.is_some() && reason.is(Answer::OptionRefused) {
+            let reasons = || errors.iter().map(classify);
+            let refuses_option = reasons().any(|reason| reason.is(Answer::OptionRefused));
+            let refuses_login = reasons().any(Reason::refuses_login);
+            let may_be_resuming = reasons().any(Reason::may_be_resuming)
+                && reasons().all(|reason| reason.weight() < Weight::FinalAnswer);
+            let error = weightiest(earlier.take().into_iter().chain(errors));
+
+            if idle_timeout.is_some() && refuses_option {
                 tracing::info!("the pooler refused the idle timeout; its own settings apply");
                 self.is_pooled.store(true, Ordering::Relaxed);
                 (idle_timeout, started) = (None, Instant::now());
             } else if !is_renewed
-                && reason.refuses_login()
+                && refuses_login
                 && let Some(newer) = self.in_time(self.credentials.renewed(&login)).await?
             {
                 tracing::info!("the database refused the credentials; retrying with newer ones");
                 (login, is_renewed, started) = (newer, true, Instant::now());
-            } else if reason.may_be_resuming() && self.may_wait(deadline) {
+            } else if may_be_resuming && self.may_wait(deadline) {
                 tracing::debug!("waiting for the database to resume");
+                earlier = Some(error);
                 tokio::time::sleep(RETRY_PAUSE).await;
             } else {
                 return Err(error);
@@ -188,17 +198,10 @@ impl Connector {
         Ok(parameters)
     }
 
-    async fn attempt(&self, parameters: &Parameters, deadline: Instant) -> OpenResult {
-        // If an address doesn't answer the TCP handshake, half of the time is left for the next.
-        let handshake = self.database.connect_timeout / 2;
-        let config = attempt::config(parameters, &self.database.security, handshake);
-        let opening = tokio::time::timeout_at(deadline, config.connect(self.tls.clone()));
-        let Ok(opened) = opening.await else { return Err(carried(Unopened::NoAnswer).await) };
-        let (client, mut connection) = opened?;
-
-        // This task moves the connection's bytes.
+    /// Starts the task that moves the connection's bytes.
+    fn spawn(&self, mut connection: attempt::Connection) -> JoinHandle<()> {
         let notifications = self.notifications.clone();
-        let task = tokio::spawn(async move {
+        tokio::spawn(async move {
             while let Some(message) = poll_fn(|context| connection.poll_message(context)).await {
                 match (message, &notifications) {
                     (Ok(AsyncMessage::Notification(it)), Some(to)) => {
@@ -209,9 +212,13 @@ impl Connector {
                     (Err(error), _) => return tracing::debug!(%error, "database connection lost"),
                 }
             }
-        });
-        Ok((client, task))
+        })
     }
+}
+
+/// Of equal ones, the last.
+fn weightiest(errors: impl Iterator<Item = tokio_postgres::Error>) -> tokio_postgres::Error {
+    errors.max_by_key(|error| classify(error).weight()).expect("a failed attempt has an error")
 }
 
 pub(super) async fn send_cancel(token: CancelToken, tls: MakeRustlsConnect) {

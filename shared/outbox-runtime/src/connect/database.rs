@@ -152,7 +152,7 @@ pub async fn connect(database: &Database) -> Result<Client, Error> {
 /// Asks the server to cancel the statement that a connection is running. The server doesn't say
 /// whether it did.
 pub async fn cancel_statement(database: &Database, token: &CancelToken) {
-    if let Ok(tls) = tls::connector(&database.security) {
+    if let Ok(tls) = tls::connector(database) {
         send_cancel(token.clone(), tls).await;
     }
 }

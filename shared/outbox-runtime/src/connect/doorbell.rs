@@ -15,7 +15,7 @@ use crate::settings::Database;
 /// Like [`relay_store`](crate::relay_store), with a doorbell. That connects only while the relay
 /// lingers.
 pub fn store_with_doorbell(database: &Database, schema: Schema) -> Result<Store, Error> {
-    let (credentials, tls) = (credentials::of(database), tls::connector(&database.security)?);
+    let (credentials, tls) = (credentials::of(database), tls::connector(database)?);
     let of_pool = Connector::with_tls(database, Arc::clone(&credentials), tls.clone());
     let store = relay_store_on(database, schema, of_pool);
     let database = database.clone();

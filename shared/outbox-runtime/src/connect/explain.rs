@@ -1,17 +1,15 @@
 //! Turns a driver's error into one sentence: what happened, and what to check.
 
 use std::error::Error as StdError;
-use std::io;
 
 use deadpool_postgres::PoolError;
-use rustls::{AlertDescription, CertificateError};
 use tokio_postgres::error::{DbError, SqlState};
 
 use crate::connect::advice;
 use crate::connect::carried::Unopened;
 use crate::connect::classify::{Answer, Reason, classify};
 use crate::connect::error::Error;
-use crate::settings::{Database, Security};
+use crate::settings::Database;
 
 const USE_THE_PRIMARY: &str =
     "connect to the primary instead of a replica, or wait for the failover to end";
@@ -65,10 +63,10 @@ pub(super) fn of_unopened(database: &Database, failure: &Unopened) -> Error {
             );
             credentials(database, problem, true)
         }
-        Unopened::NoAnswer => unreachable(
-            database,
-            format!("no answer within {seconds} s; check host, port, security groups and routes"),
-        ),
+        Unopened::NoAnswer => {
+            let advice = advice::for_silence(database);
+            unreachable(database, format!("no answer within {seconds} s; {advice}"))
+        }
     }
 }
 
@@ -86,9 +84,15 @@ fn of_pool(database: &Database, error: &PoolError) -> Option<Error> {
 fn of_driver(database: &Database, error: &tokio_postgres::Error) -> Option<Error> {
     Some(match classify(error) {
         Reason::Unopened(failure) => of_unopened(database, failure),
-        Reason::Network(error) => of_network(database, error),
-        Reason::Closed => unreachable(database, "the connection was lost".to_owned()),
-        Reason::Tls(error) => of_tls(database, error),
+        Reason::Network(error) => {
+            unreachable(database, format!("{error}; {}", advice::for_network(database, error)))
+        }
+        Reason::Closed => {
+            unreachable(database, format!("the connection was lost{}", advice::for_loss(database)))
+        }
+        Reason::Tls(error) => {
+            tls(database, format!("{} ({error})", advice::for_tls(database, error)))
+        }
         Reason::NoTls => tls(
             database,
             "the server does not offer TLS; enable it there, or set \
@@ -97,13 +101,16 @@ fn of_driver(database: &Database, error: &tokio_postgres::Error) -> Option<Error
         ),
         Reason::NoPassword => sign_in(
             database,
-            "the server requires a password; set OUTBOX_DATABASE_PASSWORD".to_owned(),
-        ),
-        Reason::NoChannelBinding => sign_in(
-            database,
-            "the server's certificate or login method does not support channel binding; remove \
-             channel_binding=require from the URL"
+            "the server requires a password; set OUTBOX_DATABASE_PASSWORD (PGPASSWORD and .pgpass \
+             are not read)"
                 .to_owned(),
+        ),
+        Reason::NoChannelBinding => {
+            sign_in(database, advice::for_channel_binding(database).to_owned())
+        }
+        Reason::NoReader => unreachable(
+            database,
+            "it is not read-only; remove target_session_attrs=read-only from the URL".to_owned(),
         ),
         Reason::NoWriter => busy(database, format!("it is read-only; {USE_THE_PRIMARY}")),
         Reason::Answer(meaning, answer) => return of_answer(database, meaning, answer),
@@ -136,66 +143,6 @@ fn of_answer(database: &Database, meaning: Answer, answer: &DbError) -> Option<E
         Answer::OptionRefused | Answer::Connection => unreachable(database, said),
         Answer::Other => return None,
     })
-}
-
-fn of_network(database: &Database, error: &io::Error) -> Error {
-    let advice = match error.kind() {
-        io::ErrorKind::ConnectionRefused => "nothing listens there; check host and port",
-        io::ErrorKind::TimedOut => "no answer; check host, port, security groups and routes",
-        io::ErrorKind::NotFound => "no such socket; check host and port",
-        io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof => {
-            "the other side closed the connection; check that it is Postgres"
-        }
-        _ => "check host and port",
-    };
-    unreachable(database, format!("{error}; {advice}"))
-}
-
-fn of_tls(database: &Database, error: &rustls::Error) -> Error {
-    use CertificateError::{
-        BadSignature, Expired, ExpiredContext, NotValidForName, NotValidForNameContext,
-        UnknownIssuer,
-    };
-
-    let advice = match error {
-        // A bad signature means an authority with the same name but another key, so it is unknown
-        // too.
-        rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
-            return tls(database, format!("{} ({error})", unknown_issuer(&database.security)));
-        }
-        rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => {
-            "the server's certificate is for another host name; connect with a name that the \
-             certificate lists"
-        }
-        rustls::Error::InvalidCertificate(Expired | ExpiredContext { .. }) => {
-            "the server's certificate has expired; renew it on the server"
-        }
-        rustls::Error::PeerIncompatible(_)
-        | rustls::Error::AlertReceived(AlertDescription::ProtocolVersion) => {
-            "the server offers no secure TLS version; allow TLS 1.2 or 1.3 there \
-             (ssl_max_protocol_version)"
-        }
-        _ => "check the server's certificate",
-    };
-    tls(database, format!("{advice} ({error})"))
-}
-
-fn unknown_issuer(security: &Security) -> String {
-    match security {
-        Security::Verified { ca_file: Some(path) } => format!(
-            "the server's certificate is not signed by any CA in {}; set OUTBOX_DATABASE_CA_FILE \
-             to the PEM file of the server's CA",
-            path.display()
-        ),
-        Security::Public => "the server's certificate is not signed by a built-in or public CA; \
-                             set OUTBOX_DATABASE_CA_FILE to the PEM file of the server's CA"
-            .to_owned(),
-        _ => "the server's certificate is not signed by a built-in CA (RDS, Aurora and RDS \
-              Proxy); set OUTBOX_DATABASE_CA_FILE to the PEM file of the server's CA, or to the \
-              RDS bundle if the AWS region is new. For a public CA, set \
-              OUTBOX_DATABASE_TRUST=public"
-            .to_owned(),
-    }
 }
 
 fn with_sources(error: &(dyn StdError + 'static)) -> String {

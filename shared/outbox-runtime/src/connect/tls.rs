@@ -10,7 +10,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::connect::error::Error;
 use crate::file;
-use crate::settings::Security;
+use crate::settings::{Database, Security};
 
 mod roots;
 
@@ -18,16 +18,24 @@ mod roots;
 const DER_START: &[u8] = &[0x30, 0x82];
 
 /// The driver's TLS connector for these settings.
-pub(crate) fn connector(security: &Security) -> Result<MakeRustlsConnect, Error> {
+pub(crate) fn connector(database: &Database) -> Result<MakeRustlsConnect, Error> {
+    build(&database.security, database.parameters.has_direct_tls())
+}
+
+fn build(security: &Security, is_direct: bool) -> Result<MakeRustlsConnect, Error> {
     let roots = trusted(security)?;
     // The provider is named here, so that no program has to install one for the whole process
     // first.
-    let config =
+    let mut config =
         ClientConfig::builder_with_provider(Arc::new(crypto::aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
             .expect("aws-lc-rs has the cipher suites of TLS 1.2 and 1.3")
             .with_root_certificates(roots)
             .with_no_client_auth();
+    if is_direct {
+        // Postgres drops a direct TLS connection that doesn't name its protocol by ALPN.
+        config.alpn_protocols = vec![b"postgresql".to_vec()];
+    }
     Ok(MakeRustlsConnect::new(config))
 }
 
@@ -84,8 +92,8 @@ mod tests {
 
     #[test]
     fn a_connector_can_be_built_without_a_ca_file() {
-        assert!(connector(&Security::Verified { ca_file: None }).is_ok());
-        assert!(connector(&Security::Plain).is_ok());
+        assert!(build(&Security::Verified { ca_file: None }, false).is_ok());
+        assert!(build(&Security::Plain, false).is_ok());
     }
 
     #[test]
@@ -119,7 +127,7 @@ mod tests {
             if let Some(text) = text {
                 std::fs::write(&path, text).expect("the temporary directory is writable");
             }
-            let error = connector(&Security::Verified { ca_file: Some(path.clone()) });
+            let error = build(&Security::Verified { ca_file: Some(path.clone()) }, false);
             let error = error.err().expect(name).to_string();
             assert!(error.contains(path.to_str().expect("ASCII")), "{error}");
             assert!(error.contains("OUTBOX_DATABASE_CA_FILE"), "{error}");

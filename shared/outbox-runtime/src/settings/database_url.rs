@@ -158,6 +158,7 @@ fn read_with_driver(url: &str) -> Result<Parameters, String> {
             channel_binding: read.get_channel_binding(),
             ssl_negotiation: read.get_ssl_negotiation(),
             session: read.get_target_session_attrs(),
+            chooses_primary: false,
             has_keepalives: read.get_keepalives(),
             is_shuffled: read.get_load_balance_hosts() == LoadBalanceHosts::Random,
         },

@@ -31,6 +31,8 @@ pub(crate) struct Server<'a> {
     /// The certificate must list it, and an IAM token is signed for it.
     pub(crate) host: &'a str,
     pub(crate) port: u16,
+    /// Where to connect instead of the host's own addresses.
+    pub(crate) hostaddr: Option<IpAddr>,
 }
 
 /// Its `Debug` form shows nothing of it.
@@ -46,6 +48,8 @@ pub(crate) struct Options {
     pub(crate) channel_binding: ChannelBinding,
     pub(crate) ssl_negotiation: SslNegotiation,
     pub(crate) session: TargetSessionAttrs,
+    /// JDBC's `targetServerType=primary`. It only chooses among several hosts.
+    pub(crate) chooses_primary: bool,
     pub(crate) has_keepalives: bool,
     /// Whether hosts and addresses are tried in random order.
     pub(crate) is_shuffled: bool,
@@ -57,6 +61,7 @@ impl Parameters {
         self.hosts.iter().enumerate().map(|(i, host)| Server {
             host,
             port: self.ports.get(i).or(self.ports.first()).copied().unwrap_or(DEFAULT_PORT),
+            hostaddr: self.hostaddrs.get(i).copied(),
         })
     }
 
@@ -75,6 +80,21 @@ impl Parameters {
         !self.hosts.is_empty()
             && self.servers().all(|server| server.is_socket() || server.has_loopback_name())
             && self.hostaddrs.iter().all(IpAddr::is_loopback)
+    }
+
+    /// Which servers are accepted.
+    pub(crate) fn session(&self) -> TargetSessionAttrs {
+        match self.options.session {
+            TargetSessionAttrs::Any if self.options.chooses_primary && self.hosts.len() > 1 => {
+                TargetSessionAttrs::ReadWrite
+            }
+            session => session,
+        }
+    }
+
+    /// Whether TLS starts without asking the server first.
+    pub(crate) fn has_direct_tls(&self) -> bool {
+        self.options.ssl_negotiation == SslNegotiation::Direct
     }
 
     pub(crate) fn password(&self) -> Option<&[u8]> {
@@ -101,7 +121,7 @@ impl Server<'_> {
 /// `host:port`
 impl fmt::Display for Server<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { host, port } = self;
+        let Self { host, port, .. } = self;
         if host.contains(':') && !self.is_socket() {
             write!(f, "[{host}]:{port}")
         } else {
@@ -130,6 +150,7 @@ impl Default for Options {
             channel_binding: ChannelBinding::Prefer,
             ssl_negotiation: SslNegotiation::Postgres,
             session: TargetSessionAttrs::Any,
+            chooses_primary: false,
             has_keepalives: true,
             is_shuffled: false,
         }

@@ -4,15 +4,17 @@
 use outbox_runtime::{connect, pool};
 use outbox_tests::eventually;
 use rcgen::{
-    PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ECDSA_P521_SHA512, PKCS_RSA_SHA256,
-    PKCS_RSA_SHA384,
+    BasicConstraints, CertificateParams, IsCa, KeyPair, PKCS_ECDSA_P256_SHA256,
+    PKCS_ECDSA_P384_SHA384, PKCS_ECDSA_P521_SHA512, PKCS_RSA_SHA256, PKCS_RSA_SHA384,
 };
+use rustls::server::Acceptor;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
+use tokio_rustls::LazyConfigAcceptor;
 
 use super::impostor::Impostor;
-use super::server::{Authority, Server};
+use super::server::{Authority, Certificate, Server};
 use super::{CA_FILE, MODE, PASSWORD, database, failure};
 
 /// Returns the session's TLS version.
@@ -109,7 +111,7 @@ async fn no_cleartext_password_is_sent_if_channel_binding_is_required() {
             received.send(rest).unwrap();
         }
     });
-    let error = failure(&requiring_binding(&url), &[]).await;
+    let error = failure(&requiring_binding(&url), &[(MODE, "disable")]).await;
     assert_eq!(error.code(), "database_sign_in");
     for _ in 0..2 {
         assert_eq!(
@@ -169,6 +171,44 @@ async fn a_certificate_for_another_host_is_refused() {
             assert!(text.contains(part), "no {part} in {text}");
         }
     }
+}
+
+/// psql accepts both, if the certificate is also its CA file.
+#[tokio::test]
+async fn the_error_for_a_home_made_certificate_says_what_it_needs() {
+    let localhost = || vec!["localhost".to_owned()];
+    for (names, is_ca) in
+        [(localhost(), IsCa::Ca(BasicConstraints::Unconstrained)), (Vec::new(), IsCa::NoCa)]
+    {
+        let (mut params, key) =
+            (CertificateParams::new(names).unwrap(), KeyPair::generate().unwrap());
+        params.is_ca = is_ca;
+        let mut authority = Authority::new();
+        authority.pem = params.self_signed(&key).unwrap().pem();
+        let certificate =
+            Certificate { certificate: authority.pem.clone(), key: key.serialize_pem() };
+        let server = Server::start(&authority, &certificate).await;
+        let error = failure(&server.url("localhost"), &[(CA_FILE, &server.ca_file())]).await;
+        assert!(error.to_string().contains("subjectAltName, and not be a CA's"), "{error}");
+    }
+}
+
+/// Only Postgres 17 and later take direct TLS, so a stand-in reads the client's first message.
+#[tokio::test]
+async fn direct_tls_names_the_protocol_by_alpn() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let url = format!("postgres://u@{address}/shop?sslmode=require&sslnegotiation=direct");
+    let offered = async {
+        let (stream, _) = listener.accept().await.unwrap();
+        let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await.unwrap();
+        start.client_hello().alpn().map(|names| names.map(<[u8]>::to_vec).collect::<Vec<_>>())
+    };
+    let database = database(&url, &[]);
+    let (offered, dropped) = tokio::join!(offered, connect(&database));
+    assert_eq!(offered, Some(vec![b"postgresql".to_vec()]));
+    let error = dropped.unwrap_err().to_string();
+    assert!(error.contains("remove sslnegotiation=direct"), "{error}");
 }
 
 #[tokio::test]
