@@ -13,6 +13,8 @@
 //! ```text
 //! settings/table.rs               each setting's text, default and range
 //! settings/source.rs              a source's database and login
+//! settings/database_url.rs        how a URL is read
+//! connect/attempt.rs              the order of hosts and addresses, and the time for each
 //! connect/connector.rs            when a failed connection is tried again
 //! connect/classify.rs             what a failure means
 //! connect/lifetime.rs             when a connection is replaced

@@ -11,8 +11,11 @@ use url::Url;
 
 use outbox_tests::proxy::Proxy;
 
+mod addresses;
 mod impostor;
+mod like_psql;
 mod logged;
+mod passwords;
 pub(crate) mod server;
 mod standby;
 mod tls;
@@ -130,6 +133,7 @@ async fn an_address_that_never_answers_fails_within_the_connect_timeout() {
         assert_eq!(error.code(), "database_unreachable");
         let text = error.to_string();
         assert!(text.contains(&hosts) && text.contains("no answer within 5 s"), "{text}");
+        assert!(text.contains("OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS"), "{text}");
     }
 }
 

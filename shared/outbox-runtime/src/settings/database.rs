@@ -215,7 +215,7 @@ fn read_connection(reader: &mut Reader, auth: &Auth) -> GivenConnection {
         from_url(reader, &table::PLAIN_DATABASE_URL, auth)
     } else {
         let problem = "is not set (set it, or DATABASE_URL, or OUTBOX_DATABASE_HOST, _NAME, _USER \
-                       and _PASSWORD)";
+                       and _PASSWORD; PGHOST and the other PG variables are not read)";
         reader.require(&table::DATABASE_URL, problem);
         GivenConnection::default()
     }
@@ -232,7 +232,7 @@ fn from_url(reader: &mut Reader, setting: &Setting, auth: &Auth) -> GivenConnect
     };
     auth.check_url(reader, setting, &url.parameters);
     match reader.text(&table::DATABASE_PASSWORD) {
-        Some(_) if url.parameters.password.is_some() => {
+        Some(_) if url.parameters.password().is_some_and(|password| !password.is_empty()) => {
             let problem =
                 format!("conflicts with the password in {} (set only one of them)", setting.name);
             reader.refuse(&table::DATABASE_PASSWORD, &problem);
@@ -271,7 +271,13 @@ fn from_parts(reader: &mut Reader, auth: &Auth) -> GivenConnection {
 fn part(reader: &mut Reader, setting: &Setting, auth: &Auth) -> Option<String> {
     let value = reader.text(setting).map(str::to_owned);
     if value.is_none() && !auth.may_name_place() {
-        reader.require(setting, "is not set, but is required when there is no database URL");
+        let problem = if reader.text(&table::PLAIN_DATABASE_URL).is_some() {
+            "is not set, and DATABASE_URL is ignored once any of OUTBOX_DATABASE_HOST, _PORT, \
+             _NAME and _USER is set (unset those to use the URL)"
+        } else {
+            "is not set, but is required when there is no database URL"
+        };
+        reader.require(setting, problem);
     }
     // A URL here would appear in every error as the database's or user's name, with its password.
     if !setting.is_secret && value.as_ref().is_some_and(|value| value.contains("://")) {

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use tokio_postgres::config::ChannelBinding;
+
 use crate::settings::auth::Auth;
 use crate::settings::database_url::GivenConnection;
 use crate::settings::reader::Reader;
@@ -28,9 +30,13 @@ impl Security {
         let ca_file = reader.text(&table::DATABASE_CA_FILE).map(PathBuf::from);
         let ca_file = ca_file.or_else(|| given.ca_file.clone());
         let mode = reader.word_if_given(&table::DATABASE_SSLMODE).or(given.sslmode.as_deref());
+        // Channel binding needs TLS, which a socket never has.
+        let binds_channel = given.parameters.options.channel_binding == ChannelBinding::Require
+            && given.parameters.servers().any(|server| server.has_loopback_name());
+        let needs_tls = *auth == Auth::Iam || ca_file.is_some() || binds_channel;
         let is_plain = match mode {
             Some(mode) => mode == "disable",
-            None => *auth != Auth::Iam && ca_file.is_none() && given.parameters.is_local(),
+            None => !needs_tls && given.parameters.is_local(),
         };
         if is_plain && *auth == Auth::Iam && !given.parameters.is_local() {
             let problem = "turns TLS off, but OUTBOX_DATABASE_AUTH=iam needs TLS to protect its \

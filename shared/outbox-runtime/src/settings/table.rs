@@ -11,7 +11,7 @@ pub(super) const DATABASE_URL: Setting = Setting::text(
     "postgres://USER:PASSWORD@HOST:PORT/NAME, an @ inside as %40",
 )
 .about("Connection URL. Set either this or host, port, name and user.")
-.default_is("DATABASE_URL, if the four are unset too")
+.default_is("DATABASE_URL, if the four are unset too and the authentication is not secret")
 .example("postgres://shop_relay:PASSWORD@db.example.com:5432/shop")
 .secret();
 
@@ -48,7 +48,7 @@ pub(super) const DATABASE_SECRET_ARN: Setting = Setting::text(
     "OUTBOX_DATABASE_SECRET_ARN",
     "the ARN of a secret of Secrets Manager",
 )
-.about("Secret with username and password. Its host, port and dbname fill in for missing settings.")
+.about("Secret with username and password. Its host, port and dbname fill in for missing settings. DATABASE_URL is then ignored.")
 .example("arn:aws:secretsmanager:eu-west-1:123456789012:secret:outbox-relay-AbCdEf");
 
 pub(super) const DATABASE_PASSWORD: Setting =
@@ -60,7 +60,7 @@ pub(super) const DATABASE_PASSWORD: Setting =
 pub(super) const DATABASE_SSLMODE: Setting =
     Setting::one_of("OUTBOX_DATABASE_SSLMODE", &["disable", "require", "verify-full"])
         .about("TLS mode. Both require and verify-full check the certificate and the host name.")
-        .default_is("verify-full; disable on loopback and sockets, unless iam or a CA file is set")
+        .default_is("verify-full; disable on loopback and sockets, unless iam, a CA file or channel_binding=require is set")
         .example("verify-full");
 
 pub(super) const DATABASE_TRUST: Setting = Setting::one_of(

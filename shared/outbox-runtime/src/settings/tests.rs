@@ -10,6 +10,7 @@ use super::*;
 
 mod auth;
 mod database;
+mod database_url;
 mod env_example;
 mod input_formats;
 mod relay;
