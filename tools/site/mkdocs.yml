@@ -117,6 +117,7 @@ nav:
           - Glossary: reference/glossary.md
           - CLI: reference/commands.md
           - Settings: reference/settings.md
+          - Database URLs: reference/connections.md
           - Template parameters: reference/parameters.md
           - SQL: reference/sql.md
           - Error codes: reference/codes.md
