@@ -164,6 +164,18 @@ def test_a_session_without_a_router_uses_its_default_bind(engine: Engine, owner:
         database.engine.dispose()
 
 
+def test_the_mapper_finds_the_connection_of_a_flask_models_bind(engine: Engine, owner: Any) -> None:
+    flask = Flask(__name__)
+    flask.config.update(SQLALCHEMY_DATABASE_URI="sqlite://", SQLALCHEMY_BINDS={"orders": engine.url})
+    database: Any = SQLAlchemy(flask)
+    model = type("Order", (database.Model,), {"__bind_key__": "orders", "id": database.Column(database.Integer, primary_key=True)})
+    with flask.app_context():
+        wait(send("enqueue", database.session.connection(bind_arguments={"mapper": model})))
+        database.session.commit()
+        database.engines["orders"].dispose()
+    assert_enqueued(owner)
+
+
 def test_a_session_that_cannot_choose_a_bind_is_told_what_to_pass(app: Celery, engine: Engine, queue: Queue, owner: Any) -> None:
     def every_shard(*_: object, **__: object) -> list[str]:
         return ["only"]
