@@ -31,6 +31,9 @@ guides/retries.md#many-denied-messages: guides/event-buses.md#allow-every-type
 guides/wake-ups.md: deploying/wake-ups.md
 install.md: start/install.md
 limits.md: reference/limits.md
+operating/replay.md#search-payloads: operating/select.md#search-payloads
+operating/replay.md#select-messages: operating/select.md#filters
+operating/replay.md#what-a-yes-covers: operating/select.md#what-a-yes-covers
 operating/telemetry.md#the-run-report: reference/runs.md#the-run-report
 parameters.md: reference/parameters.md
 reference/performance.md#catching-up: repository/benches/peers/README.md#catching-up
