@@ -13,7 +13,15 @@ cost.md: reference/cost.md
 deploy-by-hand.md: deploying/deploy-by-hand.md
 deploy.md: deploying/deploy.md
 deploy.md#large-messages: guides/large-messages.md
+deploying/database.md#logins-that-migrate-sets-up: reference/logins.md#logins-that-migrate-sets-up
+deploying/database.md#rds-proxy: reference/logins.md#rds-proxy
+deploying/database.md#rotate-a-password: deploying/database.md#authentication-iam-secrets-manager-or-password
+deploying/deploy.md#iam-permissions-for-deploying: reference/deploy-script.md#iam-permissions-for-deploying
+deploying/deploy.md#if-it-fails: reference/deploy-script.md#exit-code
+deploying/deploy.md#neon-supabase-and-other-urls: deploying/public-database.md
 deploying/early-releases.md: repository/UPGRADING-EARLY.md
+deploying/try-on-aws.md#what-is-tested: repository/tests/e2e/README.md#try-it-on-aws
+deploying/uninstall.md#if-network-interfaces-are-left: repository/UPGRADING.md#if-network-interfaces-are-left
 destinations.md: guides/destinations.md
 erasure.md: operating/erasure.md
 erasure.md#a-place-that-is-gone: operating/erasure.md#a-deleted-bucket
@@ -54,6 +62,7 @@ sending/recipes.md: guides/recipes.md
 service.md: deploying/service.md
 settings.md: reference/settings.md
 sources.md: many-outboxes/sources.md
+start/develop.md#docker-compose-and-localstack: start/docker.md
 start/fit.md#alternatives-and-comparison: reference/alternatives.md
 start/fit.md#job-queues-pg-boss-river-and-pgmq: reference/alternatives.md#job-queues-pg-boss-river-and-pgmq
 start/fit.md#kafka-debezium-and-change-data-capture-cdc: reference/alternatives.md#kafka-debezium-and-change-data-capture-cdc
@@ -67,4 +76,6 @@ start/install.md#roll-back-to-a-release: start/downloads.md#roll-back-to-a-relea
 start/install.md#the-cdk-and-terraform: start/downloads.md#the-cdk-and-terraform
 start/install.md#the-cli: start/downloads.md#the-cli
 start/install.md#upgrade-to-a-release: start/downloads.md#upgrade-to-a-release
+start/tutorial.md#with-docker: start/docker.md
+start/tutorial.md#without-docker: start/tutorial.md#1-start-the-servers
 verify.md: deploying/verify.md
