@@ -52,6 +52,7 @@ nav:
       - Python: libraries/python.md
       - Django: libraries/django.md
       - SQLAlchemy: libraries/sqlalchemy.md
+      - Scoped sessions and Flask: libraries/flask.md
       - Celery: libraries/celery.md
       - Django's tasks: libraries/django-tasks.md
       - TypeScript: libraries/typescript.md

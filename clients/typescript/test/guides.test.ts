@@ -40,10 +40,21 @@ function createProject(name: string, files: Record<string, string>): string {
   return folder;
 }
 
+/** Returns the text below a heading, up to the next heading of that level. */
+function readSection(path: string, level: string, heading: string): string {
+  const parts = readFileSync(inCheckout(path), "utf8").split(`\n${level} `);
+  return parts.find((part) => part.startsWith(`${heading}\n`)) ?? assert.fail(`${path} has no section ${heading}`);
+}
+
 function readPage(page: string, section: string | undefined): string {
-  const text = readFileSync(inCheckout(`docs/libraries/${page}.md`), "utf8");
-  if (section === undefined) return text;
-  return text.split(/^## /m).find((part) => part.startsWith(`${section}\n`)) ?? assert.fail(`${page}.md has no section ${section}`);
+  const path = `docs/libraries/${page}.md`;
+  return section === undefined ? readFileSync(inCheckout(path), "utf8") : readSection(path, "##", section);
+}
+
+/** Returns the block of code that names this file. */
+function fileIn(text: string, path: string): string {
+  const blocks = [...text.matchAll(/^```ts\n(.*?)^```$/gms)].map(([, code = ""]) => code);
+  return blocks.find((code) => code.startsWith(`// ${path}\n`)) ?? assert.fail(`no block names ${path}`);
 }
 
 /** Follows a page in a new project. `ownTables` stands for the service's earlier migrations. */
@@ -76,7 +87,9 @@ const ORDER_TABLE = 'CREATE TABLE "Order" (id serial PRIMARY KEY, customer text 
 /** Follows the page's section for one version of Prisma, in a copy of the sample. `end` is the code that closes the sample's client. */
 async function followPrisma(t: TestContext, section: string, sample: string, paths: string[], end: string) {
   const read = (path: string) => readFileSync(inCheckout(`examples/guides/${sample}/${path}`), "utf8");
-  const project = await follow(t, "prisma", ORDER_TABLE, { section, files: Object.fromEntries(paths.map((path) => [path, read(path)])) });
+  const ownFiles = Object.fromEntries(paths.map((path) => [path, read(path)]));
+  ownFiles["src/orders.test.ts"] = fileIn(readPage("prisma", "Prisma 8"), "src/orders.test.ts"); // Both versions share it.
+  const project = await follow(t, "prisma", ORDER_TABLE, { section, files: ownFiles });
   const { files, wakes, cwd, database } = project;
   const lines = `${files["src/orders.ts"]}${files["src/orders.test.ts"]}`.split("\n").filter((line) => line && !line.startsWith("//"));
   assert(lines.length <= 15, `${lines.length} lines`);
@@ -150,11 +163,19 @@ async function ignoringFirstRequest(t: TestContext): Promise<string> {
 
 test("the guide for TypeScript works with Drizzle, after an earlier migration", async (t) => {
   const config = 'export default { dialect: "postgresql", schema: "src/orders.ts", dbCredentials: { url: process.env.DATABASE_URL } };';
-  const { wakes, cwd, database } = await follow(t, "typescript", "CREATE TABLE receipts (order_id uuid)", {
-    files: { "drizzle.config.ts": config },
+  const handler = fileIn(readSection("docs/deploying/wake-ups.md", "###", "TypeScript"), "src/handler.ts");
+  const { cwd, database } = await follow(t, "typescript", "CREATE TABLE receipts (order_id uuid)", {
+    files: { "drizzle.config.ts": config, "src/handler.ts": handler },
     before: ["drizzle-kit generate --name orders", "drizzle-kit migrate"],
   });
-  assert.equal((await wakes.receive())[0]?.Body, "wake");
+
+  await t.test("the handler on the page about wakes has sent its wake when it returns", async (t) => {
+    const wakes = await createQueue(t);
+    const call = 'handler({ id: crypto.randomUUID(), customer: "Zoë" }).then(() => process.exit());';
+    writeFileSync(join(cwd, "src/place.ts"), `import { handler } from "./handler.js"; ${call}`);
+    await run("tsx", ["src/place.ts"], { cwd, env: { DATABASE_URL: database.ownerUrl, OUTBOX_WAKE_QUEUE_URL: wakes.url } });
+    assert.equal((await wakes.receive())[0]?.Body, "wake");
+  });
 
   await t.test("its Lambda function fails if one message fails, and handles the others once", async () => {
     await database.owner.query("TRUNCATE receipts");

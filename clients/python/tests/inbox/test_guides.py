@@ -91,7 +91,7 @@ def test_flasks_function_raises_if_one_message_fails(producer_url: str, effects:
     app = Flask(__name__)
     app.config["SQLALCHEMY_DATABASE_URI"] = make_url(producer_url).set(drivername="postgresql+psycopg")
     db = SQLAlchemy(app)
-    function = function_of(example("sqlalchemy", "Scoped sessions and Flask"), app=app, db=db, Inbox=Inbox, create_invoice=create_invoice)
+    function = function_of(example("flask", "Scoped sessions and Flask"), app=app, db=db, Inbox=Inbox, create_invoice=create_invoice)
     try:
         check_that_one_failure_fails_the_invocation(function, effects)
     finally:

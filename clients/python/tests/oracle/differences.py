@@ -25,7 +25,7 @@ _COLLISION = re.compile(r"another (operation|command) is (already )?in progress|
 
 
 class Line(Enum):
-    """The bold words that start a line of the list in docs/libraries/sqlalchemy.md."""
+    """The bold words that start a line of the lists in docs/libraries/sqlalchemy.md and docs/libraries/flask.md."""
 
     CAUGHT_ERRORS = "Caught errors"
     CLOSING = "Closing without a commit"

@@ -85,4 +85,5 @@ def test_the_oracle_excuses_exactly_the_closes_that_the_inbox_refuses(name: str,
 
 def test_the_manual_lists_each_difference_that_the_oracle_accepts() -> None:
     section = page("libraries/sqlalchemy.md").partition("### What the inbox changes for a handler")[2].partition("\n## ")[0]
+    section += page("libraries/flask.md")
     assert {line.value for line in Line} <= set(re.findall(r"^- \*\*(.+?)\.\*\*", section, re.MULTILINE))
