@@ -26,28 +26,21 @@ theme:
       scheme: slate
       toggle: { icon: lucide/moon, name: Switch to light }
 
+# The first four sections begin with the reading order of docs/README.md.
 nav:
   - Home: README.md
   - Getting started:
-      - Overview: start/fit.md
-      - Installation: start/install.md
-      - Quickstart: start/tutorial.md
-      - Local development: start/develop.md
-  - Guides:
-      - The basics:
+      - Try it:
+          - Overview: start/fit.md
+          - Installation: start/install.md
+          - Quickstart: start/tutorial.md
+          - Local development: start/develop.md
+      - Learn the basics:
           - Enqueue messages: guides/producers.md
           - Message ordering: guides/order.md
           - Consume messages: guides/consumers.md
           - Configure destinations: guides/destinations.md
           - Retries and dead letters: guides/retries.md
-      - Further:
-          - Message lifecycle: guides/states.md
-          - Large messages: guides/large-messages.md
-          - EventBridge: guides/event-buses.md
-          - Messages that expire: guides/expiry.md
-          - Check receivers: guides/receivers.md
-          - Enqueue a file: guides/enqueue-file.md
-          - Recipes: guides/recipes.md
   - Libraries:
       - Python: libraries/python.md
       - Django: libraries/django.md
@@ -65,36 +58,51 @@ nav:
       - Other stacks: libraries/other-stacks.md
       - Transaction checks: libraries/transactions.md
   - Deploying:
-      - Ways to deploy:
-          - Try it on AWS: deploying/try-on-aws.md
+      - Deploy:
           - The deploy script: deploying/deploy.md
+          - Verify a stack: deploying/verify.md
+          - Connect to the database: deploying/database.md
+          - For the DBA: deploying/dba.md
+          - Schema migrations: deploying/migration-tools.md
+      - Other ways to deploy:
+          - Try it on AWS: deploying/try-on-aws.md
+          - Neon, Supabase and other URLs: deploying/public-database.md
           - SAM: deploying/deploy-by-hand.md
           - CDK: deploying/cdk.md
           - Terraform: deploying/terraform.md
           - Kubernetes, ECS or systemd: deploying/service.md
-          - Move between a stack and a service: deploying/stack-or-service.md
-      - Configure:
-          - For the DBA: deploying/dba.md
-          - Connect to the database: deploying/database.md
-          - Schema migrations: deploying/migration-tools.md
+          - CI/CD pipeline: deploying/pipeline.md
+      - Change it:
           - Tuning the stack: deploying/stack.md
           - Wake the relay: deploying/wake-ups.md
-      - Go live:
-          - Verify a stack: deploying/verify.md
-          - Production checklist: deploying/production.md
-          - CI/CD pipeline: deploying/pipeline.md
           - Upgrade: deploying/upgrade.md
+          - Move between a stack and a service: deploying/stack-or-service.md
           - Uninstall: deploying/uninstall.md
   - Operating:
-      - Monitoring: operating/telemetry.md
-      - Troubleshooting: operations.md
-      - Procedures: operating/procedures.md
-      - Web console: operating/console.md
-      - Replay messages: operating/replay.md
-      - Purge and archive: operating/archive.md
-      - Erase personal data: operating/erasure.md
-      - Failover and restore: operating/restore.md
-      - Long transactions: operating/long-transactions.md
+      - Go live:
+          - Monitoring: operating/telemetry.md
+          - Troubleshooting: operations.md
+          - Production checklist: deploying/production.md
+      - Incidents:
+          - Procedures: operating/procedures.md
+          - Web console: operating/console.md
+          - Select and search: operating/select.md
+          - Replay messages: operating/replay.md
+      - Data and Postgres:
+          - Purge and archive: operating/archive.md
+          - Erase personal data: operating/erasure.md
+          - Failover and restore: operating/restore.md
+          - Long transactions: operating/long-transactions.md
+  - Guides:
+      - Message lifecycle: guides/states.md
+      - Delay and cancel: guides/scheduled.md
+      - Messages that expire: guides/expiry.md
+      - Large messages: guides/large-messages.md
+      - EventBridge: guides/event-buses.md
+      - Check receivers: guides/receivers.md
+      - Enqueue a file: guides/enqueue-file.md
+      - Recipes: guides/recipes.md
+      - Docker Compose: start/docker.md
   - Multi-tenant:
       - Many outboxes: many-outboxes/sources.md
       - Producers and consumers: many-outboxes/applications.md
@@ -111,9 +119,12 @@ nav:
           - Cost: reference/cost.md
           - Limits and format: reference/limits.md
           - Received messages: reference/received-messages.md
+          - The inbox: reference/inbox.md
           - Locking: reference/locks.md
           - Status and alarms: reference/status.md
           - The schema: reference/schema.md
+          - Logins, LISTEN and poolers: reference/logins.md
+          - The deploy script's rules: reference/deploy-script.md
       - Names and options:
           - Glossary: reference/glossary.md
           - CLI: reference/commands.md
@@ -123,6 +134,7 @@ nav:
           - SQL: reference/sql.md
           - Error codes: reference/codes.md
           - Metrics and spans: reference/metrics.md
+          - Run reports and spans: reference/runs.md
       - The project:
           - What is tested: reference/tested.md
           - Downloads: start/downloads.md
