@@ -132,6 +132,23 @@ def test_a_second_engine_and_autocommit_are_refused(library: SqlAlchemy, effects
     assert (library.handle(library.inbox(), record), effects()) == ("handled", ["a"])
 
 
+@only("sqlalchemy_psycopg")
+def test_a_connection_for_a_named_engine_is_the_inboxs_or_is_refused(library: SqlAlchemy, effects: Effects) -> None:
+    def handler(session: Session, message: ReceivedMessage) -> None:
+        session.connection(bind_arguments={"bind": library.engine}).execute(insert(Effect).values(name=message.text()))
+        session.commit()
+        int(message.text())
+
+    batch = {"Records": [new_record("no number"), new_record("1")]}
+    Inbox(sessionmaker(library.engine), "billing").consume(batch, None, handler)
+    assert effects() == ["1"]
+
+    reader = library.engine.execution_options()  # A reader whose URL leads to the writer
+    with pytest.raises(SetupError, match=r"second engine.*replica"):
+        Inbox(sessionmaker(reader), "billing").handle(new_record("2"), handler)
+    assert effects() == ["1"]
+
+
 @only("sqlalchemy_psycopg", "sqlalchemy_psycopg2", "sqlalchemy_asyncpg")
 def test_only_sqlalchemys_test_recipe_may_have_an_outer_transaction(library: SqlAlchemy, effects: Effects) -> None:
     with entered(library.engine.connect()) as connection:

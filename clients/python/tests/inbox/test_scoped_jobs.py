@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from celery import Celery
 from flask import Flask
-from sqlalchemy import func, select, text
+from sqlalchemy import func, insert, select, text
 from sqlalchemy.orm import Session
 
 from outbox_client import ReceivedMessage
@@ -95,6 +95,21 @@ def test_a_job_under_a_second_flask_app_is_logged_once(library: InFlask, effects
         db.engine.dispose()
     assert (effects(), n_warnings) == (["outside", "outside"], [0, 1, 1])
     assert "create_app()" in warnings_in(caplog)[0]
+
+
+@only("flask")
+def test_a_jobs_connection_for_a_named_engine_is_the_inboxs(library: InFlask, effects: Effects) -> None:
+    async def job(name: str) -> None:
+        engine = library.app.extensions["sqlalchemy"].engine
+        library.database.connection(bind_arguments={"bind": engine}).execute(insert(Effect).values(name=name))
+        library.database.commit()
+
+    async def handler(_: object, message: ReceivedMessage) -> None:
+        await library.run_job(partial(job, message.text()))
+        int(message.text())
+
+    library.inbox().consume({"Records": [new_record("no number"), new_record("1")]}, None, library.native(handler))
+    assert effects() == ["1"]
 
 
 @only("scoped_by_task")

@@ -12,7 +12,7 @@ from sqlalchemy.orm import Session
 
 from .._errors import NotCommitted, NotInTransaction
 from .._scopes import Caller, current_caller, has_raised
-from .sqlalchemy_session import CLOSED, HAS_RETURNED, HandlerSession, has_unflushed_changes
+from .sqlalchemy_session import CLOSED, HAS_RETURNED, HandlerSession, has_unflushed_changes, named_bind
 from .sqlalchemy_shared import SharedConnection
 
 S = TypeVar("S", bound=Session)
@@ -157,9 +157,17 @@ class _InnerSession(_TakingTurns):
     _inbox_later_engine: Engine | None = None
 
     def get_bind(self, *args: Any, **kwargs: Any) -> Engine | Connection:
+        return self._inbox_in_place_of(super().get_bind(*args, **kwargs))
+
+    def connection(self, bind_arguments: Any = None, execution_options: Any = None) -> Connection:
+        if bind := named_bind(bind_arguments):
+            bind_arguments = {"bind": self._inbox_in_place_of(bind)}
+        return super().connection(bind_arguments=bind_arguments, execution_options=execution_options)
+
+    def _inbox_in_place_of(self, bind: Engine | Connection) -> Engine | Connection:
         if self._inbox_has_failed:
             raise NotInTransaction(HAS_RETURNED)
-        bind, shared = super().get_bind(*args, **kwargs), self._inbox_shared
+        shared = self._inbox_shared
         if bind is not shared.connection.engine:
             if bind is not shared.connection and not shared.has_ended:
                 shared.warn_once(_SECOND_ENGINE)

@@ -16,6 +16,10 @@ CLOSED = (
     "the handler closed its session without a commit, as remove() and the end of a Flask app context do; "
     "commit or roll back first, or leave it open for the inbox to commit"
 )
+_SECOND_ENGINE = (
+    "the handler's session uses a second engine, whose work can't commit with the inbox's; "
+    "if it routes reads to a replica, give the inbox a plain sessionmaker(primary)"
+)
 
 
 class HandlerSession(Session):
@@ -51,9 +55,7 @@ class HandlerSession(Session):
         bind = super().get_bind(*args, **kwargs)
         if self._inbox_connection is None:
             return bind
-        if bind not in (self._inbox_connection, self._inbox_connection.engine):
-            self._inbox_failure = SetupError("the handler's session uses a second engine, whose work can't commit with the inbox's")
-            raise self._inbox_failure
+        self._inbox_refuse_second_engine(bind, self._inbox_connection)
 
         if getattr(kwargs.get("clause"), "is_select", False):
             self._inbox_selects.append(kwargs["clause"])
@@ -66,9 +68,12 @@ class HandlerSession(Session):
         transaction.__class__ = _CheckedBlock  # A session can't name the class of its transactions.
         return transaction
 
-    def connection(self, *args: Any, **kwargs: Any) -> Connection:
+    def connection(self, bind_arguments: Any = None, execution_options: Any = None) -> Connection:
         self._inbox_may_have_written = True
-        return super().connection(*args, **kwargs)
+        if self._inbox_connection is not None and (bind := named_bind(bind_arguments)):
+            self._inbox_refuse_second_engine(bind, self._inbox_connection)
+            bind_arguments = {"bind": self.get_bind(clause=ANY_WRITE)}
+        return super().connection(bind_arguments=bind_arguments, execution_options=execution_options)
 
     def close(self) -> None:
         """`with session:` discards uncommitted changes, which is usually an accident."""
@@ -78,6 +83,11 @@ class HandlerSession(Session):
     def reset(self) -> None:
         self._inbox_refuse_lost_changes()
         super().reset()
+
+    def _inbox_refuse_second_engine(self, bind: Engine | Connection, connection: Connection) -> None:
+        if bind not in (connection, connection.engine):
+            self._inbox_failure = SetupError(_SECOND_ENGINE)
+            raise self._inbox_failure
 
     def _inbox_refuse_lost_changes(self) -> None:
         if self.in_transaction() and self._inbox_may_have_changes():
@@ -105,6 +115,11 @@ def handler_session_class(own: type[Session]) -> type[HandlerSession]:
     subclass = type(own.__name__, (HandlerSession, own), {})
     event.listen(subclass, "after_transaction_end", _forget_writes)
     return subclass
+
+
+def named_bind(bind_arguments: Any) -> Engine | Connection | None:
+    """Given one, a session's `connection` doesn't call `get_bind`, so it would connect outside the inbox's transaction."""
+    return bind_arguments.get("bind") if bind_arguments else None
 
 
 def has_unflushed_changes(session: Session) -> bool:
