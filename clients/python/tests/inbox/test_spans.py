@@ -1,5 +1,6 @@
 """The span around a message's transaction."""
 
+import sys
 from contextlib import suppress
 from typing import Any
 from uuid import uuid4
@@ -13,6 +14,7 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 from outbox_client import ReceivedMessage, read_message
 from outbox_client.testing import enqueued
 
+from ..project import output_of
 from .conftest import only
 from .libraries import FAILS_AT_COMMIT, Library, new_record
 
@@ -86,3 +88,20 @@ def test_the_span_names_the_service_if_the_record_shows_it(library: Library, spa
     for record in records:
         library.handle(library.inbox(), record)
     assert [it.attributes.get("messaging.system") for it in spans()] == ["aws_sqs", "aws.sns", "aws.eventbridge", None]
+
+
+def test_a_traced_message_is_handled_without_opentelemetry(producer_url: str, owner: Any) -> None:
+    script = f"""
+import os, sys
+sys.modules["opentelemetry"] = None  # Importing it fails, as if it were not installed.
+import psycopg
+from outbox_client import Inbox, Message, Outbox
+from outbox_client.testing import sqs_record
+
+record = sqs_record(Message("orders", "t", "a", traceparent="{TRACEPARENT}"))
+inbox = Inbox(lambda: psycopg.connect(os.environ["URL"]), "billing")
+for _ in range(2):
+    print(inbox.handle(record, lambda connection, _: Outbox().enqueue(connection, "orders", "next", "b")))
+"""
+    assert output_of(sys.executable, "-c", script, URL=producer_url).split() == ["handled", "duplicate"]
+    assert [(it.message_type, it.traceparent) for it in enqueued(owner)] == [("next", None)]
