@@ -74,7 +74,7 @@ test("every cause is on a laptop's first screen, with an action that helps", asy
   assert.match(await page.getByRole("banner").innerText(), /Overview\s*7\s+Destinations\s*7\s+Dead letters\s*41/);
   assert.equal(await page.getByRole("button", { name: /^Discard/ }).count(), 0);
 
-  await ada.follows("See what to do");
+  await problemOf(page, "ordres").getByRole("link", { name: "See what to do" }).click();
   await ada.sees("pause the right destination before you fix the producer");
   assert.equal(await problems(page).getByRole("button").count(), 0);
   await ada.inspects("unknown-destination");

@@ -80,12 +80,14 @@ export function Dialog({ title, effect, verb, isDestructive, isReady = true, lea
         <h2 id="action">${title}${source() && html`<small> in the source <b>${source()}</b></small>`}</h2>
         <p id="effect">${effect}</p>
         ${children}
-        ${error && html`<p class="box bad" role="alert">${errorText(error)}</p>`}
-        ${busy && html`<p role="status">${busy}</p>`}
-        <p class="actions">
-          <button class=${isDestructive ? "danger" : "primary"} disabled=${Boolean(busy) || !isReady}>${verb}</button>
-          <button type="button" onClick=${close}>${busy ? "Close" : leave}</button>
-        </p>
+        <div class="foot">
+          ${error && html`<p class="box bad" role="alert">${errorText(error)}</p>`}
+          ${busy && html`<p role="status">${busy}</p>`}
+          <p class="actions">
+            <button class=${isDestructive ? "danger" : "primary"} disabled=${Boolean(busy) || !isReady}>${verb}</button>
+            <button type="button" onClick=${close}>${busy ? "Close" : leave}</button>
+          </p>
+        </div>
       </form>
     </dialog>`;
 }
