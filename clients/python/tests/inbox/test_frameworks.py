@@ -15,6 +15,7 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scop
 
 from outbox_client import Inbox, NotCommitted, NotInTransaction, ReceivedMessage, SetupError
 from outbox_client._coroutines import resolved
+from outbox_client._inbox.sqlalchemy_session import warn_of_named_engine
 from outbox_client.celery import use_django, use_sqlalchemy
 from outbox_client.django.testing import assert_enqueued
 
@@ -133,7 +134,9 @@ def test_a_second_engine_and_autocommit_are_refused(library: SqlAlchemy, effects
 
 
 @only("sqlalchemy_psycopg")
-def test_a_connection_for_a_named_engine_is_the_inboxs_or_is_refused(library: SqlAlchemy, effects: Effects) -> None:
+def test_a_connection_for_a_named_engine_is_the_inboxs_or_warns(
+    library: SqlAlchemy, effects: Effects, caplog: pytest.LogCaptureFixture
+) -> None:
     def handler(session: Session, message: ReceivedMessage) -> None:
         session.connection(bind_arguments={"bind": library.engine}).execute(insert(Effect).values(name=message.text()))
         session.commit()
@@ -144,9 +147,11 @@ def test_a_connection_for_a_named_engine_is_the_inboxs_or_is_refused(library: Sq
     assert effects() == ["1"]
 
     reader = library.engine.execution_options()  # A reader whose URL leads to the writer
-    with pytest.raises(SetupError, match=r"second engine.*replica"):
-        Inbox(sessionmaker(reader), "billing").handle(new_record("2"), handler)
-    assert effects() == ["1"]
+    warn_of_named_engine.cache_clear()
+    for number in "23":
+        assert Inbox(sessionmaker(reader), "billing").handle(new_record(number), handler) == "handled"
+    assert effects() == ["1", "2", "3"]
+    assert caplog.text.count("second engine") == 1
 
 
 @only("sqlalchemy_psycopg", "sqlalchemy_psycopg2", "sqlalchemy_asyncpg")

@@ -1,6 +1,6 @@
 """The session that a handler gets. It is a subclass of the application's own, so that class and its events stay as they are."""
 
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import Any, cast
 
 from sqlalchemy import ClauseElement, Connection, Engine, event
@@ -9,6 +9,7 @@ from sqlalchemy.orm import Session, SessionTransaction
 from .._adapters.sqlalchemy_binds import ANY_WRITE
 from .._adapters.sqlalchemy_transactions import kind_of
 from .._errors import NotCommitted, NotInTransaction, OutboxError, SetupError
+from .._wake import log
 from .database import CAUGHT_INSIDE
 
 HAS_RETURNED = "the handler of this session has returned; finish all work before that"
@@ -55,7 +56,9 @@ class HandlerSession(Session):
         bind = super().get_bind(*args, **kwargs)
         if self._inbox_connection is None:
             return bind
-        self._inbox_refuse_second_engine(bind, self._inbox_connection)
+        if not self._inbox_uses(bind):
+            self._inbox_failure = SetupError(_SECOND_ENGINE)
+            raise self._inbox_failure
 
         if getattr(kwargs.get("clause"), "is_select", False):
             self._inbox_selects.append(kwargs["clause"])
@@ -71,8 +74,10 @@ class HandlerSession(Session):
     def connection(self, bind_arguments: Any = None, execution_options: Any = None) -> Connection:
         self._inbox_may_have_written = True
         if self._inbox_connection is not None and (bind := named_bind(bind_arguments)):
-            self._inbox_refuse_second_engine(bind, self._inbox_connection)
-            bind_arguments = {"bind": self.get_bind(clause=ANY_WRITE)}
+            if self._inbox_uses(bind):
+                bind_arguments = {"bind": self.get_bind(clause=ANY_WRITE)}
+            else:  # The handler has named it, and may only read there.
+                warn_of_named_engine()
         return super().connection(bind_arguments=bind_arguments, execution_options=execution_options)
 
     def close(self) -> None:
@@ -84,10 +89,8 @@ class HandlerSession(Session):
         self._inbox_refuse_lost_changes()
         super().reset()
 
-    def _inbox_refuse_second_engine(self, bind: Engine | Connection, connection: Connection) -> None:
-        if bind not in (connection, connection.engine):
-            self._inbox_failure = SetupError(_SECOND_ENGINE)
-            raise self._inbox_failure
+    def _inbox_uses(self, bind: Engine | Connection) -> bool:
+        return self._inbox_connection is not None and bind in (self._inbox_connection, self._inbox_connection.engine)
 
     def _inbox_refuse_lost_changes(self) -> None:
         if self.in_transaction() and self._inbox_may_have_changes():
@@ -120,6 +123,11 @@ def handler_session_class(own: type[Session]) -> type[HandlerSession]:
 def named_bind(bind_arguments: Any) -> Engine | Connection | None:
     """Given one, a session's `connection` doesn't call `get_bind`, so it would connect outside the inbox's transaction."""
     return bind_arguments.get("bind") if bind_arguments else None
+
+
+@cache  # Once for each process
+def warn_of_named_engine() -> None:
+    log.warning("%s. A retry repeats what the handler writes there", _SECOND_ENGINE)
 
 
 def has_unflushed_changes(session: Session) -> bool:
