@@ -78,7 +78,7 @@ pub(crate) fn pages(yaml: &str, catalog: &str) -> anyhow::Result<[String; 2]> {
     let kept = take(&mut internal, &lists.kept)?;
     let (functions, tables): (Vec<_>, Vec<_>) =
         take(&mut internal, &lists.public)?.into_iter().partition(|it| it.kind == "function");
-    let function = |it: &&Object| [code(&it.signature()), it.comment.clone()];
+    let function = |it: &&Object| [code(&it.signature()), it.purpose()];
     let trigger = |it: &Object| [code(&it.name), it.event(), lists.triggers[&it.name].clone()];
     let public = [
         INTRO.to_owned(),
@@ -140,11 +140,22 @@ fn take<'a>(objects: &mut Vec<&'a Object>, names: &[String]) -> anyhow::Result<V
 }
 
 fn described(objects: &[&Object]) -> String {
-    let row = |it: &&Object| [code(it.short_name()), it.kind.clone(), it.comment.clone()];
+    let row = |it: &&Object| [code(it.short_name()), it.kind.clone(), it.purpose()];
     table(["Name", "Kind", "Purpose"], objects.iter().map(row))
 }
 
 impl Object {
+    /// The comment in the manual's terms. Two comments call a duplicate "a copy", and changing them
+    /// takes a schema version.
+    fn purpose(&self) -> String {
+        self.comment
+            .replace(
+                "so that a copy has no second effect",
+                "so that a duplicate has no second effect",
+            )
+            .replace("false for a copy", "false for a duplicate")
+    }
+
     /// The name without a function's arguments.
     fn short_name(&self) -> &str {
         self.name.split('(').next().unwrap_or_default()
