@@ -38,7 +38,7 @@ async fn the_security_definer_trigger_enqueues_for_a_login_without_an_outbox_rol
          GRANT CREATE ON SCHEMA public TO outbox_producer",
     )
     .await;
-    let text = page("docs/guides/producers.md");
+    let text = page("docs/guides/recipes.md");
     let blocks = text.split("```sql\n").skip(1).map(|rest| rest.split("```").next().unwrap());
     let recipe: String = blocks.filter(|block| block.contains("announce_order")).collect();
     // A producer may not read the payload, as the page's example does.
