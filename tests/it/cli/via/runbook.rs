@@ -211,13 +211,14 @@ async fn a_resumed_group_arrives_and_its_dead_message_can_follow() {
 
 #[tokio::test]
 async fn a_replay_fills_the_replacement_of_a_deleted_queue_also_with_delayed_messages() {
-    let [count, replay] = steps("A queue was deleted");
+    let [replay] = steps("A queue was deleted");
     let mut incident = Incident::new(&["g"; 2]).await;
     let delay = "UPDATE outbox.message SET created_at = now() - interval '30 days' WHERE id = 1";
     incident.db.run(delay).await;
     incident.relay(json!({})).await;
     incident.queue = Queue::fifo().await;
-    let counted = incident.follow(&count).await;
+    // A dry run prints what the confirmation shows.
+    let counted = incident.follow(&format!("{replay} --dry-run")).await;
     assert!(
         counted.contains("would replay 2 messages") && counted.contains("The table starts"),
         "{counted}"
@@ -228,7 +229,7 @@ async fn a_replay_fills_the_replacement_of_a_deleted_queue_also_with_delayed_mes
 
 #[tokio::test]
 async fn a_deleted_queue_with_two_destinations_gets_its_messages_back_by_one_replay_for_each() {
-    let [_, replay] = steps("A queue was deleted");
+    let [replay] = steps("A queue was deleted");
     let mut incident = Incident::new(&["a", "b"]).await;
     incident.db.run("UPDATE outbox.message SET destination = 'backfill' WHERE id = 2").await;
     let send = async |incident: &Incident| {

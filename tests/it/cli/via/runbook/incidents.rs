@@ -73,7 +73,7 @@ async fn a_message_that_was_scheduled_too_late_goes_out_now_and_keeps_its_groups
 #[tokio::test]
 async fn a_destination_moves_to_a_new_queue_and_doctor_catches_a_misspelt_one() {
     let [pause, doctor, resume] = steps("Change the queue");
-    let [_, replay] = steps("A queue was deleted");
+    let [replay] = steps("A queue was deleted");
     let mut incident = Incident::new(&["g"; 3]).await;
     incident.update("available_at = now() + interval '1 hour' WHERE id > 1").await;
     incident.relay(json!({})).await;

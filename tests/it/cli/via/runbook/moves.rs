@@ -6,10 +6,16 @@ use super::untidy::{Fate, Untidy, usual};
 use super::{ids_and_statuses, steps};
 
 const DENIED: &str = "A policy denies one type";
+const MISSPELT: &str = "A destination is misspelt";
+
+/// The steps that bring parked messages back.
+fn way_back() -> [String; 4] {
+    steps(MISSPELT).map(|block| block.replace("ordres", "orders-parked"))
+}
 
 #[tokio::test]
 async fn messages_of_a_misspelt_destination_arrive_before_those_of_the_fixed_producer() {
-    let [pause, move_dead, move_waiting, resume] = steps("A destination is misspelt");
+    let [pause, move_dead, move_waiting, resume] = steps(MISSPELT);
     let mut untidy = Untidy::new("ordres").await;
     untidy.shell.follow(&pause).await;
     untidy.enqueue("v1 after the fix", "v1-busy").await;
@@ -40,7 +46,8 @@ async fn messages_of_a_misspelt_destination_arrive_before_those_of_the_fixed_pro
 
 #[tokio::test]
 async fn the_other_types_go_out_while_a_denied_one_is_parked_and_it_arrives_after_the_way_back() {
-    let [find, park_retrying, park_due, pause, move_back, check, resume] = steps(DENIED);
+    let [find, park_retrying, park_due] = steps(DENIED);
+    let [pause, move_dead, move_waiting, resume] = way_back();
     let mut untidy = Untidy::new("orders").await;
     for n in 1..=40 {
         untidy.enqueue(&format!("v2 burst {n}"), &format!("burst-{n}")).await;
@@ -62,11 +69,9 @@ async fn the_other_types_go_out_while_a_denied_one_is_parked_and_it_arrives_afte
     let open = "UPDATE outbox.destination SET breaker_opened_at = now(), probe_at = now()";
     untidy.db.run(&format!("{open} WHERE name = 'orders'")).await;
 
-    let (list, count) = find.split_once('\n').unwrap();
-    let denied = untidy.shell.follow(list).await;
+    let denied = untidy.shell.follow(&find).await;
     assert!(!ids_and_statuses(&denied).is_empty(), "{denied}");
-    let types = untidy.shell.paste(count).await.stdout;
-    assert!(types.contains("order.placed.v2"), "{types}");
+    assert!(denied.contains("order.placed.v2"), "{denied}");
     // The first round skips the claimed message.
     for _ in 0..2 {
         untidy.shell.paste(&park_retrying).await;
@@ -83,10 +88,12 @@ async fn the_other_types_go_out_while_a_denied_one_is_parked_and_it_arrives_afte
     untidy.enqueue("v2 after the fix", "v2-busy").await;
     untidy.relay().await;
     let shell = &untidy.shell;
-    for (command, is_done) in [(move_back.replace(" --tried", ""), false), (move_back, true)] {
-        shell.paste(&command).await;
-        let left = shell.follow(&check).await;
-        assert_eq!(ids_and_statuses(&left).is_empty(), is_done, "{left}");
+    shell.paste(&move_dead).await;
+    // A move that leaves some messages behind doesn't look finished.
+    shell.paste(&move_waiting.replace(" --tried", "")).await;
+    for is_done in [false, true] {
+        let said = shell.paste(&move_waiting).await.stdout;
+        assert_eq!(said.contains("no pending message matches"), is_done, "{said}");
     }
     shell.follow(&resume).await;
 
@@ -95,7 +102,7 @@ async fn the_other_types_go_out_while_a_denied_one_is_parked_and_it_arrives_afte
 
 #[tokio::test]
 async fn parking_takes_retrying_messages_and_leaves_a_reminder_to_be_postponed_or_cancelled() {
-    let [_, park_retrying, park_due, ..] = steps::<7>(DENIED);
+    let [_, park_retrying, park_due] = steps(DENIED);
     let untidy = Untidy::new("orders").await;
     for block in [park_retrying, park_due] {
         untidy.shell.paste(&block).await;
@@ -116,14 +123,18 @@ async fn parking_takes_retrying_messages_and_leaves_a_reminder_to_be_postponed_o
 
 #[tokio::test]
 async fn the_way_back_reports_and_leaves_only_a_parked_message_that_a_producer_has_repeated() {
-    let [_, _, park_due, _, move_back, check, _] = steps(DENIED);
+    let ([_, _, park_due], [_, _, move_back, _]) = (steps(DENIED), way_back());
     let untidy = Untidy::new("orders").await;
     untidy.shell.paste(&park_due).await;
     let repeat = "SELECT outbox.enqueue('orders', message_type, payload, message_group, message_id)
                   FROM outbox.message WHERE payload = 'v2 due 1'";
     untidy.db.run(repeat).await;
 
-    let said = untidy.shell.paste(&move_back).await.stdout;
-    assert!(said.contains("orders already has"), "{said}");
-    assert_eq!(ids_and_statuses(&untidy.shell.follow(&check).await), [(4, "due")]);
+    // Repeating the move never looks finished while the duplicate is there.
+    for _ in 0..2 {
+        let said = untidy.shell.paste(&move_back).await.stdout;
+        assert!(said.contains("orders already has") && !said.contains("matches"), "{said}");
+    }
+    let parked = untidy.shell.follow("outbox list --destination orders-parked").await;
+    assert_eq!(ids_and_statuses(&parked), [(4, "due")]);
 }

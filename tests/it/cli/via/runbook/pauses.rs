@@ -12,7 +12,7 @@ fn commands(verb: &str) -> Vec<String> {
     let code = pages.lines().filter(|it| it.starts_with("    "));
     let lines: Vec<_> =
         code.filter(|it| it.contains(&format!("outbox {verb}"))).map(str::to_owned).collect();
-    assert!(lines.len() > 5, "{lines:#?}");
+    assert!(lines.len() >= 5, "{lines:#?}");
     lines
 }
 
