@@ -79,8 +79,10 @@ pub struct Examined {
 }
 
 impl Doctor {
+    /// Answers in the admin function, whose login needs the admin's rights whatever roles it has.
     pub(crate) async fn run(self, store: &Store) -> Result<Diagnosis, VerbError> {
-        Ok(self.examine_without_destinations(store).await?.findings.into())
+        let role = self.role.unwrap_or(Login::Admin);
+        Ok(Self::examine_as(store, Some(role)).await?.findings.into())
     }
 
     /// Checks the database and the login, and writes nothing. Without a role, a login that has none

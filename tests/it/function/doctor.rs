@@ -52,6 +52,19 @@ async fn the_relays_doctor_checks_its_login_and_destinations_without_sending_mes
     assert_eq!(db.count("pending").await, 1);
 }
 
+/// `outbox verify` relies on this answer.
+#[tokio::test]
+async fn the_admin_functions_doctor_reports_a_login_that_lacks_the_admins_role() {
+    let db = Database::fresh().await;
+    for role in ["pg_read_all_data", "outbox_producer"] {
+        let mut admin = program("admin");
+        admin.env("OUTBOX_DATABASE_URL", db.url_as(role).await);
+        let report = doctor(admin).await;
+        assert!(subjects(&report, "problem").contains(&"role"), "{report}");
+        assert!(report.to_string().contains("GRANT outbox_admin TO"), "{report}");
+    }
+}
+
 #[tokio::test]
 async fn unreachable_sqs_is_a_problem_only_with_a_queue_target_or_a_wake_queue() {
     let (db, queue, topic) = tokio::join!(Database::fresh(), Queue::standard(), Topic::standard());
