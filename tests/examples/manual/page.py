@@ -21,9 +21,8 @@ VARYING = [
     r"\b(\d+(\.\d+)? ?(ms|s|m|min|h|d|days?)\b ?)+",
     r'"duration_ms": \d+',
     r"(?<=the pause by ).*?(?= since )",  # The operator's user and host.
-    # In `outbox status`: the relay's host and process, the address, the server's other sessions, and Postgres's estimates.
+    # In `outbox status`: the relay's host and process, the server's other sessions, and Postgres's estimates.
     r"\(\S+/\d+\)",
-    r"(?m)^address {3}.*",
     r"(?<=writable; ).*(\n {10}.*)*",
     r"(?m)^table {5}.*(\n {10}.*)*",
 ]

@@ -184,13 +184,6 @@ async fn a_cancelled_replay_gives_the_command_that_lists_its_dead_copies() {
     assert!(output_of(&url, &list).await.0.contains("Odd"), "{text}");
 }
 
-#[tokio::test]
-async fn status_names_its_database() {
-    let db = Database::fresh().await;
-    let (text, _) = output_of(&db.url(), &["status"]).await;
-    assert!(text.contains(&format!("/{} database schema", db.name())), "{text}");
-}
-
 /// With a *claim check*, the relay stores a large body in S3 and sends a pointer to it.
 #[tokio::test]
 async fn a_claim_check_is_suggested_whether_sqs_or_the_relay_rejects_a_large_message() {

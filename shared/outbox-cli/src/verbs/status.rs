@@ -21,23 +21,18 @@ pub(crate) async fn run(
     output: Output,
 ) -> Result<Exit, Failure> {
     let of = async |backend: &Backend| backend.send::<Status>(Request::Status(options)).await;
-    let of_one = async {
-        let backend = Backend::open(via).await?;
-        Ok::<_, Failure>((of(&backend).await?, backend.name()))
-    };
-    let (status, address) = match Box::pin(of_one).await {
+    let status = match Box::pin(async { of(&Backend::open(via).await?).await }).await {
         Err(failure) if failure.needs_source() => {
             let sources = AllSources::open(via, SourceRole::Admin).await?;
             let all = Summary::of(Box::pin(sources.each(of)).await?).expecting_sources();
             return all.show(output, Some(totals(&all)));
         }
-        found => found?,
+        status => status?,
     };
     let lines = lines::of(&status);
     let colour = Colour::for_stdout();
-    let text = || {
-        format!("{}\n\n{}", verdict::text(&status, colour), screen::text(&status, &address, colour))
-    };
+    let text =
+        || format!("{}\n\n{}", verdict::text(&status, colour), screen::text(&status, colour));
     output.show_list(&status, &lines, text)?;
     Ok(if status.healthy { Exit::Ok } else { Exit::Problem })
 }

@@ -15,8 +15,7 @@ pub(super) const WIDTH: usize = 78;
 /// How many lines about dead messages are shown, so that it stays one screen.
 const MOST_CODES: usize = 12;
 
-/// `address` is that of the database, or the admin function's name.
-pub(super) fn text(status: &Status, address: &str, colour: Colour) -> String {
+pub(super) fn text(status: &Status, colour: Colour) -> String {
     let mut parts = Vec::new();
     if !status.destinations.is_empty() {
         parts.push(waiting(status));
@@ -32,7 +31,7 @@ pub(super) fn text(status: &Status, address: &str, colour: Colour) -> String {
                 + &uncounted_dead(status),
         );
     }
-    parts.push(footer(status, address, colour));
+    parts.push(footer(status, colour));
     parts.join("\n\n")
 }
 
@@ -157,7 +156,7 @@ fn row(
 }
 
 /// A line for each pause and each run, and for the database and its table.
-fn footer(status: &Status, address: &str, colour: Colour) -> String {
+fn footer(status: &Status, colour: Colour) -> String {
     let line = |name: &str, text: &str| {
         wrapped(text, WIDTH - 10)
             .iter()
@@ -176,7 +175,6 @@ fn footer(status: &Status, address: &str, colour: Colour) -> String {
     lines.push(line("relay", &last_run(status.last_runs.relay.as_ref(), &relay)));
     let purge = ["purged", "archived"];
     lines.push(line("purge", &last_run(status.last_runs.purge.as_ref(), &purge)));
-    lines.push(line("address", address));
     lines.push(line("database", &database(&status.database)));
     lines.push(line("table", &storage(&status.database.storage)));
     if let Some(inbox) = status.inbox {
