@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime};
 use outbox::{
     ClaimToken, Entry, FAILURES_TO_OPEN, Failure, FailureClass, Outcome, Scope, blame_request,
 };
-use outbox_store::{Breaker, DueDestination, FailedRequests};
+use outbox_store::{DueDestination, FailedRequests};
 use tokio::time::Instant;
 
 use failed_entries::FailedEntries;
@@ -268,10 +268,13 @@ impl RunBreaker {
         self.unwritten.n_failed += 1;
         self.unwritten.code.clone_from(&failures[0].code);
         self.own_failures.count(now);
-        if let Some(trial) = trial {
-            self.unwritten.failed_trial = Some(trial.token);
-            // The run may end before its next scan.
-            self.own_failures.on_shared_state(Breaker::Open, now);
+        match kind {
+            RequestKind::Ordinary => self.own_failures.on_failed_ordinary_request(),
+            RequestKind::Trial(trial) => {
+                self.unwritten.failed_trial = Some(trial.token);
+                self.own_failures.on_failed_trial();
+            }
+            RequestKind::Split => {}
         }
         Verdict::Down
     }

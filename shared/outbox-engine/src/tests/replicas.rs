@@ -149,6 +149,26 @@ async fn a_relay_that_has_opened_the_breaker_leaves_the_trial_to_a_healthy_one()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_relay_that_has_used_up_its_head_starts_gives_them_again_at_the_next_opening() {
+    for joins_after_ms in [1_000, 1_060, 1_120, 1_180] {
+        let healthy = healthy();
+        let broken = broken_beside(&healthy, Outage::NoPermission);
+        healthy.enqueue_many(100, GOOD);
+        let scene = async {
+            sleep(5 * MINUTE).await;
+            healthy.store.resume("a");
+            time_until(|| healthy.store.is_breaker_open("a")).await;
+            sleep(Duration::from_millis(joins_after_ms)).await;
+            let closes = async {
+                assert!(time_until(|| !healthy.store.is_breaker_open("a")).await < 5 * SECOND);
+            };
+            Box::pin(beside_a_relay(&healthy, closes)).await;
+        };
+        Host::Service.run_beside(&broken, scene).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_resting_relay_that_is_left_alone_sends_once_it_works_or_else_opens_the_breaker() {
     for is_repaired in [true, false] {
         let healthy = healthy();
@@ -190,6 +210,36 @@ async fn in_an_outage_a_single_relay_makes_each_trial_on_time_and_then_sends_eve
             assert!(took < MINUTE + SECOND, "{host:?}: {took:?}");
         };
         host.run_beside(&rig, scene).await;
+    }
+}
+
+/// A late trial delays all later ones, so the sum is what a recovery loses.
+#[tokio::test(start_paused = true)]
+async fn in_a_long_outage_the_delays_of_the_trials_do_not_add_up_even_in_new_processes() {
+    for host in HOSTS {
+        let rig = denied();
+        // Any relay finds a trial only at its next scan.
+        let between_scans = match host {
+            Host::Service => rig.policy.poll,
+            Host::Function => SECOND,
+        };
+        let mut waits = [5, 10, 20, 40].into_iter().chain(std::iter::repeat(60));
+        let (mut last_trial, mut lost) = (None, Duration::ZERO);
+        for _process in 0..5 {
+            let scene = async {
+                time_until(|| rig.store.is_breaker_open("a")).await;
+                rig.take_n_requests();
+                let last_trial = last_trial.get_or_insert_with(Instant::now);
+                for wait in waits.by_ref().take(15) {
+                    time_until(|| rig.take_n_requests() > 0).await;
+                    lost += last_trial.elapsed().saturating_sub(wait * SECOND + between_scans);
+                    *last_trial = Instant::now();
+                }
+                sleep(SECOND).await; // The relay records the failed trial.
+            };
+            host.run_beside(&rig, scene).await;
+        }
+        assert!(lost < 2 * SECOND, "{host:?}: {lost:?}");
     }
 }
 

@@ -19,6 +19,10 @@ const LONGEST_REST: Duration = Duration::from_mins(1);
 /// default.
 const HEAD_START: Duration = Duration::from_millis(500);
 
+/// Each head start also delays all later trials. Only the first trials after the breaker has
+/// opened get one, so that the delay doesn't grow with the outage.
+const HEAD_STARTS: u8 = 4;
+
 /// One destination's failures since this process last got a request through. It outlasts a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct OwnFailures {
@@ -26,6 +30,7 @@ pub(crate) struct OwnFailures {
     /// The latest rest, which may be over.
     rest: Option<Rest>,
     head_start_until: Option<Instant>,
+    n_head_starts_left: u8,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -79,6 +84,18 @@ impl OwnFailures {
         }
     }
 
+    /// Renews the head starts, because the breaker was closed when that request began. A process
+    /// that starts during an outage makes only trials, so it gives none.
+    pub(super) fn on_failed_ordinary_request(&mut self) {
+        self.n_head_starts_left = HEAD_STARTS;
+    }
+
+    /// Uses up a head start. It also ends the rest, because the run may end before its next scan.
+    pub(super) fn on_failed_trial(&mut self) {
+        self.n_head_starts_left = self.n_head_starts_left.saturating_sub(1);
+        self.rest = None;
+    }
+
     /// Ends the rest if the shared breaker is open, so that `outbox resume` takes effect at once.
     /// The next rest is a short one again.
     pub(super) fn on_shared_state(&mut self, shared: Breaker, now: Instant) {
@@ -87,7 +104,7 @@ impl OwnFailures {
         }
         // A scan doesn't say when the trial is due, so the head start counts from the last scan
         // before then.
-        if shared == Breaker::Open && self.are_many() {
+        if shared == Breaker::Open && self.are_many() && self.n_head_starts_left > 0 {
             self.head_start_until = Some(now + HEAD_START);
         }
     }
