@@ -12,7 +12,7 @@ use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, Function, Queue, Secret, program};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::process::Command;
 use url::Url;
 
@@ -366,6 +366,28 @@ async fn missing_aws_credentials_fail_the_run_with_advice() {
         assert_eq!(error["errorType"], "database_credentials", "{error}");
         let text = error["errorMessage"].as_str().unwrap();
         assert!(text.contains("AWS credentials") && text.contains("AWS_PROFILE"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_role_whose_credentials_cannot_be_fetched_is_not_called_missing() {
+    let (endpoint, refusing) = (Endpoint::start(), TcpSocket::new_v4().unwrap());
+    refusing.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let away = format!("http://{}/role", refusing.local_addr().unwrap());
+    for (variable, value, cause) in [
+        ("AWS_WEB_IDENTITY_TOKEN_FILE", "/dev/null", "the route to STS"),
+        ("AWS_CONTAINER_CREDENTIALS_FULL_URI", &away, "the container's endpoint"),
+    ] {
+        let mut command = relay(&away, "iam", "", &endpoint);
+        command.env("OUTBOX_DATABASE_USER", "relay").env(variable, value);
+        command.env("OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS", "20");
+        command.env("AWS_ROLE_ARN", "arn:aws:iam::000000000000:role/relay");
+        command.env("AWS_ENDPOINT_URL_STS", &away).env("AWS_CONFIG_FILE", "/dev/null");
+        command.env("AWS_SHARED_CREDENTIALS_FILE", "/dev/null");
+        command.env_remove("AWS_ACCESS_KEY_ID").env_remove("AWS_SECRET_ACCESS_KEY");
+        let relay = Function::start(command).await;
+        let error = relay.invoke(&json!({}), MINUTE).await.unwrap_err();
+        assert!(error["errorMessage"].as_str().unwrap().contains(cause), "{error}");
     }
 }
 

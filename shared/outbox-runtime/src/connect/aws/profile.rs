@@ -1,4 +1,4 @@
-//! Explains missing AWS credentials from the profile that should supply them.
+//! Explains missing AWS credentials from the profile or the role that should supply them.
 //!
 //! The SDK's error may quote a secret from a process's or a service's response. The kind of profile
 //! is enough to suggest the fix.
@@ -17,8 +17,28 @@ pub(crate) async fn advice() -> String {
         |error| {
             format!("the AWS profiles cannot be read: {error}; check AWS_CONFIG_FILE and ~/.aws")
         },
-        |profiles| advice_for(&profiles),
+        |profiles| advice_for_role(&profiles).unwrap_or_else(|| advice_for(&profiles)),
     )
+}
+
+/// Without a profile, the SDK asks for the role that ECS or Kubernetes names in these variables.
+fn advice_for_role(profiles: &ProfileSet) -> Option<String> {
+    if profiles.selected_profile() != "default" || profiles.get_profile("default").is_some() {
+        return None;
+    }
+    let is_set = |name| std::env::var_os(name).is_some();
+    let advice = if is_set("AWS_WEB_IDENTITY_TOKEN_FILE") {
+        "STS gives no AWS credentials for the role in AWS_ROLE_ARN; check the route to STS, the \
+         role's trust policy and AWS_WEB_IDENTITY_TOKEN_FILE"
+    } else if is_set("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
+        || is_set("AWS_CONTAINER_CREDENTIALS_FULL_URI")
+    {
+        "the container's endpoint gives no AWS credentials for its role; check the agent of ECS \
+         or EKS Pod Identity, and the role's trust policy"
+    } else {
+        return None;
+    };
+    Some(advice.to_owned())
 }
 
 fn advice_for(profiles: &ProfileSet) -> String {
