@@ -148,13 +148,15 @@ fn host_and_port(text: &str) -> (String, Option<u16>) {
 fn check_no_password_in_names(given: &GivenConnection) -> Result<(), String> {
     let Parameters { hosts, database, user, options, .. } = &given.parameters;
     let ca_file = given.ca_file.as_ref().map(|path| path.display().to_string());
-    let others = [database, user, &ca_file, &options.application_name, &options.startup];
-    let mut names = hosts.iter().chain(others.into_iter().flatten());
-    let has_password = |name: &String| {
-        let name = name.to_ascii_lowercase();
-        ["?password=", "&password=", ";password="].iter().any(|option| name.contains(option))
+    let has_any = |text: &str, signs: &[&str]| {
+        signs.iter().any(|sign| text.to_ascii_lowercase().contains(sign))
     };
-    if names.any(has_password) {
+    let mut names = hosts.iter().chain([database, user, &ca_file].into_iter().flatten());
+    // Free text needs a separator too, because `-c app.password=...` is a valid setting.
+    let mut texts = [&options.application_name, &options.startup].into_iter().flatten();
+    if names.any(|name| has_any(name, &["password=", "passwd=", "pass=", "pwd="]))
+        || texts.any(|text| has_any(text, &["?password=", "&password=", ";password="]))
+    {
         return Err("has the option password inside another value (write ? before the first \
                     option, and & before each other)"
             .to_owned());

@@ -19,7 +19,7 @@ const ODDITIES: [&str; 31] = [
     "?ssl=",
 ];
 
-const FORMS: [&str; 16] = [
+const FORMS: [&str; 19] = [
     "postgres://{user}:{password}@{server}/{name}",
     "postgres://{user}:{password}@{server}/{name}?sslmode=disable&application_name=me@home",
     "postgresql+psycopg://{user}:{password}@{server}/{name}?schema=public",
@@ -35,6 +35,9 @@ const FORMS: [&str; 16] = [
     "jdbc:postgresql://{server}/{name}?typo=1&user=ops@corp&password={password}&options=/",
     "postgres://ops@corp:{password}@{server}/{name}",
     "postgres://{user}@{server}/{name}&password={password}",
+    "postgres://{user}@{server}/{name} password={password}",
+    r"jdbc:postgresql://{server}/{name}?user={user}\u0026password={password}",
+    "postgres://{server}/{name}?user={user};pwd={password}",
     "mysql://{user}:{password}@{server}/{name}",
     "host=localhost user={user} password={password} dbname={name}",
 ];
