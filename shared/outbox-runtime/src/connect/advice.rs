@@ -124,6 +124,18 @@ fn or_tunnel(database: &Database, advice: &str) -> String {
     }
 }
 
+pub(super) fn for_no_tls(database: &Database) -> &'static str {
+    // If a secret names the host, there is none here.
+    let mut servers = database.parameters.servers().peekable();
+    if servers.peek().is_some() && servers.all(|server| server.is_socket()) {
+        "the server does not offer TLS on a socket; set OUTBOX_DATABASE_SSLMODE=disable and no CA \
+         file, or connect by TCP"
+    } else {
+        "the server does not offer TLS; enable it there, or set OUTBOX_DATABASE_SSLMODE=disable \
+         if you trust the network"
+    }
+}
+
 pub(super) fn for_channel_binding(database: &Database) -> &'static str {
     if database.security == Security::Plain {
         "channel binding needs TLS, which is off; connect by TCP without sslmode=disable, or \

@@ -93,12 +93,7 @@ fn of_driver(database: &Database, error: &tokio_postgres::Error) -> Option<Error
         Reason::Tls(error) => {
             tls(database, format!("{} ({error})", advice::for_tls(database, error)))
         }
-        Reason::NoTls => tls(
-            database,
-            "the server does not offer TLS; enable it there, or set \
-             OUTBOX_DATABASE_SSLMODE=disable if you trust the network"
-                .to_owned(),
-        ),
+        Reason::NoTls => tls(database, advice::for_no_tls(database).to_owned()),
         Reason::NoPassword => sign_in(
             database,
             "the server requires a password; set OUTBOX_DATABASE_PASSWORD (PGPASSWORD and .pgpass \
