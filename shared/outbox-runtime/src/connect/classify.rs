@@ -59,7 +59,10 @@ pub(super) enum Answer {
 pub(super) enum Weight {
     /// This machine can't use the address at all, as with IPv6 in an IPv4 network.
     NoRoute,
+    /// Nothing listens, or the connection broke.
     NoAnswer,
+    /// A server may be there, and only need more time.
+    OutOfTime,
     /// A server answered, but another address or a later attempt may do better.
     PassingAnswer,
     /// Waiting won't change this answer.
@@ -140,6 +143,7 @@ impl Reason<'_> {
 
     pub(super) fn weight(self) -> Weight {
         match self {
+            Self::Unopened(Unopened::NoAnswer) => Weight::OutOfTime,
             Self::Unopened(_) | Self::Network(_) if !self.may_be_resuming() => Weight::NoRoute,
             Self::Unopened(_) | Self::Network(_) | Self::Closed => Weight::NoAnswer,
             Self::NoWriter

@@ -161,6 +161,9 @@ fn check_no_password_in_names(given: &GivenConnection) -> Result<(), String> {
                     option, and & before each other)"
             .to_owned());
     }
+    if database.as_ref().is_some_and(|name| name.contains("://")) {
+        return Err("has a URL as the database's name (use that URL alone)".to_owned());
+    }
     Ok(())
 }
 

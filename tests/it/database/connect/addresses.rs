@@ -115,6 +115,19 @@ async fn a_host_that_hangs_leaves_time_for_the_next_and_does_not_hide_its_answer
 }
 
 #[tokio::test]
+async fn a_host_that_ran_out_of_time_is_reported_rather_than_a_dead_one() {
+    const LIMIT: &str = "OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS";
+    let hung = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("postgres://u@{}/shop", hung.local_addr().unwrap());
+    for url in in_either_order(&url, "127.0.0.2:1") {
+        let mut command = cli::command(&url, &["list"]);
+        command.env(LIMIT, "1");
+        let ended = Process::start(command).ended().await;
+        assert!(ended.output.contains(LIMIT), "{}", ended.output);
+    }
+}
+
+#[tokio::test]
 async fn a_read_only_host_is_reported_rather_than_a_dead_one() {
     let db = Database::empty().await;
     db.run(&format!("ALTER DATABASE {} SET default_transaction_read_only = on", db.name())).await;

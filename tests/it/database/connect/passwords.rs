@@ -19,7 +19,7 @@ const ODDITIES: [&str; 31] = [
     "?ssl=",
 ];
 
-const FORMS: [&str; 19] = [
+const FORMS: [&str; 20] = [
     "postgres://{user}:{password}@{server}/{name}",
     "postgres://{user}:{password}@{server}/{name}?sslmode=disable&application_name=me@home",
     "postgresql+psycopg://{user}:{password}@{server}/{name}?schema=public",
@@ -38,6 +38,7 @@ const FORMS: [&str; 19] = [
     "postgres://{user}@{server}/{name} password={password}",
     r"jdbc:postgresql://{server}/{name}?user={user}\u0026password={password}",
     "postgres://{server}/{name}?user={user};pwd={password}",
+    "postgres://{server}?dbname=postgres://{user}:{password}@{server}/{name}",
     "mysql://{user}:{password}@{server}/{name}",
     "host=localhost user={user} password={password} dbname={name}",
 ];
