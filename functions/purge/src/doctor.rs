@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use outbox_archive::{Archive, Object};
-use outbox_ops::{Diagnosis, Doctor, Finding, VerbError};
-use outbox_runtime::{Database, describe};
+use outbox_ops::{Diagnosis, Doctor, Finding, Severity, VerbError, purger};
+use outbox_runtime::{Settings, describe};
 use outbox_store::{Login, Store};
 
 /// It lies beside the archive's folder, and tools such as Athena skip names that begin with an
@@ -16,17 +16,21 @@ const TIME_FOR_S3: Duration = Duration::from_secs(15);
 pub(crate) async fn examine(
     store: &Store,
     archive: Option<&Archive>,
-    database: &Database,
+    settings: &Settings,
 ) -> Diagnosis {
     let mut findings = match Doctor::examine_as(store, Some(Login::Purge)).await {
         Ok(examined) => examined.findings,
         Err(VerbError::Store(error)) => {
-            vec![Finding::problem("database", describe(database, &error).to_string())]
+            vec![Finding::problem("database", describe(&settings.database, &error).to_string())]
         }
         Err(error) => vec![Finding::problem("database", error.to_string())],
     };
     if let Some(archive) = archive {
         findings.push(Box::pin(write_to(archive)).await);
+    }
+    let has_problem = findings.iter().any(|it| it.severity == Severity::Problem);
+    if !settings.purge.is_archive_given && !has_problem {
+        findings.extend(Box::pin(purger::note_of_wait(store)).await);
     }
     findings.into()
 }

@@ -44,7 +44,7 @@ async fn main() -> anyhow::Result<()> {
         if event.is_doctor {
             let examine = async |store: &Store, settings: &Settings| {
                 let archive = purger::archive(&settings.purge, aws.as_ref());
-                Box::pin(doctor::examine(store, archive.as_ref(), &settings.database)).await
+                Box::pin(doctor::examine(store, archive.as_ref(), settings)).await
             };
             let diagnosis =
                 catalogue::examine(catalogue, event.source.as_deref(), &settings, examine);

@@ -17,6 +17,7 @@ use outbox_store::{Error, Store, TimeLimits};
 use tokio::sync::OnceCell;
 
 use crate::purge::deployed::Deployed;
+pub use crate::purge::deployed::note_of_wait;
 use crate::purge::pass::Pass;
 use crate::purge::{Purge, PurgeFailure, PurgeReport};
 use purged::add;

@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::status::purge_wait::PurgeWait;
+use crate::doctor::{Finding, subjects};
+use crate::status::purge_wait::{ADVICE, PurgeWait};
 
 /// It outlasts a weekend, and two failed runs of a daily purge.
 const LONGEST_WAIT: Duration = Duration::from_hours(3 * 24);
@@ -83,6 +84,18 @@ impl Deployed {
         }
         self
     }
+}
+
+/// For the `doctor` of a purge without an archive setting. The purge's runs report a record that
+/// can't be read.
+pub async fn note_of_wait(store: &Store) -> Option<Finding> {
+    let wait = PurgeWait::find(store).await.ok()??;
+    let text = format!(
+        "it deletes nothing for three days, because it has no archive setting and the outbox has \
+         an archive: {ADVICE}"
+    );
+    let is_waiting = wait.waited_seconds < LONGEST_WAIT.as_secs_f64();
+    is_waiting.then(|| Finding::note(subjects::PURGE_WAIT, text))
 }
 
 /// Returns how much of the wait is left, by the database's clock.

@@ -43,6 +43,25 @@ async fn note(db: &Database) -> Option<Value> {
     status["notes"].as_array().unwrap().iter().find(|it| it["code"] == "purge_waiting").cloned()
 }
 
+/// `outbox verify` would otherwise blame the schedule for the missing runs.
+#[tokio::test]
+async fn only_a_function_that_waits_says_so_in_its_doctor() {
+    let bucket = Bucket::create().await;
+    let db = archived_at(&bucket).await;
+    let says_it_waits = async |archive: &str| {
+        let purge = Function::start(set_up("purge", &db, &[(ARCHIVE, archive)]).await).await;
+        let diagnosis = purge.invoke(&json!({ "command": "doctor" }), MINUTE).await.unwrap();
+        assert_eq!(diagnosis["healthy"], true, "{diagnosis}");
+        diagnosis["findings"].as_array().unwrap().iter().any(|it| it["subject"] == "waiting")
+    };
+    assert!(!says_it_waits("").await);
+    has_waited(&db, "5 hours").await;
+    assert!(says_it_waits("").await);
+    assert!(!says_it_waits(&bucket.archive_url()).await);
+    has_waited(&db, "73 hours").await;
+    assert!(!says_it_waits("").await);
+}
+
 #[tokio::test]
 async fn a_purge_without_an_archive_only_marks_the_record_and_the_archiving_one_clears_the_mark() {
     let bucket = Bucket::create().await;

@@ -49,7 +49,7 @@ async fn lingers(stack: &Stack) -> bool {
 }
 
 /// Without `runs`, it checks only that they are enabled.
-pub(super) fn judge(stack: &Stack, runs: Option<TimerRuns>) -> [Finding; 2] {
+pub(super) fn judge(stack: &Stack, runs: Option<TimerRuns>, purge_waits: bool) -> [Finding; 2] {
     let TimerRuns { relay_seconds, purge_seconds, first_seconds, .. } = runs.unwrap_or_default();
     [("relay", &stack.relay_schedule, relay_seconds), ("purge", &stack.purge_schedule, purge_seconds)].map(
         |(function, schedule, last_seconds)| {
@@ -62,6 +62,9 @@ pub(super) fn judge(stack: &Stack, runs: Option<TimerRuns>) -> [Finding; 2] {
                     format!("it is disabled. Enable {name} in EventBridge Scheduler, or deploy with ScheduleState=ENABLED"),
                 ),
                 Ok(Some(_)) if runs.is_none() => Finding::note(subject, "it is enabled, but its runs could not be looked up"),
+                Ok(Some(_)) if function == "purge" && purge_waits => {
+                    Finding::note(subject, "it is enabled, but not proven: the purge records no run while it waits")
+                }
                 Ok(Some(schedule)) => {
                     // Only the relay's next run was waited for.
                     let has_waited = function == "relay" && schedule.fires_every_minute();
