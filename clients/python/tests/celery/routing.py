@@ -1,6 +1,6 @@
 """An application whose sessions write to a primary, and read from a replica."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any
@@ -95,7 +95,7 @@ async def reads_from_standby(session: Any) -> bool:
 
 
 @contextmanager
-def shop_on(primary_url: str, sessions: Callable[[], Any]) -> Iterator[Shop]:
+def shop_on(primary_url: str, sessions: Callable[[], Any]) -> Generator[Shop]:
     with psycopg.connect(primary_url, autocommit=True) as primary:
         shop = Shop(sessions, primary)
         shop.take_counts()

@@ -17,7 +17,6 @@ _NO_BLOCK_NEEDED = "this library has a commit hook, so open the transaction as y
 
 class Adapter:
     style: Style
-    how_to_begin: str
 
     def __init__(self, connection: Any) -> None:
         self.connection = connection
@@ -30,6 +29,9 @@ class Adapter:
         """Whether the next statement will be part of a transaction that the application ends."""
         return self.has_begun()
 
+    def how_to_begin(self) -> str:
+        raise NotImplementedError
+
     def how_to_install(self) -> str:
         return "run the migrations"
 
@@ -39,7 +41,7 @@ class Adapter:
 
     def require_transaction(self, call: Call[T]) -> None:
         if call.needs_transaction and not self.is_in_transaction():
-            raise NotInTransaction(f"call the outbox in the transaction that changes your data: {self.how_to_begin}")
+            raise NotInTransaction(f"call the outbox in the transaction that changes your data: {self.how_to_begin()}")
 
     @contextmanager
     def translating_errors(self, call: Call[T]) -> Generator[None]:

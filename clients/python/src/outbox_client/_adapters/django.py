@@ -22,8 +22,7 @@ _strays_by_block: WeakKeyDictionary[object, set[tuple[str, int]]] = WeakKeyDicti
 class Django(SyncAdapter):
     style = "percent"
 
-    @property
-    def how_to_begin(self) -> str:  # type: ignore[override]
+    def how_to_begin(self) -> str:
         alias = self.connection.alias
         others = [it.alias for it in connections.all(initialized_only=True) if it.alias != alias and is_in_own_atomic(it)]
         if others:
@@ -52,7 +51,7 @@ class Django(SyncAdapter):
         ids = {id for block in self.connection.atomic_blocks for its_schema, id in _strays_by_block.get(block, ()) if its_schema == schema}
         return ids, (
             "only the test's own transaction was open, so production would raise NotInTransaction, "
-            f"commit a task of Django by itself, or send a Celery task without the outbox; {self.how_to_begin}"
+            f"commit a task of Django by itself, or send a Celery task without the outbox; {self.how_to_begin()}"
         )
 
     def run(self, call: Call[T], schema: str, waker: Waker | None = None) -> T:

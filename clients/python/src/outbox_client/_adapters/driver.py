@@ -15,11 +15,12 @@ from .block import Block, BlockDriver, innermost_block, wake_after
 
 
 class Driver(BlockDriver):
-    how_to_begin = "put both the change and this call in one outbox.transaction(connection)"
-
     def __init__(self, connection: Any) -> None:
         self.connection = connection
         self.stack = stack_of(connection)
+
+    def how_to_begin(self) -> str:
+        return "put both the change and this call in one outbox.transaction(connection)"
 
     async def fetch(self, sql: str, values: list[Any]) -> object:
         """Runs the statement, and returns its only value."""

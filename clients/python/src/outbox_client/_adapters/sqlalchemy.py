@@ -50,7 +50,6 @@ def mark_changed_for_zope(session: object) -> None:
 
 class SqlAlchemy(SyncAdapter):
     style = "colon"
-    how_to_begin = "make both the change and this call on one connection whose isolation level is not AUTOCOMMIT"
 
     def __init__(self, connection: Any) -> None:
         self._given = connection() if isinstance(connection, scoped_session) else connection
@@ -61,6 +60,9 @@ class SqlAlchemy(SyncAdapter):
     def is_in_transaction(self) -> bool:
         # SQLAlchemy begins a transaction by itself. With AUTOCOMMIT it only pretends to, even in a begin() block.
         return not getattr(self.connection.connection.dbapi_connection, "autocommit", False)
+
+    def how_to_begin(self) -> str:
+        return "make both the change and this call on one connection whose isolation level is not AUTOCOMMIT"
 
     def stray_messages(self, schema: str) -> tuple[Collection[int], str]:
         transaction = latest.get(self._given)
