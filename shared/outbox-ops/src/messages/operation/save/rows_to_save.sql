@@ -9,7 +9,7 @@
 WITH taken AS MATERIALIZED (
     SELECT m.id, m.xmin::text::bigint AS version, coalesce(octet_length(m.payload), 0) + octet_length(m.headers::text) AS n_bytes
     FROM outbox.message AS m
-    WHERE CASE
+    WHERE m.id = ANY ($1::bigint[]) AND CASE
         WHEN $3::boolean THEN m.dead_at IS NOT NULL
         WHEN m.dead_at IS NOT NULL OR m.dispatched_at IS NOT NULL THEN false
         WHEN $4::boolean THEN m.locked_until IS NULL OR m.locked_until <= now()
