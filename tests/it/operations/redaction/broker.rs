@@ -89,9 +89,12 @@ fn answer(step: usize, request: &Request) -> Option<Answer> {
 async fn broker_errors_that_echo_the_request_leak_no_payload_or_header() {
     let db = Database::fresh().await;
     let endpoint = Endpoint::start();
-    let relay = Function::start(on("relay", &db.url_as("outbox_relay").await, &endpoint)).await;
+    let url = db.url_as("outbox_relay").await;
     let mut outputs = Outputs::default();
+    let mut relays = Vec::new();
     for step in 0..14 {
+        // A relay that has failed in earlier steps would rest.
+        let relay = Function::start(on("relay", &url, &endpoint)).await;
         endpoint.answer_always(move |request| answer(step, request).unwrap());
         db.run("UPDATE outbox.message SET available_at = now() + interval '1 day'; DELETE FROM outbox.destination")
             .await;
@@ -101,8 +104,11 @@ async fn broker_errors_that_echo_the_request_leak_no_payload_or_header() {
         outputs
             .add(format!("the relay in its response {step}"), answer.unwrap_or_else(|error| error));
         add_database_text(&db, &mut outputs).await;
+        relays.push(relay);
     }
-    outputs.add("the relay", relay.process.output());
+    for (step, relay) in relays.iter().enumerate() {
+        outputs.add(format!("the relay in step {step}"), relay.process.output());
+    }
     let text = outputs.text();
     for code in [
         "InvalidParameterValue",
