@@ -8,8 +8,9 @@
 -- Uses message_pkey. Locks nothing: the deleting statements compare the version.
 WITH taken AS MATERIALIZED (
     SELECT m.id, m.xmin::text::bigint AS version, coalesce(octet_length(m.payload), 0) + octet_length(m.headers::text) AS n_bytes
-    FROM outbox.message AS m
-    WHERE m.id = ANY ($1::bigint[]) AND CASE
+    -- The selection names the ids too. OFFSET keeps it out of the index, which would be searched for each pair of ids.
+    FROM (SELECT *, xmin FROM outbox.message WHERE id = ANY ($1::bigint[]) OFFSET 0) AS m
+    WHERE CASE
         WHEN $3::boolean THEN m.dead_at IS NOT NULL
         WHEN m.dead_at IS NOT NULL OR m.dispatched_at IS NOT NULL THEN false
         WHEN $4::boolean THEN m.locked_until IS NULL OR m.locked_until <= now()
