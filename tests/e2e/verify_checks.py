@@ -206,7 +206,7 @@ FAULTS: list[tuple[Callable[[WakeStack], AbstractContextManager[None]], str, str
     (a_schema_that_is_behind, "admin function", "outbox --via verified-admin migrate"),
     (a_disabled_schedule, "relay schedule", "it is disabled"),
     (a_disabled_wake_source, "wake source", "update-event-source-mapping --enabled"),
-    (a_paused_outbox, "probe", "outbox --via verified-admin resume"),
+    (a_paused_outbox, "probe", "planted; ask the pause's owner"),
     (a_deleted_destination, "relay function", "destination bench"),
     (a_failed_run, "failure queue", "aws sqs purge-queue"),
     (an_alarm_that_is_on, "alarms", "dead-messages is on"),
