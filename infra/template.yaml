@@ -163,7 +163,7 @@ Parameters:
     AllowedValues: [iam, secret]
   DatabaseResourceId:
     Type: String
-    Description: For iam, the resource id (db-..., cluster-... or prx-...), not the name. Before a blue/green switch or after a restore, add the copy's id. Separate up to four with commas.
+    Description: For iam, the resource id (db-..., cluster-... or prx-...), not the name. Before a blue/green switch or after a restore, add the new database's id. Separate up to four with commas.
     Default: ""
     AllowedPattern: "^((db|cluster|prx)-[A-Za-z0-9]+(,(db|cluster|prx)-[A-Za-z0-9]+){0,3})?$"
   RelayDatabaseUser:

@@ -31,7 +31,7 @@ Parameters:
     Type: String
     AllowedPattern: "^(db|cluster|prx)-[A-Za-z0-9]+(,(db|cluster|prx)-[A-Za-z0-9]+){0,3}$"
     ConstraintDescription: such as db-ABCDEFGHIJKL01234, cluster-ABCDEFGHIJKL01234 or prx-0123456789abcdef0
-    Description: Resource id of the instance, the cluster or the proxy. Before a blue/green switch, add the copy's id. Separate up to four with commas.
+    Description: Resource id of the instance, the cluster or the proxy. Before a blue/green switch, add the new database's id. Separate up to four with commas.
   TopicArn:
     Type: String
     Default: ""

@@ -141,7 +141,7 @@ variable "database_auth" {
 }
 
 variable "database_resource_id" {
-  description = "For iam, the resource id (db-..., cluster-... or prx-...), not the name. Before a blue/green switch or after a restore, add the copy's id. Separate up to four with commas. The functions cannot authenticate without it."
+  description = "For iam, the resource id (db-..., cluster-... or prx-...), not the name. Before a blue/green switch or after a restore, add the new database's id. Separate up to four with commas. The functions cannot authenticate without it."
   type        = string
   default     = null
 

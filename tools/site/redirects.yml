@@ -42,6 +42,8 @@ limits.md: reference/limits.md
 operating/replay.md#search-payloads: operating/select.md#search-payloads
 operating/replay.md#select-messages: operating/select.md#filters
 operating/replay.md#what-a-yes-covers: operating/select.md#what-a-yes-covers
+operating/restore.md#a-copy-for-staging: operating/restore.md#a-clone-for-staging
+operating/restore.md#switching-to-a-copy: operating/restore.md#switching-to-a-new-database
 operating/telemetry.md#the-run-report: reference/runs.md#the-run-report
 parameters.md: reference/parameters.md
 reference/performance.md#catching-up: repository/benches/peers/README.md#catching-up

@@ -49,7 +49,7 @@ export interface OutboxRelayProps {
   readonly databaseAuth?: 'iam' | 'secret';
   /**
    * For iam, the resource id (db-..., cluster-... or prx-...), not the name. Before a blue/green switch or after a restore,
-   * add the copy's id. Separate up to four with commas.
+   * add the new database's id. Separate up to four with commas.
    */
   readonly databaseResourceId?: string;
   /**

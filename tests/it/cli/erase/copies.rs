@@ -150,7 +150,7 @@ async fn a_staging_copy_prepared_as_documented_leaves_the_originals_s3_objects_a
     let (db, bucket) = production().await;
     let (staging, before) = (restored(&db).await, contents(&bucket).await);
     let manual = page("docs/operating/restore.md");
-    let (_, section) = manual.split_once("## A copy for staging").unwrap();
+    let (_, section) = manual.split_once("## A clone for staging").unwrap();
     let step = section.split("```").nth(1).unwrap().trim_start_matches("sql");
     staging.run(step).await;
     reply(&staging, ERASE, 0).await;

@@ -36,9 +36,9 @@ async fn a_restored_copy_sends_nothing_that_was_discarded_erased_or_paused_since
          outbox pause emails --reason theirs"
     ))
     .await;
-    let [pause, prepare, count, discard, resume] = blocks(PAGE, "Switching to a copy");
+    let [pause, prepare, count, discard, resume] = blocks(PAGE, "Switching to a new database");
     shell.follow(&pause).await;
-    assert!(shell.follow(&prepare).await.ends_with("the copy is paused\n"));
+    assert!(shell.follow(&prepare).await.ends_with("the new database is paused\n"));
     assert_sends_nothing(&copy).await;
 
     // The backup has a claim, so the first discard leaves that message.
@@ -68,7 +68,7 @@ async fn a_restored_copy_sends_nothing_that_was_discarded_erased_or_paused_since
 #[tokio::test]
 async fn a_pause_of_all_destinations_that_is_newer_than_the_backup_stays() {
     let (_original, copy, shell) = after_a_backup("outbox pause --reason theirs").await;
-    for block in blocks::<5>(PAGE, "Switching to a copy") {
+    for block in blocks::<5>(PAGE, "Switching to a new database") {
         shell.paste(&block).await;
     }
     assert_sends_nothing(&copy).await;
@@ -79,7 +79,7 @@ async fn a_pause_of_all_destinations_that_is_newer_than_the_backup_stays() {
 #[tokio::test]
 async fn without_the_original_a_copy_stays_paused_until_the_reader_leaves_out_the_check() {
     let (_original, copy, shell) = after_a_backup("unset ORIGINAL_URL DATABASE_URL").await;
-    let steps = blocks::<5>(PAGE, "Switching to a copy");
+    let steps = blocks::<5>(PAGE, "Switching to a new database");
     for block in &steps {
         shell.paste(block).await;
     }
@@ -91,10 +91,10 @@ async fn without_the_original_a_copy_stays_paused_until_the_reader_leaves_out_th
 #[tokio::test]
 async fn the_checks_fail_after_a_failed_repair_and_if_both_addresses_lead_to_the_copy() {
     let (_original, _copy, shell) = after_a_backup("true").await;
-    let [pause, prepare, count, _, resume] = blocks(PAGE, "Switching to a copy");
+    let [pause, prepare, count, _, resume] = blocks(PAGE, "Switching to a new database");
     shell.follow(&pause).await;
     shell.follow(r#"outbox() { test "$1" != migrate && command outbox "$@"; }"#).await;
-    assert!(!shell.paste(&prepare).await.output.contains("the copy is paused"));
+    assert!(!shell.paste(&prepare).await.output.contains("the new database is paused"));
 
     shell.follow("unset -f outbox; ORIGINAL_URL=$COPY_URL").await;
     shell.follow(&prepare).await;
@@ -115,7 +115,7 @@ async fn a_message_that_is_newer_than_the_backup_reaches_the_copy_once_unless_it
              VALUES ('orders', 't', 'an old login code', now(), 'expired')",
         )
         .await;
-    let [pause, prepare, _, _, _] = blocks(PAGE, "Switching to a copy");
+    let [pause, prepare, _, _, _] = blocks(PAGE, "Switching to a new database");
     let [save, enqueue] = blocks(PAGE, "Messages that are newer");
     let highest_id = copy.db.value::<i64>("SELECT max(id) FROM outbox.message").await;
     for block in [&pause, &prepare, &save, &enqueue, &save, &enqueue] {
@@ -131,7 +131,7 @@ async fn the_step_for_a_staging_copy_deletes_nothing_in_production() {
     let production = Untidy::new("orders").await;
     production.claims_and_backoffs_end().await;
     production.relay().await;
-    let [truncate] = blocks(PAGE, "A copy for staging");
+    let [truncate] = blocks(PAGE, "A clone for staging");
     let error = run_psql(&production.db.url_of("owner"), &truncate, &[]).await.unwrap_err();
     assert!(error.contains("nothing was deleted"), "{error}");
     production.assert_fates(usual).await;

@@ -226,7 +226,7 @@ async fn no_block_ends_a_colleagues_pause_or_deletes_unsent_messages_or_renames_
 fn restore() -> Vec<String> {
     let linked = "docs/operating/restore.md";
     let [restore, switch, drop] = blocks(PAGE, "Restore");
-    let [pause, prepare, count, discard, resume] = blocks(linked, "Switching to a copy");
+    let [pause, prepare, count, discard, resume] = blocks(linked, "Switching to a new database");
     let [save, enqueue] = blocks(linked, "Messages that are newer");
     vec![restore, pause, prepare, count, discard, switch, save, enqueue, resume, drop]
 }
