@@ -26,7 +26,7 @@ use crate::wake::warn;
 use used::UsedTerms;
 
 const NOT_DRAINED: &str =
-    "some messages were locked or not reached; the next purge will delete them";
+    "some messages were locked or not reached; the next purge tries them again";
 
 pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, Failure> {
     let context = Context::quiet(Program::CommandLine)?;
