@@ -5,7 +5,7 @@ use std::time::Duration;
 use outbox_ops::{Failure, Finding, Request, TimerRuns, age_in_words};
 
 use super::schedule::StackSchedule;
-use super::stack::{Stack, missing};
+use super::stack::{Described, Stack, missing};
 use crate::backend::Backend;
 
 /// The next minute's run is recorded by then, counted from the command's start, unless it lingers.
@@ -50,30 +50,47 @@ async fn lingers(stack: &Stack) -> bool {
 
 /// Without `runs`, it checks only that they are enabled.
 pub(super) fn judge(stack: &Stack, runs: Option<TimerRuns>, purge_waits: bool) -> [Finding; 2] {
-    let TimerRuns { relay_seconds, purge_seconds, first_seconds, .. } = runs.unwrap_or_default();
-    [("relay", &stack.relay_schedule, relay_seconds), ("purge", &stack.purge_schedule, purge_seconds)].map(
-        |(function, schedule, last_seconds)| {
-            let (subject, name) = (format!("{function} schedule"), format!("{}-{function}", stack.name));
-            match schedule {
-                Err(cause) => Finding::problem(subject, cause),
-                Ok(None) => Finding::problem(subject, missing(&format!("the schedule {name}"))),
-                Ok(Some(schedule)) if !schedule.is_enabled => Finding::problem(
-                    subject,
-                    format!("it is disabled. Enable {name} in EventBridge Scheduler, or deploy with ScheduleState=ENABLED"),
-                ),
-                Ok(Some(_)) if runs.is_none() => Finding::note(subject, "it is enabled, but its runs could not be looked up"),
-                Ok(Some(_)) if function == "purge" && purge_waits => {
-                    Finding::note(subject, "it is enabled, but not proven: the purge records no run while it waits")
-                }
-                Ok(Some(schedule)) => {
-                    // Only the relay's next run was waited for.
-                    let has_waited = function == "relay" && schedule.fires_every_minute();
-                    let working_seconds = if has_waited { f64::INFINITY } else { schedule.changed_seconds_ago.min(first_seconds.unwrap_or_default()) };
-                    judge_runs(subject, &name, schedule, last_seconds, working_seconds)
-                }
-            }
-        },
+    [("relay", &stack.relay_schedule), ("purge", &stack.purge_schedule)].map(
+        |(function, schedule)| judge_schedule(&stack.name, function, schedule, runs, purge_waits),
     )
+}
+
+fn judge_schedule(
+    stack_name: &str,
+    function: &str,
+    schedule: &Described<StackSchedule>,
+    runs: Option<TimerRuns>,
+    purge_waits: bool,
+) -> Finding {
+    let (subject, name) = (format!("{function} schedule"), format!("{stack_name}-{function}"));
+    let schedule = match schedule {
+        Ok(Some(schedule)) => schedule,
+        Ok(None) => return Finding::problem(subject, missing(&format!("the schedule {name}"))),
+        Err(cause) => return Finding::problem(subject, cause),
+    };
+    if !schedule.is_enabled {
+        let advice = format!(
+            "it is disabled. Enable {name} in EventBridge Scheduler, or deploy with ScheduleState=ENABLED"
+        );
+        return Finding::problem(subject, advice);
+    }
+    let Some(runs) = runs else {
+        return Finding::note(subject, "it is enabled, but its runs could not be looked up");
+    };
+
+    let is_relay = function == "relay";
+    if purge_waits && !is_relay {
+        let advice = "it is enabled, but not proven: the purge records no run while it waits";
+        return Finding::note(subject, advice);
+    }
+    let last_seconds = if is_relay { runs.relay_seconds } else { runs.purge_seconds };
+    // Only the relay's next run was waited for.
+    let working_seconds = if is_relay && schedule.fires_every_minute() {
+        f64::INFINITY
+    } else {
+        schedule.changed_seconds_ago.min(runs.first_seconds.unwrap_or_default())
+    };
+    judge_runs(subject, &name, schedule, last_seconds, working_seconds)
 }
 
 /// `working_seconds` is how long both the schedule and the outbox have been in place.
@@ -141,6 +158,26 @@ mod tests {
             let finding =
                 judge_runs(String::new(), "shop-relay", &schedule, last_seconds, working_seconds);
             assert_eq!(finding.severity, severity, "{}", finding.advice);
+        }
+    }
+
+    #[test]
+    fn a_waiting_purge_excuses_only_its_own_enabled_schedule() {
+        let runs = TimerRuns { first_seconds: Some(90_000.0), ..TimerRuns::default() };
+        for (function, is_enabled, purge_waits, severity) in [
+            ("purge", true, true, Note),
+            ("purge", true, false, Problem),
+            ("purge", false, true, Problem),
+            ("relay", true, true, Problem),
+        ] {
+            let schedule = Described::Ok(Some(StackSchedule {
+                is_enabled,
+                expression: "rate(1 hour)".to_owned(),
+                window_seconds: 0.0,
+                changed_seconds_ago: 90_000.0,
+            }));
+            let finding = judge_schedule("shop", function, &schedule, Some(runs), purge_waits);
+            assert_eq!(finding.severity, severity, "{function}: {}", finding.advice);
         }
     }
 }
