@@ -32,7 +32,7 @@ test("the command prints the same SQL as the program outbox", async () => {
 
 test("a schema's name is rendered as in the shared cases", async () => {
   // The function is private, so the package's exports don't list it.
-  const { render } = await import(inCheckout("clients/typescript/test/node_modules/outbox-relay-client/dist/esm/schema-name.js"));
+  const { render } = await import(new URL("schema-name.js", import.meta.resolve("outbox-relay-client")).href);
   for (const { schema, sql, rendered } of cases.schemas) assert.equal(render(sql, schema), rendered);
   for (const schema of ["", "x".repeat(64), "it's", "a\nb"]) assert.throws(() => installSql({ schema }), /is not allowed/);
 });

@@ -24,7 +24,8 @@ class Declined extends Error {}
 const OBJECT_USES: ((tx: Record<string, unknown>) => unknown)[] = [
   (tx) => Object.keys(tx).sort(),
   (tx) => Object.keys({ ...tx }).sort(),
-  (tx) => inspect({ tx }, { depth: 0 }),
+  // Node 26 prints `Proxy(...)` around the target of every proxy.
+  (tx) => inspect({ tx }, { depth: 0 }).replace(/Proxy\((.*)\)/, "$1"),
   (tx) => [typeof tx, tx.constructor.name, "then" in tx, Object.prototype.toString.call(tx)],
   (tx) => ["query", "execute", "raw", "unsafe", "insertInto", "$queryRaw", "note"].map((name) => Object.is(tx[name], tx[name])),
   async (tx) => new WeakSet([tx]).has(await tx),
