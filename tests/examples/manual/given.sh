@@ -42,16 +42,6 @@ a_queue_and_an_alarm_topic() {
     export TOPIC_ARN=$topic
 }
 
-a_failing_message_has_reached_the_watched_dlq() {
-    local watching_alarms="MetricAlarms[?Dimensions[0].Value == 'orders-dlq'].AlarmActions"
-    call sqs Action=SendMessage "QueueUrl=$QUEUE_URL" MessageBody=failing
-    for _ in {1..6}; do
-        call sqs Action=ReceiveMessage "QueueUrl=$QUEUE_URL" VisibilityTimeout=0
-    done
-    [[ $(call sqs Action=ReceiveMessage "QueueUrl=$QUEUE_URL-dlq" WaitTimeSeconds=5) == *'<Body>failing</Body>'* ]]
-    [[ $(aws cloudwatch describe-alarms --query "$watching_alarms" --output text) == "$topic" ]]
-}
-
 a_wake_queue() {
     call sqs Action=CreateQueue QueueName=outbox-wake
     export OUTBOX_WAKE_QUEUE_URL=$AWS_ENDPOINT_URL/111122223333/outbox-wake
