@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 
 /// A command that runs as `nobody` if the test runs as root, because Postgres and `PgBouncer`
@@ -44,7 +44,33 @@ pub async fn write(path: &str, text: &str) {
     assert!(process.wait().await.unwrap().success());
 }
 
-/// A port that was free a moment ago.
+/// A port on which nothing listens, and which Linux gives to no other test for a minute.
+///
+/// The end of a connection that closes first keeps its port in `TIME_WAIT`. A server can still bind
+/// that port if it sets `SO_REUSEADDR`, as Postgres and `PgBouncer` do.
 pub async fn free_port() -> u16 {
-    TcpListener::bind(("127.0.0.1", 0)).await.unwrap().local_addr().unwrap().port()
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let client = TcpStream::connect(address).await.unwrap();
+    let (accepted, _) = listener.accept().await.unwrap();
+    drop(accepted);
+    drop(client);
+    address.port()
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_free_port_is_not_given_twice_and_a_server_can_bind_it() {
+        let mut given = BTreeSet::new();
+        for _ in 0..400 {
+            let port = free_port().await;
+            assert!(given.insert(port), "{port} was given twice");
+            TcpListener::bind(("127.0.0.1", port)).await.unwrap();
+        }
+    }
 }

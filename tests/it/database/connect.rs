@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use outbox_runtime::{Error, Program, Settings, connect, explain, pool};
+use outbox_tests::server::free_port;
 use outbox_tests::{Database, eventually};
 use tokio::net::TcpListener;
 use tokio_postgres::NoTls;
@@ -108,16 +109,11 @@ async fn reaching_the_connection_limit_is_a_transient_error() {
 
 #[tokio::test]
 async fn the_error_for_a_closed_port_says_that_nothing_listens_there() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    drop(listener);
+    let address = format!("127.0.0.1:{}", free_port().await);
     let error = failure(&format!("postgres://u:{PASSWORD}@{address}/shop"), &[]).await;
     assert_eq!(error.code(), "database_unreachable");
     let text = error.to_string();
-    assert!(
-        text.contains(&address.to_string()) && text.contains("nothing listens there"),
-        "{text}"
-    );
+    assert!(text.contains(&address) && text.contains("nothing listens there"), "{text}");
 }
 
 #[tokio::test]
