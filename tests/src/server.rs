@@ -46,8 +46,8 @@ pub async fn write(path: &str, text: &str) {
 
 /// A port on which nothing listens, and which Linux gives to no other test for a minute.
 ///
-/// The end of a connection that closes first keeps its port in `TIME_WAIT`. A server can still bind
-/// that port if it sets `SO_REUSEADDR`, as Postgres and `PgBouncer` do.
+/// This accepts a connection and closes it before the client does, which leaves the port in
+/// `TIME_WAIT`. A server can still bind it with `SO_REUSEADDR`, as Postgres and `PgBouncer` do.
 pub async fn free_port() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
