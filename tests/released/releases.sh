@@ -5,7 +5,7 @@
 source "$(dirname "${BASH_SOURCE[0]}")/../../tools/local/common.sh"
 
 # Oldest first.
-releases=(3535810 73e9e41 51b13cb 99d54bd cb4087b 1773b0c c9ab96c4 51b70642 ad8e2a8a 5717ea8d)
+releases=(43c47d34)
 
 # A release builds in the project's target folder, and so reuses its compiled dependencies.
 CARGO_TARGET_DIR=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-$checkout/target}")
@@ -28,9 +28,6 @@ export_releases() {
     for commit in "${releases[@]}"; do require_commit "$commit"; done
     export RELEASES=${releases[*]}
 }
-
-# is_internal CRATE_FOLDER: whether the crate promises no API.
-is_internal() { grep --quiet '^description = "Internal: ' "$1/Cargo.toml"; }
 
 # unpack COMMIT FOLDER
 unpack() {
