@@ -141,7 +141,6 @@ nav:
           - Alternatives: reference/alternatives.md
           - Changelog: repository/CHANGELOG.md
           - Upgrade notes: repository/UPGRADING.md
-          - Upgrade from 0.1 to 0.7: repository/UPGRADING-EARLY.md
           - Security: repository/SECURITY.md
           - Architecture: repository/ARCHITECTURE.md
           - Contributing: repository/CONTRIBUTING.md

@@ -157,7 +157,7 @@ fn pages() -> impl Iterator<Item = (&'static String, &'static String)> {
     FILES.iter().filter(|(path, _)| has_extension(path, &["md"]))
 }
 
-/// These are never rewritten, so they may name things that are gone.
+/// These may name things that are gone: the changelog lists removals, and migrations are frozen.
 fn is_history(path: &str) -> bool {
     path == "CHANGELOG.md" || path.starts_with("sql/migrations/")
 }
