@@ -128,11 +128,12 @@ pub(crate) enum Verb {
     /// It reloads OUTBOX_DESTINATIONS_FILE when the file changes. With OUTBOX_PURGE_DATABASE_URL or
     /// OUTBOX_PURGE_SECRET_ARN it also purges every hour.
     Relay(RelayArgs),
-    /// Delete sent messages older than OUTBOX_RETENTION_HOURS
+    /// Delete old sent messages, as the deployed purge does
     ///
-    /// Archives them first at OUTBOX_ARCHIVE. For each of the two that is not set, it follows the
-    /// deployed purge. If none has run yet and you set only the retention, it deletes without an
-    /// archive. It doesn't ask, so check with --dry-run first.
+    /// Uses the retention and the archive that the deployed purge has recorded, unless you set
+    /// OUTBOX_RETENTION_HOURS or OUTBOX_ARCHIVE. If no purge has run yet, you must set the
+    /// retention, and it deletes without an archive unless you set that too. It doesn't ask, so
+    /// check with --dry-run first.
     Purge(PurgeArgs),
     /// Show the backlog, the last runs and any problems
     ///

@@ -12,6 +12,7 @@ Only the [service](../deploying/service.md#reload-destinations) reads the destin
 - An invalid value or a misspelt `OUTBOX_` name stops the program with an error that names it.
 - An empty value counts as unset. Surrounding quotes and whitespace are removed; a password loses only its line ending.
 - AWS region, endpoints and credentials come from the standard `AWS_` variables.
+- `outbox purge` has no default retention or archive. It [follows the deployed purge job](../operating/archive.md#purge-by-hand).
 
 See also [connecting to the database](../deploying/database.md), [configuring destinations](../guides/destinations.md) and the [template parameters](parameters.md).";
 
