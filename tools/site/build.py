@@ -12,8 +12,7 @@ from functools import partial
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
-import yaml
-from manual import CONFIG, DOCS, HERE, PICTURES, ROOT, WORK, pages, redirects, staged_path
+from manual import CONFIG, DOCS, HERE, PICTURES, ROOT, WORK, pages, staged_path
 from render import code_block, render
 
 STAGE = WORK / "pages"
@@ -80,12 +79,6 @@ def repository_paths() -> set[Path]:
     return {ROOT / path for file in files for path in (file, *file.parents)}
 
 
-def write_config() -> None:
-    config = yaml.safe_load(CONFIG.read_text("utf-8"))
-    config["plugins"].append({"redirects": {"redirect_maps": redirects()}})
-    (WORK / CONFIG.name).write_text(yaml.safe_dump(config), "utf-8")
-
-
 def main() -> None:
     shutil.rmtree(WORK, ignore_errors=True)
     stage = Stage()
@@ -94,7 +87,7 @@ def main() -> None:
         sys.exit("\n".join(stage.problems))
     shutil.copy(HERE / "style.css", STAGE)
     shutil.copy(ROOT / "shared/outbox-cli/ui/icon.svg", STAGE)
-    write_config()
+    shutil.copy(CONFIG, WORK)
     sys.exit(subprocess.call([sys.executable, "-m", "zensical", "build", "--strict"], cwd=WORK))
 
 

@@ -1,6 +1,5 @@
 """Checks the built site: its links and anchors, its navigation, the addresses that programs print, and the picture of states."""
 
-import json
 import re
 import sys
 from collections.abc import Iterator
@@ -10,8 +9,8 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 import yaml
-from manual import CONFIG, DOCS, HTML, ROOT, pages, redirects, staged_path
-from printed import printed_by_releases, printed_today
+from manual import CONFIG, DOCS, HTML, ROOT, pages, staged_path
+from printed import printed_addresses
 
 
 class Page(HTMLParser):
@@ -22,15 +21,12 @@ class Page(HTMLParser):
         self.anchors: set[str] = set()
         self.links: set[str] = set()
         self.fetched: set[str] = set()
-        self.redirect = ""
         self.feed(file.read_text("utf-8"))
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
         values = {name: value for name, value in attrs if value}
         if "id" in values:
             self.anchors.add(values["id"])
-        if values.get("http-equiv") == "refresh":
-            self.redirect = values["content"].partition("url=")[2]
         addresses = self.links if tag == "a" else self.fetched
         addresses.update(values[name] for name in ("href", "src", "srcset") if name in values)
 
@@ -51,8 +47,6 @@ def leads_somewhere(site: Path, folder: Path, link: str) -> bool:
         target /= "index.html"
     if not target.is_relative_to(site.resolve()) or not target.is_file():
         return False
-    if target.suffix == ".html" and read(target).redirect:
-        return leads_somewhere(site, target.parent, f"{read(target).redirect}#{anchor}")
     return not anchor or anchor in read(target).anchors
 
 
@@ -89,14 +83,9 @@ def navigation_problems() -> Iterator[str]:
 
 
 def printed_address_problems() -> Iterator[str]:
-    today = printed_today()
-    moved_sections = json.loads((HTML / "redirect.json").read_text("utf-8"))
-    for address in sorted(today | printed_by_releases()):
-        if address in today and address.partition("#")[0] in redirects():
-            yield f"today's code prints docs/{address}, which has moved. Print the page's real path"
-        built = address.replace("README", "index").replace(".md", ".html")
-        if not leads_somewhere(HTML, HTML, moved_sections.get(built, built)):
-            yield f"today's code or a release prints docs/{address}, which leads nowhere. If it has moved, list it in redirects.yml"
+    for address in sorted(printed_addresses()):
+        if not leads_somewhere(HTML, HTML, address.replace("README", "index").replace(".md", ".html")):
+            yield f"the code prints docs/{address}, which leads nowhere"
 
 
 def state_problems() -> Iterator[str]:
@@ -113,4 +102,4 @@ if __name__ == "__main__":
     problems = [*link_problems(HTML), *navigation_problems(), *printed_address_problems(), *state_problems()]
     if problems:
         sys.exit("\n".join(problems))
-    print(f"Checked the {len(pages())} pages of the manual, and {len(redirects())} redirects.")
+    print(f"Checked the {len(pages())} pages of the manual.")

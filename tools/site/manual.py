@@ -3,10 +3,7 @@
 Each folder is one tab of the site. Only the index and the runbook, which deployed alarms name, lie in docs/ itself.
 """
 
-from functools import cache
 from pathlib import Path
-
-import yaml
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
@@ -15,18 +12,11 @@ CONFIG = HERE / "mkdocs.yml"
 WORK = ROOT / "target/site"
 HTML = WORK / "html"
 PICTURES = {".png", ".svg"}
-REDIRECTS = HERE / "redirects.yml"
 
 
 def pages() -> list[Path]:
     front = DOCS / "README.md"
-    return [front, *sorted(set(DOCS.rglob("*.md")) - {front, *(DOCS / old for old in redirects())})]
-
-
-@cache
-def redirects() -> dict[str, str]:
-    """Each former address below docs/ with today's."""
-    return dict(yaml.safe_load(REDIRECTS.read_text("utf-8")))
+    return [front, *sorted(set(DOCS.rglob("*.md")) - {front})]
 
 
 def staged_path(file: Path) -> Path:

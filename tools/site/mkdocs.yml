@@ -1,4 +1,4 @@
-# Zensical's settings. build.py writes the folder "pages", and adds the redirects that redirects.yml lists.
+# Zensical's settings. build.py writes the folder "pages".
 site_name: Outbox relay
 site_description: A transactional outbox for Postgres and Amazon SQS, SNS and EventBridge.
 docs_dir: pages

@@ -34,11 +34,6 @@ class Links(unittest.TestCase):
         found = problems(a='<a href="b.html#here"><a href="b.html#gone"><a href="c.html"><a href="#here">', b='<p id="here">')
         self.assertEqual(found, [f"a.html: broken link {link}" for link in ("#here", "b.html#gone", "c.html")])
 
-    def test_an_anchor_is_looked_up_behind_a_redirect(self) -> None:
-        redirect = '<meta http-equiv="refresh" content="0; url=new.html">'
-        found = problems(a='<a href="old.html#here"><a href="old.html#gone">', old=redirect, new='<p id="here">')
-        self.assertEqual(found, ["a.html: broken link old.html#gone"])
-
     def test_another_host_may_be_linked_but_not_fetched(self) -> None:
         found = problems(a='<a href="https://example.com/"><img src="//example.com/a.png">')
         self.assertEqual(found, ["a.html: fetches //example.com/a.png from another host"])
