@@ -22,7 +22,6 @@ def check_parameters(parameters: dict[str, str], defaults: dict[str, str], stack
         raise Error(f"Architecture must be arm64 or x86_64, not {parameters['Architecture']!r}")
     if len(stack) > MAX_STACK_NAME and not parameters.get("NamePrefix"):
         raise Error(f"the stack name has more than {MAX_STACK_NAME} characters, too many for its resources' names. Set NamePrefix")
-    warn_of_a_kept_alarm_period(parameters)
     check_sources(parameters, defaults)
     check_start(defaults | parameters)
 
@@ -43,13 +42,6 @@ def check_host(value: str) -> None:
             ipaddress.ip_address(host)
         except ValueError:
             raise Error("DatabaseHost must be one host, without a port and not as a URL") from None
-
-
-def warn_of_a_kept_alarm_period(parameters: dict[str, str]) -> None:
-    """The template refuses the present default here. It can't tell the 300 that a stack of 0.1.0 keeps from a chosen value."""
-    has_own_schedule = parameters.get("Schedule") not in (None, "rate(1 minute)", "rate(1 hour)")
-    if parameters.get("WakeUp") == "true" and has_own_schedule and "AlarmPeriodSeconds" not in parameters:
-        print("deploy: with WakeUp and this Schedule, set AlarmPeriodSeconds to at least two of its intervals", file=sys.stderr)
 
 
 def check_sources(parameters: dict[str, str], defaults: dict[str, str]) -> None:

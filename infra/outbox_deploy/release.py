@@ -9,7 +9,7 @@ VERSION = r"(\d+)\.(\d+)\.(\d+)(?:-rc\.(\d+))?"
 
 @dataclass(frozen=True, order=True)
 class Release:
-    # Empty if unknown. Templates name their release since 0.4.0.
+    # Empty if the template or the program names no release.
     numbers: tuple[int, ...]
     # The N of -rc.N. A release comes after all its candidates.
     candidate: float = math.inf
@@ -19,7 +19,7 @@ class Release:
         return ".".join(map(str, self.numbers)) + ("" if self.candidate == math.inf else f"-rc.{self.candidate}")
 
     def __str__(self) -> str:
-        return f"release {self.version}" if self.numbers else "a release before 0.4.0"
+        return f"release {self.version}" if self.numbers else "an unknown release"
 
 
 def of_template(template: str) -> Release:

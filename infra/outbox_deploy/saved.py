@@ -18,7 +18,7 @@ from .origins import Origin
 ONLY_FOR_SAM = ["signing_profiles", "kms_key_id", "notification_arns", "no_execute_changeset", "disable_rollback", "template_file"]
 TEXTS = ["stack_name", "region", "profile", "role_arn", "s3_bucket", "s3_prefix"]
 FOR_SAM = {"capabilities": "CAPABILITY_IAM", "confirm_changeset": True, "resolve_s3": True}
-# SAM and earlier releases ignore this setting. As a table at the end of the file, it would swallow parameters that someone appends.
+# SAM ignores this setting. As a table at the end of the file, it would swallow parameters that someone appends.
 RECORD = "origins"
 ABOUT_RECORD = "The live stack wins over a saved value. To make the file win, edit the value, or delete its line here."
 

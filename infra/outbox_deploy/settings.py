@@ -32,8 +32,6 @@ def problems(program: str, values: dict[str, str], stack: str, region: str, file
 def wrong_values(program: str, settings: dict[str, str]) -> list[str]:
     """Leaves out missing values. The template's rules report those, and SAM may keep one from the stack."""
     report = outbox.ask(program, settings, "settings", "--for-deploy")
-    if "missing" not in report:  # With --keep-code, the program may be older than 0.7.0.
-        return [problem for problem in report["problems"] if "is not set" not in problem]
     return [problem for problem in report["problems"] if problem not in report["missing"]]
 
 

@@ -62,7 +62,7 @@ class Deploy(unittest.TestCase):
 
     def test_the_program_outbox_is_asked_about_the_settings(self) -> None:
         self.config.write_text(filled({"a": QUEUE}))
-        (self.folder / "outbox").write_text("""#!/bin/sh\necho '{"problems": ["OUTBOX_DATABASE_SSLMODE: turns TLS off"]}'""")
+        (self.folder / "outbox").write_text("""#!/bin/sh\necho '{"problems": ["OUTBOX_DATABASE_SSLMODE: turns TLS off"], "missing": []}'""")
         (self.folder / "outbox").chmod(0o755)
         self.assert_refused("turns TLS off. Correct DatabaseSslMode")
         (self.folder / "outbox").unlink()
@@ -186,7 +186,7 @@ class Deploy(unittest.TestCase):
         self.config.write_text(filled({"a": QUEUE}, others + repeated))
         self.assertEqual(self.deployed()["QueueArns"], QUEUE)
 
-    def test_an_older_config_keeps_its_values(self) -> None:
+    def test_a_config_in_sams_own_formats_keeps_its_values(self) -> None:
         guided = rf'Destinations="{{\"orders\": \"{QUEUE}\"}}" QueueArns="{QUEUE}" VpcId="" Schedule="rate(1 minute)"'
         by_hand = [f"""Destinations='{{"orders": "{QUEUE}"}}'""", r"Schedule=rate(1\ hour)", "ParameterKey=PollMs,ParameterValue=50"]
         for overrides in (guided, by_hand):
@@ -262,12 +262,6 @@ class Deploy(unittest.TestCase):
         self.assert_refused("Set NamePrefix")
         self.deployed("--parameter-overrides", "NamePrefix=shop")
         self.deployed("--stack-name", "x" * 57)
-
-    def test_wakes_with_a_schedule_of_their_own_get_a_warning_without_an_alarm_period(self) -> None:
-        self.config.write_text(filled({"a": QUEUE}, 'WakeUp = true\nSchedule = "rate(15 minutes)"'))
-        self.assertIn("set AlarmPeriodSeconds", self.run_script().stderr)
-        for override in ("AlarmPeriodSeconds=1800", "Schedule='rate(1 hour)'", "WakeUp=false"):
-            self.assertEqual(self.run_script("--parameter-overrides", override).stderr, "")
 
     def test_a_checkout_builds_with_the_parameters_that_it_deploys(self) -> None:
         self.config.write_text(filled({"a": QUEUE}, 'Architecture = "x86_64"\nWakeUp = true'))

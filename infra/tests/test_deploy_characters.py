@@ -15,8 +15,6 @@ DESTINATIONS = {"bücher": {"target": QUEUE, "envelope": "cloudevents", "source"
 AS_TYPED = json.dumps(DESTINATIONS, ensure_ascii=False)
 FIRST = f"{AGREED.replace(f'--destination orders={QUEUE}', '')} {SET} {shlex.quote(f'Destinations={AS_TYPED}')}"
 ADD = f"{AGAIN} --destination invoices={INVOICES}"
-# 0.8.0, the last release that sent such characters as they were typed.
-WITHOUT_ESCAPES = "51b70642"
 
 
 class Escapes(unittest.TestCase):
@@ -41,9 +39,10 @@ class HiddenCharacters(Team):
         self.aws.hides_characters = True
 
     def create_without_escapes(self, line: str) -> None:
-        """It would wait for a reply that shows its own parameters."""
-        with patch.object(self.aws, "hides_characters", False):
-            self.deploys_with_the_old_release(line, WITHOUT_ESCAPES)
+        """SAM sends such characters as they were typed."""
+        with patch("outbox_deploy.plan.escaped", lambda text: text):
+            self.deploys(line)
+        self.has(Destinations=AS_TYPED)
 
     def has_destinations(self, **more: str) -> None:
         self.assertEqual(json.loads(self.parameters()["Destinations"]), DESTINATIONS | more)
@@ -68,15 +67,17 @@ class HiddenCharacters(Team):
         self.colleague(f"--keep-code {SET} BatchSize=7")
         self.assertEqual(self.parameters(), before | {"BatchSize": "7"})
 
-    def test_a_new_destination_takes_the_others_from_the_relay(self) -> None:
+    def test_a_new_destination_takes_the_others_from_the_relay_even_if_the_file_has_saved_a_reply(self) -> None:
         self.create_without_escapes(FIRST)
-        # That release now saves the reply in the file.
-        self.deploys_with_the_old_release(AGAIN, WITHOUT_ESCAPES)
+        with patch.multiple("outbox_deploy.hidden_values", look_up=lambda plan: None, are_destinations_unclear=lambda plan: False):
+            self.deploys(AGAIN)
+        self.assertIn("b?cher", self.config.read_text())
         self.assertNotIn("REMOVE", self.deploys(ADD))
         self.has_destinations(invoices=INVOICES)
 
     def test_without_the_relay_it_takes_them_from_the_file_or_stops(self) -> None:
         self.create_without_escapes(FIRST)
+        self.deploys(AGAIN)  # Saves the relay's value in the file.
         self.aws.denied = {"GetFunctionConfiguration"}
         self.colleague("")
         self.stops(f"{ADD} --config-file '{self.folder / 'colleague.toml'}'", "may hide a character", "Destinations=...")

@@ -38,7 +38,7 @@ cd "FOLDER"
 if [ "$1" = settings ]; then
     name=$(/usr/bin/env | /bin/sed -n 's/^\\(OUTBOX_[A-Z_]*\\)=.*wrong.*/\\1/p')
     ! /bin/grep -qs wrong "$OUTBOX_DESTINATIONS_FILE" || name=OUTBOX_DESTINATIONS_FILE
-    echo "{\\"problems\\": [${name:+\\"$name: refused\\"}]}"
+    echo "{\\"problems\\": [${name:+\\"$name: refused\\"}], \\"missing\\": []}"
     exit
 fi
 echo "$AWS_REGION $*$OUTBOX_VIA" >verified
@@ -182,7 +182,7 @@ class Deploying(Case):
         self.deploys()
         self.has(DatabaseResourceId="db-MINE,db-BLUE,db-GREEN", MemorySize="512")
         self.stops(f"{AGREED} --consumer billing", "would break its logical replication", "Switch over first")
-        with patch.dict(self.aws.templates, outbox="Description: an older release"):
+        with patch.dict(self.aws.templates, outbox="Description: an unknown release"):
             self.stops(AGREED, "would break its logical replication")
         self.aws.call("rds", "DeleteBlueGreenDeployment", BlueGreenDeploymentIdentifier=deployment["BlueGreenDeploymentIdentifier"])
         self.aws.changed["shop-db"]["DbiResourceId"] = "db-GREEN"

@@ -7,40 +7,34 @@ from unittest.mock import patch
 from outbox_deploy.release import of_template, of_version_line
 from outbox_deploy.template import expanded
 from test_deploy import INFRA
-from test_deploy_database import AGREED, SET
+from test_deploy_database import AGREED, SET, VERSION
 from test_deploy_team import AGAIN, ASKED, INVOICES, KEEP, Team
 
 DOCS = INFRA.parent / "docs"
-RELEASES = {"1773b0c": "0.6.0", "c9ab96c4": "0.7.0", "51b70642": "0.8.0", "ad8e2a8a": "0.9.0", "5717ea8d": "0.10.0"}
-LAST_RELEASE = list(RELEASES)[-1]
 CHOSEN = f"--setup fast {SET} PurgeMemorySize=128 ArchiveLocation=s3://archive RetentionHours=48 Concurrency=16 PurgeAlarmHours=12"
 
 
 class Releases(Team):
     def test_an_upgrade_and_a_rollback_keep_every_value_and_a_moved_destination(self) -> None:
-        for commit, version in RELEASES.items():
-            self.aws.stacks.pop("outbox", None)
-            self.config.unlink(missing_ok=True)
-            self.deploys_with_the_old_release(f"{AGREED} {CHOSEN}", commit)
-            self.deploys_with_the_old_release(f"{AGAIN} --destination orders={INVOICES}", commit, "colleague.toml")
-            chosen = self.parameters()
+        self.deploys_with_the_last_release(f"{AGREED} {CHOSEN}")
+        self.deploys_with_the_last_release(f"{AGAIN} --destination orders={INVOICES}", "colleague.toml")
+        chosen, version = self.parameters(), self.version_of_the_stack()
 
-            # The file of 0.6.0 doesn't say who wrote its values, so the command asks about the destination.
-            output = self.deploys(ASKED, typed="n\ny\n" if version == "0.6.0" else "y\n")
-            self.assertIn("PurgeMemorySize=1769", output)
-            self.has(**chosen)
+        output = self.deploys(ASKED, typed="y\n")
+        self.assertIn(f"Upgrade the stack outbox from release {version} to release {VERSION}", output)
+        self.assertIn("PurgeMemorySize=1769", output)
+        self.has(**chosen)
 
-            self.config.unlink()
-            self.deploys_with_the_old_release(AGAIN, commit)
-            self.assertEqual(of_template(self.aws.templates["outbox"]).version, version)
-            self.assertEqual(self.parameters(), {name: chosen[name] for name in self.parameters()})
+        self.config.unlink()
+        self.deploys_with_the_last_release(AGAIN)
+        self.assertEqual((self.version_of_the_stack(), self.parameters()), (version, chosen))
 
     def test_the_last_release_changes_a_parameter_of_a_new_stack(self) -> None:
         self.deploys()
         before = self.parameters()
         # It has no program of this release to verify with.
         with patch.object(self, "deploys", lambda line: self.assertTrue(*self.run_command(line))):
-            self.deploys_with_the_old_release(f"{KEEP} {SET} BatchSize=7", LAST_RELEASE)
+            self.deploys_with_the_last_release(f"{KEEP} {SET} BatchSize=7")
         self.assertEqual(self.parameters(), before | {"BatchSize": "7"})
 
     def test_a_candidate_comes_before_its_release(self) -> None:

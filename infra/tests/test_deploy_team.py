@@ -17,13 +17,14 @@ from moto_account import arn
 from outbox_deploy import origins
 from outbox_deploy.changes import of_parameter
 from outbox_deploy.command_line import read_arguments
+from outbox_deploy.release import of_template
 from outbox_deploy.saved import Saved
 from outbox_deploy.template import FUNCTIONS
 from test_deploy import INFRA, QUEUE, TEMPLATE
 from test_deploy_database import AGREED, SET, VERSION, Case
 
-# The last release that saved values without recording it.
-OLD_COMMIT, OLD_VERSION = "1773b0c", "0.6.0"
+# infra/tests/check sets RELEASES.
+LAST_RELEASE = os.environ["RELEASES"].split()[-1]
 # A test replaces the PATH.
 ENVIRONMENT = dict(os.environ)
 INVOICES = arn("sqs", "invoices")
@@ -46,10 +47,10 @@ class Team(Case):
     def colleague(self, options: str) -> None:
         self.deploys(f"{AGAIN} --config-file '{self.folder / 'colleague.toml'}' {options}")
 
-    def deploys_with_the_old_release(self, line: str, commit: str = OLD_COMMIT, file: str = "samconfig.toml") -> None:
+    def deploys_with_the_last_release(self, line: str, file: str = "samconfig.toml") -> None:
         """Runs that release's own command and template, with this machine's samconfig.toml."""
         source = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        archive = subprocess.check_output(["git", "archive", commit, "infra"], cwd=INFRA.parent, env=ENVIRONMENT)
+        archive = subprocess.check_output(["git", "archive", LAST_RELEASE, "infra"], cwd=INFRA.parent, env=ENVIRONMENT)
         subprocess.run(["tar", "-x", "--strip-components=1"], input=archive, cwd=source, env=ENVIRONMENT, check=True)
         template = source / "template.yaml"
         template.write_text(re.sub(r"\.\./functions/(\w+)", r"\1-arm64.zip", template.read_text()))
@@ -61,6 +62,9 @@ class Team(Case):
             old = importlib.import_module(f"{source.name}.command_line")
         with patch("test_deploy_database.command_line", old):
             self.deploys(f"{line} --config-file '{self.folder / file}'")
+
+    def version_of_the_stack(self) -> str:
+        return of_template(self.aws.templates["outbox"]).version
 
     def make_the_stack_newer(self) -> None:
         self.aws.templates["outbox"] = self.aws.templates["outbox"].replace(f"release {VERSION}", "release 10.0.0")
@@ -143,21 +147,20 @@ class SharedStack(Team):
                     self.assertEqual(origins.read(saved.record(), saved.parameters, "1"), {"PollMs": "team", "BatchSize": "saved"})
 
 
-class OlderFiles(Team):
+class FilesWithoutOrigins(Team):
     def setUp(self) -> None:
         super().setUp()
-        self.deploys_with_the_old_release(f"{AGREED} --setup fast")
+        self.deploys(f"{AGREED} --setup fast")
+        self.config.write_text(re.sub(r"(?ms)^origins = \[.*?^\]\n", "", self.config.read_text()))
 
-    def test_a_script_deploys_it_as_before_and_the_plan_names_its_changes(self) -> None:
+    def test_a_script_deploys_its_values_and_the_plan_names_its_changes(self) -> None:
         arguments = read_arguments(["--config-file", str(self.config)])[0]
         before, in_file = self.parameters(), Saved(arguments).parameters
-        self.assertIn(f"Upgrade the stack outbox from release {OLD_VERSION} to release {VERSION}", self.deploys(AGAIN))
         self.colleague(f"--destination orders={INVOICES} --producer web")
         self.stops(f"{ASKED} --producer billing", "shop,web -> shop,billing (partly from samconfig.toml)")
         self.assertIn(f"send to {QUEUE} instead of {INVOICES} (from samconfig.toml)", self.deploys(AGAIN))
         self.has(**before)
-        # The stack's size is no longer the default, so it is saved too.
-        self.assertEqual(Saved(arguments).parameters, in_file | {"PurgeMemorySize": "128"})
+        self.assertEqual(Saved(arguments).parameters, in_file)
 
         self.colleague(f"--destination invoices={INVOICES}")
         self.stops(AGAIN, "lacks the destination invoices")
@@ -168,11 +171,6 @@ class OlderFiles(Team):
             self.colleague(f"--destination orders={INVOICES} {SET} MemorySize=1024")
             self.deploys(ASKED, typed=answers)
             self.has(QueueArns=INVOICES, MemorySize="128")
-
-    def test_the_old_release_reads_a_file_with_the_record(self) -> None:
-        self.deploys(f"{AGAIN} {SET} BatchSize=50")
-        self.deploys_with_the_old_release(AGAIN)
-        self.has(BatchSize="50")
 
 
 class KeepingTheCode(Team):
@@ -203,9 +201,9 @@ class KeepingTheCode(Team):
         self.deploys()
         self.follow_the_runbook(VERSION)
 
-    def test_the_runbook_works_on_an_older_stack(self) -> None:
-        self.deploys_with_the_old_release(AGREED)
-        self.follow_the_runbook(OLD_VERSION)
+    def test_the_runbook_works_on_a_stack_of_the_last_release(self) -> None:
+        self.deploys_with_the_last_release(AGREED)
+        self.follow_the_runbook(self.version_of_the_stack())
 
     def test_the_runbook_works_on_a_newer_stack_with_values_that_this_release_refuses(self) -> None:
         self.deploys()
