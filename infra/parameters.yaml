@@ -442,7 +442,7 @@ Groups:
       MinValue: 128
       MaxValue: 10240
     PurgeMemorySize:
-      # Not a Number, whose range can have no gap. The default is not empty, because earlier deploy commands read it as a number.
+      # Not a Number, whose range can have no gap. Live stacks keep 0 or 128, so both must stay valid.
       Type: String
       Description: Purge memory in MB, from 128 to 10240, which also buys CPU. 0 means 1769 with an `ArchiveLocation`, and 128 without.
       Default: "0"

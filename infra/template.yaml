@@ -583,7 +583,7 @@ Rules:
       - Assert: !Not ["Fn::Contains": [["3", "4", "5", "6", "7", "8", "9", "10"], !Ref ReservedConcurrency]]
         AssertDescription: Set ReservedConcurrency above SourceConcurrency, or leave it empty. The timer needs a relay too.
   AlarmsKnowTheSchedule:
-    # A stack of version 0.1.0 keeps its default of 300. That fits a fast schedule, but none that lets the database pause.
+    # Live stacks may have kept 300 as their default. That fits a fast schedule, but none that lets the database pause.
     RuleCondition: !Or
       - !And [!Equals [!Ref WakeUp, "true"], !Equals [!Ref AlarmPeriodSeconds, "180"]]
       - !And [!Equals [!Ref DatabasePauses, "true"], !Equals [!Ref AlarmPeriodSeconds, "300"]]
@@ -669,7 +669,7 @@ Conditions:
   AlarmsHourly: !And
     - !Condition WakesUp
     - !Equals [!Ref Schedule, rate(1 hour)]
-    # A stack of version 0.1.0 keeps its default of 300.
+    # Live stacks may have kept 300 as their default, and would alarm falsely.
     - !Or [!Equals [!Ref AlarmPeriodSeconds, 180], !Equals [!Ref AlarmPeriodSeconds, 300]]
   WaitsForResume: !And [!Condition LetsDatabasePause, !Equals [!Ref DatabaseConnectTimeoutSeconds, 5]]
   PurgesDaily: !And [!Condition LetsDatabasePause, !Equals [!Ref PurgeSchedule, rate(1 hour)]]
@@ -728,7 +728,7 @@ Globals:
         OUTBOX_DATABASE_CONNECT_TIMEOUT_SECONDS: !If [WaitsForResume, "40", !Ref DatabaseConnectTimeoutSeconds]
         OUTBOX_DATABASE_IDLE_SECONDS: !If [LetsDatabasePause, "60", !Ref AWS::NoValue]
         OUTBOX_SCHEMA: !Ref Schema
-        # Older code refuses to start with a setting that it doesn't know, even an empty one.
+        # Lambda updates settings before code, and code refuses an unknown setting, even an empty one. So unused ones are left out.
         OUTBOX_SESSION_POOLER: !If [HasSessionPooler, "true", !Ref AWS::NoValue]
         OUTBOX_SOURCES: !If [HasSources, !Ref Sources, !Ref AWS::NoValue]
         OUTBOX_SOURCE_CONNECTIONS: !If [HasSources, !Ref SourceConnections, !Ref AWS::NoValue]
@@ -1268,8 +1268,6 @@ Resources:
           OUTBOX_MIGRATION_RELAY_SECRET_ARN: !If [CreatesPasswordLogins, !Ref RelaySecretArn, !Ref AWS::NoValue]
           OUTBOX_MIGRATION_CONSUMERS: !If [GrantsConsumers, !Join [",", !Ref ConsumerDatabaseUsers], !Ref AWS::NoValue]
           OUTBOX_MIGRATION_SESSION_POOLER: !If [MigratesThroughPooler, "true", !Ref AWS::NoValue]
-          # Older code would allow changes through the read-only alias. This setting is unknown to it, so it refuses to start.
-          OUTBOX_READ_ONLY_ACCESS: !If [HasReaders, "true", !Ref AWS::NoValue]
 
   # IAM grants an alias separately from its function. Invoked by this name, the function refuses every change.
   AdminReadOnlyAlias:

@@ -26,9 +26,6 @@ module "admin" {
     OUTBOX_MIGRATION_RELAY_SECRET_ARN = local.creates_password_logins ? var.relay_secret_arn : null
     OUTBOX_MIGRATION_CONSUMERS        = local.migrates && length(var.consumer_database_users) > 0 ? join(",", var.consumer_database_users) : null
     OUTBOX_MIGRATION_SESSION_POOLER   = local.migrates && var.migration_session_pooler ? "true" : null
-
-    # Older code would allow changes through the read-only alias. This setting is unknown to it, so it refuses to start.
-    OUTBOX_READ_ONLY_ACCESS = var.read_only_access ? "true" : null
   })
 
   allow = concat(local.login_statements.admin, local.source_statements.admin, local.receiver_statements, [

@@ -3,7 +3,7 @@
 locals {
   alarm_actions = compact([var.alarm_topic_arn])
 
-  # As in the template, an hourly timer overrides the default period: 180, or 300 in version 0.1.0.
+  # As in the template, an hourly timer overrides the default period: 180, or the 300 that a live stack may have kept.
   given_period_seconds = coalesce(var.alarm_period_seconds, 180)
   alarms_hourly        = var.wake_up && var.schedule == "rate(1 hour)" && contains([180, 300], local.given_period_seconds)
   alarm_period_seconds = local.alarms_hourly ? 3600 : local.given_period_seconds

@@ -4,7 +4,7 @@ locals {
   has_sources        = var.sources != null
   has_source_secrets = local.has_sources && var.source_secret_prefix != null
 
-  # Older code refuses to start with a setting that it doesn't know.
+  # Unused settings are left out, because Lambda updates settings before code, and code refuses those that it doesn't know.
   sources_environment = {
     OUTBOX_SOURCES            = var.sources
     OUTBOX_SOURCE_CONNECTIONS = local.has_sources ? var.source_connections : null
