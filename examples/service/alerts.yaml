@@ -4,9 +4,8 @@
 groups:
   - name: outbox
     rules:
-      # Here and for breakers, the metric after `or` counts only for a replica of an earlier release, which lacks the first.
       - alert: OutboxBacklogAge
-        expr: max by (namespace, job, app, destination) (outbox_unpaused_age_seconds or outbox_backlog_age_seconds) > 300
+        expr: max by (namespace, job, app, destination) (outbox_unpaused_age_seconds) > 300
         for: 1m # A scrape can see the old messages that a resume is just sending.
         labels: { alarm: backlog-age, severity: critical }
         annotations:
@@ -59,7 +58,7 @@ groups:
             $labels.namespace $labels.job $labels.app | query }}{{ .Labels.source }} {{ end }}
 
       - alert: OutboxBreakerOpen
-        expr: max by (namespace, job, app, destination) (outbox_unpaused_breakers or outbox_breaker_open) > 0
+        expr: max by (namespace, job, app, destination) (outbox_unpaused_breakers) > 0
         for: 15m
         labels: { alarm: breaker-open, severity: critical }
         annotations:

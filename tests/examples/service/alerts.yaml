@@ -4,9 +4,9 @@ tests:
   - name: an old backlog fires once for all replicas
     interval: 1m
     input_series:
-      - series: 'outbox_backlog_age_seconds{job="outbox", instance="a", destination="orders"}'
+      - series: 'outbox_unpaused_age_seconds{job="outbox", instance="a", destination="orders"}'
         values: 0+60x10
-      - series: 'outbox_backlog_age_seconds{job="outbox", instance="b", destination="orders"}'
+      - series: 'outbox_unpaused_age_seconds{job="outbox", instance="b", destination="orders"}'
         values: 0+60x10
     promql_expr_test:
       - expr: count by (job, destination) (ALERTS{alertname="OutboxBacklogAge", alertstate="firing"})
@@ -184,7 +184,7 @@ tests:
   - name: a breaker fires after fifteen minutes without a break
     interval: 1m
     input_series:
-      - series: 'outbox_breaker_open{job="outbox", instance="a", destination="orders"}'
+      - series: 'outbox_unpaused_breakers{job="outbox", instance="a", destination="orders"}'
         values: 1x9 0 1x20
     promql_expr_test:
       - expr: count by (job, destination) (ALERTS{alertname="OutboxBreakerOpen", alertstate="firing"})
