@@ -45,7 +45,7 @@ class Money {
   }
 }
 
-test("payloads have the same bytes as in release 0.3.0", async () => {
+test("each kind of payload becomes exactly these bytes", async () => {
   class Order {
     id = 7;
     password = "s3cret";

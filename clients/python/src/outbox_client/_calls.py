@@ -122,7 +122,7 @@ def _selection(id: int | None, destination: str | None, message_id: UUID | str |
 
 def receive(consumer: str, message: ReceivedMessage | UUID | str) -> Call[bool]:
     arguments = _inbox_row(consumer, message)
-    # Postgres refuses this too, but not in schema version 23. And on a second connection, the call would wait for the handler.
+    # Postgres refuses this too, but only on the handler's connection. On a second connection, the call would wait for the handler.
     if arguments.items() <= being_handled.get({}).items():
         raise SetupError(RECEIVED_AGAIN)
     return Call("receive", arguments, lambda text: text == "true", "true|false", role="outbox_consumer")

@@ -60,7 +60,7 @@ class CloudEvent:
         return self._body.startswith("{" + fields + '"data')
 
     def payload(self, *, is_base64: bool) -> str:
-        """Returns the envelope's payload. Relays before 0.3.0 put base64 into `data`."""
+        """Returns the envelope's payload."""
         data = self._members["data_base64" if self.has_base64 else "data"]
         text = as_string(data)
         return text if text is not None and (is_base64 or self._quotes(text)) else data

@@ -68,7 +68,6 @@ function hasTheRelaysLayout(body: string): boolean {
   return body.startsWith(`{${fields.join("")}"data`);
 }
 
-/** Relays before 0.3.0 put base64 into `data`. */
 function payload(envelope: JsonObject, body: string, isBase64: boolean): string {
   const field = "data_base64" in envelope ? "data_base64" : "data";
   const text = asString(envelope[field]);

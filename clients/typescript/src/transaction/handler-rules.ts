@@ -104,7 +104,7 @@ export class HandlerRules implements Rules {
   }
 }
 
-/** Postgres refuses this too, but not in schema version 23. And in a second transaction, the call would wait for its own handler. */
+/** Postgres refuses this too, but only in the handler's transaction. In a second one, the call would wait for its own handler. */
 export function refuseSecondReceive({ db }: { db: unknown }, tx: unknown, inboxRow: string): void {
   const ofSameClient = handlersAround().filter(({ scope }) => scope.transaction.library.db === db);
   const handler = [scopeOf(tx)?.transaction.activeRules, ...ofSameClient].find((rules) => rules?.inboxRow === inboxRow);
