@@ -16,6 +16,7 @@ updates:
       - /clients/typescript/test
       - /examples/*/typescript
       - /examples/migrations/drizzle
+      - /examples/testing/node
       - /infra/cdk
       - /tests/template
       - /tests/browser
@@ -30,7 +31,6 @@ updates:
     directories:
       - /clients/python
       - /examples/consumer/python
-      - /examples/producers/python
       - /infra/*
       - /tests/*
       - /tests/examples/*

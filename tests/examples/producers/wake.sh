@@ -30,7 +30,7 @@ only_a_commit_wakes() {
 # try_sources EXAMPLE: an invalid source wakes nothing and fails nothing, and a valid one is named in the wake.
 try_sources() {
     local queue status=0
-    # One example for each helper. The packages for Python and TypeScript have their own tests.
+    # One example for each helper.
     [[ $1 =~ ^(psql|sqlx)$ ]] || return 0
     queue=$(sqs CreateQueue "QueueName=${database:?}_$1_sources" | element QueueUrl) || return
     OUTBOX_WAKE_QUEUE_URL=$queue only_a_valid_source_wakes "$1" || status=1
