@@ -45,6 +45,7 @@ test("a failing message says since when, and backticks in its advice become code
   const command = "outbox list --group 'a`b'\\''. `'";
   const problem = {
     code: "retrying",
+    severity: "warning",
     title: "Failing",
     text: "group `x`",
     message_id: 1,
@@ -88,7 +89,7 @@ test("a message's page gives its advice once, in one form of times and counts, a
   await ada.sees(/Its next attempt, at [\d-]+ [\d:.]+ UTC/);
   await ada.inspects("advice-once");
 
-  const problem = { code: "other", title: "Two commands", text: "", next: "run `outbox ui` or `outbox tail`" };
+  const problem = { code: "other", severity: "warning", title: "Two commands", text: "", next: "run `outbox ui` or `outbox tail`" };
   await page.route("**/command", async (route) => {
     if (route.request().postDataJSON().command !== "status") return route.fallback();
     await route.fulfill({ json: { ...(await (await route.fetch()).json()), problems: [problem] } });

@@ -76,7 +76,7 @@ test("a dialog shows the types that it would take, and a change ends the page's 
   assert.equal(await typeRows(ada.page).count(), 0);
 });
 
-test("a discard and a re-route say how many held messages they release, and an older admin function's count says what it lacks", async (t) => {
+test("a discard and a re-route say how many held messages they release, or what could not be counted", async (t) => {
   const shop = outbox(t);
   shop.sql(HELD);
   const ada = await visit(t, await shop.operatorUi().link(), 390);
@@ -98,8 +98,8 @@ test("a discard and a re-route say how many held messages they release, and an o
 
   await ada.page.route("**/command", async (route) => {
     if (!route.request().postDataJSON().dry_run) return route.fallback();
-    const { types, releases_held, ...older } = await (await route.fetch()).json();
-    await route.fulfill({ json: older });
+    const { types, releases_held, ...rest } = await (await route.fetch()).json();
+    await route.fulfill({ json: rest });
   });
   await ada.presses("Count by type");
   await ada.sees("Could not count by type");

@@ -190,18 +190,3 @@ test("a destination waits for a relay that does not run, and no retry is offered
   await ada.sees("The relay tries again after the pause");
   assert.equal(await ada.page.getByRole("button", { name: "Retry orders" }).count(), 0);
 });
-
-test("problems of an older admin function keep their text and their command", async (t) => {
-  const ada = await visit(t, await outbox(t).ui().link());
-  const old = [{ code: "relay_not_running", text: "no relay has run for 2 h", next: "send the backlog now: outbox relay --until-drained" }];
-  await ada.page.route("**/command", async (route) => {
-    const { command } = route.request().postDataJSON();
-    if (command === "destinations") return route.fulfill({ status: 400, json: { error: "unknown command" } });
-    if (command !== "status") return route.fallback();
-    await route.fulfill({ json: { ...(await (await route.fetch()).json()), healthy: false, problems: old } });
-  });
-  await ada.sees(old[0].text);
-  assert.equal(await ada.copies("the command"), "outbox relay --until-drained");
-  await ada.inspects("older");
-  await ada.page.unrouteAll({ behavior: "ignoreErrors" });
-});

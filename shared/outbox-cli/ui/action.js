@@ -63,16 +63,15 @@ function Action({ verb, what, selected, isLarge, destination }) {
   /** @type {DialogProps["onConfirm"]} */
   async function confirm({ rate, ...terms }, { isOpen, begin }) {
     if (verb === "Re-route" && !terms.to) throw new Error("name the new destination");
-    const unlisted = known.some(({ name }) => name === terms.to) ? undefined : terms.to;
+    const isUnlisted = terms.to && terms.to !== warned.current && !known.some(({ name }) => name === terms.to);
+    if (isUnlisted && !(await send("knows_destination", { destination: terms.to }))) {
+      warned.current = terms.to;
+      throw new Error(`No message has the destination ${terms.to}. Check its name. Press ${verb} again to go ahead`);
+    }
     // Other messages arrive, die and fall due while the dialog is open.
     // The count's times and its cutoff keep the change to those that were counted.
     const { since, until, dead_after, dead_before } = preview?.selection ?? selection;
     const asCounted = { ...selection, since, until, dead_after, dead_before };
-    const warning = await warningFor(verb, asCounted, unlisted, preview);
-    if (warning && warning !== warned.current) {
-      warned.current = warning;
-      throw new Error(`${warning} Press ${verb} again to go ahead`);
-    }
     const ids = command === "redrive" && !selected.pending ? await deadIds(asCounted, preview?.counted) : [];
     if (!isOpen()) return { text: "Cancelled. Nothing changed." };
     begin();
@@ -130,15 +129,6 @@ function Pauses({ command, destination = "*" }) {
 /** @param {ActivePause} pause */
 const whose = ({ by, since, seconds, reason }) =>
   html`by <bdi>${by}</bdi> ${ago(seconds)}, at ${time(since)}${reason ? html`: <q><bdi>${reason}</bdi></q>` : "."}`;
-
-/** @param {Button} verb @param {Selected} selection @param {string | undefined} to @param {Outcome} [preview] */
-async function warningFor(verb, selection, to, preview) {
-  if (to && !(await send("knows_destination", { destination: to }))) return `No message has the destination ${to}. Check its name.`;
-  // An older admin function can't keep a change to its count.
-  if (verb !== "Discard" || !preview?.matched || preview.counted) return "";
-  const { matched = 0 } = await send("discard", { ...selection, dry_run: true });
-  return matched > preview.matched ? "More messages match than the dry run showed." : "";
-}
 
 /** @param {Button} verb @param {string} what @param {Outcome} outcome */
 function describe(verb, what, { redriven, discarded, skipped, already_there, paused, resumed, note }, nCounted = 0) {

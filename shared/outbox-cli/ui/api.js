@@ -86,7 +86,7 @@ export function useOnce(command, options) {
   return answers[request] ?? {};
 }
 
-/** The destinations that relays have recorded. An older admin function knows none. */
+/** The destinations that relays have recorded. */
 export const useKnownDestinations = () => useLive("destinations", {}, 30).data?.destinations ?? [];
 
 /** @param {string} name @param {(event: Event) => unknown} listener */

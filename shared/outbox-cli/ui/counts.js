@@ -7,7 +7,7 @@ import { html, useLayoutEffect } from "./libraries.js";
 import { loaded, selectionPairs } from "./parts.js";
 import { count, counted, exactTime, link, visible } from "./words.js";
 
-const NO_TYPES = "Could not count by type: the admin function is older than this program, or there are too many types.";
+const NO_TYPES = "Could not count by type: there are too many types.";
 
 /** The count in a dialog. @param {{verb: Button, selection: Selected, onCount: (preview?: Outcome) => void}} props */
 export function DryRun({ verb, selection, onCount }) {
@@ -25,21 +25,20 @@ export function DryRun({ verb, selection, onCount }) {
     const { row_ids, ...times } = fixed ?? {};
     return html`
       <p>Dry run: this matches <b>${counted(matched)}</b>.${nLeftOut > 0 && ` It leaves out ${counted(nLeftOut)}: ${why}.`}</p>
-      ${pending && matched > 0 && scheduledNote(scheduled, last_scheduled_at)}
+      ${scheduled && last_scheduled_at ? scheduledNote(scheduled, last_scheduled_at) : null}
       ${gone && !pending && matched > 0 && releaseNote(gone, releases_held)}
       ${types && matched > 0 && typeList(types, matched)}
       ${selectionPairs({ ...filters, ...times })}`;
   });
 }
 
-/** An older admin function doesn't count them, or doesn't say when they are due. @param {number | null} [n] @param {string | null} [lastAt] */
+/** @param {number} n @param {string} lastAt */
 function scheduledNote(n, lastAt) {
-  const howMany = n ? `${count(n)} of them ${n === 1 ? "is" : "are"}` : "Some of them may be";
-  const reach = lastAt && `, ${n === 1 ? "for" : "the last for"} ${exactTime(lastAt)}`;
-  return n !== 0 && html`<p><b>${howMany} scheduled for later${reach}.</b></p>`;
+  const [are, reach] = n === 1 ? ["is", "for"] : ["are", "the last for"];
+  return html`<p><b>${count(n)} of them ${are} scheduled for later, ${reach} ${exactTime(lastAt)}.</b></p>`;
 }
 
-/** The number is missing if its query has failed, or if the admin function is older. @param {string} gone @param {number | null} [n] */
+/** The number is missing if its query has failed. @param {string} gone @param {number | null} [n] */
 function releaseNote(gone, n) {
   if (n === 0) return null;
   if (!n) return html`<p>Any groups that they hold go on without them. The held messages could not be counted.</p>`;

@@ -41,7 +41,6 @@ export function MessageList({ filter, status, isEdited, onFailure }) {
   return html`
     ${error && html`<p class="box bad" role="alert">${errorText(error)} ${nSteps > 0 && "What follows may be incomplete or out of date."}</p>`}
     ${matches.skipped && skippedNote(matches.skipped, () => isBusy || goOn("skipped"))}
-    ${matches.isExact && html`<p class="box warn" role="note">The admin function is older, so this finds only the exact spelling of the text.</p>`}
     ${tools.some(Boolean) && html`<div class="list-tools">${tools}</div>`}
     ${canAct && html`<${BulkActions} filter=${{ ...filter, ...matches.fixed }} ...${{ matches, status, ticks, isEdited }} onTicks=${setTicks} />`}
     <div class="list" ...${SKIP_TARGET}>

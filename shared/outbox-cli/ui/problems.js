@@ -10,11 +10,8 @@ import { age, capital, link, withCounts } from "./words.js";
 /** @type {Record<string, string>} */
 const TONES = { critical: "bad", warning: "warn", info: "info" };
 
-/** An older admin function doesn't rank its problems. @param {Problem} problem */
-const severityOf = (problem) => problem.severity ?? "warning";
-
 /** The colour of the worst of them. @param {Problem[]} problems */
-export const toneOf = (problems) => TONES[Object.keys(TONES).find((severity) => problems.some((it) => severityOf(it) === severity)) ?? ""];
+export const toneOf = (problems) => TONES[Object.keys(TONES).find((severity) => problems.some((it) => it.severity === severity)) ?? ""];
 
 /** Whether messages may wait that the counts leave out. @param {Status} status */
 export const mayMissMessages = ({ problems }) =>
@@ -30,19 +27,19 @@ export function problemList(problems, status, here = {}) {
 /** @param {Problem} problem @param {Status} status @param {Place} here */
 function row(problem, status, here) {
   const { code, destination, title, text, symptoms = [], next } = problem;
-  const severity = severityOf(problem);
+  // Only notes have none.
+  const severity = /** @type {ProblemSeverity} */ (problem.severity);
   // A message's page has its own buttons.
   const action = !here.message && actionFor(problem, status, here);
-  // An older admin function advises a move here, which can reorder groups.
-  const advised = next && adviceAt(here, next, Boolean(action) || code === "unknown_destination");
-  const detail = title && detailOf(problem, status);
+  const advised = next && adviceAt(here, next, Boolean(action));
+  const detail = detailOf(problem, status);
   return html`
     <li class=${TONES[severity]} key=${JSON.stringify([code, destination, problem.message_id])}>
       <span class="severity">${capital(severity)}</span>
       <span class="where">${destination ? destination !== here.destination && destinationLink(destination) : "Whole outbox"}</span>
       <div class="what">
-        <b>${title ?? text}</b>
-        ${title && html`<small title=${text}>${symptoms.map((symptom) => html`<span class="symptom">${withCounts(symptom)}</span> · `)}${detail}</small>`}
+        <b>${title}</b>
+        <small title=${text}>${symptoms.map((symptom) => html`<span class="symptom">${withCounts(symptom)}</span> · `)}${detail}</small>
         ${advised && html`<p class="advice">${advised}</p>`}
       </div>
       <div class="do">${action}</div>

@@ -23,9 +23,8 @@ type Match = Item & { readAt: number };
 /** The ids below `after`, down to and including `downTo`. */
 type Unread = { after?: number; downTo: number };
 type UnreadPart = "older" | "skipped";
-/** What a search has found. It is complete when no part is unread. `fixed` has the times that its ages stood for.
- * `isExact` is set if an older admin function has searched for one spelling of the payload's text. */
-type Matches = { found: Match[]; nSteps: number; older?: Unread; skipped?: Required<Unread>; fixed?: Filter; isExact?: boolean };
+/** What a search has found. It is complete when no part is unread. `fixed` has the times that its ages stood for. */
+type Matches = { found: Match[]; nSteps: number; older?: Unread; skipped?: Required<Unread>; fixed?: Filter };
 /** The ids of the ticked rows, or all matches including those not shown. */
 type Ticks = Set<number> | "all";
 

@@ -60,8 +60,7 @@ function unsentCopies(copies, isCut) {
 /** @param {ShownMessage} message */
 function summary(message) {
   const { id, message_type, destination, message_group, status, pending_status, waits_for, holds_group, ahead_id } = message;
-  // An older admin function doesn't say.
-  const [verbs, suffix] = redriveVerbs(message.can_redrive ?? true, message.last_error?.code);
+  const [verbs, suffix] = redriveVerbs(Boolean(message.can_redrive), message.last_error?.code);
   const error = message.last_error;
   const what = `message #${id}`;
   const isDead = status === "dead";
