@@ -45,7 +45,7 @@ impl Command {
     }
 
     /// Puts this command in place of its plain form `outbox VERB`. This is only for the fixed texts
-    /// of released crates, which can't hold a `Command`.
+    /// of public crates, which can't hold a `Command`.
     pub fn fill_in(&self, text: &str) -> String {
         text.replace(&format!("outbox {}", self.verb), &self.to_string())
     }

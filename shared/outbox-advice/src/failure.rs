@@ -1,4 +1,4 @@
-//! The one failure that all our programs report. Its JSON is released.
+//! The one failure that all our programs report. Scripts rely on its JSON.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

@@ -503,7 +503,6 @@ pub(crate) fn advice_for_run(code: &str) -> Option<String> {
 }
 
 /// The error code of a purge that keeps running out of time.
-#[doc(hidden)]
 pub const PURGE_BEHIND: &str = "purge_behind";
 
 pub(crate) const PURGE_BEHIND_ADVICE: &str = "raise PurgeMemorySize to 1769 if you archive, or \

@@ -35,7 +35,6 @@ impl Moment {
 
     /// A note for a range that ends at this moment, if it is a midnight. People often expect a date
     /// to include its day.
-    #[doc(hidden)]
     pub fn day_left_out(self) -> Option<String> {
         let Self::At(ms) = self else { return None };
         let [day, next] = [ms, ms.saturating_add(DAY_MS)].map(|ms| time(ms)[..10].to_owned());

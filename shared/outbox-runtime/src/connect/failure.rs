@@ -12,7 +12,6 @@ const ADD_POLICY: &str =
 impl Database {
     /// Explains a failed statement or connection. `role` has the rights for the work; `None` if
     /// only the schema's owner has.
-    #[doc(hidden)]
     pub fn failure(&self, error: &outbox_store::Error, role: Option<&str>) -> Failure {
         let failure = Failure::from(describe(self, error));
         match role {

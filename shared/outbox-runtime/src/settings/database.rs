@@ -49,13 +49,11 @@ impl fmt::Display for Database {
 
 impl Database {
     /// The longest time to open one connection.
-    #[doc(hidden)]
     pub fn connect_timeout(&self) -> Duration {
         self.connect_timeout
     }
 
     /// `host:port/database`, without the login.
-    #[doc(hidden)]
     pub fn address(&self) -> String {
         if let Auth::Secret { arn } = &self.auth
             && self.is_named_in_secret()
@@ -70,19 +68,16 @@ impl Database {
     }
 
     /// `host:port`. It is empty if a secret names the host.
-    #[doc(hidden)]
     pub fn server(&self) -> String {
         self.parameters.servers().map(|server| server.to_string()).collect::<Vec<_>>().join(",")
     }
 
     /// The database's name, unless it is left to a secret or the server.
-    #[doc(hidden)]
     pub fn name(&self) -> Option<&str> {
         self.parameters.database.as_deref().filter(|name| !name.is_empty())
     }
 
     /// Another database of the same server, with the same login.
-    #[doc(hidden)]
     #[must_use]
     pub fn named(&self, name: &str) -> Self {
         let mut other = self.clone();
@@ -91,14 +86,12 @@ impl Database {
     }
 
     /// Whether a connection to this database can serve for the other too: same place, same login.
-    #[doc(hidden)]
     pub fn is_same(&self, other: &Self) -> bool {
         (&self.parameters, &self.auth, &self.security)
             == (&other.parameters, &other.auth, &other.security)
     }
 
     /// The address, the user and the password, only for hashing.
-    #[doc(hidden)]
     pub fn login_key(&self) -> impl std::hash::Hash {
         (self.to_string(), self.parameters.password())
     }

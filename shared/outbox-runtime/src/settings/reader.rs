@@ -30,7 +30,6 @@ impl SettingsError {
     }
 
     /// Those of the problems that only say that a required setting has no value.
-    #[doc(hidden)]
     pub fn missing(&self) -> &[String] {
         &self.missing
     }

@@ -292,10 +292,9 @@ pub(super) const MIGRATION_CONSUMERS: Setting =
         .about("Existing logins of your consumers. migrate grants them outbox_consumer.")
         .example("warehouse,mailer");
 
-/// No code reads it. Older releases don't guard the alias, and refuse to start with a setting that
-/// they don't know.
+/// No code reads it. But the stacks of 0.11.0 set it, and an unknown setting stops a function.
 const READ_ONLY_ACCESS: Setting = Setting::one_of("OUTBOX_READ_ONLY_ACCESS", &["true"])
-    .about("Set this if the function has the alias read-only. It keeps that alias from allowing changes after a rollback.")
+    .about("Has no effect. It is accepted because the stacks of 0.11.0 set it.")
     .example("true");
 
 pub(super) const VIA: Setting =

@@ -10,7 +10,6 @@ use std::any::Any;
 use std::io;
 use std::panic::{self, PanicHookInfo};
 
-#[doc(hidden)]
 pub use outbox_advice::scope::{about_source, of_source};
 use tracing::level_filters::LevelFilter;
 use tracing::{Metadata, Subscriber};
@@ -43,7 +42,6 @@ pub fn init(logs: &Logs, stream: Stream) {
 }
 
 /// Starts the logs of a command that a person watches: only errors, each as a short sentence.
-#[doc(hidden)]
 pub fn init_for_a_person() {
     let lines = fmt::layer().with_writer(io::stderr).event_format(Sentence);
     start(vec![lines.with_filter(filter(LevelFilter::ERROR).and(filter_fn(is_no_span))).boxed()]);
