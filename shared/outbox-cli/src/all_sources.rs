@@ -63,7 +63,7 @@ impl AllSources {
             }
             Self::Function(function) => {
                 let request = Request::Sources { for_migrate: false, for_doctor: true };
-                // An older admin function refuses the option.
+                // These are only notes, so a failure must not hide the sources' findings.
                 let reply = Box::pin(function.on_source(None).send::<SourceNames>(request)).await;
                 reply.map(|names| names.notes).unwrap_or_default()
             }

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_exit_codes_keep_their_released_values() {
+    fn the_exit_codes_keep_their_documented_values() {
         let codes =
             [Exit::Ok, Exit::Problem, Exit::Usage, Exit::Unreachable].map(|exit| exit as u8);
         assert_eq!(codes, [0, 1, 2, 3]);

@@ -66,7 +66,7 @@ pub(crate) enum DeadCure {
     Redrive,
     /// A redrive fails again until a setting or the target changes.
     FixFirst,
-    /// Its destination was unknown. Only older relays mark such messages dead.
+    /// Its destination was unknown. Only stored rows have this code: a relay now leaves them pending.
     AddDestination,
     /// The message itself is wrong.
     Correct,
@@ -206,6 +206,6 @@ mod tests {
             );
         }
         let of_all = "outbox resume --reason \"pause is over\"";
-        assert_eq!(advice_for_any(of_all), of_all, "from an older admin function");
+        assert_eq!(advice_for_any(of_all), of_all);
     }
 }

@@ -4,9 +4,6 @@
 //! The admin function does one short step for each request. The program `outbox` sends the steps,
 //! and then erases the copies in S3 with the operator's own credentials. So the console gets one
 //! reply, when all of that is done.
-//!
-//! The admin function of release 0.3 refuses unknown fields, and its program drops them from
-//! `so_far`. So newer fields are optional.
 
 mod steps;
 
@@ -121,10 +118,8 @@ pub struct Erased {
     /// Messages of other destinations than the one that was named. They stay as they are.
     pub elsewhere: u64,
     /// What else in the database may still hold a copy, each with the cause.
-    #[serde(default)]
     pub left: Vec<String>,
     /// What is worth knowing, but holds no copy of the selected messages.
-    #[serde(default)]
     pub notes: Vec<String>,
     /// The archives, which may hold purged messages.
     pub archives: Vec<String>,

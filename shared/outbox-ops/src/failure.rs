@@ -95,9 +95,9 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_has_the_released_json() {
-        let released = json!({"code": "usage", "message": "m", "is_transient": false});
-        assert_eq!(json!(Failure::usage("m")), released);
-        assert_eq!(serde_json::from_value::<Failure>(released).unwrap(), Failure::usage("m"));
+    fn a_failure_has_the_documented_json() {
+        let written = json!({"code": "usage", "message": "m", "is_transient": false});
+        assert_eq!(json!(Failure::usage("m")), written);
+        assert_eq!(serde_json::from_value::<Failure>(written).unwrap(), Failure::usage("m"));
     }
 }

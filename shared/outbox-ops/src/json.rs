@@ -2,8 +2,8 @@
 
 use serde::de::DeserializeOwned;
 
-/// Whether a field has its default, and can be left out. An older admin function refuses a field
-/// that it doesn't know, so a request must not name an option that isn't used.
+/// Whether a field has its default, and can be left out. During an upgrade, the admin function
+/// refuses a field that it doesn't know yet, so a request must not name an option that isn't used.
 pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -65,7 +65,7 @@ pub struct Resume {
 pub struct Paused {
     /// False if it was already paused.
     pub paused: bool,
-    /// The pause that was there already. An older admin function leaves it out.
+    /// The pause that was there already.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause: Option<ActivePause>,
     /// A warning, for example that no message has that destination.
@@ -79,8 +79,7 @@ pub struct Paused {
 pub struct Resumed {
     /// False if there was nothing to resume, or if `mine` has left a pause alone.
     pub resumed: bool,
-    /// The pause that has ended, or that `mine` has left alone. An older admin function leaves it
-    /// out.
+    /// The pause that has ended, or that `mine` has left alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause: Option<ActivePause>,
     /// A warning, for example that another pause still applies.

@@ -1,7 +1,7 @@
 //! The one request and the one reply between the command line, the console and the admin function.
 //!
-//! A new verb is a variant of [`Request`] and an arm in `Request::run_verb`. The JSON of both is
-//! released: fields may be added, but never renamed or removed.
+//! A new verb is a variant of [`Request`] and an arm in `Request::run_verb`. Scripts rely on the JSON
+//! of both: fields may be added, but never renamed or removed.
 
 use outbox_advice::Failure;
 use outbox_store::{Followed, Progress, Store, TimeLimits};
@@ -346,9 +346,10 @@ mod tests {
         for request in [
             json!({"command": "status", "oldest_due_limit": "10m"}),
             json!({"command": "doctor", "as": "consumer"}),
-            json!({"command": "redrive", "ids": [7, 8], "rate": 50, "reason": "repaired"}),
+            json!({"command": "redrive", "row_ids": [7, 8], "rate": 50, "reason": "repaired"}),
             json!({"command": "redrive", "pending": true, "tried": true, "to": "orders"}),
             json!({"command": "discard", "dead_before": "2h", "dry_run": true}),
+            json!({"command": "list", "destination": "orders"}),
             json!({"command": "migrate", "check": true}),
             json!({"command": "tail_start"}),
         ] {
@@ -366,6 +367,12 @@ mod tests {
         ] {
             assert!(read(wrong.clone()).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn an_archives_batch_may_have_the_further_field_that_the_last_release_sends() {
+        let batch = json!({"after": 0, "lines": [], "is_last": true, "has_new_filters": true});
+        read(json!({"command": "continue_replay", "id": 1, "archived": batch})).unwrap();
     }
 
     #[test]

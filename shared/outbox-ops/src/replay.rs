@@ -116,12 +116,12 @@ impl Replay {
 
         let mut plan = ReplayPlan::of(self.as_counted(), store).await?;
         if let Some(counted) = &self.counted {
-            plan.started_ms = plan.started_ms.min(counted.sent_by_ms.unwrap_or(i64::MAX));
+            plan.started_ms = plan.started_ms.min(counted.sent_by_ms);
             plan.last_id = plan.last_id.min(counted.last_counted_id().unwrap_or(i64::MAX));
         }
 
         let rate = self.rate.unwrap_or(DEFAULT_REPLAY_RATE).cast_signed();
-        let (request, after_id, plan) = (json!(self.request()), plan.after_id, plan.to_save());
+        let (request, after_id, plan) = (json!(self.request()), plan.after_id, json!(plan));
         let start =
             sql!("replay/start_replay.sql", request, plan, rate, after_id, actor, self.reason);
         let id = store.guarded(start).await?;

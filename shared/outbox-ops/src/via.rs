@@ -4,8 +4,7 @@
 //! {"command": "status", "via": true} ──▶ {"outbox_admin": "VERSION", "result": {"Ok": REPLY} or {"Err": FAILURE}}
 //! ```
 //!
-//! An older admin function refuses the field `via` before it does anything. Other functions don't
-//! answer with an envelope.
+//! Only the admin function answers with an envelope.
 
 use std::time::Duration;
 

@@ -231,7 +231,7 @@ async fn status_and_the_console_show_a_dead_server_once_and_mark_a_paused_source
         survey["n_left"].is_null().then_some(survey)
     })
     .await;
-    assert!(survey["sources"][0]["text"].is_string() && survey["n_found"] == survey["n_sources"]);
+    assert!(survey["groups"][0]["text"].is_string(), "{survey}");
     assert_eq!(survey["groups"][0]["n_sources"], 33, "{survey}");
     assert_eq!(survey["groups"][1]["sources"][0]["is_paused"], true, "{survey}");
     let (_, address) = console.send(&json!({"command": "address", "source": "b1"})).await;

@@ -10,9 +10,9 @@ use super::console::query;
 mod after_the_count;
 mod counts;
 mod every_filter;
-mod older_releases;
 mod payloads;
 mod random;
+mod saved_replays;
 
 /// An object with the fields of both.
 fn with(first: &Value, mut second: Value) -> Value {

@@ -11,7 +11,7 @@ mod place;
 use std::collections::HashSet;
 use std::time::Duration;
 
-use outbox_ops::{Erase, Erased, ErasureEnd, Failure, Request};
+use outbox_ops::{Effect, Erase, Erased, ErasureEnd, Failure, Request};
 use outbox_runtime::aws_access::sign_in;
 use outbox_sources::wake::DEFAULT_SOURCE;
 use outbox_store::{Identity, PlacesInS3};
@@ -35,7 +35,7 @@ impl Backend {
         actor: &str,
         show: &dyn Fn(String),
     ) -> Result<Erased, Failure> {
-        let mut erase = typed.clone();
+        let mut erase = Erase { so_far: None, ..typed.clone() };
         if let Self::Database { context, .. } = self {
             let settings = &context.settings;
             erase.archives.extend(settings.purge.archive.iter().map(ToString::to_string));
@@ -59,12 +59,8 @@ impl Backend {
             sleep(Duration::from_millis(wait_ms)).await;
         };
 
-        let identity = erased.handover.take().map(|handover| handover.identity);
-        if identity.is_none() {
-            let problem = "the admin function is too old to erase the group, the correlation id and the \
-                           trace state: deploy this release, and erase again";
-            erased.left.push(problem.to_owned());
-        }
+        let effect = if erase.dry_run { Effect::Reads } else { Effect::Changes };
+        let handover = erased.handover.take().ok_or_else(|| self.unreadable_reply(effect))?;
         let has_places = !erased.archives.is_empty() || !erased.bodies.is_empty();
         if erase.other_outboxes && !has_places {
             let problem =
@@ -77,7 +73,7 @@ impl Backend {
                 typed,
                 erase: &erase,
                 actor,
-                identity: identity.unwrap_or_default(),
+                identity: handover.identity,
             };
             let done = Box::pin(erase_in_s3(&job, &body_names, &mut erased, show));
             unless_interrupted(done).await.map_err(|failure| with_how_to_go_on(failure, &erase))?;

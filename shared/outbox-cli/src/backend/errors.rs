@@ -102,12 +102,6 @@ fn denied(name: &str, cause: &str, effect: Effect) -> Failure {
 /// The function returned an error instead of an envelope.
 pub(super) fn crashed(name: &str, payload: &[u8], effect: Effect) -> Failure {
     let error: Value = serde_json::from_slice(payload).unwrap_or_default();
-    if error["errorType"] == "usage" {
-        return Failure::usage(format!(
-            "the admin function {name} is too old for --via: deploy this release, or connect \
-             to the database directly"
-        ));
-    }
     let said = plain(error["errorMessage"].as_str().unwrap_or("no reason given"));
     let failure = Failure::problem(format!(
         "the function {name} failed ({said}): check its log, and that it is the admin function"

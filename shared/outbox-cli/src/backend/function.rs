@@ -1,6 +1,6 @@
 //! Invokes the admin function. `Invoke` is the only request, so one permission is enough.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::env;
 use std::time::{Duration, Instant};
 
@@ -44,7 +44,6 @@ pub(crate) struct AdminFunction {
     client: Client,
     /// The version in its latest reply.
     version: RefCell<String>,
-    refuses_suggest_via: Cell<bool>,
 }
 
 impl AdminFunction {
@@ -79,7 +78,6 @@ impl AdminFunction {
             client: Client::new(&aws),
             aws,
             version: RefCell::default(),
-            refuses_suggest_via: Cell::new(false),
         })
     }
 
@@ -108,20 +106,16 @@ impl AdminFunction {
 
     /// Sends a request, or one step of it.
     pub(super) async fn send(&self, request: &Request, actor: &str) -> Result<Reply, Failure> {
-        // The function checks this too, unless it is an older one whose alias was made by hand.
+        // The function checks this too. Checking here saves the invocation.
         check_alias(&self.name, request)?;
         let mut event = Event::via(request, &plain(actor));
         if let Some(source) = &self.source {
             event["source"] = source.as_str().into();
         }
-        let mut envelope = self.invoke_in_scope(&event, request.effect()).await?;
-        // An older function has no excerpts. They select nothing, so the list can do without.
-        if envelope.result.as_ref().is_err_and(|failure| failure.is_unreadable)
-            && event.as_object_mut().and_then(|fields| fields.remove("excerpts")).is_some()
-        {
-            envelope = self.invoke_in_scope(&event, request.effect()).await?;
+        if let Some(function) = scope::via() {
+            event["suggest_via"] = function.into();
         }
-        let Envelope { version, result, .. } = envelope;
+        let Envelope { version, result, .. } = self.invoke(&event, request.effect()).await?;
         self.version.replace(version);
         match result {
             Ok(reply) => Ok(reply.into()),
@@ -142,21 +136,6 @@ impl AdminFunction {
             self.name,
             plain(&self.version.borrow()),
         ))
-    }
-
-    /// Has the function suggest commands with our `--via`. An older one refuses that field before
-    /// it does anything.
-    async fn invoke_in_scope(&self, event: &Value, effect: Effect) -> Result<Envelope, Failure> {
-        if let Some(function) = scope::via().filter(|_| !self.refuses_suggest_via.get()) {
-            let mut event = event.clone();
-            event["suggest_via"] = function.into();
-            let envelope = self.invoke(&event, effect).await?;
-            if !envelope.result.as_ref().is_err_and(|failure| failure.is_unreadable) {
-                return Ok(envelope);
-            }
-            self.refuses_suggest_via.set(true);
-        }
-        self.invoke(event, effect).await
     }
 
     async fn invoke(&self, event: &Value, effect: Effect) -> Result<Envelope, Failure> {

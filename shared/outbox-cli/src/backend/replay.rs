@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use outbox_advice::Command;
 use outbox_ops::{
-    ArchivedBatch, ArchivedLine, ContinueReplay, Failure, MessageSelection, Moment, Replay,
+    ArchivedBatch, ArchivedLine, ContinueReplay, Effect, Failure, MessageSelection, Moment, Replay,
     ReplayPreview, ReplaySelection, Replayed, Request,
 };
 use outbox_store::{BEFORE_FIRST_ID, Identity};
@@ -42,7 +42,7 @@ impl Backend {
         let any = Replay { selection, archive, dry_run: true, ..Replay::default() };
         let (preview, _): (ReplayPreview, _) =
             self.step(Request::Replay(any.into()), "replay").await?;
-        Ok(preview.identity.unwrap_or_default())
+        preview.identity.ok_or_else(|| self.unreadable_reply(Effect::Reads))
     }
 
     async fn merge(&self, selection: &ReplaySelection, after_id: i64) -> Result<Merge, Failure> {
@@ -67,7 +67,7 @@ impl Backend {
             if let Ok(read) = timeout(KEEP_ALIVE_EVERY, &mut reading).await {
                 return read;
             }
-            let empty = batch(replay, Vec::new(), false);
+            let empty = ArchivedBatch { after: replay.position, lines: Vec::new(), is_last: false };
             let step = ContinueReplay { id: replay.id, rate: None, archived: Some(empty) };
             // The next real step reports a failure that lasts.
             _ = self.step::<Replayed>(Request::ContinueReplay(step), actor).await;
@@ -96,7 +96,8 @@ impl Backend {
         if replay.archive.is_some() {
             let unfinished = preview.earlier.as_ref().filter(|earlier| !earlier.has_ended());
             let after_id = unfinished.map_or(BEFORE_FIRST_ID, |earlier| earlier.position);
-            let identity = preview.identity.take().unwrap_or_default();
+            let identity =
+                preview.identity.take().ok_or_else(|| self.unreadable_reply(Effect::Reads))?;
             let mut merge =
                 Box::pin(Merge::open(&preview.selection, identity, self.source(), after_id))
                     .await?;
@@ -222,11 +223,10 @@ impl ArchiveFeed {
                 self.lines.push(line);
             }
         }
-        Ok(batch(replay, self.lines.clone(), self.is_last))
+        Ok(ArchivedBatch {
+            after: replay.position,
+            lines: self.lines.clone(),
+            is_last: self.is_last,
+        })
     }
-}
-
-fn batch(replay: &Replayed, lines: Vec<ArchivedLine>, is_last: bool) -> ArchivedBatch {
-    let has_new_filters = replay.selection.has_new_filters();
-    ArchivedBatch { after: replay.position, lines, is_last, has_new_filters }
 }

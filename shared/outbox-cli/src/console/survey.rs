@@ -40,8 +40,6 @@ struct SurveyRow {
     is_paused: bool,
     /// Of its worst trouble.
     rank: Option<Rank>,
-    text: Option<String>,
-    n_problems: usize,
     due: i64,
     dead: i64,
     oldest_due_seconds: f64,
@@ -114,9 +112,6 @@ impl Survey {
         json!({
             "groups": groups.take(MOST_ROWS).collect::<Vec<_>>(),
             "n_groups": causes.len() + others.len(),
-            // The page no longer reads these two, but they are released.
-            "sources": found[..found.len().min(MOST_ROWS)],
-            "n_found": found.len(),
             "n_sources": rows.len(),
             "n_ok": count(|row| row.is_checked && row.rank.is_none()),
             "n_with_problems": count(|row| row.rank.is_some_and(|rank| rank != Rank::Failed)),
@@ -154,7 +149,6 @@ impl SurveyRow {
             Ok(status) => Self {
                 troubles: status.troubles(name),
                 is_paused: status.is_paused(),
-                n_problems: status.problems.len(),
                 due: status.due,
                 dead: status.dead,
                 oldest_due_seconds: status.oldest_due_seconds,
@@ -162,8 +156,7 @@ impl SurveyRow {
                 ..row
             },
         };
-        let worst = row.troubles.iter().min_by_key(|it| it.rank);
-        Self { rank: worst.map(|it| it.rank), text: worst.map(|it| it.text.clone()), ..row }
+        Self { rank: row.troubles.iter().map(|it| it.rank).min(), ..row }
     }
 }
 

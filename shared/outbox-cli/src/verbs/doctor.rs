@@ -101,7 +101,7 @@ impl Examiner {
         let Backend::Database { context, store } = backend else {
             let request = Request::Doctor(Doctor { role: self.role });
             let mut diagnosis: Diagnosis = backend.send(request).await?;
-            // No admin function checks them, whatever its login or release.
+            // The admin function never checks them, whatever its login.
             diagnosis.findings.push(targets_not_checked());
             return Ok(diagnosis);
         };

@@ -213,7 +213,6 @@ fn skipped(next: i64, skip_to: i64, next_in_range: Option<i64>) -> String {
     )
 }
 
-/// An older admin function sends no excerpts at all.
 fn missing_excerpts(page: &Page) -> Option<&'static str> {
     let has_excerpt = |item: Option<&Item>| item.is_some_and(|it| it.excerpt.is_some());
     (has_excerpt(page.messages.first()) && !has_excerpt(page.messages.last()))

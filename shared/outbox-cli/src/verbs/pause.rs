@@ -1,6 +1,5 @@
 //! `outbox pause` and `outbox resume`
 
-mod older_function;
 mod resume_all;
 
 use std::collections::BTreeMap;
@@ -8,7 +7,7 @@ use std::collections::BTreeMap;
 use indicatif::ProgressBar;
 use outbox_advice::Command;
 use outbox_ops::{Failure, Paused, Request, Resumed, whose_pause};
-use outbox_store::{ALL_DESTINATIONS, ActivePause};
+use outbox_store::ActivePause;
 
 use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Summary, in_sources};
@@ -35,10 +34,6 @@ pub(crate) async fn pause(
             && context.settings.relay.destinations.get(name).is_some()
         {
             reply.note = None;
-        }
-        if !reply.paused && reply.pause.is_none() {
-            let destination = pause.destination.as_deref().unwrap_or(ALL_DESTINATIONS);
-            reply.pause = older_function::standing_pause(backend, destination).await;
         }
         Ok::<_, Failure>(reply)
     };
@@ -95,12 +90,8 @@ pub(crate) async fn resume(
     }
 
     let backend = Backend::open(via).await?;
-    let mut reply: Resumed =
+    let reply: Resumed =
         backend.send_as(Request::Resume(resume.clone()), who, &ProgressBar::hidden()).await?;
-    if reply.resumed && reply.pause.is_none() && resume.message_group.is_none() && !resume.mine {
-        let destination = resume.destination.as_deref().unwrap_or(ALL_DESTINATIONS);
-        reply.pause = older_function::ended_pause(&backend, destination).await;
-    }
     let text = match &reply.pause {
         Some(ended) if reply.resumed => {
             format!("resumed {what}\nthis ended the pause {}", whose(ended))

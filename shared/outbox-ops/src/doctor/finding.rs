@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Subjects by which a program recognises a finding. They are codes: functions of earlier releases
-/// send them too, so they must not be reworded.
+/// Subjects by which a program recognises a finding. They are codes: the program and the functions
+/// differ during an upgrade, so they must not be reworded.
 pub mod subjects {
     /// The server and its database. The deploy command reads it.
     pub const DATABASE: &str = "database";

@@ -253,8 +253,8 @@ impl Erase {
         let (_, named_earlier) = self.unfinished_places(store).await?;
         identity.confirmed.extend(named_earlier);
 
-        // Releases before 0.3 did not record where they archived. A copy has a known age, and its
-        // original's purges don't count.
+        // An outbox from before 0.3 may have archives that no row records. A copy has a known age,
+        // and its original's purges don't count.
         if erased.archives.is_empty()
             && identity.created_ms.is_none()
             && store.query::<Row>(sql!("../purger/purge_history.sql")).await?.get("has_archived")

@@ -11,7 +11,7 @@ use outbox_store::{
     Change, ChangeRequest, Criteria, Cutoff, Done, Interrupted, Progress, Reach, Rerouted, State,
     Store, Takes, TimeLimits,
 };
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
@@ -25,11 +25,11 @@ use crate::selection::MessageSelection;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
-#[expect(clippy::struct_excessive_bools, reason = "the fields of the released JSON")]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option of the command")]
 pub struct Operation {
     /// Which messages.
     #[serde_with(skip_apply)]
-    #[serde(flatten, serialize_with = "with_released_name")]
+    #[serde(flatten)]
     #[cfg_attr(feature = "args", command(flatten))]
     pub selection: MessageSelection,
     /// Select all messages; filters still apply
@@ -178,7 +178,7 @@ impl Operation {
     fn change_request(&self, action: Action, actor: &str) -> ChangeRequest {
         ChangeRequest {
             change: self.change(action),
-            criteria: Criteria { cutoff: self.counted, ..criteria(&self.effective_selection()) },
+            criteria: Criteria { cutoff: self.counted, ..criteria(&self.selection) },
             reach: self.reach(),
             rate: self.rate.and_then(|rate| u32::try_from(rate).ok()).and_then(NonZeroU32::new),
             new_dedup_id: self.new_dedup_id,
@@ -204,13 +204,6 @@ impl Operation {
         reach.to.clone_from(&self.to);
         reach
     }
-
-    /// A released request may have an empty list of ids beside `all`, and means all by that.
-    fn effective_selection(&self) -> MessageSelection {
-        let mut selection = self.selection.clone();
-        selection.row_ids.take_if(|ids| self.all && ids.is_empty());
-        selection
-    }
 }
 
 fn criteria(selection: &MessageSelection) -> Criteria {
@@ -218,16 +211,4 @@ fn criteria(selection: &MessageSelection) -> Criteria {
     // These two choose the query (`Takes`), and need no filter.
     criteria.status.take_if(|status| matches!(status, State::Pending | State::Dead));
     criteria
-}
-
-/// An older admin function knows `row_ids` only as `ids`.
-fn with_released_name<S: Serializer>(
-    selection: &MessageSelection,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
-    let mut fields = serde_json::json!(MessageSelection { row_ids: None, ..selection.clone() });
-    if let Some(ids) = &selection.row_ids {
-        fields["ids"] = ids.as_slice().into();
-    }
-    fields.serialize(serializer)
 }

@@ -36,14 +36,13 @@ pub struct ReplayPreview {
     /// The replay of the same request. If it is unfinished, the request continues it, and the
     /// counts are of what is left. If it has ended, the request does nothing without `again`.
     pub earlier: Option<Replayed>,
-    /// For the program that reads the archive. An older admin function doesn't send it.
+    /// Only with an archive, for the program that reads it.
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<Identity>,
-    /// It counts the messages that were sent by this time. An older admin function doesn't say.
+    /// It counts the messages that were sent by this time.
     #[cfg_attr(feature = "_typescript", ts(skip))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) sent_by_ms: Option<i64>,
+    pub(super) sent_by_ms: i64,
     /// The highest id that it has counted. It is a string, because JavaScript would round it.
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(
@@ -71,7 +70,7 @@ impl ReplayPreview {
         self.rest.as_ref().map(|rest| rest.wait_ms)
     }
 
-    /// The highest id of a complete count. An older admin function doesn't say.
+    /// The highest id of a complete count.
     pub(super) fn last_counted_id(&self) -> Option<i64> {
         self.last_id.filter(|_| self.rest.is_none())
     }
@@ -126,7 +125,7 @@ impl Replay {
             notes,
             earlier: earlier.map(Replayed::of).transpose()?,
             identity: self.archive.is_some().then_some(identity),
-            sent_by_ms: Some(plan.started_ms),
+            sent_by_ms: plan.started_ms,
             last_id: None,
             rest: self.archive.is_none().then_some(Rest { plan, wait_ms: 0 }),
         })

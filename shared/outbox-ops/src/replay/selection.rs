@@ -3,7 +3,6 @@
 
 use outbox_store::{BEFORE_FIRST_ID, Cutoff, State, Store};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::usage;
 use crate::failure::VerbError;
@@ -88,20 +87,6 @@ impl ReplaySelection {
         let starts = [self.messages.since, self.messages.sent_since];
         starts.into_iter().filter_map(|start| start?.timestamp_ms()).max()
     }
-
-    /// Whether it has a filter that release 0.6 and earlier would ignore.
-    pub fn has_new_filters(&self) -> bool {
-        let new = MessageSelection {
-            destination: None,
-            message_type: None,
-            message_group: None,
-            correlation_id: None,
-            since: None,
-            until: None,
-            ..self.messages.clone()
-        };
-        new != MessageSelection::default()
-    }
 }
 
 /// The column `plan` of `outbox.replay`. The SQL functions read `selection`, and its fields `to`
@@ -111,6 +96,7 @@ pub(super) struct ReplayPlan {
     pub(super) selection: ReplaySelection,
     pub(super) started_ms: i64,
     pub(super) after_id: i64,
+    /// Plans that 0.7.0 to 0.11.0 have saved may call it `end_id`.
     #[serde(alias = "end_id")]
     pub(super) last_id: i64,
 }
@@ -145,14 +131,6 @@ impl ReplayPlan {
             after_id = ids.iter().min().map_or(after_id, |first| first - 1);
         }
         Ok(Self { selection, started_ms, after_id, last_id })
-    }
-
-    /// Release 0.6 and earlier ignore unknown filters in a plan, and would replay too much. They
-    /// refuse a plan without `last_id`, so such a plan has that field under another name.
-    pub(super) fn to_save(&self) -> Value {
-        let Self { selection, started_ms, after_id, last_id } = self;
-        let end = if selection.has_new_filters() { "end_id" } else { "last_id" };
-        json!({"selection": selection, "started_ms": started_ms, "after_id": after_id, end: last_id})
     }
 
     /// A message that was still pending at the start is left out, because its first copy is only

@@ -43,9 +43,6 @@ pub struct ArchivedBatch {
     pub lines: Vec<ArchivedLine>,
     /// Whether no more follow.
     pub is_last: bool,
-    /// Whether the sender has applied the filters that came after release 0.6.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_new_filters: bool,
 }
 
 /// A message of the archive, as `outbox.step_replay` takes it.
@@ -146,10 +143,7 @@ impl StepFacts<'_> {
     }
 
     fn next_of(&self, batch: &ArchivedBatch) -> Result<PlannedStep, VerbError> {
-        let ArchivedBatch { after, lines, is_last, has_new_filters } = batch;
-        if self.plan.selection.has_new_filters() && !has_new_filters {
-            return usage("this replay has a filter that your program outbox is too old for");
-        }
+        let ArchivedBatch { after, lines, is_last } = batch;
         if !lines.is_sorted_by_key(|line| line.id) || lines.iter().any(|line| line.id <= *after) {
             return usage("the archive's lines must follow the position, in order of id");
         }

@@ -41,8 +41,7 @@ pub struct ActivityReport {
     /// The start of the first relay run in the period.
     pub recorded_since: Option<String>,
     /// Whether the destination's points may be too low. A run records about 100 destinations, and
-    /// an older relay none.
-    #[serde(default)]
+    /// old rows of `outbox.run` have none.
     pub is_partial: bool,
 }
 
@@ -80,7 +79,7 @@ pub struct ActivityRun {
     #[derive_args(column = "n_messages")]
     pub messages: i64,
     /// The digest of a relay's destinations, their options and its endpoints. A purge has none, and
-    /// neither has a relay of an older release.
+    /// neither has an old row of `outbox.run`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<String>,
 }

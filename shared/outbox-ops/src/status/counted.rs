@@ -12,8 +12,7 @@ pub(super) struct Counted {
     pub(super) destinations: Vec<DestinationStatus>,
     /// Those with due messages that no recent relay has in its settings.
     pub(super) unknown: Vec<String>,
-    /// Those that no relay has recorded among its destinations, although relays record them. An
-    /// older relay records nothing.
+    /// Those that no relay has recorded among its destinations, although relays record them.
     pub(super) unrecorded: Vec<String>,
     /// By destination, a message for each entry of its `dead_letters`.
     pub(super) first_dead: BTreeMap<String, Vec<FirstDead>>,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::code::Code;
 
-/// A problem, or a note. An older admin function sends only `code`, `text` and `next`.
+/// A problem, or a note.
 #[serde_with::apply(Option => #[serde(default, skip_serializing_if = "Option::is_none")])]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]

@@ -1,6 +1,6 @@
 -- outbox.relay_settings
 -- Find the settings that relays have now, from each relay's latest run within the last three minutes.
--- Returns digest and run_by: for each digest, the relay that ran last. A relay of an older release records none, and is left out.
+-- Returns digest and run_by: for each digest, the relay that ran last. Old rows have none, and are left out.
 -- It goes through run_latest_idx, and reads at most the latest 5,000 runs.
 WITH recent AS MATERIALIZED (
     SELECT run_by, ended_at, report ->> 'settings' AS digest

@@ -21,7 +21,6 @@ async fn each_failure_of_lambda_is_explained_and_a_change_is_not_retried() {
         (Refuse(404, "ResourceNotFoundException"), 2, "no function shop-admin in us-east-1"),
         (Refuse(429, "TooManyRequestsException"), 3, "throttled"),
         (Refuse(500, "ServiceException"), 3, "may have been made"),
-        (Fail(r#"{"errorType": "usage", "errorMessage": "not a command"}"#), 2, "too old"),
         (
             Fail(r#"{"errorType": "Sandbox.Timedout", "errorMessage": "Task timed out"}"#),
             1,
@@ -42,6 +41,15 @@ async fn each_failure_of_lambda_is_explained_and_a_change_is_not_retried() {
         assert_fails(&via(&lambda, "pause --reason r").await, code, expected);
         assert_eq!(lambda.invoked().len(), 1, "{answer:?}");
     }
+}
+
+#[tokio::test]
+async fn an_erasure_whose_last_reply_has_no_handover_is_not_reported_as_complete() {
+    let mut erased = outbox_ops::Erased::default();
+    erased.is_finished = true;
+    let reply = serde_json::json!({"outbox_admin": "99.0.0", "result": {"Ok": erased}});
+    let lambda = ScriptedLambda::start(Return(reply.to_string().leak()));
+    assert_fails(&via(&lambda, "erase --group ada --yes --reason r").await, 2, "version 99.0.0");
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! A verb has the same output and exit code, whether it runs directly or through the admin
 //! function.
 
-use outbox_tests::LambdaAnswer::{Refuse, Return, Run};
+use outbox_tests::LambdaAnswer::{Refuse, Run};
 use outbox_tests::{Database, Ended, Process, ScriptedLambda, Secret, eventually};
 use serde_json::json;
 use url::Url;
@@ -190,31 +190,4 @@ async fn tail_polls_the_function_and_retries_when_throttled() {
     assert_events(&tail, &[(1, "dead"), (2, "enqueued")]).await;
     tail.interrupt();
     assert_eq!(tail.ended().await.code, Some(0));
-}
-
-/// The scripted replies are those of release 0.9.0, whose status and audit are like today's.
-#[tokio::test]
-async fn pause_and_resume_say_whose_pause_it_is_also_through_an_older_function() {
-    let not_paused = Return(r#"{"outbox_admin": "0.9.0", "result": {"Ok": {"paused": false}}}"#);
-    let resumed = Return(r#"{"outbox_admin": "0.9.0", "result": {"Ok": {"resumed": true}}}"#);
-    let db = Database::fresh().await;
-    db.pending(1).await;
-    let answers = [Run, not_paused, Run, Run, resumed, Run];
-    let (_function, lambda) = admin(&db.url(), &[], &answers).await;
-    directly(&db.url(), "pause orders --operator billing --reason ledger").await;
-    directly(&db.url(), "pause events --operator other --reason unrelated").await;
-
-    // Each command goes to today's function first. The older one then seems to have done the same.
-    for (verb, code) in [("pause", 1), ("pause", 1), ("resume", 0), ("resume", 0)] {
-        let ended = via(&lambda, &format!("{verb} orders --reason mine")).await;
-        let is_named = [" by billing ", "(\"ledger\")"].iter().all(|it| ended.stdout.contains(it));
-        assert!(is_named && ended.code == Some(code), "{verb}: {}", ended.output);
-    }
-    assert_eq!(lambda.invoked().len(), answers.len());
-
-    db.run("UPDATE outbox.destination SET breaker_opened_at = now(), probe_at = now()").await;
-    assert_eq!(
-        via(&lambda, "resume orders --reason r").await.stdout,
-        "resumed destination orders\n"
-    );
 }

@@ -201,15 +201,15 @@ async fn large_payloads_come_in_pages_and_one_that_exceeds_lambdas_limit_stops_t
 }
 
 #[tokio::test]
-async fn neither_option_is_sent_again_in_a_form_that_an_older_function_would_run() {
-    let refusal = r#"{"outbox_admin": "0.10.0", "result": {"Err":
+async fn an_option_that_the_function_refuses_is_never_dropped() {
+    let refusal = r#"{"outbox_admin": "98.0.0", "result": {"Err":
         {"code": "usage", "message": "m", "is_transient": false, "is_unreadable": true}}}"#;
     let (lambda, folder) = (ScriptedLambda::start(Return(refusal)), Folder::new());
     for ended in [
         folder.discard_via(&lambda, "--all", "f").await,
         super::via(&lambda, "resume orders --mine --reason r").await,
     ] {
-        assert!(sentence(&ended).contains("(version 0.10.0) does not match"), "{}", ended.output);
+        assert!(sentence(&ended).contains("(version 98.0.0) does not match"), "{}", ended.output);
     }
     for event in lambda.invoked().into_iter().map(|invoked| invoked.event) {
         assert!(event["command"] == "save" || event["mine"] == true, "{event}");

@@ -45,23 +45,10 @@ async fn the_text_and_the_excerpts_of_a_payload_search_are_in_no_log_audit_row_o
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.audit").await, 0);
 }
 
-const REFUSAL: &str = r#"{"outbox_admin": "0.6.0", "result": {"Err":
-    {"code": "usage", "message": "not a command", "is_transient": false, "is_unreadable": true}}}"#;
-
 #[tokio::test]
-async fn a_payload_search_through_an_older_function_does_without_excerpts() {
-    let db = Database::fresh().await;
-    db.pending(1).await;
-    db.set_payloads("'order 4711'", "true").await;
-    let answers = [Return(REFUSAL), Run];
-    let (_function, lambda) = admin(&db.url_as("outbox_admin").await, &[], &answers).await;
-    let ended = via(&lambda, "list --payload-contains 4711").await;
-    assert_eq!((ended.code, ended.output.lines().count()), (Some(0), 3), "{}", ended.output);
-    assert_eq!(lambda.invoked().last().unwrap().event["payload_contains"], "4711");
-}
-
-#[tokio::test]
-async fn a_filter_that_an_older_function_refuses_is_never_dropped() {
+async fn a_filter_that_the_function_refuses_is_never_dropped() {
+    let refusal = r#"{"outbox_admin": "98.0.0", "result": {"Err":
+        {"code": "usage", "message": "m", "is_transient": false, "is_unreadable": true}}}"#;
     for (args, field) in [
         ("list --payload-contains x", "payload_contains"),
         ("list --payload-matches x", "payload_matches"),
@@ -71,21 +58,9 @@ async fn a_filter_that_an_older_function_refuses_is_never_dropped() {
         ("discard --type t --yes --reason r", "message_type"),
         ("replay 7 --ids same --yes --reason r", "row_ids"),
     ] {
-        let lambda = ScriptedLambda::start(Return(REFUSAL));
+        let lambda = ScriptedLambda::start(Return(refusal));
         let ended = via(&lambda, &format!("{args} --destination orders")).await;
         assert!(ended.code == Some(2) && ended.output.contains("same release"), "{}", ended.output);
-        assert!(lambda.invoked().iter().all(|it| !it.event[field].is_null()), "{args}");
+        assert!(matches!(&lambda.invoked()[..], [only] if !only.event[field].is_null()), "{args}");
     }
-}
-
-#[tokio::test]
-async fn a_count_of_an_older_function_is_shown_without_types() {
-    let lambda = ScriptedLambda::start(Return(
-        r#"{"outbox_admin": "0.9.0", "result": {"Ok": {"matched": 7, "counted": "9:7:3", "dead_letters":
-            [{"destination": "orders", "code": "timeout", "messages": 7, "oldest_dead_seconds": 1.0}]}}}"#,
-    ));
-    let ended = via(&lambda, "discard --all --dry-run").await;
-    assert_eq!(ended.code, Some(0), "{}", ended.output);
-    let below_the_table: Vec<_> = ended.output.lines().skip(3).collect();
-    assert_eq!(below_the_table, ["dry run: would affect 7 messages"], "{}", ended.output);
 }

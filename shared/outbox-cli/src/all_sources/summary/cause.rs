@@ -36,9 +36,8 @@ impl Trouble {
     /// Its cause is its code. A dead server is one cause for all its databases and logins. Other
     /// codes, such as `database_sign_in`, cover several causes, so different texts stay apart.
     pub(crate) fn of_failure(source: &str, failure: &Failure) -> Self {
-        let Failure { code, message, .. } = failure;
-        let detail =
-            dead_server(failure).map_or_else(|| without_values(message, source), str::to_owned);
+        let Failure { code, message, server, .. } = failure;
+        let detail = server.clone().unwrap_or_else(|| without_values(message, source));
         Self {
             rank: Rank::Failed,
             cause: format!("{code} {detail}"),
@@ -51,14 +50,6 @@ impl Trouble {
     pub(crate) fn new(rank: Rank, source: &str, text: &str) -> Self {
         Self { rank, cause: without_values(text, source), text: text.to_owned(), next: None }
     }
-}
-
-fn dead_server(failure: &Failure) -> Option<&str> {
-    if failure.code != "database_unreachable" {
-        return None;
-    }
-    // Admin functions before 0.7.0 name the server only in their message.
-    failure.server.as_deref().or_else(|| Some(failure.message.split_once('/')?.0))
 }
 
 /// The text without the names, paths and numbers that differ between sources.
@@ -125,15 +116,6 @@ mod tests {
         let down = |server, message| cause("database_unreachable", server, message);
         assert_eq!(down(Some("a:5432"), "no answer"), down(Some("a:5432"), "refused"));
         assert_ne!(down(Some("a:5432"), "no answer"), down(Some("b:5432"), "no answer"));
-    }
-
-    #[test]
-    fn a_dead_server_is_one_cause_with_an_older_admin_function() {
-        let down = |database: &str| {
-            cause("database_unreachable", None, &format!("cannot reach the database {database}"))
-        };
-        assert_eq!(down("a:5432/shop as one"), down("a:5432/billing as two"));
-        assert_ne!(down("a:5432/shop as one"), down("b:5432/shop as one"));
     }
 
     #[test]

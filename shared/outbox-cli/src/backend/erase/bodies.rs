@@ -190,9 +190,6 @@ impl<'a> BodyEraser<'a> {
 
     /// Names each version of the bodies that nothing has accounted for.
     pub(super) fn name_the_rest(self, findings: &mut Findings) {
-        if self.job.has_old_function() {
-            return;
-        }
         for body in self.orphans.into_values().flatten() {
             for version in &body.history.versions {
                 if !body.place.is_confirmed {

@@ -76,11 +76,6 @@ impl ErasureJob<'_> {
         )
     }
 
-    /// Whether the admin function is of release 0.3, which can't look up rows or record the end.
-    pub(super) fn has_old_function(&self) -> bool {
-        self.erase.so_far.as_ref().is_none_or(|erased| erased.handover.is_none())
-    }
-
     /// The reply has the rows with these ids, and the names of their bodies from before a redrive.
     pub(super) async fn look_up(&self, ids: Vec<i64>) -> Result<Erased, Failure> {
         self.send(Erase { archived_ids: ids, ..self.erase.clone() }).await
@@ -98,7 +93,7 @@ impl ErasureJob<'_> {
     }
 
     pub(super) async fn record(&self, end: ErasureEnd) -> Result<(), Failure> {
-        if !self.erase.dry_run && !self.has_old_function() {
+        if !self.erase.dry_run {
             self.send(Erase { end: Some(end), ..self.erase.clone() }).await?;
         }
         Ok(())

@@ -28,20 +28,14 @@ pub(super) fn count_lines(change: Change, preview: &Preview) -> Vec<String> {
 pub(super) fn scheduled_note<'a>(
     previews: impl IntoIterator<Item = &'a Preview>,
 ) -> Option<String> {
-    let of_pending: Vec<_> =
-        previews.into_iter().filter(|preview| !preview.pending.is_empty()).collect();
-    // An older admin function sends no time, or not even the number.
-    let last_at =
-        of_pending.iter().filter_map(|preview| preview.last_scheduled_at.as_deref()).max();
-    let due = |which| last_at.map(|at| format!(", {which} at {at}")).unwrap_or_default();
-    match of_pending.iter().map(|preview| preview.scheduled).sum() {
-        Some(0_u64) => None,
-        Some(1) => Some(format!("1 of them is scheduled for later{}", due("and is due"))),
-        Some(n) => {
-            Some(format!("{n} of them are scheduled for later{}", due("and the last is due")))
-        }
-        None => Some("some of them may be scheduled for later".to_owned()),
-    }
+    let scheduled: Vec<_> = (previews.into_iter())
+        .filter_map(|preview| preview.scheduled.zip(preview.last_scheduled_at.as_deref()))
+        .collect();
+    let last_at = scheduled.iter().map(|&(_, at)| at).max()?;
+    Some(match scheduled.iter().map(|&(n, _)| n).sum() {
+        1_u64 => format!("1 of them is scheduled for later, and is due at {last_at}"),
+        n => format!("{n} of them are scheduled for later, and the last is due at {last_at}"),
+    })
 }
 
 /// Names the waiting messages that match, but are not in the count.
@@ -68,10 +62,7 @@ pub(super) fn release_note<'a>(
         Change::Move(Takes::Dead) => "the moved ones",
         _ => return None,
     };
-    // An admin function that doesn't count the types never counts these.
-    let counted = previews
-        .into_iter()
-        .filter(|it| it.matched > 0 && (it.releases_held.is_some() || it.types.is_some()));
+    let counted = previews.into_iter().filter(|it| it.matched > 0);
     match counted.map(|preview| preview.releases_held).sum() {
         Some(0_u64) => None,
         Some(1) => Some(format!("this releases 1 held message: its group goes on without {gone}")),
@@ -167,7 +158,7 @@ mod tests {
 
     #[test]
     fn a_discard_says_so_if_it_could_not_count_the_held_messages() {
-        let preview = Preview { matched: 2, types: Some(source("a", 2, 0)), ..Preview::default() };
+        let preview = Preview { matched: 2, ..Preview::default() };
         let note = release_note(Change::Discard(Takes::Dead), [&preview]).unwrap();
         assert!(note.contains("may release"), "{note}");
         assert_eq!(release_note(Change::Redrive, [&preview]), None);

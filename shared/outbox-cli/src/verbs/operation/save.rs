@@ -56,8 +56,8 @@ pub(super) struct SavingDiscard<'a> {
 }
 
 impl SavingDiscard<'_> {
-    /// Tries the file and the steps without any message. So a name that is taken, a missing
-    /// privilege or an older admin function stops the command before it counts.
+    /// Tries the file and the steps without any message. So a name that is taken or a missing
+    /// privilege stops the command before it counts.
     pub(super) async fn check(&self) -> Result<(), Failure> {
         drop(PartialFile::create(self.path)?);
         self.read(&[]).await?;

@@ -7,8 +7,7 @@ use crate::output::{hanging, plain};
 
 const HIDDEN_HEADER: &str = "(pass --headers)";
 
-/// A failure becomes a note, so that the rest of `show` still works, as it must with an older admin
-/// function.
+/// A failure becomes a note, so that the rest of `show` still works.
 pub(super) async fn fetch(backend: &Backend, show: Show, shown: &Shown) -> Vec<WireMessage> {
     if shown.messages.is_empty() {
         return Vec::new();

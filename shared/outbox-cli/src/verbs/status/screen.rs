@@ -86,8 +86,7 @@ fn plus(is_cut: bool) -> &'static str {
     if is_cut { "+" } else { "" }
 }
 
-/// A line for the table of dead messages, if counting stopped before the last one. An older admin
-/// function then lists more than its total.
+/// A line for the table of dead messages, if counting stopped before the last one.
 fn uncounted_dead(status: &Status) -> String {
     let n_listed: i64 = status.dead_letters.iter().map(|count| count.messages).sum();
     let line = "\n and more that were not counted; see the view outbox.dead_letter";

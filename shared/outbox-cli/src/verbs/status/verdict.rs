@@ -68,7 +68,7 @@ fn cause(alike: &[&Problem], colour: Colour) -> Vec<String> {
     lines
 }
 
-/// An older admin function sends no severity and no title.
+/// Only a note has no severity and no title, and so no heading.
 fn heading(problem: &Problem, colour: Colour) -> Option<String> {
     let (style, severity) = match problem.severity? {
         ProblemSeverity::Critical => (RED, "critical"),

@@ -20,26 +20,21 @@ const SUBJECT: &str = "alarms";
 
 /// The ends of their names. Another stack's name may begin with this one's, so the prefix alone
 /// doesn't identify them.
-const IN_EVERY_STACK: [&str; 10] = [
+const IN_EVERY_STACK: [&str; 11] = [
     "backlog-age",
     "breaker-open",
     "dead-messages",
     "failure-queue",
     "held-groups",
+    "long-pause",
     "purge-failures",
     "purge-not-running",
     "relay-failures",
     "relay-not-running",
     "relay-throttles",
 ];
-const IN_SOME_STACKS: [&str; 6] = [
-    "long-pause",
-    "relay-duration",
-    "sources-invalid",
-    "sources-unvisited",
-    "wake-failures",
-    "wake-waiting",
-];
+const IN_SOME_STACKS: [&str; 5] =
+    ["relay-duration", "sources-invalid", "sources-unvisited", "wake-failures", "wake-waiting"];
 
 /// The parts of a stack that bring alarms of their own.
 #[derive(Clone, Copy, Default)]
@@ -92,13 +87,9 @@ async fn find(client: &Client, stack: &Stack) -> Result<Vec<MetricAlarm>, String
     Ok(described.metric_alarms.unwrap_or_default())
 }
 
-fn required(parts: StackParts, alarms: &[MetricAlarm]) -> impl Iterator<Item = &'static str> {
-    // In a stack of an earlier release, the other alarms also ring for pauses and invalid sources.
-    let is_current = alarms.iter().any(|it| it.metric_name() == Some("outbox.unpaused.age"));
+fn required(parts: StackParts) -> impl Iterator<Item = &'static str> {
     let of_parts = IN_SOME_STACKS.into_iter().filter(move |end| match *end {
-        "long-pause" => is_current,
-        "sources-invalid" => is_current && parts.has_sources,
-        "sources-unvisited" => parts.has_sources,
+        "sources-invalid" | "sources-unvisited" => parts.has_sources,
         "wake-failures" | "wake-waiting" => parts.has_wakes,
         // With wake-ups, it depends on the schedule that the stack was deployed with.
         "relay-duration" => !parts.has_wakes,
@@ -114,7 +105,7 @@ fn judge(
     working_seconds: f64,
 ) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for name in required(parts, alarms).map(|end| format!("{stack}-{end}")) {
+    for name in required(parts).map(|end| format!("{stack}-{end}")) {
         if alarms.iter().all(|alarm| alarm.alarm_name() != Some(&name)) {
             findings.push(Finding::problem(SUBJECT, missing(&name)));
         }
@@ -217,15 +208,13 @@ mod tests {
     }
 
     #[test]
-    fn the_required_alarms_depend_on_the_stacks_features_and_release() {
-        for (metric, has_sources, has_wakes, absent) in [
-            ("outbox.backlog.age", true, false, "sources-unvisited"),
-            ("outbox.backlog.age", false, true, "wake-failures wake-waiting"),
-            ("outbox.unpaused.age", false, false, "long-pause"),
-            ("outbox.unpaused.age", true, false, "long-pause sources-invalid sources-unvisited"),
+    fn the_required_alarms_depend_on_the_stacks_features() {
+        for (has_sources, has_wakes, absent) in [
+            (true, false, "long-pause sources-invalid sources-unvisited"),
+            (false, true, "long-pause wake-failures wake-waiting"),
         ] {
             let mut alarms = alarms(&StateValue::Ok);
-            alarms[0].metric_name = Some(metric.to_owned());
+            alarms.retain(|it| it.alarm_name() != Some("shop-long-pause"));
             let findings = judge("shop", StackParts { has_sources, has_wakes }, &alarms, 5.0);
             let expected = absent.split(' ').map(|end| missing(&format!("shop-{end}")));
             assert!(findings.into_iter().map(|it| it.advice).eq(expected), "{absent}");

@@ -64,8 +64,9 @@ async fn examine_admin(admin: &Backend) -> Result<Diagnosis, Failure> {
 async fn examine(stack: &Stack, function: &str, source: Option<&str>) -> Result<Diagnosis, String> {
     let name = format!("{}-{function}", stack.name);
     let event = json!({"command": "doctor", "suggest_via": scope::via()});
-    serde_json::from_value(invoke(stack, &name, event, source).await?)
-        .map_err(|_| format!("{name} has the code of an earlier release: deploy this release"))
+    serde_json::from_value(invoke(stack, &name, event, source).await?).map_err(|_| {
+        format!("the reply of {name} does not match this program: use the same release for both")
+    })
 }
 
 /// Invokes the relay or the purge, and returns its reply.
@@ -178,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_subjects_that_released_functions_send_are_recognised() {
+    fn the_subjects_of_findings_are_recognised_by_their_fixed_text() {
         let reply = |subject: &str| {
             Ok(Diagnosis { healthy: false, findings: vec![Finding::problem(subject, "any text")] })
         };

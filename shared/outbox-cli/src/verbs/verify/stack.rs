@@ -86,10 +86,6 @@ impl Stack {
                 "cannot look up the stack {name} in {}: {cause}",
                 stack.region()
             ))),
-            // Its functions would take the request for a check as the signal to run.
-            (Ok(Some(_)), _) if lacks_probe_queue => Err(Failure::problem(format!(
-                "the queue {name}-probe is missing, so the stack is of an earlier release or incomplete: deploy this release"
-            ))),
             _ => Ok(stack),
         }
     }

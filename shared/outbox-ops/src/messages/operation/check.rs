@@ -16,7 +16,7 @@ impl Operation {
         let state = if change.takes() == Takes::Dead { State::Dead } else { State::Pending };
         // A plain INSERT can misname a destination as `*`, and such messages must stay movable.
         let may_name_asterisk = state == State::Pending || self.to.is_some();
-        let mut selection = self.effective_selection();
+        let mut selection = self.selection.clone();
         selection.destination.take_if(|name| may_name_asterisk && name == ALL_DESTINATIONS);
         selection.check(Some(state))?;
 
@@ -88,8 +88,7 @@ impl Operation {
 
     /// Options that don't fit the kind of change.
     fn wrong_for_change(&self, change: Change) -> Option<String> {
-        let MessageSelection { row_ids, message_id, destination, replay_id, .. } =
-            self.effective_selection();
+        let MessageSelection { row_ids, message_id, destination, replay_id, .. } = &self.selection;
         // Waiting messages are live traffic, so no command may move or delete them everywhere.
         let is_narrow = row_ids.is_some()
             || message_id.is_some()
@@ -109,7 +108,7 @@ impl Operation {
                 "to move pending messages to another destination, name it with `to`. To send them \
                  now, select them with `status` scheduled or retrying"
             }
-            Change::Move(_) if self.to == destination => {
+            Change::Move(_) if self.to == *destination => {
                 "the messages already have that destination: give `to` a different one"
             }
             _ => return None,
@@ -160,6 +159,7 @@ mod tests {
         for (bad, named) in [
             (operation(), "nothing is selected"),
             (of(json!({"ids": [], "code": "c"})), "ids is empty"),
+            (Operation { all: true, ..of(json!({"ids": []})) }, "ids is empty"),
             (Operation { all: true, reason: " \n".into(), ..operation() }, "reason"),
             (Operation { all: true, ..of(json!({"ids": [7]})) }, "not both"),
             (of(json!({"ids": [7, 0]})), "the id 0"),

@@ -24,13 +24,12 @@ pub struct Preview {
     /// The pending ones by destination.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending: Vec<PendingCount>,
-    /// The same messages by type. An older admin function doesn't send it, and it is left out if
-    /// counting the types took too long.
+    /// The same messages by type. It is left out if counting the types took too long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(optional))]
     pub types: Option<TypeCounts>,
     /// For a discard or a move of dead messages: how many waiting ones they hold, and no other dead
-    /// message does. If a reply has `types` but lacks this, they could not be counted.
+    /// message does. It is left out if they could not be counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(optional))]
     pub releases_held: Option<u64>,
@@ -44,7 +43,7 @@ pub struct Preview {
     /// For pending messages: the matches that it leaves out, because they are attempted or claimed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skipped: Option<u64>,
-    /// Pass it on with the change. An older admin function doesn't send it.
+    /// Pass it on with the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
     pub counted: Option<Cutoff>,
@@ -75,12 +74,11 @@ impl Operation {
         self.selection.check_now(store).await?;
         // The cutoff is read first, so that the count sees every message that the change may take.
         let cutoff = store.cutoff().await?;
-        let selection = self.effective_selection();
-        let with_times = selection.fixed_at(cutoff.at_us() / 1_000);
+        let with_times = self.selection.fixed_at(cutoff.at_us() / 1_000);
         let criteria = criteria(&with_times).up_to(cutoff.while_counting());
 
         let mut preview = Preview {
-            selection: (with_times != selection).then_some(with_times),
+            selection: (with_times != self.selection).then_some(with_times),
             counted: Some(cutoff),
             ..Preview::default()
         };

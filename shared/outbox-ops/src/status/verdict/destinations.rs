@@ -127,7 +127,6 @@ fn breaker_open(name: &str, code: Option<&str>, details: &str, facts: &Facts) ->
     let retry = if has_pause(name, facts) {
         "The relay tries again after the pause".to_owned()
     } else {
-        // An older program lacks the command's option, but its own runbook has this section.
         format!(
             "The breaker closes once a message is accepted (docs/operations.md#breaker-open). To \
              retry now: {}",

@@ -59,7 +59,7 @@ fn erasure(erasure: &UnfinishedErasure) -> Problem {
         Problem::note(CODE, text)
     };
     found.advise(format!(
-        "unless it is still running, repeat it with release 0.4 or later until it exits 0: {}",
+        "unless it is still running, repeat it until it exits 0: {}",
         erase.because("finish the erasure")
     ))
 }

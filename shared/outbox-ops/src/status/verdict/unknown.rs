@@ -2,7 +2,7 @@
 //!
 //! A run reports them, but only when it ends, and at most ten. The destinations that relays have
 //! recorded fill those gaps. A missing record alone is only a note: the relay that has the
-//! destination may not have run yet, or be of an older release that records nothing.
+//! destination may not have run yet.
 
 use outbox_store::{Backlog, LastRun};
 
