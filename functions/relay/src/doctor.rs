@@ -64,7 +64,7 @@ async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &m
     let probe_queue = probe_queue();
     let account = probe_queue.as_ref().and_then(|url| url.rsplit('/').nth(1));
     let (of_destinations, of_probe_queue) = tokio::join!(
-        Doctor::examine_destinations_in(account, &publisher, destinations, allowed, schema),
+        Doctor::examine_destinations(account, &publisher, destinations, allowed, schema),
         async {
             let url = probe_queue.as_ref()?;
             Doctor::examine_probe_queue(&publisher, url, destinations, wake_queue().is_some()).await

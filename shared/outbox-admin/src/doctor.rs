@@ -52,8 +52,14 @@ impl Doctor {
         allowed_bytes: Option<&BTreeMap<String, usize>>,
         schema: &str,
     ) -> Vec<Finding> {
-        outbox_ops::Doctor::examine_destinations(publisher, destinations, allowed_bytes, schema)
-            .await
+        outbox_ops::Doctor::examine_destinations(
+            None,
+            publisher,
+            destinations,
+            allowed_bytes,
+            schema,
+        )
+        .await
     }
 
     /// Sends a test wake to the wake queue, which takes three seconds at most.

@@ -27,8 +27,6 @@ pub use doctor::Doctor;
 pub use error::{Error, so_far};
 pub use full::{FullCommand, FullReply, FullRequest, execute};
 pub use options::{List, Operation, Pause, Resume, Show};
-#[cfg(feature = "destinations")]
-pub use outbox_ops::address;
 pub use outbox_ops::{
     Action, Age, Diagnosis, Examined, Finding, Migrate, Migrated, Moment, OLDEST_DUE_LIMIT_SECONDS,
     PURGE_LIMIT_SECONDS, PastAction as Deed, RELAY_LIMIT_SECONDS, SLOT_LIMIT_TRANSACTIONS,

@@ -54,13 +54,11 @@ impl Error {
     }
 
     /// Whether the request got no clear answer, so that S3 may still store the object.
-    #[doc(hidden)]
     pub fn may_be_stored(&self) -> bool {
         matches!(&*self.code, TIMEOUT | "request_failed" | "unreadable_answer")
     }
 
     /// Whether the same request may succeed a moment later.
-    #[doc(hidden)]
     pub fn is_transient(&self) -> bool {
         self.may_be_stored() || TRANSIENT_CODES.contains(&&*self.code)
     }

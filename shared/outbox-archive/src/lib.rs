@@ -15,7 +15,5 @@ mod versions;
 pub use archive::Archive;
 pub use error::Error;
 pub use object::{Object, ObjectBuilder};
-#[doc(hidden)]
 pub use outbox_s3::{History, Version, VersionListing};
-#[doc(hidden)]
 pub use stored::{Contents, ListError, StoredObject};

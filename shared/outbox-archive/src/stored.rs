@@ -1,5 +1,4 @@
-//! Reads the archive back, for an operator's replay and erasure. It is internal, and any release
-//! may change it.
+//! Reads the archive back, for an operator's replay and erasure.
 
 use std::io::{Read, Write};
 
@@ -56,7 +55,6 @@ pub struct Contents {
 
 /// Each method fails with a sentence that names the place and the cause, and quotes nothing from an
 /// object.
-#[doc(hidden)]
 impl Archive {
     /// Its objects. The location may also be one year, month or day of an archive.
     pub async fn list(&self) -> Result<Vec<StoredObject>, ListError> {

@@ -1,12 +1,11 @@
 //! Lists and deletes the versions of objects, for an erasure. It also serves places of large
-//! bodies. Any release may change it.
+//! bodies.
 
 use outbox_s3::{History, Version, VersionListing, WantedKeys};
 
 use crate::archive::Archive;
 
 /// Each failure is a sentence that names the place and the cause.
-#[doc(hidden)]
 impl Archive {
     /// All versions of the archive's objects.
     pub async fn histories(&self) -> Result<VersionListing, String> {

@@ -102,7 +102,7 @@ impl<P: Publish, S: RelayStore> RelayContext<P, S> {
             if let Some(to) = self.destinations.get(&message.destination)
                 && let Some(claim_check) = &to.claim_check
                 && !recorded.contains(&message.destination)
-                && Entry::needs_upload(self.destinations.entry_context(&to.name, None), message, to)
+                && Entry::needs_upload(message, to)
             {
                 outbox = Some(self.store.record_bodies(&claim_check.location.to_string()).await?);
                 recorded.insert(&message.destination);

@@ -39,10 +39,6 @@ pub(crate) struct DestinationState {
     /// can commit later.
     pub(crate) cursor: i64,
     pub(crate) groups: Groups,
-    /// Whether a claim of messages without a group also takes those with one.
-    pub(crate) has_unordered_groups: bool,
-    /// Whether a request may carry several messages of one group.
-    pub(crate) batches_groups: bool,
     /// Whether its slow requests keep a source's turn from ending. It claims nothing then
     /// (`run/extension.rs`).
     pub(crate) is_late: bool,
@@ -96,9 +92,7 @@ impl DestinationState {
             due: None,
             cursor: 0,
             groups: Groups::from_position(next_group_name),
-            has_unordered_groups: false,
             queue: Vec::new(),
-            batches_groups: false,
             is_late: false,
             breaker: RunBreaker::new(request_limit.unwrap_or_default(), own_failures),
             bucket,
@@ -123,7 +117,9 @@ impl DestinationState {
         self.due = if due.paused || due.breaker == Breaker::Open {
             None
         } else {
-            let has_ungrouped = due.has_ungrouped || (self.has_unordered_groups && due.has_groups);
+            // Without ordered groups, a claim of messages without a group also takes those with one.
+            let has_ungrouped =
+                due.has_ungrouped || (!self.settings.ordered_groups && due.has_groups);
             Some(DueDestination { has_ungrouped, ..due.clone() })
         };
         self.cursor = before_first(due);
@@ -141,7 +137,7 @@ impl DestinationState {
         let due = self.due.get_or_insert_with(|| nothing_due(&self.settings.name));
         if has_group {
             due.has_groups = true;
-            due.has_ungrouped |= self.has_unordered_groups;
+            due.has_ungrouped |= !self.settings.ordered_groups;
             self.groups.request_search(Instant::now());
         } else {
             due.has_ungrouped = true;
@@ -226,7 +222,7 @@ impl DestinationState {
         };
         let n_groups = self.groups.n_free() + self.n_busy_groups_queued();
         let n_per_request =
-            if self.batches_groups { self.settings.target.max_entries() } else { 1 };
+            if self.settings.batches_groups() { self.settings.target.max_entries() } else { 1 };
         let depth = room.group_depth(&self.queue, n_groups, n_per_request);
         wanted.groups.extend(self.groups.quotas(&due.destination, n_grouped, depth));
         if n_messages > n_grouped {

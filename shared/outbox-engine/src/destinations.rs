@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap, HashSet};
 use std::sync::Arc;
 
-use outbox::{Destination, Destinations, Envelope, Failure};
+use outbox::{Destination, Destinations, Failure};
 use outbox_store::{
     Claim, DueDestination, FailedRequests, GroupPages, GroupQuota, GroupsFrom, Wanted,
 };
@@ -78,27 +78,23 @@ impl RunDestinations {
         }
         for due in due {
             let Some(settings) = known.get(&due.destination) else { continue };
-            let index = self.find_or_add(settings, known);
+            let index = self.find_or_add(settings);
             self.all[index].on_scan(due, at);
-            self.all[index].expiry.on_scan(due, known.max_age(&due.destination), at);
+            self.all[index].expiry.on_scan(due, settings.max_age, at);
         }
     }
 
     /// Applies a ring of the doorbell.
     pub(crate) fn on_ring(&mut self, name: &str, has_group: bool, known: &Destinations) {
         let Some(settings) = known.get(name) else { return };
-        let index = self.find_or_add(settings, known);
+        let index = self.find_or_add(settings);
         self.all[index].on_ring(has_group);
     }
 
-    fn find_or_add(&mut self, settings: &Arc<Destination>, known: &Destinations) -> usize {
+    fn find_or_add(&mut self, settings: &Arc<Destination>) -> usize {
         *self.indexes.entry(settings.name.clone()).or_insert_with(|| {
             let carryover = self.carryover.remove(&settings.name).unwrap_or_default();
-            self.all.push(DestinationState {
-                batches_groups: known.batches_groups(&settings.name),
-                has_unordered_groups: !known.orders_groups(&settings.name),
-                ..DestinationState::new(Arc::clone(settings), carryover)
-            });
+            self.all.push(DestinationState::new(Arc::clone(settings), carryover));
             self.all.len() - 1
         })
     }
@@ -156,10 +152,7 @@ impl RunDestinations {
 
     /// How often a payload of that claim may be in its queue. An envelope holds a second copy.
     pub(crate) fn n_copies(&self, wanted: &Wanted) -> u64 {
-        let has_envelope = |name: &String| {
-            let Destination { envelope, target, .. } = &*self.all[self.index(name)].settings;
-            !matches!(envelope, Envelope::Raw) || target.bus().is_some()
-        };
+        let has_envelope = |name: &String| self.all[self.index(name)].settings.wraps_payloads();
         let ungrouped = wanted.ungrouped.iter().map(|quota| &quota.destination);
         let grouped = wanted.groups.iter().map(|quota| &quota.destination);
         if ungrouped.chain(grouped).any(has_envelope) { 2 } else { 1 }
@@ -190,14 +183,14 @@ impl RunDestinations {
             let state = &mut self.all[self.indexes[name]];
             state.cursor = claim.ends.get(name).copied().unwrap_or(state.cursor);
             if let Some(due) = &mut state.due {
-                let may_have_more = if state.has_unordered_groups {
+                let may_have_more = if state.settings.ordered_groups {
+                    counts.get(name) == Some(&quota.n_messages)
+                } else {
                     // This also counts what the groups got in their turns, which costs one empty
                     // claim at worst.
                     let claimed =
                         claim.messages.iter().filter(|message| message.destination == name);
                     claimed.count() >= quota.n_messages as usize
-                } else {
-                    counts.get(name) == Some(&quota.n_messages)
                 };
                 due.has_ungrouped = claim.is_cut || may_have_more;
             }

@@ -222,9 +222,9 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
                 .filter_map(|message| failing_for.remove_entry(&message.id))
                 .collect();
             let (mut batch, marks) = Batch::new(
-                self.context.destinations.entry_context(&state.settings.name, outbox),
                 messages,
                 &state.settings,
+                outbox,
                 &self.context.policy,
                 claim.token,
                 open.deadlines,
@@ -233,7 +233,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             batch.is_trial = claim.probes.contains(&state.settings.name);
             batch.failing_for = failed;
             batch.busy_groups = busy.remove(&state.settings.name).unwrap_or_default();
-            if state.batches_groups {
+            if state.settings.batches_groups() {
                 batch.packer.batch_groups();
             }
 

@@ -33,7 +33,6 @@ use crate::locks::name_lock;
 use crate::status;
 use crate::words::schema_in_sql;
 #[cfg(feature = "destinations")]
-pub use destinations::address;
 pub use finding::{Finding, Severity, subjects};
 
 /// The options of `doctor`.

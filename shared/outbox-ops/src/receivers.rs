@@ -106,7 +106,10 @@ impl ReceiverCheck {
         };
 
         let no_messages = || note("no waiting or recent message to compare with the filters");
-        let has_subscribers = destination.target.bus().is_some_and(|bus| !bus.is_classic());
+        let has_subscribers = match destination.target {
+            Target::CustomBus(_) => true,
+            Target::Queue { .. } | Target::Topic { .. } | Target::ClassicBus(_) => false,
+        };
         if sample.messages.is_empty() && !has_subscribers {
             return vec![no_messages()];
         }
@@ -123,11 +126,8 @@ impl ReceiverCheck {
         } else {
             let mut messages = Vec::new();
             let stopped_by = outbox.compare(&sample, &mut receivers, &mut messages).await.err();
-            let shape = outbox.destinations.shape(&destination.name);
             let (subject, sample, receivers) = (subject.as_str(), &sample, receivers.list());
-            let destination = &destination.name;
-            Comparison { subject, destination, shape, sample, receivers, messages, stopped_by }
-                .judge()
+            Comparison { subject, destination, sample, receivers, messages, stopped_by }.judge()
         };
 
         if let Some(gap) = gap {
@@ -208,7 +208,10 @@ fn read_failure(error: &outbox_store::Error) -> String {
 
 /// A queue keeps every message, so only a topic or a bus needs the check.
 fn has_receivers(target: &Target) -> bool {
-    !matches!(target, Target::Queue { .. })
+    match target {
+        Target::Queue { .. } => false,
+        Target::Topic { .. } | Target::ClassicBus(_) | Target::CustomBus(_) => true,
+    }
 }
 
 /// The destinations whose target is a topic or a bus, as the relays have recorded them.

@@ -28,7 +28,7 @@ pub(crate) fn of(client: &Client, queue_url: &str, region: Option<&str>) -> Opti
 pub(crate) fn is_well_formed(target: &Target) -> bool {
     let host = match target {
         Target::Queue { url, .. } => vpc_endpoint(url).and_then(|url| url.strip_prefix("https://")),
-        Target::Topic { .. } => None,
+        Target::Topic { .. } | Target::ClassicBus(_) | Target::CustomBus(_) => None,
     };
     host.into_iter().chain(target.region()).flat_map(|name| name.split('.')).all(|label| {
         (1..64).contains(&label.len())

@@ -19,8 +19,7 @@ use crate::request_error::RequestError;
 use crate::retries::{NoteRetries, note_retry};
 use crate::run_trace::WithoutRunTrace;
 use crate::{
-    Inspection, Properties, Publish, address, custom_bus, inspect, send_permission, sns, span, sqs,
-    store,
+    Inspection, Publish, address, custom_bus, inspect, send_permission, sns, span, sqs, store,
 };
 
 /// Time for one attempt. A batch is answered in tens of milliseconds, and a megabyte on a slow link
@@ -155,29 +154,21 @@ impl AwsPublisher {
         store::days_until_deletion(self.objects(), claim_check).await
     }
 
-    /// Reads a target's properties, and sends no message. A queue takes one call. A topic takes up
-    /// to three, and one more for each subscription.
+    /// Reads a target's properties and counts its receivers, and sends no message. A queue takes
+    /// one call. A topic takes up to three, and one more for each subscription.
     ///
     /// # Errors
     /// The failure, classified as for a message. A denied inspection doesn't mean that sending
     /// would fail, because that needs another permission.
-    pub async fn inspect(&self, target: &Target) -> Result<Properties, Failure> {
-        self.examine(target).await.map(|inspection| inspection.properties)
-    }
-
-    /// The same, and how many queues are behind a topic, or how many rules or subscribers a bus
-    /// has.
     pub async fn examine(&self, target: &Target) -> Result<Inspection, Failure> {
         self.check_signing(target).map_err(RequestError::into_failure)?;
         let inspected = match target {
             Target::Queue { url, region } => {
                 inspect::queue(&self.sqs, url, region.as_deref()).await.map(Inspection::from)
             }
-            Target::Topic { arn, region } => match target.bus() {
-                Some(bus) if bus.is_classic() => Box::pin(self.buses.classic().inspect(bus)).await,
-                Some(bus) => Box::pin(custom_bus::inspect(self.buses.custom(), bus)).await,
-                None => inspect::topic(&self.sns, arn, region).await,
-            },
+            Target::Topic { arn, region } => inspect::topic(&self.sns, arn, region).await,
+            Target::ClassicBus(bus) => Box::pin(self.buses.classic().inspect(bus)).await,
+            Target::CustomBus(bus) => Box::pin(custom_bus::inspect(self.buses.custom(), bus)).await,
         };
         inspected.map_err(RequestError::into_failure)
     }
@@ -195,17 +186,12 @@ impl AwsPublisher {
             Target::Queue { url, region } => {
                 send_permission::queue(&self.sqs, url, region.as_deref()).await
             }
-            Target::Topic { arn, region } => match target.bus() {
-                Some(bus) if bus.is_classic() => Ok(()),
-                Some(bus) => Box::pin(custom_bus::send_nothing(self.buses.custom(), bus)).await,
-                None => send_permission::topic(&self.sns, arn, region).await,
-            },
+            Target::Topic { arn, region } => send_permission::topic(&self.sns, arn, region).await,
+            Target::ClassicBus(_) => Ok(()),
+            Target::CustomBus(bus) => {
+                Box::pin(custom_bus::send_nothing(self.buses.custom(), bus)).await
+            }
         })
-    }
-
-    /// The former name of [`Self::check_send_permission`].
-    pub async fn knock(&self, target: &Target) -> Result<(), Failure> {
-        self.check_send_permission(target).await
     }
 
     /// Each entry's outcome, with the service's error texts still unfiltered.
@@ -251,15 +237,13 @@ impl AwsPublisher {
             Target::Queue { url, region } => {
                 sqs::send(&self.sqs, url, region.as_deref(), request).await
             }
-            Target::Topic { arn, region } => match target.bus() {
-                Some(bus) if bus.is_classic() => {
-                    Box::pin(self.buses.classic().send(bus, destination, request)).await
-                }
-                Some(bus) => {
-                    Box::pin(custom_bus::send(self.buses.custom(), bus, destination, request)).await
-                }
-                None => sns::send(&self.sns, target, arn, region, request).await,
-            },
+            Target::Topic { arn, region } => sns::send(&self.sns, arn, region, request).await,
+            Target::ClassicBus(bus) => {
+                Box::pin(self.buses.classic().send(bus, destination, request)).await
+            }
+            Target::CustomBus(bus) => {
+                Box::pin(custom_bus::send(self.buses.custom(), bus, destination, request)).await
+            }
         };
 
         sent.map_err(

@@ -42,7 +42,7 @@ impl Buses {
     /// Puts the entries on the bus with one call.
     pub(crate) async fn send(
         &self,
-        bus: Bus<'_>,
+        bus: &Bus,
         destination: &Destination,
         request: &[Entry],
     ) -> Result<Vec<Outcome>, RequestError> {
@@ -51,7 +51,7 @@ impl Buses {
         let mut call = self.client.put_events();
         for entry in request {
             let event = PutEventsRequestEntry::builder()
-                .event_bus_name(bus.arn)
+                .event_bus_name(&bus.arn)
                 .source(bus.source(destination))
                 .detail_type(bus.detail_type(&entry.message))
                 .detail(entry.body())
@@ -61,7 +61,7 @@ impl Buses {
         }
 
         let mut call = call.customize();
-        if self.client.config().region().map(AsRef::as_ref) != Some(bus.region) {
+        if self.client.config().region().map(AsRef::as_ref) != Some(&*bus.region) {
             call = call.config_override(in_region(bus));
         }
 
@@ -71,7 +71,7 @@ impl Buses {
     }
 
     /// Asks whether the bus exists, and counts its enabled rules.
-    pub(crate) async fn inspect(&self, bus: Bus<'_>) -> Result<Inspection, RequestError> {
+    pub(crate) async fn inspect(&self, bus: &Bus) -> Result<Inspection, RequestError> {
         let known_as = self.look_up(bus, in_region(bus)).await?;
         let call = self.client.list_rules().event_bus_name(known_as).customize();
         let rules = call.config_override(in_region(bus)).send().await.ok().map(|listed| {
@@ -82,9 +82,9 @@ impl Buses {
 
     /// Fails if the bus is missing, or if AWS has never answered a lookup. A denied lookup passes:
     /// another account's bus usually allows only `PutEvents`.
-    async fn check_exists(&self, bus: Bus<'_>) -> Result<(), RequestError> {
+    async fn check_exists(&self, bus: &Bus) -> Result<(), RequestError> {
         let passed_at = || self.passed_at.lock().unwrap_or_else(PoisonError::into_inner);
-        let last = passed_at().get(bus.arn).copied();
+        let last = passed_at().get(&bus.arn).copied();
         let config = match last {
             None => in_region(bus),
             Some(at) if at.elapsed().is_ok_and(|age| age < LOOKUP_INTERVAL) => return Ok(()),
@@ -93,27 +93,27 @@ impl Buses {
         };
         if let Err(error) = self.look_up(bus, config).await {
             if stops_sending(error.code(), last.is_some()) {
-                passed_at().remove(bus.arn);
+                passed_at().remove(&bus.arn);
                 return Err(error.blaming_destination());
             }
             if last.is_none() {
                 tracing::warn!(
-                    bus = bus.arn,
+                    bus = bus.arn.as_str(),
                     "events:DescribeEventBus is denied; if this bus is missing, its events are lost"
                 );
             }
         }
-        passed_at().insert(bus.arn.to_owned(), SystemTime::now());
+        passed_at().insert(bus.arn.clone(), SystemTime::now());
         Ok(())
     }
 
     /// Finds the bus, and returns what found it: its ARN, or its name. `MiniStack` knows a bus only
     /// by name. A name means a bus of the caller's own account, so it counts only if that bus has
     /// the right ARN.
-    async fn look_up<'a>(&self, bus: Bus<'a>, config: Builder) -> Result<&'a str, RequestError> {
-        let missing = match self.describe(bus.arn, config.clone()).await {
+    async fn look_up<'a>(&self, bus: &'a Bus, config: Builder) -> Result<&'a str, RequestError> {
+        let missing = match self.describe(&bus.arn, config.clone()).await {
             Err(error) if error.code() == "ResourceNotFound" => error,
-            found => return found.map(|_| bus.arn),
+            found => return found.map(|_| &*bus.arn),
         };
         match self.describe(bus.name(), config).await {
             Ok(Some(arn)) if arn == bus.arn => Ok(bus.name()),
@@ -136,8 +136,8 @@ fn stops_sending(lookup_code: &str, has_passed_before: bool) -> bool {
     }
 }
 
-fn in_region(bus: Bus<'_>) -> Builder {
-    Config::builder().region(Region::new(bus.region.to_owned()))
+fn in_region(bus: &Bus) -> Builder {
+    Config::builder().region(Region::new(bus.region.clone()))
 }
 
 /// Results match entries by position alone, so a list of another length says nothing about any

@@ -21,7 +21,7 @@ use crate::span::record_request_id;
 /// Puts the entries on the bus with one call.
 pub(crate) async fn send(
     client: &Client,
-    bus: Bus<'_>,
+    bus: &Bus,
     destination: &Destination,
     request: &[Entry],
 ) -> Result<Vec<Outcome>, RequestError> {
@@ -31,18 +31,18 @@ pub(crate) async fn send(
 }
 
 /// Sends a request without events. See `send_permission.rs`.
-pub(crate) async fn send_nothing(client: &Client, bus: Bus<'_>) -> Result<(), RequestError> {
+pub(crate) async fn send_nothing(client: &Client, bus: &Bus) -> Result<(), RequestError> {
     put(client, bus, Vec::new()).await.map(drop)
 }
 
 /// Asks for the bus's state, and counts its running subscribers.
-pub(crate) async fn inspect(client: &Client, bus: Bus<'_>) -> Result<Inspection, RequestError> {
-    let call = client.describe_event_bus().event_bus_arn(bus.arn).customize();
+pub(crate) async fn inspect(client: &Client, bus: &Bus) -> Result<Inspection, RequestError> {
+    let call = client.describe_event_bus().event_bus_arn(&bus.arn).customize();
     let state = call.config_override(in_region(bus)).send().await?.state;
     let takes_events = [BusState::Active, BusState::Updating, BusState::UpdateFailed];
     let unusable_state = state.filter(|it| !takes_events.contains(it)).map(|it| plain(it.as_str()));
 
-    let call = client.list_subscribers().event_bus_arn(bus.arn).customize();
+    let call = client.list_subscribers().event_bus_arn(&bus.arn).customize();
     let listed = call.config_override(in_region(bus)).send().await.ok();
     let running: Option<Vec<_>> =
         listed.map(|it| it.subscribers.into_iter().flatten().filter(is_running).collect());
@@ -60,7 +60,7 @@ fn is_running(subscriber: &SubscriberSummary) -> bool {
 }
 
 fn event(
-    bus: Bus<'_>,
+    bus: &Bus,
     destination: &Destination,
     entry: &Entry,
 ) -> Result<PutEventsRequestEntry, BuildError> {
@@ -78,11 +78,12 @@ fn event(
 
 async fn put(
     client: &Client,
-    bus: Bus<'_>,
+    bus: &Bus,
     events: Vec<PutEventsRequestEntry>,
 ) -> Result<Vec<PutEventsResultEntry>, RequestError> {
-    let mut call = client.put_events().event_bus_arn(bus.arn).set_entries(Some(events)).customize();
-    if client.config().region().map(AsRef::as_ref) != Some(bus.region) {
+    let mut call =
+        client.put_events().event_bus_arn(&bus.arn).set_entries(Some(events)).customize();
+    if client.config().region().map(AsRef::as_ref) != Some(&*bus.region) {
         call = call.config_override(in_region(bus));
     }
     let output = call.send().await;
@@ -90,8 +91,8 @@ async fn put(
     Ok(output?.entries.unwrap_or_default())
 }
 
-fn in_region(bus: Bus<'_>) -> Builder {
-    Config::builder().region(Region::new(bus.region.to_owned()))
+fn in_region(bus: &Bus) -> Builder {
+    Config::builder().region(Region::new(bus.region.clone()))
 }
 
 /// Results match entries by position alone, so a list of another length says nothing about any

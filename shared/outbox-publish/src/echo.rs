@@ -9,7 +9,7 @@
 
 use std::collections::HashMap;
 
-use outbox::{Attribute, Entry, Failure, Outcome};
+use outbox::{Entry, Failure, Outcome};
 use serde_json::Deserializer;
 use serde_json::value::RawValue;
 
@@ -101,7 +101,7 @@ fn without(text: &str, request: &[Entry]) -> String {
 fn secrets(entry: &Entry) -> impl Iterator<Item = &str> {
     let headers = entry.attributes.iter().filter(|it| !OWN_ATTRIBUTES.contains(&it.name.as_str()));
     let payload = [entry.message.payload.as_str()].into_iter().chain(entry.envelope.as_deref());
-    headers.map(Attribute::text).chain(payload)
+    headers.map(|attribute| attribute.value.as_str()).chain(payload)
 }
 
 /// The positions of each stretch in a text.
@@ -230,7 +230,7 @@ mod tests {
             was_alone: false,
             has_failed: false,
         };
-        Entry::prepare(message, &Destination::new("orders", target)).expect("it can be sent")
+        Entry::prepare(message, &Destination::new("orders", target), None).expect("it can be sent")
     }
 
     fn clean(code: &str, detail: &str, request: &[Entry]) -> (String, String) {

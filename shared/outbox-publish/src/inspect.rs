@@ -40,7 +40,6 @@ pub struct Properties {
 
 /// The result of [`AwsPublisher::examine`](crate::AwsPublisher::examine).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Inspection {
     /// What the queue or topic is like.
     pub properties: Properties,
@@ -55,7 +54,6 @@ pub struct Inspection {
 
 /// What is known of a Custom Event Bus.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CustomBus {
     /// Its state, such as `CREATING`, if it takes no events in that state.
     pub unusable_state: Option<String>,

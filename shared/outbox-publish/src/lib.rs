@@ -19,7 +19,7 @@
 //! AwsPublisher::store            store.rs          a large body to S3, before its message is sent
 //! ```
 //!
-//! Two methods send no message. [`AwsPublisher::inspect`] (inspect.rs) reads a target's properties,
+//! Two methods send no message. [`AwsPublisher::examine`] (inspect.rs) reads a target's properties,
 //! and [`AwsPublisher::check_send_permission`] tests the permission to send.
 
 mod address;
@@ -38,7 +38,6 @@ mod send_permission;
 mod sns;
 mod span;
 mod sqs;
-#[doc(hidden)]
 pub mod stack;
 mod store;
 
@@ -49,9 +48,6 @@ use outbox::{ClaimCheck, Destination, Entry, Failure, Outcome, StoredBody};
 pub use aws::AwsPublisher;
 pub use codes::CODES;
 pub use inspect::{CustomBus, Inspection, Keeping, Properties};
-#[doc(hidden)]
-pub use outbox::AWS_FAULT_CODES;
-#[doc(hidden)]
 pub use retries::watch_retries;
 
 /// Sends batch requests to queues, topics and event buses.

@@ -6,7 +6,7 @@ use aws_sdk_sns::error::BuildError;
 use aws_sdk_sns::operation::RequestId;
 use aws_sdk_sns::primitives::Blob;
 use aws_sdk_sns::types::{MessageAttributeValue, PublishBatchRequestEntry};
-use outbox::{Attribute, Entry, Outcome, Target};
+use outbox::{Attribute, AttributeType, Entry, Outcome};
 
 use crate::answer::{EntryOutcomes, entry_id};
 use crate::request_error::RequestError;
@@ -15,13 +15,11 @@ use crate::span::record_request_id;
 /// Publishes the entries to the topic with one call.
 pub(crate) async fn send(
     client: &Client,
-    target: &Target,
     topic_arn: &str,
     region: &str,
     request: &[Entry],
 ) -> Result<Vec<Outcome>, RequestError> {
-    let entries = request.iter().enumerate().map(|(index, entry)| wire_entry(index, entry, target));
-    let entries = entries.collect::<Result<_, _>>()?;
+    let entries = request.iter().enumerate().map(wire_entry).collect::<Result<_, _>>()?;
     let mut call = client
         .publish_batch()
         .topic_arn(topic_arn)
@@ -45,16 +43,12 @@ pub(crate) async fn send(
     Ok(answer.into_outcomes())
 }
 
-fn wire_entry(
-    index: usize,
-    entry: &Entry,
-    target: &Target,
-) -> Result<PublishBatchRequestEntry, BuildError> {
+fn wire_entry((index, entry): (usize, &Entry)) -> Result<PublishBatchRequestEntry, BuildError> {
     let attributes = entry.attributes.iter().map(wire_attribute).collect::<Result<_, _>>()?;
     PublishBatchRequestEntry::builder()
         .id(entry_id(index))
         .message(entry.body())
-        .set_subject(entry.subject(target).map(str::to_owned))
+        .set_subject(entry.subject.clone())
         .set_message_attributes(Some(attributes))
         .set_message_group_id(entry.group_id.clone())
         .set_message_deduplication_id(entry.deduplication_id.clone())
@@ -62,11 +56,10 @@ fn wire_entry(
 }
 
 fn wire_attribute(attribute: &Attribute) -> Result<(String, MessageAttributeValue), BuildError> {
-    let typed = MessageAttributeValue::builder().data_type(attribute.type_name());
-    let value = if attribute.is_binary() {
-        typed.binary_value(Blob::new(attribute.text()))
-    } else {
-        typed.string_value(attribute.text())
+    let typed = MessageAttributeValue::builder().data_type(attribute.data_type.as_str());
+    let value = match attribute.data_type {
+        AttributeType::String | AttributeType::Number => typed.string_value(&attribute.value),
+        AttributeType::Binary => typed.binary_value(Blob::new(attribute.value.as_str())),
     };
     Ok((attribute.name.clone(), value.build()?))
 }

@@ -14,10 +14,9 @@ use crate::request_error::RequestError;
 /// It is of the kind `CLIENT`: a message's own context is its producer's, and is never replaced by
 /// this one.
 pub(crate) fn of(destination: &Destination, request: &[Entry]) -> Span {
-    let is_bus = destination.target.bus().is_some();
     let (system, operation) = match destination.target {
         Target::Queue { .. } => ("aws_sqs", "send"),
-        Target::Topic { .. } if is_bus => ("aws.eventbridge", "put_events"),
+        Target::ClassicBus(_) | Target::CustomBus(_) => ("aws.eventbridge", "put_events"),
         Target::Topic { .. } => ("aws.sns", "publish"),
     };
 
@@ -40,7 +39,7 @@ pub(crate) fn of(destination: &Destination, request: &[Entry]) -> Span {
 
     match &destination.target {
         Target::Queue { url, .. } => span.record(attribute::QUEUE_URL, url),
-        Target::Topic { .. } if is_bus => &span,
+        Target::ClassicBus(_) | Target::CustomBus(_) => &span,
         Target::Topic { arn, .. } => span.record(attribute::TOPIC_ARN, arn),
     };
     #[cfg(feature = "otel")]

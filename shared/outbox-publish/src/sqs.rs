@@ -71,11 +71,10 @@ fn system_attributes(entry: &Entry) -> Result<Option<TraceAttributes>, BuildErro
 }
 
 fn wire_attribute(attribute: &Attribute) -> Result<(String, MessageAttributeValue), BuildError> {
-    let typed = MessageAttributeValue::builder().data_type(attribute.type_name());
-    let value = if attribute.is_binary() {
-        typed.binary_value(Blob::new(attribute.text()))
-    } else {
-        typed.string_value(attribute.text())
+    let typed = MessageAttributeValue::builder().data_type(attribute.data_type.as_str());
+    let value = match attribute.data_type {
+        AttributeType::String | AttributeType::Number => typed.string_value(&attribute.value),
+        AttributeType::Binary => typed.binary_value(Blob::new(attribute.value.as_str())),
     };
     Ok((attribute.name.clone(), value.build()?))
 }

@@ -1,5 +1,4 @@
-//! Reads a stack's own queues and its alarms' topics, for `outbox verify`. It is internal, and any
-//! release may change it.
+//! Reads a stack's own queues and its alarms' topics, for `outbox verify`.
 
 use std::error::Error;
 use std::iter;

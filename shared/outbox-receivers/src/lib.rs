@@ -52,18 +52,21 @@ impl Receivers {
         destination: &Destination,
         within: Duration,
     ) -> Option<Self> {
-        let Target::Topic { arn, region } = &destination.target else { return None };
-        let aws = read::config_for(aws, region);
+        let region = destination.target.region()?;
+        let aws = || read::config_for(aws, region);
         let deadline = Deadline::after(within);
-        let (listing, rules) = match destination.target.bus() {
-            Some(bus) if bus.is_classic() => {
-                let mut rules = Box::new(Rules::new(&aws, bus, deadline));
+        let (listing, rules) = match &destination.target {
+            Target::Queue { .. } => return None,
+            Target::Topic { arn, .. } => (Box::pin(topic::read(&aws(), arn, deadline)).await, None),
+            Target::ClassicBus(bus) => {
+                let mut rules = Box::new(Rules::new(&aws(), bus, deadline));
                 (Box::pin(rules.read(bus)).await, Some(rules))
             }
-            Some(bus) => (Box::pin(custom_bus::read(&aws, bus.arn, deadline)).await, None),
-            None => (Box::pin(topic::read(&aws, arn, deadline)).await, None),
+            Target::CustomBus(bus) => {
+                (Box::pin(custom_bus::read(&aws(), &bus.arn, deadline)).await, None)
+            }
         };
-        Some(Self { listing, region: region.clone(), rules })
+        Some(Self { listing, region: region.to_owned(), rules })
     }
 
     /// The receivers that were found.

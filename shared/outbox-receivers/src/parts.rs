@@ -44,7 +44,7 @@ impl Parts {
             attributes: message
                 .attributes
                 .iter()
-                .filter(|it| !it.is_binary())
+                .filter(|it| it.data_type != AttributeType::Binary)
                 .map(|it| (&it.name, value_of(it)))
                 .collect(),
             content,

@@ -19,7 +19,6 @@ pub struct Fetched {
 }
 
 /// Each method fails with the cause in a few words, such as `AccessDenied`.
-#[doc(hidden)]
 impl Objects {
     /// All keys that begin with the prefix.
     pub async fn list(&self, bucket: &str, prefix: &str) -> Result<Vec<String>, String> {

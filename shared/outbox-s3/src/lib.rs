@@ -25,9 +25,7 @@ use aws_types::service_config::ServiceConfigKey;
 
 pub use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 pub use bytes::Bytes;
-#[doc(hidden)]
 pub use existing::Fetched;
-#[doc(hidden)]
 pub use versions::{History, Version, VersionListing, WantedKeys};
 
 /// An upload failed, or its result is unknown.
@@ -41,12 +39,10 @@ pub type LifecycleError = SdkError<GetBucketLifecycleConfigurationError, HttpRes
 
 /// The SDK's attempts for one call, here and in the publisher. They cover a lost connection or a
 /// short 5xx. Longer failures go to the caller's backoff, which costs no function time.
-#[doc(hidden)]
 pub const MAX_ATTEMPTS: u32 = 3;
 
 /// Connecting takes milliseconds within a region. Seconds mean that no packet comes back, as in a
 /// VPC without a route to the service.
-#[doc(hidden)]
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Time for one attempt: 16 MiB at 1 MiB a second, some ten times slower than the slowest function.

@@ -51,7 +51,6 @@ impl VersionListing {
     }
 }
 
-#[doc(hidden)]
 impl Objects {
     /// Lists all versions. If that is refused, it lists the current objects.
     pub async fn histories(

@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 use outbox::{Destination, Destinations, RunPolicy};
 use outbox_advice::Failure;
 use outbox_engine::RunProgress;
-use outbox_ops::address;
 use outbox_runtime::SdkConfig;
 use outbox_runtime::aws_access::own_fault;
 use outbox_runtime::settings::wake_queue;
@@ -383,7 +382,7 @@ fn log_retry(Failure { code, message, .. }: &Failure, pause: Duration) {
 /// The first destinations with their targets, for the log.
 pub(crate) fn listed(destinations: &Destinations) -> String {
     let named = |it: &Arc<Destination>| match destinations.get(&it.name) {
-        Some(it) => format!("{} -> {}", it.name, address(&it.target)),
+        Some(it) => format!("{} -> {}", it.name, it.target.address()),
         None => it.name.clone(), // Each source has its own target.
     };
     let mut to: Vec<String> = destinations.iter().map(named).collect();

@@ -1,9 +1,5 @@
 //! A message attribute as SQS and SNS carry it. `entry.rs` decides which attributes a message gets.
 
-/// Starts the value of a `Binary` attribute, because [`AttributeType`] is released and can't grow.
-/// No other value has this character, and AWS would refuse it.
-const BINARY_MARK: char = '\0';
-
 /// A message attribute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attribute {
@@ -11,8 +7,7 @@ pub struct Attribute {
     pub name: String,
     /// Its data type.
     pub data_type: AttributeType,
-    /// Its value as text. If the destination has the option `binary_headers`, use
-    /// [`text`](Self::text) instead.
+    /// Its value as text.
     pub value: String,
 }
 
@@ -23,6 +18,8 @@ pub enum AttributeType {
     String,
     /// A JSON number of the headers, so that numeric filter policies match.
     Number,
+    /// A header that the option `binary_headers` names, as the UTF-8 bytes of its text.
+    Binary,
 }
 
 impl AttributeType {
@@ -31,6 +28,7 @@ impl AttributeType {
         match self {
             Self::String => "String",
             Self::Number => "Number",
+            Self::Binary => "Binary",
         }
     }
 }
@@ -40,27 +38,13 @@ impl Attribute {
         Self { name: name.to_owned(), data_type: AttributeType::String, value: value.into() }
     }
 
-    pub(crate) fn make_binary(&mut self) {
-        self.value.insert(0, BINARY_MARK);
-    }
-
-    /// Whether it is sent with the type `Binary`, as the UTF-8 bytes of its [`text`](Self::text).
-    pub fn is_binary(&self) -> bool {
-        self.value.starts_with(BINARY_MARK)
-    }
-
-    /// Its value, whatever its type.
-    pub fn text(&self) -> &str {
-        self.value.strip_prefix(BINARY_MARK).unwrap_or(&self.value)
-    }
-
-    /// Its type's name on the wire: `String`, `Number` or `Binary`.
-    pub fn type_name(&self) -> &'static str {
-        if self.is_binary() { "Binary" } else { self.data_type.as_str() }
+    /// Whether `binary_headers` may name this attribute. The relay's own are always text.
+    pub fn can_be_binary(name: &str) -> bool {
+        crate::shape::name_problem(name).is_none()
     }
 
     /// Name, type and value count, as SQS and SNS document it.
     pub(crate) fn bytes(&self) -> usize {
-        self.name.len() + self.type_name().len() + self.text().len()
+        self.name.len() + self.data_type.as_str().len() + self.value.len()
     }
 }

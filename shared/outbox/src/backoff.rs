@@ -40,7 +40,6 @@ impl Backoff {
 
     /// The wait after AWS failed an entry through its own fault. That uses up no attempt, so the
     /// wait is as long as the message has been failing: it doubles, up to about a minute.
-    #[doc(hidden)]
     #[must_use]
     pub fn aws_fault_delay(&self, failing_for: Duration, jitter: f64) -> Duration {
         let step = failing_for.min(Self::LONGEST_AFTER_AWS_FAULT).max(self.base).min(self.max);

@@ -1,29 +1,32 @@
-//! An event bus as a target.
-//!
-//! There are two kinds. A *Classic* bus is `event-bus/NAME`. A *Custom Event Bus* is
-//! `event-busv2/NAME/ID`, and is FIFO.
-//!
-//! Programs match `Target` and build `Destination` exhaustively, so neither can grow. A bus is
-//! therefore stored as a `Target::Topic` whose `arn` is `ARN`, or `ARN SOURCE DETAIL_TYPE` if it
-//! has options. Only this file knows that form.
+//! An event bus as a target: its ARN and its options. `bus_event.rs` builds its events.
 
 /// How the last part of an ARN starts, for each kind of bus.
 const CLASSIC: &str = "event-bus/";
-const CUSTOM: &str = "event-busv2/";
+pub(crate) const CUSTOM: &str = "event-busv2/";
 
 /// The length of the id that AWS gives a Custom Event Bus.
 const ID_CHARS: usize = 25;
 
-/// An event bus and its options, from [`Target::bus`](crate::Target::bus).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Bus<'a> {
+/// An event bus of either kind, and its options.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Bus {
     /// The bus's ARN.
-    pub arn: &'a str,
+    pub arn: String,
     /// The bus's region, from its ARN.
-    pub region: &'a str,
-    pub(crate) source: Option<&'a str>,
-    pub(crate) detail_type: Option<&'a str>,
+    pub region: String,
+    pub(crate) source: Option<String>,
+    pub(crate) detail_type: Option<String>,
+}
+
+impl Bus {
+    pub(crate) fn new(arn: &str, region: &str) -> Self {
+        Self { arn: arn.to_owned(), region: region.to_owned(), source: None, detail_type: None }
+    }
+
+    /// The bus's name, from its ARN.
+    pub fn name(&self) -> &str {
+        self.arn.split('/').nth(1).unwrap_or_default()
+    }
 }
 
 /// The bus's name in the last part of its ARN. A Custom Event Bus calls a malformed ARN invalid
@@ -44,34 +47,5 @@ pub(crate) fn name_in_arn<'a>(account: &str, resource: &'a str) -> Result<&'a st
         Err("an ARN whose account is not twelve digits")
     } else {
         Ok(name)
-    }
-}
-
-impl<'a> Bus<'a> {
-    /// Reads what [`Bus::stored`] wrote. `None` for a topic's ARN.
-    pub(crate) fn read(arn: &'a str, region: &'a str) -> Option<Self> {
-        let mut parts = arn.splitn(3, ' ');
-        let mut next = || parts.next().filter(|part| !part.is_empty());
-        let arn = next().filter(|arn| arn.split(':').nth(2) == Some("events"))?;
-        Some(Bus { arn, region, source: next(), detail_type: next() })
-    }
-
-    /// Whether it is a Classic bus, with rules. Otherwise it is a Custom Event Bus, with
-    /// subscribers.
-    pub fn is_classic(self) -> bool {
-        !self.arn.contains(CUSTOM)
-    }
-
-    /// The bus's name, from its ARN.
-    pub fn name(self) -> &'a str {
-        self.arn.split('/').nth(1).unwrap_or_default()
-    }
-
-    /// The `arn` under which a target stores the bus with these options.
-    pub(crate) fn stored(self, source: Option<&str>, detail_type: Option<&str>) -> String {
-        match (source.unwrap_or_default(), detail_type.unwrap_or_default()) {
-            ("", "") => self.arn.to_owned(),
-            (source, detail_type) => format!("{} {source} {detail_type}", self.arn),
-        }
     }
 }

@@ -12,7 +12,7 @@ use crate::defect::Defect;
 use crate::destination::Destination;
 use crate::message::Message;
 use crate::shape::Detail;
-use crate::target::{Target, TargetError};
+use crate::target::TargetError;
 
 /// AWS reserves sources with this prefix for its own services.
 const RESERVED_PREFIX: &str = "aws.";
@@ -25,44 +25,42 @@ const TIME_BYTES: usize = 14;
 
 /// A Custom Event Bus stores an event in a JSON envelope of about 200 bytes. AWS doesn't say
 /// whether that counts against the limit of a request, so the relay leaves room for it.
-const ENVELOPE_BYTES: usize = 256;
+pub(crate) const ENVELOPE_BYTES: usize = 256;
 
-impl<'a> Bus<'a> {
+impl Bus {
     /// The events' `source`: the option of that name, or else the destination's name.
-    pub fn source(self, destination: &'a Destination) -> &'a str {
-        self.source.unwrap_or(&destination.name)
+    pub fn source<'a>(&'a self, destination: &'a Destination) -> &'a str {
+        self.source.as_deref().unwrap_or(&destination.name)
     }
 
     /// An event's `detail-type`: the option `detail_type`, or else the message's type.
-    pub fn detail_type(self, message: &'a Message) -> &'a str {
-        self.detail_type.unwrap_or(&message.message_type)
+    pub fn detail_type<'a>(&'a self, message: &'a Message) -> &'a str {
+        self.detail_type.as_deref().unwrap_or(&message.message_type)
     }
 
     /// An event's `time`: when its message was enqueued. Without one, AWS takes the time of the
     /// request.
-    pub fn time(self, message: &Message) -> Option<SystemTime> {
+    pub fn time(&self, message: &Message) -> Option<SystemTime> {
         message.created_at?.system_time()
     }
 
-    /// The bytes that AWS counts for an event, beside its `detail`.
-    pub(crate) fn bytes_beside_detail(self, destination: &Destination, message: &Message) -> usize {
-        let time = self.time(message).map_or(0, |_| TIME_BYTES);
-        let added = if self.is_classic() { time } else { ENVELOPE_BYTES };
-        self.source(destination).len() + self.detail_type(message).len() + added
+    /// The bytes that a Classic bus counts for an event's `time`.
+    pub(crate) fn time_bytes(&self, message: &Message) -> usize {
+        self.time(message).map_or(0, |_| TIME_BYTES)
     }
 
-    /// The bus with these options, as the target of the destination `name`.
-    pub(crate) fn with_options(
-        self,
+    /// Checks and sets the options of the destination `name`.
+    pub(crate) fn set_options(
+        &mut self,
         name: &str,
         source: Option<&str>,
         detail_type: Option<&str>,
-    ) -> Result<Target, TargetError> {
+    ) -> Result<(), TargetError> {
         let is_source =
             |it: &str| (1..=256).contains(&it.len()) && it.bytes().all(|b| b.is_ascii_graphic());
         if !source.is_none_or(is_source) || source.unwrap_or(name).starts_with(RESERVED_PREFIX) {
             return Err(TargetError::new(
-                self.arn,
+                &self.arn,
                 "an event bus with an invalid source (the destination's name by default)",
                 "1 to 256 ASCII characters without spaces, not starting with \"aws.\", for example \
                  \"source\": \"shop.orders\"",
@@ -74,14 +72,15 @@ impl<'a> Bus<'a> {
         };
         if !detail_type.is_none_or(is_detail_type) {
             return Err(TargetError::new(
-                self.arn,
+                &self.arn,
                 "an event bus with an invalid detail_type",
                 "1 to 128 printable characters, for example \"detail_type\": \"Order Changed\"",
             ));
         }
 
-        let arn = self.stored(source, detail_type);
-        Ok(Target::Topic { arn, region: self.region.to_owned() })
+        self.source = source.map(str::to_owned);
+        self.detail_type = detail_type.map(str::to_owned);
+        Ok(())
     }
 }
 
@@ -95,7 +94,7 @@ pub(crate) fn detail(
     match form {
         Detail::Wrapped => wrapped(message, &metadata(attributes)?),
         Detail::Payload if is_object(&message.payload) => Ok(message.payload.clone()),
-        Detail::Payload => Err(Defect::NOT_AN_OBJECT),
+        Detail::Payload => Err(Defect::NotAnObject),
         Detail::PayloadWithId => with_added_key(&message.payload, &metadata(attributes)?),
     }
 }
@@ -108,7 +107,7 @@ fn wrapped(message: &Message, metadata: &str) -> Result<String, Defect> {
     } else if is_object(payload) {
         ""
     } else {
-        return Err(Defect::NOT_AN_OBJECT);
+        return Err(Defect::NotAnObject);
     };
     Ok(format!(r#"{{"metadata":{metadata},"data":{quote}{payload}{quote}}}"#))
 }
@@ -116,11 +115,11 @@ fn wrapped(message: &Message, metadata: &str) -> Result<String, Defect> {
 /// Inserts the metadata directly before the payload's closing brace.
 fn with_added_key(payload: &str, metadata: &str) -> Result<String, Defect> {
     let members: BTreeMap<String, &RawValue> =
-        serde_json::from_str(payload).map_err(|_| Defect::NOT_AN_OBJECT)?;
+        serde_json::from_str(payload).map_err(|_| Defect::NotAnObject)?;
     if members.contains_key(ADDED_KEY) {
-        return Err(Defect::RESERVED_KEY);
+        return Err(Defect::ReservedKey);
     }
-    let (before, after) = payload.rsplit_once('}').ok_or(Defect::NOT_AN_OBJECT)?;
+    let (before, after) = payload.rsplit_once('}').ok_or(Defect::NotAnObject)?;
     let comma = if members.is_empty() { "" } else { "," };
     Ok(format!(r#"{before}{comma}"{ADDED_KEY}":{metadata}}}{after}"#))
 }
@@ -137,7 +136,9 @@ fn metadata(attributes: &[Attribute]) -> Result<String, Defect> {
             AttributeType::Number if !is_huge_integer(value) => {
                 RawValue::from_string(value.clone())
             }
-            AttributeType::Number | AttributeType::String => to_raw_value(value),
+            AttributeType::Number | AttributeType::String | AttributeType::Binary => {
+                to_raw_value(value)
+            }
         };
         metadata.insert(name, value.map_err(|_| Defect::Headers)?);
     }

@@ -189,7 +189,9 @@ mod tests {
     fn defect_of(target: &str, change: impl FnOnce(&mut Message)) -> Option<&'static str> {
         let mut message = message(1);
         change(&mut message);
-        Entry::prepare(message, &destination(target)).err().map(|rejected| rejected.defect.code())
+        Entry::prepare(message, &destination(target), None)
+            .err()
+            .map(|rejected| rejected.defect.code())
     }
 
     const QUEUE: &str = "arn:aws:sqs:eu-west-1:1:q";
@@ -221,7 +223,7 @@ mod tests {
         destination.max_bytes = 2_000;
         let mut message = message(1);
         message.payload = "x".repeat(1_990);
-        let defect = Entry::prepare(message, &destination).unwrap_err().defect;
+        let defect = Entry::prepare(message, &destination, None).unwrap_err().defect;
         assert_eq!(defect.code(), "too_large");
         assert!(defect.to_string().contains("limit of 2000"), "{defect}");
     }
@@ -229,11 +231,11 @@ mod tests {
     #[test]
     fn a_message_at_the_size_limit_is_accepted() {
         let mut destination = destination(QUEUE);
-        let small = Entry::prepare(message(1), &destination).unwrap().bytes;
+        let small = Entry::prepare(message(1), &destination, None).unwrap().bytes;
         destination.max_bytes = small;
-        assert!(Entry::prepare(message(1), &destination).is_ok());
+        assert!(Entry::prepare(message(1), &destination, None).is_ok());
         destination.max_bytes = small - 1;
-        let defect = Entry::prepare(message(1), &destination).unwrap_err().defect;
+        let defect = Entry::prepare(message(1), &destination, None).unwrap_err().defect;
         assert_eq!(
             defect,
             Defect::TooLarge { bytes: small, limit: small - 1, destination: "orders".into() }

@@ -8,8 +8,8 @@ use crate::limits::{MAX_ATTRIBUTES, MAX_GROUP_CHARS};
 /// and sizes, but never the payload or a header's value.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Defect {
-    /// The relay's settings have no such destination. Only rows of earlier versions have it: today
-    /// such a message waits.
+    /// The settings have no such destination. Only [`Destinations::wire`](crate::Destinations::wire)
+    /// reports it: a relay leaves such a message waiting.
     #[error("destination {0:?} is not in OUTBOX_DESTINATIONS")]
     NoRoute(String),
     /// SQS and SNS refuse an empty body.
@@ -55,15 +55,23 @@ pub enum Defect {
         destination: String,
     },
     /// The content type says JSON, and the payload is something else; it can't stand in an envelope
-    /// of JSON. Also a payload for an event bus that is not a JSON object, or that has the reserved
-    /// key `_outbox`.
-    #[error("{}", not_json(*.line, *.column))]
+    /// of JSON.
+    #[error(
+        "the payload is not valid JSON (line {line} column {column}); fix the payload or change \
+         its content type"
+    )]
     NotJson {
-        /// The line of the syntax error, from 1. It is 0 for an event bus.
+        /// The line of the syntax error, from 1.
         line: usize,
         /// The column there.
         column: usize,
     },
+    /// The payload for an event bus is not a JSON object.
+    #[error("the payload is not a JSON object; an event bus needs one")]
+    NotAnObject,
+    /// The payload has the key that `"detail": "payload_with_id"` adds.
+    #[error(r#"the payload already has the key "_outbox", which "detail": "payload_with_id" adds"#)]
+    ReservedKey,
     /// Too many attributes.
     #[error(
         "the message has {count} attributes including the relay's own, over the limit of \
@@ -81,8 +89,7 @@ pub enum Defect {
         /// Which rule.
         problem: &'static str,
     },
-    /// An attribute's value is empty, of a type that is not sent, or unfit for `type_attribute` or
-    /// `subject_from`.
+    /// An attribute's value is empty, or of a type that is not sent.
     #[error("header {name:?} {problem}")]
     AttributeValue {
         /// The name.
@@ -90,6 +97,20 @@ pub enum Defect {
         /// Which rule.
         problem: &'static str,
     },
+    /// This header has the name of the `type_attribute`, but another value.
+    #[error(
+        "header {0:?} differs from the message type, which type_attribute sends under that name"
+    )]
+    TypeClash(String),
+    /// The message lacks this header, which `subject_from` names.
+    #[error("header {0:?} is missing, but subject_from takes the Subject from it")]
+    MissingSubject(String),
+    /// The value of this attribute breaks the rules for a topic's `Subject`.
+    #[error(
+        "header {0:?} can't be the Subject, which allows 100 characters and no line break or \
+         control character"
+    )]
+    InvalidSubject(String),
     /// The column `headers` is not a JSON object.
     #[error("the headers are not a JSON object")]
     Headers,
@@ -114,34 +135,6 @@ pub enum Defect {
     },
 }
 
-const TYPE_CLASH: &str =
-    "differs from the message type, which type_attribute sends under that name";
-const MISSING_SUBJECT: &str = "is missing, but subject_from takes the Subject from it";
-const INVALID_SUBJECT: &str =
-    "can't be the Subject, which allows 100 characters and no line break or control character";
-
-// These defects share a variant with others, because a new variant would break programs that match
-// them all.
-impl Defect {
-    /// The payload for an event bus is not a JSON object.
-    pub(crate) const NOT_AN_OBJECT: Self = Self::NotJson { line: 0, column: 0 };
-
-    /// The payload has the key that `"detail": "payload_with_id"` adds.
-    pub(crate) const RESERVED_KEY: Self = Self::NotJson { line: 0, column: 1 };
-
-    pub(crate) fn type_clash(header: &str) -> Self {
-        Self::AttributeValue { name: header.to_owned(), problem: TYPE_CLASH }
-    }
-
-    pub(crate) fn missing_subject(header: &str) -> Self {
-        Self::AttributeValue { name: header.to_owned(), problem: MISSING_SUBJECT }
-    }
-
-    pub(crate) fn invalid_subject(header: &str) -> Self {
-        Self::AttributeValue { name: header.to_owned(), problem: INVALID_SUBJECT }
-    }
-}
-
 impl Defect {
     /// A short code of low cardinality for `last_error_code`.
     pub fn code(&self) -> &'static str {
@@ -150,31 +143,16 @@ impl Defect {
             Self::EmptyPayload => "empty_payload",
             Self::InvalidCharacter { .. } | Self::ControlCharacter { .. } => "invalid_character",
             Self::TooLarge { .. } => "too_large",
-            Self::NotJson { .. } if *self == Self::RESERVED_KEY => "reserved_key",
-            Self::NotJson { .. } => "payload_not_json",
+            Self::NotJson { .. } | Self::NotAnObject => "payload_not_json",
+            Self::ReservedKey => "reserved_key",
             Self::TooManyAttributes { .. } => "too_many_attributes",
             Self::AttributeName { .. } => "invalid_attribute_name",
-            Self::AttributeValue { problem: TYPE_CLASH, .. } => "type_attribute_clash",
-            Self::AttributeValue { problem: MISSING_SUBJECT | INVALID_SUBJECT, .. } => {
-                "invalid_subject"
-            }
+            Self::TypeClash(_) => "type_attribute_clash",
+            Self::MissingSubject(_) | Self::InvalidSubject(_) => "invalid_subject",
             Self::AttributeValue { .. } => "invalid_attribute_value",
             Self::Headers => "invalid_headers",
             Self::Group { .. } => "invalid_message_group",
             Self::NoOutcome { .. } => "no_outcome",
         }
     }
-}
-
-fn not_json(line: usize, column: usize) -> String {
-    if Defect::RESERVED_KEY == (Defect::NotJson { line, column }) {
-        return r#"the payload already has the key "_outbox", which "detail": "payload_with_id" adds"#.to_owned();
-    }
-    if line == 0 {
-        return "the payload is not a JSON object; an event bus needs one".to_owned();
-    }
-    format!(
-        "the payload is not valid JSON (line {line} column {column}); fix the payload or change \
-         its content type"
-    )
 }

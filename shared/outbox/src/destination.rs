@@ -1,17 +1,20 @@
-//! A destination: the target behind a logical name, and its limits.
+//! A destination: the target behind a logical name, and its options.
+
+use std::time::Duration;
 
 use serde::Deserialize;
 
 use crate::claim_check::ClaimCheck;
 use crate::envelope::Envelope;
+use crate::shape::{Detail, SubjectFrom};
 use crate::target::Target;
 
-/// A destination: its name, its target and its limits.
+/// A destination: its name, its target and its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Destination {
     /// The logical name that rows carry.
     pub name: String,
-    /// The queue or topic behind it.
+    /// The queue, topic or bus behind it.
     pub target: Target,
     /// Most bytes of one message, and of one request: bodies plus attribute names, types and
     /// values.
@@ -24,6 +27,22 @@ pub struct Destination {
     pub claim_check: Option<ClaimCheck>,
     /// What becomes of a group when one of its messages dies.
     pub on_dead: OnDead,
+    /// Whether each group keeps its order. If not, a group is only a label for a fair queue.
+    pub ordered_groups: bool,
+    /// The option `batch_groups`. [`Self::batches_groups`] says whether groups are batched.
+    pub batch_groups: bool,
+    /// How long a message may be due before it expires.
+    pub max_age: Option<Duration>,
+    /// What an event's `detail` holds.
+    pub detail: Detail,
+    /// A second attribute for the message type, beside `message_type`.
+    pub type_attribute: Option<String>,
+    /// Where a topic's `Subject` comes from.
+    pub subject_from: Option<SubjectFrom>,
+    /// The headers that are sent with the type `Binary`.
+    pub binary_headers: Vec<String>,
+    /// The name of the outbox that it serves, if that is one source among many.
+    pub outbox_source: Option<String>,
 }
 
 /// What becomes of the rest of a message group when one of its messages is dead.
@@ -39,7 +58,7 @@ pub enum OnDead {
 }
 
 impl Destination {
-    /// A destination with the default limits of its target.
+    /// A destination with the default options for its target.
     pub fn new(name: impl Into<String>, target: Target) -> Self {
         let max_bytes = target.default_max_bytes();
         Self {
@@ -50,6 +69,32 @@ impl Destination {
             envelope: Envelope::default(),
             claim_check: None,
             on_dead: OnDead::default(),
+            ordered_groups: true,
+            batch_groups: false,
+            max_age: None,
+            detail: Detail::Wrapped,
+            type_attribute: None,
+            subject_from: None,
+            binary_headers: Vec::new(),
+            outbox_source: None,
+        }
+    }
+
+    /// Whether a request may carry several messages of one group. Without the option
+    /// `batch_groups`, it may only where nothing depends on their order.
+    pub fn batches_groups(&self) -> bool {
+        self.batch_groups || !self.depends_on_order()
+    }
+
+    pub(crate) fn depends_on_order(&self) -> bool {
+        self.target.is_fifo() || self.on_dead == OnDead::Hold
+    }
+
+    /// Whether each payload is copied into an envelope or an event. Both have the message's time.
+    pub fn wraps_payloads(&self) -> bool {
+        match self.target {
+            Target::Queue { .. } | Target::Topic { .. } => self.envelope != Envelope::Raw,
+            Target::ClassicBus(_) | Target::CustomBus(_) => true,
         }
     }
 }

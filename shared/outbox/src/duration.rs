@@ -2,7 +2,6 @@
 
 /// If a duration has two readings, says which:
 /// `could mean 30 minutes (write 30min) or 30 months (write 30months)`.
-#[doc(hidden)]
 pub fn ambiguous_duration(text: &str) -> Option<String> {
     humantime::parse_duration(text).ok()?;
 

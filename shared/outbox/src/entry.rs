@@ -14,7 +14,6 @@ use crate::destination::Destination;
 use crate::envelope::Envelope;
 use crate::limits::MAX_ATTRIBUTES;
 use crate::message::Message;
-use crate::shape::{DEFAULT_SHAPE, Shape};
 use crate::target::Target;
 use crate::trace::TraceContext;
 
@@ -36,10 +35,9 @@ pub struct Entry {
     pub deduplication_id: Option<String>,
     /// The system attribute `AWSTraceHeader`, for a queue or Classic bus and a well-formed
     /// `traceparent`. It counts neither as an attribute nor against the limits.
-    ///
-    /// A topic takes no trace header, and this struct can't grow. So a topic's entry keeps its
-    /// [`subject`](Self::subject) here.
     pub trace_header: Option<String>,
+    /// A topic's `Subject`, from the option `subject_from`.
+    pub subject: Option<String>,
     /// Bytes that count against the limits: body, subject, and attribute names, types and values.
     pub bytes: usize,
 }
@@ -53,92 +51,52 @@ pub struct Rejected {
     pub defect: Defect,
 }
 
-/// What an entry depends on, beside its message and its [`Destination`].
-#[derive(Clone, Copy, Debug)]
-pub struct EntryContext<'a> {
-    /// The outbox's name, if it is one source among many.
-    pub(crate) source: Option<&'a str>,
-    /// The outbox's id, for the names of large bodies.
-    pub(crate) outbox: Option<Uuid>,
-    /// The destination's shape.
-    pub shape: &'a Shape,
-}
-
-impl Default for EntryContext<'_> {
-    fn default() -> Self {
-        Self { source: None, outbox: None, shape: DEFAULT_SHAPE }
-    }
-}
-
 impl Entry {
-    /// Makes a message ready for its destination, in the default shape. A [`Destination`] does not
-    /// carry the options `detail`, `type_attribute`, `subject_from` and `binary_headers`. The relay
-    /// takes them from its [`Destinations`](crate::Destinations).
+    /// Makes a message ready for its destination. `outbox` is the outbox's id, which only affects
+    /// the key of a body in S3.
     ///
     /// # Errors
     /// [`Rejected`] has the message and its first [`Defect`]. AWS would refuse it on every attempt,
     /// together with the rest of its request.
-    pub fn prepare(message: Message, destination: &Destination) -> Result<Self, Box<Rejected>> {
-        Self::prepare_in(EntryContext::default(), message, destination)
-    }
-
-    /// The same in any shape. A message of one source among many names its source in an attribute,
-    /// and in its deduplication id, because two sources may derive the same message id.
-    pub(crate) fn prepare_in(
-        context: EntryContext<'_>,
-        message: Message,
-        destination: &Destination,
-    ) -> Result<Self, Box<Rejected>> {
-        let mut entry = Self::assemble(context, message, destination)?;
-        if let (Some(source), Some(id)) = (context.source, &mut entry.deduplication_id) {
-            *id = format!("{source}:{id}");
-        }
-        if context.shape.group_is_label {
-            // From here on it is packed, sent and marked like a message without a group.
-            entry.message.message_group = None;
-        }
-        Ok(entry)
-    }
-
-    fn assemble(
-        context: EntryContext<'_>,
+    pub fn prepare(
         mut message: Message,
         destination: &Destination,
+        outbox: Option<Uuid>,
     ) -> Result<Self, Box<Rejected>> {
-        match Self::parts(context, &message, destination) {
-            Ok(EntryParts { envelope, pointer, attributes, subject, bytes }) => {
-                let (envelope, to_store) = match pointer {
-                    None => (envelope, None),
-                    Some(BodyPointer { key, content_type, text }) => {
-                        let payload = std::mem::take(&mut message.payload);
-                        let body = envelope.unwrap_or(payload);
-                        (Some(text), Some(Box::new(StoredBody { key, content_type, body })))
-                    }
-                };
-                let fifo = destination.target.is_fifo();
-                Ok(Self {
-                    group_id: group_id(&message, destination),
-                    deduplication_id: fifo.then(|| message.message_id.to_string()),
-                    trace_header: subject.or_else(|| trace_header(&message, destination)),
-                    message,
-                    envelope,
-                    to_store,
-                    attributes,
-                    bytes,
-                })
+        let EntryParts { envelope, pointer, attributes, subject, bytes } =
+            match Self::parts(&message, destination, outbox) {
+                Ok(parts) => parts,
+                Err(defect) => return Err(Box::new(Rejected { message, defect })),
+            };
+        let (envelope, to_store) = match pointer {
+            None => (envelope, None),
+            Some(BodyPointer { key, content_type, text }) => {
+                let payload = std::mem::take(&mut message.payload);
+                let body = envelope.unwrap_or(payload);
+                (Some(text), Some(Box::new(StoredBody { key, content_type, body })))
             }
-            Err(defect) => Err(Box::new(Rejected { message, defect })),
+        };
+        let group_id = group_id(&message, destination);
+        if !destination.ordered_groups {
+            // From here on it is packed, sent and marked like a message without a group.
+            message.message_group = None;
         }
+        Ok(Self {
+            group_id,
+            deduplication_id: deduplication_id(&message, destination),
+            trace_header: trace_header(&message, destination),
+            message,
+            envelope,
+            to_store,
+            attributes,
+            subject,
+            bytes,
+        })
     }
 
     /// Whether the message's body goes to S3. That does not depend on the outbox's id.
-    #[doc(hidden)]
-    pub fn needs_upload(
-        context: EntryContext<'_>,
-        message: &Message,
-        destination: &Destination,
-    ) -> bool {
-        let parts = || Self::parts(context, message, destination);
+    pub fn needs_upload(message: &Message, destination: &Destination) -> bool {
+        let parts = || Self::parts(message, destination, None);
         destination.claim_check.is_some() && parts().is_ok_and(|parts| parts.pointer.is_some())
     }
 
@@ -147,27 +105,28 @@ impl Entry {
         self.envelope.as_deref().unwrap_or(&self.message.payload)
     }
 
-    /// The `Subject` to send, if the entry's target is a topic with the option `subject_from`.
-    pub fn subject(&self, target: &Target) -> Option<&str> {
-        self.trace_header.as_deref().filter(|_| target.is_topic())
-    }
-
     fn parts(
-        context: EntryContext<'_>,
         message: &Message,
         destination: &Destination,
+        outbox: Option<Uuid>,
     ) -> Result<EntryParts, Defect> {
         check::payload(&message.payload)?;
         check::group(message.message_group.as_deref(), destination)?;
-        if let Some(bus) = destination.target.bus() {
-            return Self::event_parts(context, message, destination, bus);
+        match &destination.target {
+            Target::Queue { .. } | Target::Topic { .. } => {}
+            Target::ClassicBus(bus) => {
+                return Self::event_parts(message, destination, bus, bus.time_bytes(message));
+            }
+            Target::CustomBus(bus) => {
+                return Self::event_parts(message, destination, bus, bus_event::ENVELOPE_BYTES);
+            }
         }
 
         let content_type = match destination.envelope {
             Envelope::Raw => &message.content_type,
             Envelope::CloudEvents { .. } => cloud_event::CONTENT_TYPE,
         };
-        let mut attributes = Attributes::of(context, message, content_type)?;
+        let mut attributes = Attributes::of(message, destination, content_type)?;
         attributes.make_room()?;
 
         let envelope = match &destination.envelope {
@@ -175,7 +134,7 @@ impl Entry {
             Envelope::CloudEvents { source } => Some(cloud_event::wrap(message, source)?),
         };
         let body_bytes = envelope.as_ref().unwrap_or(&message.payload).len();
-        let subject = context.shape.subject(message, &attributes.headers)?;
+        let subject = destination.subject(message, &attributes.headers)?;
         // AWS doesn't say whether a subject counts, so the relay leaves room for it.
         let subject_bytes = subject.as_ref().map_or(0, String::len);
         let mut bytes = body_bytes + subject_bytes + attributes.bytes();
@@ -189,7 +148,7 @@ impl Entry {
             if bytes > claim_check.above && (has_room || bytes > destination.max_bytes) {
                 attributes.headers.push(size_attribute(body_bytes));
                 attributes.make_room()?;
-                let key = claim_check.location.key(&body_name(context.outbox, message, body_bytes));
+                let key = claim_check.location.key(&body_name(outbox, message, body_bytes));
                 let text = claim_check.pointer(&key);
                 bytes = text.len() + subject_bytes + attributes.bytes();
                 pointer = Some(BodyPointer { key, content_type: media_type(content_type), text });
@@ -205,21 +164,23 @@ impl Entry {
             }
         }
 
-        context.shape.make_binary(&mut attributes.headers);
+        destination.make_binary(&mut attributes.headers);
         Ok(EntryParts { envelope, pointer, attributes: attributes.into_vec(), subject, bytes })
     }
 
+    /// `added_bytes` is what the bus counts beside an event's source, type and detail.
     fn event_parts(
-        context: EntryContext<'_>,
         message: &Message,
         destination: &Destination,
-        bus: Bus<'_>,
+        bus: &Bus,
+        added_bytes: usize,
     ) -> Result<EntryParts, Defect> {
+        let beside = bus.source(destination).len() + bus.detail_type(message).len() + added_bytes;
         let with = |attributes: Attributes| {
             let attributes = attributes.into_vec();
-            let detail = bus_event::detail(context.shape.detail, message, &attributes)?;
+            let detail = bus_event::detail(destination.detail, message, &attributes)?;
             // One byte extra, because a request to a bus must stay below the limit.
-            let bytes = bus.bytes_beside_detail(destination, message) + detail.len() + 1;
+            let bytes = beside + detail.len() + 1;
             check::size(bytes, destination)?;
             Ok(EntryParts {
                 envelope: Some(detail),
@@ -230,7 +191,7 @@ impl Entry {
             })
         };
 
-        let attributes = Attributes::of(context, message, &message.content_type)?;
+        let attributes = Attributes::of(message, destination, &message.content_type)?;
         let Some(tracestate) = attributes.tracestate(message) else { return with(attributes) };
         let mut traced = attributes.clone();
         traced.own.push(tracestate);
@@ -274,8 +235,8 @@ const USUAL_CONTENT_TYPE: &str = "application/json";
 
 impl Attributes {
     fn of(
-        context: EntryContext<'_>,
         message: &Message,
+        destination: &Destination,
         content_type: &str,
     ) -> Result<Self, Defect> {
         let mut own = vec![
@@ -300,8 +261,8 @@ impl Attributes {
 
         let mut headers = check::headers(&message.headers)?;
         // The type attribute and the source count as headers, so that they are never dropped.
-        context.shape.add_type_attribute(message, &mut headers)?;
-        if let Some(source) = context.source {
+        destination.add_type_attribute(message, &mut headers)?;
+        if let Some(source) = &destination.outbox_source {
             // No producer can name another source.
             headers.retain(|header| header.name != SOURCE_ATTRIBUTE);
             headers.push(Attribute::string(SOURCE_ATTRIBUTE, source));
@@ -354,14 +315,24 @@ fn group_id(message: &Message, destination: &Destination) -> Option<String> {
     }
 }
 
+/// It names the message's source, because two sources may derive the same message id.
+fn deduplication_id(message: &Message, destination: &Destination) -> Option<String> {
+    let id = message.message_id;
+    destination.target.is_fifo().then(|| match &destination.outbox_source {
+        Some(source) => format!("{source}:{id}"),
+        None => id.to_string(),
+    })
+}
+
 /// SNS and a Custom Event Bus take no trace header. A malformed `traceparent` gives none either,
 /// and is only sent as an attribute.
 fn trace_header(message: &Message, destination: &Destination) -> Option<String> {
-    let target = &destination.target;
-    if matches!(target, Target::Topic { .. }) && !target.bus().is_some_and(Bus::is_classic) {
-        return None;
+    match destination.target {
+        Target::Queue { .. } | Target::ClassicBus(_) => {
+            Some(TraceContext::parse(message.traceparent.as_deref()?)?.x_ray_header())
+        }
+        Target::Topic { .. } | Target::CustomBus(_) => None,
     }
-    Some(TraceContext::parse(message.traceparent.as_deref()?)?.x_ray_header())
 }
 
 #[cfg(test)]
@@ -380,7 +351,7 @@ mod tests {
         let mut message = message(7);
         message.correlation_id = Some("order-42".into());
         message.headers = r#"{"tenant": "acme", "amount": 1.10}"#.into();
-        let entry = Entry::prepare(message, &queue("q")).unwrap();
+        let entry = Entry::prepare(message, &queue("q"), None).unwrap();
         let names: Vec<_> = entry.attributes.iter().map(|a| a.name.as_str()).collect();
         assert_eq!(
             names,
@@ -395,9 +366,9 @@ mod tests {
     fn a_fifo_entry_carries_group_and_deduplication_id() {
         let mut message = message(7);
         message.message_group = Some("customer-1".into());
-        let first = Entry::prepare(message.clone(), &queue("q.fifo")).unwrap();
+        let first = Entry::prepare(message.clone(), &queue("q.fifo"), None).unwrap();
         message.attempts += 1;
-        let second = Entry::prepare(message.clone(), &queue("q.fifo")).unwrap();
+        let second = Entry::prepare(message.clone(), &queue("q.fifo"), None).unwrap();
         assert_eq!(first.group_id.as_deref(), Some("customer-1"));
         assert_eq!(first.deduplication_id, Some(message.message_id.to_string()));
         assert_eq!(first.deduplication_id, second.deduplication_id);
@@ -406,8 +377,8 @@ mod tests {
     #[test]
     fn a_header_cannot_override_the_source_attribute() {
         let from_acme = |headers: String| {
-            let context = EntryContext { source: Some("acme"), ..EntryContext::default() };
-            Entry::prepare_in(context, Message { headers, ..message(7) }, &queue("q.fifo"))
+            let to = Destination { outbox_source: Some("acme".into()), ..queue("q.fifo") };
+            Entry::prepare(Message { headers, ..message(7) }, &to, None)
         };
         let entry = from_acme(r#"{"outbox_source": "globex"}"#.into()).unwrap();
         let sources = entry.attributes.iter().filter(|it| it.name == SOURCE_ATTRIBUTE);
@@ -423,7 +394,7 @@ mod tests {
 
     #[test]
     fn an_ungrouped_message_to_a_fifo_target_is_a_group_of_its_own() {
-        let entry = Entry::prepare(message(7), &queue("q.fifo")).unwrap();
+        let entry = Entry::prepare(message(7), &queue("q.fifo"), None).unwrap();
         assert_eq!(entry.group_id, Some(entry.message.message_id.to_string()));
     }
 
@@ -432,9 +403,9 @@ mod tests {
         let mut message = message(7);
         message.message_group = Some("tenant-1".into());
         let mut destination = queue("q");
-        assert_eq!(Entry::prepare(message.clone(), &destination).unwrap().group_id, None);
+        assert_eq!(Entry::prepare(message.clone(), &destination, None).unwrap().group_id, None);
         destination.fair = true;
-        let entry = Entry::prepare(message, &destination).unwrap();
+        let entry = Entry::prepare(message, &destination, None).unwrap();
         assert_eq!(entry.group_id.as_deref(), Some("tenant-1"));
         assert_eq!(entry.deduplication_id, None);
     }
@@ -447,10 +418,10 @@ mod tests {
 
     #[test]
     fn a_queue_gets_an_x_ray_header_that_does_not_count_towards_the_message_size() {
-        let entry = Entry::prepare(traced(TRACEPARENT), &queue("q")).unwrap();
+        let entry = Entry::prepare(traced(TRACEPARENT), &queue("q"), None).unwrap();
         let header = "Root=1-4bf92f35-77b34da6a3ce929d0e0e4736;Parent=00f067aa0ba902b7;Sampled=1";
         assert_eq!(entry.trace_header.as_deref(), Some(header));
-        let untraced = Entry::prepare(message(7), &queue("q")).unwrap();
+        let untraced = Entry::prepare(message(7), &queue("q"), None).unwrap();
         assert_eq!(untraced.trace_header, None);
         let attribute = "traceparent".len() + "String".len() + TRACEPARENT.len();
         assert_eq!(entry.bytes, untraced.bytes + attribute);
@@ -460,7 +431,7 @@ mod tests {
     fn a_topic_takes_no_system_attribute() {
         let topic = Target::parse("arn:aws:sns:eu-west-1:1:t").unwrap();
         let entry =
-            Entry::prepare(traced(TRACEPARENT), &Destination::new("events", topic)).unwrap();
+            Entry::prepare(traced(TRACEPARENT), &Destination::new("events", topic), None).unwrap();
         assert_eq!(entry.trace_header, None);
     }
 
@@ -469,7 +440,7 @@ mod tests {
     fn a_malformed_traceparent_is_sent_unchanged_without_a_trace_header() {
         for traceparent in ["", "00-xyz", "00-00000000000000000000000000000000-00f067aa0ba902b7-01"]
         {
-            let entry = Entry::prepare(traced(traceparent), &queue("q")).unwrap();
+            let entry = Entry::prepare(traced(traceparent), &queue("q"), None).unwrap();
             assert_eq!(entry.trace_header, None, "{traceparent}");
             let sent = entry.attributes.iter().find(|attribute| attribute.name == "traceparent");
             let sent = sent.map_or("", |attribute| attribute.value.as_str());
@@ -488,7 +459,7 @@ mod tests {
                 traceparent: traceparent.map(str::to_owned),
                 ..message(7)
             };
-            let entry = Entry::prepare(message, &queue("q")).unwrap();
+            let entry = Entry::prepare(message, &queue("q"), None).unwrap();
             let bytes: usize = entry.attributes.iter().map(Attribute::bytes).sum();
             assert_eq!(entry.bytes, entry.body().len() + bytes);
             // The trace header is a system attribute, so the limit of ten doesn't apply to it.
@@ -525,7 +496,7 @@ mod tests {
     #[test]
     fn tracestate_travels_with_traceparent_while_there_is_room() {
         let sent = |message: &Message, destination: &Destination| {
-            let entry = Entry::prepare(message.clone(), destination).unwrap();
+            let entry = Entry::prepare(message.clone(), destination, None).unwrap();
             let bytes: usize = entry.attributes.iter().map(Attribute::bytes).sum();
             assert_eq!(entry.bytes, entry.body().len() + bytes);
             let states = entry.attributes.into_iter().filter(|it| it.name == "tracestate");
@@ -547,7 +518,7 @@ mod tests {
             assert_eq!(sent(&message, &queue("q")), expected, "{message:?}");
         }
 
-        let max_bytes = Entry::prepare(message.clone(), &queue("q")).unwrap().bytes;
+        let max_bytes = Entry::prepare(message.clone(), &queue("q"), None).unwrap().bytes;
         assert_eq!(sent(&message, &Destination { max_bytes, ..queue("q") }), "acme=1");
         assert_eq!(sent(&message, &Destination { max_bytes: max_bytes - 1, ..queue("q") }), "");
     }
@@ -557,7 +528,7 @@ mod tests {
     fn a_header_is_never_dropped() {
         let headers: Vec<_> = (0..7).map(|n| format!(r#""h{n}": "x""#)).collect();
         let headers = format!(r#"{{"traceparent": "mine", {}}}"#, headers.join(","));
-        let entry = Entry::prepare(Message { headers, ..message(7) }, &queue("q")).unwrap();
+        let entry = Entry::prepare(Message { headers, ..message(7) }, &queue("q"), None).unwrap();
         let mine = entry.attributes.last().unwrap();
         assert_eq!((entry.attributes.len(), mine.value.as_str()), (10, "mine"));
     }

@@ -11,7 +11,8 @@
 //! # Where the rules are
 //!
 //! ```text
-//! destinations/given.rs              a destination's options, and which values are refused
+//! destination.rs                     a destination's options, and their defaults
+//! destinations/given.rs              which values of those options are refused
 //! destinations/given/conflicts.json  options that don't fit together; deployments follow it too
 //! destinations/shared.rs             destinations that many sources share
 //! entry.rs                           which attributes are left out to make room for headers
@@ -53,17 +54,13 @@ mod wire;
 
 pub use attribute::{Attribute, AttributeType};
 pub use backoff::Backoff;
-#[doc(hidden)]
 pub use body_name::{BodyName, BodyTags};
 pub use bus::Bus;
 pub use claim_check::{ClaimCheck, ClaimCheckError, StoredBody};
 pub use defect::Defect;
 pub use destination::{Destination, OnDead};
 pub use destinations::{DestinationError, Destinations};
-#[doc(hidden)]
 pub use duration::ambiguous_duration;
-#[doc(hidden)]
-pub use entry::EntryContext;
 pub use entry::{Entry, Rejected};
 pub use envelope::{Envelope, Source, SourceError};
 pub use json::json_problem;
@@ -76,10 +73,8 @@ pub use outcome::{
 pub use packer::Packer;
 pub use policy::{FAILURES_TO_OPEN, RunPolicy};
 pub use s3_location::{S3Location, S3LocationError};
-#[doc(hidden)]
-pub use shape::{Detail, Shape, SubjectFrom};
+pub use shape::{Detail, SubjectFrom};
 pub use target::{Target, TargetError};
 pub use timestamp::Timestamp;
 pub use trace::TraceContext;
-#[doc(hidden)]
 pub use wire::{Wire, WireEvent};

@@ -90,7 +90,6 @@ pub const RELAY_FAULT_CODES: &[&str] = &[
 ];
 
 /// The codes with which AWS reports its own failure, for a request or for one entry.
-#[doc(hidden)]
 pub const AWS_FAULT_CODES: &[&str] = &[
     "ConcurrentAccess",
     "Internal",
@@ -114,7 +113,6 @@ impl Failure {
 
     /// Whether AWS answered the request, and failed this entry with a code for its own failure.
     /// An outage and a message that AWS always fails both look like that.
-    #[doc(hidden)]
     pub fn is_aws_fault_of_entry(&self) -> bool {
         (self.class, self.scope) == (FailureClass::Transient, Scope::Entry)
             && AWS_FAULT_CODES.contains(&self.code.as_str())

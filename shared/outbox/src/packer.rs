@@ -8,11 +8,12 @@
 //! message per group, unless [`Packer::batch_groups`] allows more.
 
 use std::collections::{HashMap, HashSet, VecDeque};
-use std::sync::Arc;
+
+use uuid::Uuid;
 
 use crate::defect::Defect;
 use crate::destination::Destination;
-use crate::entry::{Entry, EntryContext, Rejected};
+use crate::entry::{Entry, Rejected};
 use crate::limits::MAX_ENTRIES;
 use crate::message::Message;
 use crate::outcome::Mark;
@@ -24,8 +25,7 @@ pub struct Packer {
     batches_groups: bool,
     /// Messages without a group, and the first message of each group that may go on.
     ready: VecDeque<Entry>,
-    /// Entries whose bodies must be uploaded before they are ready. The released methods call that
-    /// *storing*, which means S3 and not the database.
+    /// Entries whose bodies must be stored in S3 before they are ready.
     to_upload: VecDeque<Entry>,
     /// How many of those are being uploaded.
     n_uploading: usize,
@@ -86,29 +86,11 @@ impl Group {
 impl Packer {
     /// Takes the claimed messages of one destination in order of their ids. Those that can't be
     /// sent go to `unsendable` with their mark: a message with a defect is dead, and the rest of
-    /// its group is released.
+    /// its group is released. `outbox` is the outbox's id, for the keys of large bodies.
     pub fn of_claim(
         messages: Vec<Message>,
-        destination: &Arc<Destination>,
-        max_attempts: u32,
-        unsendable: impl FnMut(&Message, Mark),
-    ) -> Self {
-        Self::of_claim_from(
-            EntryContext::default(),
-            messages,
-            destination,
-            max_attempts,
-            unsendable,
-        )
-    }
-
-    /// The same with a source and a shape. See
-    /// [`Destinations::entry_context`](crate::Destinations::entry_context).
-    #[doc(hidden)]
-    pub fn of_claim_from(
-        context: EntryContext<'_>,
-        messages: Vec<Message>,
-        destination: &Arc<Destination>,
+        destination: &Destination,
+        outbox: Option<Uuid>,
         max_attempts: u32,
         mut unsendable: impl FnMut(&Message, Mark),
     ) -> Self {
@@ -120,12 +102,12 @@ impl Packer {
                 continue;
             }
 
-            match prepare(context, message, destination, max_attempts) {
+            match prepare(message, destination, outbox, max_attempts) {
                 Ok(entry) => entries.push(entry),
                 Err(rejected) => {
                     let Rejected { message, defect } = *rejected;
                     unsendable(&message, Mark::of_defect(&defect, destination.on_dead));
-                    if !context.shape.group_is_label {
+                    if destination.ordered_groups {
                         stopped.extend(message.message_group);
                     }
                 }
@@ -157,8 +139,7 @@ impl Packer {
     }
 
     /// Lets a request carry several messages of one group, in order of their ids. If one of them
-    /// fails, the later ones may overtake it.
-    /// [`Destinations::batches_groups`](crate::Destinations::batches_groups) says which
+    /// fails, the later ones may overtake it. [`Destination::batches_groups`] says which
     /// destinations allow that.
     pub fn batch_groups(&mut self) {
         self.batches_groups = true;
@@ -194,13 +175,6 @@ impl Packer {
         self.ready.push_back(entry);
     }
 
-    /// Takes back an entry whose upload ran out of time. It stays unsent, and so does the rest of
-    /// its group.
-    pub fn gave_up(&mut self, entry: Entry) {
-        self.not_stored(entry.message.message_group.as_deref());
-        self.stopped.push(entry);
-    }
-
     /// Reports a failed upload. The rest of that entry's group stays unsent.
     pub fn not_stored(&mut self, group: Option<&str>) {
         self.n_uploading -= 1;
@@ -228,25 +202,21 @@ impl Packer {
     }
 
     /// How many entries could go into a request now, not counting the later messages of groups.
-    #[doc(hidden)]
     pub fn n_ready(&self) -> usize {
         self.ready.len()
     }
 
     /// The entries that wait only for a request or an upload.
-    #[doc(hidden)]
     pub fn sendable(&self) -> impl Iterator<Item = &Entry> {
         self.ready.iter().chain(&self.to_upload)
     }
 
     /// The entries that wait for an earlier message of their group.
-    #[doc(hidden)]
     pub fn behind(&self) -> impl Iterator<Item = &Entry> {
         self.groups.values().flat_map(|group| &group.behind)
     }
 
     /// Removes the entries that will never be handed out, so that they can be released early.
-    #[doc(hidden)]
     pub fn take_stopped(&mut self) -> Vec<Entry> {
         std::mem::take(&mut self.stopped)
     }
@@ -298,7 +268,6 @@ impl Packer {
 
     /// Takes back the entries of a failed request, and hands each out again in a request of its
     /// own. Call it instead of [`Packer::stopped`]. Groups keep their order.
-    #[doc(hidden)]
     pub fn resend_alone(&mut self, entries: Vec<Entry>) {
         self.split_ids.extend(entries.iter().map(|entry| entry.message.id));
         let names = entries.iter().filter_map(|entry| entry.message.message_group.as_ref());
@@ -310,14 +279,12 @@ impl Packer {
     }
 
     /// Whether [`Packer::resend_alone`] has taken that entry back.
-    #[doc(hidden)]
     pub fn is_alone(&self, entry: &Entry) -> bool {
         self.split_ids.contains(&entry.message.id)
     }
 
     /// Keeps these messages out of all later requests, and with each the rest of its group. They
     /// stay unsent.
-    #[doc(hidden)]
     pub fn hold_back(&mut self, is_held: impl Fn(&Message) -> bool) {
         for group in self.groups.values_mut() {
             if let Some(first) = group.behind.iter().position(|entry| is_held(&entry.message)) {
@@ -348,9 +315,9 @@ fn take_first(queue: &mut VecDeque<Entry>, test: impl Fn(&Message) -> bool) -> O
 }
 
 fn prepare(
-    context: EntryContext<'_>,
     message: Message,
-    destination: &Arc<Destination>,
+    destination: &Destination,
+    outbox: Option<Uuid>,
     max_attempts: u32,
 ) -> Result<Entry, Box<Rejected>> {
     // A message that kills its relays arrives here over the cap. Only one that was isolated as
@@ -359,7 +326,7 @@ fn prepare(
         let defect = Defect::NoOutcome { attempts: message.attempts, max_attempts };
         return Err(Box::new(Rejected { message, defect }));
     }
-    Entry::prepare_in(context, message, destination)
+    Entry::prepare(message, destination, outbox)
 }
 
 /// Puts retries last. They then meet a destination that is known to work, so their own failures count

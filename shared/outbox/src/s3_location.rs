@@ -69,7 +69,6 @@ impl S3Location {
 
     /// The folder of that name under the prefix. The name must be valid in a prefix, as a source's
     /// is.
-    #[doc(hidden)]
     #[must_use]
     pub fn folder(&self, name: &str) -> Self {
         Self { bucket: self.bucket.clone(), prefix: self.key(name) }

@@ -3,10 +3,11 @@
 
 use serde::Deserialize;
 
-use crate::attribute::Attribute;
+use crate::attribute::{Attribute, AttributeType};
 use crate::check;
 use crate::claim_check::RESERVED_ATTRIBUTES;
 use crate::defect::Defect;
+use crate::destination::Destination;
 use crate::limits::MAX_SUBJECT_CHARS;
 use crate::message::Message;
 
@@ -21,31 +22,6 @@ const OWN_ATTRIBUTES: [&str; 8] = [
     "outbox_source",
     "content_transfer_encoding",
 ];
-
-/// How a destination's messages differ from the default form.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Shape {
-    /// What an event's `detail` holds.
-    pub detail: Detail,
-    /// A second attribute for the message type, beside `message_type`.
-    pub type_attribute: Option<String>,
-    /// Where a topic's `Subject` comes from.
-    pub subject_from: Option<SubjectFrom>,
-    /// The headers that are sent with the type `Binary`.
-    pub binary_headers: Vec<String>,
-    /// Whether a group is only a label for a fair queue, and orders nothing.
-    pub group_is_label: bool,
-}
-
-/// The shape of a destination without any of these options.
-pub(crate) const DEFAULT_SHAPE: &Shape = &Shape {
-    detail: Detail::Wrapped,
-    type_attribute: None,
-    subject_from: None,
-    binary_headers: Vec::new(),
-    group_is_label: false,
-};
 
 /// The option `detail`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -68,12 +44,7 @@ pub enum SubjectFrom {
     Header(String),
 }
 
-impl Shape {
-    /// Whether `binary_headers` may name this attribute. The relay's own are always text.
-    pub fn can_be_binary(name: &str) -> bool {
-        name_problem(name).is_none()
-    }
-
+impl Destination {
     /// Adds the `type_attribute` to a message's headers, unless its producer has already set it to
     /// the same text.
     pub(crate) fn add_type_attribute(
@@ -86,7 +57,7 @@ impl Shape {
         match headers.iter().find(|header| header.name == *name) {
             None => headers.push(attribute),
             Some(header) if *header == attribute => {}
-            Some(_) => return Err(Defect::type_clash(name)),
+            Some(_) => return Err(Defect::TypeClash(name.clone())),
         }
         Ok(())
     }
@@ -94,7 +65,7 @@ impl Shape {
     /// Gives the `binary_headers` their type. This doesn't change a message's size.
     pub(crate) fn make_binary(&self, headers: &mut [Attribute]) {
         let named = headers.iter_mut().filter(|header| self.binary_headers.contains(&header.name));
-        named.for_each(Attribute::make_binary);
+        named.for_each(|header| header.data_type = AttributeType::Binary);
     }
 
     /// A message's `Subject`. Consumers may route by it, so it is never shortened or left out.
@@ -108,12 +79,12 @@ impl Shape {
             Some(SubjectFrom::Type) => ("message_type", &message.message_type),
             Some(SubjectFrom::Header(name)) => {
                 let header = headers.iter().find(|header| header.name == *name);
-                (name.as_str(), &header.ok_or_else(|| Defect::missing_subject(name))?.value)
+                (name.as_str(), &header.ok_or_else(|| Defect::MissingSubject(name.clone()))?.value)
             }
         };
         let is_forbidden = |c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}');
         if text.chars().count() > MAX_SUBJECT_CHARS || text.contains(is_forbidden) {
-            return Err(Defect::invalid_subject(name));
+            return Err(Defect::InvalidSubject(name.to_owned()));
         }
         Ok(Some(text.clone()))
     }

@@ -9,6 +9,8 @@ const ALLOWED: &str = "an SQS queue URL, an SQS queue ARN, an SNS topic ARN or a
                        for example \"arn:aws:sqs:eu-west-1:123456789012:orders\"";
 
 /// A queue, a topic or an event bus, as named in the settings by URL or ARN.
+///
+/// Match it without a wildcard, so that the compiler finds every place that a new kind affects.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Target {
     /// An SQS queue.
@@ -18,13 +20,17 @@ pub enum Target {
         /// The queue's region, if its URL or ARN names one. Otherwise the client's region is used.
         region: Option<String>,
     },
-    /// An SNS topic, or an event bus. Read a bus with [`Target::bus`], not from these fields.
+    /// An SNS topic.
     Topic {
         /// The topic's ARN.
         arn: String,
         /// The topic's region, from its ARN.
         region: String,
     },
+    /// A Classic event bus, `event-bus/NAME`, which has rules.
+    ClassicBus(Bus),
+    /// A Custom Event Bus, `event-busv2/NAME/ID`, which has subscribers.
+    CustomBus(Bus),
 }
 
 /// A target that is not a queue, topic or event bus, or that does not fit its destination's
@@ -65,12 +71,12 @@ impl Target {
     /// subscription or of a Lambda function is not a target.
     fn from_arn(arn: &str) -> Result<Self, &'static str> {
         let parts: Vec<&str> = arn.split(':').collect();
-        let ["arn", partition, service, region, account, name] = parts[..] else {
+        let ["arn", partition, service, region, account, resource] = parts[..] else {
             return Err("an ARN that does not have six parts");
         };
         let name = match service {
-            "events" => bus::name_in_arn(account, name)?,
-            _ => name,
+            "events" => bus::name_in_arn(account, resource)?,
+            _ => resource,
         };
 
         if region.is_empty() || account.is_empty() || name.is_empty() {
@@ -82,7 +88,11 @@ impl Target {
         }
 
         match service {
-            "sns" | "events" => Ok(Self::Topic { arn: arn.to_owned(), region: region.to_owned() }),
+            "sns" => Ok(Self::Topic { arn: arn.to_owned(), region: region.to_owned() }),
+            "events" if resource.starts_with(bus::CUSTOM) => {
+                Ok(Self::CustomBus(Bus::new(arn, region)))
+            }
+            "events" => Ok(Self::ClassicBus(Bus::new(arn, region))),
             "sqs" => {
                 let domain = domain(partition);
                 let url = format!("https://sqs.{region}.{domain}/{account}/{name}");
@@ -108,35 +118,33 @@ impl Target {
         Ok(Self::Queue { url: url.to_owned(), region: region_of_host(host) })
     }
 
-    /// The event bus, if the target is one. Ask this before matching on the variants.
-    pub fn bus(&self) -> Option<Bus<'_>> {
-        let Self::Topic { arn, region } = self else { return None };
-        Bus::read(arn, region)
-    }
-
-    /// Whether it is an SNS topic, and not a bus that is stored as one.
-    pub(crate) fn is_topic(&self) -> bool {
-        matches!(self, Self::Topic { .. }) && self.bus().is_none()
+    /// The queue's URL, or the ARN of the topic or bus. It holds no secret: [`Target::parse`]
+    /// refuses a URL with a login or a query.
+    pub fn address(&self) -> &str {
+        match self {
+            Self::Queue { url, .. } => url,
+            Self::Topic { arn, .. } => arn,
+            Self::ClassicBus(bus) | Self::CustomBus(bus) => &bus.arn,
+        }
     }
 
     /// Whether the target keeps each group in order and drops duplicates. A Custom Event Bus does,
     /// and so does a queue or topic whose name ends in `.fifo`.
     pub fn is_fifo(&self) -> bool {
-        if let Some(bus) = self.bus() {
-            return !bus.is_classic();
+        match self {
+            Self::Queue { .. } | Self::Topic { .. } => {
+                self.address().trim_end_matches('/').strip_suffix(".fifo").is_some()
+            }
+            Self::ClassicBus(_) => false,
+            Self::CustomBus(_) => true,
         }
-        let name = match self {
-            Self::Queue { url, .. } => url.trim_end_matches('/'),
-            Self::Topic { arn, .. } => arn,
-        };
-        name.strip_suffix(".fifo").is_some()
     }
 
     /// The most messages that one request can carry.
     pub fn max_entries(&self) -> usize {
-        match self.bus() {
-            Some(bus) if !bus.is_classic() => MAX_CUSTOM_BUS_ENTRIES,
-            _ => MAX_ENTRIES,
+        match self {
+            Self::Queue { .. } | Self::Topic { .. } | Self::ClassicBus(_) => MAX_ENTRIES,
+            Self::CustomBus(_) => MAX_CUSTOM_BUS_ENTRIES,
         }
     }
 
@@ -144,8 +152,8 @@ impl Target {
     /// queue (attribute `MaximumMessageSize`, August 2025) or a bus, 256 KiB for a topic.
     pub fn default_max_bytes(&self) -> usize {
         match self {
-            Self::Topic { .. } if self.bus().is_none() => DEFAULT_TOPIC_BYTES,
-            Self::Queue { .. } | Self::Topic { .. } => MAX_MESSAGE_BYTES,
+            Self::Topic { .. } => DEFAULT_TOPIC_BYTES,
+            Self::Queue { .. } | Self::ClassicBus(_) | Self::CustomBus(_) => MAX_MESSAGE_BYTES,
         }
     }
 
@@ -154,6 +162,7 @@ impl Target {
         match self {
             Self::Queue { region, .. } => region.as_deref(),
             Self::Topic { region, .. } => Some(region),
+            Self::ClassicBus(bus) | Self::CustomBus(bus) => Some(&bus.region),
         }
     }
 }
@@ -203,10 +212,7 @@ mod tests {
 
     #[test]
     fn a_queue_arn_becomes_the_url_of_its_own_region_and_partition() {
-        let url_of = |arn: &str| match Target::parse(arn).unwrap() {
-            Target::Queue { url, .. } => url,
-            Target::Topic { .. } => panic!("{arn} is a queue"),
-        };
+        let url_of = |arn: &str| Target::parse(arn).unwrap().address().to_owned();
         for (partition, region, domain) in [
             ("aws", "eu-west-1", "amazonaws.com"),
             ("aws-us-gov", "us-gov-west-1", "amazonaws.com"),

@@ -7,6 +7,7 @@ use crate::defect::Defect;
 use crate::destinations::Destinations;
 use crate::entry::Entry;
 use crate::message::Message;
+use crate::target::Target;
 use crate::timestamp::Timestamp;
 
 /// Everything that a request says about one message.
@@ -48,26 +49,27 @@ impl Destinations {
     /// # Errors
     /// The [`Defect`] for which the relay would mark it dead, or [`Defect::NoRoute`] if its
     /// destination is unknown.
-    #[doc(hidden)]
     pub fn wire(&self, message: Message, outbox: Option<Uuid>) -> Result<Wire, Defect> {
         let Some(destination) = self.get(&message.destination) else {
             return Err(Defect::NoRoute(message.destination));
         };
-        let context = self.entry_context(&destination.name, outbox);
-        let entry = Entry::prepare_in(context, message, destination).map_err(|it| it.defect)?;
-        let event = destination.target.bus().map(|bus| WireEvent {
-            source: bus.source(destination).to_owned(),
-            detail_type: bus.detail_type(&entry.message).to_owned(),
-            time: bus.time(&entry.message).and(entry.message.created_at),
-        });
+        let entry = Entry::prepare(message, destination, outbox).map_err(|it| it.defect)?;
+        let event = match &destination.target {
+            Target::Queue { .. } | Target::Topic { .. } => None,
+            Target::ClassicBus(bus) | Target::CustomBus(bus) => Some(WireEvent {
+                source: bus.source(destination).to_owned(),
+                detail_type: bus.detail_type(&entry.message).to_owned(),
+                time: bus.time(&entry.message).and(entry.message.created_at),
+            }),
+        };
         Ok(Wire {
             body: entry.body().to_owned(),
-            subject: entry.subject(&destination.target).map(str::to_owned),
+            subject: entry.subject,
             attributes: if event.is_some() { Vec::new() } else { entry.attributes },
             event,
             group_id: entry.group_id,
             deduplication_id: entry.deduplication_id,
-            trace_header: entry.trace_header.filter(|_| !destination.target.is_topic()),
+            trace_header: entry.trace_header,
             bytes: entry.bytes,
         })
     }

@@ -203,9 +203,7 @@ fn faults(message: &Message, destination: &Destination) -> BTreeSet<&'static str
     fault_if(message.payload.is_empty(), "empty_payload");
     fault_if(!is_xml(&message.payload), "invalid_character");
 
-    let (Target::Queue { url: target, .. } | Target::Topic { arn: target, .. }) =
-        &destination.target;
-    let is_fifo = target.rsplit('.').next() == Some("fifo");
+    let is_fifo = destination.target.address().rsplit('.').next() == Some("fifo");
     if let Some(group) = message.message_group.as_ref().filter(|_| is_fifo || destination.fair) {
         let is_group = (1..=128).contains(&group.chars().count())
             && group.bytes().all(|b| (b'!'..=b'~').contains(&b));
@@ -295,7 +293,7 @@ proptest! {
         destination in destination(),
     ) {
         let faults = faults(&message, &destination);
-        match Entry::prepare(message.clone(), &destination) {
+        match Entry::prepare(message.clone(), &destination, None) {
             Ok(entry) => {
                 prop_assert!(faults.is_empty(), "{faults:?} of {message:?}");
                 prop_assert_eq!(&entry.message, &message, "the message is sent unchanged");

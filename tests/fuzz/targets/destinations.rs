@@ -94,6 +94,10 @@ fn assert_target_matches(target: &Target, given: &str) {
             assert_eq!(arn, given);
             assert!(given.contains(&format!(":sns:{region}:")));
         }
+        Target::ClassicBus(bus) | Target::CustomBus(bus) => {
+            assert_eq!(bus.arn, given);
+            assert!(given.contains(&format!(":events:{}:", bus.region)));
+        }
         Target::Queue { url, region } if given.starts_with("arn:") => {
             let parts: Vec<&str> = given.split(':').collect();
             assert_eq!(region.as_deref(), Some(parts[3]));

@@ -67,7 +67,7 @@ fn entry(index: usize, destination: &Destination) -> Entry {
         was_alone: false,
         has_failed: false,
     };
-    Entry::prepare(message, destination).unwrap()
+    Entry::prepare(message, destination, None).unwrap()
 }
 
 pub(crate) fn payload(index: usize) -> String {

@@ -35,7 +35,7 @@ fn message(payload: &str) -> Message {
 }
 
 fn entries(destination: &Destination, payloads: &[&str]) -> Vec<Entry> {
-    let prepare = |payload: &&str| Entry::prepare(message(payload), destination).unwrap();
+    let prepare = |payload: &&str| Entry::prepare(message(payload), destination, None).unwrap();
     payloads.iter().map(prepare).collect()
 }
 
@@ -87,7 +87,7 @@ async fn a_traceparent_is_sent_unchanged_and_a_queue_also_gets_it_as_an_x_ray_he
         let destination = destination(&target);
         let request = traces.map(|(traceparent, _)| {
             let message = Message { traceparent: Some(traceparent.into()), ..message("a") };
-            Entry::prepare(message, &destination).unwrap()
+            Entry::prepare(message, &destination, None).unwrap()
         });
         let outcomes = publisher.publish(&destination, &request).await;
         assert_eq!(accepted(&outcomes), [true; 3], "{target}");
@@ -108,7 +108,7 @@ async fn a_fifo_entry_has_a_group_id_and_a_deduplication_id_but_no_delay() {
         let destination = destination(&target);
         let mut message = message("a");
         message.message_group = Some("customer-1".into());
-        let entry = Entry::prepare(message, &destination).unwrap();
+        let entry = Entry::prepare(message, &destination, None).unwrap();
         publisher.publish(&destination, std::slice::from_ref(&entry)).await;
         let received = endpoint.accepted().pop().unwrap();
         assert_eq!(received.group_id.as_deref(), Some("customer-1"));

@@ -2,11 +2,11 @@
 //! requests.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use outbox::{ClaimToken, Destination, Entry, EntryContext, Mark, Message, Packer, RunPolicy};
+use outbox::{ClaimToken, Destination, Entry, Mark, Message, Packer, RunPolicy};
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use super::{ExpiryTimes, RunBreaker};
 use crate::deadlines::ClaimDeadlines;
@@ -52,9 +52,9 @@ pub(crate) struct Batch {
 impl Batch {
     /// Takes messages in order of their ids. Also returns the marks of those that can't be sent.
     pub(crate) fn new(
-        context: EntryContext<'_>,
         messages: Vec<Message>,
-        destination: &Arc<Destination>,
+        destination: &Destination,
+        outbox: Option<Uuid>,
         policy: &RunPolicy,
         token: ClaimToken,
         deadlines: ClaimDeadlines,
@@ -64,10 +64,10 @@ impl Batch {
         let has_groups = messages.iter().any(|message| message.message_group.is_some());
 
         let mut marks = Vec::new();
-        let packer = Packer::of_claim_from(
-            context,
+        let packer = Packer::of_claim(
             messages,
             destination,
+            outbox,
             policy.max_attempts,
             |message, mark| {
                 logs::failure(message, &mark);

@@ -31,7 +31,7 @@ impl ExpiryTimes {
     ) -> Self {
         let deadline = |message: &Message| {
             let age = ages.due_for.get(&message.id)?;
-            Some((message.id, at + all.max_age(&message.destination)?.saturating_sub(*age)))
+            Some((message.id, at + all.get(&message.destination)?.max_age?.saturating_sub(*age)))
         };
         messages.iter().filter_map(deadline).collect()
     }

@@ -69,7 +69,7 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         }
         let ids: Vec<_> = late.iter().map(|message| message.id).collect();
         let max_age = |Message { destination, .. }: &Message| {
-            Some((destination.clone(), self.context.destinations.max_age(destination)?))
+            Some((destination.clone(), self.context.destinations.get(destination)?.max_age?))
         };
         let max_ages: BTreeMap<_, _> = late.into_iter().filter_map(max_age).collect();
         let max_ages = Vec::from_iter(max_ages);

@@ -11,7 +11,7 @@ const FIFO: &str = "arn:aws:sqs:eu-west-1:1:q.fifo";
 fn count(target: &str, request: &[(Option<&str>, Outcome)]) -> u64 {
     let destination = Destination::new("a", Target::parse(target).unwrap());
     let prepare = |(id, (group, _)): (i64, &(Option<&str>, Outcome))| {
-        Entry::prepare(message(id, *group), &destination).unwrap()
+        Entry::prepare(message(id, *group), &destination, None).unwrap()
     };
     let entries: Vec<_> = (1..).zip(request).map(prepare).collect();
     let outcomes: Vec<_> = request.iter().map(|(_, outcome)| outcome.clone()).collect();

@@ -23,9 +23,9 @@ fn push(
     let now = Instant::now();
     let deadlines = RunDeadlines::new(now, None, &policy).for_claim(now + policy.lease);
     let (batch, marks) = Batch::new(
-        outbox::EntryContext::default(),
         Vec::from_iter(messages),
         &state.settings,
+        None,
         &policy,
         token(),
         deadlines,

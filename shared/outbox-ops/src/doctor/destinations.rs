@@ -16,7 +16,6 @@ use outbox_store::{Backlog, Store};
 
 use super::{Doctor, Finding, commit_order};
 use crate::words::schema_in_sql;
-pub use target::address;
 
 /// Destinations that are checked at once.
 const CONCURRENCY: usize = 8;
@@ -40,20 +39,9 @@ impl Doctor {
     }
 
     /// Checks the destinations in the order of their names, without sending a message.
-    /// `allowed_bytes` is from [`super::Examined`].
+    /// `allowed_bytes` is from [`super::Examined`]. `account` is that of the relay's stack, if it
+    /// has one. It is a problem if such a relay may not inspect a queue or bus there.
     pub async fn examine_destinations(
-        publisher: &AwsPublisher,
-        destinations: &Destinations,
-        allowed_bytes: Option<&BTreeMap<String, usize>>,
-        schema: &str,
-    ) -> Vec<Finding> {
-        Self::examine_destinations_in(None, publisher, destinations, allowed_bytes, schema).await
-    }
-
-    /// The same for a relay whose stack is in `account`. It is a problem if that relay may not
-    /// inspect a queue or bus there.
-    #[doc(hidden)]
-    pub async fn examine_destinations_in(
         account: Option<&str>,
         publisher: &AwsPublisher,
         destinations: &Destinations,
@@ -62,7 +50,7 @@ impl Doctor {
     ) -> Vec<Finding> {
         let judged = destinations.iter().map(|destination| async {
             let inspected = publisher.examine(&destination.target);
-            let send_check = publisher.knock(&destination.target);
+            let send_check = publisher.check_send_permission(&destination.target);
             let of_bucket = Box::pin(examine_bucket(publisher, destination, account.is_some()));
             let (inspected, send_check, of_bucket) =
                 future::join3(inspected, send_check, of_bucket).await;
@@ -101,7 +89,10 @@ impl Doctor {
         has_wakes: bool,
     ) -> Option<Finding> {
         let failure = publisher.check_send_permission(&Target::parse(url).ok()?).await.err()?;
-        let has_queues = destinations.iter().any(|it| matches!(it.target, Target::Queue { .. }));
+        let has_queues = destinations.iter().any(|it| match it.target {
+            Target::Queue { .. } => true,
+            Target::Topic { .. } | Target::ClassicBus(_) | Target::CustomBus(_) => false,
+        });
         target::no_route_to_probe_queue(&failure, has_wakes || has_queues)
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
-use outbox::{Defect, Detail, Shape};
+use outbox::{Defect, Destination, Detail};
 use outbox_advice::Command;
 use outbox_receivers::{Answer, Audience, Miss, Place, Receiver, Reception, Verdict};
 
@@ -49,8 +49,7 @@ struct Reasons {
 /// What was compared for one destination.
 pub(super) struct Comparison<'a> {
     pub(super) subject: &'a str,
-    pub(super) destination: &'a str,
-    pub(super) shape: &'a Shape,
+    pub(super) destination: &'a Destination,
     pub(super) sample: &'a Sample,
     pub(super) receivers: &'a [Receiver],
     pub(super) messages: Vec<Compared>,
@@ -245,7 +244,7 @@ impl Comparison<'_> {
         let field = match lack {
             Miss::Missing(field) => field,
             Miss::Unreadable(names) => {
-                return Some(unreadable::cure(names, self.destination, self.shape));
+                return Some(unreadable::cure(names, self.destination));
             }
             _ => return None,
         };
@@ -255,19 +254,21 @@ impl Comparison<'_> {
             .strip_prefix("detail.")
             .is_some_and(|path| !path.starts_with("data.") && !path.starts_with("metadata."));
         match field.place {
-            Place::Attribute if self.shape.binary_headers.contains(name) => Some(format!(
+            Place::Attribute if self.destination.binary_headers.contains(name) => Some(format!(
                 "Filters don't see Binary attributes, so take {name} out of binary_headers"
             )),
-            Place::Attribute if self.shape.type_attribute.is_none() => Some(format!(
+            Place::Attribute if self.destination.type_attribute.is_none() => Some(format!(
                 "If {name} is the message type, give the destination \"type_attribute\": \
                  \"{name}\". Otherwise enqueue it as a header"
             )),
             Place::Attribute => Some(format!("Enqueue {name} as a header")),
-            Place::Event if is_outside_wrapper && self.shape.detail == Detail::Wrapped => Some(
-                "The payload is under detail.data. To make it the whole detail, give the \
+            Place::Event if is_outside_wrapper && self.destination.detail == Detail::Wrapped => {
+                Some(
+                    "The payload is under detail.data. To make it the whole detail, give the \
                  destination \"detail\": \"payload\" or \"payload_with_id\""
-                    .to_owned(),
-            ),
+                        .to_owned(),
+                )
+            }
             _ => None,
         }
     }

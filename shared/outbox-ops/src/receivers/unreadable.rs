@@ -1,6 +1,6 @@
 //! Advice for attributes that make SNS drop a message, shared by `doctor` and `show`.
 
-use outbox::Shape;
+use outbox::{Attribute, Destination};
 use outbox_receivers::{Miss, Verdict};
 
 use crate::advice::count_replay;
@@ -15,13 +15,13 @@ pub(super) fn names(verdict: &Verdict) -> Option<&[String]> {
 }
 
 /// Sentences without the last full stop.
-pub(super) fn cure(names: &[String], destination: &str, shape: &Shape) -> String {
+pub(super) fn cure(names: &[String], destination: &Destination) -> String {
     // The type attribute only repeats message_type.
-    let names = names.iter().filter(|name| shape.type_attribute.as_ref() != Some(name));
-    let (headers, own): (Vec<_>, Vec<_>) = names.partition(|name| Shape::can_be_binary(name));
+    let names = names.iter().filter(|name| destination.type_attribute.as_ref() != Some(name));
+    let (headers, own): (Vec<_>, Vec<_>) = names.partition(|name| Attribute::can_be_binary(name));
     let mut sentences = Vec::new();
     if !headers.is_empty() {
-        let all: Vec<_> = shape.binary_headers.iter().chain(headers).collect();
+        let all: Vec<_> = destination.binary_headers.iter().chain(headers).collect();
         sentences.push(format!(
             "Give the destination \"binary_headers\": {all:?}, which filters ignore"
         ));
@@ -34,7 +34,7 @@ pub(super) fn cure(names: &[String], destination: &str, shape: &Shape) -> String
     }
     sentences.push(format!(
         "After the fix, send the dropped messages again, starting with `{}`",
-        count_replay(destination)
+        count_replay(&destination.name)
     ));
     sentences.join(". ")
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use outbox::{Destinations, Message, Shape, SubjectFrom, Wire};
+use outbox::{Destination, Destinations, Message, SubjectFrom, Wire};
 use outbox_receivers::{Audience, Reception};
 use outbox_store::{Store, WantedContent};
 use serde::{Deserialize, Serialize};
@@ -84,14 +84,14 @@ impl WireMessage {
         Self { id, note: Some(why.into()), ..Self::default() }
     }
 
-    fn with_reception(self, reception: Reception, destination: &str, shape: &Shape) -> Self {
+    fn with_reception(self, reception: Reception, destination: &Destination) -> Self {
         let received_by = match reception.reach() {
             Audience::Somebody => "somebody",
             Audience::Nobody => "nobody",
             Audience::CantTell => "can't tell",
         };
         let names = reception.answers.iter().find_map(|it| unreadable::names(&it.verdict));
-        let advice = names.map(|names| unreadable::cure(names, destination, shape));
+        let advice = names.map(|names| unreadable::cure(names, destination));
         let answers = reception.answers.into_iter();
         let receivers =
             answers.map(|it| ReceiverAnswer { name: it.receiver, verdict: it.verdict.to_string() });
@@ -166,30 +166,27 @@ impl ReceiverCheck {
             }
         };
 
-        let shape = destinations.shape(&destination.name);
-        let form = WireForm::new(&wire, &message, shape, show);
+        let form = WireForm::new(&wire, &message, destination, show);
         let shown = WireMessage { id, form: Some(form), ..WireMessage::default() };
         match self.read(destination, deadline.saturating_duration_since(Instant::now())).await {
-            Some(mut receivers) => shown.with_reception(
-                Box::pin(receivers.check(&wire)).await,
-                &destination.name,
-                shape,
-            ),
+            Some(mut receivers) => {
+                shown.with_reception(Box::pin(receivers.check(&wire)).await, destination)
+            }
             None => shown,
         }
     }
 }
 
 impl WireForm {
-    fn new(wire: &Wire, message: &Message, shape: &Shape, show: Show) -> Self {
+    fn new(wire: &Wire, message: &Message, destination: &Destination, show: Show) -> Self {
         // If the headers can't be read, any value may be a header's.
         let headers = serde_json::from_str::<BTreeMap<String, &RawValue>>(&message.headers).ok();
         let may_show =
             |name: &str| show.headers || headers.as_ref().is_some_and(|it| !it.contains_key(name));
         let attributes = wire.attributes.iter().map(|it| WireAttribute {
             name: it.name.clone(),
-            data_type: it.type_name().to_owned(),
-            value: may_show(&it.name).then(|| it.text().to_owned()),
+            data_type: it.data_type.as_str().to_owned(),
+            value: may_show(&it.name).then(|| it.value.clone()),
         });
 
         let event = wire.event.as_ref();
@@ -204,7 +201,7 @@ impl WireForm {
         let set = fields.into_iter().filter(|(_, value)| value.is_some());
         let mut fields: BTreeMap<_, _> = set.map(|(name, it)| (name.to_owned(), it)).collect();
         if let Some(subject) = &wire.subject {
-            let is_shown = show.headers || shape.subject_from == Some(SubjectFrom::Type);
+            let is_shown = show.headers || destination.subject_from == Some(SubjectFrom::Type);
             fields.insert("subject".to_owned(), is_shown.then(|| subject.clone()));
         }
 

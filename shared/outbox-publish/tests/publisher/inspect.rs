@@ -9,7 +9,8 @@ use crate::stub::{Stub, StubReply};
 use crate::{QUEUE, TOPIC, destination, sqs};
 
 async fn inspect(stub: &Stub, target: &str) -> Result<Properties, Failure> {
-    AwsPublisher::new(&stub.sdk_config()).inspect(&destination(target).target).await
+    let publisher = AwsPublisher::new(&stub.sdk_config());
+    Ok(publisher.examine(&destination(target).target).await?.properties)
 }
 
 fn attributes(action: &str, attributes: &[(&str, &str)]) -> String {

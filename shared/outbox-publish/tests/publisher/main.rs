@@ -45,7 +45,7 @@ fn entry(payload: &str, destination: &Destination) -> Entry {
         was_alone: false,
         has_failed: false,
     };
-    Entry::prepare(message, destination).unwrap()
+    Entry::prepare(message, destination, None).unwrap()
 }
 
 /// Sends entries with the bodies `body-0`, `body-1` and so on.

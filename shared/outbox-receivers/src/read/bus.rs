@@ -40,10 +40,10 @@ pub(crate) struct Rules {
 }
 
 impl Rules {
-    pub(crate) fn new(aws: &SdkConfig, bus: Bus<'_>, deadline: Deadline) -> Self {
+    pub(crate) fn new(aws: &SdkConfig, bus: &Bus, deadline: Deadline) -> Self {
         Self {
             client: Client::new(aws),
-            bus: bus.arn.to_owned(),
+            bus: bus.arn.clone(),
             deadline,
             test_deadline: Deadline::after(deadline.time_left() / 2),
             has_test_failed: false,
@@ -52,13 +52,14 @@ impl Rules {
         }
     }
 
-    pub(crate) async fn read(&mut self, bus: Bus<'_>) -> ListedItems<Receiver> {
-        let mut listing = self.list(bus.arn).await;
+    pub(crate) async fn read(&mut self, bus: &Bus) -> ListedItems<Receiver> {
+        let mut listing = self.list(&bus.arn).await;
         if listing.items.is_empty() {
             // `MiniStack` knows a bus only by name. A name means the caller's own account, which
             // must then be the bus's.
             let by_name = self.list(bus.name()).await;
-            if by_name.items.first().and_then(Rule::arn).and_then(account_in) == account_in(bus.arn)
+            if by_name.items.first().and_then(Rule::arn).and_then(account_in)
+                == account_in(&bus.arn)
             {
                 bus.name().clone_into(&mut self.bus);
                 listing = by_name;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use outbox::{Destinations, Target};
+use outbox::Destinations;
 
 use super::unordered::unordered_names;
 use crate::error::Error;
@@ -16,7 +16,7 @@ impl Store {
     #[doc(hidden)]
     pub async fn record_targets(&self, destinations: &Destinations) -> Result<bool, Error> {
         let (names, targets): (Vec<&str>, Vec<&str>) =
-            destinations.iter().map(|it| (it.name.as_str(), address(&it.target))).unzip();
+            destinations.iter().map(|it| (it.name.as_str(), it.target.address())).unzip();
         let places =
             destinations.iter().map(|it| Some(it.claim_check.as_ref()?.location.to_string()));
         let places: Vec<_> = places.collect();
@@ -42,14 +42,5 @@ impl Store {
         };
         let n_recorded: i64 = answers[of_places.len()][0].get("n_recorded");
         Ok(usize::try_from(n_recorded) == Ok(names.len()))
-    }
-}
-
-/// A queue's URL, or the ARN of a topic or bus. It holds no secret: [`Target::parse`] refuses a URL
-/// with a login or a query.
-fn address(target: &Target) -> &str {
-    match target {
-        Target::Queue { url, .. } => url,
-        Target::Topic { arn, .. } => target.bus().map_or(arn, |bus| bus.arn),
     }
 }

@@ -43,5 +43,5 @@ impl Store {
 }
 
 pub(super) fn unordered_names(destinations: &Destinations) -> impl Iterator<Item = &str> {
-    destinations.iter().map(|it| it.name.as_str()).filter(|name| !destinations.orders_groups(name))
+    destinations.iter().filter(|it| !it.ordered_groups).map(|it| it.name.as_str())
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::message::tests::message;
-use crate::{Destinations, Entry};
+use crate::{Destinations, Entry, Target};
 
 const BUS: &str = "arn:aws:events:eu-west-1:123456789012:event-bus/shop.fifo";
 const CUSTOM_BUS: &str =
@@ -17,7 +17,7 @@ fn read(name: &str, target: &str, mut options: Value) -> Result<Destination, Str
 }
 
 fn prepare(message: Message) -> Result<Entry, Defect> {
-    Entry::prepare(message, &read("orders", BUS, json!({})).unwrap()).map_err(|it| it.defect)
+    Entry::prepare(message, &read("orders", BUS, json!({})).unwrap(), None).map_err(|it| it.defect)
 }
 
 #[test]
@@ -29,8 +29,8 @@ fn source_and_detail_type_default_to_destination_and_message_type() {
         (json!({"source": "a:b/c", "detail_type": " é "}), ("a:b/c", " é ")),
     ] {
         let destination = read("orders", BUS, options).unwrap();
-        let bus = destination.target.bus().unwrap();
-        assert_eq!((bus.arn, bus.region), (BUS, "eu-west-1"));
+        let Target::ClassicBus(bus) = &destination.target else { panic!("{destination:?}") };
+        assert_eq!((&*bus.arn, &*bus.region), (BUS, "eu-west-1"));
         assert_eq!((bus.source(&destination), bus.detail_type(&message(1))), expected);
     }
 }
@@ -38,7 +38,7 @@ fn source_and_detail_type_default_to_destination_and_message_type() {
 #[test]
 fn only_a_valid_event_bus_arn_parses_as_a_bus() {
     for other in ["arn:aws:sns:eu-west-1:1:events", "arn:aws:sqs:eu-west-1:1:events"] {
-        assert_eq!(Target::parse(other).unwrap().bus(), None);
+        assert!(matches!(Target::parse(other), Ok(Target::Queue { .. } | Target::Topic { .. })));
         let error = read("orders", other, json!({"detail_type": "Changed"})).unwrap_err();
         assert!(error.contains("takes no detail_type"), "{error}");
     }
@@ -158,11 +158,9 @@ fn a_custom_bus_is_a_fifo_target_with_a_hundred_events_per_request() {
     {
         let options = json!({"source": "a:event-busv2/b", "detail_type": "c.fifo"});
         let target = read("orders", arn, options).unwrap().target;
-        let bus = target.bus().unwrap();
-        assert_eq!(
-            (bus.name(), bus.is_classic(), target.is_fifo(), target.max_entries()),
-            expected
-        );
+        let (Target::ClassicBus(bus) | Target::CustomBus(bus)) = &target else { panic!("{arn}") };
+        let is_classic = matches!(target, Target::ClassicBus(_));
+        assert_eq!((bus.name(), is_classic, target.is_fifo(), target.max_entries()), expected);
     }
 }
 
@@ -198,7 +196,7 @@ fn a_custom_bus_gets_the_event_of_a_classic_bus_with_the_ids_of_a_fifo_target() 
     let destination = read("orders", CUSTOM_BUS, json!({})).unwrap();
     let in_group = |group: Option<&str>| {
         let message = Message { message_group: group.map(str::to_owned), ..message(1) };
-        Entry::prepare(message, &destination).map_err(|it| it.defect.code())
+        Entry::prepare(message, &destination, None).map_err(|it| it.defect.code())
     };
     let id = Some(message(1).message_id.to_string());
     let entry = in_group(Some("customer-1")).unwrap();

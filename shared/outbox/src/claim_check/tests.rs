@@ -18,7 +18,7 @@ fn with_headers(n: usize) -> Message {
 
 #[test]
 fn a_pointer_and_its_attribute_have_the_format_of_the_aws_extended_clients() {
-    let entry = Entry::prepare(message(7), &destination(0)).unwrap();
+    let entry = Entry::prepare(message(7), &destination(0), None).unwrap();
     assert_eq!(
         entry.body(),
         format!(
@@ -35,19 +35,19 @@ fn a_pointer_and_its_attribute_have_the_format_of_the_aws_extended_clients() {
 
 #[test]
 fn a_message_goes_to_s3_only_above_the_threshold() {
-    let whole = Entry::prepare(message(7), &destination(usize::MAX)).unwrap();
+    let whole = Entry::prepare(message(7), &destination(usize::MAX), None).unwrap();
     assert!(whole.to_store.is_none());
     assert_eq!(whole.body(), r#"{"id":42}"#);
-    let at = Entry::prepare(message(7), &destination(whole.bytes)).unwrap();
+    let at = Entry::prepare(message(7), &destination(whole.bytes), None).unwrap();
     assert!(at.to_store.is_none());
-    let above = Entry::prepare(message(7), &destination(whole.bytes - 1)).unwrap();
+    let above = Entry::prepare(message(7), &destination(whole.bytes - 1), None).unwrap();
     assert!(above.to_store.is_some());
 }
 
 #[test]
 fn only_the_pointer_of_a_large_body_counts_against_the_size_limit() {
     let large = Message { payload: "x".repeat(3 << 20), ..message(7) };
-    let entry = Entry::prepare(large, &destination(1_048_576)).unwrap();
+    let entry = Entry::prepare(large, &destination(1_048_576), None).unwrap();
     let attributes: usize =
         entry.attributes.iter().map(|it| it.name.len() + 6 + it.value.len()).sum();
     assert_eq!(entry.bytes, entry.body().len() + attributes);
@@ -64,9 +64,9 @@ fn a_cloud_event_is_stored_in_s3_with_its_envelope() {
         claim_check: None,
         ..destination(0)
     };
-    let event = Entry::prepare(message(7), &whole).unwrap();
+    let event = Entry::prepare(message(7), &whole, None).unwrap();
     let claim_check = destination(0).claim_check;
-    let checked = Entry::prepare(message(7), &Destination { claim_check, ..whole }).unwrap();
+    let checked = Entry::prepare(message(7), &Destination { claim_check, ..whole }, None).unwrap();
     let stored = checked.to_store.unwrap();
     assert_eq!(stored.body, event.body());
     assert_eq!(stored.content_type, "application/cloudevents+json");
@@ -79,10 +79,10 @@ fn a_message_without_room_for_the_size_attribute_is_sent_inline_if_it_fits() {
     let large = |n| Message { payload: "x".repeat(2_000), ..with_headers(n) };
     let is_stored = |n, max_bytes| {
         let destination = Destination { max_bytes, ..destination(0) };
-        let entry = Entry::prepare(large(n), &destination);
+        let entry = Entry::prepare(large(n), &destination, None);
         entry.map(|entry| entry.to_store.is_some()).map_err(|rejected| rejected.defect.code())
     };
-    let whole = Entry::prepare(large(8), &destination(usize::MAX)).unwrap().bytes;
+    let whole = Entry::prepare(large(8), &destination(usize::MAX), None).unwrap().bytes;
     assert_eq!(is_stored(7, whole), Ok(true));
     assert_eq!(is_stored(8, whole), Ok(false));
     assert_eq!(is_stored(8, whole - 1), Err("too_many_attributes"));
@@ -93,7 +93,7 @@ fn a_message_without_room_for_the_size_attribute_is_sent_inline_if_it_fits() {
 fn a_body_is_stored_under_its_content_type_if_that_is_short_printable_ascii() {
     let stored = |content_type: &str| {
         let message = Message { content_type: content_type.to_owned(), ..message(7) };
-        Entry::prepare(message, &destination(0)).unwrap().to_store.unwrap().content_type
+        Entry::prepare(message, &destination(0), None).unwrap().to_store.unwrap().content_type
     };
     let longest = "t".repeat(255);
     for content_type in ["text/csv; charset=utf-8", "~", &longest] {
@@ -111,11 +111,11 @@ fn s3_pointer_attribute_names_are_refused_as_headers_only_with_a_claim_check() {
         let headers = format!("{{\"{name}\": 1}}");
         for above in [0, usize::MAX] {
             let message = Message { headers: headers.clone(), ..message(7) };
-            let defect = Entry::prepare(message, &destination(above)).unwrap_err().defect;
+            let defect = Entry::prepare(message, &destination(above), None).unwrap_err().defect;
             assert!(matches!(defect, Defect::AttributeName { .. }), "{defect}");
         }
         let plain = Destination { claim_check: None, ..destination(0) };
-        assert!(Entry::prepare(Message { headers, ..message(7) }, &plain).is_ok());
+        assert!(Entry::prepare(Message { headers, ..message(7) }, &plain, None).is_ok());
     }
 }
 
@@ -124,7 +124,7 @@ fn a_key_is_derived_from_the_row_and_has_only_safe_characters() {
     let key = |change: fn(&mut Message)| {
         let mut message = message(7);
         change(&mut message);
-        Entry::prepare(message, &destination(0)).unwrap().to_store.unwrap().key
+        Entry::prepare(message, &destination(0), None).unwrap().to_store.unwrap().key
     };
     assert_eq!(key(|_| ()), KEY);
     assert_eq!(key(|m| m.attempts = 9), KEY, "the same on every attempt");
@@ -153,7 +153,7 @@ fn a_large_message_and_the_rest_of_its_group_wait_for_its_s3_upload() {
     let large = destination(0);
     let entry = |id, group: Option<&str>, destination| {
         let message = Message { message_group: group.map(str::to_owned), ..message(id) };
-        Entry::prepare(message, destination).unwrap()
+        Entry::prepare(message, destination, None).unwrap()
     };
     let entries = [
         entry(1, Some("g"), &large),
@@ -181,11 +181,9 @@ fn a_large_message_and_the_rest_of_its_group_wait_for_its_s3_upload() {
     packer.accepted("g");
     assert_eq!(ids(packer.next_request()), Some(vec![2]));
 
-    // A failed upload stops its group. An abandoned upload leaves its message unsent.
+    // A failed upload stops its group.
     packer.not_stored(storing[1].message.message_group.as_deref());
-    packer.gave_up(storing.remove(0));
-    assert!(packer.next_to_store().is_none(), "its body may be gone");
-    let mut unsent: Vec<i64> = packer.into_unsent().map(|entry| entry.message.id).collect();
-    unsent.sort_unstable();
-    assert_eq!(unsent, [4, 6]);
+    assert!(packer.next_to_store().is_none());
+    let unsent: Vec<i64> = packer.into_unsent().map(|entry| entry.message.id).collect();
+    assert_eq!(unsent, [6]);
 }

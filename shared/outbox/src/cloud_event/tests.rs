@@ -13,13 +13,13 @@ fn destination() -> Destination {
 fn event(change: impl FnOnce(&mut Message)) -> String {
     let mut message = message(7);
     change(&mut message);
-    Entry::prepare(message, &destination()).unwrap().body().to_owned()
+    Entry::prepare(message, &destination(), None).unwrap().body().to_owned()
 }
 
 fn defect(change: impl FnOnce(&mut Message)) -> Defect {
     let mut message = message(7);
     change(&mut message);
-    Entry::prepare(message, &destination()).unwrap_err().defect
+    Entry::prepare(message, &destination(), None).unwrap_err().defect
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn a_control_character_is_a_defect_in_an_attribute_but_not_in_the_payload() {
 #[test]
 fn the_envelope_counts_against_the_size_limit_and_sets_the_content_type() {
     let mut destination = destination();
-    let entry = Entry::prepare(message(7), &destination).unwrap();
+    let entry = Entry::prepare(message(7), &destination, None).unwrap();
     let content_type = entry.attributes.iter().find(|it| it.name == "content_type").unwrap();
     assert_eq!(content_type.value, "application/cloudevents+json");
     let attributes: usize =
@@ -160,9 +160,9 @@ fn the_envelope_counts_against_the_size_limit_and_sets_the_content_type() {
     assert_eq!(entry.bytes, entry.body().len() + attributes);
 
     destination.max_bytes = entry.bytes;
-    assert!(Entry::prepare(message(7), &destination).is_ok());
+    assert!(Entry::prepare(message(7), &destination, None).is_ok());
     destination.max_bytes = entry.bytes - 1;
-    let defect = Entry::prepare(message(7), &destination).unwrap_err().defect;
+    let defect = Entry::prepare(message(7), &destination, None).unwrap_err().defect;
     assert_eq!(defect.code(), "too_large");
 }
 

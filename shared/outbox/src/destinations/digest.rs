@@ -9,10 +9,9 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::Destinations;
-use super::given::Configured;
 use crate::destination::{Destination, OnDead};
 use crate::envelope::Envelope;
-use crate::shape::{Detail, Shape, SubjectFrom};
+use crate::shape::{Detail, SubjectFrom};
 use crate::target::Target;
 
 /// Finds the overridden endpoint of a service, which it gets by the name that AWS's SDKs use.
@@ -25,7 +24,6 @@ impl Destinations {
     /// Eight hex digits that stand for the destinations except `left_out`, their options and their
     /// overridden endpoints. `region` is that of a queue whose URL names none. All sources of a
     /// relay have the same digest.
-    #[doc(hidden)]
     pub fn digest(&self, left_out: &str, region: Option<&str>, endpoint: EndpointOf<'_>) -> String {
         let counted = self.for_any_source().by_name.into_iter().filter(|(it, _)| it != left_out);
         let described: BTreeMap<_, _> =
@@ -37,40 +35,35 @@ impl Destinations {
 }
 
 /// It names every field, so that the compiler points here when an option is added.
-fn options(configured: &Configured, region: Option<&str>, endpoint: EndpointOf<'_>) -> Options {
-    let Configured { destination, batches_groups, max_age, shape } = configured;
-    let Destination { name, target, max_bytes, fair, envelope, claim_check, on_dead } =
-        &**destination;
-    let batches_by_default = Configured::from(Destination::clone(destination)).batches_groups;
+fn options(destination: &Destination, region: Option<&str>, endpoint: EndpointOf<'_>) -> Options {
+    let Destination {
+        name,
+        target,
+        max_bytes,
+        fair,
+        envelope,
+        claim_check,
+        on_dead,
+        ordered_groups,
+        batch_groups,
+        max_age,
+        detail,
+        type_attribute,
+        subject_from,
+        binary_headers,
+        outbox_source: _,
+    } = destination;
+    let (service, address, bus) = match target {
+        Target::Queue { url, .. } => ("SQS", queue_address(url, target.region().or(region)), None),
+        Target::Topic { arn, .. } => ("SNS", arn.clone(), None),
+        Target::ClassicBus(bus) => ("EventBridge", bus.arn.clone(), Some(bus)),
+        Target::CustomBus(bus) => ("EventBridgeV2", bus.arn.clone(), Some(bus)),
+    };
     let endpoint_of = |service| Some(endpoint(service)?.trim_end_matches('/').to_owned());
     let cloud_events_source = match envelope {
         Envelope::Raw => None,
         Envelope::CloudEvents { source } => Some(source.as_str()),
     };
-    let (bus, claim_check) = (target.bus(), claim_check.as_ref());
-
-    let mut options = Options::from([
-        ("target", json!(address(target, region))),
-        ("endpoint", json!(endpoint_of(service(target)))),
-        ("source", json!(bus.and_then(|it| it.source).filter(|it| it != name))),
-        ("detail_type", json!(bus.and_then(|it| it.detail_type))),
-        ("max_bytes", json!(Some(*max_bytes).filter(|it| *it != target.default_max_bytes()))),
-        ("fair", flag(*fair)),
-        ("cloud_events_source", json!(cloud_events_source)),
-        ("claim_check", json!(claim_check.map(|it| it.location.to_string()))),
-        ("claim_check_above", json!(claim_check.map(|it| it.above).filter(|it| it != max_bytes))),
-        ("claim_check_endpoint", json!(claim_check.and_then(|_| endpoint_of("S3")))),
-        ("holds_groups", flag(*on_dead == OnDead::Hold)),
-        ("batch_groups", flag(*batches_groups != batches_by_default)),
-        ("max_age", json!(max_age.map(|it| it.as_secs()))),
-    ]);
-    options.extend(shape_options(shape));
-    options.retain(|_, value| !value.is_null());
-    options
-}
-
-fn shape_options(shape: &Shape) -> Options {
-    let Shape { detail, type_attribute, subject_from, binary_headers, group_is_label } = shape;
     let detail = match detail {
         Detail::Wrapped => None,
         Detail::Payload => Some("payload"),
@@ -81,13 +74,30 @@ fn shape_options(shape: &Shape) -> Options {
         SubjectFrom::Header(name) => format!("header:{name}"),
     });
     let binary_headers: BTreeSet<_> = binary_headers.iter().collect();
-    Options::from([
+    let claim_check = claim_check.as_ref();
+
+    let mut options = Options::from([
+        ("target", json!(address)),
+        ("endpoint", json!(endpoint_of(service))),
+        ("source", json!(bus.and_then(|it| it.source.as_ref()).filter(|it| *it != name))),
+        ("detail_type", json!(bus.and_then(|it| it.detail_type.as_ref()))),
+        ("max_bytes", json!(Some(*max_bytes).filter(|it| *it != target.default_max_bytes()))),
+        ("fair", flag(*fair)),
+        ("cloud_events_source", json!(cloud_events_source)),
+        ("claim_check", json!(claim_check.map(|it| it.location.to_string()))),
+        ("claim_check_above", json!(claim_check.map(|it| it.above).filter(|it| it != max_bytes))),
+        ("claim_check_endpoint", json!(claim_check.and_then(|_| endpoint_of("S3")))),
+        ("holds_groups", flag(*on_dead == OnDead::Hold)),
+        ("batch_groups", flag(*batch_groups && destination.depends_on_order())),
+        ("max_age", json!(max_age.map(|it| it.as_secs()))),
         ("detail", json!(detail)),
         ("type_attribute", json!(type_attribute)),
         ("subject_from", json!(subject_from)),
         ("binary_headers", json!(Some(binary_headers).filter(|it| !it.is_empty()))),
-        ("unordered_groups", flag(*group_is_label)),
-    ])
+        ("unordered_groups", flag(!ordered_groups)),
+    ]);
+    options.retain(|_, value| !value.is_null());
+    options
 }
 
 fn flag(is_set: bool) -> Value {
@@ -95,26 +105,11 @@ fn flag(is_set: bool) -> Value {
 }
 
 /// A queue has many URLs, so only its region, account and name count.
-fn address(target: &Target, default_region: Option<&str>) -> String {
-    match target {
-        Target::Queue { url, region } => {
-            let region = region.as_deref().or(default_region).unwrap_or_default();
-            let mut path = url.trim_end_matches('/').rsplit('/');
-            let name = path.next().unwrap_or_default();
-            let account = path.next().unwrap_or_default();
-            format!("{region}/{account}/{name}")
-        }
-        Target::Topic { arn, .. } => target.bus().map_or(arn.as_str(), |bus| bus.arn).to_owned(),
-    }
-}
-
-fn service(target: &Target) -> &'static str {
-    match (target, target.bus()) {
-        (Target::Queue { .. }, _) => "SQS",
-        (Target::Topic { .. }, None) => "SNS",
-        (Target::Topic { .. }, Some(bus)) if bus.is_classic() => "EventBridge",
-        (Target::Topic { .. }, Some(_)) => "EventBridgeV2",
-    }
+fn queue_address(url: &str, region: Option<&str>) -> String {
+    let mut path = url.trim_end_matches('/').rsplit('/');
+    let name = path.next().unwrap_or_default();
+    let account = path.next().unwrap_or_default();
+    format!("{}/{account}/{name}", region.unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ mod keys;
 mod shape;
 
 use std::ops::RangeInclusive;
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -17,33 +16,11 @@ use crate::destination::{Destination, OnDead};
 use crate::duration::ambiguous_duration;
 use crate::envelope::{Envelope, Source};
 use crate::limits::MAX_BYTES_RANGE;
-use crate::shape::{DEFAULT_SHAPE, Detail, Shape};
+use crate::shape::Detail;
 use crate::target::{Target, TargetError};
 
 const MAX_AGE_RANGE: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_hours(24 * 3_650);
-
-/// A destination, and the options that have no field in the released [`Destination`].
-#[derive(Clone, Debug)]
-pub(super) struct Configured {
-    pub(super) destination: Arc<Destination>,
-    pub(super) batches_groups: bool,
-    pub(super) max_age: Option<Duration>,
-    pub(super) shape: Shape,
-}
-
-impl From<Destination> for Configured {
-    /// By default, groups are batched wherever nothing depends on their order.
-    fn from(destination: Destination) -> Self {
-        let keeps_order = destination.target.is_fifo() || destination.on_dead == OnDead::Hold;
-        Self {
-            destination: Arc::new(destination),
-            batches_groups: !keeps_order,
-            max_age: None,
-            shape: DEFAULT_SHAPE.clone(),
-        }
-    }
-}
 
 /// The object form.
 #[derive(Default, Deserialize)]
@@ -80,7 +57,7 @@ enum EnvelopeName {
 }
 
 /// Reads one entry.
-pub(super) fn read(name: String, value: &RawValue) -> Result<Configured, DestinationError> {
+pub(super) fn read(name: String, value: &RawValue) -> Result<Destination, DestinationError> {
     // A row of outbox.destination called `*` stands for all.
     if name.is_empty() || name == "*" || name.chars().count() > 128 {
         return Err(DestinationError::Name { name });
@@ -92,20 +69,26 @@ pub(super) fn read(name: String, value: &RawValue) -> Result<Configured, Destina
     let of_target = |source| DestinationError::Target { name: name.clone(), source };
     let target = given.target(&name).map_err(of_target)?;
     given.check_conflicts(value, &target).map_err(of_target)?;
-    let shape = given.shape().map_err(of_target)?;
-    let max_age = given.max_age().map_err(of_target)?;
-    let envelope = if target.bus().is_some() { Envelope::Raw } else { given.envelope(&name)? };
-    given.check_placeholders(&target).map_err(of_target)?;
 
-    let destination = Destination::new(name, target);
-    let max_bytes = given.max_bytes(&destination)?;
-    let claim_check = given.claim_check(&destination.name, max_bytes)?;
-    let Given { fair, on_dead, .. } = given;
-    let destination =
-        Destination { max_bytes, fair, envelope, claim_check, on_dead, ..destination };
-    let mut configured = Configured { max_age, shape, ..Configured::from(destination) };
-    configured.batches_groups |= given.batch_groups == Some(true);
-    Ok(configured)
+    let mut destination = Destination::new(name.clone(), target);
+    destination.fair = given.fair;
+    destination.on_dead = given.on_dead;
+    destination.ordered_groups = given.ordered_groups.unwrap_or(destination.ordered_groups);
+    destination.batch_groups = given.batch_groups.unwrap_or(destination.batch_groups);
+    destination.detail = given.detail.unwrap_or(destination.detail);
+    destination.type_attribute = given.type_attribute().map_err(of_target)?;
+    destination.subject_from = given.subject_from().map_err(of_target)?;
+    destination.binary_headers = given.binary_headers().map_err(of_target)?;
+    destination.max_age = given.max_age().map_err(of_target)?;
+    destination.envelope = match destination.target {
+        Target::Queue { .. } | Target::Topic { .. } => given.envelope(&name)?,
+        // The option `source` is the bus's there.
+        Target::ClassicBus(_) | Target::CustomBus(_) => Envelope::Raw,
+    };
+    given.check_placeholders(&destination.target).map_err(of_target)?;
+    destination.max_bytes = given.max_bytes(&destination)?;
+    destination.claim_check = given.claim_check(&name, destination.max_bytes)?;
+    Ok(destination)
 }
 
 fn is_plain_url(url: &str) -> bool {
@@ -150,18 +133,23 @@ impl Given {
 
     /// The target, with the options of a bus.
     fn target(&self, name: &str) -> Result<Target, TargetError> {
-        let target = Target::parse(self.target.trim())?;
-        match target.bus() {
-            Some(bus) => {
-                bus.with_options(name, self.source.as_deref(), self.detail_type.as_deref())
+        let mut target = Target::parse(self.target.trim())?;
+        match &mut target {
+            Target::Queue { .. } | Target::Topic { .. } => {}
+            Target::ClassicBus(bus) | Target::CustomBus(bus) => {
+                bus.set_options(name, self.source.as_deref(), self.detail_type.as_deref())?;
             }
-            None => Ok(target),
         }
+        Ok(target)
     }
 
     /// Checks the texts whose own syntax would let a placeholder pass.
     fn check_placeholders(&self, target: &Target) -> Result<(), TargetError> {
-        let problem = if matches!(target, Target::Queue { url, .. } if !is_plain_url(url)) {
+        let is_plain = match target {
+            Target::Queue { url, .. } => is_plain_url(url),
+            Target::Topic { .. } | Target::ClassicBus(_) | Target::CustomBus(_) => true,
+        };
+        let problem = if !is_plain {
             "a URL with a placeholder, or with a character that no queue's URL has"
         } else if self.source.iter().chain(&self.detail_type).any(|text| has_placeholder(text)) {
             "set to a source or detail_type with a placeholder that nothing replaces"

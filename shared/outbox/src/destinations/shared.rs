@@ -19,7 +19,6 @@ pub(super) struct Shared {
     source: Option<String>,
 }
 
-#[doc(hidden)]
 impl Destinations {
     /// Reads destinations for many sources. Send only to those that [`Destinations::for_source`]
     /// makes of them.
@@ -48,8 +47,9 @@ impl Destinations {
     pub fn for_source(&self, name: &str) -> Result<Self, DestinationError> {
         let Some(Shared { json, .. }) = &self.shared else { return Ok(self.clone()) };
         let mut destinations = Self::from_json(&json.replace(PLACEHOLDER, name))?;
-        for configured in destinations.by_name.values_mut() {
-            if let Some(claim_check) = &mut Arc::make_mut(&mut configured.destination).claim_check {
+        for destination in destinations.by_name.values_mut().map(Arc::make_mut) {
+            destination.outbox_source = Some(name.to_owned());
+            if let Some(claim_check) = &mut destination.claim_check {
                 claim_check.location = claim_check.location.folder(name);
             }
         }
@@ -85,7 +85,7 @@ impl Destinations {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Target;
+    use crate::{Destination, Target};
 
     const JSON: &str = r#"{"orders": {"target": "arn:aws:sqs:eu-west-1:123456789012:orders-{source}.fifo",
                                       "claim_check": "s3://bodies/outbox"}}"#;
@@ -101,6 +101,17 @@ mod tests {
             assert_eq!((destinations.source(), &orders.target), (Some("acme"), &queue.unwrap()));
             let bodies = &orders.claim_check.as_ref().unwrap().location;
             assert_eq!(bodies.to_string(), "s3://bodies/outbox/acme");
+        }
+    }
+
+    #[test]
+    fn every_destination_of_a_source_names_it_even_one_that_was_added() {
+        let shared = Destinations::shared_from_json(JSON).unwrap();
+        let probe = Destination::new("probe", Target::parse("arn:aws:sqs:r:1:q").unwrap());
+        for source in ["acme", "globex"] {
+            let all = shared.for_source(source).unwrap().with(probe.clone()).unwrap();
+            let named: Vec<_> = all.iter().map(|it| it.outbox_source.as_deref()).collect();
+            assert_eq!(named, [Some(source); 2]);
         }
     }
 

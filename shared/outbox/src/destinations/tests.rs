@@ -1,5 +1,6 @@
 use super::*;
 use crate::destination::OnDead;
+use crate::envelope::Envelope;
 
 #[test]
 fn a_destination_is_written_as_a_target_string_or_as_an_object_with_options() {
@@ -53,9 +54,9 @@ fn an_envelopes_source_defaults_to_one_made_from_the_destinations_name() {
     assert_eq!(source("orders"), Some("/outbox/orders"));
     assert_eq!(source("events"), Some("/shop"));
     assert_eq!(source("plain"), None);
-    assert!(destinations.any_enveloped());
+    assert!(destinations.any_needs_time());
     let plain = (**destinations.get("plain").unwrap()).clone();
-    assert!(!Destinations::from_iter([plain]).any_enveloped());
+    assert!(!Destinations::from_iter([plain]).any_needs_time());
 }
 
 #[test]
@@ -95,8 +96,9 @@ fn groups_are_batched_if_the_destination_is_unordered_or_sets_batch_groups() {
     ] {
         let text = format!(r#"{{" a ": {{"target": "{target}"{options}}}}}"#);
         let destinations = Destinations::from_json(&text).unwrap();
-        let found = [" a ", "a", "unknown"].map(|name| destinations.batches_groups(name));
-        assert_eq!(found, [is_batched, is_batched, false], "{text}");
+        let found = [" a ", "a", "unknown"]
+            .map(|name| destinations.get(name).map(|it| it.batches_groups()));
+        assert_eq!(found, [Some(is_batched), Some(is_batched), None], "{text}");
     }
 }
 
@@ -212,7 +214,8 @@ fn a_destination_name_with_outer_spaces_also_matches_without_them() {
 fn max_age_is_a_duration_of_whole_seconds() {
     let read = |max_age: &str| {
         let text = format!(r#"{{"a": {{"target": "arn:aws:sqs:r:1:q", "max_age": {max_age}}}}}"#);
-        Destinations::from_json(&text).map(|all| all.max_age("a").map(|age| age.as_secs()))
+        Destinations::from_json(&text)
+            .map(|all| all.get("a").unwrap().max_age.map(|age| age.as_secs()))
     };
     for (given, seconds) in [(r#""10m""#, Some(600)), (r#""1h 30m""#, Some(5_400)), ("null", None)]
     {

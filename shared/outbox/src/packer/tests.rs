@@ -16,7 +16,7 @@ fn entry(id: i64, group: Option<&str>, body_bytes: usize) -> Entry {
     message.payload = "x".repeat(body_bytes);
     let claim_check = Some(ClaimCheck::parse("s3://my-bucket", S3_THRESHOLD).unwrap());
     let destination = Destination { claim_check, ..Destination::new("orders", target) };
-    Entry::prepare(message, &destination).unwrap()
+    Entry::prepare(message, &destination, None).unwrap()
 }
 
 fn ids(request: &[Entry]) -> Vec<i64> {

@@ -6,7 +6,10 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::message::tests::message;
-use crate::{Attribute, Destinations, Entry, Mark, Message, Packer, Timestamp, Wire, WireEvent};
+use crate::{
+    Attribute, AttributeType, Destinations, Entry, Mark, Message, Packer, Timestamp, Wire,
+    WireEvent,
+};
 
 const QUEUE: &str = "arn:aws:sqs:eu-west-1:123456789012:orders";
 const FIFO_QUEUE: &str = "arn:aws:sqs:eu-west-1:123456789012:orders.fifo";
@@ -47,9 +50,9 @@ fn values<'a>(wire: &'a Wire, name: &str) -> Vec<&'a str> {
 
 /// The packer of a claim, and the marks of the messages that it can't send.
 fn pack(to: &Destinations, messages: Vec<Message>) -> (Packer, Vec<Mark>) {
-    let (context, orders) = (to.entry_context("orders", None), to.get("orders").unwrap());
+    let orders = to.get("orders").unwrap();
     let mut marks = Vec::new();
-    let packer = Packer::of_claim_from(context, messages, orders, 10, |_, mark| marks.push(mark));
+    let packer = Packer::of_claim(messages, orders, None, 10, |_, mark| marks.push(mark));
     (packer, marks)
 }
 
@@ -90,8 +93,8 @@ fn an_option_that_does_not_fit_the_target_is_refused_with_the_reason() {
 #[test]
 fn options_set_to_their_defaults_behave_like_omitted_options() {
     let named = destinations(BUS, json!({"detail": "wrapped", "ordered_groups": true}));
-    assert_eq!(named.shape("orders"), destinations(BUS, json!({})).shape("orders"));
-    assert!(named.orders_groups("orders"));
+    assert_eq!(named.get("orders"), destinations(BUS, json!({})).get("orders"));
+    assert!(named.get("orders").unwrap().ordered_groups);
 }
 
 #[test]
@@ -244,8 +247,7 @@ fn a_subject_or_type_attribute_counts_towards_the_s3_threshold() {
         options["claim_check"] = "s3://bodies".into();
         options["claim_check_above"] = plain_bytes.into();
         let to = destinations(TOPIC, options);
-        let context = to.entry_context("orders", None);
-        assert!(Entry::needs_upload(context, &message(7), to.get("orders").unwrap()));
+        assert!(Entry::needs_upload(&message(7), to.get("orders").unwrap()));
 
         let sent = wire(&to, message(7)).unwrap();
         let subject = sent.subject.as_deref().unwrap_or_default();
@@ -259,7 +261,7 @@ fn a_subject_or_type_attribute_counts_towards_the_s3_threshold() {
 #[test]
 fn an_unordered_group_is_not_held_back_by_a_defect_or_a_request_in_flight() {
     let to = destinations(QUEUE, json!({"fair": true, "ordered_groups": false}));
-    assert!(!to.orders_groups("orders"));
+    assert!(!to.get("orders").unwrap().ordered_groups);
     let of_acme = |id| Message { message_group: Some("acme".into()), ..message(id) };
     let mut messages: Vec<_> = (0..=20).map(of_acme).collect();
     messages[0].payload.clear();
@@ -291,7 +293,8 @@ fn only_the_named_headers_are_binary_and_nothing_else_changes() {
     let usual =
         wire(&destinations(TOPIC, json!({"subject_from": "header:title"})), message).unwrap();
 
-    let headers = binary.attributes[3..].iter().map(|it| (&*it.name, it.type_name(), it.text()));
+    let headers =
+        binary.attributes[3..].iter().map(|it| (&*it.name, it.data_type.as_str(), &*it.value));
     assert_eq!(
         headers.collect::<Vec<_>>(),
         [
@@ -301,7 +304,7 @@ fn only_the_named_headers_are_binary_and_nothing_else_changes() {
             ("title", "Binary", "Hi")
         ]
     );
-    assert!(!usual.attributes.iter().any(Attribute::is_binary));
+    assert!(!usual.attributes.iter().any(|it| it.data_type == AttributeType::Binary));
     assert_eq!(
         binary.bytes,
         binary.body.len()

@@ -222,7 +222,7 @@ async fn enqueue_refuses_what_the_relay_could_never_send_and_nothing_else() {
     let producer = Producer::new(&Schema::default());
     let mut n_refused = 0;
     for ((message, headers), claimed) in messages.iter().zip(claimed) {
-        let prepared = Entry::prepare(claimed, &queue).map_err(|rejected| rejected.defect);
+        let prepared = Entry::prepare(claimed, &queue, None).map_err(|rejected| rejected.defect);
         let headers = RawValue::from_string(headers.clone()).unwrap();
         let enqueued = producer.enqueue_with_headers(&db.client, message, &*headers).await;
         assert_eq!(enqueued.is_ok(), prepared.is_ok(), "{message:?}: {enqueued:?}, {prepared:?}");
@@ -252,7 +252,7 @@ async fn a_message_at_the_size_limit_is_enqueued_and_one_byte_more_is_refused() 
         let claimed =
             crate::relay::claim::claim(&db.store(), &[crate::relay::claim::quota("probe", 1)])
                 .await;
-        let small = Entry::prepare(claimed.into_iter().next().unwrap(), &queue).unwrap();
+        let small = Entry::prepare(claimed.into_iter().next().unwrap(), &queue, None).unwrap();
 
         message.payload = "é".repeat((MAX_BYTES - small.bytes) / 2) + "{}";
         message.payload += if (MAX_BYTES - small.bytes) % 2 == 1 { "x" } else { "" };

@@ -151,7 +151,8 @@ impl Sample {
     async fn publish(&self, arn: &str) {
         let (publisher, destination) = (AwsPublisher::new(&Queue::sdk_config()), destination(arn));
         for batch in self.messages.chunks(10) {
-            let entries = batch.iter().map(|it| Entry::prepare(it.clone(), &destination).unwrap());
+            let entries =
+                batch.iter().map(|it| Entry::prepare(it.clone(), &destination, None).unwrap());
             let outcomes = publisher.publish(&destination, &entries.collect::<Vec<_>>()).await;
             assert!(
                 outcomes.iter().all(|it| matches!(it, Outcome::Accepted { .. })),

@@ -1,6 +1,6 @@
 //! Checks the size limit for producers, and the bucket for large bodies.
 
-use outbox::{ClaimCheck, Destination, Failure};
+use outbox::{ClaimCheck, Destination, Failure, Target};
 
 use crate::Finding;
 use crate::advice::count_replay;
@@ -44,9 +44,11 @@ pub(super) fn judge_producers(
     let sent = real.map_or(destination.max_bytes, |real| real.min(destination.max_bytes));
     let enqueued = allowed.unwrap_or(USUAL_BYTES);
     if enqueued > sent {
-        let through_s3 = match destination.target.bus() {
-            Some(_) => "",
-            None => " To send them through S3, add a claim_check in OUTBOX_DESTINATIONS.",
+        let through_s3 = match destination.target {
+            Target::ClassicBus(_) | Target::CustomBus(_) => "",
+            Target::Queue { .. } | Target::Topic { .. } => {
+                " To send them through S3, add a claim_check in OUTBOX_DESTINATIONS."
+            }
         };
         let advice = format!(
             "producers can enqueue {enqueued} bytes, but messages of more than {sent} will be \

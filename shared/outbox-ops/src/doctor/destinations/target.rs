@@ -5,7 +5,7 @@ mod custom_bus;
 mod properties;
 mod refusal;
 
-use outbox::{Bus, Destination, Failure, Target};
+use outbox::{Destination, Failure, Target};
 use outbox_publish::{Inspection, Properties};
 
 use crate::subjects::PROBE_QUEUE;
@@ -21,8 +21,9 @@ pub(super) fn judge(
     send_check: &Result<(), Failure>,
 ) -> Vec<Finding> {
     let target = &destination.target;
-    if target.bus().is_some_and(Bus::is_classic) {
-        return bus::judge(destination, inspected);
+    match target {
+        Target::ClassicBus(_) => return bus::judge(destination, inspected),
+        Target::Queue { .. } | Target::Topic { .. } | Target::CustomBus(_) => {}
     }
     let (mut found, fine) = match inspected {
         Ok(Inspection { custom_bus: Some(bus), .. }) => {
@@ -57,11 +58,10 @@ pub(super) fn judge(
 
 /// Explains why a Custom Event Bus that is named after a source may not be found.
 pub(super) fn custom_bus_of_source(destination: &Destination, source: &str) -> Option<Finding> {
-    let bus = destination.target.bus()?;
+    let Target::CustomBus(bus) = &destination.target else { return None };
     let advice = "{source} can't select a Custom Event Bus, because each bus's ARN ends in its own \
                   id. Use one bus, and put {source} into the option source";
-    (!bus.is_classic() && bus.name().contains(source))
-        .then(|| Finding::note(subject(destination), advice))
+    bus.name().contains(source).then(|| Finding::note(subject(destination), advice))
 }
 
 /// Any other failure is left to the probe itself, which is the better test.
@@ -88,12 +88,12 @@ pub(super) fn ungranted(
     account: &str,
 ) -> Option<Finding> {
     let target = &destination.target;
-    let parameter = match kind(target) {
-        "queue" => "QueueArns",
-        "event bus" => "EventBusArns",
-        _ => return None,
+    let parameter = match target {
+        Target::Queue { .. } => "QueueArns",
+        Target::ClassicBus(_) | Target::CustomBus(_) => "EventBusArns",
+        Target::Topic { .. } => return None,
     };
-    let (address, (look, send)) = (address(target), permissions(target));
+    let (address, (look, send)) = (target.address(), permissions(target));
     let is_own = address.split([':', '/']).any(|part| part == account);
     (is_own && inspected.as_ref().is_err_and(is_denied)).then(|| {
         let advice = format!("the relay's role has no access to {address}: add it to {parameter}, which allows {send} and {look}");
@@ -101,10 +101,14 @@ pub(super) fn ungranted(
     })
 }
 
-/// The target's own size limit. A topic that reports none has AWS's default.
+/// The target's own size limit. A topic or bus that reports none has AWS's default.
 pub(super) fn real_max_bytes(target: &Target, inspected: &Properties) -> Option<usize> {
-    let is_topic = matches!(target, Target::Topic { .. });
-    inspected.max_bytes.or_else(|| is_topic.then(|| target.default_max_bytes()))
+    match target {
+        Target::Queue { .. } => inspected.max_bytes,
+        Target::Topic { .. } | Target::ClassicBus(_) | Target::CustomBus(_) => {
+            inspected.max_bytes.or(Some(target.default_max_bytes()))
+        }
+    }
 }
 
 fn subject(destination: &Destination) -> String {
@@ -114,16 +118,8 @@ fn subject(destination: &Destination) -> String {
 fn kind(target: &Target) -> &'static str {
     match target {
         Target::Queue { .. } => "queue",
-        Target::Topic { .. } if target.bus().is_some() => "event bus",
+        Target::ClassicBus(_) | Target::CustomBus(_) => "event bus",
         Target::Topic { .. } => "topic",
-    }
-}
-
-/// The queue's URL, or the ARN of the topic or bus.
-pub fn address(target: &Target) -> &str {
-    match target {
-        Target::Queue { url, .. } => url,
-        Target::Topic { arn, .. } => target.bus().map_or(arn.as_str(), |bus| bus.arn),
     }
 }
 

@@ -4,6 +4,8 @@ const QUEUE: &str = "arn:aws:sqs:eu-west-1:111122223333:orders";
 const FIFO: &str = "arn:aws:sqs:eu-west-1:111122223333:orders.fifo";
 const TOPIC: &str = "arn:aws:sns:eu-west-1:111122223333:orders";
 const BUS: &str = "arn:aws:events:eu-west-1:111122223333:event-bus/shop";
+const CUSTOM_BUS: &str =
+    "arn:aws:events:eu-west-1:111122223333:event-busv2/shop/0123456789abcdefghijklmno";
 
 fn orders(target: &str, mut options: Value) -> Destinations {
     options["target"] = json!(target);
@@ -18,6 +20,19 @@ fn digest(destinations: &Destinations) -> String {
 #[test]
 fn the_digest_of_a_plain_queue_never_changes() {
     assert_eq!(digest(&orders(QUEUE, json!({}))), "c748d54e");
+}
+
+#[test]
+fn the_digest_of_each_kind_of_target_with_options_never_changes() {
+    for (target, options, expected) in [
+        (QUEUE, json!({"fair": true, "ordered_groups": false, "batch_groups": true}), "4b558577"),
+        (FIFO, json!({"on_dead": "hold", "max_age": "1h", "type_attribute": "kind"}), "37e8e8a5"),
+        (TOPIC, json!({"subject_from": "type", "binary_headers": ["a"]}), "366f37bf"),
+        (BUS, json!({"source": "shop", "detail_type": "A B", "detail": "payload"}), "1bf1e3ea"),
+        (CUSTOM_BUS, json!({"batch_groups": true}), "69c462a6"),
+    ] {
+        assert_eq!(digest(&orders(target, options)), expected, "{target}");
+    }
 }
 
 #[test]

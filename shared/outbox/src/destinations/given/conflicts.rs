@@ -41,10 +41,15 @@ impl Given {
             return Ok(());
         };
 
+        let (is_topic, is_bus) = match target {
+            Target::Queue { .. } => (false, false),
+            Target::Topic { .. } => (true, false),
+            Target::ClassicBus(_) | Target::CustomBus(_) => (false, true),
+        };
         let fact = |name: &str| -> Value {
             match name {
-                "bus" => target.bus().is_some().into(),
-                "topic" => target.is_topic().into(),
+                "bus" => is_bus.into(),
+                "topic" => is_topic.into(),
                 "fifo" => target.is_fifo().into(),
                 // These three have defaults.
                 "fair" => self.fair.into(),

@@ -1,21 +1,11 @@
-//! Reads the options of a [`Shape`].
+//! Reads the options that name attributes.
 
 use super::Given;
-use crate::shape::{Detail, Shape, SubjectFrom, name_problem};
+use crate::shape::{SubjectFrom, name_problem};
 use crate::target::TargetError;
 
 impl Given {
-    pub(super) fn shape(&self) -> Result<Shape, TargetError> {
-        Ok(Shape {
-            detail: self.detail.unwrap_or(Detail::Wrapped),
-            type_attribute: self.type_attribute()?,
-            subject_from: self.subject_from()?,
-            binary_headers: self.binary_headers()?,
-            group_is_label: self.ordered_groups == Some(false),
-        })
-    }
-
-    fn type_attribute(&self) -> Result<Option<String>, TargetError> {
+    pub(super) fn type_attribute(&self) -> Result<Option<String>, TargetError> {
         let Some(problem) = self.type_attribute.as_deref().and_then(name_problem) else {
             return Ok(self.type_attribute.clone());
         };
@@ -24,7 +14,7 @@ impl Given {
         Err(TargetError::new(self.target.trim(), &problem, allowed))
     }
 
-    fn subject_from(&self) -> Result<Option<SubjectFrom>, TargetError> {
+    pub(super) fn subject_from(&self) -> Result<Option<SubjectFrom>, TargetError> {
         let Some(given) = &self.subject_from else { return Ok(None) };
         let problem = match given.strip_prefix("header:") {
             None if given == "type" => return Ok(Some(SubjectFrom::Type)),
@@ -38,7 +28,7 @@ impl Given {
         Err(TargetError::new(self.target.trim(), &problem, allowed))
     }
 
-    fn binary_headers(&self) -> Result<Vec<String>, TargetError> {
+    pub(super) fn binary_headers(&self) -> Result<Vec<String>, TargetError> {
         let names = self.binary_headers.clone().unwrap_or_default();
         let Some(problem) = names.iter().find_map(|name| name_problem(name)) else {
             return Ok(names);

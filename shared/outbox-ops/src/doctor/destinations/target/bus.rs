@@ -5,7 +5,7 @@ use outbox::{Destination, Failure};
 use outbox_publish::Inspection;
 
 use super::refusal::{is_denied, unanswered};
-use super::{address, subject};
+use super::subject;
 use crate::Finding;
 
 pub(super) fn judge(
@@ -19,7 +19,7 @@ pub(super) fn judge(
             return vec![note(&format!(
                 "could not check that the event bus {} exists ({}). AWS silently drops events to a \
                  missing bus, so allow events:DescribeEventBus as well as events:PutEvents",
-                address(&destination.target),
+                destination.target.address(),
                 failure.code
             ))];
         }

@@ -3,7 +3,7 @@
 use outbox::{Destination, Failure, FailureClass, Target};
 use outbox_advice::Command;
 
-use super::{address, kind};
+use super::kind;
 use crate::Severity;
 use crate::advice::count_replay;
 
@@ -16,7 +16,7 @@ pub(super) fn is_denied(failure: &Failure) -> bool {
 pub(super) fn permissions(target: &Target) -> (&'static str, &'static str) {
     match target {
         Target::Queue { .. } => ("sqs:GetQueueAttributes", "sqs:SendMessage"),
-        Target::Topic { .. } if target.bus().is_some() => {
+        Target::ClassicBus(_) | Target::CustomBus(_) => {
             ("events:DescribeEventBus", "events:PutEvents")
         }
         Target::Topic { .. } => ("sns:GetTopicAttributes", "sns:Publish"),
@@ -26,10 +26,13 @@ pub(super) fn permissions(target: &Target) -> (&'static str, &'static str) {
 /// The note for a denied inspection. A relay doesn't need that permission.
 pub(super) fn inspection_denied(target: &Target, failure: &Failure) -> String {
     let kind = kind(target);
-    let address = address(target);
+    let address = target.address();
     let code = &failure.code;
     let (look, _) = permissions(target);
-    let what = if target.bus().is_some() { "state" } else { "size limit and other settings" };
+    let what = match target {
+        Target::Queue { .. } | Target::Topic { .. } => "size limit and other settings",
+        Target::ClassicBus(_) | Target::CustomBus(_) => "state",
+    };
     format!(
         "could not inspect the {kind} {address} ({code}). The relay doesn't need to. To check its \
          {what}, allow {look}"
@@ -40,7 +43,7 @@ pub(super) fn inspection_denied(target: &Target, failure: &Failure) -> String {
 pub(super) fn refused(destination: &Destination, failure: &Failure) -> (Severity, String) {
     let target = &destination.target;
     let kind = kind(target);
-    let address = address(target);
+    let address = target.address();
     let code = &failure.code;
     let (_, send) = permissions(target);
     if is_denied(failure) {
@@ -75,14 +78,14 @@ fn is_missing(failure: &Failure) -> bool {
 pub(super) fn unanswered(destination: &Destination, failure: &Failure) -> String {
     let target = &destination.target;
     let kind = kind(target);
-    let address = address(target);
+    let address = target.address();
     let code = &failure.code;
     match failure.class {
         // SQS gives the same error for another account's queue that denies access.
         _ if is_missing(failure) => {
             let hidden = match target {
                 Target::Queue { .. } => ", or is in another account that denies access",
-                Target::Topic { .. } => "",
+                Target::Topic { .. } | Target::ClassicBus(_) | Target::CustomBus(_) => "",
             };
             format!(
                 "the {kind} {address} does not exist{hidden}: create it, or correct its target in \
