@@ -274,7 +274,7 @@ for (const [name, connect] of Object.entries(libraries)) {
       assert.match(String(warnings), /commits separately.*createOutbox\(tx\)\.transaction/);
     });
 
-    test("the deadline only lowers timeouts, and sends no SET if the schema has its function", async (t) => {
+    test("the deadline only lowers timeouts, and sends no SET", async (t) => {
       const { owner } = database;
       const login = new URL(database.applicationUrl).username;
       await owner.query(`ALTER ROLE ${login} SET statement_timeout = '20s'; ALTER ROLE ${login} SET lock_timeout = '1d'`);
@@ -291,14 +291,20 @@ for (const [name, connect] of Object.entries(libraries)) {
         INSERT INTO effect SELECT concat_ws(' ', current_setting('statement_timeout'),
           current_setting('lock_timeout')::interval BETWEEN '1 ms' AND '30 s',
           current_setting('idle_in_transaction_session_timeout')::interval BETWEEN '1 ms' AND '60 s') RETURNING text`;
-      const consume = () => new Inbox(outbox, "billing").consume({ Records: [recordOf()] }, contextWith(60_000), noteSettings);
 
-      await consume();
-      assert.equal(hasSet, false);
-      await owner.query("ALTER FUNCTION outbox.limit_time RENAME TO missing");
-      await consume().finally(() => owner.query("ALTER FUNCTION outbox.missing RENAME TO limit_time"));
-      assert.deepEqual([await database.effects(), hasSet], [["20s t t", "20s t t"], true]);
-      assert.deepEqual(log.map(({ message }) => message), ["batch consumed", "batch consumed"]);
+      await new Inbox(outbox, "billing").consume({ Records: [recordOf()] }, contextWith(60_000), noteSettings);
+      assert.deepEqual([await database.effects(), hasSet], [["20s t t"], false]);
+      assert.deepEqual(log.map(({ message }) => message), ["batch consumed"]);
+    });
+
+    test("a schema without limit_time fails the message, and the log asks for a migration", async (t) => {
+      const { outbox, log } = await database.consumer(t, connect);
+      await database.owner.query("ALTER FUNCTION outbox.limit_time RENAME TO missing");
+      t.after(() => database.owner.query("ALTER FUNCTION outbox.missing RENAME TO limit_time"));
+
+      const response = await new Inbox(outbox, "billing").consume({ Records: [recordOf()] }, contextWith(60_000), async () => {});
+      assert.equal(response.batchItemFailures.length, 1);
+      assert.match(JSON.stringify(log), /is missing or too old.*run your migrations/);
     });
   });
 }

@@ -145,15 +145,7 @@ func withoutPayload(ctx context.Context, err error) string {
 	return fmt.Sprintf("%T", err)
 }
 
-const (
-	hasLimitTimeSQL = `SELECT has_function_privilege(to_regprocedure('outbox.limit_time(integer, integer, integer)'), 'EXECUTE') IS TRUE`
-	limitTimeSQL    = `SELECT outbox.limit_time(CAST($1 AS integer), CAST($2 AS integer), CAST($1 AS integer))`
-	// The same for schema 23. Unlike the function, it pins a connection of RDS Proxy.
-	lowerTimeoutsSQL = `SELECT set_config(name, CAST(most AS text), true)
-		FROM (VALUES ('statement_timeout', CAST($1 AS integer)), ('lock_timeout', CAST($2 AS integer)),
-		             ('idle_in_transaction_session_timeout', CAST($1 AS integer))) AS timeout (name, most)
-		WHERE extract(epoch FROM CAST(current_setting(name) AS interval)) * 1000 NOT BETWEEN 1 AND most`
-)
+const limitTimeSQL = `SELECT outbox.limit_time(CAST($1 AS integer), CAST($2 AS integer), CAST($1 AS integer))`
 
 // limitTime gives Postgres the deadline, so that it ends what a frozen function leaves open. It raises no timeout.
 func limitTime(ctx context.Context, db session) error {
@@ -161,15 +153,7 @@ func limitTime(ctx context.Context, db session) error {
 	if !ok {
 		return nil
 	}
-	var hasFunction bool
-	if err := db.queryRow(ctx, hasLimitTimeSQL).Scan(&hasFunction); err != nil {
-		return err
-	}
-	query := lowerTimeoutsSQL
-	if hasFunction {
-		query = limitTimeSQL
-	}
 	left := min(max(time.Until(deadline).Milliseconds()+1, 2), math.MaxInt32) // Zero would mean no limit.
 	// A duplicate that waits for a lock must leave time for the other messages.
-	return db.exec(ctx, query, left, left/2)
+	return db.exec(ctx, limitTimeSQL, left, left/2)
 }

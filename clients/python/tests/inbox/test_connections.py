@@ -86,30 +86,37 @@ def test_the_log_never_quotes_a_malformed_url(connect: Any, url: str, caplog: py
 
 
 @only("psycopg_function", "psycopg2", "asyncpg", "sqlalchemy_psycopg", "sqlalchemy_asyncpg", "django")
-@pytest.mark.parametrize("has_function", [True, False])
 def test_the_deadline_only_lowers_timeouts(
-    name: str, has_function: bool, owner: Any, owner_url: str, effects: Effects, caplog: pytest.LogCaptureFixture
+    name: str, owner: Any, owner_url: str, effects: Effects, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Where the function is there, the login may not call set_config, which would pin a connection of RDS Proxy."""
+    """The login may not call set_config, which would pin a connection of RDS Proxy."""
     settings = """INSERT INTO effect SELECT concat_ws(' ', current_setting('statement_timeout'),
         current_setting('lock_timeout')::interval BETWEEN '1 ms' AND '30 s',
         current_setting('idle_in_transaction_session_timeout')::interval BETWEEN '1 ms' AND '60 s')"""
-    change, undo = (
-        ("REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC", "GRANT EXECUTE ON FUNCTION set_config TO PUBLIC")
-        if has_function
-        else ("ALTER FUNCTION outbox.limit_time RENAME TO missing", "ALTER FUNCTION outbox.missing RENAME TO limit_time")
-    )
     with servers.login(owner_url, "outbox_consumer") as url, ExitStack() as stack:
         for setting in ("statement_timeout = '20s'", "lock_timeout = '1d'", "default_transaction_isolation = serializable"):
             owner.execute(f"ALTER ROLE {urlsplit(url).username} SET {setting}")
         library = stack.enter_context(closing(LIBRARIES[name](url, False)))
         library.handle(library.inbox(keep=None), new_record())  # Django calls set_config to connect.
-        owner.execute(change)
-        stack.callback(owner.execute, undo)
+        owner.execute("REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC")
+        stack.callback(owner.execute, "GRANT EXECUTE ON FUNCTION set_config TO PUBLIC")
 
         handler = library.native(lambda tx, _: library.execute(tx, settings))
         wait(library.inbox().consume({"Records": [new_record()]}, lambda_context(60_000), handler))
     assert (effects(), caplog.messages) == (["20s t t", "a"], [])
+
+
+@only("psycopg_function", "psycopg2", "asyncpg", "sqlalchemy_psycopg", "sqlalchemy_asyncpg", "django")
+def test_a_schema_without_limit_time_fails_the_message_and_asks_for_a_migration(
+    library: Library, owner: Any, effects: Effects, caplog: pytest.LogCaptureFixture
+) -> None:
+    owner.execute("ALTER FUNCTION outbox.limit_time RENAME TO missing")
+    try:
+        response = wait(library.inbox().consume({"Records": [new_record()]}, lambda_context(60_000), library.write_body))
+    finally:
+        owner.execute("ALTER FUNCTION outbox.missing RENAME TO limit_time")
+    assert (len(response["batchItemFailures"]), effects()) == (1, [])
+    assert "schema is missing or too old" in caplog.text
 
 
 @only("asyncpg_function")

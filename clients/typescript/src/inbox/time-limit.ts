@@ -31,8 +31,7 @@ export function asTimeout(ms: number): number {
 }
 
 /** Gives Postgres these limits in milliseconds, unless the application's are lower. Returns "on" if the server is read-only. */
-export async function lowerTimeouts(query: Query, schema: string, limits: { statement: number; lock: number; pause: number }) {
-  const hasFunction = (await query(render(STATEMENTS.has_limit_time, schema))) === "true";
+export function lowerTimeouts(query: Query, schema: string, limits: { statement: number; lock: number; pause: number }) {
   const values = [limits.statement, limits.lock, limits.pause].map((ms) => String(asTimeout(ms)));
-  return query(hasFunction ? render(STATEMENTS.limit_time, schema) : STATEMENTS.limit_time_directly, values);
+  return query(render(STATEMENTS.limit_time, schema), values);
 }

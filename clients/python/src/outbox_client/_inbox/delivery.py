@@ -98,7 +98,6 @@ class Delivery:
         seconds = self.deadline.seconds_left()
         if seconds is not None and not checkout.is_in_test:  # The limits would last for the rest of a test.
             left = min(max(math.ceil(seconds * 1000), 2), _MOST_MILLISECONDS)  # Zero is no limit.
-            has_function = await checkout.run(Call("has_limit_time", {}, str, "true|false", role="outbox_consumer")) == "true"
             # A duplicate that waits for a lock must leave time for the other messages.
             limits = {"left": str(left), "half": str(left // 2)}
-            await checkout.run(Call("limit_time" if has_function else "limit_time_directly", limits, str, role="outbox_consumer"))
+            await checkout.run(Call("limit_time", limits, str, role="outbox_consumer"))

@@ -9,8 +9,6 @@ import java.util.*;
 import java.util.concurrent.Semaphore;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
 
@@ -48,10 +46,8 @@ class LambdaInboxTest extends LambdaTest {
     }
   }
 
-  @ParameterizedTest
-  @ValueSource(booleans = {true, false})
-  void theDeadlineOnlyLowersTimeoutsAndOnlyInItsTransaction(boolean asOnSchema23) {
-    boolean hides = asOnSchema23 && count("pg_proc WHERE proname = 'limit_time'") > 0;
+  @Test
+  void theDeadlineOnlyLowersTimeoutsAndOnlyInItsTransaction() {
     pool.setConnectionInitSql("SET statement_timeout = '100s'; SET lock_timeout = '1h'");
     var seconds = new ArrayList<Integer>();
     LambdaInbox.Handler readTimeouts =
@@ -60,16 +56,7 @@ class LambdaInboxTest extends LambdaTest {
                 .map(this::timeout)
                 .forEach(seconds::add);
 
-    if (hides) {
-      execute("ALTER FUNCTION outbox.limit_time RENAME TO hidden");
-    }
-    try {
-      assertThat(invoke(batchOf("a"), 900_000, readTimeouts).log()).isEmpty();
-    } finally {
-      if (hides) {
-        execute("ALTER FUNCTION outbox.hidden RENAME TO limit_time");
-      }
-    }
+    assertThat(invoke(batchOf("a"), 900_000, readTimeouts).log()).isEmpty();
 
     assertThat(seconds.get(0)).isEqualTo(100);
     assertThat(seconds.get(1)).isBetween(300, 450);

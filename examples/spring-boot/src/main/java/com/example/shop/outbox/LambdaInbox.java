@@ -33,21 +33,7 @@ public class LambdaInbox {
   // The server has become a replica, has ended the session, or is shutting down.
   private static final String STATES_OF_LOST_CONNECTION = "25006|25P0[34]|57P..|08...";
 
-  private static final String HAS_LIMIT_TIME =
-      """
-      SELECT has_function_privilege(
-          to_regprocedure('outbox.limit_time(integer, integer, integer)'), 'EXECUTE') IS TRUE
-      """;
   private static final String LIMIT_TIME = "SELECT outbox.limit_time(:left, :half, :left)";
-  // The same for schema 23. Unlike the function, it pins a connection of RDS Proxy.
-  private static final String LOWER_TIMEOUTS =
-      """
-      SELECT set_config(name, CAST(most AS text), true)
-      FROM (VALUES ('statement_timeout', :left), ('lock_timeout', :half),
-                   ('idle_in_transaction_session_timeout', :left)) AS timeout (name, most)
-      WHERE extract(epoch FROM CAST(current_setting(name) AS interval)) * 1000
-          NOT BETWEEN 1 AND most
-      """;
 
   private final Inbox inbox;
   private final JdbcClient jdbc;
@@ -171,10 +157,9 @@ public class LambdaInbox {
 
     /** Postgres then ends what a frozen function leaves open. This raises no timeout. */
     private void limitTime() {
-      boolean hasFunction = jdbc.sql(HAS_LIMIT_TIME).query(Boolean.class).single();
       // Zero would mean no limit.
       int left = (int) Math.max(TimeUnit.NANOSECONDS.toMillis(nanosLeft()) + 1, 2);
-      jdbc.sql(hasFunction ? LIMIT_TIME : LOWER_TIMEOUTS)
+      jdbc.sql(LIMIT_TIME)
           .param("left", left)
           .param("half", left / 2) // A wait for a lock must leave time for the other messages.
           .query()
