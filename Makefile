@@ -79,7 +79,7 @@ site: ## Build the manual as a website in target/site/html, and check its links
 	@tools/site/site
 
 ##@ Check one part (contributing/testing.md says which)
-.PHONY: check-clients check-examples check-infra check-console check-features check-local check-newest check-deny audit
+.PHONY: check-clients check-examples check-infra check-console check-features check-local check-released check-newest check-deny audit
 
 check-clients: up build ## Test the packages and their guides (ONLY=python or typescript, LOWEST=1: the oldest libraries)
 	@$(WITH_SERVERS) $(call for_each,python typescript,clients/$$part/check$(if $(LOWEST),-lowest))
@@ -110,6 +110,9 @@ check-features: up build ## Test the crates' optional features (ONLY=otel or sql
 
 check-local: up build ## Check compose.yaml, the workflows, and that users' scripts suit macOS
 	@$(WITH_SERVERS) tests/local/check
+
+check-released: up build ## Run the last release's manual and examples on today's code (ONLY=python, typescript, manual, rust, go, spring-boot or rust-guide)
+	@$(WITH_SERVERS) $(WITH_POSTGRES) $(WITH_OUTBOX) tests/released/check $(ONLY)
 
 CHECK_NEWEST := case $$part in \
 	python | typescript) ($(WITH_SERVERS) clients/$$part/check-newest) ;; \

@@ -12,7 +12,7 @@ prepare_tests() {
     ensure_venv check-cdk "$state/check-cdk" "$checkout/infra/cdk/requirements.txt"
     exec 9>&-
     export SAM_PYTHON=$state/check-cdk/bin/python
-    export_releases
+    export_last_release
 }
 
 # test_with NAME ARGUMENTS...: runs npm install with those in a copy of the construct, which is as deep in the checkout as the original.

@@ -23,8 +23,8 @@ from outbox_deploy.template import FUNCTIONS
 from test_deploy import INFRA, QUEUE, TEMPLATE
 from test_deploy_database import AGREED, SET, VERSION, Case
 
-# infra/tests/check sets RELEASES.
-LAST_RELEASE = os.environ["RELEASES"].split()[-1]
+# infra/tests/check sets it.
+LAST_RELEASE = os.environ["LAST_RELEASE"]
 # A test replaces the PATH.
 ENVIRONMENT = dict(os.environ)
 INVOICES = arn("sqs", "invoices")

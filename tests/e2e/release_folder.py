@@ -108,6 +108,5 @@ def earlier_release(shop: Shop, build: Build, source: Path) -> ReleaseFolder:
 def assemble(folder: ReleaseFolder, source: Path) -> ReleaseFolder:
     """Lays the files out as `make release` does in that source tree."""
     zips = folder.build.zips["relay"].parent
-    [script] = source.glob("*/release/assemble")  # Up to 0.7.0 it was in infra.
-    subprocess.run([script, folder.path, folder.build.architecture, zips], check=True)
+    subprocess.run([source / "tools/release/assemble", folder.path, folder.build.architecture, zips], check=True)
     return folder

@@ -1,5 +1,7 @@
 """Stacks in two regions, and the update of a released stack. No function runs, so these need no database."""
 
+import base64
+import hashlib
 import io
 import os
 import re
@@ -41,22 +43,20 @@ def two_regions_take_the_same_stack_name(emulator: Emulator) -> None:
 
 
 def an_update_keeps_queues_functions_and_roles(emulator: Emulator) -> None:
-    # CloudFormation refuses an update that changes nothing.
-    # infra/cdk/test/upgrade.test.ts compares the templates of all releases.
-    release = next(commit for commit in reversed(os.environ["RELEASES"].split()) if template_of(commit) != TEMPLATE.read_text())
+    release = os.environ["LAST_RELEASE"]
     stack = create(emulator, REGION, "released", template_of(release))
     sqs, failures = stack.client("sqs"), stack.outputs()["FailureQueue"]
     sqs.send_message(QueueUrl=failures, MessageBody="kept")
     before = stack.resources()
 
-    update(stack, TEMPLATE.read_text())
+    code = update(stack, TEMPLATE.read_text())
     after = stack.resources()
     for kind in ("AWS::SQS::Queue", "AWS::Lambda::Function", "AWS::IAM::Role"):
         expect(set(before[kind]) <= set(after[kind]), f"the update has turned {before[kind]} into {after[kind]}.")
     messages = sqs.receive_message(QueueUrl=failures).get("Messages", [])
     expect([message["Body"] for message in messages] == ["kept"], "the update has emptied the failure queue.")
-    settings = stack.client("lambda").get_function_configuration(FunctionName="released-relay")["Environment"]["Variables"]
-    expect(settings.get("OUTBOX_PROBE_QUEUE_URL", "").endswith("/released-probe"), "the update has not reached the relay.")
+    relay = stack.client("lambda").get_function_configuration(FunctionName="released-relay")
+    expect(relay["CodeSha256"] == base64.b64encode(hashlib.sha256(code).digest()).decode(), "the update has not reached the relay.")
     stack.delete()
     leftovers = stack.leftovers()
     expect(not leftovers, f"the updated stack has left behind: {leftovers}")
@@ -72,18 +72,16 @@ def create(emulator: Emulator, region: str, name: str, template: str) -> Any:
     s3, bucket = stack.client("s3"), bucket_of(stack)
     location = {} if region == "us-east-1" else {"CreateBucketConfiguration": {"LocationConstraint": region}}
     s3.create_bucket(Bucket=bucket, **location)
-    code = io.BytesIO()
-    with zipfile.ZipFile(code, "w") as archive:
-        archive.writestr("bootstrap", "")
-    s3.put_object(Bucket=bucket, Key="code.zip", Body=code.getvalue())
-    stack.create(with_code(template, bucket), PARAMETERS, bucket)
+    s3.put_object(Bucket=bucket, Key="old.zip", Body=zipped("old"))
+    stack.create(with_code(template, f"{bucket}/old.zip"), PARAMETERS, bucket)
     return stack
 
 
-def update(stack: Any, template: str) -> None:
-    """As `sam deploy` does it: every parameter that the stack has keeps its value."""
-    s3, bucket = stack.client("s3"), bucket_of(stack)
-    s3.put_object(Bucket=bucket, Key="new.yaml", Body=with_code(template, bucket).encode())
+def update(stack: Any, template: str) -> bytes:
+    """As `sam deploy` does it: every parameter that the stack has keeps its value. Returns the functions' new code."""
+    s3, bucket, code = stack.client("s3"), bucket_of(stack), zipped("new")
+    s3.put_object(Bucket=bucket, Key="new.zip", Body=code)
+    s3.put_object(Bucket=bucket, Key="new.yaml", Body=with_code(template, f"{bucket}/new.zip").encode())
     kept = stack.cloudformation.describe_stacks(StackName=stack.name)["Stacks"][0]["Parameters"]
     stack.cloudformation.update_stack(
         StackName=stack.name,
@@ -93,11 +91,19 @@ def update(stack: Any, template: str) -> None:
     )
     state = eventually("the stack is updated", 120, stack.settled)
     expect(state == "UPDATE_COMPLETE", f"the stack is {state}:\n{stack.reasons()}")
+    return code
+
+
+def zipped(bootstrap: str) -> bytes:
+    code = io.BytesIO()
+    with zipfile.ZipFile(code, "w") as archive:
+        archive.writestr("bootstrap", bootstrap)
+    return code.getvalue()
 
 
 def bucket_of(stack: Any) -> str:
     return f"code-{stack.name}-{stack.cloudformation.meta.region_name}"
 
 
-def with_code(template: str, bucket: str) -> str:
-    return re.sub(r"CodeUri: \S+", f"CodeUri: s3://{bucket}/code.zip", template)
+def with_code(template: str, location: str) -> str:
+    return re.sub(r"CodeUri: \S+", f"CodeUri: s3://{location}", template)

@@ -72,7 +72,7 @@ def fill_in_config(shop: Shop, release: ReleaseFolder) -> None:
         text = text.replace("CHANGE-ME", value, 1)
     for name, value in [("MigrationSecretArn", shop.master_secret), ("AlarmTopicArn", alarm_topic(shop.emulator, "shop"))]:
         text = text.replace(f'{name} = ""', f'{name} = "{value}"')
-    # That release's script doesn't look up a queue's size limit.
+    # Only deploy --database looks up a queue's size limit.
     shop.sqs.set_queue_attributes(QueueUrl=shop.queue, Attributes={"MaximumMessageSize": "1048576"})
     more = {
         "DatabasePort": shop.database.port,

@@ -47,6 +47,3 @@ check_headers() {
             diff --unified --label expected --label "$file" - <(head -n 2 "$file")
     done
 }
-
-# unpack_released COMMIT FOLDER [PATH...]: puts that folder of a release, or only those paths in it, into the current folder.
-unpack_released() { git -C "$checkout" archive "$1:$2" "${@:3}" | tar --extract; }

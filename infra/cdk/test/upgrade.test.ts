@@ -1,52 +1,40 @@
-// What happens to a released stack when it is updated to today's template.
+// What happens to a stack of the last release when it is updated to today's template.
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import * as included from '../template.json';
 import { CASES, LEAST, PAUSING, synthesized } from './support/cases';
-import { git, releases } from './support/released';
+import { git, lastRelease } from './support/released';
 import { Resolver, type Template, type Value } from './support/resolve';
 import { PACKAGE, parameters, translate } from './support/sam';
-
-/** It holds no data, and its name gained the region. */
-const REPLACED = ['OperationsDashboard'];
 
 const today = included as unknown as Template;
 const types = [...new Set(Object.values(today.Resources).map(({ Type }) => Type))];
 const printed = execFileSync(process.env.SAM_PYTHON as string, [`${PACKAGE}/test/support/schemas.py`, ...types]);
 const replacing = JSON.parse(printed.toString()) as Record<string, string[]>;
+const released = JSON.parse(git('show', `${lastRelease()}:infra/cdk/template.json`).toString()) as Template;
 
-for (const release of releases()) {
-  const released = JSON.parse(git('show', `${release}:infra/cdk/template.json`).toString()) as Template;
-
-  test(`an update of a stack of ${release} replaces or deletes nothing but the dashboard`, () => {
-    assert.ok(replacing['AWS::SQS::Queue']?.includes('QueueName'));
-    for (const [name, props] of Object.entries(CASES)) {
-      const given = Object.entries(parameters(props as never)).filter(([parameter]) => released.Parameters?.[parameter]);
-      // The first release had no stack without a VPC.
-      const kept: Record<string, string> = { ...defaults(released), SubnetIds: 'subnet-1', ...Object.fromEntries(given) };
-      // An upgrade keeps the option, or turns it on.
-      for (const MigrateInDeploy of [kept.MigrateInDeploy ?? 'false', 'true']) {
-        const after = identities(today, { ...kept, MigrateInDeploy });
-        for (const [id, before] of Object.entries(identities(released, kept))) {
-          if (!REPLACED.includes(id)) assert.deepEqual(after[id], before, `${id} of "${name}"`);
-        }
-      }
+test('an update of a stack of the last release replaces or deletes nothing', () => {
+  assert.ok(replacing['AWS::SQS::Queue']?.includes('QueueName'));
+  for (const [name, props] of Object.entries(CASES)) {
+    const given = Object.entries(parameters(props as never)).filter(([parameter]) => released.Parameters?.[parameter]);
+    const kept: Record<string, string> = { ...defaults(released), ...Object.fromEntries(given) };
+    // An upgrade keeps the option, or turns it on.
+    for (const MigrateInDeploy of [kept.MigrateInDeploy, 'true']) {
+      const after = identities(today, { ...kept, MigrateInDeploy });
+      for (const [id, before] of Object.entries(identities(released, kept))) assert.deepEqual(after[id], before, `${id} of "${name}"`);
     }
-  });
+  }
+});
 
-  // SAM keeps the value of each parameter that a deploy doesn't name. A new default therefore never reaches an older stack.
-  test(`no default has changed since ${release}, except the alarm period, the concurrency and the purge's memory`, () => {
-    const now = defaults(today);
-    for (const [name, before] of Object.entries(defaults(released))) {
-      if (name === 'AlarmPeriodSeconds') assert.ok(['180', '300'].includes(before));
-      else if (name === 'Concurrency') assert.ok(['16', ''].includes(before));
-      else if (name === 'PurgeMemorySize') assert.ok(['128', '0'].includes(before));
-      else assert.equal(now[name], before, `an upgraded stack keeps ${name}=${before}: make the template handle both values`);
-    }
-  });
-}
+// SAM keeps the value of each parameter that a deploy doesn't name. A new default therefore never reaches an older stack.
+test('no default has changed since the last release', () => {
+  const now = defaults(today);
+  for (const [name, before] of Object.entries(defaults(released))) {
+    assert.equal(now[name], before, `an upgraded stack keeps ${name}=${before}: make the template handle both values`);
+  }
+});
 
 test('a stack that kept the alarm period of 300 seconds gets the same hourly setup as a new one', () => {
   const resources = (given: Record<string, string>) => {
@@ -94,8 +82,8 @@ test('an alarm period of 300 seconds still goes with wakes and a fast schedule',
 // The CDK derives a logical id from the construct's path, and another id replaces the resource.
 test('the construct keeps its logical ids', () => {
   const ids = Object.keys(synthesized(PAUSING).Resources);
-  const released = ['OutboxRelayFunction06AC0060', 'OutboxRelayRole339AB7F7', 'OutboxFailureQueue99537A53', 'OutboxWakeQueueF74598C6'];
-  for (const id of released) assert.ok(ids.includes(id), id);
+  const kept = ['OutboxRelayFunction06AC0060', 'OutboxRelayRole339AB7F7', 'OutboxFailureQueue99537A53', 'OutboxWakeQueueF74598C6'];
+  for (const id of kept) assert.ok(ids.includes(id), id);
 });
 
 function property(resource: string, name: string, props: object, given: Record<string, string>): Value | undefined {

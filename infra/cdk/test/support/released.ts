@@ -1,11 +1,11 @@
 import { execFileSync } from 'node:child_process';
 import { PACKAGE } from './sam';
 
-/** The released commits, oldest first. The check scripts pass those of tests/released/releases.sh. */
-export function releases(): string[] {
-  const commits = process.env.RELEASES;
-  if (!commits) throw new Error('RELEASES is not set: run make check-infra ONLY=cdk or make check-infra ONLY=terraform');
-  return commits.split(' ');
+/** The last release's commit. The check scripts pass it from tests/released/releases.sh. */
+export function lastRelease(): string {
+  const commit = process.env.LAST_RELEASE;
+  if (!commit) throw new Error('LAST_RELEASE is not set: run make check-infra ONLY=cdk or make check-infra ONLY=terraform');
+  return commit;
 }
 
 /** Runs git at the root of the checkout. */

@@ -1,6 +1,6 @@
 // Applies the module with a mocked provider: once for each set of variables, all in one run.
 
-import { releases } from '../../../cdk/dist/test/support/released';
+import { lastRelease } from '../../../cdk/dist/test/support/released';
 import type { Value } from '../../../cdk/dist/test/support/resolve';
 import { type Attributes, mapValues, Workspace } from './terraform';
 
@@ -54,7 +54,7 @@ export function apply(sets: Attributes[]): Applied {
 
   const workspace = new Workspace();
   workspace.copy('.', 'module');
-  workspace.copyRelease(releases().at(-1) as string, 'released');
+  workspace.copyRelease(lastRelease(), 'released');
   workspace.copy('tests/compare/apply.tftest.hcl', 'apply.tftest.hcl');
   workspace.write('main.tf.json', JSON.stringify(root, null, 1));
   for (const name of ['relay', 'purge', 'admin']) workspace.write(`${name}-x86_64.zip`, name);
