@@ -5,11 +5,9 @@ use std::{env, fs};
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    if env::var_os("CARGO_FEATURE_CLI").is_some() {
-        let commit = packaged_commit().or_else(checked_out_commit);
-        let commit = commit.as_ref().and_then(|it| it.get(..7)).unwrap_or("unknown commit");
-        println!("cargo::rustc-env=OUTBOX_VERSION={} ({commit})", env!("CARGO_PKG_VERSION"));
-    }
+    let commit = packaged_commit().or_else(checked_out_commit);
+    let commit = commit.as_ref().and_then(|it| it.get(..7)).unwrap_or("unknown commit");
+    println!("cargo::rustc-env=OUTBOX_VERSION={} ({commit})", env!("CARGO_PKG_VERSION"));
 }
 
 /// `cargo package` records the commit in the crate.

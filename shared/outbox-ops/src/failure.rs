@@ -3,7 +3,7 @@
 //! A verb returns a [`VerbError`], which still holds the driver's error. `explain.rs` turns that
 //! into the [`Failure`] that the command line, the console and the admin function pass on.
 
-use outbox_advice::{Failure, how_to_get_role};
+use outbox_advice::Failure;
 use outbox_store::{Interrupted, Progress};
 use uuid::Uuid;
 
@@ -70,11 +70,6 @@ impl Action {
     ) -> Failure {
         Failure { operation: Some(operation), ..failure.and(&self.so_far(operation, n_messages)) }
     }
-}
-
-/// Says how to get a missing right. Returns `None` for any other error.
-pub fn how_to_grant(error: &outbox_store::Error, role: &str) -> Option<String> {
-    error.is_forbidden().then(|| how_to_get_role(role))
 }
 
 #[cfg(test)]

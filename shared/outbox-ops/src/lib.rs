@@ -1,7 +1,7 @@
 //! The operator's work: status, doctor, finding and redriving messages, pauses, migrations and the
 //! purge.
 //!
-//! **This crate is internal, and any release may change it.** Other programs use `outbox-admin`.
+//! **This crate is internal, and any release may change it.**
 //!
 //! The command line, the console and the admin function all send a [`Request`], and get a [`Reply`]
 //! or a [`Failure`]. Start at [`Request::run`].
@@ -9,8 +9,8 @@
 //! A verb's struct declares its options once, for JSON and for the command line. The comment of a
 //! field with `arg` is that option's help. The program fills the fields with `arg(skip)` itself.
 //!
-//! A verb's queries are `.sql` files beside it (`outbox_store::statement`). Only those that a
-//! release has offered are in the store.
+//! A verb's queries are `.sql` files beside it (`outbox_store::statement`). Some are in the
+//! store's folder `operator`.
 //!
 //! This crate sends no outbox message. Only the feature `destinations`, for the doctor, brings in a
 //! publisher. The purge and admin functions leave it off.
@@ -45,7 +45,6 @@ mod commit_order;
 mod doctor;
 mod erase;
 mod event;
-#[cfg(feature = "explain")]
 mod explain;
 mod failure;
 mod filters;
@@ -86,7 +85,7 @@ pub use commit_order::{CommitOrder, CommitOrderSet};
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity, subjects};
 pub use erase::{Erase, Erased, ErasedInS3, ErasureEnd, ErasureRow, Handover, body_name};
 pub use event::{EXAMPLES, Event, operator_name, read_request};
-pub use failure::{VerbError, how_to_grant};
+pub use failure::VerbError;
 pub use filters::check_destination;
 pub use json::is_default;
 pub use locks::{Blocker, add_lock};

@@ -345,7 +345,7 @@ pub const CLASSES: &[Class] = &[
     },
 ];
 
-/// The values of a failed run's `error.type`: `Error::code` of `outbox-store`, `outbox-lambda` and
+/// The values of a failed run's `error.type`: `Error::code` of `outbox-store`, `outbox-runtime` and
 /// this crate.
 pub const RUN_FAILURES: &[Row] = &[
     Row {

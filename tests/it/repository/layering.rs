@@ -56,15 +56,11 @@ const ONLY_IN: &[(&str, &[&str])] = &[
             "outbox-ops",
             "outbox-sources",
             "outbox-cli",
-            "outbox-admin",
         ],
     ),
-    // The facades only keep released APIs, so nothing of ours may build on them.
-    ("outbox-admin", &[]),
+    // outbox-lambda is the users' way to the runtime. Our own programs go there directly.
     ("outbox-lambda", &[]),
-    ("outbox-relay", &[]),
-    // A public crate that exposed an internal one would make it part of its API. Only the facades
-    // do that, and their API is checked.
+    // No other crate for users may expose an internal one.
     (
         "outbox-runtime",
         &[
@@ -101,7 +97,7 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("outbox-function", &["relay"]),
     ("outbox-service", &["outbox-cli"]),
     // Scheduling doesn't depend on the operator's verbs.
-    ("outbox-ops", &["outbox-service", "outbox-cli", "outbox-admin", "relay", "purge", "admin"]),
+    ("outbox-ops", &["outbox-service", "outbox-cli", "relay", "purge", "admin"]),
     ("outbox-cli", &["outbox-admin"]),
 ];
 
@@ -179,9 +175,11 @@ fn the_producer_depends_on_no_pool_migrator_or_aws_crate() {
 }
 
 #[test]
-fn the_admin_library_without_default_features_depends_on_no_aws_crate() {
-    let tree = tree_of(&["--package", "outbox-admin", "--no-default-features"]);
-    assert!(!tree.contains("aws-"), "{tree}");
+fn the_consumer_depends_on_no_store_migrator_or_aws_crate() {
+    let tree = tree("outbox-consumer");
+    for forbidden in ["outbox-store", "refinery", "aws-"] {
+        assert!(!tree.contains(forbidden), "outbox-consumer depends on {forbidden}");
+    }
 }
 
 #[test]
@@ -196,12 +194,11 @@ fn the_crates_require_each_other_in_the_version_of_the_workspace() {
     }
 }
 
-/// Otherwise each edit in the command line would recompile these tests. Those that need
-/// `outbox-admin` are in `tests/facades`.
+/// Otherwise each edit in the command line would recompile these tests.
 #[test]
 fn these_tests_do_not_depend_on_the_cli() {
     let tree = tree("outbox-tests");
-    assert!(!tree.contains("outbox-admin") && !tree.contains("outbox-cli"), "{tree}");
+    assert!(!tree.contains("outbox-cli"), "{tree}");
 }
 
 /// Purge can't send a message even by mistake.
@@ -300,14 +297,11 @@ fn no_crate_may_have_unsafe_code() {
 /// The compiler ignores an undeclared file, so its tests would silently not run.
 #[test]
 fn every_file_of_these_tests_is_declared_as_a_module() {
-    let roots = ["it", "facades"].map(|name| Path::new(env!("CARGO_MANIFEST_DIR")).join(name));
-    let (mut folders, mut n_files) = (roots.to_vec(), 0);
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("it");
+    let (mut folders, mut n_files) = (vec![root.clone()], 0);
     while let Some(folder) = folders.pop() {
-        let declaring = if roots.contains(&folder) {
-            folder.join("main.rs")
-        } else {
-            folder.with_extension("rs")
-        };
+        let declaring =
+            if folder == root { folder.join("main.rs") } else { folder.with_extension("rs") };
         let declared = std::fs::read_to_string(&declaring).unwrap();
         for entry in std::fs::read_dir(&folder).unwrap() {
             let path = entry.unwrap().path();
