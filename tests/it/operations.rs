@@ -3,12 +3,12 @@
 
 pub(crate) mod archive;
 pub(crate) mod console;
-mod discard;
+pub(crate) mod discard;
 mod procedures;
 pub(crate) mod purge;
 mod redaction;
 pub(crate) mod redrive;
-mod reroute;
+pub(crate) mod reroute;
 mod selection;
-mod status;
+pub(crate) mod status;
 mod tenants;

@@ -159,7 +159,7 @@ impl Database {
     pub async fn enqueue(&self, messages: impl IntoIterator<Item = NewMessage>) -> Vec<i64> {
         let mut ids = Vec::new();
         for message in messages {
-            ids.push(outbox_store::enqueue(&self.client, &message).await.unwrap());
+            ids.push(outbox_producer::enqueue(&self.client, &message).await.unwrap());
         }
         ids
     }

@@ -45,7 +45,7 @@ impl Billing {
     /// Adds an order to its customer's revenue, unless it has been added before.
     pub(crate) async fn take(&mut self, message: &Received) -> Result<Delivery> {
         let transaction = self.client.transaction().await?;
-        if !outbox_store::receive(&transaction, "billing", message.message_id).await? {
+        if !outbox_producer::receive(&transaction, "billing", message.message_id).await? {
             return Ok(Delivery::Duplicate);
         }
         let event: OrderPlaced =

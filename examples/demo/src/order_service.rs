@@ -36,7 +36,7 @@ pub(crate) enum PlaceError {
     #[error(transparent)]
     Database(#[from] tokio_postgres::Error),
     #[error(transparent)]
-    Outbox(#[from] outbox_store::Error),
+    Outbox(#[from] outbox_producer::Error),
 }
 
 impl OrderService {
@@ -67,10 +67,10 @@ impl OrderService {
             .await?;
         // The warehouse must receive each customer's orders in sequence.
         let to_warehouse = order.message("orders", &event, message_id).in_group(&order.customer);
-        outbox_store::enqueue(&transaction, &to_warehouse).await?;
+        outbox_producer::enqueue(&transaction, &to_warehouse).await?;
         // The second message goes to the topic's subscribers.
         let announcement = order.message("events", &event, message_id);
-        outbox_store::enqueue(&transaction, &announcement).await?;
+        outbox_producer::enqueue(&transaction, &announcement).await?;
 
         if !order.payment_accepted {
             // Dropping the transaction rolls back the order and both messages.

@@ -103,7 +103,7 @@ impl<'a> CloudEvent<'a> {
         self.object.raw("data_base64").is_some()
     }
 
-    /// The envelope's payload. Relays before 0.3.0 put base64 into `data`.
+    /// The envelope's payload. Base64 may also be in `data`, if the message says that it is encoded.
     pub(crate) fn payload(&self, is_base64: bool) -> Option<String> {
         let field = if self.has_base64() { "data_base64" } else { "data" };
         let text = self.text(field).filter(|text| is_base64 || self.quotes(text));

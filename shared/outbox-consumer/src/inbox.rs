@@ -12,11 +12,12 @@ use std::error::Error;
 use std::panic::AssertUnwindSafe;
 use std::time::{Duration, Instant};
 
-use deadpool_postgres::{Object, Pool};
+use deadpool_postgres::{Object, Pool, PoolError};
 use futures_util::{FutureExt, future};
-use outbox_store::{Producer, Schema};
+use outbox_producer::{Producer, Schema};
 use tokio::time::timeout_at;
 use tokio_postgres::Transaction;
+use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::types::{ToSql, Type};
 
 use crate::batch::{Batch, Consumer, Outcome};
@@ -61,20 +62,20 @@ impl Inbox {
     /// ```
     pub fn new(pool: Pool, consumer: impl Into<String>) -> Self {
         let calls = Producer::new(&Schema::default());
-        let statements = Statements::new(str::to_owned);
+        let statements = Statements::new(&Schema::default());
         Self { pool, consumer: Consumer::named(consumer.into()), calls, statements }
     }
 
     /// The same with an outbox in another schema.
     #[must_use]
     pub fn in_schema(self, schema: &Schema) -> Self {
-        let statements = Statements::new(|sql| schema.statement(sql));
+        let statements = Statements::new(schema);
         Self { calls: Producer::new(schema), statements, ..self }
     }
 
     /// The same, but the rows that it writes expire after this time. Without it, they stay forever.
     /// A duplicate that comes later may be handled again. Seventy days outlast a queue, its
-    /// dead-letter queue and a redrive. It needs schema version 23.
+    /// dead-letter queue and a redrive.
     ///
     /// The inbox deletes some expired rows after its first message, and then after every hundredth.
     /// If that fails, it only logs a warning.
@@ -116,8 +117,7 @@ impl Inbox {
     /// elsewhere, such as an HTTP call, may happen again.
     ///
     /// Postgres refuses a `COMMIT` that the handler sends as SQL, and a `receive` of its own
-    /// message. Both need a login that may call `outbox.receive_for`, and the second needs schema
-    /// version 24.
+    /// message. Both need a login that may call `outbox.receive_for`.
     ///
     /// Behind a transaction pooler, use `query_typed` and `execute_typed`, which prepare nothing.
     /// Put work that may fail without failing the message into a savepoint:
@@ -204,7 +204,7 @@ impl Inbox {
             let attempt = self.attempt(&mut client, &mut support, &message, batch.until, &handler);
             let outcome = match timeout_at(batch.until.into(), attempt).await {
                 Ok(Ok(outcome)) => outcome,
-                Ok(Err(error)) if client.is_closed() || error.condemns_connection() => {
+                Ok(Err(error)) if client.is_closed() || condemns_connection(&error) => {
                     Outcome::Disconnected(Failure::of(&error))
                 }
                 Ok(Err(error)) => Outcome::Failed(Failure::of(&error)),
@@ -230,9 +230,13 @@ impl Inbox {
 
     async fn connect(&self) -> Result<Object, Failure> {
         let client = self.pool.get().await;
-        client.map_err(|source| {
-            let error = outbox_store::Error::Connection { source };
-            Failure { code: error.code().to_owned(), ..Failure::without_payload(&error) }
+        client.map_err(|error| {
+            let code = match &error {
+                PoolError::Backend(error) => error.code().map_or("connection", SqlState::code),
+                PoolError::Timeout(_) => "timeout",
+                _ => "connection",
+            };
+            Failure { code: code.to_owned(), ..Failure::without_payload(&error) }
         })
     }
 
@@ -258,7 +262,7 @@ impl Inbox {
         transaction: &Transaction<'_>,
         support: Support,
         message: &Message,
-    ) -> Result<bool, outbox_store::Error> {
+    ) -> Result<bool, outbox_producer::Error> {
         let (name, id) = (&self.consumer.name, message.inbox_id());
         if !support.has_guard {
             return self.calls.receive(transaction, name, id).await;
@@ -278,7 +282,7 @@ impl Inbox {
         message: &Message,
         until: Instant,
         handler: &H,
-    ) -> Result<Outcome, outbox_store::Error>
+    ) -> Result<Outcome, outbox_producer::Error>
     where
         H: AsyncFn(&mut Transaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
@@ -322,4 +326,17 @@ impl Inbox {
         transaction.rollback().await?;
         Ok(Outcome::Failed(failure))
     }
+}
+
+/// Whether the connection is lost, or leads to a server that has become a replica.
+fn condemns_connection(error: &outbox_producer::Error) -> bool {
+    let outbox_producer::Error::Database(error) = error else { return false };
+    error.as_db_error().is_none_or(|answer| {
+        // Poolers may send only the severity that Postgres translates, and use class 08 for a lost
+        // server.
+        matches!(answer.parsed_severity(), Some(Severity::Fatal | Severity::Panic))
+            || answer.severity() == "FATAL"
+            || *answer.code() == SqlState::READ_ONLY_SQL_TRANSACTION
+            || answer.code().code().starts_with("08")
+    })
 }

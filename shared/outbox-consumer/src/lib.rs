@@ -63,7 +63,7 @@ pub use event::{MessageAttribute, SqsEvent, SqsRecord, SystemAttributes};
 pub use failure::{HandlerError, Reason};
 pub use inbox::{DEADLINE_MARGIN, Inbox};
 pub use message::{Message, Unreadable};
-pub use outbox_store::{Schema, SchemaError};
+pub use outbox_producer::{Schema, SchemaError};
 pub use pointer::Pointer;
 pub use response::{BatchFailed, BatchItemFailure, BatchResponse, Counts};
 pub use tokio_postgres::Transaction;

@@ -34,14 +34,14 @@ impl Inbox {
     /// The inbox of the consumer with this name. See [`crate::Inbox::new`].
     pub fn new(pool: PgPool, consumer: impl Into<String>) -> Self {
         let calls = Producer::new(&Schema::default());
-        let statements = Statements::new(str::to_owned);
+        let statements = Statements::new(&Schema::default());
         Self { pool, consumer: Consumer::named(consumer.into()), calls, statements }
     }
 
     /// The same with an outbox in another schema.
     #[must_use]
     pub fn in_schema(self, schema: &Schema) -> Self {
-        let statements = Statements::new(|sql| schema.render(sql));
+        let statements = Statements::new(schema);
         Self { calls: Producer::new(schema), statements, ..self }
     }
 

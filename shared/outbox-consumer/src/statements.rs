@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use outbox_producer::Schema;
+
 /// A process that pauses for longer during a purge is probably frozen.
 const LONGEST_PAUSE_IN_PURGE: Duration = Duration::from_mins(1);
 
-/// What the schema and the login allow. A batch asks once, so it notices a migration.
+/// What the login may call. One with direct grants may lack either. A batch asks once, so it notices
+/// a new grant.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Support {
     /// `outbox.receive_for`, whose guard refuses a handler's `COMMIT` and its own `receive`.
@@ -37,13 +40,14 @@ pub(crate) struct Statements {
 }
 
 impl Statements {
-    pub(crate) fn new(render: impl Fn(&str) -> String) -> Self {
+    pub(crate) fn new(schema: &Schema) -> Self {
         Self {
-            support: render(include_str!("statements/support.sql")),
-            receive_for: render(include_str!("statements/receive_for.sql")),
-            limit_time: render(include_str!("statements/limit_time.sql")),
-            limit_time_directly: render(include_str!("statements/limit_time_directly.sql")),
-            purge: render(include_str!("statements/purge_inbox.sql")),
+            support: schema.statement(include_str!("statements/support.sql")),
+            receive_for: schema.statement(include_str!("statements/receive_for.sql")),
+            limit_time: schema.statement(include_str!("statements/limit_time.sql")),
+            limit_time_directly: schema
+                .statement(include_str!("statements/limit_time_directly.sql")),
+            purge: schema.statement(include_str!("statements/purge_inbox.sql")),
         }
     }
 

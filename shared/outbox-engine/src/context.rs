@@ -1,9 +1,8 @@
 //! The run's calls to the database, the broker and S3, each with its time limit. Marks are in
 //! `mark.rs`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
-use std::time::Duration;
 
 use outbox::{
     Destination, Destinations, Entry, Failure, FailureClass, Mark, Outcome, RunPolicy, Scope,
@@ -38,8 +37,6 @@ pub(crate) struct RelayContext<P, S> {
 pub(crate) struct NewClaim {
     pub(crate) claim: Claim,
     pub(crate) expiry_times: ExpiryTimes,
-    /// The time since the first failure, for each message that has failed before.
-    pub(crate) failing_for: BTreeMap<i64, Duration>,
     /// The groups that probably have more messages than this claim got.
     pub(crate) busy: BusyGroups,
     /// The outbox's id, if any message has a large body.
@@ -65,7 +62,7 @@ impl<P: Publish, S: RelayStore> RelayContext<P, S> {
         let claim =
             within(deadlines.finish_claims_until, self.store.claim(wanted, lost_claims, terms));
         let span = span::claim();
-        let (claim, ages) = span::traced(span.clone(), claim).await.map_err(Error::Claim)?;
+        let claim = span::traced(span.clone(), claim).await.map_err(Error::Claim)?;
         span::record_claim(&span, &claim);
         drop(span);
         let mut unused = claim.probes.clone();
@@ -74,14 +71,14 @@ impl<P: Publish, S: RelayStore> RelayContext<P, S> {
             .await;
 
         let expiry_times =
-            ExpiryTimes::for_claim(&claim.messages, &ages, &self.destinations, started);
+            ExpiryTimes::for_claim(&claim.messages, &claim.ages, &self.destinations, started);
         let claim_deadlines = deadlines.for_claim(claim.leased_until.into());
         // An erasure finds large bodies by the recorded locations, so none is uploaded before its
         // location is recorded.
         match within(Some(claim_deadlines.response), Box::pin(self.record_places(&claim))).await {
             Ok(outbox) => {
                 let busy = busy_groups(wanted, &claim);
-                Ok(NewClaim { claim, expiry_times, failing_for: ages.failing_for, busy, outbox })
+                Ok(NewClaim { claim, expiry_times, busy, outbox })
             }
             Err(error) => {
                 let marks =

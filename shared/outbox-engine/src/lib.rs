@@ -1,5 +1,45 @@
 //! The engine: claim, send and mark messages until nothing is due or time runs out.
 //!
+//! # Embed the relay
+//!
+//! This program reads the relay's `OUTBOX_*` settings, and sends messages until `stop` is
+//! cancelled. A new release keeps what it uses, and may change any other item of these crates.
+//!
+//! ```no_run
+//! use std::error::Error;
+//! use std::time::Duration;
+//!
+//! use outbox_engine::Relay;
+//! use outbox_lambda::{Program, Settings};
+//! use outbox_publish::AwsPublisher;
+//! use outbox_store::{Schema, Store};
+//! use tokio_util::sync::CancellationToken;
+//!
+//! async fn relay(stop: &CancellationToken) -> Result<(), Box<dyn Error>> {
+//!     let settings = Settings::from_env(Program::Relay)?;
+//!     let pool = outbox_lambda::pool(&settings.database)?;
+//!     let relay = Relay::new(
+//!         Store::new(pool, Schema::new(settings.schema)?),
+//!         AwsPublisher::new(&outbox_lambda::aws_config().await),
+//!         settings.relay.destinations,
+//!         settings.relay.policy,
+//!         outbox_lambda::claimed_by(Program::Relay),
+//!     );
+//!     while settings.relay.enabled && !stop.is_cancelled() {
+//!         // A failed run loses nothing: its messages are claimed again.
+//!         if let Err(error) = relay.run(None, stop).await {
+//!             eprintln!("the relay's run failed: {error}");
+//!         }
+//!         stop.run_until_cancelled(tokio::time::sleep(Duration::from_secs(1))).await;
+//!     }
+//!     Ok(())
+//! }
+//! ```
+//!
+//! It deletes no sent message, so also schedule `outbox purge`.
+//!
+//! # How it works
+//!
 //! A run is one loop with one queue per destination. The loop claims what the queues have room for.
 //! Whenever it waits, the sender empties the queues. Only network calls run concurrently, and they
 //! share no state.
@@ -104,7 +144,6 @@ mod targets;
 mod tests;
 
 pub use error::Error;
-#[doc(hidden)]
 pub use progress::RunProgress;
 pub use relay::Relay;
 pub use report::{FinishedRun, FullReport, RunReport};

@@ -3,7 +3,6 @@
 use outbox_store::{DueDestination, Tally};
 
 /// One step of a run. The counts add up to those of the run's report.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub enum RunProgress<'a> {
     /// These are all the destinations with due messages, including those outside the settings.

@@ -43,7 +43,6 @@ impl<P: Publish> Relay<P> {
     }
 
     /// Calls `observer` at each step of a run. It must return at once.
-    #[doc(hidden)]
     #[must_use]
     pub fn observed_by(
         mut self,
@@ -55,7 +54,6 @@ impl<P: Publish> Relay<P> {
 
     /// Makes a run retry these database errors for as long as it lingers. That suits a host that
     /// can't start the next run itself.
-    #[doc(hidden)]
     #[must_use]
     pub fn outlasting(
         mut self,
@@ -84,18 +82,6 @@ impl<P: Publish> Relay<P> {
     ) -> Result<RunReport, Error> {
         let linger = self.engine.context.policy.linger;
         self.run_for(linger, deadline, stop).await.map(|report| report.counts)
-    }
-
-    /// Like [`Relay::run`], but never lingers.
-    ///
-    /// # Errors
-    /// See [`Relay::run`], also for cancellation.
-    pub async fn run_until_drained(
-        &self,
-        deadline: Option<Instant>,
-        stop: &CancellationToken,
-    ) -> Result<RunReport, Error> {
-        self.run_for(Duration::ZERO, deadline, stop).await.map(|report| report.counts)
     }
 
     /// Like [`Relay::run`], but lingers for `linger`. Its report also shows invalid credentials and
@@ -131,7 +117,6 @@ impl<P: Publish> Relay<P> {
     }
 
     /// Replaces the policy for the next runs.
-    #[doc(hidden)]
     pub fn set_policy(&mut self, policy: RunPolicy) {
         self.engine.context.policy = policy;
     }
@@ -139,7 +124,6 @@ impl<P: Publish> Relay<P> {
     /// Like [`Relay::run_and_report`], for a relay that takes turns with others. It never lingers,
     /// and stops claiming after `length`, unless a slow destination extends the turn. `store` is
     /// the same outbox as before, on the connections that it may use now.
-    #[doc(hidden)]
     pub async fn take_turn(
         &mut self,
         store: Store,

@@ -62,7 +62,6 @@ pub struct FullReport {
     #[serde(skip)]
     pub own_fault: Option<Failure>,
     /// Whether the table had no unfinished message at the end, not even a scheduled one.
-    #[doc(hidden)]
     #[serde(skip)]
     pub is_idle: bool,
     /// Only for the run's row in `outbox.run`.
@@ -81,13 +80,11 @@ pub struct FinishedRun {
     /// Set if the database failed.
     pub error: Option<Error>,
     /// Whether the run's row was written, which shows that the database takes writes.
-    #[doc(hidden)]
     pub is_recorded: bool,
 }
 
 impl FullReport {
     /// Adds another run's counts of messages to these.
-    #[doc(hidden)]
     pub fn add_counts(&mut self, other: &Self) {
         self.counts.claimed += other.counts.claimed;
         self.counts.dispatched += other.counts.dispatched;

@@ -204,7 +204,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
 
     /// Puts claimed messages into their destinations' queues.
     pub(crate) fn queue_claim(&mut self, new_claim: NewClaim) {
-        let NewClaim { claim, expiry_times, mut failing_for, mut busy, outbox } = new_claim;
+        let NewClaim { mut claim, expiry_times, mut busy, outbox } = new_claim;
         if claim.messages.is_empty() {
             return;
         }
@@ -219,7 +219,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
             let state = &mut self.destinations.all[index];
             let failed = messages
                 .iter()
-                .filter_map(|message| failing_for.remove_entry(&message.id))
+                .filter_map(|message| claim.ages.failing_for.remove_entry(&message.id))
                 .collect();
             let (mut batch, marks) = Batch::new(
                 messages,

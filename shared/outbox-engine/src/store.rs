@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use outbox::{ClaimToken, Destinations};
 use outbox_store::{
-    Ages, Bookmark, Candidates, Claim, DueDestination, EndedRun, Error, FailedRequests, GroupPages,
+    Bookmark, Candidates, Claim, DueDestination, EndedRun, Error, FailedRequests, GroupPages,
     GroupsFrom, Listener, Marks, Outlook, Ring, Store, TableCheck, Tally, Terms, Wanted,
 };
 use uuid::Uuid;
@@ -55,7 +55,7 @@ pub(crate) trait RelayStore: Send + Sync {
         wanted: &Wanted,
         lost_claims: RangeInclusive<i32>,
         terms: Terms<'_>,
-    ) -> impl Future<Output = StoreResult<(Claim, Ages)>> + Send;
+    ) -> impl Future<Output = StoreResult<Claim>> + Send;
 
     fn expire(
         &self,
@@ -175,16 +175,16 @@ impl RelayStore for Store {
         wanted: &Wanted,
         lost_claims: RangeInclusive<i32>,
         terms: Terms<'_>,
-    ) -> StoreResult<(Claim, Ages)> {
+    ) -> StoreResult<Claim> {
         // During a long run, a source's schema or database may become another source's.
         if self.source_name().is_some() {
             self.adopt_unless_recent().await?;
         }
-        Store::claim_with_ages(self, wanted, lost_claims, terms).await
+        Store::claim(self, wanted, lost_claims, terms).await
     }
 
     async fn record_run(&self, run: &EndedRun<'_, FullReport>) -> StoreResult<bool> {
-        Store::record_run_with(self, run, &run.report.by_destination).await
+        Store::record_run(self, run, &run.report.by_destination).await
     }
 
     fn is_lock_timeout(&self, error: &Error) -> bool {

@@ -17,8 +17,8 @@
 //! # }
 //! ```
 //!
-//! Of the settings, use the fields `database`, `schema` and `logs`. The others are for our own
-//! programs, and any release may change them.
+//! Of the settings, use the fields `database`, `schema` and `logs`, and those on the front page of
+//! `outbox-engine`. Any release may change the others.
 //!
 //! Nothing here prints a password or a connection URL, at any log level: not in a message, not in
 //! an error's text or source, not in a `Debug` form.

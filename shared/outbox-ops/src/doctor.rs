@@ -22,7 +22,7 @@ mod wake;
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use outbox_store::{Backlog, Login, Role, Store};
+use outbox_store::{Backlog, Login, Store};
 use serde::{Deserialize, Serialize};
 
 use crate::advice::from_store;
@@ -66,7 +66,7 @@ impl From<Vec<Finding>> for Diagnosis {
 #[derive(Clone, Debug)]
 pub struct Examined {
     /// The role that the login was checked for.
-    pub role: Role,
+    pub role: Login,
     /// What was found.
     pub findings: Vec<Finding>,
     /// The backlog. It is empty without an outbox, and for a login that is neither a relay's nor an
@@ -152,7 +152,7 @@ impl Doctor {
             findings.extend(server::judge_copy(&repairs, role));
             // Missing rights are reported above, and would make the rest fail.
             if lacking.is_empty() {
-                let plans = or_finding(store.plans(role.into()).await, &mut findings)?;
+                let plans = or_finding(store.plans(role).await, &mut findings)?;
                 findings.extend(plans::judge(&plans.unwrap_or_default(), schema));
                 if matches!(role, Login::Relay | Login::Admin) {
                     findings.extend(BookmarkTrouble::find(store).await.map(|trouble| {
@@ -183,7 +183,7 @@ impl Doctor {
         let is_pooled = store.is_pooled().await;
         findings.push(server::judge_pooler(&is_pooled, store.expects_session_pooler()));
         findings.extend(doorbell.map(|it| doorbell::judge(&it, matches!(is_pooled, Ok(true)))));
-        Ok(Examined { role: role.into(), findings, backlog, allowed_bytes })
+        Ok(Examined { role, findings, backlog, allowed_bytes })
     }
 }
 

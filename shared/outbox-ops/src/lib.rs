@@ -111,7 +111,6 @@ pub use protocol::{Effect, Reply, Request};
 pub use purge::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeReport};
 #[cfg(feature = "receivers")]
 pub use receivers::{ReceiverAnswer, ReceiverCheck, WireAttribute, WireForm, WireMessage};
-pub use repairs::{lost_ids, lost_rights};
 pub use replay::{
     ArchivedBatch, ArchivedLine, CancelReplay, ContinueReplay, Replay, ReplayIds, ReplayPreview,
     ReplaySelection, ReplayState, Replayed, Replays,
@@ -122,11 +121,8 @@ pub use status::activity::{ActivityOptions, ActivityPoint, ActivityReport, Activ
 pub use status::inbox::InboxSize;
 pub use status::problem::{Problem, ProblemSeverity};
 pub use status::producers::BlockedProducers;
-pub use status::verdict::{
-    CUT_NOTES, OLDEST_DUE_LIMIT_SECONDS, PURGE_LIMIT_SECONDS, RELAY_LIMIT_SECONDS,
-    SLOT_LIMIT_TRANSACTIONS, TRANSACTION_LIMIT_SECONDS, unknown_destination,
-};
+pub use status::verdict::{CUT_NOTES, unknown_destination};
 pub use status::waits::Wait;
 pub use status::{DestinationRow, Status, StatusOptions, status};
 pub use verify::{Probe, TimerRuns};
-pub use words::{age_in_words, messages_in_words, messages_wait_in_words, name_in_words};
+pub use words::{age_in_words, messages_in_words, name_in_words};

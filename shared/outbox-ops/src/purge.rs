@@ -191,7 +191,7 @@ impl Purge<'_> {
             report: &StoredPurgeReport { report, archive, deployed, unfinished_runs },
         };
 
-        if let Err(error) = limits.in_time(self.store.record_run(&run)).await {
+        if let Err(error) = limits.in_time(self.store.record_run(&run, &BTreeMap::new())).await {
             tracing::warn!(error.r#type = error.code(), "could not record the purge in outbox.run");
         }
     }

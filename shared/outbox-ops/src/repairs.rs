@@ -5,7 +5,7 @@ use std::fmt::Display;
 use outbox_store::{EVERYBODY, HiddenRows, Repair, Repairs};
 
 /// Missing rights, by role.
-pub fn lost_rights(repairs: &Repairs) -> Option<String> {
+pub(crate) fn lost_rights(repairs: &Repairs) -> Option<String> {
     let mut counts: Vec<(&str, usize)> = Vec::new();
     for Repair { of, .. } in &repairs.rights {
         match counts.iter_mut().find(|(known, _)| known == of) {
@@ -24,7 +24,7 @@ pub fn lost_rights(repairs: &Repairs) -> Option<String> {
 }
 
 /// Sequences that are behind, and the statements that set them.
-pub fn lost_ids(repairs: &Repairs) -> Option<(String, String)> {
+pub(crate) fn lost_ids(repairs: &Repairs) -> Option<(String, String)> {
     let join = |of: fn(&Repair) -> &str, separator| {
         repairs.ids.iter().map(of).collect::<Vec<_>>().join(separator)
     };

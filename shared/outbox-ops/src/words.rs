@@ -33,7 +33,7 @@ pub fn messages_in_words(n_messages: u64) -> String {
 }
 
 /// `1 message waits`, `2 messages wait`.
-pub fn messages_wait_in_words(n_messages: u64) -> String {
+pub(crate) fn messages_wait_in_words(n_messages: u64) -> String {
     let wait = if n_messages == 1 { "waits" } else { "wait" };
     format!("{} {wait}", messages_in_words(n_messages))
 }

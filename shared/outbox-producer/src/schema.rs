@@ -42,6 +42,20 @@ impl Schema {
         format!("\"{}\"", self.0.replace('"', "\"\""))
     }
 
+    /// A file's SQL for this schema. Comments are removed, except the first line, which names the
+    /// statement in `pg_stat_activity`.
+    #[doc(hidden)]
+    pub fn statement(&self, file: &str) -> String {
+        let mut sql = String::with_capacity(file.len());
+        for (number, line) in file.lines().enumerate() {
+            if number == 0 || !line.trim_start().starts_with("--") {
+                sql.push_str(line);
+                sql.push('\n');
+            }
+        }
+        self.render(&sql)
+    }
+
     /// Replaces the schema `outbox` in this project's SQL. That SQL names the schema only as
     /// `outbox.object` or `SCHEMA [IF NOT EXISTS] outbox`, so psql can run the files unchanged.
     #[doc(hidden)]

@@ -36,28 +36,15 @@ pub(crate) struct Statements {
 impl Statements {
     pub(crate) fn new(schema: &Schema) -> Self {
         Self {
-            enqueue: statement(ENQUEUE, schema),
-            enqueue_strict: statement(ENQUEUE_STRICT, schema),
-            enqueue_many: statement(ENQUEUE_MANY, schema),
-            cancel: statement(CANCEL, schema),
-            reschedule: statement(RESCHEDULE, schema),
-            lock_groups: statement(LOCK_GROUPS, schema),
-            receive: statement(RECEIVE, schema),
+            enqueue: schema.statement(ENQUEUE),
+            enqueue_strict: schema.statement(ENQUEUE_STRICT),
+            enqueue_many: schema.statement(ENQUEUE_MANY),
+            cancel: schema.statement(CANCEL),
+            reschedule: schema.statement(RESCHEDULE),
+            lock_groups: schema.statement(LOCK_GROUPS),
+            receive: schema.statement(RECEIVE),
         }
     }
-}
-
-/// A file's SQL for that schema. Comments are removed, except the first line, which names the
-/// statement.
-pub fn statement(file: &str, schema: &Schema) -> String {
-    let mut sql = String::with_capacity(file.len());
-    for (number, line) in file.lines().enumerate() {
-        if number == 0 || !line.trim_start().starts_with("--") {
-            sql.push_str(line);
-            sql.push('\n');
-        }
-    }
-    schema.render(&sql)
 }
 
 pub async fn enqueue<C: GenericClient>(
@@ -134,7 +121,7 @@ pub async fn lock_groups<'a, C: GenericClient>(
     Ok(())
 }
 
-pub async fn receive<C: GenericClient>(
+pub(crate) async fn receive<C: GenericClient>(
     client: &C,
     statement: &str,
     consumer: &str,

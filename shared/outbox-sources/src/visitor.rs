@@ -4,6 +4,7 @@
 //! outbox gets a whole run.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -291,7 +292,7 @@ impl<P: Publish + Clone> Visitor<P> {
         report.counts.oldest_due_seconds = Some(0.0);
         let (function, run_by, duration) = (Function::Relay, &self.claimed_by, started.elapsed());
         let run = EndedRun { function, run_by, duration, error_code: None, report: &report };
-        let is_recorded = store.record_run(&run).await.unwrap_or_else(|error| {
+        let is_recorded = store.record_run(&run, &BTreeMap::new()).await.unwrap_or_else(|error| {
             tracing::warn!(error.r#type = error.code(), "could not record the run in outbox.run");
             false
         });

@@ -33,7 +33,6 @@ use settings::BEGIN_GUARDED;
 impl Store {
     /// Takes a connection and runs one statement with the server's own planner settings. It opens a
     /// transaction only for [`Store::with_server_timeouts`] and [`Store::with_guards`].
-    #[doc(hidden)]
     pub async fn query<T: FromRows>(&self, (file, params): Statement<'_>) -> Result<T, Error> {
         let sql = self.schema.statement(file);
         let mut connection = PooledConnection::acquire(self, IfAbandoned::Cancel).await?;
@@ -49,7 +48,6 @@ impl Store {
     }
 
     /// Takes a connection and runs one statement in a transaction that [`BEGIN_GUARDED`] opens.
-    #[doc(hidden)]
     pub async fn guarded<T: FromRows>(&self, statement: Statement<'_>) -> Result<T, Error> {
         Ok(T::from_rows(self.guarded_all(&[statement]).await?.swap_remove(0)))
     }

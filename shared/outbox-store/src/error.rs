@@ -7,9 +7,7 @@ use outbox_producer::sql::describe;
 use thiserror::Error;
 use tokio_postgres::error::{Severity, SqlState};
 
-/// The SQLSTATEs of `outbox.refuse_source`.
-const WRONG_SOURCE: &str = "OB010";
-const UNCHECKED_SOURCE: &str = "OB011";
+use crate::identity::observation::Refused;
 
 /// An error of the store.
 #[derive(Debug, Error)]
@@ -23,7 +21,7 @@ pub enum Error {
     },
     /// The server returned an error, or the connection was lost. After a lost connection, the
     /// statement may have succeeded.
-    #[error("{}", refusal(.0).map_or_else(|| format!("database error{}", describe(.0)), str::to_owned))]
+    #[error("database error{}", describe(.0))]
     Database(#[from] tokio_postgres::Error),
     /// The server did not answer in time, and the connection is closed. The statement may have
     /// succeeded.
@@ -63,6 +61,9 @@ pub enum Error {
         /// The schema's name.
         schema: String,
     },
+    /// The outbox belongs to another source, or that could not be ruled out. Nothing was done.
+    #[error("{}", .0.problem)]
+    WrongSource(Refused),
     /// A migration failed; the schema's version is as it was before it.
     #[error("{}{}", step(.0), cause(.0))]
     Migration(#[from] refinery_core::Error),
@@ -86,12 +87,12 @@ impl Error {
                 PoolError::Timeout(_) => "timeout",
                 _ => "connection",
             },
-            Self::Database(error) if refusal(error).is_some() => "wrong_source",
             Self::Database(error) => state_of(error, "connection"),
             Self::Timeout(_) => "timeout",
             Self::OutOfTime => "out_of_time",
             Self::ReadOnly => "read_only",
             Self::SchemaVersion { .. } | Self::NoOutbox { .. } => "schema_version",
+            Self::WrongSource(_) => "wrong_source",
             Self::Migration(_) => "migration",
             Self::Encoding { .. } => "encoding",
         }
@@ -104,9 +105,10 @@ impl Error {
             Self::Connection { .. } | Self::Timeout(_) => true,
             Self::Database(_) if self.has_ended_session() => true,
             Self::Database(error) => match error.code() {
-                Some(state) => is_transient_state(state) || state.code() == UNCHECKED_SOURCE,
+                Some(state) => is_transient_state(state),
                 None => error.is_closed() || error.as_db_error().is_none(),
             },
+            Self::WrongSource(refused) => refused.is_transient,
             Self::OutOfTime
             | Self::ReadOnly
             | Self::SchemaVersion { .. }
@@ -118,7 +120,6 @@ impl Error {
 
     /// Whether the server itself refused the statement and rolled back. After any other error, a
     /// commit may have succeeded.
-    #[doc(hidden)]
     pub fn has_rolled_back(&self) -> bool {
         let Self::Database(error) = self else { return false };
         // A pooler reports a lost server with a code of class 08.
@@ -138,7 +139,6 @@ impl Error {
     pub fn leaves_nothing_to_write_to(&self) -> bool {
         self.is_read_only()
             || self.is_misplaced()
-            || matches!(self, Self::Database(error) if refusal(error).is_some())
             || matches!(
                 self,
                 Self::Connection { .. }
@@ -146,11 +146,11 @@ impl Error {
                     | Self::ReadOnly
                     | Self::SchemaVersion { .. }
                     | Self::NoOutbox { .. }
+                    | Self::WrongSource(_)
             )
     }
 
     /// Whether the schema was renamed or copied, and needs `outbox migrate`.
-    #[doc(hidden)]
     pub fn is_misplaced(&self) -> bool {
         self.code() == "OB003"
     }
@@ -167,7 +167,6 @@ impl Error {
 
     /// Whether row security refused a new row. That has the code of a missing right, but no grant
     /// helps.
-    #[doc(hidden)]
     pub fn lacks_policy(&self) -> bool {
         let Self::Database(error) = self else { return false };
         // The message depends on the server's language.
@@ -187,7 +186,6 @@ impl Error {
     }
 
     /// Whether the server has become a replica, or is set to read-only.
-    #[doc(hidden)]
     pub fn is_read_only(&self) -> bool {
         match self {
             Self::Database(error) => error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION),
@@ -198,7 +196,6 @@ impl Error {
 
     /// Whether a statement was answered with `FATAL`, which ends the session. The code says little
     /// then: Supabase's pooler reports all its own failures as `XX000`.
-    #[doc(hidden)]
     pub fn has_ended_session(&self) -> bool {
         let Self::Database(error) = self else { return false };
         error.as_db_error().is_some_and(|answer| match answer.parsed_severity() {
@@ -224,7 +221,6 @@ impl Error {
 
 /// Whether the driver left a read-only server because of `target_session_attrs=read-write`. It has
 /// no code for that.
-#[doc(hidden)]
 pub fn found_no_writer(error: &tokio_postgres::Error) -> bool {
     let cause = std::error::Error::source(error);
     cause.is_some_and(|cause| cause.to_string() == "database does not allow writes")
@@ -236,12 +232,6 @@ fn of_pool(error: &PoolError) -> String {
         PoolError::Backend(error) if error.code().is_some() => format!(":{}", describe(error)),
         _ => format!(": {error}"),
     }
-}
-
-/// The reason, if a source was refused.
-fn refusal(error: &tokio_postgres::Error) -> Option<&str> {
-    let error = error.as_db_error()?;
-    [WRONG_SOURCE, UNCHECKED_SOURCE].contains(&error.code().code()).then(|| error.message())
 }
 
 /// Whether the connection is useless after this error. A failover leaves connections to a read-only

@@ -1,5 +1,4 @@
-//! The outbox in Postgres: enqueue, claim, mark, purge, redrive, discard, backlog, inbox and
-//! migrations.
+//! The outbox in Postgres: claim, mark, purge, redrive, discard, backlog and migrations.
 //!
 //! Each statement is a `.sql` file beside the method that runs it, and `statement.rs` shows such a
 //! call. This crate never sends a message.
@@ -7,25 +6,14 @@
 //! | Folder | Serves |
 //! | --- | --- |
 //! | `relay` | The engine and the relay function |
-//! | `operator` | The operator's commands and the purge, as far as they are released. Their other queries are in `outbox-ops`. |
+//! | `operator` | The operator's commands and the purge. Their other queries are in `outbox-ops`. |
 //! | `identity` | Everybody: the check of the version and the source, and the places in S3 |
 //! | `schema` | Installing, upgrading and repairing the schema |
 //!
-//! An application needs [`enqueue`], a consumer [`receive`], and a relay [`Store`]. Times in rows
-//! are only ever compared with the database's clock.
+//! Other programs may rely on [`Schema`], and on what the front page of `outbox-engine` uses of
+//! [`Store`]. Any release may change the rest. Applications use `outbox-producer`.
 //!
-//! ```no_run
-//! # async fn place_order(client: &mut tokio_postgres::Client) -> Result<(), outbox_store::Error> {
-//! use outbox::NewMessage;
-//!
-//! let transaction = client.transaction().await?;
-//! transaction.execute("INSERT INTO orders (id) VALUES (42)", &[]).await?;
-//! let message = NewMessage::new("orders", "order.placed.v1", r#"{"id":42}"#).in_group("customer-7");
-//! outbox_store::enqueue(&transaction, &message).await?;
-//! transaction.commit().await?;
-//! # Ok(())
-//! # }
-//! ```
+//! Times in rows are only ever compared with the database's clock.
 //!
 //! # Where the rules are
 //!
@@ -57,32 +45,22 @@ mod operator;
 mod producer;
 pub mod queries;
 mod relay;
-mod released;
 mod schema;
-#[doc(hidden)]
 pub mod statement;
 mod store;
 mod time_limits;
 
-#[doc(hidden)]
 pub use connection::cancel::Cancel;
-#[doc(hidden)]
 pub use connection::ping;
-#[doc(hidden)]
 pub use connection::renewing_pool::{RenewingPool, Unrenewed};
 pub use error::Error;
-#[doc(hidden)]
 pub use error::found_no_writer;
-#[doc(hidden)]
 pub use identity::history::{Identity, PlacesInS3, Renamed};
-#[doc(hidden)]
 pub use identity::observation::{Admitted, ListedSource, LiveTable, Observation, Refused};
-#[doc(hidden)]
 pub use operator::PROBE_DESTINATION;
 pub use operator::audit::AuditedOperation;
 pub use operator::bench::{Bench, BenchServer, LeftOver, Written};
 pub use operator::doctor::checkup::Fact;
-#[doc(hidden)]
 pub use operator::doctor::doorbell::DoorbellState;
 pub use operator::doctor::examine::Examination;
 pub use operator::doctor::plans::Plan;
@@ -90,12 +68,10 @@ pub use operator::messages::batches::{Done, Interrupted, Progress};
 pub use operator::messages::change::{Change, ChangeRequest, Reach, Takes};
 pub use operator::messages::criteria::{Criteria, State, When};
 pub use operator::messages::cutoff::Cutoff;
-pub use operator::messages::dead::{DeadCount, DeadCounts, Selection};
-pub use operator::messages::discard::Discard;
-pub use operator::messages::list::{Filter, Listed, ListedMessage};
+pub use operator::messages::dead::{DeadCount, DeadCounts};
 pub use operator::messages::listing::{ListedRows, Listing};
 pub use operator::messages::pending::{PendingCount, PendingCounts};
-pub use operator::messages::redrive::{Redrive, Rerouted};
+pub use operator::messages::redrive::Rerouted;
 pub use operator::messages::show::{
     AuditEntry, BreakerOf, GroupHead, Message, PauseOf, WantedContent,
 };
@@ -104,23 +80,17 @@ pub use operator::messages::type_counts::{TypeCount, TypeCounts};
 pub use operator::pause::ALL_DESTINATIONS;
 pub use operator::purge::archived::{ArchivedRow, PurgeableMessage};
 pub use operator::purge::delete::{BEFORE_FIRST_ID, PurgeWindow, PurgeableCount, PurgedWindow};
-pub use operator::status::activity::{Activity, ActivityStep, RecentRun};
 pub use operator::status::backlog::Backlog;
 pub use operator::status::known::{KnownDestination, KnownDestinations};
 pub use operator::status::overview::{
     ActivePause, COUNTED_ROWS, DatabaseStatus, DestinationStates, DestinationStatus, OpenBreaker,
     OpenTransaction, PreparedTransaction, SlotHorizon, Storage,
 };
-#[cfg(feature = "wake")]
-pub use outbox_wake::{WakeError, Waker};
-pub use producer::{Producer, enqueue, receive};
-#[doc(hidden)]
+pub use producer::Producer;
 pub use relay::bookmark::{Bookmark, TableCheck};
 pub use relay::breaker::FailedRequests;
 pub use relay::claim::{Ages, Claim, GroupQuota, Quota, Terms, Wanted};
-#[doc(hidden)]
 pub use relay::doorbell::{Listener, Ring};
-#[doc(hidden)]
 pub use relay::doorbell_config::Connect;
 pub use relay::due::{Breaker, DueDestination};
 pub use relay::expire::Candidates;
@@ -129,33 +99,25 @@ pub use relay::groups::{GroupPage, GroupPages, GroupsFrom, Visited};
 pub use relay::mark::{Marks, Tally};
 pub use relay::not_sent::{NotSent, NotSentReason};
 pub use relay::run::{EndedRun, Function, LastRun, LastRuns};
-#[doc(hidden)]
 pub use relay::unfinished::Outlook;
 pub use relay::wake::NextWake;
-#[allow(deprecated, reason = "it is released")]
-pub use released::local_breaker::LocalBreaker;
 pub use schema::catalog::{Cure, Difference};
 pub use schema::hidden::HiddenRows;
 pub use schema::migrate::{UpToDate, bring_up_to_date, lacking_in, migrate, pending_migrations};
 pub use schema::name::{SCHEMA_VERSION, Schema, SchemaError};
 pub use schema::repair::{EVERYBODY, Repair, Repairs};
 pub use schema::rights::{Lacking, Login, Right};
-pub use schema::role::Role;
 pub use schema::script::{Migration, install_sql, migrations, roles_sql, upgrade_sql};
-#[doc(hidden)]
 pub use schema::set_up::access::{
     Access, AccessStep, become_owner, ensure_access, missing_access, who_may_grant,
 };
-#[doc(hidden)]
 pub use schema::set_up::obstacles::{
     obstacle_to_grant, obstacles_to_new_logins, obstacles_to_schema,
 };
 pub use schema::set_up::{
-    IfMissing, LoginStep, end_session_when_idle, ensure_login, is_schema_newer, set_up_login,
-    stop_with_client,
+    IfMissing, LoginStep, end_session_when_idle, ensure_login, is_schema_newer, stop_with_client,
 };
 pub use store::Store;
 pub use time_limits::TimeLimits;
 pub use tokio_postgres::Client;
-#[doc(hidden)]
 pub use tokio_postgres::Transaction;

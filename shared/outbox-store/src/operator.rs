@@ -1,4 +1,4 @@
-//! The operator's queries that a release has offered. The relay sends messages without any of them.
+//! Some of the operator's queries. The relay sends messages without any of them.
 //!
 //! Add nothing here. A new query goes beside its verb in `outbox-ops`.
 

@@ -13,7 +13,6 @@ use crate::schema::name::Schema;
 use crate::statement::marks::with_included;
 
 pub use crate::connection::settings::BEGIN_GUARDED;
-#[doc(hidden)]
 pub use crate::connection::settings::KEEP_PLANS;
 
 /// A statement as its file has it.

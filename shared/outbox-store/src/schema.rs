@@ -7,6 +7,5 @@ pub(crate) mod migrate;
 pub(crate) mod name;
 pub(crate) mod repair;
 pub(crate) mod rights;
-pub(crate) mod role;
 pub(crate) mod script;
 pub(crate) mod set_up;

@@ -25,6 +25,9 @@ mod rows;
 
 use std::time::Duration;
 
+use outbox_producer::Schema;
+use tokio_postgres::GenericClient;
+
 pub use params::{Element, Param, Typed, param};
 pub use rows::{FromRow, FromRows};
 pub use tokio_postgres::Row;
@@ -35,6 +38,15 @@ pub use crate::{FromRow, params, sql};
 /// The text of a `.sql` file, and its parameters.
 pub type Statement<'a> = (&'a str, &'a [Param<'a>]);
 
+/// Runs a statement for that schema on the caller's own connection.
+pub(crate) async fn query<T: FromRows>(
+    client: &impl GenericClient,
+    schema: &Schema,
+    (file, params): Statement<'_>,
+) -> Result<T, tokio_postgres::Error> {
+    client.query_typed(&schema.statement(file), params).await.map(T::from_rows)
+}
+
 /// A duration as the statements take it.
 pub fn milliseconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
@@ -42,7 +54,6 @@ pub fn milliseconds(duration: Duration) -> i64 {
 
 /// A [`Statement`]: the path of its file from the caller's, and the values of `$1`, `$2` and so on.
 /// It borrows the values.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! sql {
     ($file:literal $(, $value:expr)* $(,)?) => {

@@ -85,7 +85,6 @@ impl Store {
 
     /// Promises that nothing else uses the pool. The store may then change the settings of its
     /// sessions.
-    #[doc(hidden)]
     #[must_use]
     pub fn owning_its_pool(self) -> Self {
         Self { owns_pool: true, ..self }
@@ -93,21 +92,18 @@ impl Store {
 
     /// The same store, but the server also ends the statements of [`Store::query`], shortly before
     /// we would abandon them. A program that exits then leaves no session waiting for a lock.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_server_timeouts(&self) -> Self {
         Self { begin_query: Some(BEGIN_TIMED), ..self.clone() }
     }
 
     /// The same store, but [`Store::query`] waits for a lock only as long as a change does.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_guards(&self) -> Self {
         Self { begin_query: Some(BEGIN_GUARDED), ..self.clone() }
     }
 
     /// A new store for another schema, which shares this one's connections.
-    #[doc(hidden)]
     #[must_use]
     pub fn neighbour(&self, schema: Schema) -> Self {
         Self {
@@ -121,14 +117,12 @@ impl Store {
 
     /// The same for a source among many. [`Store::check_version`] then refuses another source's
     /// outbox.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_source(self, source: Option<Arc<dyn ListedSource>>) -> Self {
         Self { source, adopted: Arc::default(), ..self }
     }
 
     /// The source that it was opened for.
-    #[doc(hidden)]
     pub fn source_name(&self) -> Option<&str> {
         self.source.as_deref().map(ListedSource::name)
     }
@@ -139,7 +133,6 @@ impl Store {
     }
 
     /// See [`Store::record_runs_as_woken`].
-    #[doc(hidden)]
     pub fn is_woken(&self) -> bool {
         self.is_woken.load(std::sync::atomic::Ordering::Relaxed)
     }
@@ -158,7 +151,6 @@ impl Store {
     }
 
     /// Whether this login can make an operator's changes here.
-    #[doc(hidden)]
     pub async fn may_operate(&self) -> Result<bool, Error> {
         self.query(sql!("may_operate.sql")).await
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use outbox::{Mark, RunPolicy};
 use outbox_producer::{Change, NewMessage, Uuid, cancel, enqueue_strict, reschedule};
-use outbox_store::{Marks, Reach, TimeLimits};
+use outbox_store::{Marks, Reach};
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, destinations, queue_at, relay};
 use tokio_postgres::Client;
@@ -16,7 +16,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::application::commit_order::begun;
 use crate::database::roles::{connect_as, refused};
-use crate::operations::redrive::{dead, redrive, with_ids};
+use crate::operations::redrive::{apply, dead, redrive, with_ids};
+use crate::operations::reroute::reroute;
 use crate::relay::bookmark::{catch_up, undisturbed_database};
 use crate::relay::claim::{claim, claim_of, ids, quota};
 
@@ -83,9 +84,8 @@ async fn a_message_that_was_ever_claimed_cannot_be_changed() {
     db.expire_leases().await;
     assert_too_late(&producer, id, "lease expired").await;
 
-    let (mut reach, limits) = (Reach::default(), TimeLimits::default());
-    (reach.pending, reach.tried, reach.to) = (true, true, Some("other".into()));
-    let moved = store.redrive_with(&redrive(with_ids(&[id])), &reach, limits).await.unwrap();
+    let reach = Reach { pending: true, tried: true, to: Some("other".into()) };
+    let moved = reroute(&store, with_ids(&[id]), reach).await;
     assert_eq!(moved.done.n_messages, 1);
     assert_too_late(&producer, id, "rerouted").await;
 
@@ -99,7 +99,7 @@ async fn a_message_that_was_ever_claimed_cannot_be_changed() {
 
     let dead = dead(&db, 1, "orders", "x").await;
     assert_too_late(&producer, dead[0], "dead").await;
-    assert_eq!(store.redrive(&redrive(with_ids(&dead))).await.unwrap().n_messages, 1);
+    assert_eq!(apply(&store, &redrive(with_ids(&dead))).await.unwrap().n_messages, 1);
     assert_too_late(&producer, dead[0], "redriven").await;
 }
 

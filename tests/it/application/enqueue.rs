@@ -28,7 +28,7 @@ async fn a_message_commits_or_rolls_back_with_its_business_row() {
             .execute("INSERT INTO orders VALUES ($1)", &[&i32::from(commits)])
             .await
             .unwrap();
-        outbox_store::enqueue(&transaction, &order("{}")).await.unwrap();
+        outbox_producer::enqueue(&transaction, &order("{}")).await.unwrap();
         if commits {
             transaction.commit().await.unwrap();
         } else {
@@ -93,8 +93,8 @@ async fn a_concurrent_enqueue_of_one_message_id_inserts_only_if_the_first_rolls_
         db.run("DELETE FROM outbox.message").await;
         let (mut one, two) = (db.connect().await, db.connect().await);
         let transaction = one.transaction().await.unwrap();
-        let first = outbox_store::enqueue(&transaction, &message).await.unwrap();
-        let second = outbox_store::enqueue(&two, &message);
+        let first = outbox_producer::enqueue(&transaction, &message).await.unwrap();
+        let second = outbox_producer::enqueue(&two, &message);
         let finish = async {
             if first_commits { transaction.commit().await } else { transaction.rollback().await }
         };
@@ -145,7 +145,7 @@ async fn a_payload_is_kept_byte_for_byte() {
 async fn each_consumer_receives_a_message_once() {
     let db = Database::fresh().await;
     let id = Uuid::new_v4();
-    let receive = |consumer: &'static str| outbox_store::receive(&db.client, consumer, id);
+    let receive = |consumer: &'static str| outbox_producer::receive(&db.client, consumer, id);
     assert!(receive("billing").await.unwrap());
     assert!(!receive("billing").await.unwrap());
     assert!(receive("shipping").await.unwrap());
@@ -157,9 +157,9 @@ async fn a_message_can_be_received_again_after_a_rollback() {
     let id = Uuid::new_v4();
     let mut client = db.connect().await;
     let transaction = client.transaction().await.unwrap();
-    assert!(outbox_store::receive(&transaction, "billing", id).await.unwrap());
+    assert!(outbox_producer::receive(&transaction, "billing", id).await.unwrap());
     transaction.rollback().await.unwrap();
-    assert!(outbox_store::receive(&db.client, "billing", id).await.unwrap());
+    assert!(outbox_producer::receive(&db.client, "billing", id).await.unwrap());
 }
 
 /// The number becomes a message attribute, which must have the digits that the producer wrote.

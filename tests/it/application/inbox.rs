@@ -193,7 +193,7 @@ async fn a_duplicate_waits_for_the_first_delivery_and_is_handled_if_that_rolls_b
     let mut other = db.connect().await;
     let first = other.transaction().await.unwrap();
     let message_id: Uuid = message_id.as_str().unwrap().parse().unwrap();
-    assert!(outbox_store::receive(&first, "test", message_id).await.unwrap());
+    assert!(outbox_producer::receive(&first, "test", message_id).await.unwrap());
     let (response, ()) =
         tokio::join!(inbox.consume(event(&records), in_a_minute(), handler), async {
             db.lock_waits(1).await;
@@ -448,7 +448,7 @@ async fn a_message_that_hangs_before_its_handler_leaves_time_for_the_rest_of_the
         let id = records[1]["messageAttributes"]["message_id"]["stringValue"].as_str().unwrap();
         let mut other = db.connect().await;
         let first = other.transaction().await.unwrap();
-        assert!(outbox_store::receive(&first, "test", id.parse().unwrap()).await.unwrap());
+        assert!(outbox_producer::receive(&first, "test", id.parse().unwrap()).await.unwrap());
 
         let inbox = inbox.fetching_by(|_| std::future::pending());
         let deadline = Instant::now() + DEADLINE_MARGIN + time;

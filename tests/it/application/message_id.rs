@@ -1,7 +1,7 @@
 //! Message ids: generated ones are time-ordered UUIDs, and one index keeps all of them unique per
 //! destination.
 
-use outbox_store::Store;
+use outbox_store::{Listing, Store};
 use outbox_tests::Database;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
@@ -231,7 +231,6 @@ trait ShowIds {
 impl ShowIds for Store {
     /// The rows that `show` and `list` find by a message id.
     async fn show_ids(&self, message_id: Uuid) -> Vec<i64> {
-        let listed = self.list_copies(message_id).await.unwrap();
-        listed.messages.iter().map(|message| message.id).collect()
+        Listing::copies(self, message_id).await.unwrap().ids()
     }
 }

@@ -140,7 +140,7 @@ fn guarded_for_the_relay() -> Vec<(&'static str, Vec<String>)> {
         ("unlocked", vec![ids.to_owned()]),
         ("isolate", vec![format!("{TOKEN}, 1")]),
         ("claimable", vec!["ARRAY['orders'], 100, 50".to_owned()]),
-        ("unfinished", vec!["true".to_owned()]),
+        ("unfinished", vec![String::new()]),
         ("unfinished_destinations", vec![String::new()]),
         ("slow_claim", vec!["120000".to_owned()]),
         ("not_sent", vec!["ARRAY['orders'], 10000, 1000".to_owned()]),

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use outbox::{Mark, NewMessage};
-use outbox_store::{FailedRequests, Marks, Terms, Wanted};
+use outbox_store::{Criteria, FailedRequests, Listing, Marks, Terms, Wanted};
 use outbox_tests::Database;
 use tokio_postgres::{Client, NoTls};
 
 use crate::operations::purge::{WEEK, purge_once};
+use crate::operations::redrive::{apply, redrive};
 
 pub(crate) async fn connect_as(db: &Database, role: &str) -> Client {
     let (client, connection) =
@@ -31,8 +32,8 @@ async fn a_producer_can_enqueue_but_cannot_read_payloads_or_use_the_inbox() {
     let client = connect_as(&db, "outbox_producer").await;
     let message =
         NewMessage::new("orders", "order.placed.v1", "{}").with_message_id(uuid::Uuid::new_v4());
-    let first = outbox_store::enqueue(&client, &message).await.unwrap();
-    assert_eq!(outbox_store::enqueue(&client, &message).await.unwrap(), first);
+    let first = outbox_producer::enqueue(&client, &message).await.unwrap();
+    assert_eq!(outbox_producer::enqueue(&client, &message).await.unwrap(), first);
     let insert = "INSERT INTO outbox.message (destination, message_type, payload) VALUES ('d', 't', 'p') RETURNING id";
     client.query_one(insert, &[]).await.unwrap();
 
@@ -56,8 +57,8 @@ async fn a_consumer_receives_and_does_nothing_else() {
     let db = Database::fresh().await;
     let client = connect_as(&db, "outbox_consumer").await;
     let id = uuid::Uuid::new_v4();
-    assert!(outbox_store::receive(&client, "billing", id).await.unwrap());
-    assert!(!outbox_store::receive(&client, "billing", id).await.unwrap());
+    assert!(outbox_producer::receive(&client, "billing", id).await.unwrap());
+    assert!(!outbox_producer::receive(&client, "billing", id).await.unwrap());
     for sql in [
         "SELECT outbox.enqueue('d', 't', 'p')",
         "INSERT INTO outbox.message (destination, message_type, payload) VALUES ('d', 't', 'p')",
@@ -133,16 +134,9 @@ async fn an_admin_can_purge_and_redrive_but_not_change_a_messages_content() {
     store.check_version().await.unwrap();
     assert_eq!(purge_once(&store, WEEK, 10).await, 1);
     assert_eq!(store.backlog().await.unwrap().len(), 1);
-    let redrive = outbox_store::Redrive {
-        selection: outbox_store::Selection::default(),
-        actor: "test".into(),
-        reason: "test".into(),
-        ..outbox_store::Redrive::default()
-    };
-    assert_eq!(store.redrive(&redrive).await.unwrap().n_messages, 1);
+    assert_eq!(apply(&store, &redrive(Criteria::default())).await.unwrap().n_messages, 1);
 
-    let filter = outbox_store::Filter { limit: 9, ..outbox_store::Filter::default() };
-    assert_eq!(store.list(&filter).await.unwrap().messages.len(), 1);
+    assert_eq!(Listing::newest(&store, 9).list().await.unwrap().ids(), [2]);
     let wanted = outbox_store::WantedContent { payload: true, headers: true };
     assert!(store.show(Some(2), None, wanted).await.unwrap()[0].payload.is_some());
     assert_eq!(store.tail(0, &[], 9).await.unwrap().len(), 1);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use outbox_store::{Login, LoginStep, SCHEMA_VERSION, set_up_login};
+use outbox_store::{IfMissing, Login, LoginStep, SCHEMA_VERSION, ensure_login};
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, Function, Queue, Secret, eventually, program};
 use serde_json::{Value, json};
@@ -123,7 +123,9 @@ async fn one_migrate_takes_an_empty_database_to_its_first_message() {
     db.run(&format!("DROP ROLE \"{relay_user}\", {admin_user}")).await;
 
     db.run("BEGIN; ALTER ROLE rds_iam RENAME TO not_on_rds").await;
-    let step = set_up_login(&db.client, &admin_user, Login::Admin, true, false).await.unwrap();
+    let step = ensure_login(&db.client, &admin_user, Login::Admin, IfMissing::CreateForIam, false)
+        .await
+        .unwrap();
     db.run("ROLLBACK").await;
     assert_eq!(step, LoginStep::Missing);
 }

@@ -1,13 +1,14 @@
 //! Discard deletes only dead messages, and records them in the audit log.
 
-use outbox_store::{Discard, Selection};
+use outbox_store::{Change, ChangeRequest, Criteria, Takes};
 use outbox_tests::Database;
 
-use crate::operations::redrive::{dead, of, with_ids};
+use crate::operations::redrive::{apply, dead, of, redrive, with_ids};
 use crate::relay::claim::{claim, quota};
 
-pub(crate) fn discard(selection: Selection) -> Discard {
-    Discard { selection, actor: "ops@example.com".into(), reason: "the orders are void".into() }
+pub(crate) fn discard(criteria: Criteria) -> ChangeRequest {
+    let (change, reason) = (Change::Discard(Takes::Dead), "the orders are void".into());
+    ChangeRequest { change, reason, ..redrive(criteria) }
 }
 
 /// One message of each state; the whole outbox is selected.
@@ -28,9 +29,9 @@ async fn a_discard_deletes_dead_messages_and_none_in_any_other_state() {
     let of_dead = dead(&db, 2, "orders", "x").await;
 
     let others = [dispatched, claimed, scheduled, pending];
-    let by_ids = store.discard(&discard(with_ids(&others))).await.unwrap();
+    let by_ids = apply(&store, &discard(with_ids(&others))).await.unwrap();
     assert_eq!((by_ids.n_messages, by_ids.n_skipped), (0, Some(0)));
-    assert_eq!(store.discard(&discard(Selection::default())).await.unwrap().n_messages, 2);
+    assert_eq!(apply(&store, &discard(Criteria::default())).await.unwrap().n_messages, 2);
     let left = "SELECT array_agg(id ORDER BY id) FROM outbox.message";
     assert_eq!(db.value::<Vec<i64>>(left).await, others);
     assert!(of_dead.iter().all(|id| !others.contains(id)));
@@ -43,10 +44,10 @@ async fn a_discard_deletes_only_messages_that_match_every_filter() {
     let orders = dead(&db, 2, "orders", "too_large").await;
     dead(&db, 1, "orders", "no_route").await;
     dead(&db, 1, "events", "too_large").await;
-    let selected = Selection { code: Some("too_large".into()), ..of("orders") };
-    assert_eq!(store.discard(&discard(selected)).await.unwrap().n_messages, 2);
+    let selected = Criteria { code: Some("too_large".into()), ..of("orders") };
+    assert_eq!(apply(&store, &discard(selected)).await.unwrap().n_messages, 2);
     assert_eq!(db.count("dead").await, 2);
-    let gone = store.discard(&discard(with_ids(&orders))).await.unwrap();
+    let gone = apply(&store, &discard(with_ids(&orders))).await.unwrap();
     assert_eq!(gone.n_messages, 0);
 }
 
@@ -58,7 +59,7 @@ async fn a_discard_is_audited_with_its_actor_reason_and_message_ids() {
     dead(&db, 5_002, "orders", "x").await;
     let ids = "SELECT jsonb_object_agg(id, message_id) FROM outbox.message";
     let ids: serde_json::Value = db.value(ids).await;
-    let done = as_admin.discard(&discard(of("orders"))).await.unwrap();
+    let done = apply(&as_admin, &discard(of("orders"))).await.unwrap();
     assert_eq!((done.n_messages, done.n_skipped), (5_002, Some(0)));
     let audit = "SELECT string_agg(format('%s|%s|%s|%s', actor, action, n_messages, reason), E'\\n' ORDER BY id)
                  FROM outbox.audit";
@@ -76,7 +77,7 @@ async fn a_discard_skips_a_locked_message() {
     let ids = dead(&db, 2, "orders", "x").await;
     let mut other = db.connect().await;
     let lock = Database::hold(&mut other, ids[0]).await;
-    let done = db.store().discard(&discard(of("orders"))).await.unwrap();
+    let done = apply(&db.store(), &discard(of("orders"))).await.unwrap();
     assert_eq!((done.n_messages, done.n_skipped), (1, Some(1)));
     lock.rollback().await.unwrap();
     assert_eq!(db.status(ids[0]).await, "dead");

@@ -5,29 +5,40 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use outbox::{NewMessage, RunPolicy};
-use outbox_store::{Discard, Redrive, Selection};
+use outbox_store::{
+    Change, ChangeRequest, Criteria, Done, Interrupted, Reach, Store, TimeLimits, When,
+};
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{Database, destinations, queue_at, relay};
 use tokio_util::sync::CancellationToken;
 
+use crate::operations::discard::discard;
 use crate::operations::purge::purge_once;
 use crate::relay::claim::{claim, ids, quota};
 
-pub(crate) fn redrive(selection: Selection) -> Redrive {
-    Redrive {
-        selection,
+pub(crate) fn redrive(criteria: Criteria) -> ChangeRequest {
+    ChangeRequest {
+        change: Change::Redrive,
+        criteria,
+        reach: Reach::default(),
+        rate: None,
+        new_dedup_id: false,
         actor: "ops@example.com".into(),
         reason: "the queue is back".into(),
-        ..Redrive::default()
     }
 }
 
-pub(crate) fn of(destination: &str) -> Selection {
-    Selection { destination: Some(destination.into()), ..Selection::default() }
+/// Runs a redrive or a discard to its end.
+pub(crate) async fn apply(store: &Store, request: &ChangeRequest) -> Result<Done, Interrupted> {
+    Ok(store.run_change(request, TimeLimits::default(), None).await?.done)
 }
 
-pub(crate) fn with_ids(ids: &[i64]) -> Selection {
-    Selection { ids: Some(ids.to_vec()), ..Selection::default() }
+pub(crate) fn of(destination: &str) -> Criteria {
+    Criteria { destination: Some(destination.into()), ..Criteria::default() }
+}
+
+pub(crate) fn with_ids(ids: &[i64]) -> Criteria {
+    Criteria { ids: Some(ids.to_vec()), ..Criteria::default() }
 }
 
 /// Inserts `n` dead messages. `message_group` is an SQL expression over `i`.
@@ -69,8 +80,8 @@ async fn a_redriven_message_is_reset_and_keeps_its_id_and_content() {
     let before: serde_json::Value = db.value(kept).await;
 
     let store = db.store();
-    assert_eq!(store.redrive(&redrive(with_ids(&of))).await.unwrap().n_messages, 1);
-    let again = store.redrive(&redrive(with_ids(&of))).await.unwrap();
+    assert_eq!(apply(&store, &redrive(with_ids(&of))).await.unwrap().n_messages, 1);
+    let again = apply(&store, &redrive(with_ids(&of))).await.unwrap();
     assert_eq!((again.n_messages, again.n_skipped), (0, Some(0)), "it is no longer dead");
 
     let delivery_state = "SELECT format('%s|%s|%s|%s', attempts, lost_claims, available_at <= now(),
@@ -93,13 +104,13 @@ async fn a_redrive_changes_only_dead_messages_that_match_every_filter() {
     dead(&db, 1, "orders", "no_route").await;
     dead(&db, 1, "events", "too_large").await;
     let pending = db.pending(1).await;
-    let selected = Selection {
+    let selected = Criteria {
         code: Some("too_large".into()),
         ids: Some(vec![orders[0], orders[1], orders[1] + 1, pending[0]]),
         ..of("orders")
     };
-    assert_eq!(store.redrive(&redrive(selected)).await.unwrap().n_messages, 2);
-    let everything_else = store.redrive(&redrive(Selection::default())).await.unwrap();
+    assert_eq!(apply(&store, &redrive(selected)).await.unwrap().n_messages, 2);
+    let everything_else = apply(&store, &redrive(Criteria::default())).await.unwrap();
     assert_eq!(everything_else.n_messages, 2);
     assert_eq!(db.count("dead").await, 0);
 }
@@ -110,20 +121,20 @@ async fn a_redrive_selects_by_group_and_by_age() {
     let store = db.store();
     let ids = dead_of(&db, 6, "orders", "CASE WHEN i <= 3 THEN 'g' ELSE 'h' END", "x").await;
     db.run("UPDATE outbox.message SET dead_at = now() - id % 3 * interval '1 hour' - interval '30 minutes'").await;
-    let age = |hours: u64| Some(Duration::from_hours(hours));
+    let age = |hours: u64| Some(When::Ago(Duration::from_hours(hours)));
     let group = |group: &str| Some(group.to_owned());
     for (selection, n_messages) in [
-        (Selection { dead_before: age(3), ..Selection::default() }, 0_i64),
-        (Selection { dead_before: age(2), message_group: group("g"), ..Selection::default() }, 1),
-        (Selection { dead_before: age(1), dead_after: age(2), ..Selection::default() }, 2),
-        (Selection { dead_after: age(1), ..of("orders") }, 2),
-        (Selection { dead_after: age(9), message_group: group("g"), ..with_ids(&ids) }, 0),
-        (Selection { message_group: group("h"), ..Selection::default() }, 1),
+        (Criteria { dead_before: age(3), ..Criteria::default() }, 0_i64),
+        (Criteria { dead_before: age(2), message_group: group("g"), ..Criteria::default() }, 1),
+        (Criteria { dead_before: age(1), dead_after: age(2), ..Criteria::default() }, 2),
+        (Criteria { dead_after: age(1), ..of("orders") }, 2),
+        (Criteria { dead_after: age(9), message_group: group("g"), ..with_ids(&ids) }, 0),
+        (Criteria { message_group: group("h"), ..Criteria::default() }, 1),
     ] {
-        let matched = store.dead_summary(&selection).await.unwrap();
+        let matched = store.count_dead(&selection, false).await.unwrap().by_code;
         assert_eq!(matched.iter().map(|count| count.messages).sum::<i64>(), n_messages);
-        let done = store.redrive(&redrive(selection.clone())).await.unwrap();
-        assert_eq!(done.n_messages, n_messages.unsigned_abs(), "{selection:?}");
+        let done = apply(&store, &redrive(selection)).await.unwrap();
+        assert_eq!(done.n_messages, n_messages.unsigned_abs());
     }
 }
 
@@ -135,7 +146,7 @@ async fn the_dead_summary_counts_by_destination_and_code_and_changes_nothing() {
     dead(&db, 1, "events", "no_route").await;
     db.run("UPDATE outbox.message SET dead_at = dead_at - interval '2 hours' WHERE id = 1").await;
     db.run("UPDATE outbox.message SET last_error_code = NULL WHERE destination = 'events'").await;
-    let counts = db.store().dead_summary(&Selection::default()).await.unwrap();
+    let counts = db.store().count_dead(&Criteria::default(), false).await.unwrap().by_code;
     let shown: Vec<_> = counts
         .iter()
         .map(|count| (count.destination.as_str(), count.code.as_deref(), count.messages))
@@ -155,11 +166,11 @@ async fn a_redrive_skips_a_locked_message_and_counts_it() {
     let mut other = db.connect().await;
     let lock = Database::hold(&mut other, ids[1]).await;
     let store = db.store();
-    let done = store.redrive(&redrive(of("orders"))).await.unwrap();
+    let done = apply(&store, &redrive(of("orders"))).await.unwrap();
     assert_eq!((done.n_messages, done.n_skipped), (2, Some(1)));
     assert_eq!(db.status(ids[1]).await, "dead");
     lock.rollback().await.unwrap();
-    let done = store.redrive(&redrive(of("orders"))).await.unwrap();
+    let done = apply(&store, &redrive(of("orders"))).await.unwrap();
     assert_eq!((done.n_messages, done.n_skipped), (1, Some(0)));
 }
 
@@ -170,7 +181,7 @@ async fn concurrent_redrives_redrive_each_message_once() {
     dead(&db, 12_000, "orders", "x").await;
     let (one, two) = (db.store(), db.store());
     let redrive = redrive(of("orders"));
-    let (one, two) = tokio::join!(one.redrive(&redrive), two.redrive(&redrive));
+    let (one, two) = tokio::join!(apply(&one, &redrive), apply(&two, &redrive));
     assert_eq!(one.unwrap().n_messages + two.unwrap().n_messages, 12_000);
     assert_eq!(db.count("pending").await, 12_000);
     let written = "SELECT sum(n_messages)::bigint FROM outbox.audit";
@@ -183,8 +194,8 @@ async fn a_concurrent_redrive_and_discard_handle_each_message_exactly_once() {
     dead(&db, 12_000, "orders", "x").await;
     let (one, two) = (db.store(), db.store());
     let redrive = redrive(of("orders"));
-    let discard = Discard { selection: of("orders"), actor: "ops".into(), reason: "void".into() };
-    let (redriven, discarded) = tokio::join!(one.redrive(&redrive), two.discard(&discard));
+    let discard = discard(of("orders"));
+    let (redriven, discarded) = tokio::join!(apply(&one, &redrive), apply(&two, &discard));
     let (redriven, discarded) = (redriven.unwrap().n_messages, discarded.unwrap().n_messages);
     assert_eq!(redriven + discarded, 12_000);
     assert_eq!(db.count("pending").await.unsigned_abs(), redriven);
@@ -204,7 +215,7 @@ async fn a_redrive_beside_a_running_relay_finishes_and_redrives_nothing_twice() 
     let (store, redrive) = (db.store(), redrive(of("orders")));
     let stop = CancellationToken::new();
     let operator = async {
-        let done = store.redrive(&redrive).await.unwrap();
+        let done = apply(&store, &redrive).await.unwrap();
         let died_again = async || (db.count("dead").await == 6_000).then_some(());
         outbox_tests::patiently("all messages to be dead again", died_again).await;
         stop.cancel();
@@ -221,8 +232,8 @@ async fn a_rate_limited_redrive_spaces_messages_evenly_per_destination() {
     let db = Database::fresh().await;
     dead(&db, 5_010, "orders", "x").await;
     dead(&db, 3, "events", "x").await;
-    let redrive = Redrive { rate: NonZeroU32::new(50), ..redrive(Selection::default()) };
-    let done = db.store().redrive(&redrive).await.unwrap();
+    let redrive = ChangeRequest { rate: NonZeroU32::new(50), ..redrive(Criteria::default()) };
+    let done = apply(&db.store(), &redrive).await.unwrap();
     assert_eq!(done.n_messages, 5_013);
     let steps = "SELECT count(*) FROM (
             SELECT available_at - lag(available_at) OVER (PARTITION BY destination ORDER BY id) AS step
@@ -245,8 +256,8 @@ async fn a_rate_limited_redrive_keeps_group_order_and_new_messages_wait_behind_i
     let db = Database::fresh().await;
     let store = db.store();
     let mut group = dead_of(&db, 3, "orders", "'g'", "x").await;
-    let redrive = Redrive { rate: NonZeroU32::new(1), ..redrive(Selection::default()) };
-    store.redrive(&redrive).await.unwrap();
+    let redrive = ChangeRequest { rate: NonZeroU32::new(1), ..redrive(Criteria::default()) };
+    apply(&store, &redrive).await.unwrap();
     group.extend(db.insert(1, "'orders'", "'g'").await);
     assert_eq!(ids(&claim(&store, &[quota("orders", 9)]).await), group[..1]);
     assert!(claim(&store, &[quota("orders", 9)]).await.is_empty());
@@ -261,7 +272,7 @@ async fn redriven_messages_take_turns_with_new_ones() {
     let db = Database::fresh().await;
     let store = db.store();
     let dead = dead(&db, 1_000, "orders", "x").await;
-    store.redrive(&redrive(of("orders"))).await.unwrap();
+    apply(&store, &redrive(of("orders"))).await.unwrap();
     let new = db.pending(20).await;
     let claimed = ids(&claim(&store, &[quota("orders", 10)]).await);
     assert_eq!(claimed, [&dead[..5], &new[..5]].concat());
@@ -276,8 +287,8 @@ async fn a_fresh_message_id_is_given_only_when_asked_for_and_the_audit_keeps_the
     };
     let old = message_id(ids[0]).await;
     let as_admin = db.store_as(&db.url_as("outbox_admin").await);
-    let fresh = Redrive { new_dedup_id: true, ..redrive(with_ids(&ids[..1])) };
-    assert_eq!(as_admin.redrive(&fresh).await.unwrap().n_messages, 1);
+    let fresh = ChangeRequest { new_dedup_id: true, ..redrive(with_ids(&ids[..1])) };
+    assert_eq!(apply(&as_admin, &fresh).await.unwrap().n_messages, 1);
     let new = message_id(ids[0]).await;
     assert_ne!(new, old);
     let details: serde_json::Value = db.value("SELECT details FROM outbox.audit").await;
@@ -285,7 +296,7 @@ async fn a_fresh_message_id_is_given_only_when_asked_for_and_the_audit_keeps_the
     assert_eq!(details, serde_json::json!({ key: { "old": old, "new": new } }));
 
     let old = message_id(ids[1]).await;
-    as_admin.redrive(&redrive(with_ids(&ids[1..]))).await.unwrap();
+    apply(&as_admin, &redrive(with_ids(&ids[1..]))).await.unwrap();
     assert_eq!(message_id(ids[1]).await, old);
 }
 
@@ -295,7 +306,7 @@ async fn a_fresh_message_id_is_given_only_when_asked_for_and_the_audit_keeps_the
 async fn each_batch_of_a_redrive_is_audited_with_its_actor_and_reason() {
     let db = Database::fresh().await;
     dead(&db, 5_003, "orders", "x").await;
-    let done = db.store().redrive(&redrive(of("orders"))).await.unwrap();
+    let done = apply(&db.store(), &redrive(of("orders"))).await.unwrap();
     let audit = "SELECT string_agg(format('%s|%s|%s|%s|%s', actor, action, selection - 'operation', n_messages, reason),
                                    E'\\n' ORDER BY id) FROM outbox.audit";
     let expected = |next, n_messages| {
@@ -310,7 +321,7 @@ async fn each_batch_of_a_redrive_is_audited_with_its_actor_and_reason() {
     let operation = "SELECT DISTINCT selection ->> 'operation' FROM outbox.audit";
     assert_eq!(db.value::<String>(operation).await, done.operation.to_string());
 
-    db.store().redrive(&redrive(of("orders"))).await.unwrap();
+    apply(&db.store(), &redrive(of("orders"))).await.unwrap();
     assert_eq!(
         db.value::<i64>("SELECT count(*) FROM outbox.audit").await,
         2,
@@ -325,14 +336,14 @@ async fn an_interrupted_redrive_keeps_its_progress_and_can_be_repeated_for_the_r
     let ids = dead(&db, 5_100, "orders", "x").await;
     db.refuse(&format!("NEW.id = {}", ids[5_050]), "53100").await;
     let store = db.store();
-    let interrupted = store.redrive(&redrive(of("orders"))).await.unwrap_err();
+    let interrupted = apply(&store, &redrive(of("orders"))).await.unwrap_err();
     assert_eq!((interrupted.n_messages, interrupted.source.code()), (5_000, "53100"));
     assert_eq!(db.count("pending").await, 5_000);
     let written = "SELECT sum(n_messages)::bigint FROM outbox.audit";
     assert_eq!(db.value::<i64>(written).await, 5_000);
 
     db.refuse_nothing().await;
-    assert_eq!(store.redrive(&redrive(of("orders"))).await.unwrap().n_messages, 100);
+    assert_eq!(apply(&store, &redrive(of("orders"))).await.unwrap().n_messages, 100);
     assert_eq!(db.value::<i64>(written).await, 5_100);
 }
 
@@ -402,12 +413,11 @@ async fn ids_beyond_32_bits_work_in_marks_redrives_discards_and_purges() {
     let run = async || relay.run(None, &CancellationToken::new()).await.unwrap();
     assert_eq!(run().await.dead, 20);
 
-    let discard =
-        Discard { selection: with_ids(&all[18..]), actor: "ops".into(), reason: "void".into() };
-    assert_eq!(store.discard(&discard).await.unwrap().n_messages, 2);
-    let by_id = Redrive { rate: NonZeroU32::new(10_000), ..redrive(with_ids(&all[..9])) };
-    assert_eq!(store.redrive(&by_id).await.unwrap().n_messages, 9);
-    assert_eq!(store.redrive(&redrive(of("orders"))).await.unwrap().n_messages, 9);
+    let discard = discard(with_ids(&all[18..]));
+    assert_eq!(apply(&store, &discard).await.unwrap().n_messages, 2);
+    let by_id = ChangeRequest { rate: NonZeroU32::new(10_000), ..redrive(with_ids(&all[..9])) };
+    assert_eq!(apply(&store, &by_id).await.unwrap().n_messages, 9);
+    assert_eq!(apply(&store, &redrive(of("orders"))).await.unwrap().n_messages, 9);
     db.everything_is_due().await;
     assert_eq!(run().await.dispatched, 18);
     assert_eq!(purge_once(&store, Duration::ZERO, 100).await, 18);
@@ -459,7 +469,7 @@ async fn a_redrive_succeeds_even_if_it_cannot_count_the_skipped_messages() {
         let (locked, ()) = tokio::join!(lock_table, release);
         locked.unwrap();
     };
-    let (done, ()) = tokio::join!(async { store.redrive(&redrive(of("orders"))).await }, locks);
+    let (done, ()) = tokio::join!(async { apply(&store, &redrive(of("orders"))).await }, locks);
     let done = done.unwrap();
     assert_eq!((done.n_messages, done.n_skipped), (3, None));
     table.rollback().await.unwrap();

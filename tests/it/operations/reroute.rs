@@ -4,29 +4,29 @@
 use std::time::Duration;
 
 use outbox::Mark;
-use outbox_store::{Discard, Marks, Reach, Rerouted, Selection, Store, TimeLimits};
+use outbox_store::{
+    Change, ChangeRequest, Criteria, Marks, Reach, Rerouted, Store, Takes, TimeLimits,
+};
 use outbox_tests::Database;
 
 use crate::database::roles::{connect_as, refused};
-use crate::operations::redrive::{dead_of, of, redrive, with_ids};
+use crate::operations::redrive::{apply, dead_of, of, redrive, with_ids};
 use crate::relay::claim::{claim, claim_of, ids, quota};
 
-/// Moves the selected messages to `orders`.
-async fn reroute(store: &Store, selection: Selection, mut reach: Reach) -> Rerouted {
-    reach.to = Some("orders".into());
-    store.redrive_with(&redrive(selection), &reach, TimeLimits::default()).await.unwrap()
+/// Moves the selected messages to `orders`, unless `reach` names a destination.
+pub(crate) async fn reroute(store: &Store, criteria: Criteria, reach: Reach) -> Rerouted {
+    let reach = Reach { to: reach.to.or(Some("orders".into())), ..reach };
+    let request =
+        ChangeRequest { change: Change::Move((&reach).into()), reach, ..redrive(criteria) };
+    store.run_change(&request, TimeLimits::default(), None).await.unwrap()
 }
 
 fn pending() -> Reach {
-    let mut reach = Reach::default();
-    reach.pending = true;
-    reach
+    Reach { pending: true, ..Reach::default() }
 }
 
 fn tried() -> Reach {
-    let mut reach = pending();
-    reach.tried = true;
-    reach
+    Reach { tried: true, ..pending() }
 }
 
 async fn ids_of(db: &Database, destination: &str) -> Vec<i64> {
@@ -128,9 +128,12 @@ async fn a_message_with_a_failed_attempt_moves_only_with_the_tried_flag() {
     };
     failed.push(all[0], retry);
     store.mark(claim.token, &failed).await.unwrap();
-    assert_eq!(store.pending_summary(&of("ordres"), false).await.unwrap(), []);
+    assert_eq!(store.count_pending(&of("ordres"), false, false).await.unwrap().by_destination, []);
     assert_eq!(reroute(&store, of("ordres"), pending()).await.done.n_skipped, Some(1));
-    assert_eq!(store.pending_summary(&of("ordres"), true).await.unwrap()[0].messages, 1);
+    assert_eq!(
+        store.count_pending(&of("ordres"), true, false).await.unwrap().by_destination[0].messages,
+        1
+    );
     assert_eq!(reroute(&store, of("ordres"), tried()).await.done.n_messages, 1);
 }
 
@@ -180,9 +183,15 @@ async fn pending_messages_can_be_discarded_on_request_and_this_is_audited() {
     let all = db.insert(3, "CASE WHEN i < 3 THEN 'ordres' ELSE 'orders' END", "NULL").await;
     claim_of(&db.store(), &[quota("ordres", 1)]).await;
     let url = db.url_as("outbox_admin").await;
-    let discard = Discard { selection: of("ordres"), actor: "ada".into(), reason: "a test".into() };
-    let done =
-        db.store_as(&url).discard_with(&discard, &pending(), TimeLimits::default()).await.unwrap();
+    let change = Change::Discard(Takes::Untried);
+    let discard = ChangeRequest {
+        change,
+        reach: pending(),
+        actor: "ada".into(),
+        reason: "a test".into(),
+        ..redrive(of("ordres"))
+    };
+    let done = apply(&db.store_as(&url), &discard).await.unwrap();
     assert_eq!((done.n_messages, done.n_skipped), (1, Some(1)), "the other is claimed");
     assert_eq!(
         [ids_of(&db, "ordres").await, ids_of(&db, "orders").await].concat(),

@@ -224,7 +224,7 @@ async fn the_counts_of_status_match_the_backlog_view() {
         of
     };
     let view: Vec<_> = store.backlog().await.unwrap().into_iter().map(without_age).collect();
-    let counted = store.destination_status(COUNTED_ROWS).await.unwrap();
+    let counted = crate::operations::status::counted(&store, COUNTED_ROWS).await;
     assert!(counted.iter().all(|of| !of.is_bounded));
     for of in &counted {
         let dead: i64 = of.dead_letters.iter().map(|code| code.messages).sum();
@@ -244,7 +244,7 @@ async fn a_capped_count_is_flagged_and_the_oldest_age_is_still_correct() {
     db.insert(1_000, "'events'", "NULL").await;
     db.run("UPDATE outbox.message SET created_at = now() - interval '1 hour' WHERE id = 1").await;
     // The cap is never below 1,000 rows per destination.
-    let counted = db.store().destination_status(10).await.unwrap();
+    let counted = crate::operations::status::counted(&db.store(), 10).await;
     let [events, orders] = &counted[..] else { panic!("{counted:?}") };
     assert_eq!((events.backlog.due, events.is_bounded), (1_000, false));
     assert_eq!((orders.backlog.due, orders.is_bounded), (1_000, true));
@@ -272,4 +272,12 @@ async fn the_admin_function_returns_the_same_status_with_the_admin_role() {
     let wrong = json!({ "command": "status", "oldest_due_limit": "soon" });
     let error = invoke(wrong).await.unwrap_err();
     assert!(error["errorMessage"].as_str().unwrap().contains("for example 30m"), "{error}");
+}
+
+/// What `status` counts for each destination, up to that many rows.
+pub(crate) async fn counted(
+    store: &outbox_store::Store,
+    most: u32,
+) -> Vec<outbox_store::DestinationStatus> {
+    outbox_store::statement::FromRows::from_rows(store.destination_rows(most).await.unwrap())
 }

@@ -327,7 +327,7 @@ async fn status_queries_work_after_a_scan_without_a_bookmark() {
     let n_waits = Wait::of(&store, &["orders"]).await.unwrap().len();
     store.scan().await.unwrap();
     assert_eq!(Wait::of(&store, &["orders"]).await.unwrap().len(), n_waits);
-    store.destination_status(100).await.unwrap();
+    crate::operations::status::counted(&store, 100).await;
 }
 
 #[tokio::test]

@@ -176,7 +176,7 @@ async fn a_lower_id_that_commits_later_is_still_claimed() {
     let mut late = db.connect().await;
     let transaction = late.transaction().await.unwrap();
     let message = outbox::NewMessage::new("orders", "order.placed.v1", "late");
-    let lower = outbox_store::enqueue(&transaction, &message).await.unwrap();
+    let lower = outbox_producer::enqueue(&transaction, &message).await.unwrap();
     let higher = db.pending(1).await;
     assert!(lower < higher[0]);
 
@@ -255,7 +255,7 @@ async fn the_configured_schema_is_used_whatever_the_search_path() {
     let name: String = db.value("SELECT current_database()::text").await;
     db.run(&format!("ALTER DATABASE {name} SET search_path = ''")).await;
 
-    let producer = outbox_store::Producer::new(&schema);
+    let producer = outbox_producer::Producer::new(&schema);
     let message = outbox::NewMessage::new("orders", "order.placed.v1", "{}");
     let id = producer.enqueue(&db.connect().await, &message).await.unwrap();
     let call = r#"SELECT "My-""Schema".enqueue('orders', 'order.placed.v1', '{}'::jsonb, 7)"#;
@@ -278,7 +278,7 @@ async fn a_late_commit_behind_the_cursor_is_skipped_until_a_claim_starts_from_th
     let mut other = db.connect().await;
     let late = other.transaction().await.unwrap();
     let message = outbox::NewMessage::new("orders", "order.placed.v1", "{}");
-    let late_id = outbox_store::enqueue(&late, &message).await.unwrap();
+    let late_id = outbox_producer::enqueue(&late, &message).await.unwrap();
     let pending = db.pending(4).await;
 
     let first = claim_of(&store, &[quota("orders", 2)]).await;

@@ -3,12 +3,13 @@
 use outbox::{DeadReason, Destination, Mark, NewMessage, OnDead, RunPolicy};
 use outbox_engine::Relay;
 use outbox_publish::AwsPublisher;
-use outbox_store::{Discard, Marks, Store};
+use outbox_store::{Marks, Store};
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{Database, destinations, queue_at, relay};
 use tokio_util::sync::CancellationToken;
 
-use crate::operations::redrive::{redrive, with_ids};
+use crate::operations::discard::discard;
+use crate::operations::redrive::{apply, redrive, with_ids};
 use crate::relay::claim::{claim_of, quota};
 
 /// A group whose first message the destination refuses, and one message of another group.
@@ -80,7 +81,7 @@ async fn a_held_group_continues_in_order_when_its_head_is_redriven() {
     let scene = Scene::of(OnDead::Hold).await;
     scene.assert_held().await;
     scene.endpoint.answer_always(|_| Answer::Accept);
-    scene.store.redrive(&redrive(with_ids(&scene.group[..1]))).await.unwrap();
+    apply(&scene.store, &redrive(with_ids(&scene.group[..1]))).await.unwrap();
     scene.assert_not_held().await;
     assert_eq!(scene.run().await, ["h1", "g1", "g2", "g3"]);
 }
@@ -89,7 +90,7 @@ async fn a_held_group_continues_in_order_when_its_head_is_redriven() {
 async fn a_redriven_head_that_is_refused_again_holds_its_group_again() {
     let scene = Scene::of(OnDead::Hold).await;
     scene.assert_held().await;
-    scene.store.redrive(&redrive(with_ids(&scene.group[..1]))).await.unwrap();
+    apply(&scene.store, &redrive(with_ids(&scene.group[..1]))).await.unwrap();
     scene.assert_held().await;
 }
 
@@ -97,9 +98,8 @@ async fn a_redriven_head_that_is_refused_again_holds_its_group_again() {
 async fn a_held_group_continues_when_its_dead_message_is_discarded() {
     let scene = Scene::of(OnDead::Hold).await;
     scene.assert_held().await;
-    let selection = with_ids(&scene.group[..1]);
-    let discard = Discard { selection, actor: "ops".into(), reason: "void".into() };
-    assert_eq!(scene.store.discard(&discard).await.unwrap().n_messages, 1);
+    let discard = discard(with_ids(&scene.group[..1]));
+    assert_eq!(apply(&scene.store, &discard).await.unwrap().n_messages, 1);
     scene.assert_not_held().await;
     assert_eq!(scene.run().await, ["h1", "g2", "g3"]);
 }

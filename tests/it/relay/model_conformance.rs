@@ -11,7 +11,7 @@ use outbox_store::{Candidates, GroupQuota, Marks, Store, Terms, Wanted};
 use outbox_tests::Database;
 use uuid::Uuid;
 
-use crate::operations::redrive::{redrive, with_ids};
+use crate::operations::redrive::{apply, redrive, with_ids};
 use crate::relay::claim::{ids, quota};
 
 const N_HISTORIES: u64 = 56;
@@ -76,7 +76,7 @@ impl Pair<'_> {
             Step::Due(place) => self.set(place, "available_at = now() - interval '1 second'").await,
             Step::Redrive(place) => {
                 let selection = with_ids(&[row_id(place)]);
-                self.store.redrive(&redrive(selection)).await.unwrap();
+                apply(self.store, &redrive(selection)).await.unwrap();
             }
             Step::Age(place) => self.age(place).await,
             // An unused token reaches the same rows as the scan for expired messages.

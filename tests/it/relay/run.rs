@@ -139,7 +139,7 @@ async fn a_message_that_commits_late_with_a_lower_id_is_still_published() {
     let relay = relay_to(&db, &endpoint);
     let mut late = db.connect().await;
     let transaction = late.transaction().await.unwrap();
-    outbox_store::enqueue(&transaction, &NewMessage::new("orders", "t", "late")).await.unwrap();
+    outbox_producer::enqueue(&transaction, &NewMessage::new("orders", "t", "late")).await.unwrap();
     db.pending(20).await;
     assert_eq!(relay.run(None, &CancellationToken::new()).await.unwrap().dispatched, 20);
     transaction.commit().await.unwrap();

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use outbox_store::{NextWake, Waker};
+use outbox_producer::Waker;
+use outbox_store::NextWake;
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, Queue, eventually};
 use serde_json::Value;

@@ -65,14 +65,19 @@ fn every_file_named_in_a_crates_header_exists() {
 /// Names of AWS and Spring that only the pages use.
 const FOREIGN: &[&str] = &[
     "AWSXRayDaemonWriteAccess",
+    "BeginTransactionAsync",
+    "CommitAsync",
     "CreateChangeSet",
     "DatabaseConnectionsCurrentlySessionPinned",
     "DeleteStack",
+    "ExecuteSqlAsync",
+    "ExecuteSqlRawAsync",
     "JavaType",
     "ListLayerVersions",
     "MessageStructure",
     "NewStateReason",
     "NumberOfNotificationsFailed",
+    "SaveChangesAsync",
     "SqsFifoPartialProcessorAsync",
 ];
 

@@ -76,7 +76,7 @@ async fn the_extended_client_of_python_reads_three_megabytes() {
 async fn enqueue_applies_the_destinations_size_limit_or_else_one_mebibyte() {
     let db = Database::fresh().await;
     let enqueue = async |payload: String| {
-        outbox_store::enqueue(&db.client, &message(payload)).await.map_err(|e| e.to_string())
+        outbox_producer::enqueue(&db.client, &message(payload)).await.map_err(|e| e.to_string())
     };
     let refused = enqueue(payload(1_100_000)).await.unwrap_err();
     assert!(refused.contains("1048576 bytes with all attributes"), "{refused}");
@@ -100,7 +100,7 @@ async fn enqueue_allows_only_seven_headers_on_a_message_that_must_go_to_s3() {
     let enqueue = async |n_headers: usize, n_bytes: usize| {
         let headers = (0..n_headers).map(|n| (format!("h{n}"), json!("x"))).collect();
         let message = NewMessage { headers, ..message(payload(n_bytes)) };
-        outbox_store::enqueue(&db.client, &message).await.map_err(|e| e.to_string())
+        outbox_producer::enqueue(&db.client, &message).await.map_err(|e| e.to_string())
     };
     enqueue(7, 1_100_000).await.unwrap();
     enqueue(8, 1_000_000).await.unwrap();
@@ -115,7 +115,7 @@ async fn a_producer_needs_no_extra_privilege_to_enqueue_a_large_message() {
     let url = db.url_as("outbox_producer").await;
     let (client, connection) = tokio_postgres::connect(&url, tokio_postgres::NoTls).await.unwrap();
     tokio::spawn(connection);
-    outbox_store::enqueue(&client, &message(payload(1_100_000))).await.unwrap();
+    outbox_producer::enqueue(&client, &message(payload(1_100_000))).await.unwrap();
 }
 
 /// A relay that sends to the scripted endpoint and stores in the scripted S3.

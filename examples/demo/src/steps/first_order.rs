@@ -54,7 +54,7 @@ async fn bill(stage: &mut Stage<'_>, message: &Received, console: &mut Console) 
     console.step("Billing writes the invoice, and records the message's id in its inbox");
     console.note("Both are in one transaction, so a duplicate of the message would be skipped.");
     let transaction = stage.client.transaction().await?;
-    if outbox_store::receive(&transaction, "invoicing", message.message_id).await? {
+    if outbox_producer::receive(&transaction, "invoicing", message.message_id).await? {
         let sql = "INSERT INTO invoice
                    SELECT id, amount FROM json_to_record($1::text::json) AS body (id bigint, amount bigint)";
         transaction.execute(sql, &[&message.body]).await?;

@@ -7,7 +7,7 @@ use outbox_ops::{Diagnosis, Doctor, Failure, Finding, ReceiverCheck, Request, Se
 use outbox_publish::AwsPublisher;
 use outbox_runtime::settings::{SourceRole, wake_queue};
 use outbox_runtime::{Program, aws_config};
-use outbox_store::{Login, Role, Store};
+use outbox_store::{Login, Store};
 use outbox_wake::WakeQueue;
 use tokio::sync::OnceCell;
 
@@ -120,12 +120,12 @@ impl Examiner {
             Doctor { role: self.role }.examine_without_destinations(store).await
         };
         let examined = examined.map_err(|error| context.failure(error))?;
-        if let (Role::Relay, Some(failure)) = (examined.role, &self.lacks_destinations) {
+        if let (Login::Relay, Some(failure)) = (examined.role, &self.lacks_destinations) {
             return Err(with_problems(failure.clone(), &examined.findings));
         }
 
         let mut findings = examined.findings;
-        if examined.role == Role::Relay {
+        if examined.role == Login::Relay {
             let known = &context.settings.relay.destinations;
             findings.extend(Doctor::unknown_destinations(&examined.backlog, known));
             findings.extend(Doctor::suggest_commit_order(store, known).await);
@@ -133,7 +133,7 @@ impl Examiner {
                 .extend(self.inspect_destinations(context, examined.allowed_bytes.as_ref()).await);
         }
 
-        let reads_messages = matches!(examined.role, Role::Relay | Role::Admin);
+        let reads_messages = matches!(examined.role, Login::Relay | Login::Admin);
         let sign_in_failed = self.publisher.get().is_some_and(Result::is_err);
         if reads_messages && !sign_in_failed {
             let destinations = &context.settings.relay.destinations;
@@ -148,7 +148,7 @@ impl Examiner {
             findings.push(self.wake_queue.get_or_init(examine).await.clone());
         }
 
-        if examined.role != Role::Relay {
+        if examined.role != Login::Relay {
             findings.push(targets_not_checked());
         }
         Ok(findings)

@@ -1,5 +1,5 @@
 -- outbox.limit_time_directly
--- The same as limit_time.sql, for a schema before version 24. RDS Proxy may pin the connection for it.
+-- The same as limit_time.sql, for a login that may not call outbox.limit_time. RDS Proxy may pin the connection for it.
 DO $$
 DECLARE
     setting text;

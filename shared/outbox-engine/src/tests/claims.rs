@@ -10,6 +10,7 @@ use crate::run::suspects::SUSPECT_BATCH_SIZES;
 
 fn claim_of(n: i64) -> Claim {
     Claim {
+        ages: outbox_store::Ages::default(),
         token: token(),
         messages: (1..=n).map(|id| message(id, None)).collect(),
         probes: Vec::new(),

@@ -31,7 +31,7 @@ async fn dispatch_one_and_release_two(rig: &Rig) -> WrittenMarks {
     let wanted = Wanted { ungrouped: vec![quota], ..Wanted::default() };
     let terms =
         Terms { lease: policy.lease, claimed_by: "test", max_bytes: 100, for_envelopes: false };
-    let (claim, _) = rig.store.claim(&wanted, 0..=0, terms).await.unwrap();
+    let claim = rig.store.claim(&wanted, 0..=0, terms).await.unwrap();
     let deadlines =
         RunDeadlines::new(Instant::now(), None, &policy).for_claim(claim.leased_until.into());
     let dispatched = Mark::Dispatched { broker_message_id: "b".into() };

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use outbox::{Destinations, Mark};
 use outbox_store::{
-    Ages, Bookmark, Candidates, Claim, EndedRun, Error, FailedRequests, GroupPage, GroupPages,
+    Bookmark, Candidates, Claim, EndedRun, Error, FailedRequests, GroupPage, GroupPages,
     GroupsFrom, Marks, Outlook, Ring, TableCheck, Tally, Terms, Wanted,
 };
 
@@ -402,16 +402,15 @@ impl RelayStore for MemoryStore {
         wanted: &Wanted,
         lost_claims: RangeInclusive<i32>,
         terms: Terms<'_>,
-    ) -> StoreResult<(Claim, Ages)> {
+    ) -> StoreResult<Claim> {
         self.answer(StoreQuery::Claim, |tables| {
-            let claim = tables.claim(wanted, &lost_claims, terms);
-            let mut ages = Ages::default();
+            let mut claim = tables.claim(wanted, &lost_claims, terms);
             for &Message { id, .. } in &claim.messages {
                 let row = &tables.rows[&id];
-                ages.due_for.insert(id, row.enqueued_at.elapsed());
-                ages.failing_for.extend(row.first_failed_at.map(|at| (id, at.elapsed())));
+                claim.ages.due_for.insert(id, row.enqueued_at.elapsed());
+                claim.ages.failing_for.extend(row.first_failed_at.map(|at| (id, at.elapsed())));
             }
-            (claim, ages)
+            claim
         })
         .await
     }

@@ -197,12 +197,9 @@ impl Operation {
 
     fn reach(&self) -> Reach {
         use State::{Due, Pending, Retrying, Scheduled};
-        let mut reach = Reach::default();
-        reach.pending = self.pending
+        let pending = self.pending
             || matches!(self.selection.status, Some(Pending | Due | Retrying | Scheduled));
-        reach.tried = self.tried;
-        reach.to.clone_from(&self.to);
-        reach
+        Reach { pending, tried: self.tried, to: self.to.clone() }
     }
 }
 

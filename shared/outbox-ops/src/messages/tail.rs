@@ -1,6 +1,6 @@
 //! The two requests behind `outbox tail`.
 
-use outbox_store::{Filter, Followed, ListedMessage, Seen, Store};
+use outbox_store::{Followed, Listing, Seen, Store};
 
 use crate::failure::VerbError;
 
@@ -13,14 +13,18 @@ const FOLLOWED_AT_START: i64 = 500;
 /// Returns the ids of the latest messages, and of the latest that are pending or dead.
 pub(crate) async fn start(store: &Store) -> Result<(Vec<i64>, Vec<i64>), VerbError> {
     store.check_version().await?;
-    let latest = store.list(&Filter { limit: 100, ..Filter::default() }).await?.messages;
-    let kept = match store.newest_kept(FOLLOWED_AT_START).await {
+    let latest = Listing::newest(store, 100).list().await?.ids();
+    let kept = match newest_kept(store).await {
         // The backlog is too long to read. New messages are still followed.
         Err(error) if error.is_cancelled() => Vec::new(),
         kept => kept?,
     };
-    let ids = |messages: &[ListedMessage]| messages.iter().map(|message| message.id).collect();
-    Ok((ids(&latest), ids(&kept)))
+    Ok((latest, kept))
+}
+
+async fn newest_kept(store: &Store) -> Result<Vec<i64>, outbox_store::Error> {
+    let listing = Listing::newest(store, FOLLOWED_AT_START);
+    Ok([listing.by_index(false).await?.ids(), listing.by_index(true).await?.ids()].concat())
 }
 
 pub(crate) async fn poll(

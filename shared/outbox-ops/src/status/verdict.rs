@@ -31,13 +31,11 @@ use super::unfinished::Unfinished;
 use super::waits::Wait;
 use crate::bookmark::BookmarkTrouble;
 use crate::locks::TableLock;
-pub use database::{SLOT_LIMIT_TRANSACTIONS, TRANSACTION_LIMIT_SECONDS};
 pub use destinations::unknown_destination;
-pub use runs::{PURGE_LIMIT_SECONDS, RELAY_LIMIT_SECONDS};
 
 /// A due message is usually sent within seconds. A wait of minutes means that no relay runs, or
 /// that the target refuses it.
-pub const OLDEST_DUE_LIMIT_SECONDS: f64 = 300.0;
+pub(crate) const OLDEST_DUE_LIMIT_SECONDS: f64 = 300.0;
 
 /// The codes of the notes that say that a count or a list is incomplete.
 pub const CUT_NOTES: [&str; 4] =

@@ -20,7 +20,6 @@ const BETWEEN_CANCELS: Duration = Duration::from_millis(250);
 
 /// Sends a cancel request, in bounded time. That needs the pool's TLS settings, which the store
 /// doesn't know.
-#[doc(hidden)]
 pub type Cancel = Arc<dyn Fn(CancelToken) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Cancels a store's abandoned statements.

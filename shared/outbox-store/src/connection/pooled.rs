@@ -26,7 +26,6 @@ pub(crate) enum IfAbandoned {
     LetFinish,
 }
 
-#[doc(hidden)]
 impl Store {
     /// Cancels abandoned statements with this. Other stores leave them to the server.
     #[must_use]

@@ -13,7 +13,6 @@ use crate::store::Store;
 /// fire, because the old database has no backlog.
 const ALARM_AFTER: Duration = Duration::from_mins(5);
 
-#[doc(hidden)]
 impl Store {
     /// Takes the pool's connections through this wrapper.
     #[must_use]

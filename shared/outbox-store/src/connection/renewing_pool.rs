@@ -7,7 +7,6 @@ use deadpool_postgres::{Object, PoolError};
 use futures_util::future::BoxFuture;
 
 /// Hands out the connections of a store's pool, and signs in in the background.
-#[doc(hidden)]
 pub trait RenewingPool: Send + Sync {
     /// A connection, which the store must ping if it has been idle.
     fn acquire(&self) -> BoxFuture<'_, Result<Object, PoolError>>;
@@ -29,7 +28,6 @@ pub trait RenewingPool: Send + Sync {
 }
 
 /// Why a pool could not replace its connections.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Unrenewed {
     /// The time of the first failure.

@@ -10,7 +10,7 @@ use super::direct::is_direct;
 use super::session::SessionPooler;
 use super::{IfAbandoned, PooledConnection, within_time};
 use crate::error::Error;
-use crate::statement::{Statement, sql};
+use crate::statement::{self, Statement, sql};
 use crate::store::Store;
 
 const BACKEND: Statement<'_> = sql!("../operator/doctor/backend.sql");
@@ -18,7 +18,6 @@ const BACKEND: Statement<'_> = sql!("../operator/doctor/backend.sql");
 /// A busy transaction pooler may pass one comparison by chance.
 const COMPARISONS: usize = 4;
 
-#[doc(hidden)]
 impl Store {
     /// Passes on `OUTBOX_SESSION_POOLER`, for all stores that share these connections.
     #[must_use]
@@ -57,7 +56,8 @@ impl Store {
 
     /// A transaction pooler gives the client's session to the pool, or gives the client another.
     async fn test_session_pooler(&self, client: &Client) -> Result<SessionPooler, Error> {
-        let of_client = || within_time(async { Ok(self.schema.query(client, BACKEND).await?) });
+        let of_client =
+            || within_time(async { Ok(statement::query(client, &self.schema, BACKEND).await?) });
         let first: i32 = of_client().await?;
         for _ in 0..COMPARISONS {
             if self.query::<i32>(BACKEND).await? == first || of_client().await? != first {

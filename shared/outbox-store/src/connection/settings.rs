@@ -32,7 +32,6 @@ pub(crate) const BEGIN_TIMED: &str = "BEGIN; SET LOCAL statement_timeout = '19s'
 
 /// Follows [`BEGIN_GUARDED`] before prepared statements. Otherwise the server would go on planning
 /// them for their parameters.
-#[doc(hidden)]
 pub const KEEP_PLANS: &str = "SET LOCAL plan_cache_mode = force_generic_plan";
 
 /// The settings of [`BEGIN_GUARDED`] and [`KEEP_PLANS`], for a whole session.

@@ -19,8 +19,8 @@ impl Store {
     /// a migration. With sources, it must not belong to another source.
     ///
     /// # Errors
-    /// [`Error::NoOutbox`] or [`Error::SchemaVersion`] say what to do. So does [`Error::Database`]
-    /// for a schema that was renamed or copied.
+    /// [`Error::NoOutbox`], [`Error::SchemaVersion`] and [`Error::WrongSource`] say what to do. So
+    /// does [`Error::Database`] for a schema that was renamed or copied.
     pub async fn check_version(&self) -> Result<(), Error> {
         self.check().await.map(drop)
     }
@@ -30,7 +30,6 @@ impl Store {
     ///
     /// # Errors
     /// The same as that method's, except [`Error::SchemaVersion`].
-    #[doc(hidden)]
     pub async fn check_source(&self) -> Result<(), Error> {
         match self.check_version().await {
             Err(Error::SchemaVersion { .. }) => Ok(()),
@@ -40,7 +39,6 @@ impl Store {
 
     /// Reads the identity without any check. Returns `None` if there is no outbox, or it is too old
     /// to have one.
-    #[doc(hidden)]
     pub async fn observe(&self) -> Result<Option<Observation>, Error> {
         match self.query::<Vec<Row>>(sql!("sighting.sql")).await {
             Ok(rows) => Ok(Some(Observation::of(&rows, self.schema()))),
@@ -63,12 +61,6 @@ impl Store {
         let seen = Observation::of(&rows, self.schema());
         let change = Box::pin(self.find_change(&seen)).await?;
         Ok((seen, change))
-    }
-
-    /// The server raises the error, because the released [`Error`] can't get another variant.
-    pub(super) async fn refuse(&self, Refused { problem, is_transient }: Refused) -> Error {
-        let raised = self.query::<()>(sql!("refuse_source.sql", problem, is_transient)).await;
-        raised.err().unwrap_or_else(|| self.no_outbox())
     }
 
     async fn version_alone(&self) -> Result<i32, Error> {
@@ -132,11 +124,11 @@ impl Store {
                     "the source {name} leads to the outbox of {former}, and {former} to another \
                      source's. Correct OUTBOX_SOURCES, or confirm the new name with `outbox migrate`"
                 );
-                Err(self.refuse(Refused { problem, is_transient: false }).await)
+                Err(Error::WrongSource(Refused { problem, is_transient: false }))
             }
             Ok(Admitted::IfSwapIsConfirmed) => Ok(Some(Admitted::Unrivalled)),
             Ok(admitted) => Ok(Some(admitted)),
-            Err(refused) => Err(self.refuse(refused).await),
+            Err(refused) => Err(Error::WrongSource(refused)),
         }
     }
 

@@ -19,7 +19,6 @@ const RELY_FOR: Duration = Duration::from_secs(2);
 /// A try fails only if somebody else has just recorded a change.
 const TRIES: usize = 3;
 
-#[doc(hidden)]
 impl Store {
     /// Checks the outbox, and returns its identity as [`Store::adopt`] would leave it. It writes
     /// nothing.
@@ -30,7 +29,7 @@ impl Store {
                 return Ok(identity);
             }
         }
-        Err(self.keeps_changing().await)
+        Err(keeps_changing())
     }
 
     /// Like [`Store::identity`], for a search in S3. While a copy's original is still a source, the
@@ -124,7 +123,7 @@ impl Store {
                 tried => tried?,
             }
         }
-        Err(self.keeps_changing().await)
+        Err(keeps_changing())
     }
 
     /// It does nothing if somebody else has changed the identity since it was `seen`.
@@ -202,9 +201,10 @@ impl Store {
         let is_current = row.get::<_, Option<Uuid>>("id") == seen.id;
         Ok(is_current.then(|| (identity, disowned.unwrap_or_default())))
     }
+}
 
-    async fn keeps_changing(&self) -> Error {
-        let problem = "other programs keep changing whose outbox this is; give them all the same OUTBOX_SOURCES";
-        self.refuse(Refused { problem: problem.to_owned(), is_transient: true }).await
-    }
+fn keeps_changing() -> Error {
+    let problem =
+        "other programs keep changing whose outbox this is; give them all the same OUTBOX_SOURCES";
+    Error::WrongSource(Refused { problem: problem.to_owned(), is_transient: true })
 }

@@ -14,7 +14,7 @@ use uuid::Uuid;
 use crate::error::Error;
 use crate::schema::migrate::migrate;
 use crate::schema::name::Schema;
-use crate::statement::{FromRow, sql};
+use crate::statement::{self, FromRow, sql};
 
 /// The upper half of the advisory lock's key. The lower half is the schema's oid.
 const LOCK: i64 = 0x006f_7862;
@@ -99,12 +99,13 @@ impl Bench {
 
     /// Reads the server's settings and the login's rights.
     pub async fn server(&self) -> Result<BenchServer, Error> {
-        Ok(self.schema.query(&self.client, sql!("bench/bench_server.sql")).await?)
+        Ok(statement::query(&self.client, &self.schema, sql!("bench/bench_server.sql")).await?)
     }
 
     /// Lists the schemas that killed benches have left in this database, whoever owns them.
     pub async fn left_over(&self) -> Result<Vec<LeftOver>, Error> {
-        Ok(self.schema.query(&self.client, sql!("bench/bench_left_over.sql", LOCK)).await?)
+        Ok(statement::query(&self.client, &self.schema, sql!("bench/bench_left_over.sql", LOCK))
+            .await?)
     }
 
     /// Creates the schema and installs the outbox in it.
@@ -118,7 +119,7 @@ impl Bench {
         transaction.batch_execute(&format!("CREATE SCHEMA {}", self.schema.quoted())).await?;
         let name = self.schema.name();
         let hold = sql!("bench/bench_hold.sql", LOCK, name);
-        self.schema.query::<()>(&transaction, hold).await?;
+        statement::query::<()>(&transaction, &self.schema, hold).await?;
         transaction.commit().await?;
         migrate(&mut self.client, &self.schema).await?;
         Ok(())
@@ -137,7 +138,7 @@ impl Bench {
     ) -> Result<(), Error> {
         let ((first, last), n_groups) = (numbers.into_inner(), i64::from(n_groups));
         let fill = sql!("bench/bench_fill.sql", first, last, n_groups, payload);
-        Ok(self.schema.query(&self.client, fill).await?)
+        Ok(statement::query(&self.client, &self.schema, fill).await?)
     }
 
     /// Deletes all messages.
@@ -148,13 +149,13 @@ impl Bench {
 
     /// Makes one round trip to the server.
     pub async fn round_trip(&self) -> Result<(), Error> {
-        Ok(self.schema.query(&self.client, sql!("bench/bench_round_trip.sql")).await?)
+        Ok(statement::query(&self.client, &self.schema, sql!("bench/bench_round_trip.sql")).await?)
     }
 
     /// How much the server has written so far. Returns `None` if it refuses the query, as some
     /// managed servers do.
     pub async fn written(&self) -> Result<Option<Written>, Error> {
-        match self.schema.query(&self.client, sql!("bench/bench_written.sql")).await {
+        match statement::query(&self.client, &self.schema, sql!("bench/bench_written.sql")).await {
             Ok(written) => Ok(Some(written)),
             Err(error) if error.as_db_error().is_some() && !error.is_closed() => Ok(None),
             Err(error) => Err(error.into()),

@@ -7,7 +7,6 @@ pub(crate) mod cutoff;
 pub(crate) mod dead;
 pub(crate) mod dead_groups;
 pub(crate) mod discard;
-pub(crate) mod list;
 pub(crate) mod listing;
 pub(crate) mod pending;
 pub(crate) mod redrive;

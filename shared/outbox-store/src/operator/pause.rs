@@ -38,7 +38,6 @@ impl Store {
 
     /// Like [`Store::resume`], but it changes nothing and returns `false` if the destination has a
     /// pause of another operator, or with another reason.
-    #[doc(hidden)]
     pub async fn resume_own(
         &self,
         destination: &str,

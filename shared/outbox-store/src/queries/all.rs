@@ -61,12 +61,6 @@
         columns: &[],
     },
     Query {
-        name: "refuse_source",
-        sql: include_str!("../identity/refuse_source.sql"),
-        params: &[Type::TEXT, Type::BOOL],
-        columns: &[],
-    },
-    Query {
         name: "sighting",
         sql: include_str!("../identity/sighting.sql"),
         params: &[],
@@ -615,7 +609,7 @@
     Query {
         name: "unfinished",
         sql: include_str!("../relay/unfinished.sql"),
-        params: &[Type::BOOL],
+        params: &[],
         columns: &["any_unfinished", "any_due_soon", "is_in_use", "dead_entries", "extra_pages"],
     },
     Query {

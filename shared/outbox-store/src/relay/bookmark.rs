@@ -24,7 +24,6 @@ const QUICK: i64 = 1_000;
 const PART: i64 = 100_000;
 
 /// What a scan has found out about the bookmark.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Bookmark {
     /// There is none, and scans are quick.
@@ -50,7 +49,6 @@ impl Bookmark {
 }
 
 /// The result of comparing the bookmark with the table.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TableCheck {
     /// Unfinished messages that the bookmark hides.
@@ -65,7 +63,6 @@ pub struct TableCheck {
     pub n_delayed: u64,
 }
 
-#[doc(hidden)]
 impl Store {
     /// Moves the bookmark if many messages are new, or if the caller has claimed many and says
     /// `is_stale`. Without a bookmark, `is_stale` starts one if scans are slow. Returns whether it

@@ -89,6 +89,8 @@ pub struct Claim {
     pub token: ClaimToken,
     /// The messages, in order of their ids.
     pub messages: Vec<Message>,
+    /// How old they are.
+    pub ages: Ages,
     /// The requested destinations that it may try. It may still have no message for them.
     pub probes: Vec<String>,
     /// Each destination's highest id among the fresh messages without a group. The next claim may
@@ -109,7 +111,6 @@ impl Claim {
 }
 
 /// The ages of a claim's messages at the time of the claim, by id.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Ages {
     /// How long each has been due. Empty unless [`Terms::for_envelopes`] is set.
@@ -143,17 +144,6 @@ impl Store {
         lost_claims: RangeInclusive<i32>,
         terms: Terms<'_>,
     ) -> Result<Claim, Error> {
-        Ok(self.claim_with_ages(wanted, lost_claims, terms).await?.0)
-    }
-
-    /// Like [`Store::claim`], and also returns the messages' ages.
-    #[doc(hidden)]
-    pub async fn claim_with_ages(
-        &self,
-        wanted: &Wanted,
-        lost_claims: RangeInclusive<i32>,
-        terms: Terms<'_>,
-    ) -> Result<(Claim, Ages), Error> {
         let token = ClaimToken::new(Uuid::new_v4());
         let uuid = token.as_uuid();
         let lease_ms = milliseconds(terms.lease);
@@ -205,7 +195,7 @@ impl Store {
         let mut messages: Vec<Message> = claimed.iter().flatten().map(Message::from_row).collect();
         messages.sort_unstable_by_key(|message| message.id);
         let ages = ages(claimed.iter().flatten());
-        Ok((Claim { token, messages, probes, ends, is_cut, leased_until }, ages))
+        Ok(Claim { token, messages, ages, probes, ends, is_cut, leased_until })
     }
 }
 

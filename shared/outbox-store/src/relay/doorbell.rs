@@ -49,7 +49,6 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 const CLOSE_WITHIN: Duration = Duration::from_millis(200);
 
 /// What a ring says. It is only a hint, because any login can send one.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Ring {
     /// A message was enqueued.
@@ -67,7 +66,6 @@ pub enum Ring {
 
 /// A session that listens to the doorbell. Call [`Listener::arm`] or [`Listener::disarm`] within
 /// every five seconds, or the server ends it.
-#[doc(hidden)]
 pub struct Listener {
     session: Session,
     table: u32,
@@ -85,7 +83,6 @@ struct Session {
 /// Moves a connection's bytes. Dropping it cuts the connection.
 struct Task(JoinHandle<()>);
 
-#[doc(hidden)]
 impl Store {
     /// Gives the store a doorbell, whose session this opens.
     #[must_use]

@@ -10,7 +10,6 @@ use tokio_postgres::{Client, Row};
 
 /// Opens a connection outside the pool, in bounded time. Its task passes on the payloads of its
 /// notifications.
-#[doc(hidden)]
 pub type Connect = Arc<
     dyn Fn(UnboundedSender<String>) -> BoxFuture<'static, Result<Opened, tokio_postgres::Error>>
         + Send

@@ -95,7 +95,6 @@ impl Store {
     ///
     /// # Errors
     /// It fails on a read-only database.
-    #[doc(hidden)]
     pub async fn scan(&self) -> Result<(Vec<DueDestination>, Bookmark), Error> {
         // The flag stays cleared if this scan times out, because it may need a bookmark that
         // another relay has started.

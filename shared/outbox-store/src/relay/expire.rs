@@ -9,7 +9,6 @@ use crate::statement::sql;
 use crate::store::Store;
 
 /// The messages whose age to check.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub enum Candidates<'a> {
     /// The oldest that no relay holds. If a destination has this many expired ones, it may have
@@ -22,7 +21,6 @@ pub enum Candidates<'a> {
 impl Store {
     /// Marks the candidates dead that are too old by the database's clock. Returns the id and
     /// destination of each.
-    #[doc(hidden)]
     pub async fn expire(
         &self,
         max_ages: &[(String, Duration)],

@@ -17,7 +17,6 @@ const MAX_BYTES: usize = 3_500;
 const MAX_REPORT_BYTES: usize = 7_900;
 
 /// What a run did for one destination.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Figures {
     /// Messages that the target accepted.

@@ -31,7 +31,6 @@ pub struct Visited {
 }
 
 /// The result of visiting some of a destination's groups.
-#[doc(hidden)]
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct GroupPage {
     /// How many groups were visited.
@@ -46,7 +45,6 @@ pub struct GroupPage {
 }
 
 /// The pages by destination. A destination without groups has none.
-#[doc(hidden)]
 pub type GroupPages = HashMap<String, GroupPage>;
 
 #[derive(FromRow!)]
@@ -69,7 +67,6 @@ impl Store {
 
     /// Like [`Store::groups`], but only counts the blocked groups. A relay searches several times a
     /// second, so their names would add up to gigabytes a day.
-    #[doc(hidden)]
     pub async fn free_groups(
         &self,
         from: &[GroupsFrom],

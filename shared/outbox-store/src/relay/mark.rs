@@ -57,7 +57,6 @@ impl Marks {
     }
 
     /// The marks, each with its message's id.
-    #[doc(hidden)]
     pub fn as_slice(&self) -> &[(i64, Mark)] {
         &self.marks
     }

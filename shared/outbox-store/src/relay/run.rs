@@ -121,7 +121,6 @@ impl Store {
 
     /// Records this digest of a relay's settings with each run, so that `outbox status` finds
     /// relays that differ.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_settings_digest(self, digest: &str) -> Self {
         Self { settings_digest: Some(digest.into()), ..self }
@@ -129,7 +128,6 @@ impl Store {
 
     /// Says whether something other than the timer starts the next runs, also those of this store's
     /// clones. `outbox verify` needs that.
-    #[doc(hidden)]
     pub fn record_runs_as_woken(&self, is_woken: bool) {
         self.is_woken.store(is_woken, Ordering::Relaxed);
     }
@@ -142,16 +140,7 @@ impl Store {
     ///
     /// # Errors
     /// After an error, the row may still have been written.
-    pub async fn record_run<R>(&self, run: &EndedRun<'_, R>) -> Result<bool, Error>
-    where
-        R: Debug + Serialize + Sync,
-    {
-        self.record_run_with(run, &BTreeMap::new()).await
-    }
-
-    /// Like [`Store::record_run`], with figures for each destination.
-    #[doc(hidden)]
-    pub async fn record_run_with<R>(
+    pub async fn record_run<R>(
         &self,
         run: &EndedRun<'_, R>,
         figures: &BTreeMap<String, Figures>,

@@ -13,7 +13,6 @@ impl Store {
     /// Records each destination's target, `claim_check` and `ordered_groups`, and the time. It also
     /// confirms the places for large bodies, and ends the holds on unordered groups. Returns
     /// `false` if it skipped a locked destination, or the database takes no writes.
-    #[doc(hidden)]
     pub async fn record_targets(&self, destinations: &Destinations) -> Result<bool, Error> {
         let (names, targets): (Vec<&str>, Vec<&str>) =
             destinations.iter().map(|it| (it.name.as_str(), it.target.address())).unzip();

@@ -11,12 +11,7 @@ use crate::error::Error;
 use crate::statement::{milliseconds, sql};
 use crate::store::Store;
 
-/// The values of `$1` in `unfinished.sql`.
-const EVEN_IF_SLOW: bool = true;
-const ONLY_IF_QUICK: bool = false;
-
 /// What a relay can expect if nothing more is enqueued.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outlook {
     /// No message is unfinished, and no bookmark is in use or wanted.
@@ -28,35 +23,26 @@ pub enum Outlook {
 }
 
 impl Store {
-    /// Returns whether the table has any message that is neither dispatched nor dead. It is slow
-    /// during a long transaction.
-    pub async fn has_unfinished(&self) -> Result<bool, Error> {
-        self.guarded(sql!("unfinished.sql", EVEN_IF_SLOW)).await
-    }
-
     /// Returns whether a relay has nothing to do: the table has no unfinished message, and no
     /// bookmark is in use or wanted.
     ///
     /// # Errors
     /// It fails on a read-only database.
-    #[doc(hidden)]
     pub async fn is_idle(&self) -> Result<bool, Error> {
         Ok(self.outlook().await? == Outlook::Idle)
     }
 
     /// Like [`Store::is_idle`], but it also recognises an outbox whose messages are all for later.
-    #[doc(hidden)]
     pub async fn outlook(&self) -> Result<Outlook, Error> {
-        let [_, rows] = self.polled([NEEDS_WRITER, sql!("unfinished.sql", ONLY_IF_QUICK)]).await?;
+        let [_, rows] = self.polled([NEEDS_WRITER, sql!("unfinished.sql")]).await?;
         Ok(Outlook::of(&rows))
     }
 
     /// Like [`Store::is_idle`], for one of many outboxes on a connection. It also checks the
     /// version, and waits only briefly for a lock.
-    #[doc(hidden)]
     pub async fn is_idle_source(&self) -> Result<bool, Error> {
         self.adopt().await?;
-        match self.guarded_briefly(&[NEEDS_WRITER, sql!("unfinished.sql", ONLY_IF_QUICK)]).await {
+        match self.guarded_briefly(&[NEEDS_WRITER, sql!("unfinished.sql")]).await {
             Ok(rows) => {
                 let has_no_bookmark = Bookmark::of(&rows) == Bookmark::Unneeded;
                 self.has_no_bookmark.store(has_no_bookmark, Ordering::Relaxed);
@@ -70,7 +56,6 @@ impl Store {
     /// After [`Store::is_idle_source`], returns whether another relay with that lease is waiting
     /// for a slow target. It returns false while the bookmark is needed, because the query would be
     /// slow.
-    #[doc(hidden)]
     pub async fn has_slow_claim(&self, lease: Duration) -> Result<bool, Error> {
         if !self.has_no_bookmark.load(Ordering::Relaxed) {
             return Ok(false);

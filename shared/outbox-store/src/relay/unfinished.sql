@@ -1,8 +1,7 @@
 -- outbox.unfinished
 -- Find out whether the table has any message that is neither dispatched nor dead, due or not, paused or not. It costs less than due.sql.
---   $1 boolean whether to read the table even while the bookmark is in use, which is slow
--- Returns any_unfinished, and any_due_soon: whether one is due within three seconds, or has failed. Both are NULL if it did not read
--- the table. The columns of bookmark_state.sql follow.
+-- Returns any_unfinished, and any_due_soon: whether one is due within three seconds, or has failed. Both are NULL while the bookmark is
+-- in use, because reading the table would be slow. The columns of bookmark_state.sql follow.
 -- Uses message_fresh_idx and message_age_idx, one step for each destination whose messages are all for later.
 WITH RECURSIVE other (destination, is_due_soon) AS (
     SELECT '' COLLATE "C", NULL::boolean
@@ -21,7 +20,7 @@ WITH RECURSIVE other (destination, is_due_soon) AS (
 ),
 looked AS MATERIALIZED (
     SELECT CASE
-        WHEN NOT $1::boolean AND pg_sequence_last_value(to_regclass('outbox.late_below')) > 0 THEN NULL
+        WHEN pg_sequence_last_value(to_regclass('outbox.late_below')) > 0 THEN NULL
         WHEN EXISTS (
             SELECT FROM outbox.message AS m
             WHERE m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL

@@ -29,7 +29,6 @@ pub(crate) static NEXT_WAKE_UNORDERED: LazyLock<String> = LazyLock::new(|| {
 impl Store {
     /// The same store for a relay with these settings. Without this call, it claims every group in
     /// order.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_destinations(self, destinations: &Destinations) -> Self {
         let unordered = unordered_names(destinations).map(str::to_owned).collect();

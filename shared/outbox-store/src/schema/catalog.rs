@@ -27,7 +27,6 @@ pub(crate) static TABLES: LazyLock<Vec<String>> = LazyLock::new(|| {
 });
 
 /// One way in which the database differs from a new install.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
     /// The group that it belongs to, such as `triggers` or `owners`.
@@ -46,7 +45,6 @@ impl Difference {
 }
 
 /// How to repair a [`Difference`].
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cure {
     /// `outbox migrate` runs this SQL, and reports the summary.
@@ -108,7 +106,6 @@ enum Malfunction {
 impl Store {
     /// How the database differs from a new install. `None` for an outbox of another version, which
     /// this program can't judge.
-    #[doc(hidden)]
     pub async fn differences(&self) -> Result<Option<Vec<Difference>>, Error> {
         if self.query::<i32>(sql!("../schema_version.sql")).await? != SCHEMA_VERSION {
             return Ok(None);

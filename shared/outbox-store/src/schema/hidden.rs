@@ -9,7 +9,6 @@ use crate::statement::{FromRow, sql};
 use crate::store::Store;
 
 /// A table of which a role may not see every row.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, FromRow!)]
 pub struct HiddenRows {
     /// The table's name, without the schema.
@@ -29,7 +28,6 @@ pub struct HiddenRows {
 impl Store {
     /// Where row security hides rows from this login, from the relay's or the operators' role, or
     /// from the owner.
-    #[doc(hidden)]
     pub async fn hidden_rows(&self) -> Result<Vec<HiddenRows>, Error> {
         self.query(sql!("hidden_rows.sql", self.schema(), *TABLES)).await
     }

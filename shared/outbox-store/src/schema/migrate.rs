@@ -16,7 +16,7 @@ use crate::schema::script::{
     CHECK_NAMES, FILES, INDEX_STATEMENTS, LOCK_TABLES, MOVES_PAYLOADS, NEEDS_INDEX,
     PREPARE_SUBSCRIBER, USE_OWN_PAYLOADS, install_sql, upgrade_sql,
 };
-use crate::statement::params;
+use crate::statement::{self, params};
 
 /// Keeps two programs from migrating at once. The number is arbitrary.
 const ADVISORY_LOCK: i64 = 0x006f_7574_626f_7821;
@@ -46,7 +46,6 @@ pub struct UpToDate {
     /// Why the upgrade has to wait. Only a logical subscriber does, for its publisher.
     pub unfinished: Vec<String>,
     /// After a new install, the roles that got further rights on it from default privileges.
-    #[doc(hidden)]
     pub extra_grantees: Vec<String>,
 }
 
@@ -105,7 +104,7 @@ async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Er
             installed => installed.migration_err("error installing the outbox", None)?,
         }
         done.applied = pending(0).map(|(_, name)| name.to_owned()).collect();
-        let found = schema.query(client, (GRANTS, params![schema.name()])).await?;
+        let found = statement::query(client, schema, (GRANTS, params![schema.name()])).await?;
         let extra = extra_grants(found, schema);
         done.extra_grantees = extra.into_iter().map(|grants| grants.grantee).collect();
     } else if found < SCHEMA_VERSION {

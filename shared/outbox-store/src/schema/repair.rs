@@ -14,7 +14,7 @@ use crate::schema::installed::{is_misplaced, version};
 use crate::schema::name::{SCHEMA_VERSION, Schema};
 use crate::schema::rights::{LACKING, NeededRights};
 use crate::schema::script::install_sql;
-use crate::statement::sql;
+use crate::statement::{self, sql};
 use crate::store::Store;
 
 /// An object may need one that is created later in the pass. A new one may have the wrong owner,
@@ -158,14 +158,15 @@ async fn differences(client: &Client, schema: &Schema) -> Result<Vec<Difference>
     if version(client, schema).await? != SCHEMA_VERSION {
         return Ok(Vec::new());
     }
-    let rows: Vec<String> = schema.query(client, sql!("catalog.sql", schema.name())).await?;
+    let rows: Vec<String> =
+        statement::query(client, schema, sql!("catalog.sql", schema.name())).await?;
     Ok(catalog::differences(&rows, schema))
 }
 
 /// As [`Store::repairs`], on a connection.
 async fn rights_and_ids(client: &Client, schema: &Schema) -> Result<Repairs, Error> {
     let needed = NeededRights::of_groups(schema);
-    let rights: Vec<Row> = schema.query(client, (LACKING, &needed.params())).await?;
+    let rights: Vec<Row> = statement::query(client, schema, (LACKING, &needed.params())).await?;
     let rights = of_rows(&rights, "role_name");
     Ok(Repairs { rights, ids: of_ids(ids_behind(client, schema).await)?, ..Repairs::default() })
 }

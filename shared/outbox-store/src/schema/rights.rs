@@ -18,7 +18,6 @@ use crate::store::Store;
 /// What a login is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Login {
     /// Claims, publishes and marks.
     Relay,
@@ -156,8 +155,8 @@ impl<'a> NeededRights<'a> {
 impl Store {
     /// Lists the rights of that role which the login lacks. It reads only catalogs, so it also
     /// works without an outbox.
-    pub async fn lacking(&self, role: impl Into<Login>) -> Result<Vec<Lacking>, Error> {
-        let needed = NeededRights::of_login(&self.schema, &[role.into()]);
+    pub async fn lacking(&self, role: Login) -> Result<Vec<Lacking>, Error> {
+        let needed = NeededRights::of_login(&self.schema, &[role]);
         self.query((LACKING, &needed.params())).await
     }
 }

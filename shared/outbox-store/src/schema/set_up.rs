@@ -13,7 +13,6 @@ use crate::schema::rights::Login;
 
 /// What a login needed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum LoginStep {
     /// It already has its role.
     Nothing,
@@ -24,9 +23,7 @@ pub enum LoginStep {
 }
 
 /// What to do if a login doesn't exist.
-#[doc(hidden)]
 #[derive(Clone, Copy)]
-#[non_exhaustive]
 pub enum IfMissing<'a> {
     /// Return [`LoginStep::Missing`].
     Report,
@@ -41,22 +38,8 @@ pub enum IfMissing<'a> {
 /// Gives the login `name` the rights of `role`, in one transaction. A `dry_run` only returns the
 /// step.
 ///
-/// With `create_for_iam`, a missing login is created if the server has the role `rds_iam`. An
-/// existing login never gets that role, because RDS would then refuse its password.
-pub async fn set_up_login(
-    client: &Client,
-    name: &str,
-    role: Login,
-    create_for_iam: bool,
-    dry_run: bool,
-) -> Result<LoginStep, Error> {
-    let if_missing = if create_for_iam { IfMissing::CreateForIam } else { IfMissing::Report };
-    ensure_login(client, name, role, if_missing, dry_run).await
-}
-
-/// Like [`set_up_login`], but also for logins with a password. An existing login keeps its
-/// password, and no step shows a new one.
-#[doc(hidden)]
+/// An existing login keeps its password, and no step shows a new one. It never gets the role
+/// `rds_iam`, because RDS would then refuse its password.
 pub async fn ensure_login(
     client: &Client,
     name: &str,
@@ -100,7 +83,6 @@ pub async fn ensure_login(
 }
 
 /// Whether a later release has migrated the outbox.
-#[doc(hidden)]
 pub async fn is_schema_newer(client: &Client, schema: &Schema) -> Result<bool, Error> {
     Ok(version(client, schema).await? > SCHEMA_VERSION)
 }
@@ -117,7 +99,6 @@ pub async fn end_session_when_idle(client: &Client) -> Result<(), Error> {
 
 /// Has the server stop a running statement when the client is gone, so that Ctrl-C ends a long
 /// migration. Servers on some systems refuse the setting, and finish the statement.
-#[doc(hidden)]
 pub async fn stop_with_client(client: &Client) {
     _ = client.batch_execute("SET client_connection_check_interval = '1s'").await;
 }

@@ -14,7 +14,6 @@ pub fn param<T: Typed + ToSql + Sync>(value: &T) -> Param<'_> {
 }
 
 /// The values as a slice of parameters, for a statement whose text is chosen at run time.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! params {
     ($($value:expr),* $(,)?) => {

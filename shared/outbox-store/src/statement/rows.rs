@@ -27,7 +27,6 @@ pub trait FromRows {
 /// | `map = function` | the field's column, and passes it through the function |
 /// | `column = "name", map = function` | both |
 /// | `with = function` | what the function makes of the whole row |
-#[doc(hidden)]
 #[macro_export]
 macro_rules! FromRow {
     (

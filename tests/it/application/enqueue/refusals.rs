@@ -258,7 +258,7 @@ async fn a_message_at_the_size_limit_is_enqueued_and_one_byte_more_is_refused() 
         message.payload += if (MAX_BYTES - small.bytes) % 2 == 1 { "x" } else { "" };
         db.enqueue([message.clone()]).await;
         message.payload += "x";
-        let error = outbox_store::enqueue(&db.client, &message).await.unwrap_err().to_string();
+        let error = outbox_producer::enqueue(&db.client, &message).await.unwrap_err().to_string();
         assert!(error.contains(&format!("{} with all attributes", MAX_BYTES + 1)), "{error}");
         db.run("TRUNCATE outbox.message").await;
     }
@@ -277,10 +277,10 @@ async fn validation_does_not_depend_on_the_producers_role_or_session_settings() 
     }
     let good =
         with(&json!({ "payload": "\\u0001 \u{1F980}", "headers": { "a.b": "\\", "n": -1.5 } }));
-    outbox_store::enqueue(&client, &good).await.unwrap();
+    outbox_producer::enqueue(&client, &good).await.unwrap();
     for bad in [json!({ "payload": "\u{1}" }), json!({ "headers": { "a..b": "x" } })] {
-        let error = outbox_store::enqueue(&client, &with(&bad)).await.unwrap_err();
-        assert_eq!((error.code(), error.is_transient()), ("22023", false), "{error}");
+        let error = outbox_producer::enqueue(&client, &with(&bad)).await.unwrap_err();
+        assert!(matches!(error, outbox_producer::Error::Refused { .. }), "{error}");
         assert!(error.to_string().contains("(For example "), "{error}");
     }
 }
@@ -293,7 +293,7 @@ async fn a_refusal_aborts_its_transaction() {
     let mut client = db.connect().await;
     let transaction = client.transaction().await.unwrap();
     transaction.execute("INSERT INTO orders VALUES (1)", &[]).await.unwrap();
-    outbox_store::enqueue(&transaction, &order("")).await.unwrap_err();
+    outbox_producer::enqueue(&transaction, &order("")).await.unwrap_err();
     let error = transaction.execute("INSERT INTO orders VALUES (2)", &[]).await.unwrap_err();
     assert_eq!(error.code().unwrap().code(), "25P02");
     transaction.commit().await.unwrap();

@@ -41,7 +41,7 @@ async fn receive_raises_only_for_the_row_that_its_transaction_guards() {
 async fn a_handler_that_receives_its_own_message_fails_with_or_without_keeping() {
     let (db, plain) = set_up().await;
     let as_before = async |transaction: &mut Transaction<'_>, message: &Message| {
-        if outbox_store::receive(&*transaction, "test", message.inbox_id()).await? {
+        if outbox_producer::receive(&*transaction, "test", message.inbox_id()).await? {
             handler(transaction, message).await?;
         }
         Ok::<_, outbox_consumer::HandlerError>(())

@@ -40,7 +40,7 @@ fn regular_queries() -> Vec<(&'static str, String)> {
     let claim = format!("{lease}, {both}, ARRAY[50, 50], ARRAY[0, 0], 16777216, false");
     vec![
         ("due", String::new()),
-        ("unfinished", "false".to_owned()),
+        ("unfinished", String::new()),
         ("groups", format!("{both}, ARRAY['', ''], 2000, false")),
         ("claim", claim.clone()),
         ("claim_unordered", claim),
@@ -173,9 +173,11 @@ async fn cheap_counts_stay_exact_after_other_destinations_have_used_up_the_free_
     let store = db.store();
     let view = store.backlog().await.unwrap();
 
-    let without_bookmark = store.destination_status(COUNTED_ROWS).await.unwrap();
+    let without_bookmark = crate::operations::status::counted(&store, COUNTED_ROWS).await;
     catch_up(&store).await;
-    for counted in [without_bookmark, store.destination_status(COUNTED_ROWS).await.unwrap()] {
+    for counted in
+        [without_bookmark, crate::operations::status::counted(&store, COUNTED_ROWS).await]
+    {
         assert_eq!(counted.len(), view.len());
         for (mut of, expected) in counted.into_iter().zip(&view) {
             of.backlog.oldest_due_seconds = expected.oldest_due_seconds;

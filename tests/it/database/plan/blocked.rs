@@ -21,7 +21,7 @@ fn statements() -> [(&'static str, String); 6] {
         ),
         ("groups", "ARRAY['orders'], ARRAY[''], 2000, false".to_owned()),
         ("claimable", "ARRAY['orders'], 500, 500".to_owned()),
-        ("unfinished", "true".to_owned()),
+        ("unfinished", String::new()),
         ("due", String::new()),
     ]
 }

@@ -16,7 +16,7 @@ fn statements() -> [(&'static str, String); 10] {
     let lease = "gen_random_uuid(), 'test', 60000, 0, 1";
     [
         ("due", String::new()),
-        ("unfinished", "false".to_owned()),
+        ("unfinished", String::new()),
         ("groups", "ARRAY['orders'], ARRAY[''], 2000, false".to_owned()),
         // A run starts its claims at the first fresh id, which `due` returns.
         (

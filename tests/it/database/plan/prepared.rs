@@ -141,7 +141,7 @@ async fn the_settings_of_prepared_statements_affect_no_other_statement() {
         claim_often().await;
         let (function, duration, report) = (Function::Relay, Duration::ZERO, &json!({}));
         let run = EndedRun { function, run_by: "test", duration, error_code: None, report };
-        assert!(store.record_run(&run).await.unwrap());
+        assert!(store.record_run(&run, &BTreeMap::new()).await.unwrap());
         assert_eq!(session_has_them().await, is_own_pool, "the next run needs them too");
         store.check_takes_writes().await.unwrap();
         assert!(!session_has_them().await);

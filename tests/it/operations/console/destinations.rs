@@ -130,7 +130,7 @@ async fn a_run_with_too_many_destinations_records_counts_for_the_failing_and_bus
         report: &json!({"oldest_due_seconds": 0, "unknown_destinations": unknown}),
     };
     let (db, store) = set_up().await;
-    assert!(db.store().record_run_with(&run, &all).await.unwrap());
+    assert!(db.store().record_run(&run, &all).await.unwrap());
     for (n, published, is_partial) in [(1, 1, false), (1_000, 1_000, false), (2, 0, true)] {
         let it = activity(&store, &name(n)).await;
         assert_eq!((sum(&it, "published"), &it["is_partial"]), (published, &json!(is_partial)));

@@ -13,7 +13,7 @@ async fn with_very_many_held_groups_status_reports_a_lower_bound_for_the_held_me
     db.fill(12_000, columns, "'queue-' || i % 100, i, now(), 'refused', true").await;
     db.insert(120, "'queue-0'", "(i * 100)::text").await;
     db.insert(120, "'queue-99'", "(i * 100 - 1)::text").await;
-    let counted = store.destination_status(COUNTED_ROWS).await.unwrap();
+    let counted = crate::operations::status::counted(&store, COUNTED_ROWS).await;
     let (first, last) = (&counted[0], &counted[99]);
     assert_eq!(
         (first.backlog.held_groups, first.backlog.held, first.is_bounded),

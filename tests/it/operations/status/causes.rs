@@ -237,7 +237,7 @@ async fn a_group_with_many_blocked_messages_does_not_hide_other_problems() {
     )
     .await;
     assert_eq!(status(&db).await.1, ["due_too_long", "retrying", "behind_scheduled"]);
-    let counted = &db.store().destination_status(1_000).await.unwrap()[0];
+    let counted = &crate::operations::status::counted(&db.store(), 1_000).await[0];
     assert_eq!((counted.backlog.retrying, counted.is_bounded), (1, true));
 }
 

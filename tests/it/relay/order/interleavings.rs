@@ -4,13 +4,14 @@ use std::time::{Duration, Instant};
 
 use outbox::{DeadReason, Mark, RunPolicy};
 use outbox_engine::Error;
-use outbox_store::{Claim, Marks, Redrive, Selection, Store};
+use outbox_store::{Claim, Marks, Store};
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
 use outbox_tests::{
     Database, Limit, destinations, late_retries, queue_at, relay, with_enough_time,
 };
 use tokio_util::sync::CancellationToken;
 
+use crate::operations::redrive::{self, apply, with_ids};
 use crate::relay::claim::{claim, claim_of, ids, quota};
 
 fn dead(holds_group: bool) -> Mark {
@@ -25,15 +26,7 @@ async fn mark(store: &Store, claim: &Claim, marks: impl IntoIterator<Item = (i64
 }
 
 async fn redrive(store: &Store, id: i64) {
-    let selection = Selection { ids: Some(vec![id]), ..Selection::default() };
-    let redrive = Redrive {
-        selection,
-        actor: "test".to_owned(),
-        reason: "fixed".to_owned(),
-        rate: None,
-        new_dedup_id: false,
-    };
-    assert_eq!(store.redrive(&redrive).await.unwrap().n_messages, 1);
+    assert_eq!(apply(store, &redrive::redrive(with_ids(&[id]))).await.unwrap().n_messages, 1);
 }
 
 #[tokio::test]

@@ -118,7 +118,9 @@ impl Writer<'_> {
                     Some(headers) => {
                         producer.enqueue_with_headers(transaction, message, &**headers).await
                     }
-                    None => producer.enqueue(transaction, message).await,
+                    None => {
+                        producer.enqueue_with_headers(transaction, message, &message.headers).await
+                    }
                 }
             });
         let answers = future::join_all(inserts).await;

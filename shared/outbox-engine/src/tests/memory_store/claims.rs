@@ -102,6 +102,7 @@ impl Tables {
         let until = Instant::now() + terms.lease;
         let lease = |id| self.rows.get_mut(id).unwrap().lease(token, until);
         Claim {
+            ages: outbox_store::Ages::default(),
             token,
             messages: ids.iter().map(lease).collect(),
             probes,

@@ -3,8 +3,9 @@
 use outbox::Destinations;
 use outbox_store::Backlog;
 
+use crate::Finding;
 use crate::advice::if_misspelt;
-use crate::{Finding, messages_in_words, messages_wait_in_words};
+use crate::words::{messages_in_words, messages_wait_in_words};
 
 /// Counting may have stopped from this many messages on (`destination_status.sql`).
 const MAY_BE_CUT_FROM: u64 = 5;

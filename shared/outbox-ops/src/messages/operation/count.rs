@@ -64,11 +64,6 @@ impl Operation {
         self.count_for(self.change(action), store).await
     }
 
-    /// Counts the selected messages, as for a move.
-    pub async fn count(&self, store: &Store) -> Result<Preview, VerbError> {
-        self.count_for(Change::Move(Takes::from(&self.reach())), store).await
-    }
-
     async fn count_for(&self, change: Change, store: &Store) -> Result<Preview, VerbError> {
         store.check_version().await?;
         self.selection.check_now(store).await?;

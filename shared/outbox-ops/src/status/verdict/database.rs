@@ -13,10 +13,10 @@ use crate::words::age_in_words;
 
 /// An outbox is vacuumed every few minutes. A transaction that holds that back for an hour lets the
 /// table grow.
-pub const TRANSACTION_LIMIT_SECONDS: f64 = 3_600.0;
+const TRANSACTION_LIMIT_SECONDS: f64 = 3_600.0;
 
 /// An unused replication slot is a problem once it holds vacuum back by this many transactions.
-pub const SLOT_LIMIT_TRANSACTIONS: i32 = 1_000_000;
+const SLOT_LIMIT_TRANSACTIONS: i32 = 1_000_000;
 
 /// More dead row versions than this, and than live rows, mean that vacuum is behind.
 const DEAD_ROWS_LIMIT: i64 = 100_000;

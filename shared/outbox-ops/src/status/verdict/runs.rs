@@ -15,10 +15,10 @@ use crate::words::age_in_words;
 /// How long after its last run a relay counts as stopped. The default timer fires every minute. The
 /// latest run's duration is added, because a run is recorded only when it ends. So is the timer's
 /// interval, if the relay has recorded one.
-pub const RELAY_LIMIT_SECONDS: f64 = 600.0;
+const RELAY_LIMIT_SECONDS: f64 = 600.0;
 
 /// A purge runs each hour, or each day.
-pub const PURGE_LIMIT_SECONDS: f64 = 2.0 * 86_400.0;
+const PURGE_LIMIT_SECONDS: f64 = 2.0 * 86_400.0;
 
 pub(super) fn send_now() -> String {
     format!("send the backlog now, with the relay's settings: {}", drain())

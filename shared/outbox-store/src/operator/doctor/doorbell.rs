@@ -8,7 +8,6 @@ use crate::statement::sql;
 use crate::store::Store;
 
 /// Unless a relay listens, this is what one with this store's settings and login would find.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DoorbellState {
     /// A relay listens at this moment.
@@ -25,7 +24,6 @@ pub enum DoorbellState {
     Obstacle(String),
 }
 
-#[doc(hidden)]
 impl Store {
     /// Passes on `OUTBOX_DOORBELL`, for [`Store::doorbell_state`].
     #[must_use]

@@ -3,7 +3,7 @@
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::schema::role::Role;
+use crate::schema::rights::Login;
 use crate::statement::{Statement, params, sql};
 use crate::store::Store;
 
@@ -26,7 +26,7 @@ const PURGE: &[&str] = &["message_pkey"];
 impl Store {
     /// Runs `EXPLAIN` on that role's statements, without executing them. The planner has the
     /// settings of a real run, so it avoids table scans where it can.
-    pub async fn plans(&self, role: Role) -> Result<Vec<Plan>, Error> {
+    pub async fn plans(&self, role: Login) -> Result<Vec<Plan>, Error> {
         // The values only have to be of the right types.
         let (token, names, quotas, ids) = (Uuid::nil(), vec!["doctor"], vec![1_i32], vec![0_i64]);
         let lease = params![token, "doctor", 1_i64, 0_i32, 1_i32];
@@ -38,14 +38,14 @@ impl Store {
         let purge = sql!("../purge/purge.sql", 1_i64, 0_i64, 1_i64);
 
         Ok(match role {
-            Role::Relay => vec![
+            Login::Relay => vec![
                 self.plan("claim", claim, CLAIM).await?,
                 self.plan("claim_groups", claim_groups, CLAIM_GROUPS).await?,
                 self.plan("backlog", backlog, BACKLOG).await?,
             ],
-            Role::Purge => vec![self.plan("purge", purge, PURGE).await?],
-            Role::Admin => vec![self.plan("backlog", backlog, BACKLOG).await?],
-            Role::Producer => Vec::new(),
+            Login::Purge => vec![self.plan("purge", purge, PURGE).await?],
+            Login::Admin => vec![self.plan("backlog", backlog, BACKLOG).await?],
+            Login::Producer | Login::Consumer => Vec::new(),
         })
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use deadpool_postgres::{ClientWrapper, Object};
 
 use crate::error::Error;
-use crate::statement::sql;
+use crate::statement::{self, sql};
 use crate::store::Store;
 
 /// How long to wait for a second transaction to begin. Without a pooler, it begins at once.
@@ -49,6 +49,6 @@ impl Store {
 
     async fn begin(&self, on: &ClientWrapper) -> Result<i32, Error> {
         on.batch_execute("BEGIN").await?;
-        Ok(self.schema.query(&**on, sql!("backend.sql")).await?)
+        Ok(statement::query(&**on, &self.schema, sql!("backend.sql")).await?)
     }
 }

@@ -321,7 +321,6 @@ impl<'a> Batches<'a> {
     }
 }
 
-#[doc(hidden)]
 impl Store {
     /// Makes this store's redrives and discards stop before their next batch, from now on.
     pub fn interrupt_operations(&self) {

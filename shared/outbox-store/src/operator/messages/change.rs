@@ -22,7 +22,6 @@ use crate::operator::messages::criteria::{Criteria, State};
 /// neither.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Reach {
     /// Pending messages instead of dead ones: those that no relay has tried to send since they were
     /// enqueued or redriven.
@@ -35,7 +34,6 @@ pub struct Reach {
 }
 
 /// Which of the matching messages a change takes.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Takes {
     /// The dead ones.
@@ -57,7 +55,6 @@ impl From<&Reach> for Takes {
 }
 
 /// What happens to the messages.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     /// Dead messages become pending again.
@@ -77,7 +74,7 @@ impl Change {
             (_, None, Some(State::Scheduled | State::Retrying)) => Self::SendNow,
             (Takes::Dead, None, _) => Self::Redrive,
             // Without a new destination, waiting messages stay where they are. The commands refuse
-            // that, but the store's released methods accept it.
+            // that.
             (takes, ..) => Self::Move(takes),
         }
     }
@@ -108,17 +105,21 @@ impl Change {
 }
 
 /// All that [`Store::run_change`](crate::Store::run_change) needs.
-#[doc(hidden)]
 pub struct ChangeRequest {
+    /// What happens.
     pub change: Change,
+    /// To which messages.
     pub criteria: Criteria,
     /// The options that `change` came from. The audit records them as they were given.
     pub reach: Reach,
-    /// See [`Redrive::rate`](crate::Redrive::rate).
+    /// How many messages of each destination a redrive makes due per second. With `None`, all are
+    /// due at once.
     pub rate: Option<NonZeroU32>,
-    /// See [`Redrive::new_dedup_id`](crate::Redrive::new_dedup_id).
+    /// Whether a redrive gives each message a new message id. The audit keeps both ids.
     pub new_dedup_id: bool,
+    /// Who requested it.
     pub actor: String,
+    /// The reason, which `outbox.audit` records.
     pub reason: String,
 }
 

@@ -1,6 +1,4 @@
 //! The one selection behind list, redrive, discard and replay. `selection.sql` says what it matches.
-//!
-//! The released `Filter` and `Selection` can't grow, so both are converted to [`Criteria`].
 
 use std::time::Duration;
 
@@ -72,8 +70,8 @@ impl State {
 
 /// Selects messages. Every field that is set must match, and an empty list of ids matches nothing.
 /// It has no `Debug`, because it may hold part of a payload.
-#[doc(hidden)]
 #[derive(Clone, Default)]
+#[expect(missing_docs, reason = "the filters of `selection.sql`, which describes each")]
 pub struct Criteria {
     pub ids: Option<Vec<i64>>,
     pub status: Option<State>,
@@ -250,7 +248,6 @@ impl When {
     }
 }
 
-#[doc(hidden)]
 impl Store {
     /// Runs a query that includes `selection.sql`. The statement's own values start at `$3`.
     pub async fn select<T: FromRows>(

@@ -17,9 +17,9 @@ const EVERY_ID: i64 = 0;
 ///
 /// In JSON it is one string, because JavaScript would round a large id. Only the two cases of a
 /// count are read from JSON.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
+#[expect(missing_docs, reason = "the fields are described above")]
 pub enum Cutoff {
     /// Leaves nothing out. It only fixes the time from which ages count back, and at which a
     /// message is judged to be due.
@@ -118,7 +118,6 @@ impl TryFrom<String> for Cutoff {
     }
 }
 
-#[doc(hidden)]
 impl Store {
     /// The cutoff for a count that starts now.
     pub async fn cutoff(&self) -> Result<Cutoff, Error> {

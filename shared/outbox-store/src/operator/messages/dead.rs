@@ -1,55 +1,13 @@
-//! Selecting and counting dead messages. For pending ones, see `pending.rs`.
-
-use std::time::Duration;
+//! Finding and counting dead messages. For pending ones, see `pending.rs`.
 
 use macro_rules_attribute::derive;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
-use crate::operator::messages::criteria::{Criteria, When};
+use crate::operator::messages::criteria::Criteria;
 use crate::operator::messages::type_counts::TypeCounts;
 use crate::statement::{FromRow, Row, sql};
 use crate::store::Store;
-
-/// Selects dead or pending messages. Every field that is set must match.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Selection {
-    /// These ids only.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ids: Option<Vec<i64>>,
-    /// This destination only.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub destination: Option<String>,
-    /// Only messages whose last error has this code.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub code: Option<String>,
-    /// This message group only, in any destination.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub message_group: Option<String>,
-    /// Only messages that died longer ago than this.
-    #[serde(
-        rename = "dead_before_seconds",
-        skip_serializing_if = "Option::is_none",
-        serialize_with = "seconds"
-    )]
-    pub dead_before: Option<Duration>,
-    /// Only messages that died within this time.
-    #[serde(
-        rename = "dead_after_seconds",
-        skip_serializing_if = "Option::is_none",
-        serialize_with = "seconds"
-    )]
-    pub dead_after: Option<Duration>,
-}
-
-impl From<&Selection> for Criteria {
-    fn from(selection: &Selection) -> Self {
-        let Selection { ids, destination, code, message_group, dead_before, dead_after } =
-            selection.clone();
-        let (dead_before, dead_after) = (dead_before.map(When::Ago), dead_after.map(When::Ago));
-        Self { ids, destination, message_group, code, dead_after, dead_before, ..Self::default() }
-    }
-}
 
 /// Dead messages of one destination with one code.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
@@ -67,7 +25,6 @@ pub struct DeadCount {
 }
 
 /// The dead messages that a change would take.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct DeadCounts {
     /// In order of destination and code.
@@ -89,11 +46,6 @@ pub(crate) struct SortKey {
 impl Store {
     /// Counts the selected dead messages by destination and code. It reads every one of them, so it
     /// is too slow for a relay's run.
-    pub async fn dead_summary(&self, selection: &Selection) -> Result<Vec<DeadCount>, Error> {
-        Ok(self.count_dead(&selection.into(), false).await?.by_code)
-    }
-
-    #[doc(hidden)]
     pub async fn count_dead(
         &self,
         criteria: &Criteria,
@@ -130,26 +82,4 @@ fn sort_keys(found: Vec<(String, i64)>) -> Vec<SortKey> {
         .into_iter()
         .map(|(destination, id)| SortKey { destination, id, ..SortKey::default() })
         .collect()
-}
-
-#[expect(clippy::ref_option, reason = "serde passes the field as it is")]
-fn seconds<S: Serializer>(age: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
-    age.map(|age| age.as_secs()).serialize(serializer)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_selection_serializes_only_the_filters_that_are_set() {
-        let asked = Selection {
-            ids: Some(vec![7]),
-            dead_before: Some(Duration::from_hours(2)),
-            ..Selection::default()
-        };
-        let json = serde_json::to_string(&asked).unwrap();
-        assert_eq!(json, r#"{"ids":[7],"dead_before_seconds":7200}"#);
-        assert_eq!(Criteria::from(&asked).for_audit(), serde_json::json!(asked));
-    }
 }

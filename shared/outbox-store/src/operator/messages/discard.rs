@@ -5,20 +5,8 @@
 use crate::error::Error;
 use crate::operator::messages::batches::{BatchResult, Batches, IdBatch};
 use crate::operator::messages::change::{ChangeRequest, Takes};
-use crate::operator::messages::dead::Selection;
 use crate::statement::sql;
 use crate::store::Store;
-
-/// An operator's request to discard messages.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Discard {
-    /// Which messages.
-    pub selection: Selection,
-    /// Who requested it.
-    pub actor: String,
-    /// The reason, which `outbox.audit` records.
-    pub reason: String,
-}
 
 impl Store {
     pub(super) async fn discard_dead(

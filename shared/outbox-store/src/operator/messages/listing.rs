@@ -7,7 +7,7 @@
 //!
 //! A walk leaves out only the ids that are proven too old (`id_range.sql`). If its time is up before
 //! it reaches the selected times, it estimates where they are (`id_at_time.sql`). Only the caller
-//! skips there, so an older caller never takes an incomplete list for a complete one.
+//! skips there, because it must then say that the list may be incomplete.
 
 use std::time::{Duration, Instant};
 
@@ -41,18 +41,27 @@ struct Walk {
     duration: Duration,
 }
 
-/// A page before its rows are read. They may have more columns than the released `ListedMessage`.
-#[doc(hidden)]
+/// One page of a list.
 #[derive(Default)]
 pub struct ListedRows {
+    /// The messages in order, with the columns of `list.sql`.
     pub rows: Vec<Row>,
+    /// The next page's `after`, if there may be more.
     pub next: Option<i64>,
+    /// Whether the search ran out of time. There may then be more matches, although the page isn't
+    /// full.
     pub ended_early: bool,
     /// The `after` that skips to the selected times, if it ended before them.
     pub skip_to: Option<i64>,
 }
 
-#[doc(hidden)]
+impl ListedRows {
+    /// The messages' ids.
+    pub fn ids(&self) -> Vec<i64> {
+        self.rows.iter().map(|row| row.get("id")).collect()
+    }
+}
+
 impl Store {
     /// The ids that can have been enqueued since that time: those after the first, up to the second.
     pub async fn id_range(&self, since_ms: Option<i64>) -> Result<(i64, i64), Error> {
@@ -64,34 +73,49 @@ impl Store {
         let (None, Some(message_id)) = (&criteria.ids, criteria.message_id) else {
             return Ok(criteria.ids.clone());
         };
-        let copies = Listing::copies(self, message_id).await?.rows;
-        Ok(Some(copies.iter().map(|copy| copy.get("id")).collect()))
+        Ok(Some(Listing::copies(self, message_id).await?.ids()))
     }
 }
 
-/// The work of [`Store::list`] and [`Store::search`].
-#[doc(hidden)]
+/// A request for one page. It locks no row and fetches no payload.
 pub struct Listing<'a> {
+    /// The outbox.
     pub store: &'a Store,
+    /// Which messages.
     pub criteria: Criteria,
+    /// Whether the oldest come first.
     pub oldest_first: bool,
+    /// Only those that come after the message with this id, in that order.
     pub after: Option<i64>,
+    /// The most messages to return.
     pub limit: i64,
 }
 
-impl Listing<'_> {
+impl<'a> Listing<'a> {
+    /// The newest messages, without a filter.
+    pub fn newest(store: &'a Store, limit: i64) -> Self {
+        Self { store, criteria: Criteria::default(), oldest_first: false, after: None, limit }
+    }
+
+    /// The messages with that message id: one for each destination that it was enqueued to.
     pub async fn copies(store: &Store, message_id: Uuid) -> Result<ListedRows, Error> {
         let text = with_included(include_str!("list_copies.sql"), shared_file);
         let rows = store.query((&text, params![message_id])).await?;
         Ok(ListedRows { rows, ..ListedRows::default() })
     }
 
+    /// Lists messages with the query that reads the fewest rows.
+    ///
+    /// # Errors
+    /// [`Error::is_cancelled`] is true if not even the first rows can be read in time.
     pub async fn list(&self) -> Result<ListedRows, Error> {
         let is_by_index =
             self.has_index() && (!self.reads_payloads() || !self.is_too_many().await?);
         self.find(is_by_index, LIST).await
     }
 
+    /// Like [`Listing::list`], but ends early after about 300 ms, and no statement reads more than
+    /// [`COUNTED_ROWS`] messages.
     pub async fn search(&self) -> Result<ListedRows, Error> {
         self.find(self.has_index() && !self.is_too_many().await?, SEARCH).await
     }
@@ -135,7 +159,7 @@ impl Listing<'_> {
     }
 
     /// Reads all dead messages, or all unfinished ones.
-    pub(super) async fn by_index(&self, is_dead: bool) -> Result<ListedRows, Error> {
+    pub async fn by_index(&self, is_dead: bool) -> Result<ListedRows, Error> {
         let file = if is_dead {
             include_str!("list_dead.sql")
         } else {

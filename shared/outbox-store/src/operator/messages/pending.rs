@@ -6,7 +6,7 @@ use tokio_postgres::Row;
 
 use crate::error::Error;
 use crate::operator::messages::criteria::Criteria;
-use crate::operator::messages::dead::{Selection, SortKey};
+use crate::operator::messages::dead::SortKey;
 use crate::operator::messages::type_counts::TypeCounts;
 use crate::statement::{FromRow, sql};
 use crate::store::Store;
@@ -14,7 +14,6 @@ use crate::store::Store;
 /// Pending messages of one destination.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
-#[non_exhaustive]
 pub struct PendingCount {
     /// The destination's logical name.
     pub destination: String,
@@ -26,9 +25,9 @@ pub struct PendingCount {
 }
 
 /// The pending messages that a change would take.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct PendingCounts {
+    /// In order of destination.
     pub by_destination: Vec<PendingCount>,
     /// Set if they were requested.
     pub types: Option<TypeCounts>,
@@ -41,17 +40,8 @@ pub struct PendingCounts {
 }
 
 impl Store {
-    /// Counts the selected pending messages by destination. For `tried`, see [`crate::Reach`].
-    pub async fn pending_summary(
-        &self,
-        selection: &Selection,
-        tried: bool,
-    ) -> Result<Vec<PendingCount>, Error> {
-        Ok(self.count_pending(&selection.into(), tried, false).await?.by_destination)
-    }
-
     /// Counts the waiting messages that a change would take, and those that it would leave out.
-    #[doc(hidden)]
+    /// For `tried`, see [`crate::Reach`].
     pub async fn count_pending(
         &self,
         criteria: &Criteria,
@@ -74,7 +64,6 @@ impl Store {
     }
 
     /// Counts all unfinished matches, except those of one destination.
-    #[doc(hidden)]
     pub async fn count_unfinished(
         &self,
         criteria: &Criteria,

@@ -3,37 +3,16 @@
 //!
 //! The search for a batch locks nothing, so these statements check each row again under its lock.
 
-use std::num::NonZeroU32;
-
 use serde_json::Value;
 
 use crate::error::Error;
 use crate::operator::messages::batches::{BatchResult, Batches, Done, IdBatch};
 use crate::operator::messages::change::{ChangeRequest, Takes};
-use crate::operator::messages::dead::Selection;
 use crate::statement::{Param, Row, params, sql};
 use crate::store::Store;
 
-/// An operator's request to redrive messages.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Redrive {
-    /// Which messages.
-    pub selection: Selection,
-    /// How many messages of each destination become due per second. With `None`, all are due at
-    /// once.
-    pub rate: Option<NonZeroU32>,
-    /// Whether each message gets a new message id. Consumers then treat it as new, even if they got
-    /// a copy before. The audit keeps both ids.
-    pub new_dedup_id: bool,
-    /// Who requested it.
-    pub actor: String,
-    /// The reason, which `outbox.audit` records.
-    pub reason: String,
-}
-
-/// What [`Store::redrive_with`] did.
+/// What [`Store::run_change`] did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Rerouted {
     /// What it changed and skipped.
     pub done: Done,

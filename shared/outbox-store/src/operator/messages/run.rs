@@ -9,8 +9,14 @@ use crate::time_limits::TimeLimits;
 
 impl Store {
     /// Makes the change, batch after batch. With `progress` it does one step from there, and
-    /// updates it.
-    #[doc(hidden)]
+    /// updates it. If two operations select the same message at once, only one of them gets it.
+    ///
+    /// # Errors
+    /// [`Interrupted`]. The finished batches stay changed, and have their rows in `outbox.audit`.
+    /// Repeat the request for the rest.
+    ///
+    /// # Cancellation
+    /// If the future is dropped, the current batch may or may not be changed.
     pub async fn run_change(
         &self,
         request: &ChangeRequest,

@@ -120,8 +120,7 @@ impl Store {
         self.show_rows(id, message_id, wanted).await.map(Vec::from_rows)
     }
 
-    /// The rows of [`Store::show`], which have more columns than the released struct.
-    #[doc(hidden)]
+    /// The rows of [`Store::show`], which have more columns than a [`Message`].
     pub async fn show_rows(
         &self,
         id: Option<i64>,

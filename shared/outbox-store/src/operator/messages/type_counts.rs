@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 use crate::statement::{Json, Row};
 
 /// The ten largest types of a count, and the rest.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct TypeCounts {
@@ -18,7 +17,6 @@ pub struct TypeCounts {
 }
 
 /// Messages of one type.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct TypeCount {

@@ -38,7 +38,6 @@ pub struct KnownDestination {
 
 impl Store {
     /// Lists the destinations that relays have in their settings, with or without messages.
-    #[doc(hidden)]
     pub async fn known_destinations(&self) -> Result<KnownDestinations, Error> {
         let limit = i64::from(MAX_LISTED) + 1;
         let mut destinations: Vec<KnownDestination> =

@@ -7,7 +7,6 @@ use tokio_postgres::types::Json;
 
 use crate::error::Error;
 use crate::operator::messages::dead::DeadCount;
-use crate::operator::pause::ALL_DESTINATIONS;
 use crate::operator::status::backlog::Backlog;
 use crate::statement::{FromRow, FromRows, sql};
 use crate::store::Store;
@@ -52,7 +51,7 @@ pub struct DestinationStatus {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct ActivePause {
-    /// The destination's logical name; [`ALL_DESTINATIONS`] for the pause of all.
+    /// The destination's logical name; [`crate::ALL_DESTINATIONS`] for the pause of all.
     pub destination: String,
     /// Since when, in UTC.
     pub since: String,
@@ -90,14 +89,6 @@ pub struct DestinationStates {
     pub pauses: Vec<ActivePause>,
     /// The open breakers.
     pub breakers: Vec<OpenBreaker>,
-}
-
-impl DestinationStates {
-    /// The pause of all destinations, if there is one.
-    #[must_use]
-    pub fn pause_of_all(&self) -> Option<&ActivePause> {
-        self.pauses.iter().find(|pause| pause.destination == ALL_DESTINATIONS)
-    }
 }
 
 /// The state of the outbox's database.
@@ -187,34 +178,14 @@ struct CodeCount {
 impl Store {
     /// Counts each destination's unfinished and dead messages, up to `counted_rows` of each kind
     /// over all destinations. It stops earlier if they are scattered over thousands of pages. The
-    /// result says which counts stopped at a limit.
-    pub async fn destination_status(
-        &self,
-        counted_rows: u32,
-    ) -> Result<Vec<DestinationStatus>, Error> {
-        Ok(Vec::from_rows(self.destination_rows(counted_rows).await?))
-    }
-
-    /// Like [`Store::destination_status`]. Also names the destinations with due messages that no
-    /// recent relay has in its settings.
-    pub async fn destination_status_and_unknown(
-        &self,
-        counted_rows: u32,
-    ) -> Result<(Vec<DestinationStatus>, Vec<String>), Error> {
-        let rows = self.destination_rows(counted_rows).await?;
-        let unknown = self.unknown_among(&rows).await?;
-        Ok((Vec::from_rows(rows), unknown))
-    }
-
-    /// The rows of [`Store::destination_status`], which have more columns than the released struct.
-    #[doc(hidden)]
+    /// result says which counts stopped at a limit. Each row has the columns of a
+    /// [`DestinationStatus`], and more.
     pub async fn destination_rows(&self, counted_rows: u32) -> Result<Vec<Row>, Error> {
         self.guarded(sql!("destination_status.sql", i64::from(counted_rows), FREE_PAGES)).await
     }
 
     /// Which of these [`Store::destination_rows`] have due messages, but are in no recent relay's
     /// settings.
-    #[doc(hidden)]
     pub async fn unknown_among(&self, rows: &[Row]) -> Result<Vec<String>, Error> {
         let names: Vec<&str> = rows.iter().map(|row| row.get("destination")).collect();
         let due_since: Vec<Option<i64>> = rows.iter().map(|row| row.get("due_since_us")).collect();
@@ -226,9 +197,8 @@ impl Store {
         Ok(unknown.iter().map(|row| row.get("destination")).collect())
     }
 
-    /// Like [`Store::backlog`], with the limits of [`Store::destination_status`]. It ignores the
+    /// Like [`Store::backlog`], with the limits of [`Store::destination_rows`]. It ignores the
     /// bookmark, which may be damaged.
-    #[doc(hidden)]
     pub async fn limited_backlog(&self) -> Result<Vec<Backlog>, Error> {
         Ok(Vec::from_rows(self.assuming_no_bookmark(true).destination_rows(COUNTED_ROWS).await?))
     }
