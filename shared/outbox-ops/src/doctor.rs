@@ -32,7 +32,6 @@ use crate::failure::VerbError;
 use crate::locks::name_lock;
 use crate::status;
 use crate::words::schema_in_sql;
-#[cfg(feature = "destinations")]
 pub use finding::{Finding, Severity, subjects};
 
 /// The options of `doctor`.

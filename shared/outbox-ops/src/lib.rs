@@ -81,7 +81,6 @@ pub use age::Age;
 pub use args::state_listing;
 pub use audit::{AuditPage, AuditRow};
 pub use commit_order::{CommitOrder, CommitOrderSet};
-#[cfg(feature = "destinations")]
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity, subjects};
 pub use erase::{Erase, Erased, ErasedInS3, ErasureEnd, ErasureRow, Handover, body_name};
 pub use event::{EXAMPLES, Event, operator_name, read_request};
