@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delayed_wake_keeps_the_json_of_earlier_versions() {
+    fn a_delayed_wake_keeps_the_json_that_waits_in_the_queue_during_an_upgrade() {
         let json = serde_json::json!({ "delayed": { "due_ms": 5, "key": 7, "n_futile": 0 } });
         assert_eq!(serde_json::json!(OwnWake::Delayed(delayed(5, 7))), json);
     }

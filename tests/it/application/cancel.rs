@@ -103,9 +103,9 @@ async fn a_message_that_was_ever_claimed_cannot_be_changed() {
     assert_too_late(&producer, dead[0], "redriven").await;
 }
 
-/// An older release's redrive clears the columns that show that the message was once claimed.
+/// An operator's own SQL may clear the columns that show that the message was once claimed.
 #[tokio::test]
-async fn a_message_redriven_by_an_older_release_cannot_be_cancelled_or_rescheduled() {
+async fn a_message_redriven_by_hand_cannot_be_cancelled_or_rescheduled() {
     let db = Database::fresh().await;
     let id = dead(&db, 1, "orders", "x").await[0];
     let operator = connect_as(&db, "outbox_admin").await;

@@ -53,7 +53,7 @@ async fn refused_credentials_end_the_run_and_leave_messages_and_breaker_as_they_
     }
 }
 
-/// The destination's region doesn't know the account. An older relay left its breaker open and due
+/// The destination's region doesn't know the account. Another relay left its breaker open and due
 /// for a trial request.
 #[tokio::test]
 async fn a_destination_that_refuses_the_credentials_does_not_block_one_that_accepts_them() {

@@ -1,8 +1,8 @@
 //! A run's copy of a destination's circuit breaker.
 //!
 //! All relays share the breaker in `outbox.destination`; `requests_failed.sql` opens it and times
-//! its trial requests, and `probe.sql` gives each trial to one relay. The SQL and the store's
-//! released items call trials *probes*. The copy reacts to responses at once, and keeps the changes
+//! its trial requests, and `probe.sql` gives each trial to one relay. The SQL and the store call
+//! trials *probes*. The copy reacts to responses at once, and keeps the changes
 //! that are still to be written. A relay that alone keeps failing rests instead (`own_failures.rs`).
 
 mod failed_entries;

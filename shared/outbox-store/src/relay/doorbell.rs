@@ -37,7 +37,7 @@ use crate::store::Store;
 
 pub(crate) const OBSTACLE: &str = include_str!("doorbell_obstacle.sql");
 
-/// The payload of [`Ring::Disarmed`]. Older relays take it for [`Ring::Anything`].
+/// The payload of [`Ring::Disarmed`].
 const DISARMED: &str = "disarmed";
 
 /// The server ends the session of a frozen or cut-off relay, which frees its lock and its place in

@@ -286,7 +286,7 @@ async fn with_an_hourly_timer_an_unknown_destination_is_named_before_a_run_has_s
     db.run(r#"UPDATE outbox.run SET report = '{"interval_seconds": 3600}'"#).await;
     db.insert(2, "CASE i WHEN 1 THEN 'orders' ELSE 'odrers' END", "NULL").await;
     age_messages(&db, "10 minutes").await;
-    assert_eq!(status(&db).await.1, ["waiting_for_run"], "an older relay records no destinations");
+    assert_eq!(status(&db).await.1, ["waiting_for_run"], "no destination is recorded yet");
 
     db.run("INSERT INTO outbox.destination (name, target, target_seen_at) VALUES ('orders', 'queue', now() - interval '30 min')").await;
     let (found, problems) = status(&db).await;
@@ -294,7 +294,7 @@ async fn with_an_hourly_timer_an_unknown_destination_is_named_before_a_run_has_s
     assert_eq!(found["problems"][0]["destination"], "odrers");
 
     age_messages(&db, "0 minutes").await;
-    assert!(status(&db).await.1.is_empty(), "an older relay may still send it");
+    assert!(status(&db).await.1.is_empty(), "a relay may still send it");
 }
 
 /// Every line has message counts, even for a destination without messages. A problem of the whole

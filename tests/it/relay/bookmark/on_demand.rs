@@ -51,9 +51,9 @@ async fn the_bookmark_is_created_under_an_old_snapshot_and_dropped_once_the_inde
     }
 }
 
-/// A relay of an older version calls `outbox.move_bookmark` without checking that scans are slow.
+/// The function checks that itself, whatever its caller has seen.
 #[tokio::test]
-async fn an_older_relay_does_not_create_a_bookmark_while_scans_are_fast() {
+async fn a_move_does_not_create_a_bookmark_while_scans_are_fast() {
     let db = Database::fresh().await;
     db.insert(5_000, "'d' || i % 500", "'g' || i").await;
     db.store().move_bookmark(true).await.unwrap();

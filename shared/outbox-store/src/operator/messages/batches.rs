@@ -68,7 +68,6 @@ pub struct Interrupted {
 
 /// How far an operation has come. The default starts a new one. See [`Store::redrive_step`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Progress {
     /// The operation's id in `outbox.audit`.
     pub operation: Uuid,
@@ -76,9 +75,9 @@ pub struct Progress {
     pub n_messages: u64,
     /// Messages that were not moved, because the new destination has their message id.
     pub(crate) n_already_there: u64,
-    /// When it began, by the database's clock. The released JSON has 0 before the first step.
+    /// When it began, by the database's clock. It is 0 before the first step.
     pub(crate) began_us: i64,
-    /// The highest id at that time. An older program drops it between two steps.
+    /// The highest id at that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     last_id: Option<i64>,
     /// Messages that could not be made due, because they were locked.
@@ -126,10 +125,7 @@ impl Progress {
 
     /// The cutoff of an operation that had no count.
     fn beginning(&self) -> Cutoff {
-        match self.last_id {
-            Some(last_id) => Cutoff::ArrivedBy { at_us: self.began_us, last_id },
-            None => Cutoff::DeadBy { at_us: self.began_us },
-        }
+        Cutoff::ArrivedBy { at_us: self.began_us, last_id: self.last_id.unwrap_or(i64::MAX) }
     }
 }
 

@@ -24,9 +24,7 @@ pub enum Cutoff {
     /// Leaves nothing out. It only fixes the time from which ages count back, and at which a
     /// message is judged to be due.
     Clock { at_us: i64 },
-    /// Also leaves out the messages that have died since.
-    DeadBy { at_us: i64 },
-    /// Also leaves out those that have arrived since.
+    /// Also leaves out the messages that have died or arrived since.
     ArrivedBy { at_us: i64, last_id: i64 },
     /// Also leaves out the waiting messages that were written since, by the transaction `next_xid`
     /// or a later one. They may have been redriven, moved or rescheduled into the selection.
@@ -41,7 +39,6 @@ impl Cutoff {
     pub fn at_us(self) -> i64 {
         match self {
             Self::Clock { at_us }
-            | Self::DeadBy { at_us }
             | Self::ArrivedBy { at_us, .. }
             | Self::Counted { at_us, .. }
             | Self::CountedEveryId { at_us, .. } => at_us,
@@ -52,8 +49,6 @@ impl Cutoff {
     pub fn last_id(self) -> Option<i64> {
         match self {
             Self::Clock { .. } => None,
-            // `selection.sql` compares the time of death only if it gets a last id.
-            Self::DeadBy { .. } => Some(i64::MAX),
             Self::ArrivedBy { last_id, .. }
             | Self::Counted { last_id, .. }
             | Self::CountedEveryId { last_id, .. } => Some(last_id),
@@ -89,7 +84,7 @@ impl Cutoff {
         match self {
             Self::Counted { next_xid, .. } => Some(next_xid),
             Self::CountedEveryId { .. } => Some(EVERY_ID),
-            Self::Clock { .. } | Self::DeadBy { .. } | Self::ArrivedBy { .. } => None,
+            Self::Clock { .. } | Self::ArrivedBy { .. } => None,
         }
     }
 }
@@ -146,7 +141,7 @@ mod tests {
 
     /// A program and an admin function of different releases pass this text to each other.
     #[test]
-    fn the_cutoff_of_a_count_has_the_released_text() {
+    fn the_cutoff_of_a_count_keeps_its_text() {
         let counted = Cutoff::Counted { at_us: 9, last_id: 7, next_xid: 3 };
         for (cutoff, text) in [(counted, "9:7:3"), (counted.with_every_id(), "9:7:0")] {
             assert_eq!(String::from(cutoff), text);
