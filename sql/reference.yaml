@@ -6,7 +6,13 @@ Public: [
   enqueue, enqueue_strict, enqueue_many, message_id_for, cancel, reschedule, lock_groups, lock_destination, receive,
   receive_for, purge_inbox, enqueued_in_transaction, schema_version,
 ]
-Kept: [message_with_payload, payload, finish_upgrade, ids_of]
+
+# Internal functions that must stay as they are, and the stored SQL that calls each.
+Kept:
+  chosen_for: An `enqueue` of schema version 8 that waits for the upgrade's lock calls it afterwards.
+  holds_row_id: An `enqueue` of schema version 8 that waits for the upgrade's lock calls it afterwards. So does a switch-back of `sql/migrate-in` that was installed at that version.
+  ids_of: The functions that users install from `sql/migrate-in` call it, to recognise a repeated message id.
+  is_plain_message: An `enqueue_many` of schema version 18 or 19 that waits for the upgrade's lock calls it afterwards.
 
 # For each SECURITY DEFINER function: why its caller's rights are not enough.
 Definers:
@@ -30,7 +36,6 @@ Definers:
   move_bookmark: The relay may not write the bookmark, because a wrong one delays messages. This computes it from the table.
   next_ids: No role may read the id sequences. With this, `outbox doctor` finds one that is behind its table.
   note_late_message: No role may write `outbox.late_message`, but a change by any of them must be noted there.
-  note_place: No role may write `outbox.place`, but the S3 locations that earlier releases record must be kept there.
   oldest_transaction: Postgres hides other logins' sessions. This shows operators the oldest transaction that the owner can see, without its query.
   order_message: Producers may not read `outbox.destination`, or draw a new id from the sequence.
   prepare_bookmark: The relay may not set `outbox.late_below`. This takes the value from the message ids.
@@ -45,7 +50,6 @@ Definers:
 
 # For each trigger: why it exists.
 Triggers:
-  destination_names_place: Earlier relays record only their latest S3 location for large bodies. It keeps each one in `outbox.place`.
   message_audited: An operator's change by hand must leave a trace. It fails the commit if the transaction wrote no audit row.
   message_counted: The part of `message_updated` that checks a message's two counters. It is separate so that a claim has only a short condition to parse.
   message_deleted: The purge needs `DELETE`, and a grant can't limit that to finished messages. It lets only the owner delete an unsent one.
@@ -55,4 +59,3 @@ Triggers:
   message_ordered: With commit order, a plain `INSERT` must wait for its group's turn too. It may draw the row's `id` again.
   message_updated: Grants can't say who may mark a message dead or redrive it. It checks that, and the row's rules. It wakes a sleeping relay for a message that is redriven or brought forward.
   message_updated_late: A retry or a redrive can make a message due behind the bookmark. It notes such a message, and does nothing without a bookmark.
-  run_names_place: Earlier purges record their archive only in a run, which is deleted after a week. It keeps the archive in `outbox.place`.

@@ -26,8 +26,6 @@ DECLARE
         [11, "index", ["audit_acted_idx"]],
         [11, "trigger", ["message.message_audited"]],
         [12, "column", ["message.message_id_generated", "message.payload_bytes"]],
-        [12, "function", ["finish_upgrade"]],
-        [12, "table", ["message_with_payload", "payload"]],
         [12, "trigger", ["message.message_deleted", "message.message_inserted", "message.message_updated"]],
         [13, "index", ["wake_pkey"]],
         [13, "table", ["wake"]],
@@ -55,12 +53,11 @@ DECLARE
         [20, "column", ["destination.ordered_groups"]],
         [20, "function", ["check_caller", "check_schema", "do_cancel", "do_receive", "do_reschedule"]],
         [20, "function", ["drop_bookmark", "erase_keys", "erase_mentions", "erase_samples", "finish_erasure"]],
-        [20, "function", ["group_text", "installed_version", "note_place", "record_identity", "record_place"]],
-        [20, "function", ["record_purge", "refuse_source", "scans_are_slow", "unfinished_ids"]],
+        [20, "function", ["group_text", "installed_version", "record_identity", "record_place", "record_purge"]],
+        [20, "function", ["refuse_source", "scans_are_slow", "unfinished_ids"]],
         [20, "index", ["audit_unfinished_idx"]],
         [20, "table", ["archive_upload", "bookmark_state", "identity", "identity_history", "identity_state"]],
         [20, "table", ["place"]],
-        [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]],
         [21, "column", ["place.stamp"]],
         [21, "trigger", ["message.message_counted", "message.message_marked"]],
         [22, "function", ["due_groups"]],
@@ -78,16 +75,16 @@ END IF;
 IF NOT is_new THEN
     BEGIN
         found_version := outbox.schema_version();
-        IF found_version >= 24 THEN
+        IF found_version >= 25 THEN
             RETURN;
         END IF;
     EXCEPTION WHEN SQLSTATE 'OB003' THEN -- The schema was renamed or copied.
         found_version := outbox.installed_version();
-        IF found_version > 24 THEN
+        IF found_version > 25 THEN
             RAISE;
         END IF;
     END;
-    IF found_version < 24 THEN
+    IF found_version < 25 THEN
         RAISE object_not_in_prerequisite_state USING
             MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', found_version),
             HINT = format(E'`outbox migrate -\-print-sql -\-from %s` prints the upgrade.', found_version);
@@ -103,6 +100,11 @@ END IF;
 -- taken over without an error. It needs the variables own_names and found_version, which is 0 for an install.
 DECLARE
     own_schema     CONSTANT oid := to_regnamespace(quote_ident((parse_ident('outbox.message'))[1]));
+    -- An upgrade needs these names on its way, and migration 25 gives them up. An install never uses them.
+    passing_names  CONSTANT jsonb := '[
+        [12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]],
+        [20, "function", ["note_place"]], [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]]
+    ]';
     prepared_until integer;
     obstacles      text;
 BEGIN
@@ -116,7 +118,7 @@ BEGIN
     WITH coming AS (
         SELECT entry ->> 1 AS kind, name::name, to_regclass(own_schema::regnamespace || '.' || split_part(name, '.', 1)) AS relation,
                split_part(name, '.', 2)::name AS part
-        FROM jsonb_array_elements(own_names) AS entry
+        FROM jsonb_array_elements(CASE found_version WHEN 0 THEN own_names ELSE own_names || passing_names END) AS entry
         CROSS JOIN CAST(entry ->> 0 AS integer) AS since
         CROSS JOIN jsonb_array_elements_text(entry -> 2) AS name
         WHERE (found_version = 0 OR since > greatest(found_version, 8))
@@ -543,19 +545,6 @@ LEFT JOIN LATERAL (
 ) AS behind ON true
 GROUP BY destination;
 COMMENT ON VIEW outbox.backlog IS 'Per destination: messages due, waiting for a retry, scheduled, claimed and dead, for how many seconds the oldest has been due, whether it is paused or its breaker is open, the groups held by a dead message and the messages behind those.';
-
--- Earlier releases offered the next two.
-CREATE OR REPLACE VIEW outbox.message_with_payload AS
-SELECT id, message_id, created_at, destination, message_group, message_type, content_type, correlation_id, traceparent, tracestate,
-       headers, payload, available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until, claim_token,
-       claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group, message_id_generated
-FROM outbox.message;
-COMMENT ON VIEW outbox.message_with_payload IS 'Kept for queries written for schema version 15. Read outbox.message instead.';
-
--- The subquery makes the view read-only. Otherwise a DELETE that was written for the old table would delete messages.
-CREATE OR REPLACE VIEW outbox.payload AS
-SELECT id, payload FROM (SELECT id, payload FROM outbox.message) AS read_only;
-COMMENT ON VIEW outbox.payload IS 'Kept for queries and programs written for schema version 15. Read outbox.message instead.';
 -- end sql/schema/views.sql
 
 ELSE
@@ -605,7 +594,7 @@ END IF;
 --
 -- Both checks are IMMUTABLE, so they run only while a statement is planned. Postgres discards all plans when a schema is created or renamed.
 
-CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 24;
+CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 25;
 COMMENT ON FUNCTION outbox.installed_version IS 'Part of outbox.schema_version. It also works in a schema that was renamed or copied.';
 
 CREATE OR REPLACE FUNCTION outbox.check_schema(neighbour regprocedure DEFAULT 'outbox.installed_version()') RETURNS text
@@ -697,7 +686,7 @@ LANGUAGE sql IMMUTABLE
 RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.installed_version() END;
 COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; every program checks it at its start.';
 
-CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 8;
+CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 24;
 COMMENT ON FUNCTION outbox.serves_since IS 'Number of the oldest migration whose programs still work with this outbox, so that functions can be deployed after a migration.';
 -- end sql/schema/version.sql
 
@@ -1599,7 +1588,7 @@ BEGIN
             PERFORM pg_notify('outbox_doorbell_' || TG_RELID, '') WHERE pg_try_advisory_xact_lock(715200003, TG_RELID::integer);
         END IF;
     END IF;
-    -- The redrive of versions 0.1.0 and 0.2.0 clears claimed_by, and outbox.cancel relies on it.
+    -- Operators may edit claimed_by. It must not be cleared, because it tells outbox.cancel that a target may have the message.
     IF OLD.claimed_by IS NOT NULL AND NEW.claimed_by IS NULL THEN
         UPDATE outbox.message AS m SET claimed_by = OLD.claimed_by WHERE m.id = NEW.id;
     END IF;
@@ -2745,7 +2734,7 @@ BEGIN
     IF disowned <> '{}' THEN
         DELETE FROM outbox.place AS p WHERE p.address = ANY (disowned) AND p.address <> ALL (unsure);
         UPDATE outbox.place AS p SET is_own = false WHERE p.address = ANY (disowned);
-        -- Earlier releases look for places here.
+        -- A copy's destinations and purge history must not name the original's places either.
         UPDATE outbox.destination AS d SET claim_check = NULL WHERE d.claim_check = ANY (disowned);
         UPDATE outbox.run AS r SET report = r.report - 'archive' WHERE r.function = 'purge' AND r.report ->> 'archive' = ANY (disowned);
     END IF;
@@ -2783,36 +2772,6 @@ BEGIN
 END
 $function$;
 COMMENT ON FUNCTION outbox.refuse_source IS 'Raises the error for a source that must not use this outbox.';
-
--- It takes the schema from its table, so it also works in a schema that was renamed or copied. It confirms nothing, because it also
--- fires for rows that a restore or a subscription copies.
-CREATE OR REPLACE FUNCTION outbox.note_place() RETURNS trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-AS $function$
-DECLARE
-    address text;
-BEGIN
-    IF TG_ARGV[0] = 'archive' THEN
-        address := NEW.report ->> 'archive';
-    ELSE
-        address := nullif(NEW.claim_check, OLD.claim_check);
-    END IF;
-    IF address IS NOT NULL THEN
-        EXECUTE format('INSERT INTO %1$I.place (kind, address) SELECT $1, $2 '
-                       || 'WHERE NOT EXISTS (SELECT FROM %1$I.place WHERE kind = $1 AND address = $2 AND is_own)', TG_TABLE_SCHEMA)
-        USING TG_ARGV[0], address;
-    END IF;
-    RETURN NULL;
-END
-$function$;
-COMMENT ON FUNCTION outbox.note_place IS 'Keeps the places that programs of earlier releases record only in a run or a destination.';
-
-CREATE OR REPLACE TRIGGER run_names_place AFTER INSERT ON outbox.run
-    FOR EACH ROW WHEN (NEW.function = 'purge') EXECUTE FUNCTION outbox.note_place('archive');
-CREATE OR REPLACE TRIGGER destination_names_place AFTER INSERT OR UPDATE OF claim_check ON outbox.destination
-    FOR EACH ROW WHEN (NEW.claim_check IS NOT NULL) EXECUTE FUNCTION outbox.note_place('bodies');
-ALTER TABLE outbox.run ENABLE ALWAYS TRIGGER run_names_place;
-ALTER TABLE outbox.destination ENABLE ALWAYS TRIGGER destination_names_place;
 -- end sql/schema/identity.sql
 
 -- begin sql/schema/probe.sql
@@ -3921,16 +3880,10 @@ COMMENT ON FUNCTION outbox.drop_bookmark IS 'Deletes the bookmark, because it is
 -- end sql/schema/bookmark_move.sql
 
 -- begin sql/schema/compatibility.sql
--- Functions that earlier releases offered. Today's programs use none of them.
-
-CREATE OR REPLACE FUNCTION outbox.finish_upgrade(force boolean DEFAULT false) RETURNS SETOF text
-LANGUAGE sql
-AS $function$
-    SELECT NULL::text WHERE false
-$function$;
-COMMENT ON FUNCTION outbox.finish_upgrade IS 'Kept for scripts written for schema version 15. It returns no obstacles, because an upgrade has no second step.';
+-- Functions that only an upgrade needs. A call that began before it keeps its old body, and that body names them.
 
 -- An enqueue of version 8 that waits for the upgrade's lock calls these two after the upgrade has committed.
+-- A switch-back of sql/migrate-in that was installed at version 8 calls the first too.
 CREATE OR REPLACE FUNCTION outbox.holds_row_id(message_id uuid, id bigint) RETURNS boolean
 LANGUAGE sql IMMUTABLE
 AS $function$
@@ -3981,7 +3934,7 @@ REVOKE EXECUTE ON FUNCTION
     outbox.change_unclaimed, outbox.enqueued_in_transaction, outbox.backdate,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
-    outbox.record_run, outbox.demand_audit, outbox.finish_upgrade, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
+    outbox.record_run, outbox.demand_audit, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
     outbox.take_turn, outbox.take_turns, outbox.try_first_turn, outbox.is_unlocked, outbox.wait_for_lock, outbox.undo_block,
     outbox.destination_key, outbox.group_key, outbox.id_in_turn,
     outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase, outbox.enqueue_probe
@@ -4025,7 +3978,7 @@ GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive, outbox.receive_for,
 COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes a message, false for a copy. Call it in the transaction of the effect. Not for producers.';
 
 -- The relay claims and marks. It can't insert, delete, or change what is sent.
-GRANT SELECT ON outbox.message, outbox.destination, outbox.backlog, outbox.message_with_payload, outbox.payload TO outbox_relay;
+GRANT SELECT ON outbox.message, outbox.destination, outbox.backlog TO outbox_relay;
 GRANT UPDATE (available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until, claim_token,
               claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group, first_due_at)
     ON outbox.message TO outbox_relay;
@@ -4038,9 +3991,7 @@ GRANT EXECUTE ON FUNCTION outbox.record_run TO outbox_relay;
 
 -- Operators and the purge read, redrive, replay, erase, pause and delete.
 GRANT SELECT, DELETE ON outbox.message, outbox.inbox TO outbox_admin;
-GRANT SELECT ON outbox.audit, outbox.run, outbox.backlog, outbox.dead_letter, outbox.message_status, outbox.message_with_payload,
-                outbox.payload, outbox.replay
-    TO outbox_admin;
+GRANT SELECT ON outbox.audit, outbox.run, outbox.backlog, outbox.dead_letter, outbox.message_status, outbox.replay TO outbox_admin;
 GRANT SELECT ON outbox.wake, outbox.identity, outbox.place TO outbox_admin; -- Even a dump of the schema alone needs every table.
 GRANT UPDATE (message_id, available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until,
               claim_token, claimed_by, dead_at, dead_reason, holds_group, first_due_at, sent_as)
@@ -4066,7 +4017,7 @@ GRANT EXECUTE ON FUNCTION outbox.due_groups TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.prepare_bookmark, outbox.move_bookmark, outbox.drop_bookmark TO outbox_relay;
 
 -- Every program reads the identity with the version. Relays and operators record it, and the places in S3.
-REVOKE EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place, outbox.record_purge, outbox.note_place FROM PUBLIC;
+REVOKE EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place, outbox.record_purge FROM PUBLIC;
 GRANT SELECT ON outbox.identity_state TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.refuse_source TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
 GRANT SELECT ON outbox.identity_history TO outbox_relay, outbox_admin;

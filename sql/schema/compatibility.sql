@@ -1,13 +1,7 @@
--- Functions that earlier releases offered. Today's programs use none of them.
-
-CREATE OR REPLACE FUNCTION outbox.finish_upgrade(force boolean DEFAULT false) RETURNS SETOF text
-LANGUAGE sql
-AS $function$
-    SELECT NULL::text WHERE false
-$function$;
-COMMENT ON FUNCTION outbox.finish_upgrade IS 'Kept for scripts written for schema version 15. It returns no obstacles, because an upgrade has no second step.';
+-- Functions that only an upgrade needs. A call that began before it keeps its old body, and that body names them.
 
 -- An enqueue of version 8 that waits for the upgrade's lock calls these two after the upgrade has committed.
+-- A switch-back of sql/migrate-in that was installed at version 8 calls the first too.
 CREATE OR REPLACE FUNCTION outbox.holds_row_id(message_id uuid, id bigint) RETURNS boolean
 LANGUAGE sql IMMUTABLE
 AS $function$

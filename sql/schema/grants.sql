@@ -22,7 +22,7 @@ REVOKE EXECUTE ON FUNCTION
     outbox.change_unclaimed, outbox.enqueued_in_transaction, outbox.backdate,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
-    outbox.record_run, outbox.demand_audit, outbox.finish_upgrade, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
+    outbox.record_run, outbox.demand_audit, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
     outbox.take_turn, outbox.take_turns, outbox.try_first_turn, outbox.is_unlocked, outbox.wait_for_lock, outbox.undo_block,
     outbox.destination_key, outbox.group_key, outbox.id_in_turn,
     outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase, outbox.enqueue_probe
@@ -66,7 +66,7 @@ GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive, outbox.receive_for,
 COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes a message, false for a copy. Call it in the transaction of the effect. Not for producers.';
 
 -- The relay claims and marks. It can't insert, delete, or change what is sent.
-GRANT SELECT ON outbox.message, outbox.destination, outbox.backlog, outbox.message_with_payload, outbox.payload TO outbox_relay;
+GRANT SELECT ON outbox.message, outbox.destination, outbox.backlog TO outbox_relay;
 GRANT UPDATE (available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until, claim_token,
               claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group, first_due_at)
     ON outbox.message TO outbox_relay;
@@ -79,9 +79,7 @@ GRANT EXECUTE ON FUNCTION outbox.record_run TO outbox_relay;
 
 -- Operators and the purge read, redrive, replay, erase, pause and delete.
 GRANT SELECT, DELETE ON outbox.message, outbox.inbox TO outbox_admin;
-GRANT SELECT ON outbox.audit, outbox.run, outbox.backlog, outbox.dead_letter, outbox.message_status, outbox.message_with_payload,
-                outbox.payload, outbox.replay
-    TO outbox_admin;
+GRANT SELECT ON outbox.audit, outbox.run, outbox.backlog, outbox.dead_letter, outbox.message_status, outbox.replay TO outbox_admin;
 GRANT SELECT ON outbox.wake, outbox.identity, outbox.place TO outbox_admin; -- Even a dump of the schema alone needs every table.
 GRANT UPDATE (message_id, available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until,
               claim_token, claimed_by, dead_at, dead_reason, holds_group, first_due_at, sent_as)
@@ -107,7 +105,7 @@ GRANT EXECUTE ON FUNCTION outbox.due_groups TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.prepare_bookmark, outbox.move_bookmark, outbox.drop_bookmark TO outbox_relay;
 
 -- Every program reads the identity with the version. Relays and operators record it, and the places in S3.
-REVOKE EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place, outbox.record_purge, outbox.note_place FROM PUBLIC;
+REVOKE EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place, outbox.record_purge FROM PUBLIC;
 GRANT SELECT ON outbox.identity_state TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.refuse_source TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
 GRANT SELECT ON outbox.identity_history TO outbox_relay, outbox_admin;

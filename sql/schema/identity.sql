@@ -113,7 +113,7 @@ BEGIN
     IF disowned <> '{}' THEN
         DELETE FROM outbox.place AS p WHERE p.address = ANY (disowned) AND p.address <> ALL (unsure);
         UPDATE outbox.place AS p SET is_own = false WHERE p.address = ANY (disowned);
-        -- Earlier releases look for places here.
+        -- A copy's destinations and purge history must not name the original's places either.
         UPDATE outbox.destination AS d SET claim_check = NULL WHERE d.claim_check = ANY (disowned);
         UPDATE outbox.run AS r SET report = r.report - 'archive' WHERE r.function = 'purge' AND r.report ->> 'archive' = ANY (disowned);
     END IF;
@@ -151,33 +151,3 @@ BEGIN
 END
 $function$;
 COMMENT ON FUNCTION outbox.refuse_source IS 'Raises the error for a source that must not use this outbox.';
-
--- It takes the schema from its table, so it also works in a schema that was renamed or copied. It confirms nothing, because it also
--- fires for rows that a restore or a subscription copies.
-CREATE OR REPLACE FUNCTION outbox.note_place() RETURNS trigger
-LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-AS $function$
-DECLARE
-    address text;
-BEGIN
-    IF TG_ARGV[0] = 'archive' THEN
-        address := NEW.report ->> 'archive';
-    ELSE
-        address := nullif(NEW.claim_check, OLD.claim_check);
-    END IF;
-    IF address IS NOT NULL THEN
-        EXECUTE format('INSERT INTO %1$I.place (kind, address) SELECT $1, $2 '
-                       || 'WHERE NOT EXISTS (SELECT FROM %1$I.place WHERE kind = $1 AND address = $2 AND is_own)', TG_TABLE_SCHEMA)
-        USING TG_ARGV[0], address;
-    END IF;
-    RETURN NULL;
-END
-$function$;
-COMMENT ON FUNCTION outbox.note_place IS 'Keeps the places that programs of earlier releases record only in a run or a destination.';
-
-CREATE OR REPLACE TRIGGER run_names_place AFTER INSERT ON outbox.run
-    FOR EACH ROW WHEN (NEW.function = 'purge') EXECUTE FUNCTION outbox.note_place('archive');
-CREATE OR REPLACE TRIGGER destination_names_place AFTER INSERT OR UPDATE OF claim_check ON outbox.destination
-    FOR EACH ROW WHEN (NEW.claim_check IS NOT NULL) EXECUTE FUNCTION outbox.note_place('bodies');
-ALTER TABLE outbox.run ENABLE ALWAYS TRIGGER run_names_place;
-ALTER TABLE outbox.destination ENABLE ALWAYS TRIGGER destination_names_place;

@@ -157,7 +157,7 @@ BEGIN
             PERFORM pg_notify('outbox_doorbell_' || TG_RELID, '') WHERE pg_try_advisory_xact_lock(715200003, TG_RELID::integer);
         END IF;
     END IF;
-    -- The redrive of versions 0.1.0 and 0.2.0 clears claimed_by, and outbox.cancel relies on it.
+    -- Operators may edit claimed_by. It must not be cleared, because it tells outbox.cancel that a target may have the message.
     IF OLD.claimed_by IS NOT NULL AND NEW.claimed_by IS NULL THEN
         UPDATE outbox.message AS m SET claimed_by = OLD.claimed_by WHERE m.id = NEW.id;
     END IF;

@@ -90,16 +90,3 @@ LEFT JOIN LATERAL (
 ) AS behind ON true
 GROUP BY destination;
 COMMENT ON VIEW outbox.backlog IS 'Per destination: messages due, waiting for a retry, scheduled, claimed and dead, for how many seconds the oldest has been due, whether it is paused or its breaker is open, the groups held by a dead message and the messages behind those.';
-
--- Earlier releases offered the next two.
-CREATE OR REPLACE VIEW outbox.message_with_payload AS
-SELECT id, message_id, created_at, destination, message_group, message_type, content_type, correlation_id, traceparent, tracestate,
-       headers, payload, available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until, claim_token,
-       claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group, message_id_generated
-FROM outbox.message;
-COMMENT ON VIEW outbox.message_with_payload IS 'Kept for queries written for schema version 15. Read outbox.message instead.';
-
--- The subquery makes the view read-only. Otherwise a DELETE that was written for the old table would delete messages.
-CREATE OR REPLACE VIEW outbox.payload AS
-SELECT id, payload FROM (SELECT id, payload FROM outbox.message) AS read_only;
-COMMENT ON VIEW outbox.payload IS 'Kept for queries and programs written for schema version 15. Read outbox.message instead.';

@@ -20,8 +20,6 @@ DECLARE
         [11, "index", ["audit_acted_idx"]],
         [11, "trigger", ["message.message_audited"]],
         [12, "column", ["message.message_id_generated", "message.payload_bytes"]],
-        [12, "function", ["finish_upgrade"]],
-        [12, "table", ["message_with_payload", "payload"]],
         [12, "trigger", ["message.message_deleted", "message.message_inserted", "message.message_updated"]],
         [13, "index", ["wake_pkey"]],
         [13, "table", ["wake"]],
@@ -49,12 +47,11 @@ DECLARE
         [20, "column", ["destination.ordered_groups"]],
         [20, "function", ["check_caller", "check_schema", "do_cancel", "do_receive", "do_reschedule"]],
         [20, "function", ["drop_bookmark", "erase_keys", "erase_mentions", "erase_samples", "finish_erasure"]],
-        [20, "function", ["group_text", "installed_version", "note_place", "record_identity", "record_place"]],
-        [20, "function", ["record_purge", "refuse_source", "scans_are_slow", "unfinished_ids"]],
+        [20, "function", ["group_text", "installed_version", "record_identity", "record_place", "record_purge"]],
+        [20, "function", ["refuse_source", "scans_are_slow", "unfinished_ids"]],
         [20, "index", ["audit_unfinished_idx"]],
         [20, "table", ["archive_upload", "bookmark_state", "identity", "identity_history", "identity_state"]],
         [20, "table", ["place"]],
-        [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]],
         [21, "column", ["place.stamp"]],
         [21, "trigger", ["message.message_counted", "message.message_marked"]],
         [22, "function", ["due_groups"]],
@@ -79,6 +76,11 @@ END IF;
 -- taken over without an error. It needs the variables own_names and found_version, which is 0 for an install.
 DECLARE
     own_schema     CONSTANT oid := to_regnamespace(quote_ident((parse_ident('outbox.message'))[1]));
+    -- An upgrade needs these names on its way, and migration 25 gives them up. An install never uses them.
+    passing_names  CONSTANT jsonb := '[
+        [12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]],
+        [20, "function", ["note_place"]], [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]]
+    ]';
     prepared_until integer;
     obstacles      text;
 BEGIN
@@ -92,7 +94,7 @@ BEGIN
     WITH coming AS (
         SELECT entry ->> 1 AS kind, name::name, to_regclass(own_schema::regnamespace || '.' || split_part(name, '.', 1)) AS relation,
                split_part(name, '.', 2)::name AS part
-        FROM jsonb_array_elements(own_names) AS entry
+        FROM jsonb_array_elements(CASE found_version WHEN 0 THEN own_names ELSE own_names || passing_names END) AS entry
         CROSS JOIN CAST(entry ->> 0 AS integer) AS since
         CROSS JOIN jsonb_array_elements_text(entry -> 2) AS name
         WHERE (found_version = 0 OR since > greatest(found_version, 8))

@@ -2,6 +2,11 @@
 -- taken over without an error. It needs the variables own_names and found_version, which is 0 for an install.
 DECLARE
     own_schema     CONSTANT oid := to_regnamespace(quote_ident((parse_ident('outbox.message'))[1]));
+    -- An upgrade needs these names on its way, and migration 25 gives them up. An install never uses them.
+    passing_names  CONSTANT jsonb := '[
+        [12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]],
+        [20, "function", ["note_place"]], [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]]
+    ]';
     prepared_until integer;
     obstacles      text;
 BEGIN
@@ -15,7 +20,7 @@ BEGIN
     WITH coming AS (
         SELECT entry ->> 1 AS kind, name::name, to_regclass(own_schema::regnamespace || '.' || split_part(name, '.', 1)) AS relation,
                split_part(name, '.', 2)::name AS part
-        FROM jsonb_array_elements(own_names) AS entry
+        FROM jsonb_array_elements(CASE found_version WHEN 0 THEN own_names ELSE own_names || passing_names END) AS entry
         CROSS JOIN CAST(entry ->> 0 AS integer) AS since
         CROSS JOIN jsonb_array_elements_text(entry -> 2) AS name
         WHERE (found_version = 0 OR since > greatest(found_version, 8))

@@ -13,9 +13,9 @@ DECLARE
 BEGIN
     FOR statement IN
         WITH readers AS (
-            SELECT c.relname, c.reloptions, a.grantee
+            SELECT c.relname, a.grantee
             FROM pg_catalog.pg_class AS c CROSS JOIN aclexplode(c.relacl) AS a
-            WHERE c.relnamespace = outbox_schema AND c.relname IN ('message', 'audit', 'message_with_payload') AND a.privilege_type = 'SELECT'
+            WHERE c.relnamespace = outbox_schema AND c.relname IN ('message', 'audit') AND a.privilege_type = 'SELECT'
         ), added_columns AS (
             SELECT name FROM jsonb_array_elements(own_names) AS entry CROSS JOIN jsonb_array_elements_text(entry -> 2) AS name
             WHERE entry ->> 1 = 'column'
@@ -35,12 +35,6 @@ BEGIN
             SELECT unnest(added), NULL::name, grantee
             FROM readers
             WHERE relname = 'audit' OR relname = 'message' AND NOT has_row_security AND grantee IS DISTINCT FROM to_regrole('outbox_relay')
-            UNION
-            -- These two views show the same payloads, unless one was set to use its caller's rights.
-            SELECT v.oid, NULL, r.grantee
-            FROM readers AS r
-            JOIN pg_catalog.pg_class AS v ON v.oid = to_regclass('outbox.payload') AND pg_has_role(v.relowner, 'USAGE')
-            WHERE r.relname = 'message_with_payload' AND r.reloptions IS NULL
             UNION
             -- A login with a grant on each column could run SELECT *.
             SELECT c.oid, c.attname, r.grantee FROM column_readers AS r JOIN columns AS c ON c.oid = r.oid AND c.is_added

@@ -53,7 +53,7 @@ async fn a_payload_from_insert_copy_or_enqueue_is_read_back_byte_for_byte() {
 
     db.run(MAKE_DEAD).await;
     let admin = connect_as(&db, "outbox_admin").await;
-    for view in ["message_with_payload", "dead_letter"] {
+    for view in ["message", "dead_letter"] {
         let sql = format!("SELECT payload FROM outbox.{view} ORDER BY id");
         let rows = admin.query(&sql, &[]).await.unwrap();
         assert!(rows.iter().map(|row| row.get::<_, &str>(0)).eq(&written), "{view}");

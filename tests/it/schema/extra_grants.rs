@@ -68,7 +68,7 @@ async fn each_extra_grant_is_noted_and_its_sql_leaves_the_grants_of_a_new_instal
         ("UPDATE (payload) ON outbox.message TO outbox_relay", "UPDATE (payload) ON message"),
         ("INSERT ON outbox.inbox TO outbox_producer", "INSERT ON inbox"),
         ("SELECT ON outbox.message TO outbox_relay WITH GRANT OPTION", "may also grant"),
-        ("SELECT ON outbox.payload TO PUBLIC", "SELECT ON payload"),
+        ("SELECT ON outbox.dead_letter TO PUBLIC", "SELECT ON dead_letter"),
         ("EXECUTE ON FUNCTION outbox.cancel(bigint) TO {other}", "EXECUTE ON cancel"),
         ("CREATE ON SCHEMA outbox TO {app}", "CREATE ON SCHEMA outbox"),
         (

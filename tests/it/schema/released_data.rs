@@ -29,6 +29,10 @@ const THIRD_RELEASE: usize = 19;
 const FOURTH_RELEASE: usize = 20;
 const OUTBOX_ID: Uuid = Uuid::from_u128(77);
 
+/// The releases 0.8.0 to 0.11.0 share this version and its formats. Its data is written as their
+/// deployed relay and purge leave it, with confirmed locations and the purge's settings.
+const EIGHTH_RELEASE: usize = 24;
+
 #[tokio::test]
 async fn the_data_of_the_first_release_can_be_replayed_and_erased() {
     assert_replays_and_erases(8, None).await;
@@ -50,6 +54,16 @@ async fn the_data_of_a_source_of_the_third_release_can_be_replayed_and_erased() 
 }
 
 #[tokio::test]
+async fn the_data_of_the_fourth_release_can_be_replayed_and_erased() {
+    assert_replays_and_erases(FOURTH_RELEASE, None).await;
+}
+
+#[tokio::test]
+async fn the_data_of_the_fifth_release_can_be_replayed_and_erased() {
+    assert_replays_and_erases(21, None).await;
+}
+
+#[tokio::test]
 async fn the_data_of_the_sixth_release_can_be_replayed_and_erased() {
     assert_replays_and_erases(22, None).await;
 }
@@ -60,8 +74,8 @@ async fn the_data_of_the_seventh_release_can_be_replayed_and_erased() {
 }
 
 #[tokio::test]
-async fn the_data_of_the_eighth_release_can_be_replayed_and_erased() {
-    assert_replays_and_erases(24, None).await;
+async fn the_data_of_the_eighth_to_the_eleventh_release_can_be_replayed_and_erased() {
+    assert_replays_and_erases(EIGHTH_RELEASE, None).await;
 }
 
 async fn assert_replays_and_erases(version: usize, source: Option<&'static str>) {
@@ -70,6 +84,9 @@ async fn assert_replays_and_erases(version: usize, source: Option<&'static str>)
     released.write_rows().await;
     if version >= FOURTH_RELEASE {
         released.write_identity().await;
+    }
+    if version >= EIGHTH_RELEASE {
+        released.confirm_locations().await;
     }
     released.write_objects().await;
     let Released { db, bucket, .. } = &released;
@@ -86,8 +103,10 @@ async fn assert_replays_and_erases(version: usize, source: Option<&'static str>)
     assert_eq!(copies, (1..=4).map(original).collect::<Value>());
     db.run("UPDATE outbox.message SET dispatched_at = now() WHERE replay_id IS NOT NULL").await;
 
-    let places = format!("--archive {root}/archive --bodies {root}/bodies");
-    if version >= THIRD_RELEASE {
+    let mut places = format!("--archive {root}/archive --bodies {root}/bodies");
+    if version >= EIGHTH_RELEASE {
+        places.clear(); // `erase` uses confirmed locations without the flags.
+    } else if version >= THIRD_RELEASE {
         // `erase` finds the recorded locations. No relay or purge has confirmed them, so it asks
         // for the flags.
         let output = released.outbox_exits("erase --group ada --dry-run", 1).await;
@@ -163,6 +182,9 @@ impl Released {
         let address = |place| format!("s3://{}/{}", self.bucket.name(), self.folder(place));
         let mut report =
             json!({"purged": 2, "archived": 2, "objects": 1, "drained": true, "duration_ms": 9});
+        if self.version >= EIGHTH_RELEASE {
+            report["deployed"] = json!(true);
+        }
         if self.version >= THIRD_RELEASE {
             report["archive"] = json!(address("archive"));
             let bodies = address("bodies");
@@ -180,6 +202,17 @@ impl Released {
              FROM outbox.identity_state"
         );
         assert!(self.db.value::<bool>(&record).await);
+    }
+
+    async fn confirm_locations(&self) {
+        let root = format!("s3://{}", self.bucket.name());
+        let purge = json!({"outbox": OUTBOX_ID, "retention_seconds": 604_800, "archive": format!("{root}/archive"), "source": null});
+        let record = format!(
+            "SELECT outbox.record_place('archive', '{root}/archive');
+             SELECT outbox.record_place('bodies', '{root}/bodies');
+             SELECT outbox.record_purge('{purge}')"
+        );
+        self.db.run(&record).await;
     }
 
     async fn write_objects(&self) {

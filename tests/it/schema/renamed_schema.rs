@@ -17,8 +17,8 @@ use crate::schema::upgrade::{dump, psql, run_psql};
 
 const RENAME: &str = "ALTER SCHEMA acme RENAME TO sandbox;";
 
-/// The public functions that use no other object.
-const SELF_CONTAINED: [&str; 2] = ["message_id_for", "finish_upgrade"];
+/// The public function that uses no other object.
+const SELF_CONTAINED: &str = "message_id_for";
 
 /// `acme` is renamed to `sandbox`, and a new `acme` is restored from a dump. Calls in `sandbox`
 /// must fail until `migrate` repairs it, and never use the new `acme`.
@@ -215,6 +215,7 @@ async fn the_upgrade_repairs_a_copy_of_each_earlier_release() {
         (21, true),
         (22, true),
         (23, true),
+        (24, true),
     ];
     for (version, by_program) in releases {
         let db = Database::empty().await;
@@ -303,9 +304,9 @@ async fn lock_original(db: &Database) {
 async fn public_calls(db: &Database) -> Vec<(String, bool)> {
     let reference = page("sql/reference.yaml");
     let lists = Yaml::load_from_str(&reference).unwrap().remove(0);
-    let names = ["Public", "Kept"].into_iter().flat_map(|list| lists[list].as_vec().unwrap());
-    let names = names.map(|name| name.as_str().unwrap());
-    let names: Vec<_> = names.filter(|name| !SELF_CONTAINED.contains(name)).collect();
+    let names = lists["Public"].as_vec().unwrap().iter().map(|name| name.as_str().unwrap());
+    // The installed scripts of `sql/migrate-in` call `ids_of` directly.
+    let names: Vec<_> = names.filter(|name| *name != SELF_CONTAINED).chain(["ids_of"]).collect();
     let rows = db.client.query(include_str!("renamed_schema/calls.sql"), &[&names]).await.unwrap();
     assert!(rows.len() > 25, "found only {} calls", rows.len());
     rows.iter().map(|row| (row.get("call"), row.get("skips_defaults"))).collect()

@@ -15,6 +15,7 @@ mod from_16;
 mod from_17;
 mod from_19;
 mod from_22;
+mod from_24;
 mod obstacles;
 mod stripped_comments;
 mod subscription;

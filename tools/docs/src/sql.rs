@@ -30,8 +30,9 @@ const PUBLIC_FUNCTIONS: &str = "## Public functions
 
 Arguments in brackets are optional. In `enqueue`, the group and the correlation id may also be a number or a UUID.";
 
-const KEPT: &str =
-    "## Kept for earlier releases\n\nThese still work, but new code doesn't need them.";
+const KEPT: &str = "## Kept for stored SQL
+
+SQL that is stored in users' databases calls these functions, and no migration can replace it in time. Don't change or remove them.";
 
 const DEFINERS: &str = "## Functions with the owner's rights
 
@@ -48,7 +49,7 @@ const INTERNAL: &str =
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
 struct Lists {
     public: Vec<String>,
-    kept: Vec<String>,
+    kept: BTreeMap<String, String>,
     definers: BTreeMap<String, String>,
     triggers: BTreeMap<String, String>,
 }
@@ -75,7 +76,7 @@ pub(crate) fn pages(yaml: &str, catalog: &str) -> anyhow::Result<[String; 2]> {
 
     let kinds = ["table", "view", "sequence", "function"];
     let mut internal: Vec<_> = objects.iter().filter(|it| kinds.contains(&&*it.kind)).collect();
-    let kept = take(&mut internal, &lists.kept)?;
+    take(&mut internal, lists.kept.keys())?;
     let (functions, tables): (Vec<_>, Vec<_>) =
         take(&mut internal, &lists.public)?.into_iter().partition(|it| it.kind == "function");
     let function = |it: &&Object| [code(&it.signature()), it.purpose()];
@@ -93,12 +94,9 @@ pub(crate) fn pages(yaml: &str, catalog: &str) -> anyhow::Result<[String; 2]> {
     let internals = [
         INTERNALS_INTRO.to_owned(),
         KEPT.to_owned(),
-        described(&kept),
+        reasons(&lists.kept),
         DEFINERS.to_owned(),
-        table(
-            ["Function", "Why"],
-            lists.definers.iter().map(|(name, why)| [code(name), why.clone()]),
-        ),
+        reasons(&lists.definers),
         TRIGGERS.to_owned(),
         table(["Trigger", "Fires", "Why"], triggers().map(trigger)),
         INTERNAL.to_owned(),
@@ -126,7 +124,10 @@ fn check_reasons<'a>(
 }
 
 /// Removes the objects with these names, and returns them in that order.
-fn take<'a>(objects: &mut Vec<&'a Object>, names: &[String]) -> anyhow::Result<Vec<&'a Object>> {
+fn take<'a, 'n>(
+    objects: &mut Vec<&'a Object>,
+    names: impl IntoIterator<Item = &'n String>,
+) -> anyhow::Result<Vec<&'a Object>> {
     let mut taken = Vec::new();
     for name in names {
         let mut found: Vec<_> =
@@ -137,6 +138,10 @@ fn take<'a>(objects: &mut Vec<&'a Object>, names: &[String]) -> anyhow::Result<V
         objects.retain(|it| it.short_name() != name);
     }
     Ok(taken)
+}
+
+fn reasons(functions: &BTreeMap<String, String>) -> String {
+    table(["Function", "Why"], functions.iter().map(|(name, why)| [code(name), why.clone()]))
 }
 
 fn described(objects: &[&Object]) -> String {

@@ -646,7 +646,7 @@
         name: "grants",
         sql: include_str!("../schema/catalog/grants.sql"),
         params: &[Type::TEXT],
-        columns: &["role_name", "grantee", "privilege", "is_grantable", "kind", "name", "sql_name", "column_name", "sql_column", "catalog_name", "n_of_kind"],
+        columns: &["role_name", "grantee", "privilege", "is_grantable", "kind", "name", "sql_name", "column_name", "sql_column", "catalog_name", "is_old_view", "n_of_kind"],
     },
     Query {
         name: "hidden_rows",

@@ -101,4 +101,4 @@ SELECT json_strip_nulls(json_build_object(
        ))::text AS object
 FROM objects AS o
 CROSS JOIN place
-ORDER BY o.step, o.name COLLATE "C"
+ORDER BY o.step, o.name COLLATE "C", o.kind

@@ -43,7 +43,7 @@ async fn exports_of_the_outbox_tables_and_views_are_enqueued_unchanged() {
         let show = ["show", id, "--payload", "--headers", "--output", "json"];
         exports[0] += &outbox(&from.url(), &show).await.stdout;
     }
-    for view in ["message", "dead_letter", "message_with_payload"] {
+    for view in ["message", "dead_letter"] {
         for function in ["row_to_json", "to_jsonb", "json_agg", "jsonb_agg"] {
             let query =
                 format!("SELECT {function}(m) FROM (SELECT * FROM outbox.{view} ORDER BY id) AS m");

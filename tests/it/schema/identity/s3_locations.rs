@@ -10,8 +10,7 @@ use crate::function::MINUTE;
 use crate::function::sources::{add_tenant, enqueue, for_sources};
 use crate::schema::upgrade::run_psql;
 
-/// Records an archive and a location for bodies, as released versions of the purge and the relay
-/// do.
+/// Records an archive and a location for bodies, as the purge and the relay of 0.3.0 did.
 async fn record_as_released(db: &Database, bucket: &str) {
     db.run(&format!(
         r#"SELECT outbox.record_run('purge', 'test', 1, NULL, '{{"archive": "s3://{bucket}/archive"}}');
@@ -22,12 +21,13 @@ async fn record_as_released(db: &Database, bucket: &str) {
 }
 
 #[tokio::test]
-async fn locations_that_older_releases_record_before_or_after_the_upgrade_are_kept() {
+async fn locations_that_only_a_run_or_a_destination_named_are_kept_through_the_upgrade() {
     let db = Database::empty().await;
-    for (from, to, bucket) in [(0, 19, "before"), (19, SCHEMA_VERSION, "later")] {
+    for (from, to, bucket) in [(0, 19, "before"), (19, 24, "later")] {
         run_psql(&db.url(), &upgrade_sql(&Schema::default(), from, to), &[]).await.unwrap();
         record_as_released(&db, bucket).await;
     }
+    db.run(&upgrade_sql(&Schema::default(), 24, SCHEMA_VERSION)).await;
     db.run("TRUNCATE outbox.run, outbox.destination; ALTER TABLE outbox.place ENABLE ROW LEVEL SECURITY").await;
     let mut identity = db.store_as(&db.url_as("outbox_admin").await).identity().await.unwrap();
     identity.archives.sort();

@@ -97,6 +97,9 @@ async fn the_upgrade_shows_no_payload_to_a_login_that_could_not_read_it() {
     ] {
         let db = in_use().await;
         db.run(&format!("GRANT USAGE ON SCHEMA outbox TO PUBLIC; {rights}")).await;
+        // The user's view keeps the two views of version 15 through the upgrade.
+        db.run(&upgrade_sql(&Schema::default(), 8, 24)).await;
+        db.run("CREATE VIEW mine AS SELECT FROM outbox.payload, outbox.message_with_payload").await;
         Tool::Program.upgrade(&db).await.unwrap();
         let reader = connect_as(&db, "pg_read_all_stats").await;
         refused(&reader, "SELECT FROM outbox.message_with_payload").await;

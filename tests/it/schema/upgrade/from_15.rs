@@ -7,7 +7,7 @@ use outbox_tests::{Database, eventually};
 use super::{ALL_TOOLS, ENQUEUE, Tool, at_version, version};
 use crate::application::payload::payloads;
 use crate::cli::outbox;
-use crate::database::roles::{connect_as, refused};
+use crate::database::roles::connect_as;
 use crate::schema::install_file::assert_same_as_a_new_install;
 
 const IN_THEIR_ROWS: &str = "SELECT count(payload) FROM outbox.message";
@@ -26,11 +26,16 @@ async fn with_payload_table(n: i64) -> Database {
     db
 }
 
-/// A checksum of all columns of all messages.
+/// A checksum of all messages, with every column that version 15 shows.
 async fn checksum(db: &Database) -> String {
-    db.value(
-        "SELECT md5(string_agg(m::text, '' ORDER BY id)) FROM outbox.message_with_payload AS m",
-    )
+    let relation = if version(db).await == 15 { "message_with_payload" } else { "message" };
+    db.value(&format!(
+        "SELECT md5(string_agg(
+             (id, message_id, created_at, destination, message_group, message_type, content_type, correlation_id, traceparent, tracestate,
+              headers, payload, available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until, claim_token,
+              claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group, message_id_generated)::text, '' ORDER BY id))
+         FROM outbox.{relation}"
+    ))
     .await
 }
 
@@ -197,24 +202,6 @@ async fn an_upgrade_in_a_transaction_aborts_rather_than_deadlock_with_an_enqueue
 }
 
 #[tokio::test]
-async fn calling_the_old_finish_upgrade_function_during_the_upgrade_has_no_effect() {
-    let db = at_version(8).await;
-    db.run(ENQUEUE).await;
-    db.run(&upgrade_sql(&Schema::default(), 8, 15)).await;
-    db.run(&format!("BEGIN; {ENQUEUE}")).await;
-    let (upgraded, ()) = tokio::join!(Tool::Printed.upgrade(&db), async {
-        let waiting = "SELECT count(*) > 0 FROM pg_locks WHERE NOT granted AND relation = 'outbox.message'::regclass
-                       AND database = (SELECT oid FROM pg_database WHERE datname = current_database())";
-        eventually("the upgrade to wait", async || db.value::<bool>(waiting).await.then_some(()))
-            .await;
-        db.run(&format!("SELECT outbox.finish_upgrade(force => true); {ENQUEUE}")).await;
-        assert_eq!(db.value::<i64>(IN_THEIR_ROWS).await, 3);
-        db.run("COMMIT").await;
-    });
-    upgraded.unwrap();
-}
-
-#[tokio::test]
 async fn orphaned_and_missing_payloads_do_not_affect_other_messages() {
     let db = with_payload_table(3).await;
     db.run(
@@ -262,37 +249,7 @@ async fn migrate_completes_even_if_the_old_finish_upgrade_was_still_pending() {
         applied,
         "applied V16__one_table\napplied V17__groups\napplied V18__producers\napplied V19__replay_and_erase\n\
          applied V20__release_0_4\napplied V21__release_0_5\napplied V22__release_0_6\n\
-         applied V23__release_0_7\napplied V24__release_0_8\n"
+         applied V23__release_0_7\napplied V24__release_0_8\napplied V25__release_0_12\n"
     );
     assert_eq!(outbox(&db.url(), &["migrate", "--check"]).await.code, Some(0));
-}
-
-/// These statements are the parts of version 15's queries that use objects specific to it.
-#[tokio::test]
-async fn the_queries_of_version_15_still_work() {
-    let upgraded = with_payload_table(0).await;
-    Tool::Program.upgrade(&upgraded).await.unwrap();
-    for db in [upgraded, Database::fresh().await] {
-        db.run(ENQUEUE).await;
-        assert!(db.value::<bool>("SELECT outbox.serves_since() <= 8").await);
-        assert_eq!(
-            db.value::<i64>("SELECT count(*) FROM outbox.finish_upgrade(force => true)").await,
-            0
-        );
-        for role in ["outbox_relay", "outbox_admin"] {
-            let client = connect_as(&db, role).await;
-            for sql in [
-                "SELECT coalesce(payload, (SELECT p.payload FROM outbox.payload AS p WHERE p.id = m.id), '') FROM outbox.message AS m",
-                "SELECT payload FROM outbox.payload WHERE id = 1",
-                "SELECT payload FROM outbox.message_with_payload",
-                "SELECT 'p' FROM outbox.message WHERE payload_bytes = 1",
-                "SELECT 'p' WHERE pg_table_size('outbox.payload') + pg_indexes_size('outbox.payload') = 0",
-            ] {
-                assert_eq!(client.query_one(sql, &[]).await.expect(sql).get::<_, &str>(0), "p");
-            }
-        }
-        refused(&connect_as(&db, "outbox_producer").await, "SELECT FROM outbox.payload").await;
-        db.client.batch_execute("DELETE FROM outbox.payload").await.unwrap_err();
-        assert_eq!(payloads(&db).await, ["p"]);
-    }
 }

@@ -8,6 +8,8 @@ use crate::cli::outbox;
 
 const ADD_CONFLICTS: &str = "
     CREATE TABLE outbox.place (id integer PRIMARY KEY);
+    CREATE TABLE outbox.payload ();
+    CREATE FUNCTION outbox.finish_upgrade() RETURNS integer RETURN 1;
     CREATE TYPE outbox.identity AS ENUM ('guest');
     CREATE FUNCTION outbox.erase(customer text) RETURNS text RETURN customer;
     CREATE TABLE outbox.migration_history (version integer, author text);
@@ -15,6 +17,8 @@ const ADD_CONFLICTS: &str = "
 
 const RESOLVE_CONFLICTS: &str = "
     ALTER TABLE outbox.place RENAME TO places;
+    ALTER TABLE outbox.payload SET SCHEMA public;
+    ALTER FUNCTION outbox.finish_upgrade SET SCHEMA public;
     ALTER TYPE outbox.identity SET SCHEMA public;
     ALTER FUNCTION outbox.erase RENAME TO erase_customer;
     ALTER TABLE outbox.migration_history RENAME TO our_history;
@@ -28,6 +32,8 @@ async fn every_tool_names_all_conflicting_objects_before_the_first_migration() {
         let error = tool.upgrade(&db).await.unwrap_err();
         for named in [
             "table outbox.place",
+            "table outbox.payload",
+            "function outbox.finish_upgrade()",
             "type outbox.identity",
             "function outbox.erase(text)",
             "table outbox.migration_history",

@@ -88,8 +88,10 @@ impl Pair {
             ),
         )
         .await;
+        let is_apart = self.sql("sub", "SELECT outbox.schema_version()").await == "15\n";
+        let relation = if is_apart { "message_with_payload" } else { "message" };
         self.wait_for(&format!(
-            "SELECT count(*) = 1 FROM outbox.message_with_payload WHERE payload = repeat('{mark}', 99) AND dispatched_at IS NOT NULL"
+            "SELECT count(*) = 1 FROM outbox.{relation} WHERE payload = repeat('{mark}', 99) AND dispatched_at IS NOT NULL"
         ))
         .await;
     }

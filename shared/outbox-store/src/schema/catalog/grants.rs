@@ -30,6 +30,7 @@ pub(crate) struct Grant {
     column_name: Option<String>,
     sql_column: Option<String>,
     catalog_name: String,
+    is_old_view: bool,
     n_of_kind: i64,
 }
 
@@ -57,7 +58,8 @@ pub(crate) fn extra_grants(grants: Vec<Grant>, schema: &Schema) -> Vec<ExtraGran
         .collect();
     let is_shared = has_other_tables(&grants);
     let extra = grants.into_iter().filter(|grant| {
-        grant.is_extra() && ours.contains(&comparable(&grant.catalog_name, schema))
+        grant.is_extra()
+            && (grant.is_old_view || ours.contains(&comparable(&grant.catalog_name, schema)))
     });
     let extra = extra.filter(|grant| grant.kind != "SCHEMA" || !is_shared);
     let by_grantee = group_by(extra, |grant| grant.grantee.clone());
@@ -67,7 +69,10 @@ pub(crate) fn extra_grants(grants: Vec<Grant>, schema: &Schema) -> Vec<ExtraGran
 /// Whether the application shares the schema, and so needs its own rights on it.
 fn has_other_tables(grants: &[Grant]) -> bool {
     let is_table = |kind| matches!(kind, ObjectKind::Table | ObjectKind::View);
-    let n_ours = EXPECTED.lines().filter(|line| is_table(read(line).kind)).count();
+    let old_views: BTreeSet<_> =
+        grants.iter().filter(|it| it.is_old_view).map(|it| &it.name).collect();
+    let n_ours =
+        EXPECTED.lines().filter(|line| is_table(read(line).kind)).count() + old_views.len();
     let table = grants.iter().find(|grant| grant.kind == "TABLE");
     table.is_some_and(|table| usize::try_from(table.n_of_kind).is_ok_and(|n| n > n_ours))
 }
@@ -97,6 +102,10 @@ impl Grant {
     fn installed_columns(&self) -> Option<&'static str> {
         if self.role_name.is_none() {
             return is_open_to_everybody(&self.privilege, &self.name).then_some("");
+        }
+        if self.is_old_view {
+            let is_reader = matches!(self.outbox_role()?, Login::Relay | Login::Admin);
+            return (is_reader && self.privilege == "SELECT").then_some("");
         }
         let mut rights = self.outbox_role()?.rights().iter();
         let right = rights.find(|right| right.0 == self.privilege && right.1 == self.name)?;

@@ -7,6 +7,7 @@
 --   kind, name, sql_name      the object
 --   column_name, sql_column   the column, if it is limited to one
 --   catalog_name              the object's name in catalog.sql; for a sequence, its table's
+--   is_old_view               whether it is a view that migration 25 has left in place, because the application uses it
 --   n_of_kind                 how many objects ALL TABLES, ALL SEQUENCES or ALL FUNCTIONS would mean
 WITH place AS (
     SELECT n.oid, n.nspname, n.nspowner, n.nspacl, m.relowner AS owner
@@ -51,7 +52,9 @@ WITH place AS (
     SELECT *, count(*) OVER (PARTITION BY kind) AS n_of_kind FROM objects
 )
 SELECT r.rolname::text AS role_name, coalesce(quote_ident(r.rolname), 'PUBLIC') AS grantee, a.privilege_type AS privilege, a.is_grantable,
-       o.kind, o.name, o.sql_name, acl.attname::text AS column_name, quote_ident(acl.attname) AS sql_column, o.catalog_name, o.n_of_kind
+       o.kind, o.name, o.sql_name, acl.attname::text AS column_name, quote_ident(acl.attname) AS sql_column, o.catalog_name,
+       o.name IN ('message_with_payload', 'payload') AND (obj_description(o.oid, 'pg_class') LIKE 'Kept for queries %') IS TRUE AS is_old_view,
+       o.n_of_kind
 FROM place
 CROSS JOIN counted AS o
 CROSS JOIN LATERAL (

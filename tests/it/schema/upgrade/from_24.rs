@@ -1,0 +1,191 @@
+//! Upgrading from schema version 24. It drops the *old views* `message_with_payload` and `payload`,
+//! unless the application uses them.
+
+use outbox_store::{Repairs, SCHEMA_VERSION, Schema, lacking_in, upgrade_sql};
+use outbox_tests::Database;
+
+use super::{ALL_TOOLS, ENQUEUE, Tool, at_version};
+use crate::cli::outbox;
+use crate::database::roles::connect_as;
+use crate::schema::install_file::{assert_same, assert_same_as_a_new_install, dump};
+use crate::schema::repair::doctor;
+
+const OLD_VIEWS: [&str; 2] = ["message_with_payload", "payload"];
+
+/// Ways to use the view `{view}`, each with a query that must return the payload afterwards.
+const USES: [(&str, &str); 10] = [
+    ("CREATE VIEW mine AS SELECT payload FROM outbox.{view}", "TABLE mine"),
+    ("CREATE MATERIALIZED VIEW mine AS SELECT payload FROM outbox.{view}", "TABLE mine"),
+    ("CREATE FUNCTION mine() RETURNS text RETURN (SELECT payload FROM outbox.{view})", "SELECT mine()"),
+    (
+        r#"CREATE FUNCTION mine() RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT v.payload FROM "outbox"."{view}" AS v); END'"#,
+        "SELECT mine()",
+    ),
+    (
+        "CREATE FUNCTION outbox.mine() RETURNS text LANGUAGE sql SET search_path = outbox AS 'SELECT v.payload FROM {view} AS v'",
+        "SELECT outbox.mine()",
+    ),
+    (
+        "CREATE FUNCTION enqueue(tenant text, OUT body text) LANGUAGE plpgsql
+         AS $$ BEGIN EXECUTE format('SELECT v.payload FROM %I.{view} AS v', tenant) INTO body; END $$",
+        "SELECT enqueue('outbox')",
+    ),
+    (
+        "GRANT USAGE ON SCHEMA outbox TO pg_monitor; GRANT SELECT ON outbox.{view} TO pg_monitor",
+        "SELECT payload FROM outbox.{view} WHERE has_table_privilege('pg_monitor', 'outbox.{view}', 'SELECT')",
+    ),
+    (
+        "GRANT SELECT (payload) ON outbox.{view} TO outbox_producer",
+        "SELECT payload FROM outbox.{view} WHERE has_any_column_privilege('outbox_producer', 'outbox.{view}', 'SELECT')",
+    ),
+    (
+        "CREATE RULE mine AS ON DELETE TO outbox.{view} DO INSTEAD NOTHING",
+        "SELECT payload FROM outbox.{view}, pg_rules WHERE rulename = 'mine'",
+    ),
+    (
+        "CREATE FUNCTION mine() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN OLD; END';
+         CREATE TRIGGER mine INSTEAD OF DELETE ON outbox.{view} FOR EACH ROW EXECUTE FUNCTION mine()",
+        "DELETE FROM outbox.{view} RETURNING payload",
+    ),
+];
+
+#[tokio::test]
+async fn every_tool_drops_the_old_views_if_nothing_uses_them() {
+    for tool in ALL_TOOLS {
+        let db = with_a_message().await;
+        // It names only a column, and a table of another schema.
+        db.run(
+            "CREATE TABLE public.payload (body text);
+             CREATE FUNCTION mine() RETURNS SETOF text LANGUAGE sql
+             AS 'SELECT m.payload FROM outbox.message AS m UNION SELECT body FROM public.payload'",
+        )
+        .await;
+        tool.upgrade(&db).await.unwrap();
+        assert_eq!(old_views(&db).await, [""; 0], "{tool:?}");
+        assert_eq!(db.value::<String>("SELECT mine()").await, "p");
+        db.run("DROP FUNCTION mine; DROP TABLE public.payload").await;
+        assert_same_as_a_new_install(&db).await;
+        assert_up_to_date(&db).await;
+    }
+}
+
+#[tokio::test]
+async fn an_old_view_that_the_application_uses_stays_and_the_other_goes() {
+    let db = with_a_message().await;
+    let upgrade = upgrade_sql(&Schema::default(), 24, SCHEMA_VERSION);
+    for view in OLD_VIEWS {
+        for (set_up, query) in USES {
+            let [set_up, query] = [set_up, query].map(|sql| sql.replace("{view}", view));
+            db.run(&format!("BEGIN; {set_up}; {upgrade}")).await;
+            assert_eq!(old_views(&db).await, [view], "{set_up}");
+            assert_eq!(db.value::<String>(&query).await, "p", "{set_up}");
+            db.run("ROLLBACK").await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn doctor_and_migrate_accept_the_old_views_that_stayed() {
+    for tool in ALL_TOOLS {
+        let db = with_a_message().await;
+        db.run("CREATE VIEW mine AS SELECT p.payload FROM outbox.payload AS p JOIN outbox.message_with_payload USING (id)").await;
+        tool.upgrade(&db).await.unwrap();
+        assert_eq!(db.value::<String>("TABLE mine").await, "p", "{tool:?}");
+        let admin = connect_as(&db, "outbox_admin").await;
+        assert_eq!(admin.execute("TABLE outbox.payload", &[]).await.unwrap(), 1);
+        assert_up_to_date(&db).await;
+    }
+}
+
+#[tokio::test]
+async fn doctor_notes_extra_grants_on_an_old_view_and_on_its_schema() {
+    let db = with_a_message().await;
+    db.run("GRANT SELECT ON outbox.payload TO PUBLIC; GRANT CREATE ON SCHEMA outbox TO PUBLIC")
+        .await;
+    Tool::Program.upgrade(&db).await.unwrap();
+    let (code, output) = doctor(&db.url_as("outbox_admin").await).await;
+    assert_eq!(code, Some(0), "{output}");
+    let differences = db.store().differences().await.unwrap().unwrap();
+    let texts: Vec<_> = differences.iter().map(|it| it.text.as_str()).collect();
+    let note = "PUBLIC has more rights than a new install gives: SELECT ON payload; CREATE ON SCHEMA outbox";
+    assert_eq!(texts, [note]);
+}
+
+#[tokio::test]
+async fn a_table_of_the_application_may_have_the_name_of_an_old_view() {
+    let create = "CREATE TABLE outbox.payload (); GRANT SELECT ON outbox.payload TO PUBLIC";
+    let (upgraded, installed) = (with_a_message().await, Database::empty().await);
+    upgraded.run(&format!("DROP VIEW outbox.payload; {create}")).await;
+    installed.run(&format!("CREATE SCHEMA outbox; {create}")).await;
+    for db in [upgraded, installed] {
+        assert_eq!(outbox(&db.url(), &["migrate"]).await.code, Some(0));
+        assert_eq!(old_views(&db).await, ["payload"]);
+        assert_up_to_date(&db).await;
+    }
+}
+
+/// The relay, the purge and the admin function of 0.11.0 run on this schema during an upgrade, and
+/// after a rollback. None of them names what is dropped.
+#[tokio::test]
+async fn programs_of_version_24_are_served_and_keep_their_objects_and_privileges() {
+    let objects = "SELECT ARRAY(
+        SELECT concat_ws(' ', name, a.privilege_type, a.grantee::regrole)
+        FROM (SELECT relnamespace, relname::text, relacl FROM pg_class
+              UNION ALL
+              SELECT relnamespace, format('%s.%s %s', relname, attname, atttypid::regtype), attacl
+              FROM pg_class AS c JOIN pg_attribute ON attrelid = c.oid AND attnum > 0
+              UNION ALL
+              SELECT pronamespace, format('%s(%s) %s', proname, pg_get_function_arguments(oid), pg_get_function_result(oid)), proacl
+              FROM pg_proc
+        ) AS objects (schema, name, acl)
+        LEFT JOIN aclexplode(acl) AS a ON true
+        WHERE schema = 'outbox'::regnamespace
+        ORDER BY 1)";
+    let db = with_a_message().await;
+    let before: Vec<String> = db.value(objects).await;
+    Tool::Psql.upgrade(&db).await.unwrap();
+    let after: Vec<String> = db.value(objects).await;
+
+    let lost = before.iter().filter(|object| !after.contains(object));
+    let mut lost: Vec<_> = lost.filter_map(|object| object.split([' ', '.', '(']).next()).collect();
+    lost.dedup();
+    assert_eq!(lost, ["finish_upgrade", "message_with_payload", "note_place", "payload"]);
+    // Older programs must stop: some relied on the dropped triggers to record their S3 locations.
+    assert_eq!(db.value::<i32>("SELECT outbox.serves_since()").await, 24);
+}
+
+#[tokio::test]
+async fn the_upgrade_succeeds_where_a_tool_has_dropped_the_old_objects() {
+    let db = with_a_message().await;
+    db.run(
+        "DROP VIEW outbox.payload, outbox.message_with_payload;
+         DROP FUNCTION outbox.finish_upgrade, outbox.note_place CASCADE",
+    )
+    .await;
+    Tool::Psql.upgrade(&db).await.unwrap();
+    assert_same_as_a_new_install(&db).await;
+}
+
+async fn with_a_message() -> Database {
+    let db = at_version(24).await;
+    db.run(ENQUEUE).await;
+    db
+}
+
+async fn old_views(db: &Database) -> Vec<String> {
+    let sql = "SELECT ARRAY(SELECT relname::text FROM pg_class
+                            WHERE relnamespace = 'outbox'::regnamespace AND relname::text = ANY ($1) ORDER BY 1)";
+    db.client.query_one(sql, &[&&OLD_VIEWS[..]]).await.unwrap().get(0)
+}
+
+/// `doctor` finds no difference from a new install, and `migrate` changes nothing.
+async fn assert_up_to_date(db: &Database) {
+    assert_eq!(db.store().differences().await.unwrap(), Some(vec![]));
+    assert_eq!(lacking_in(&db.client, &Schema::default()).await.unwrap(), Repairs::default());
+    let (code, output) = doctor(&db.url_as("outbox_admin").await).await;
+    assert_eq!(code, Some(0), "{output}");
+
+    let before = dump(db).await;
+    assert_eq!(outbox(&db.url(), &["migrate"]).await.stdout, "up to date\n");
+    assert_same(&dump(db).await, &before);
+}
