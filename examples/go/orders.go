@@ -16,16 +16,15 @@ type Order struct {
 	Cents    int64  `json:"cents"`
 }
 
-// PlaceOrder saves an order and its message. It is safe to retry.
+// PlaceOrder saves an order and its message.
 func PlaceOrder(ctx context.Context, tx pgx.Tx, order Order) error {
 	if err := db.New(tx).CreateOrder(ctx, db.CreateOrderParams(order)); err != nil {
 		return err
 	}
 	return outbox.Enqueue(ctx, tx, outbox.Message{
-		Destination:    "orders",
-		Type:           "order.placed.v1",
-		Payload:        order,
-		IdempotencyKey: order.ID,
-		CorrelationID:  "order-" + order.ID,
+		Destination:   "orders",
+		Type:          "order.placed.v1",
+		Payload:       order,
+		CorrelationID: "order-" + order.ID,
 	})
 }

@@ -16,11 +16,10 @@ func SendReceipt(ctx context.Context, tx pgx.Tx, order Order) error {
 	receipt := binary.AppendUvarint([]byte{0x08}, uint64(order.Cents))
 
 	return outbox.Enqueue(ctx, tx, outbox.Message{
-		Destination:    "receipts",
-		Type:           "receipt.issued.v1",
-		Payload:        receipt,
-		ContentType:    "application/x-protobuf",
-		IdempotencyKey: order.ID,
+		Destination: "receipts",
+		Type:        "receipt.issued.v1",
+		Payload:     receipt,
+		ContentType: "application/x-protobuf",
 	})
 }
 

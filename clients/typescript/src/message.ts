@@ -14,7 +14,7 @@ export interface Message<Type extends string = string, Payload = unknown> {
   payload: Payload;
   /** On FIFO targets, the messages of a group are sent in order. */
   messageGroup?: string | number | bigint | null | undefined;
-  /** A UUID, usually from `messageIdFor`. The default is a new one. */
+  /** A UUID, for an event that you may enqueue twice. See `messageIdFor`. The default is a new one. */
   messageId?: string | null | undefined;
   /** Up to eight, sent as message attributes. */
   headers?: Record<string, string | number | undefined> | null | undefined;

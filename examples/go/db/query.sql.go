@@ -25,7 +25,7 @@ func (q *Queries) CreateInvoice(ctx context.Context, arg CreateInvoiceParams) er
 }
 
 const createOrder = `-- name: CreateOrder :exec
-INSERT INTO shop_order (id, customer, cents) VALUES ($1, $2, $3) ON CONFLICT (id) DO NOTHING
+INSERT INTO shop_order (id, customer, cents) VALUES ($1, $2, $3)
 `
 
 type CreateOrderParams struct {

@@ -31,7 +31,7 @@ type Message struct {
 	Type        string
 	Payload     any // A string, and any slice, array or buffer of bytes, is used as it is. An object becomes JSON.
 
-	IdempotencyKey string // With Type, it gives the message its id. A destination takes each id once.
+	IdempotencyKey string // Names one event. A second message with this Destination, Type and key is dropped.
 	Group          string
 	Headers        map[string]string
 	AvailableAt    time.Time

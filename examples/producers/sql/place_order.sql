@@ -4,21 +4,21 @@
 
 BEGIN;
 
-INSERT INTO shop_order (id, customer, cents)
-VALUES (:'order_id', :'customer', :'cents')
-ON CONFLICT (id) DO NOTHING;
-
--- The message id comes from the event's type and the order's id, so a retry inserts nothing.
+-- A retry inserts no order, and so enqueues no message.
+WITH new_order AS (
+    INSERT INTO shop_order (id, customer, cents)
+    VALUES (:'order_id', :'customer', :'cents')
+    ON CONFLICT (id) DO NOTHING
+    RETURNING id, customer, cents
+)
 SELECT outbox.enqueue(
     destination    => 'orders',
     message_type   => 'order.placed.v1',
     payload        => jsonb_build_object('order_id', id, 'customer', customer, 'cents', cents),
     message_group  => id,
-    message_id     => outbox.message_id_for('order.placed.v1', id),
     correlation_id => 'order-' || id
 )
-FROM shop_order
-WHERE id = :'order_id';
+FROM new_order;
 
 \if :{?declined}
     -- Breaks the CHECK of the table. psql ends with status 3, and its transaction with the connection.

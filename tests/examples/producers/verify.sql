@@ -5,14 +5,14 @@ WITH the_order AS (
     SELECT id, customer, cents FROM shop_order WHERE id = :'placed'
 ),
 the_message AS (
-    SELECT * FROM outbox.message WHERE message_id = outbox.message_id_for('order.placed.v1', :'placed')
+    SELECT * FROM outbox.message WHERE payload LIKE '%' || :'placed' || '%'
 )
 SELECT problem
 FROM (
     VALUES
         ('no single order with the id that was printed', (SELECT count(*) = 1 FROM the_order)),
         ('another customer or price', (SELECT customer = 'Zoë "½" O''Neill' AND cents = 1250 FROM the_order)),
-        ('no single message with the id derived from the event', (SELECT count(*) = 1 FROM the_message)),
+        ('no single message of the order', (SELECT count(*) = 1 FROM the_message)),
         ('another destination or type', (SELECT destination = 'orders' AND message_type = 'order.placed.v1' FROM the_message)),
         ('another group', (SELECT message_group = :'placed' FROM the_message)),
         ('another correlation id', (SELECT correlation_id = 'order-' || :'placed' FROM the_message)),
@@ -21,12 +21,9 @@ FROM (
             FROM the_order, the_message
         )),
         ('a declined order that is there', NOT EXISTS (SELECT FROM shop_order WHERE id = :'declined')),
-        ('a message of the declined order', NOT EXISTS (
-            SELECT FROM outbox.message
-            WHERE message_id = outbox.message_id_for('order.placed.v1', :'declined') OR payload LIKE '%' || :'declined' || '%'
-        )),
+        ('a message of the declined order', NOT EXISTS (SELECT FROM outbox.message WHERE payload LIKE '%' || :'declined' || '%')),
         -- A number that was taken is not given back by a rollback.
-        ('enqueue was not called three times', (SELECT last_value = :'n_numbers' + 3 FROM outbox.message_id_seq)),
+        ('enqueue was not called once for each order', (SELECT last_value = :'n_numbers' + 2 FROM outbox.message_id_seq)),
         ('other orders', (SELECT count(*) = :'n_orders' + 1 FROM shop_order)),
         ('other messages', (SELECT count(*) = :'n_messages' + 1 FROM outbox.message))
 ) AS claim (problem, holds)

@@ -50,7 +50,10 @@ class Options(TypedDict, total=False):
 
 
 def message_id_for(message_type: str, key: Key) -> UUID:
-    """Derives a message id from an event's type and its key, such as an order's id. SQL's `outbox.message_id_for` gives the same."""
+    """Derives a message id from an event, so that a retry enqueues nothing new. SQL's `outbox.message_id_for` returns the same id.
+
+    The key must identify one event of that type. If an order can be edited twice, use `f"{order.id}:{order.version}"`.
+    """
     name = storable(message_type, "message_type") + "\n" + key_text(key, "key")
     digest = bytearray(hashlib.sha256(name.encode()).digest()[:16])
     digest[6] = digest[6] & 0x0F | 0x80  # Version 8

@@ -21,25 +21,25 @@ async fn place_order(connection: &mut AsyncPgConnection, order: &Order) -> anyho
     use shop_order::{cents, customer, id};
     connection
         .transaction(async |connection| {
-            insert_into(shop_order::table)
+            let inserted = insert_into(shop_order::table)
                 .values((id.eq(order.id), customer.eq(&order.customer), cents.eq(order.cents)))
                 .on_conflict_do_nothing()
                 .execute(connection)
                 .await?;
-            // The message id comes from the event's type and the order's id, so a retry inserts
-            // nothing.
-            diesel::sql_query(
-                "SELECT outbox.enqueue(
-                     destination => 'orders', message_type => 'order.placed.v1', payload => $1,
-                     message_group => $2, message_id => outbox.message_id_for('order.placed.v1', $2),
-                     correlation_id => $3
-                 )",
-            )
-            .bind::<Text, _>(order.event())
-            .bind::<Uuid, _>(order.id)
-            .bind::<Text, _>(format!("order-{}", order.id))
-            .execute(connection)
-            .await?;
+            // A retry inserts no order, and so enqueues no message.
+            if inserted == 1 {
+                diesel::sql_query(
+                    "SELECT outbox.enqueue(
+                         destination => 'orders', message_type => 'order.placed.v1', payload => $1,
+                         message_group => $2, correlation_id => $3
+                     )",
+                )
+                .bind::<Text, _>(order.event())
+                .bind::<Uuid, _>(order.id)
+                .bind::<Text, _>(format!("order-{}", order.id))
+                .execute(connection)
+                .await?;
+            }
             order.charge()?; // An error rolls the transaction back.
             anyhow::Ok(())
         })

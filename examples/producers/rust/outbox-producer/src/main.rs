@@ -1,7 +1,7 @@
 //! An order and its message in one transaction, with tokio-postgres and the project's own crate
 //! `outbox-producer`.
 
-use outbox_producer::{NewMessage, message_id_for};
+use outbox_producer::NewMessage;
 use shop::Order;
 use shop::wake::wake;
 use tokio_postgres::types::Type;
@@ -11,19 +11,20 @@ async fn place_order(client: &mut Client, order: &Order) -> anyhow::Result<()> {
     let transaction = client.transaction().await?;
     // A typed statement has no name, so that it may go through a transaction pooler.
     let (id, customer, cents) = (&order.id, &order.customer, &order.cents);
-    transaction
+    let inserted = transaction
         .execute_typed(
             "INSERT INTO shop_order (id, customer, cents) VALUES ($1, $2, $3)
              ON CONFLICT (id) DO NOTHING",
             &[(id, Type::UUID), (customer, Type::TEXT), (cents, Type::INT4)],
         )
         .await?;
-    // The message id comes from the event's type and the order's id, so a retry inserts nothing.
-    let message = NewMessage::new("orders", "order.placed.v1", order.event())
-        .in_group(order.id.to_string())
-        .with_message_id(message_id_for("order.placed.v1", order.id))
-        .with_correlation_id(format!("order-{}", order.id));
-    outbox_producer::enqueue_strict(&transaction, &message).await?;
+    // A retry inserts no order, and so enqueues no message.
+    if inserted == 1 {
+        let message = NewMessage::new("orders", "order.placed.v1", order.event())
+            .in_group(order.id.to_string())
+            .with_correlation_id(format!("order-{}", order.id));
+        outbox_producer::enqueue_strict(&transaction, &message).await?;
+    }
     order.charge()?; // If this fails the transaction is dropped, and so rolled back.
     transaction.commit().await?;
     wake();

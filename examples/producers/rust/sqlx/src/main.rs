@@ -1,13 +1,13 @@
 //! An order and its message in one transaction, with sqlx and the crate `outbox-producer`.
 
-use outbox_producer::{NewMessage, message_id_for};
+use outbox_producer::NewMessage;
 use shop::Order;
 use shop::wake::wake;
 use sqlx::{Connection, PgConnection};
 
 async fn place_order(connection: &mut PgConnection, order: &Order) -> anyhow::Result<()> {
     let mut transaction = connection.begin().await?;
-    sqlx::query(
+    let inserted = sqlx::query(
         "INSERT INTO shop_order (id, customer, cents) VALUES ($1, $2, $3)
          ON CONFLICT (id) DO NOTHING",
     )
@@ -16,13 +16,15 @@ async fn place_order(connection: &mut PgConnection, order: &Order) -> anyhow::Re
     .bind(&order.customer)
     .bind(order.cents)
     .execute(&mut *transaction)
-    .await?;
-    // The message id comes from the event's type and the order's id, so a retry inserts nothing.
-    let message = NewMessage::new("orders", "order.placed.v1", order.event())
-        .in_group(order.id.to_string())
-        .with_message_id(message_id_for("order.placed.v1", order.id))
-        .with_correlation_id(format!("order-{}", order.id));
-    outbox_producer::sqlx::enqueue_strict(&mut transaction, &message).await?;
+    .await?
+    .rows_affected();
+    // A retry inserts no order, and so enqueues no message.
+    if inserted == 1 {
+        let message = NewMessage::new("orders", "order.placed.v1", order.event())
+            .in_group(order.id.to_string())
+            .with_correlation_id(format!("order-{}", order.id));
+        outbox_producer::sqlx::enqueue_strict(&mut transaction, &message).await?;
+    }
     order.charge()?; // If this fails the transaction is dropped, and so rolled back.
     transaction.commit().await?;
     wake();

@@ -9,24 +9,29 @@ async fn place_order(client: &mut Client, order: &Order) -> anyhow::Result<()> {
     let transaction = client.transaction().await?;
     // A typed statement has no name, so that it may go through a transaction pooler.
     let (id, customer, cents) = (&order.id, &order.customer, &order.cents);
-    transaction
+    let inserted = transaction
         .execute_typed(
             "INSERT INTO shop_order (id, customer, cents) VALUES ($1, $2, $3)
              ON CONFLICT (id) DO NOTHING",
             &[(id, Type::UUID), (customer, Type::TEXT), (cents, Type::INT4)],
         )
         .await?;
-    // The message id comes from the event's type and the order's id, so a retry inserts nothing.
-    transaction
-        .query_typed_one(
-            "SELECT outbox.enqueue(
-                 destination => 'orders', message_type => 'order.placed.v1', payload => $1,
-                 message_group => $2, message_id => outbox.message_id_for('order.placed.v1', $2),
-                 correlation_id => $3
-             )",
-            &[(&order.event(), Type::TEXT), (id, Type::UUID), (&format!("order-{id}"), Type::TEXT)],
-        )
-        .await?;
+    // A retry inserts no order, and so enqueues no message.
+    if inserted == 1 {
+        transaction
+            .query_typed_one(
+                "SELECT outbox.enqueue(
+                     destination => 'orders', message_type => 'order.placed.v1', payload => $1,
+                     message_group => $2, correlation_id => $3
+                 )",
+                &[
+                    (&order.event(), Type::TEXT),
+                    (id, Type::UUID),
+                    (&format!("order-{id}"), Type::TEXT),
+                ],
+            )
+            .await?;
+    }
     order.charge()?; // If this fails the transaction is dropped, and so rolled back.
     transaction.commit().await?;
     wake();

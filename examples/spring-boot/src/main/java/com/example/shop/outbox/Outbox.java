@@ -126,7 +126,7 @@ public class Outbox {
       this.payload = Objects.requireNonNull(payload, "payload");
     }
 
-    /** An idempotency key: a second message with this destination, type and key is dropped. */
+    /** Names one event. A second message with this destination, type and key is dropped. */
     public Message key(Object key) {
       this.key = key.toString();
       return this;
