@@ -12,7 +12,9 @@ Kept:
   chosen_for: An `enqueue` of schema version 8 that waits for the upgrade's lock calls it afterwards.
   holds_row_id: An `enqueue` of schema version 8 that waits for the upgrade's lock calls it afterwards. So does a switch-back of `sql/migrate-in` that was installed at that version.
   ids_of: The functions that users install from `sql/migrate-in` call it, to recognise a repeated message id.
+  insert_message: An `enqueue` of schema version 18 to 24 that waits for the upgrade's lock calls it afterwards.
   is_plain_message: An `enqueue_many` of schema version 18 or 19 that waits for the upgrade's lock calls it afterwards.
+  repeated_id: An `enqueue` of schema version 18 to 24 that waits for the upgrade's lock calls it afterwards.
 
 # For each SECURITY DEFINER function: why its caller's rights are not enough.
 Definers:
@@ -34,6 +36,7 @@ Definers:
   lock_groups: Producers may not read `outbox.destination`, which says where commit order is on.
   most_bytes: Producers may not read `outbox.destination`. This returns only its size limit.
   move_bookmark: The relay may not write the bookmark, because a wrong one delays messages. This computes it from the table.
+  move_if_overtaken: Producers may not read a message's group, or change its id. This renumbers only rows of their own transaction.
   next_ids: No role may read the id sequences. With this, `outbox doctor` finds one that is behind its table.
   note_late_message: No role may write `outbox.late_message`, but a change by any of them must be noted there.
   oldest_transaction: Postgres hides other logins' sessions. This shows operators the oldest transaction that the owner can see, without its query.
@@ -51,11 +54,12 @@ Definers:
 # For each trigger: why it exists.
 Triggers:
   message_audited: An operator's change by hand must leave a trace. It fails the commit if the transaction wrote no audit row.
+  message_committed: A group must be sent in the order of its commits. At the commit, it draws new ids for messages that another transaction has overtaken.
   message_counted: The part of `message_updated` that checks a message's two counters. It is separate so that a claim has only a short condition to parse.
   message_deleted: The purge needs `DELETE`, and a grant can't limit that to finished messages. It lets only the owner delete an unsent one.
   message_inserted: A plain `INSERT` must give a row that the relay can handle. It checks the row, fills in the message id, size and padding, and wakes a sleeping relay.
   message_inserted_late: A lower id can be inserted after the bookmark has passed it. It notes such a message, and does nothing without a bookmark.
   message_marked: The part of `message_updated` that checks `dispatched_at`. It is separate so that a mark has only a short condition to parse.
-  message_ordered: With commit order, a plain `INSERT` must wait for its group's turn too. It may draw the row's `id` again.
+  message_ordered: A plain `INSERT` must keep its group's order too. It marks the row for `message_committed`. With commit order, it instead waits for the group's turn, and may draw the row's `id` again.
   message_updated: Grants can't say who may mark a message dead or redrive it. It checks that, and the row's rules. It wakes a sleeping relay for a message that is redriven or brought forward.
   message_updated_late: A retry or a redrive can make a message due behind the bookmark. It notes such a message, and does nothing without a bookmark.

@@ -64,7 +64,11 @@ DECLARE
         [23, "column", ["inbox.expires_at"]],
         [23, "function", ["bound_groups", "do_purge_inbox", "do_receive_for", "first_bounds", "purge_inbox"]],
         [23, "function", ["receive_for"]],
-        [24, "function", ["limit_time"]]
+        [24, "function", ["limit_time"]],
+        [25, "column", ["message.enqueued_as", "message.enqueued_by"]],
+        [25, "function", ["has_just_drawn", "known_id", "move_if_overtaken"]],
+        [25, "index", ["message_enqueued_as_idx"]],
+        [25, "trigger", ["message.message_committed"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN
@@ -137,6 +141,16 @@ BEGIN
         UNION
         SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
         FROM coming JOIN pg_catalog.pg_attribute AS a ON (a.attrelid, a.attname, 'column') = (relation, part, kind)
+        WHERE name NOT IN ('message.enqueued_as', 'message.enqueued_by')
+        UNION
+        -- These two may be ours already. Then they have our comments (subscriber.sql, index_25.sql), or the first has its index.
+        SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
+        FROM pg_catalog.pg_attribute AS a
+        JOIN (VALUES ('enqueued_as', 'The id that the enqueue returned'), ('enqueued_by', 'The transaction that inserted it'))
+            AS ours (name, comment) ON ours.name = a.attname
+        WHERE found_version BETWEEN 1 AND 24 AND a.attrelid = to_regclass('outbox.message')
+          AND starts_with(col_description(a.attrelid, a.attnum), ours.comment) IS NOT TRUE
+          AND (ours.name = 'enqueued_by' OR to_regclass('outbox.message_enqueued_as_new') IS NULL)
         UNION
         -- An application may have added this column for its own cleanup. The one from subscriber.sql has our comment.
         SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
@@ -235,11 +249,13 @@ CREATE TABLE outbox.message (
     replay_id            bigint,
     sent_as              uuid,
     erased_at            timestamptz,
+    enqueued_as          bigint,
+    enqueued_by          bigint,
     PRIMARY KEY (id) WITH (fillfactor = 48)
 ) WITH (fillfactor = 40, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
         autovacuum_vacuum_insert_scale_factor = 0.05, autovacuum_analyze_scale_factor = 0.05, autovacuum_vacuum_cost_limit = 1000);
 COMMENT ON TABLE outbox.message IS 'The messages to send, one in each row. Insert a message in the same transaction as the business change.';
-COMMENT ON COLUMN outbox.message.id IS 'Order of publication inside a message group. Not a cursor: a lower id can commit later.';
+COMMENT ON COLUMN outbox.message.id IS 'Order of publication inside a message group. The commit may draw a new one: see enqueued_as. Not a cursor: a lower id can commit later.';
 COMMENT ON COLUMN outbox.message.message_id IS 'Identity that every copy carries; unique per destination. The nil UUID or NULL is replaced by a time-ordered UUID.';
 COMMENT ON COLUMN outbox.message.created_at IS 'When the row was inserted (start of its transaction).';
 COMMENT ON COLUMN outbox.message.destination IS 'Logical name, mapped to a queue or topic by the relay''s setting OUTBOX_DESTINATIONS.';
@@ -272,6 +288,8 @@ COMMENT ON COLUMN outbox.message.first_due_at IS 'When it first became due, save
 COMMENT ON COLUMN outbox.message.replay_id IS 'Set in a copy that `outbox replay` inserted: the id in outbox.replay and outbox.audit.';
 COMMENT ON COLUMN outbox.message.sent_as IS 'Set in a copy that keeps the message id of its original. The relay sends this id instead of message_id.';
 COMMENT ON COLUMN outbox.message.erased_at IS 'When `outbox erase` removed its payload and headers. It can''t be sent again.';
+COMMENT ON COLUMN outbox.message.enqueued_as IS 'The id that the enqueue returned, if the commit drew a new one. Otherwise NULL.';
+COMMENT ON COLUMN outbox.message.enqueued_by IS 'The transaction that inserted it, if its commit had to check the order of the group. Ignore it.';
 
 -- ANALYZE would copy samples into pg_stats, where an erasure can't reach them.
 ALTER TABLE outbox.message ALTER payload SET STATISTICS 0, ALTER headers SET STATISTICS 0, ALTER last_error SET STATISTICS 0;
@@ -297,6 +315,8 @@ COMMENT ON INDEX outbox.message_held_idx IS 'Serves due and the backlog: the gro
 CREATE INDEX message_suspect_idx ON outbox.message (destination)
     WHERE lost_claims > 0 AND dispatched_at IS NULL AND dead_at IS NULL;
 COMMENT ON INDEX outbox.message_suspect_idx IS 'Serves due: whether there are messages whose claims were lost.';
+CREATE INDEX message_enqueued_as_idx ON outbox.message (enqueued_as) WHERE enqueued_as IS NOT NULL;
+COMMENT ON INDEX outbox.message_enqueued_as_idx IS 'Finds a message by the id that its enqueue returned, after the commit drew a new one.';
 
 CREATE TABLE outbox.destination (
     name              text COLLATE "C" NOT NULL,
@@ -333,11 +353,11 @@ COMMENT ON COLUMN outbox.destination.probe_at IS 'When a relay may try the desti
 COMMENT ON COLUMN outbox.destination.failed_probes IS 'Probes that failed since the breaker opened; each doubles the wait for the next.';
 COMMENT ON COLUMN outbox.destination.probe_token IS 'Token of the claim that probes the destination.';
 COMMENT ON COLUMN outbox.destination.max_bytes IS 'Most bytes of a message, with all attributes, that outbox.enqueue takes for the destination; NULL: 1048576, the most that SQS takes. A topic takes 262144 unless it was given more. More than 1048576 needs the relay''s setting claim_check.';
-COMMENT ON COLUMN outbox.destination.commit_order IS 'Whether transactions that enqueue to the same group take turns, so that id order is commit order. Set it with the command outbox commit-order.';
+COMMENT ON COLUMN outbox.destination.commit_order IS 'Whether transactions that enqueue to the same group take turns, so that no id changes at a commit. Set it with the command outbox commit-order.';
 COMMENT ON COLUMN outbox.destination.target IS 'The queue, topic or bus that a relay last had for it in its settings. It is only shown to people.';
 COMMENT ON COLUMN outbox.destination.target_seen_at IS 'When a relay last recorded the target.';
 COMMENT ON COLUMN outbox.destination.claim_check IS 'Where a relay last stored its large bodies, so that `outbox erase` can find them.';
-COMMENT ON COLUMN outbox.destination.ordered_groups IS 'The option ordered_groups, as a relay last had it in its settings. It explains why messages wait, and changes nothing that is sent.';
+COMMENT ON COLUMN outbox.destination.ordered_groups IS 'The option ordered_groups, as a relay last had it in its settings. If it is false, a commit never draws new ids.';
 
 CREATE TABLE outbox.inbox (
     consumer    text NOT NULL,
@@ -478,13 +498,14 @@ SELECT
     dead_reason,
     last_error_code,
     last_error,
-    correlation_id
+    correlation_id,
+    enqueued_as
 FROM outbox.message;
 COMMENT ON VIEW outbox.message_status IS 'Where each message is: pending, claimed, dispatched or dead.';
 
 CREATE OR REPLACE VIEW outbox.dead_letter AS
 SELECT id, message_id, destination, message_type, message_group, attempts, created_at, first_failed_at, dead_at, dead_reason,
-       last_error_code, last_error, correlation_id, traceparent, headers, content_type, payload, holds_group
+       last_error_code, last_error, correlation_id, traceparent, headers, content_type, payload, holds_group, enqueued_as
 FROM outbox.message
 WHERE dead_at IS NOT NULL;
 COMMENT ON VIEW outbox.dead_letter IS 'Dead messages with all their context, waiting for a person; those with holds_group keep the rest of their group waiting.';
@@ -509,40 +530,37 @@ SELECT
         WHERE state.name = kept.destination
           AND state.breaker_opened_at IS NOT NULL
     ) AS breaker_open,
-    count(*) FILTER (WHERE holds_group) AS held_groups,
-    coalesce(sum(behind.n_messages) FILTER (WHERE holds_group), 0)::bigint AS held
+    count(*) FILTER (WHERE class = 'held group') AS held_groups,
+    sum(n_held)::bigint AS held
 FROM (
-    SELECT destination, message_group, id, holds_group,
-           CASE WHEN locked_until > now() THEN 'claimed' ELSE 'due' END AS class,
-           created_at AS due_since
+    SELECT destination, CASE WHEN locked_until > now() THEN 'claimed' ELSE 'due' END AS class, created_at AS due_since, 0::bigint AS n_held
     FROM outbox.message
     WHERE message_group IS NULL AND available_at IS NULL AND dispatched_at IS NULL AND dead_at IS NULL
     UNION ALL
-    SELECT destination, message_group, id, holds_group,
+    SELECT destination,
            CASE
                WHEN locked_until > now() THEN 'claimed'
                WHEN available_at IS NULL OR available_at <= now() THEN 'due'
                WHEN first_failed_at IS NOT NULL THEN 'retrying'
                ELSE 'scheduled'
            END AS class,
-           coalesce(first_failed_at, greatest(created_at, available_at)) AS due_since
+           coalesce(first_failed_at, greatest(created_at, available_at)) AS due_since, 0 AS n_held
     FROM outbox.message
     WHERE (message_group IS NOT NULL OR available_at IS NOT NULL) AND dispatched_at IS NULL AND dead_at IS NULL
     UNION ALL
-    SELECT destination, message_group, id, holds_group, 'dead' AS class, NULL AS due_since
+    SELECT destination, 'dead' AS class, NULL AS due_since, 0 AS n_held
     FROM outbox.message
     WHERE dead_at IS NOT NULL
+    UNION ALL
+    -- A group can have several dead messages.
+    SELECT holding.destination, 'held group' AS class, NULL AS due_since, (
+        SELECT count(*)
+        FROM outbox.message AS m
+        WHERE m.destination = holding.destination AND m.message_group = holding.message_group AND m.id > holding.first_id
+          AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+    ) AS n_held
+    FROM (SELECT destination, message_group, min(id) AS first_id FROM outbox.message WHERE holds_group GROUP BY 1, 2) AS holding
 ) AS kept
-LEFT JOIN LATERAL (
-    SELECT count(*) AS n_messages
-    FROM outbox.message AS m
-    WHERE kept.holds_group
-      AND m.destination = kept.destination
-      AND m.message_group = kept.message_group
-      AND m.id > kept.id
-      AND m.dispatched_at IS NULL
-      AND m.dead_at IS NULL
-) AS behind ON true
 GROUP BY destination;
 COMMENT ON VIEW outbox.backlog IS 'Per destination: messages due, waiting for a retry, scheduled, claimed and dead, for how many seconds the oldest has been due, whether it is paused or its breaker is open, the groups held by a dead message and the messages behind those.';
 -- end sql/schema/views.sql
@@ -554,6 +572,11 @@ ELSE
 -- and they catch up between tries. After ten tries it fails with 55P03.
 DO $lock$
 BEGIN
+    -- A tool may have enqueued earlier in this transaction, and Postgres alters no table whose triggers are still to fire.
+    IF EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgrelid = 'outbox.message'::regclass AND tgname = 'message_committed' AND tgdeferrable) THEN
+        SET CONSTRAINTS outbox.message_committed IMMEDIATE;
+        SET CONSTRAINTS outbox.message_committed DEFERRED;
+    END IF;
     FOR try IN 1..10 LOOP
         BEGIN
             -- This lock blocks no producer. Autovacuum gives way to it after deadlock_timeout.
@@ -904,7 +927,7 @@ COMMENT ON FUNCTION outbox.header_value_problem IS 'Part of outbox.enqueue: why 
 -- end sql/schema/checks.sql
 
 -- begin sql/schema/insert.sql
--- How a message gets into the table. Producers call these functions through enqueue.sql and enqueue_many.sql.
+-- A repeated message id, and a payload of bytes. Producers call these functions through enqueue.sql and enqueue_many.sql.
 
 -- It has the owner's rights, because a producer may not read a message's type.
 CREATE OR REPLACE FUNCTION outbox.has_other_type(destination text, message_id uuid, message_type text) RETURNS boolean
@@ -919,58 +942,30 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.has_other_type IS 'Part of outbox.enqueue: whether the destination has this message id for a message of another type.';
 
-CREATE OR REPLACE FUNCTION outbox.repeated_id(destination text, message_id uuid, message_type text, is_strict boolean) RETURNS bigint
+CREATE OR REPLACE FUNCTION outbox.known_id(destination text, message_id uuid, message_type text) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
 DECLARE
     first_id bigint;
-    problem  text;
-    hint     CONSTANT text := 'Give each event its own message_id. The function message_id_for derives one from a type and a key.';
 BEGIN
     -- EXECUTE, because a plan kept from when the table was empty would scan it.
-    EXECUTE 'SELECT id FROM outbox.message WHERE message_id = $1 AND destination = $2' INTO first_id USING message_id, destination;
+    EXECUTE 'SELECT coalesce(enqueued_as, id) FROM outbox.message WHERE message_id = $1 AND destination = $2'
+        INTO first_id USING message_id, destination;
     IF first_id IS NULL THEN -- The first row is invisible to this transaction, or has just been deleted.
         RAISE EXCEPTION 'message % was enqueued to % by a concurrent transaction', message_id, destination
             USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.';
     END IF;
 
     IF outbox.has_other_type(destination, message_id, message_type) THEN
-        problem := format('not enqueued: message_id %s already names a message of another type than %s in %s',
-                          message_id, to_json(message_type), to_json(destination));
-        IF is_strict THEN
-            RAISE SQLSTATE 'OB002' USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
-        END IF;
-        RAISE WARNING USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
+        RAISE SQLSTATE 'OB002' USING COLUMN = 'message_id',
+            MESSAGE = format('not enqueued: message_id %s already names a message of another type than %s in %s',
+                             message_id, to_json(message_type), to_json(destination)),
+            HINT = 'Give each event its own message_id, or pass none.';
     END IF;
     RETURN first_id;
 END
 $function$;
-COMMENT ON FUNCTION outbox.repeated_id IS 'Part of outbox.enqueue: the id of the row that already has this message id. If its type differs, it warns, or raises OB002 with is_strict.';
-
-CREATE OR REPLACE FUNCTION outbox.insert_message(
-    destination text, message_type text, payload text, message_group text, message_id uuid, headers jsonb, available_at timestamptz,
-    correlation_id text, traceparent text, tracestate text, content_type text, is_strict boolean
-) RETURNS bigint
-LANGUAGE plpgsql
-AS $function$
-#variable_conflict use_column
-DECLARE
-    enqueued_id bigint;
-BEGIN
-    INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
-                                     correlation_id, traceparent, tracestate, content_type)
-    VALUES (destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
-            correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
-    ON CONFLICT (message_id, destination) DO NOTHING
-    RETURNING m.id INTO enqueued_id;
-
-    IF enqueued_id IS NULL THEN
-        RETURN outbox.repeated_id(destination, message_id, message_type, is_strict);
-    END IF;
-    RETURN enqueued_id;
-END
-$function$;
-COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: inserts a message that has been checked unless its message id is known, and returns the row''s id.';
+COMMENT ON FUNCTION outbox.known_id IS 'Part of outbox.enqueue: the id that the first enqueue of this message id returned. It raises OB002 if the type differs.';
 
 -- SQS and SNS carry only text. A binary content type always gets base64, so that its consumers need not handle two forms.
 CREATE OR REPLACE FUNCTION outbox.encode_bytes(bytes bytea, OUT payload text, INOUT headers jsonb, INOUT content_type text)
@@ -1010,6 +1005,7 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 ) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
+#variable_conflict use_column
 DECLARE
     witness outbox.message[]; -- If this fails, run `outbox migrate`.
     refusal CONSTANT text[] := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
@@ -1030,14 +1026,22 @@ BEGIN
         RETURNING m.id INTO STRICT enqueued_id;
         RETURN enqueued_id;
     END IF;
-    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
-                                 correlation_id, traceparent, tracestate, content_type, is_strict => false);
+
+    INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                     correlation_id, traceparent, tracestate, content_type)
+    VALUES (destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
+            correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+    ON CONFLICT (message_id, destination) DO NOTHING
+    RETURNING m.id INTO enqueued_id;
+    IF enqueued_id IS NULL THEN
+        RETURN outbox.known_id(destination, message_id, message_type);
+    END IF;
+    RETURN enqueued_id;
 END
 $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing. It warns if the type differs.';
+    'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing. If the type differs, it raises the error OB002.';
 
--- For libraries, because many drivers hide warnings. Like enqueue, it raises a refusal itself, so that the error has one line of context.
 CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
     destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
     headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
@@ -1047,30 +1051,15 @@ LANGUAGE plpgsql
 AS $function$
 DECLARE
     witness outbox.message[]; -- If this fails, run `outbox migrate`.
-    refusal CONSTANT text[] := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
-        outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                             correlation_id, traceparent, coalesce(content_type, 'application/json'))
-    END;
-    enqueued_id bigint;
 BEGIN
-    IF refusal IS NOT NULL THEN
-        RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
-            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
-    END IF;
-    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
-        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
-                                         correlation_id, traceparent, tracestate, content_type)
-        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
-                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
-        RETURNING m.id INTO STRICT enqueued_id;
-        RETURN enqueued_id;
-    END IF;
-    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
-                                 correlation_id, traceparent, tracestate, content_type, is_strict => true);
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.enqueue(destination, message_type, payload, message_group, message_id, headers, available_at,
+                       correlation_id, traceparent, tracestate, content_type)
+    END;
 END
 $function$;
 COMMENT ON FUNCTION outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue, but a known message id with another type raises the error OB002 instead of a warning.';
+    'Another name for outbox.enqueue.';
 
 CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
     destination text, message_type text, payload bytea, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
@@ -1086,12 +1075,12 @@ BEGIN
     encoded := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
         outbox.encode_bytes(payload, headers, content_type)
     END;
-    RETURN outbox.enqueue_strict(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
-                                 correlation_id, traceparent, tracestate, encoded.content_type);
+    RETURN outbox.enqueue(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
+                          correlation_id, traceparent, tracestate, encoded.content_type);
 END
 $function$;
 COMMENT ON FUNCTION outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue_strict for a payload of bytes.';
+    'Another name for outbox.enqueue with a payload of bytes.';
 
 -- The libraries compute the same id, so this must never change. It is the start of a SHA-256 hash, as a UUID of version 8 (RFC 9562).
 CREATE OR REPLACE FUNCTION outbox.message_id_for(message_type text, key anycompatiblenonarray) RETURNS uuid
@@ -1691,6 +1680,7 @@ ALTER TABLE outbox.message
 
 -- begin sql/schema/commit_order.sql
 -- Commit order: where a destination has it, transactions that write to the same group take turns. contributing/decisions.md says why.
+-- It is an option. overtaken.sql orders the groups of all other destinations.
 --
 -- A transaction holds up to three kinds of advisory lock until it ends. Their keys are 64-bit hashes that include the message table's oid.
 --
@@ -1822,13 +1812,27 @@ COMMENT ON FUNCTION outbox.id_in_turn IS 'Part of commit order: the id for a new
 CREATE OR REPLACE FUNCTION outbox.order_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
+DECLARE
+    takes_turns boolean; -- False if the destination has no order, and NULL in the usual case.
 BEGIN
     IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
         EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
     END IF;
-    PERFORM FROM outbox.destination AS state WHERE state.name = NEW.destination AND state.commit_order;
+    SELECT state.commit_order INTO takes_turns
+    FROM outbox.destination AS state
+    WHERE state.name = NEW.destination AND (state.commit_order OR NOT state.ordered_groups);
+
     -- A subscription's rows are in order already. So are a replay's copies, and producers must not wait for those.
-    IF NOT FOUND OR current_setting('session_replication_role') = 'replica' OR NEW.replay_id IS NOT NULL THEN
+    -- enqueued_by makes the commit check the row (overtaken.sql). An id that the statement gave stays, as in a restore.
+    NEW.enqueued_by := CASE
+        WHEN takes_turns IS NULL AND NEW.replay_id IS NULL AND current_setting('session_replication_role') <> 'replica'
+             AND current_setting('transaction_isolation') LIKE 'read %'
+             AND (NEW.id = pg_sequence_last_value('outbox.message_id_seq') OR outbox.has_just_drawn(NEW.id))
+        THEN pg_current_xact_id()::text::bigint
+    END;
+    IF takes_turns IS NOT TRUE THEN
+        RETURN NEW;
+    ELSIF NEW.replay_id IS NOT NULL OR current_setting('session_replication_role') = 'replica' THEN
         RETURN NEW;
     END IF;
     LOOP
@@ -1850,7 +1854,7 @@ BEGIN
     END LOOP;
 END
 $function$;
-COMMENT ON FUNCTION outbox.order_message IS 'Before the INSERT of a grouped message for a destination with commit order, waits for the group''s turn, and draws the id again if it is no longer the latest.';
+COMMENT ON FUNCTION outbox.order_message IS 'Before the INSERT of a message in an ordered group, marks it for outbox.move_if_overtaken. With commit order, it instead waits for the group''s turn, and draws the id again if it is no longer the latest.';
 
 DROP TRIGGER IF EXISTS message_ordered ON outbox.message;
 CREATE TRIGGER message_ordered BEFORE INSERT ON outbox.message FOR EACH ROW
@@ -1947,6 +1951,98 @@ RETURN CASE WHEN outbox.check_schema() IS NULL THEN (
 COMMENT ON FUNCTION outbox.lock_destination IS 'Locks all groups of a destination with commit order, for a transaction that does not know its groups in advance. ''*'' stands for all such destinations.';
 -- end sql/schema/commit_order.sql
 
+-- begin sql/schema/overtaken.sql
+-- A group is sent in the order of its commits.
+--
+-- The relay sends a group in order of id, and an id is drawn at the INSERT. So a transaction is *overtaken* if another one commits a
+-- higher id in the same group first. It then draws new ids for its messages of that group, during its COMMIT. It still holds its own
+-- locks then, and takes no other. So of two transactions that change the same row, the second always sees the first one's messages.
+--
+-- outbox.order_message marks the rows to check, with enqueued_by. It marks none under REPEATABLE READ or SERIALIZABLE. The check could
+-- see no later commit there, and Postgres itself refuses the second writer of a row.
+
+CREATE OR REPLACE FUNCTION outbox.has_just_drawn(id bigint) RETURNS boolean
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RETURN id = currval('outbox.message_id_seq');
+EXCEPTION WHEN object_not_in_prerequisite_state THEN -- The session has drawn no id.
+    RETURN false;
+END
+$function$;
+COMMENT ON FUNCTION outbox.has_just_drawn IS 'Part of outbox.order_message: whether this is the latest id that the session has drawn.';
+
+-- Each row looks only at the next one of its group, so a large transaction costs the same for each message.
+CREATE OR REPLACE FUNCTION outbox.move_if_overtaken() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    next_by  bigint;
+    setting  text;
+    first_id bigint;
+    own_id   bigint;
+BEGIN
+    -- outbox.order_message has checked the schema for this row.
+    IF NEW.id = pg_sequence_last_value('outbox.message_id_seq') THEN -- Nobody has enqueued since.
+        RETURN NULL;
+    END IF;
+
+    -- An equality on the group would let the planner walk the primary key.
+    SELECT m.enqueued_by INTO next_by
+    FROM outbox.message AS m
+    WHERE m.destination = NEW.destination AND (m.message_group, m.id) > (NEW.message_group, NEW.id) AND m.message_group <= NEW.message_group
+      AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+    ORDER BY m.message_group, m.id
+    LIMIT 1;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+
+    -- The triggers fire in order of id, so this setting is a lower bound of the rows that may have to move.
+    setting := 'outbox_locks.first_id_' || TG_RELID;
+    first_id := set_config(setting, least(NEW.id, nullif(current_setting(setting, true), '')::bigint)::text, true);
+    IF next_by = NEW.enqueued_by THEN -- That row's trigger is still to come.
+        RETURN NULL;
+    ELSIF NOT EXISTS (SELECT FROM outbox.message AS m WHERE m.id = NEW.id) THEN -- It has moved already, or was cancelled.
+        RETURN NULL;
+    ELSIF EXISTS (
+        -- No message may pass a later one of its own transaction that has no mark, such as one with a given id. A visible row whose
+        -- transaction is in progress is our own. xmin has only 32 bits, so its full number is counted from this transaction's.
+        SELECT FROM (
+            SELECT m.enqueued_by, age(m.xmin) AS age
+            FROM outbox.message AS m
+            WHERE m.destination = NEW.destination AND (m.message_group, m.id) > (NEW.message_group, NEW.id) AND m.message_group <= NEW.message_group
+              AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+            ORDER BY m.message_group, m.id
+            OFFSET 0
+        ) AS later
+        WHERE CASE WHEN later.enqueued_by IS NULL AND later.age <= 0
+                   THEN pg_xact_status((NEW.enqueued_by - later.age)::text::xid8) = 'in progress' END
+    ) THEN
+        RETURN NULL;
+    END IF;
+
+    FOR own_id IN
+        SELECT m.id
+        FROM outbox.message AS m
+        WHERE m.destination = NEW.destination AND (m.message_group, m.id) >= (NEW.message_group, first_id) AND m.message_group <= NEW.message_group
+          AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group) AND m.enqueued_by = NEW.enqueued_by
+        ORDER BY m.message_group, m.id
+    LOOP
+        UPDATE outbox.message AS m SET id = DEFAULT, enqueued_as = coalesce(m.enqueued_as, m.id) WHERE m.id = own_id;
+    END LOOP;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.move_if_overtaken IS 'At COMMIT, gives this transaction''s messages of a group new ids, if another transaction has committed a higher one there.';
+
+DROP TRIGGER IF EXISTS message_committed ON outbox.message;
+CREATE CONSTRAINT TRIGGER message_committed AFTER INSERT ON outbox.message DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
+    WHEN (NEW.enqueued_by IS NOT NULL)
+    EXECUTE FUNCTION outbox.move_if_overtaken();
+ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_committed;
+-- end sql/schema/overtaken.sql
+
 -- begin sql/schema/enqueue_many.sql
 -- Many messages in one call. One INSERT writes them all, which is several times faster than a call of outbox.enqueue for each.
 
@@ -1998,7 +2094,7 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.shape_problem IS 'Part of outbox.enqueue_many: why this JSON is not a list of messages; NULL if it is one.';
 
--- is_strict is false by default. guard.sql explains the checks.
+-- Only the default of is_strict matters. guard.sql explains the checks.
 CREATE OR REPLACE FUNCTION outbox.enqueue_many(messages jsonb, is_strict boolean DEFAULT outbox.check_schema() IS NOT NULL) RETURNS bigint[]
 LANGUAGE plpgsql
 AS $function$
@@ -2066,13 +2162,13 @@ BEGIN
             ids := array_append(ids, new_ids[next_new]);
             next_new := next_new + 1;
         ELSE
-            ids := array_append(ids, outbox.repeated_id(given.destination, given.message_id, given.message_type, is_strict));
+            ids := array_append(ids, outbox.known_id(given.destination, given.message_id, given.message_type));
         END IF;
     END LOOP;
     RETURN ids;
 END
 $function$;
-COMMENT ON FUNCTION outbox.enqueue_many IS 'Enqueues a JSON array of objects whose keys are the arguments of outbox.enqueue, and returns their ids in that order. Bytes go in payload_base64. It locks the groups first. With is_strict, it acts like outbox.enqueue_strict.';
+COMMENT ON FUNCTION outbox.enqueue_many IS 'Enqueues a JSON array of objects whose keys are the arguments of outbox.enqueue, and returns their ids in that order. Bytes go in payload_base64. With commit order, it locks the groups first. is_strict has no effect.';
 -- end sql/schema/enqueue_many.sql
 
 -- begin sql/schema/backdate.sql
@@ -2085,11 +2181,11 @@ CREATE OR REPLACE FUNCTION outbox.backdate(ids bigint[], created_ats timestamptz
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
 AS $function$
     UPDATE outbox.message AS m
-    SET created_at = created_ats[array_position(ids, m.id)], available_at = greatest(m.available_at, now())
-    WHERE m.id = ANY (ids)
+    SET created_at = created_ats[array_position(ids, coalesce(m.enqueued_as, m.id))], available_at = greatest(m.available_at, now())
+    WHERE m.id = ANY (ids || ARRAY(SELECT moved.id FROM outbox.message AS moved WHERE moved.enqueued_as = ANY (ids)))
       AND m.created_at = now() -- The current transaction has enqueued it.
       AND m.claimed_by IS NULL
-      AND created_ats[array_position(ids, m.id)] BETWEEN timestamptz 'epoch' AND now()
+      AND created_ats[array_position(ids, coalesce(m.enqueued_as, m.id))] BETWEEN timestamptz 'epoch' AND now()
 $function$;
 COMMENT ON FUNCTION outbox.backdate IS 'Gives messages that the current transaction has enqueued an earlier created_at. Their age still counts from now. It ignores other messages, and times in the future or before 1970.';
 -- end sql/schema/backdate.sql
@@ -2143,7 +2239,10 @@ LANGUAGE sql SET enable_seqscan = off
 RETURN CASE WHEN outbox.check_schema() IS NULL THEN
     coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, true, NULL) AS outcome
               FROM outbox.message AS m
-              WHERE m.id = cancel.id), 'not_found')
+              WHERE m.id = cancel.id),
+             (SELECT outbox.change_unclaimed(m.id, m.message_id, true, NULL) AS outcome
+              FROM outbox.message AS m
+              WHERE m.enqueued_as = cancel.id), 'not_found')
 END;
 COMMENT ON FUNCTION outbox.cancel(bigint) IS
     'Deletes the message with the id that outbox.enqueue returned, unless a relay has ever claimed it. Returns cancelled, too_late or not_found.';
@@ -2177,7 +2276,10 @@ LANGUAGE sql SET enable_seqscan = off
 RETURN CASE WHEN outbox.check_schema() IS NULL THEN
     coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, false, reschedule.available_at) AS outcome
               FROM outbox.message AS m
-              WHERE m.id = reschedule.id), 'not_found')
+              WHERE m.id = reschedule.id),
+             (SELECT outbox.change_unclaimed(m.id, m.message_id, false, reschedule.available_at) AS outcome
+              FROM outbox.message AS m
+              WHERE m.enqueued_as = reschedule.id), 'not_found')
 END;
 COMMENT ON FUNCTION outbox.reschedule(bigint, timestamptz) IS
     'Sets the earliest time to send a message, unless a relay has ever claimed it. NULL or a past time means now. Returns rescheduled, too_late or not_found.';
@@ -2246,10 +2348,11 @@ AS $function$
     discarded AS (
         DELETE FROM outbox.message AS m
         WHERE m.id = ANY (ARRAY(SELECT id FROM locked))
-        RETURNING m.id, m.message_id
+        RETURNING m.id, m.enqueued_as, m.message_id
     ),
     counted AS (
-        SELECT count(*) AS n_messages, jsonb_object_agg(id, message_id) AS message_ids
+        SELECT count(*) AS n_messages,
+               jsonb_object_agg(id, message_id) || jsonb_object_agg(coalesce(enqueued_as, id), message_id) AS message_ids
         FROM discarded
     ),
     audited AS (
@@ -3905,6 +4008,25 @@ CREATE OR REPLACE FUNCTION outbox.is_plain_message(
 ) RETURNS boolean
 LANGUAGE sql IMMUTABLE RETURN false;
 COMMENT ON FUNCTION outbox.is_plain_message IS 'Kept for the enqueue of schema version 19. It returns false, so every message is checked.';
+
+-- An enqueue of version 18 to 24 that waits for the upgrade's lock calls these two after the upgrade has committed.
+CREATE OR REPLACE FUNCTION outbox.insert_message(
+    destination text, message_type text, payload text, message_group text, message_id uuid, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, tracestate text, content_type text, is_strict boolean
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type, payload, message_group, message_id, headers, available_at,
+                          correlation_id, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.insert_message IS 'Kept for the enqueue of schema version 24. It calls outbox.enqueue.';
+
+CREATE OR REPLACE FUNCTION outbox.repeated_id(destination text, message_id uuid, message_type text, is_strict boolean) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.known_id(destination, message_id, message_type)
+$function$;
+COMMENT ON FUNCTION outbox.repeated_id IS 'Kept for the enqueue of schema version 24. It calls outbox.known_id.';
 -- end sql/schema/compatibility.sql
 
 IF is_new THEN
@@ -3929,12 +4051,13 @@ REVOKE EXECUTE ON FUNCTION
     outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message,
-    outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
+    outbox.known_id, outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
     outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
     outbox.change_unclaimed, outbox.enqueued_in_transaction, outbox.backdate,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
     outbox.record_run, outbox.demand_audit, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
+    outbox.has_just_drawn, outbox.move_if_overtaken,
     outbox.take_turn, outbox.take_turns, outbox.try_first_turn, outbox.is_unlocked, outbox.wait_for_lock, outbox.undo_block,
     outbox.destination_key, outbox.group_key, outbox.id_in_turn,
     outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase, outbox.enqueue_probe
@@ -3946,7 +4069,7 @@ GRANT EXECUTE ON FUNCTION outbox.broken_rule, outbox.refuse_row TO outbox_produc
 -- A producer enqueues, cancels and reschedules. It can't read another transaction's payload, or change a row directly.
 GRANT INSERT (message_id, destination, message_group, message_type, content_type, correlation_id, traceparent, tracestate, headers,
               payload, available_at),
-      SELECT (id, message_id, destination)
+      SELECT (id, message_id, destination, enqueued_as)
     ON outbox.message TO outbox_producer;
 GRANT EXECUTE ON FUNCTION
     outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text),
@@ -3961,7 +4084,7 @@ GRANT EXECUTE ON FUNCTION
     outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message,
-    outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
+    outbox.known_id, outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
     outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
     outbox.change_unclaimed, outbox.enqueued_in_transaction, outbox.backdate,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,

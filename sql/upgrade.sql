@@ -45,6 +45,8 @@ SELECT to_regprocedure('outbox.installed_version()') IS NOT NULL AS is_next \gse
     \if :is_pending
         \ir migrations/V24__release_0_8.sql
     \endif
+    SET lock_timeout = 0; -- Building an index blocks nobody.
+    \ir upgrade/index_25.sql
     \ir migrations/V25__release_0_12.sql
 \endif
 

@@ -1,5 +1,6 @@
 -- Upgrades the outbox from schema version 24 to 25. Run it as the owner of the schema, in a transaction or not.
--- Producers and consumers keep running, and so do relays and purges of 0.8.0 or later. It reads no message and no row of the inbox.
+-- Producers and consumers keep running, and so do relays and purges of 0.8.0 or later.
+-- It reads the message table once, for an index. For a table over 100 MB, it stops and prints how to build that index beforehand.
 DO $migration$
 <<migration>>
 DECLARE
@@ -11,6 +12,8 @@ DECLARE
     old_relations   oid[];
     old_functions   oid[];
     unused_views    regclass[];
+    restore_options text[];
+    has_index       boolean;
     statement       text;
     has_tables      boolean;
     locks_messages  boolean := true; -- True in a migration that changes their table, triggers or views.
@@ -69,7 +72,11 @@ DECLARE
         [23, "column", ["inbox.expires_at"]],
         [23, "function", ["bound_groups", "do_purge_inbox", "do_receive_for", "first_bounds", "purge_inbox"]],
         [23, "function", ["receive_for"]],
-        [24, "function", ["limit_time"]]
+        [24, "function", ["limit_time"]],
+        [25, "column", ["message.enqueued_as", "message.enqueued_by"]],
+        [25, "function", ["has_just_drawn", "known_id", "move_if_overtaken"]],
+        [25, "index", ["message_enqueued_as_idx"]],
+        [25, "trigger", ["message.message_committed"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN
@@ -142,6 +149,16 @@ BEGIN
         UNION
         SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
         FROM coming JOIN pg_catalog.pg_attribute AS a ON (a.attrelid, a.attname, 'column') = (relation, part, kind)
+        WHERE name NOT IN ('message.enqueued_as', 'message.enqueued_by')
+        UNION
+        -- These two may be ours already. Then they have our comments (subscriber.sql, index_25.sql), or the first has its index.
+        SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
+        FROM pg_catalog.pg_attribute AS a
+        JOIN (VALUES ('enqueued_as', 'The id that the enqueue returned'), ('enqueued_by', 'The transaction that inserted it'))
+            AS ours (name, comment) ON ours.name = a.attname
+        WHERE found_version BETWEEN 1 AND 24 AND a.attrelid = to_regclass('outbox.message')
+          AND starts_with(col_description(a.attrelid, a.attnum), ours.comment) IS NOT TRUE
+          AND (ours.name = 'enqueued_by' OR to_regclass('outbox.message_enqueued_as_new') IS NULL)
         UNION
         -- An application may have added this column for its own cleanup. The one from subscriber.sql has our comment.
         SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
@@ -165,6 +182,18 @@ BEGIN
     END IF;
 END;
 -- end sql/upgrade/obstacles.sql
+
+has_index := EXISTS (SELECT FROM pg_catalog.pg_index WHERE indexrelid = to_regclass('outbox.message_enqueued_as_new') AND indisvalid);
+IF NOT has_index AND pg_relation_size('outbox.message') > 100 * 1024 * 1024 THEN
+    -- Many migration tools show no hint, so the statements are in the message.
+    RAISE object_not_in_prerequisite_state USING MESSAGE = concat_ws(chr(10),
+        'the message table is too large to index while producers wait. Run these statements one by one, outside a transaction, and migrate again:',
+        'SET lock_timeout = 500;',
+        'ALTER TABLE outbox.message ADD COLUMN IF NOT EXISTS enqueued_as bigint;',
+        'SET lock_timeout = 0;',
+        'DROP INDEX CONCURRENTLY IF EXISTS outbox.message_enqueued_as_new;',
+        'CREATE INDEX CONCURRENTLY message_enqueued_as_new ON outbox.message (enqueued_as) WHERE enqueued_as IS NOT NULL;');
+END IF;
 
 SELECT relnamespace, relowner INTO outbox_schema, outbox_owner FROM pg_catalog.pg_class WHERE oid = 'outbox.message'::regclass;
 old_relations := ARRAY(SELECT oid FROM pg_catalog.pg_class WHERE relnamespace = outbox_schema);
@@ -211,6 +240,11 @@ PERFORM pg_advisory_xact_lock(hashtextextended('bookmark', 'outbox.relay_bookmar
 -- and they catch up between tries. After ten tries it fails with 55P03.
 DO $lock$
 BEGIN
+    -- A tool may have enqueued earlier in this transaction, and Postgres alters no table whose triggers are still to fire.
+    IF EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgrelid = 'outbox.message'::regclass AND tgname = 'message_committed' AND tgdeferrable) THEN
+        SET CONSTRAINTS outbox.message_committed IMMEDIATE;
+        SET CONSTRAINTS outbox.message_committed DEFERRED;
+    END IF;
     FOR try IN 1..10 LOOP
         BEGIN
             -- This lock blocks no producer. Autovacuum gives way to it after deadlock_timeout.
@@ -282,6 +316,556 @@ END;
 
 -- ---------------------------------------------------------------------------------------------------------
 -- The changes
+
+ALTER TABLE outbox.message ADD COLUMN IF NOT EXISTS enqueued_as bigint, ADD COLUMN IF NOT EXISTS enqueued_by bigint;
+COMMENT ON COLUMN outbox.message.id IS 'Order of publication inside a message group. The commit may draw a new one: see enqueued_as. Not a cursor: a lower id can commit later.';
+COMMENT ON COLUMN outbox.message.enqueued_as IS 'The id that the enqueue returned, if the commit drew a new one. Otherwise NULL.';
+COMMENT ON COLUMN outbox.message.enqueued_by IS 'The transaction that inserted it, if its commit had to check the order of the group. Ignore it.';
+COMMENT ON COLUMN outbox.destination.commit_order IS 'Whether transactions that enqueue to the same group take turns, so that no id changes at a commit. Set it with the command outbox commit-order.';
+COMMENT ON COLUMN outbox.destination.ordered_groups IS 'The option ordered_groups, as a relay last had it in its settings. If it is false, a commit never draws new ids.';
+
+IF NOT has_index THEN
+    DROP INDEX IF EXISTS outbox.message_enqueued_as_new; -- An interrupted build has left it.
+    CREATE INDEX message_enqueued_as_new ON outbox.message (enqueued_as) WHERE enqueued_as IS NOT NULL;
+END IF;
+ALTER INDEX outbox.message_enqueued_as_new RENAME TO message_enqueued_as_idx;
+COMMENT ON INDEX outbox.message_enqueued_as_idx IS 'Finds a message by the id that its enqueue returned, after the commit drew a new one.';
+
+-- Replacing a view or a function resets what users have set, such as security_invoker or a search_path.
+restore_options := ARRAY(
+    SELECT format('ALTER VIEW %s SET (%s)', oid::regclass, array_to_string(reloptions, ', '))
+    FROM pg_catalog.pg_class
+    WHERE relnamespace = outbox_schema AND relname IN ('message_status', 'dead_letter', 'backlog') AND reloptions IS NOT NULL
+    UNION ALL
+    SELECT format('ALTER FUNCTION %s SET %s', oid::regprocedure, replace(setting, '=""', '=' || quote_literal('')))
+    FROM pg_catalog.pg_proc CROSS JOIN unnest(proconfig) AS setting
+    WHERE pronamespace = outbox_schema AND proname IN ('enqueue', 'enqueue_strict', 'enqueue_many') AND starts_with(setting, 'search_path='));
+
+-- begin sql/schema/views.sql message_status dead_letter backlog
+CREATE OR REPLACE VIEW outbox.message_status AS
+SELECT
+    id,
+    message_id,
+    destination,
+    message_type,
+    message_group,
+    CASE
+        WHEN dispatched_at IS NOT NULL THEN 'dispatched'
+        WHEN dead_at IS NOT NULL THEN 'dead'
+        WHEN locked_until > now() THEN 'claimed'
+        ELSE 'pending'
+    END AS status,
+    attempts,
+    created_at,
+    available_at,
+    locked_until,
+    claimed_by,
+    dispatched_at,
+    dead_at,
+    dead_reason,
+    last_error_code,
+    last_error,
+    correlation_id,
+    enqueued_as
+FROM outbox.message;
+COMMENT ON VIEW outbox.message_status IS 'Where each message is: pending, claimed, dispatched or dead.';
+CREATE OR REPLACE VIEW outbox.dead_letter AS
+SELECT id, message_id, destination, message_type, message_group, attempts, created_at, first_failed_at, dead_at, dead_reason,
+       last_error_code, last_error, correlation_id, traceparent, headers, content_type, payload, holds_group, enqueued_as
+FROM outbox.message
+WHERE dead_at IS NOT NULL;
+COMMENT ON VIEW outbox.dead_letter IS 'Dead messages with all their context, waiting for a person; those with holds_group keep the rest of their group waiting.';
+CREATE OR REPLACE VIEW outbox.backlog AS
+SELECT
+    destination,
+    count(*) FILTER (WHERE class = 'due') AS due,
+    count(*) FILTER (WHERE class = 'retrying') AS retrying,
+    count(*) FILTER (WHERE class = 'scheduled') AS scheduled,
+    count(*) FILTER (WHERE class = 'claimed') AS claimed,
+    count(*) FILTER (WHERE class = 'dead') AS dead,
+    coalesce(extract(epoch FROM now() - min(due_since) FILTER (WHERE due_since <= now())), 0)::double precision
+        AS oldest_due_seconds,
+    EXISTS (
+        SELECT FROM outbox.destination AS state
+        WHERE state.name IN (kept.destination, '*')
+          AND state.paused_at IS NOT NULL
+    ) AS paused,
+    EXISTS (
+        SELECT FROM outbox.destination AS state
+        WHERE state.name = kept.destination
+          AND state.breaker_opened_at IS NOT NULL
+    ) AS breaker_open,
+    count(*) FILTER (WHERE class = 'held group') AS held_groups,
+    sum(n_held)::bigint AS held
+FROM (
+    SELECT destination, CASE WHEN locked_until > now() THEN 'claimed' ELSE 'due' END AS class, created_at AS due_since, 0::bigint AS n_held
+    FROM outbox.message
+    WHERE message_group IS NULL AND available_at IS NULL AND dispatched_at IS NULL AND dead_at IS NULL
+    UNION ALL
+    SELECT destination,
+           CASE
+               WHEN locked_until > now() THEN 'claimed'
+               WHEN available_at IS NULL OR available_at <= now() THEN 'due'
+               WHEN first_failed_at IS NOT NULL THEN 'retrying'
+               ELSE 'scheduled'
+           END AS class,
+           coalesce(first_failed_at, greatest(created_at, available_at)) AS due_since, 0 AS n_held
+    FROM outbox.message
+    WHERE (message_group IS NOT NULL OR available_at IS NOT NULL) AND dispatched_at IS NULL AND dead_at IS NULL
+    UNION ALL
+    SELECT destination, 'dead' AS class, NULL AS due_since, 0 AS n_held
+    FROM outbox.message
+    WHERE dead_at IS NOT NULL
+    UNION ALL
+    -- A group can have several dead messages.
+    SELECT holding.destination, 'held group' AS class, NULL AS due_since, (
+        SELECT count(*)
+        FROM outbox.message AS m
+        WHERE m.destination = holding.destination AND m.message_group = holding.message_group AND m.id > holding.first_id
+          AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+    ) AS n_held
+    FROM (SELECT destination, message_group, min(id) AS first_id FROM outbox.message WHERE holds_group GROUP BY 1, 2) AS holding
+) AS kept
+GROUP BY destination;
+COMMENT ON VIEW outbox.backlog IS 'Per destination: messages due, waiting for a retry, scheduled, claimed and dead, for how many seconds the oldest has been due, whether it is paused or its breaker is open, the groups held by a dead message and the messages behind those.';
+-- end sql/schema/views.sql
+
+-- begin sql/schema/insert.sql known_id
+CREATE OR REPLACE FUNCTION outbox.known_id(destination text, message_id uuid, message_type text) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    first_id bigint;
+BEGIN
+    -- EXECUTE, because a plan kept from when the table was empty would scan it.
+    EXECUTE 'SELECT coalesce(enqueued_as, id) FROM outbox.message WHERE message_id = $1 AND destination = $2'
+        INTO first_id USING message_id, destination;
+    IF first_id IS NULL THEN -- The first row is invisible to this transaction, or has just been deleted.
+        RAISE EXCEPTION 'message % was enqueued to % by a concurrent transaction', message_id, destination
+            USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.';
+    END IF;
+
+    IF outbox.has_other_type(destination, message_id, message_type) THEN
+        RAISE SQLSTATE 'OB002' USING COLUMN = 'message_id',
+            MESSAGE = format('not enqueued: message_id %s already names a message of another type than %s in %s',
+                             message_id, to_json(message_type), to_json(destination)),
+            HINT = 'Give each event its own message_id, or pass none.';
+    END IF;
+    RETURN first_id;
+END
+$function$;
+COMMENT ON FUNCTION outbox.known_id IS 'Part of outbox.enqueue: the id that the first enqueue of this message id returned. It raises OB002 if the type differs.';
+-- end sql/schema/insert.sql
+
+-- begin sql/schema/enqueue.sql enqueue enqueue_strict
+CREATE OR REPLACE FUNCTION outbox.enqueue(
+    destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+#variable_conflict use_column
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    refusal CONSTANT text[] := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
+                             correlation_id, traceparent, coalesce(content_type, 'application/json'))
+    END;
+    enqueued_id bigint;
+BEGIN
+    IF refusal IS NOT NULL THEN
+        RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    END IF;
+    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
+                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+        RETURNING m.id INTO STRICT enqueued_id;
+        RETURN enqueued_id;
+    END IF;
+
+    INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                     correlation_id, traceparent, tracestate, content_type)
+    VALUES (destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
+            correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+    ON CONFLICT (message_id, destination) DO NOTHING
+    RETURNING m.id INTO enqueued_id;
+    IF enqueued_id IS NULL THEN
+        RETURN outbox.known_id(destination, message_id, message_type);
+    END IF;
+    RETURN enqueued_id;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing. If the type differs, it raises the error OB002.';
+CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
+    destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+BEGIN
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.enqueue(destination, message_type, payload, message_group, message_id, headers, available_at,
+                       correlation_id, traceparent, tracestate, content_type)
+    END;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'Another name for outbox.enqueue.';
+CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
+    destination text, message_type text, payload bytea, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
+    headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
+    tracestate text DEFAULT outbox.check_schema(), content_type text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness outbox.message[]; -- If this fails, run `outbox migrate`.
+    encoded record;
+BEGIN
+    encoded := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.encode_bytes(payload, headers, content_type)
+    END;
+    RETURN outbox.enqueue(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
+                          correlation_id, traceparent, tracestate, encoded.content_type);
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text) IS
+    'Another name for outbox.enqueue with a payload of bytes.';
+-- end sql/schema/enqueue.sql
+
+-- begin sql/schema/enqueue_many.sql enqueue_many
+CREATE OR REPLACE FUNCTION outbox.enqueue_many(messages jsonb, is_strict boolean DEFAULT outbox.check_schema() IS NOT NULL) RETURNS bigint[]
+LANGUAGE plpgsql
+AS $function$
+DECLARE
+    witness          outbox.message[]; -- If this fails, run `outbox migrate`.
+    problem          text;
+    refusal          text[];
+    refused_index    bigint;
+    given            record;
+    new_ids          bigint[];
+    new_message_ids  uuid[];
+    new_destinations text[];
+    next_new         integer := 1;
+    ids              bigint[] := '{}';
+BEGIN
+    -- jsonb_agg returns NULL for no rows.
+    IF outbox.check_caller(CASE WHEN false THEN witness END) IS NULL AND (messages IS NULL OR messages = '[]') THEN
+        RETURN ids;
+    END IF;
+    problem := outbox.shape_problem(messages);
+    IF problem IS NOT NULL THEN
+        RAISE invalid_parameter_value USING MESSAGE = 'not enqueued: ' || problem, COLUMN = 'messages',
+            HINT = $$For example messages => '[{"destination": "orders", "message_type": "order.placed.v1", "payload": {"id": 42}}]'$$;
+    END IF;
+    IF jsonb_path_exists(messages, '$[*].payload_base64') THEN
+        messages := outbox.encode_payloads(messages);
+    END IF;
+
+    SELECT m.ordinality - 1, checked.refusal INTO refused_index, refusal
+    FROM jsonb_populate_recordset(NULL::outbox.message, messages) WITH ORDINALITY AS m
+    CROSS JOIN outbox.check_message(m.destination, m.message_type, m.payload, m.message_group, m.headers, m.available_at,
+                                    m.correlation_id, m.traceparent, coalesce(m.content_type, 'application/json')) AS checked (refusal)
+    WHERE checked.refusal IS NOT NULL
+    LIMIT 1;
+    IF FOUND THEN
+        RAISE EXCEPTION 'not enqueued: messages[%].% %; allowed: %', refused_index, refusal[1], refusal[2], refusal[3]
+            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
+    END IF;
+
+    PERFORM outbox.lock_groups(array_agg(m.destination), array_agg(m.message_group), false)
+    FROM jsonb_to_recordset(messages) AS m (destination text, message_group text)
+    WHERE m.message_group IS NOT NULL;
+
+    -- Rows are inserted in the order given, so their ids ascend in that order.
+    WITH inserted AS (
+        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                         correlation_id, traceparent, tracestate, content_type)
+        SELECT destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
+               correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json')
+        FROM jsonb_populate_recordset(NULL::outbox.message, messages)
+        ON CONFLICT (message_id, destination) DO NOTHING
+        RETURNING m.id, m.message_id, m.destination
+    )
+    SELECT array_agg(id), array_agg(message_id), array_agg(destination) INTO new_ids, new_message_ids, new_destinations
+    FROM (SELECT * FROM inserted ORDER BY id) AS in_order;
+    IF cardinality(new_ids) = jsonb_array_length(messages) THEN
+        RETURN new_ids;
+    END IF;
+
+    -- Some message ids were known. Each message is either the next new row, or a repeat.
+    FOR given IN SELECT * FROM jsonb_to_recordset(messages) AS m (destination text, message_id uuid, message_type text) LOOP
+        IF nullif(given.message_id, '00000000-0000-0000-0000-000000000000') IS NULL
+           OR (given.message_id = new_message_ids[next_new] AND given.destination = new_destinations[next_new])
+        THEN
+            ids := array_append(ids, new_ids[next_new]);
+            next_new := next_new + 1;
+        ELSE
+            ids := array_append(ids, outbox.known_id(given.destination, given.message_id, given.message_type));
+        END IF;
+    END LOOP;
+    RETURN ids;
+END
+$function$;
+COMMENT ON FUNCTION outbox.enqueue_many IS 'Enqueues a JSON array of objects whose keys are the arguments of outbox.enqueue, and returns their ids in that order. Bytes go in payload_base64. With commit order, it locks the groups first. is_strict has no effect.';
+-- end sql/schema/enqueue_many.sql
+
+-- begin sql/schema/compatibility.sql insert_message repeated_id
+CREATE OR REPLACE FUNCTION outbox.insert_message(
+    destination text, message_type text, payload text, message_group text, message_id uuid, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, tracestate text, content_type text, is_strict boolean
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type, payload, message_group, message_id, headers, available_at,
+                          correlation_id, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.insert_message IS 'Kept for the enqueue of schema version 24. It calls outbox.enqueue.';
+CREATE OR REPLACE FUNCTION outbox.repeated_id(destination text, message_id uuid, message_type text, is_strict boolean) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.known_id(destination, message_id, message_type)
+$function$;
+COMMENT ON FUNCTION outbox.repeated_id IS 'Kept for the enqueue of schema version 24. It calls outbox.known_id.';
+-- end sql/schema/compatibility.sql
+
+-- begin sql/schema/commit_order.sql order_message
+CREATE OR REPLACE FUNCTION outbox.order_message() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+DECLARE
+    takes_turns boolean; -- False if the destination has no order, and NULL in the usual case.
+BEGIN
+    IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
+        EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
+    END IF;
+    SELECT state.commit_order INTO takes_turns
+    FROM outbox.destination AS state
+    WHERE state.name = NEW.destination AND (state.commit_order OR NOT state.ordered_groups);
+
+    -- A subscription's rows are in order already. So are a replay's copies, and producers must not wait for those.
+    -- enqueued_by makes the commit check the row (overtaken.sql). An id that the statement gave stays, as in a restore.
+    NEW.enqueued_by := CASE
+        WHEN takes_turns IS NULL AND NEW.replay_id IS NULL AND current_setting('session_replication_role') <> 'replica'
+             AND current_setting('transaction_isolation') LIKE 'read %'
+             AND (NEW.id = pg_sequence_last_value('outbox.message_id_seq') OR outbox.has_just_drawn(NEW.id))
+        THEN pg_current_xact_id()::text::bigint
+    END;
+    IF takes_turns IS NOT TRUE THEN
+        RETURN NEW;
+    ELSIF NEW.replay_id IS NOT NULL OR current_setting('session_replication_role') = 'replica' THEN
+        RETURN NEW;
+    END IF;
+    LOOP
+        BEGIN
+            IF NOT outbox.try_first_turn(NEW.destination, NEW.message_group) THEN
+                PERFORM outbox.take_turn(NEW.destination, NEW.message_group);
+            END IF;
+            NEW.id := outbox.id_in_turn(NEW.id);
+            RETURN NEW;
+        EXCEPTION
+            WHEN SQLSTATE 'OB001' THEN -- The gate is closed.
+                PERFORM outbox.wait_for_lock(~outbox.destination_key(NEW.destination));
+            WHEN object_not_in_prerequisite_state THEN
+                IF SQLSTATE <> '55000' THEN -- The condition matches its whole class, which includes a lock timeout.
+                    RAISE;
+                END IF;
+                RETURN NEW; -- The session has drawn no id, so the statement gave this one.
+        END;
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.order_message IS 'Before the INSERT of a message in an ordered group, marks it for outbox.move_if_overtaken. With commit order, it instead waits for the group''s turn, and draws the id again if it is no longer the latest.';
+-- end sql/schema/commit_order.sql
+
+-- begin sql/schema/overtaken.sql
+-- A group is sent in the order of its commits.
+--
+-- The relay sends a group in order of id, and an id is drawn at the INSERT. So a transaction is *overtaken* if another one commits a
+-- higher id in the same group first. It then draws new ids for its messages of that group, during its COMMIT. It still holds its own
+-- locks then, and takes no other. So of two transactions that change the same row, the second always sees the first one's messages.
+--
+-- outbox.order_message marks the rows to check, with enqueued_by. It marks none under REPEATABLE READ or SERIALIZABLE. The check could
+-- see no later commit there, and Postgres itself refuses the second writer of a row.
+
+CREATE OR REPLACE FUNCTION outbox.has_just_drawn(id bigint) RETURNS boolean
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RETURN id = currval('outbox.message_id_seq');
+EXCEPTION WHEN object_not_in_prerequisite_state THEN -- The session has drawn no id.
+    RETURN false;
+END
+$function$;
+COMMENT ON FUNCTION outbox.has_just_drawn IS 'Part of outbox.order_message: whether this is the latest id that the session has drawn.';
+
+-- Each row looks only at the next one of its group, so a large transaction costs the same for each message.
+CREATE OR REPLACE FUNCTION outbox.move_if_overtaken() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    next_by  bigint;
+    setting  text;
+    first_id bigint;
+    own_id   bigint;
+BEGIN
+    -- outbox.order_message has checked the schema for this row.
+    IF NEW.id = pg_sequence_last_value('outbox.message_id_seq') THEN -- Nobody has enqueued since.
+        RETURN NULL;
+    END IF;
+
+    -- An equality on the group would let the planner walk the primary key.
+    SELECT m.enqueued_by INTO next_by
+    FROM outbox.message AS m
+    WHERE m.destination = NEW.destination AND (m.message_group, m.id) > (NEW.message_group, NEW.id) AND m.message_group <= NEW.message_group
+      AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+    ORDER BY m.message_group, m.id
+    LIMIT 1;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+
+    -- The triggers fire in order of id, so this setting is a lower bound of the rows that may have to move.
+    setting := 'outbox_locks.first_id_' || TG_RELID;
+    first_id := set_config(setting, least(NEW.id, nullif(current_setting(setting, true), '')::bigint)::text, true);
+    IF next_by = NEW.enqueued_by THEN -- That row's trigger is still to come.
+        RETURN NULL;
+    ELSIF NOT EXISTS (SELECT FROM outbox.message AS m WHERE m.id = NEW.id) THEN -- It has moved already, or was cancelled.
+        RETURN NULL;
+    ELSIF EXISTS (
+        -- No message may pass a later one of its own transaction that has no mark, such as one with a given id. A visible row whose
+        -- transaction is in progress is our own. xmin has only 32 bits, so its full number is counted from this transaction's.
+        SELECT FROM (
+            SELECT m.enqueued_by, age(m.xmin) AS age
+            FROM outbox.message AS m
+            WHERE m.destination = NEW.destination AND (m.message_group, m.id) > (NEW.message_group, NEW.id) AND m.message_group <= NEW.message_group
+              AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+            ORDER BY m.message_group, m.id
+            OFFSET 0
+        ) AS later
+        WHERE CASE WHEN later.enqueued_by IS NULL AND later.age <= 0
+                   THEN pg_xact_status((NEW.enqueued_by - later.age)::text::xid8) = 'in progress' END
+    ) THEN
+        RETURN NULL;
+    END IF;
+
+    FOR own_id IN
+        SELECT m.id
+        FROM outbox.message AS m
+        WHERE m.destination = NEW.destination AND (m.message_group, m.id) >= (NEW.message_group, first_id) AND m.message_group <= NEW.message_group
+          AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group) AND m.enqueued_by = NEW.enqueued_by
+        ORDER BY m.message_group, m.id
+    LOOP
+        UPDATE outbox.message AS m SET id = DEFAULT, enqueued_as = coalesce(m.enqueued_as, m.id) WHERE m.id = own_id;
+    END LOOP;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.move_if_overtaken IS 'At COMMIT, gives this transaction''s messages of a group new ids, if another transaction has committed a higher one there.';
+
+DROP TRIGGER IF EXISTS message_committed ON outbox.message;
+CREATE CONSTRAINT TRIGGER message_committed AFTER INSERT ON outbox.message DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
+    WHEN (NEW.enqueued_by IS NOT NULL)
+    EXECUTE FUNCTION outbox.move_if_overtaken();
+ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_committed;
+-- end sql/schema/overtaken.sql
+
+-- begin sql/schema/cancel.sql cancel reschedule
+CREATE OR REPLACE FUNCTION outbox.cancel(id bigint) RETURNS text
+LANGUAGE sql SET enable_seqscan = off
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN
+    coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, true, NULL) AS outcome
+              FROM outbox.message AS m
+              WHERE m.id = cancel.id),
+             (SELECT outbox.change_unclaimed(m.id, m.message_id, true, NULL) AS outcome
+              FROM outbox.message AS m
+              WHERE m.enqueued_as = cancel.id), 'not_found')
+END;
+COMMENT ON FUNCTION outbox.cancel(bigint) IS
+    'Deletes the message with the id that outbox.enqueue returned, unless a relay has ever claimed it. Returns cancelled, too_late or not_found.';
+CREATE OR REPLACE FUNCTION outbox.cancel(destination text, message_id uuid) RETURNS text
+LANGUAGE sql
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_cancel(destination, message_id) END;
+COMMENT ON FUNCTION outbox.cancel(text, uuid) IS 'outbox.cancel for a destination and a message id.';
+CREATE OR REPLACE FUNCTION outbox.reschedule(id bigint, available_at timestamptz) RETURNS text
+LANGUAGE sql SET enable_seqscan = off
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN
+    coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, false, reschedule.available_at) AS outcome
+              FROM outbox.message AS m
+              WHERE m.id = reschedule.id),
+             (SELECT outbox.change_unclaimed(m.id, m.message_id, false, reschedule.available_at) AS outcome
+              FROM outbox.message AS m
+              WHERE m.enqueued_as = reschedule.id), 'not_found')
+END;
+COMMENT ON FUNCTION outbox.reschedule(bigint, timestamptz) IS
+    'Sets the earliest time to send a message, unless a relay has ever claimed it. NULL or a past time means now. Returns rescheduled, too_late or not_found.';
+CREATE OR REPLACE FUNCTION outbox.reschedule(destination text, message_id uuid, available_at timestamptz) RETURNS text
+LANGUAGE sql
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_reschedule(destination, message_id, available_at) END;
+COMMENT ON FUNCTION outbox.reschedule(text, uuid, timestamptz) IS 'outbox.reschedule for a destination and a message id.';
+-- end sql/schema/cancel.sql
+
+-- begin sql/schema/backdate.sql backdate
+CREATE OR REPLACE FUNCTION outbox.backdate(ids bigint[], created_ats timestamptz[]) RETURNS void
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off
+AS $function$
+    UPDATE outbox.message AS m
+    SET created_at = created_ats[array_position(ids, coalesce(m.enqueued_as, m.id))], available_at = greatest(m.available_at, now())
+    WHERE m.id = ANY (ids || ARRAY(SELECT moved.id FROM outbox.message AS moved WHERE moved.enqueued_as = ANY (ids)))
+      AND m.created_at = now() -- The current transaction has enqueued it.
+      AND m.claimed_by IS NULL
+      AND created_ats[array_position(ids, coalesce(m.enqueued_as, m.id))] BETWEEN timestamptz 'epoch' AND now()
+$function$;
+COMMENT ON FUNCTION outbox.backdate IS 'Gives messages that the current transaction has enqueued an earlier created_at. Their age still counts from now. It ignores other messages, and times in the future or before 1970.';
+-- end sql/schema/backdate.sql
+
+-- begin sql/schema/operators.sql discard_pending
+CREATE OR REPLACE FUNCTION outbox.discard_pending(ids bigint[], with_tried boolean, actor text, selection jsonb, reason text) RETURNS bigint
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    WITH locked AS MATERIALIZED (
+        SELECT m.id
+        FROM outbox.message AS m
+        WHERE m.id = ANY (discard_pending.ids)
+          AND CASE
+              WHEN m.dead_at IS NOT NULL OR m.dispatched_at IS NOT NULL THEN false
+              WHEN discard_pending.with_tried THEN m.locked_until IS NULL OR m.locked_until <= now()
+              ELSE m.attempts = 0 AND m.first_failed_at IS NULL
+          END
+        FOR UPDATE OF m SKIP LOCKED
+    ),
+    discarded AS (
+        DELETE FROM outbox.message AS m
+        WHERE m.id = ANY (ARRAY(SELECT id FROM locked))
+        RETURNING m.id, m.enqueued_as, m.message_id
+    ),
+    counted AS (
+        SELECT count(*) AS n_messages,
+               jsonb_object_agg(id, message_id) || jsonb_object_agg(coalesce(enqueued_as, id), message_id) AS message_ids
+        FROM discarded
+    ),
+    audited AS (
+        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details)
+        SELECT discard_pending.actor, 'discard', discard_pending.selection, n_messages, discard_pending.reason, message_ids
+        FROM counted
+        WHERE n_messages > 0
+    )
+    SELECT n_messages FROM counted
+$function$;
+COMMENT ON FUNCTION outbox.discard_pending IS 'Deletes pending messages for good, and writes that down. Returns how many.';
+-- end sql/schema/operators.sql
+
+FOREACH statement IN ARRAY restore_options LOOP
+    EXECUTE statement;
+END LOOP;
 
 -- begin sql/schema/guard.sql installed_version
 CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 25;
@@ -433,6 +1017,25 @@ FOR statement IN
         WHERE creator <> outbox_owner
     )
     SELECT command FROM steps ORDER BY step
+LOOP
+    EXECUTE statement;
+END LOOP;
+
+-- A login that could read a message's id, or repeat an enqueue, still can. Both now need one more privilege.
+GRANT SELECT (enqueued_as) ON outbox.message TO outbox_producer;
+GRANT EXECUTE ON FUNCTION outbox.known_id TO outbox_producer;
+FOR statement IN
+    SELECT format('GRANT %s TO %s', needed.privilege, coalesce(nullif(a.grantee, 0)::regrole::text, 'PUBLIC'))
+    FROM (
+        SELECT format('SELECT (enqueued_as) ON %s', attrelid::regclass), attacl, 'SELECT'
+        FROM pg_catalog.pg_attribute
+        WHERE attrelid IN ('outbox.message'::regclass, 'outbox.message_status'::regclass, 'outbox.dead_letter'::regclass) AND attname = 'id'
+        UNION ALL
+        SELECT 'EXECUTE ON FUNCTION outbox.known_id', coalesce(proacl, acldefault('f', proowner)), 'EXECUTE'
+        FROM pg_catalog.pg_proc
+        WHERE pronamespace = outbox_schema AND proname = 'repeated_id'
+    ) AS needed (privilege, acl, kind)
+    JOIN aclexplode(needed.acl) AS a ON a.privilege_type = needed.kind
 LOOP
     EXECUTE statement;
 END LOOP;

@@ -46,7 +46,10 @@ LANGUAGE sql SET enable_seqscan = off
 RETURN CASE WHEN outbox.check_schema() IS NULL THEN
     coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, true, NULL) AS outcome
               FROM outbox.message AS m
-              WHERE m.id = cancel.id), 'not_found')
+              WHERE m.id = cancel.id),
+             (SELECT outbox.change_unclaimed(m.id, m.message_id, true, NULL) AS outcome
+              FROM outbox.message AS m
+              WHERE m.enqueued_as = cancel.id), 'not_found')
 END;
 COMMENT ON FUNCTION outbox.cancel(bigint) IS
     'Deletes the message with the id that outbox.enqueue returned, unless a relay has ever claimed it. Returns cancelled, too_late or not_found.';
@@ -80,7 +83,10 @@ LANGUAGE sql SET enable_seqscan = off
 RETURN CASE WHEN outbox.check_schema() IS NULL THEN
     coalesce((SELECT outbox.change_unclaimed(m.id, m.message_id, false, reschedule.available_at) AS outcome
               FROM outbox.message AS m
-              WHERE m.id = reschedule.id), 'not_found')
+              WHERE m.id = reschedule.id),
+             (SELECT outbox.change_unclaimed(m.id, m.message_id, false, reschedule.available_at) AS outcome
+              FROM outbox.message AS m
+              WHERE m.enqueued_as = reschedule.id), 'not_found')
 END;
 COMMENT ON FUNCTION outbox.reschedule(bigint, timestamptz) IS
     'Sets the earliest time to send a message, unless a relay has ever claimed it. NULL or a past time means now. Returns rescheduled, too_late or not_found.';

@@ -1,4 +1,5 @@
 -- Commit order: where a destination has it, transactions that write to the same group take turns. contributing/decisions.md says why.
+-- It is an option. overtaken.sql orders the groups of all other destinations.
 --
 -- A transaction holds up to three kinds of advisory lock until it ends. Their keys are 64-bit hashes that include the message table's oid.
 --
@@ -130,13 +131,27 @@ COMMENT ON FUNCTION outbox.id_in_turn IS 'Part of commit order: the id for a new
 CREATE OR REPLACE FUNCTION outbox.order_message() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
+DECLARE
+    takes_turns boolean; -- False if the destination has no order, and NULL in the usual case.
 BEGIN
     IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
         EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
     END IF;
-    PERFORM FROM outbox.destination AS state WHERE state.name = NEW.destination AND state.commit_order;
+    SELECT state.commit_order INTO takes_turns
+    FROM outbox.destination AS state
+    WHERE state.name = NEW.destination AND (state.commit_order OR NOT state.ordered_groups);
+
     -- A subscription's rows are in order already. So are a replay's copies, and producers must not wait for those.
-    IF NOT FOUND OR current_setting('session_replication_role') = 'replica' OR NEW.replay_id IS NOT NULL THEN
+    -- enqueued_by makes the commit check the row (overtaken.sql). An id that the statement gave stays, as in a restore.
+    NEW.enqueued_by := CASE
+        WHEN takes_turns IS NULL AND NEW.replay_id IS NULL AND current_setting('session_replication_role') <> 'replica'
+             AND current_setting('transaction_isolation') LIKE 'read %'
+             AND (NEW.id = pg_sequence_last_value('outbox.message_id_seq') OR outbox.has_just_drawn(NEW.id))
+        THEN pg_current_xact_id()::text::bigint
+    END;
+    IF takes_turns IS NOT TRUE THEN
+        RETURN NEW;
+    ELSIF NEW.replay_id IS NOT NULL OR current_setting('session_replication_role') = 'replica' THEN
         RETURN NEW;
     END IF;
     LOOP
@@ -158,7 +173,7 @@ BEGIN
     END LOOP;
 END
 $function$;
-COMMENT ON FUNCTION outbox.order_message IS 'Before the INSERT of a grouped message for a destination with commit order, waits for the group''s turn, and draws the id again if it is no longer the latest.';
+COMMENT ON FUNCTION outbox.order_message IS 'Before the INSERT of a message in an ordered group, marks it for outbox.move_if_overtaken. With commit order, it instead waits for the group''s turn, and draws the id again if it is no longer the latest.';
 
 DROP TRIGGER IF EXISTS message_ordered ON outbox.message;
 CREATE TRIGGER message_ordered BEFORE INSERT ON outbox.message FOR EACH ROW

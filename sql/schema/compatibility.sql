@@ -23,3 +23,22 @@ CREATE OR REPLACE FUNCTION outbox.is_plain_message(
 ) RETURNS boolean
 LANGUAGE sql IMMUTABLE RETURN false;
 COMMENT ON FUNCTION outbox.is_plain_message IS 'Kept for the enqueue of schema version 19. It returns false, so every message is checked.';
+
+-- An enqueue of version 18 to 24 that waits for the upgrade's lock calls these two after the upgrade has committed.
+CREATE OR REPLACE FUNCTION outbox.insert_message(
+    destination text, message_type text, payload text, message_group text, message_id uuid, headers jsonb, available_at timestamptz,
+    correlation_id text, traceparent text, tracestate text, content_type text, is_strict boolean
+) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.enqueue(destination, message_type, payload, message_group, message_id, headers, available_at,
+                          correlation_id, traceparent, tracestate, content_type)
+$function$;
+COMMENT ON FUNCTION outbox.insert_message IS 'Kept for the enqueue of schema version 24. It calls outbox.enqueue.';
+
+CREATE OR REPLACE FUNCTION outbox.repeated_id(destination text, message_id uuid, message_type text, is_strict boolean) RETURNS bigint
+LANGUAGE sql
+AS $function$
+    SELECT outbox.known_id(destination, message_id, message_type)
+$function$;
+COMMENT ON FUNCTION outbox.repeated_id IS 'Kept for the enqueue of schema version 24. It calls outbox.known_id.';

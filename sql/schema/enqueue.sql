@@ -8,6 +8,7 @@ CREATE OR REPLACE FUNCTION outbox.enqueue(
 ) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
+#variable_conflict use_column
 DECLARE
     witness outbox.message[]; -- If this fails, run `outbox migrate`.
     refusal CONSTANT text[] := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
@@ -28,14 +29,22 @@ BEGIN
         RETURNING m.id INTO STRICT enqueued_id;
         RETURN enqueued_id;
     END IF;
-    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
-                                 correlation_id, traceparent, tracestate, content_type, is_strict => false);
+
+    INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
+                                     correlation_id, traceparent, tracestate, content_type)
+    VALUES (destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
+            correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
+    ON CONFLICT (message_id, destination) DO NOTHING
+    RETURNING m.id INTO enqueued_id;
+    IF enqueued_id IS NULL THEN
+        RETURN outbox.known_id(destination, message_id, message_type);
+    END IF;
+    RETURN enqueued_id;
 END
 $function$;
 COMMENT ON FUNCTION outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing. It warns if the type differs.';
+    'Enqueues a message in the caller''s transaction and returns its id; refuses one that could never be sent. Called again with the same message id and destination, it returns the first id and inserts nothing. If the type differs, it raises the error OB002.';
 
--- For libraries, because many drivers hide warnings. Like enqueue, it raises a refusal itself, so that the error has one line of context.
 CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
     destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
     headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
@@ -45,30 +54,15 @@ LANGUAGE plpgsql
 AS $function$
 DECLARE
     witness outbox.message[]; -- If this fails, run `outbox migrate`.
-    refusal CONSTANT text[] := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
-        outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
-                             correlation_id, traceparent, coalesce(content_type, 'application/json'))
-    END;
-    enqueued_id bigint;
 BEGIN
-    IF refusal IS NOT NULL THEN
-        RAISE EXCEPTION 'not enqueued: % %; allowed: %', refusal[1], refusal[2], refusal[3]
-            USING ERRCODE = 'invalid_parameter_value', COLUMN = refusal[1], HINT = format('For example %s => %s', refusal[1], refusal[4]);
-    END IF;
-    IF message_id IS NULL THEN -- A generated id cannot conflict, and ON CONFLICT would cost a WAL record.
-        INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
-                                         correlation_id, traceparent, tracestate, content_type)
-        VALUES (destination, message_type, payload, message_group, NULL, coalesce(headers, '{}'), available_at,
-                correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
-        RETURNING m.id INTO STRICT enqueued_id;
-        RETURN enqueued_id;
-    END IF;
-    RETURN outbox.insert_message(destination, message_type, payload, message_group, message_id, headers, available_at,
-                                 correlation_id, traceparent, tracestate, content_type, is_strict => true);
+    RETURN CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
+        outbox.enqueue(destination, message_type, payload, message_group, message_id, headers, available_at,
+                       correlation_id, traceparent, tracestate, content_type)
+    END;
 END
 $function$;
 COMMENT ON FUNCTION outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue, but a known message id with another type raises the error OB002 instead of a warning.';
+    'Another name for outbox.enqueue.';
 
 CREATE OR REPLACE FUNCTION outbox.enqueue_strict(
     destination text, message_type text, payload bytea, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
@@ -84,12 +78,12 @@ BEGIN
     encoded := CASE WHEN outbox.check_caller(CASE WHEN false THEN witness END) IS NULL THEN
         outbox.encode_bytes(payload, headers, content_type)
     END;
-    RETURN outbox.enqueue_strict(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
-                                 correlation_id, traceparent, tracestate, encoded.content_type);
+    RETURN outbox.enqueue(destination, message_type, encoded.payload, message_group, message_id, encoded.headers, available_at,
+                          correlation_id, traceparent, tracestate, encoded.content_type);
 END
 $function$;
 COMMENT ON FUNCTION outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text) IS
-    'outbox.enqueue_strict for a payload of bytes.';
+    'Another name for outbox.enqueue with a payload of bytes.';
 
 -- The libraries compute the same id, so this must never change. It is the start of a SHA-256 hash, as a UUID of version 8 (RFC 9562).
 CREATE OR REPLACE FUNCTION outbox.message_id_for(message_type text, key anycompatiblenonarray) RETURNS uuid

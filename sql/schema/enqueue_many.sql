@@ -48,7 +48,7 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.shape_problem IS 'Part of outbox.enqueue_many: why this JSON is not a list of messages; NULL if it is one.';
 
--- is_strict is false by default. guard.sql explains the checks.
+-- Only the default of is_strict matters. guard.sql explains the checks.
 CREATE OR REPLACE FUNCTION outbox.enqueue_many(messages jsonb, is_strict boolean DEFAULT outbox.check_schema() IS NOT NULL) RETURNS bigint[]
 LANGUAGE plpgsql
 AS $function$
@@ -116,10 +116,10 @@ BEGIN
             ids := array_append(ids, new_ids[next_new]);
             next_new := next_new + 1;
         ELSE
-            ids := array_append(ids, outbox.repeated_id(given.destination, given.message_id, given.message_type, is_strict));
+            ids := array_append(ids, outbox.known_id(given.destination, given.message_id, given.message_type));
         END IF;
     END LOOP;
     RETURN ids;
 END
 $function$;
-COMMENT ON FUNCTION outbox.enqueue_many IS 'Enqueues a JSON array of objects whose keys are the arguments of outbox.enqueue, and returns their ids in that order. Bytes go in payload_base64. It locks the groups first. With is_strict, it acts like outbox.enqueue_strict.';
+COMMENT ON FUNCTION outbox.enqueue_many IS 'Enqueues a JSON array of objects whose keys are the arguments of outbox.enqueue, and returns their ids in that order. Bytes go in payload_base64. With commit order, it locks the groups first. is_strict has no effect.';

@@ -17,12 +17,13 @@ REVOKE EXECUTE ON FUNCTION
     outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message,
-    outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
+    outbox.known_id, outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
     outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
     outbox.change_unclaimed, outbox.enqueued_in_transaction, outbox.backdate,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,
     outbox.header_value_problem, outbox.receive, outbox.discard_pending, outbox.reroute, outbox.next_ids, outbox.oldest_transaction,
     outbox.record_run, outbox.demand_audit, outbox.lock_groups, outbox.lock_destination, outbox.order_message,
+    outbox.has_just_drawn, outbox.move_if_overtaken,
     outbox.take_turn, outbox.take_turns, outbox.try_first_turn, outbox.is_unlocked, outbox.wait_for_lock, outbox.undo_block,
     outbox.destination_key, outbox.group_key, outbox.id_in_turn,
     outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase, outbox.enqueue_probe
@@ -34,7 +35,7 @@ GRANT EXECUTE ON FUNCTION outbox.broken_rule, outbox.refuse_row TO outbox_produc
 -- A producer enqueues, cancels and reschedules. It can't read another transaction's payload, or change a row directly.
 GRANT INSERT (message_id, destination, message_group, message_type, content_type, correlation_id, traceparent, tracestate, headers,
               payload, available_at),
-      SELECT (id, message_id, destination)
+      SELECT (id, message_id, destination, enqueued_as)
     ON outbox.message TO outbox_producer;
 GRANT EXECUTE ON FUNCTION
     outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text),
@@ -49,7 +50,7 @@ GRANT EXECUTE ON FUNCTION
     outbox.enqueue_strict(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text),
     outbox.enqueue_many, outbox.message_id_for, outbox.insert_message, outbox.is_plain_message,
-    outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
+    outbox.known_id, outbox.repeated_id, outbox.has_other_type, outbox.encode_bytes, outbox.encode_payloads, outbox.shape_problem,
     outbox.cancel(bigint), outbox.cancel(text, uuid), outbox.reschedule(bigint, timestamptz), outbox.reschedule(text, uuid, timestamptz),
     outbox.change_unclaimed, outbox.enqueued_in_transaction, outbox.backdate,
     outbox.check_message, outbox.most_bytes, outbox.length_problem, outbox.character_problem, outbox.header_name_problem,

@@ -1,4 +1,4 @@
--- How a message gets into the table. Producers call these functions through enqueue.sql and enqueue_many.sql.
+-- A repeated message id, and a payload of bytes. Producers call these functions through enqueue.sql and enqueue_many.sql.
 
 -- It has the owner's rights, because a producer may not read a message's type.
 CREATE OR REPLACE FUNCTION outbox.has_other_type(destination text, message_id uuid, message_type text) RETURNS boolean
@@ -13,58 +13,30 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.has_other_type IS 'Part of outbox.enqueue: whether the destination has this message id for a message of another type.';
 
-CREATE OR REPLACE FUNCTION outbox.repeated_id(destination text, message_id uuid, message_type text, is_strict boolean) RETURNS bigint
+CREATE OR REPLACE FUNCTION outbox.known_id(destination text, message_id uuid, message_type text) RETURNS bigint
 LANGUAGE plpgsql
 AS $function$
 DECLARE
     first_id bigint;
-    problem  text;
-    hint     CONSTANT text := 'Give each event its own message_id. The function message_id_for derives one from a type and a key.';
 BEGIN
     -- EXECUTE, because a plan kept from when the table was empty would scan it.
-    EXECUTE 'SELECT id FROM outbox.message WHERE message_id = $1 AND destination = $2' INTO first_id USING message_id, destination;
+    EXECUTE 'SELECT coalesce(enqueued_as, id) FROM outbox.message WHERE message_id = $1 AND destination = $2'
+        INTO first_id USING message_id, destination;
     IF first_id IS NULL THEN -- The first row is invisible to this transaction, or has just been deleted.
         RAISE EXCEPTION 'message % was enqueued to % by a concurrent transaction', message_id, destination
             USING ERRCODE = 'serialization_failure', HINT = 'Run the transaction again.';
     END IF;
 
     IF outbox.has_other_type(destination, message_id, message_type) THEN
-        problem := format('not enqueued: message_id %s already names a message of another type than %s in %s',
-                          message_id, to_json(message_type), to_json(destination));
-        IF is_strict THEN
-            RAISE SQLSTATE 'OB002' USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
-        END IF;
-        RAISE WARNING USING MESSAGE = problem, COLUMN = 'message_id', HINT = hint;
+        RAISE SQLSTATE 'OB002' USING COLUMN = 'message_id',
+            MESSAGE = format('not enqueued: message_id %s already names a message of another type than %s in %s',
+                             message_id, to_json(message_type), to_json(destination)),
+            HINT = 'Give each event its own message_id, or pass none.';
     END IF;
     RETURN first_id;
 END
 $function$;
-COMMENT ON FUNCTION outbox.repeated_id IS 'Part of outbox.enqueue: the id of the row that already has this message id. If its type differs, it warns, or raises OB002 with is_strict.';
-
-CREATE OR REPLACE FUNCTION outbox.insert_message(
-    destination text, message_type text, payload text, message_group text, message_id uuid, headers jsonb, available_at timestamptz,
-    correlation_id text, traceparent text, tracestate text, content_type text, is_strict boolean
-) RETURNS bigint
-LANGUAGE plpgsql
-AS $function$
-#variable_conflict use_column
-DECLARE
-    enqueued_id bigint;
-BEGIN
-    INSERT INTO outbox.message AS m (destination, message_type, payload, message_group, message_id, headers, available_at,
-                                     correlation_id, traceparent, tracestate, content_type)
-    VALUES (destination, message_type, payload, message_group, message_id, coalesce(headers, '{}'), available_at,
-            correlation_id, traceparent, tracestate, coalesce(content_type, 'application/json'))
-    ON CONFLICT (message_id, destination) DO NOTHING
-    RETURNING m.id INTO enqueued_id;
-
-    IF enqueued_id IS NULL THEN
-        RETURN outbox.repeated_id(destination, message_id, message_type, is_strict);
-    END IF;
-    RETURN enqueued_id;
-END
-$function$;
-COMMENT ON FUNCTION outbox.insert_message IS 'Part of outbox.enqueue: inserts a message that has been checked unless its message id is known, and returns the row''s id.';
+COMMENT ON FUNCTION outbox.known_id IS 'Part of outbox.enqueue: the id that the first enqueue of this message id returned. It raises OB002 if the type differs.';
 
 -- SQS and SNS carry only text. A binary content type always gets base64, so that its consumers need not handle two forms.
 CREATE OR REPLACE FUNCTION outbox.encode_bytes(bytes bytea, OUT payload text, INOUT headers jsonb, INOUT content_type text)

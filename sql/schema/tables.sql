@@ -36,11 +36,13 @@ CREATE TABLE outbox.message (
     replay_id            bigint,
     sent_as              uuid,
     erased_at            timestamptz,
+    enqueued_as          bigint,
+    enqueued_by          bigint,
     PRIMARY KEY (id) WITH (fillfactor = 48)
 ) WITH (fillfactor = 40, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
         autovacuum_vacuum_insert_scale_factor = 0.05, autovacuum_analyze_scale_factor = 0.05, autovacuum_vacuum_cost_limit = 1000);
 COMMENT ON TABLE outbox.message IS 'The messages to send, one in each row. Insert a message in the same transaction as the business change.';
-COMMENT ON COLUMN outbox.message.id IS 'Order of publication inside a message group. Not a cursor: a lower id can commit later.';
+COMMENT ON COLUMN outbox.message.id IS 'Order of publication inside a message group. The commit may draw a new one: see enqueued_as. Not a cursor: a lower id can commit later.';
 COMMENT ON COLUMN outbox.message.message_id IS 'Identity that every copy carries; unique per destination. The nil UUID or NULL is replaced by a time-ordered UUID.';
 COMMENT ON COLUMN outbox.message.created_at IS 'When the row was inserted (start of its transaction).';
 COMMENT ON COLUMN outbox.message.destination IS 'Logical name, mapped to a queue or topic by the relay''s setting OUTBOX_DESTINATIONS.';
@@ -73,6 +75,8 @@ COMMENT ON COLUMN outbox.message.first_due_at IS 'When it first became due, save
 COMMENT ON COLUMN outbox.message.replay_id IS 'Set in a copy that `outbox replay` inserted: the id in outbox.replay and outbox.audit.';
 COMMENT ON COLUMN outbox.message.sent_as IS 'Set in a copy that keeps the message id of its original. The relay sends this id instead of message_id.';
 COMMENT ON COLUMN outbox.message.erased_at IS 'When `outbox erase` removed its payload and headers. It can''t be sent again.';
+COMMENT ON COLUMN outbox.message.enqueued_as IS 'The id that the enqueue returned, if the commit drew a new one. Otherwise NULL.';
+COMMENT ON COLUMN outbox.message.enqueued_by IS 'The transaction that inserted it, if its commit had to check the order of the group. Ignore it.';
 
 -- ANALYZE would copy samples into pg_stats, where an erasure can't reach them.
 ALTER TABLE outbox.message ALTER payload SET STATISTICS 0, ALTER headers SET STATISTICS 0, ALTER last_error SET STATISTICS 0;
@@ -98,6 +102,8 @@ COMMENT ON INDEX outbox.message_held_idx IS 'Serves due and the backlog: the gro
 CREATE INDEX message_suspect_idx ON outbox.message (destination)
     WHERE lost_claims > 0 AND dispatched_at IS NULL AND dead_at IS NULL;
 COMMENT ON INDEX outbox.message_suspect_idx IS 'Serves due: whether there are messages whose claims were lost.';
+CREATE INDEX message_enqueued_as_idx ON outbox.message (enqueued_as) WHERE enqueued_as IS NOT NULL;
+COMMENT ON INDEX outbox.message_enqueued_as_idx IS 'Finds a message by the id that its enqueue returned, after the commit drew a new one.';
 
 CREATE TABLE outbox.destination (
     name              text COLLATE "C" NOT NULL,
@@ -134,11 +140,11 @@ COMMENT ON COLUMN outbox.destination.probe_at IS 'When a relay may try the desti
 COMMENT ON COLUMN outbox.destination.failed_probes IS 'Probes that failed since the breaker opened; each doubles the wait for the next.';
 COMMENT ON COLUMN outbox.destination.probe_token IS 'Token of the claim that probes the destination.';
 COMMENT ON COLUMN outbox.destination.max_bytes IS 'Most bytes of a message, with all attributes, that outbox.enqueue takes for the destination; NULL: 1048576, the most that SQS takes. A topic takes 262144 unless it was given more. More than 1048576 needs the relay''s setting claim_check.';
-COMMENT ON COLUMN outbox.destination.commit_order IS 'Whether transactions that enqueue to the same group take turns, so that id order is commit order. Set it with the command outbox commit-order.';
+COMMENT ON COLUMN outbox.destination.commit_order IS 'Whether transactions that enqueue to the same group take turns, so that no id changes at a commit. Set it with the command outbox commit-order.';
 COMMENT ON COLUMN outbox.destination.target IS 'The queue, topic or bus that a relay last had for it in its settings. It is only shown to people.';
 COMMENT ON COLUMN outbox.destination.target_seen_at IS 'When a relay last recorded the target.';
 COMMENT ON COLUMN outbox.destination.claim_check IS 'Where a relay last stored its large bodies, so that `outbox erase` can find them.';
-COMMENT ON COLUMN outbox.destination.ordered_groups IS 'The option ordered_groups, as a relay last had it in its settings. It explains why messages wait, and changes nothing that is sent.';
+COMMENT ON COLUMN outbox.destination.ordered_groups IS 'The option ordered_groups, as a relay last had it in its settings. If it is false, a commit never draws new ids.';
 
 CREATE TABLE outbox.inbox (
     consumer    text NOT NULL,

@@ -23,13 +23,14 @@ SELECT
     dead_reason,
     last_error_code,
     last_error,
-    correlation_id
+    correlation_id,
+    enqueued_as
 FROM outbox.message;
 COMMENT ON VIEW outbox.message_status IS 'Where each message is: pending, claimed, dispatched or dead.';
 
 CREATE OR REPLACE VIEW outbox.dead_letter AS
 SELECT id, message_id, destination, message_type, message_group, attempts, created_at, first_failed_at, dead_at, dead_reason,
-       last_error_code, last_error, correlation_id, traceparent, headers, content_type, payload, holds_group
+       last_error_code, last_error, correlation_id, traceparent, headers, content_type, payload, holds_group, enqueued_as
 FROM outbox.message
 WHERE dead_at IS NOT NULL;
 COMMENT ON VIEW outbox.dead_letter IS 'Dead messages with all their context, waiting for a person; those with holds_group keep the rest of their group waiting.';
@@ -54,39 +55,36 @@ SELECT
         WHERE state.name = kept.destination
           AND state.breaker_opened_at IS NOT NULL
     ) AS breaker_open,
-    count(*) FILTER (WHERE holds_group) AS held_groups,
-    coalesce(sum(behind.n_messages) FILTER (WHERE holds_group), 0)::bigint AS held
+    count(*) FILTER (WHERE class = 'held group') AS held_groups,
+    sum(n_held)::bigint AS held
 FROM (
-    SELECT destination, message_group, id, holds_group,
-           CASE WHEN locked_until > now() THEN 'claimed' ELSE 'due' END AS class,
-           created_at AS due_since
+    SELECT destination, CASE WHEN locked_until > now() THEN 'claimed' ELSE 'due' END AS class, created_at AS due_since, 0::bigint AS n_held
     FROM outbox.message
     WHERE message_group IS NULL AND available_at IS NULL AND dispatched_at IS NULL AND dead_at IS NULL
     UNION ALL
-    SELECT destination, message_group, id, holds_group,
+    SELECT destination,
            CASE
                WHEN locked_until > now() THEN 'claimed'
                WHEN available_at IS NULL OR available_at <= now() THEN 'due'
                WHEN first_failed_at IS NOT NULL THEN 'retrying'
                ELSE 'scheduled'
            END AS class,
-           coalesce(first_failed_at, greatest(created_at, available_at)) AS due_since
+           coalesce(first_failed_at, greatest(created_at, available_at)) AS due_since, 0 AS n_held
     FROM outbox.message
     WHERE (message_group IS NOT NULL OR available_at IS NOT NULL) AND dispatched_at IS NULL AND dead_at IS NULL
     UNION ALL
-    SELECT destination, message_group, id, holds_group, 'dead' AS class, NULL AS due_since
+    SELECT destination, 'dead' AS class, NULL AS due_since, 0 AS n_held
     FROM outbox.message
     WHERE dead_at IS NOT NULL
+    UNION ALL
+    -- A group can have several dead messages.
+    SELECT holding.destination, 'held group' AS class, NULL AS due_since, (
+        SELECT count(*)
+        FROM outbox.message AS m
+        WHERE m.destination = holding.destination AND m.message_group = holding.message_group AND m.id > holding.first_id
+          AND m.dispatched_at IS NULL AND m.dead_at IS NULL
+    ) AS n_held
+    FROM (SELECT destination, message_group, min(id) AS first_id FROM outbox.message WHERE holds_group GROUP BY 1, 2) AS holding
 ) AS kept
-LEFT JOIN LATERAL (
-    SELECT count(*) AS n_messages
-    FROM outbox.message AS m
-    WHERE kept.holds_group
-      AND m.destination = kept.destination
-      AND m.message_group = kept.message_group
-      AND m.id > kept.id
-      AND m.dispatched_at IS NULL
-      AND m.dead_at IS NULL
-) AS behind ON true
 GROUP BY destination;
 COMMENT ON VIEW outbox.backlog IS 'Per destination: messages due, waiting for a retry, scheduled, claimed and dead, for how many seconds the oldest has been due, whether it is paused or its breaker is open, the groups held by a dead message and the messages behind those.';

@@ -2,6 +2,11 @@
 -- and they catch up between tries. After ten tries it fails with 55P03.
 DO $lock$
 BEGIN
+    -- A tool may have enqueued earlier in this transaction, and Postgres alters no table whose triggers are still to fire.
+    IF EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgrelid = 'outbox.message'::regclass AND tgname = 'message_committed' AND tgdeferrable) THEN
+        SET CONSTRAINTS outbox.message_committed IMMEDIATE;
+        SET CONSTRAINTS outbox.message_committed DEFERRED;
+    END IF;
     FOR try IN 1..10 LOOP
         BEGIN
             -- This lock blocks no producer. Autovacuum gives way to it after deadlock_timeout.

@@ -39,6 +39,16 @@ BEGIN
         UNION
         SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
         FROM coming JOIN pg_catalog.pg_attribute AS a ON (a.attrelid, a.attname, 'column') = (relation, part, kind)
+        WHERE name NOT IN ('message.enqueued_as', 'message.enqueued_by')
+        UNION
+        -- These two may be ours already. Then they have our comments (subscriber.sql, index_25.sql), or the first has its index.
+        SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum
+        FROM pg_catalog.pg_attribute AS a
+        JOIN (VALUES ('enqueued_as', 'The id that the enqueue returned'), ('enqueued_by', 'The transaction that inserted it'))
+            AS ours (name, comment) ON ours.name = a.attname
+        WHERE found_version BETWEEN 1 AND 24 AND a.attrelid = to_regclass('outbox.message')
+          AND starts_with(col_description(a.attrelid, a.attnum), ours.comment) IS NOT TRUE
+          AND (ours.name = 'enqueued_by' OR to_regclass('outbox.message_enqueued_as_new') IS NULL)
         UNION
         -- An application may have added this column for its own cleanup. The one from subscriber.sql has our comment.
         SELECT 'pg_catalog.pg_class'::regclass, a.attrelid, a.attnum

@@ -32,3 +32,7 @@ CREATE TABLE IF NOT EXISTS outbox.archive_upload (
 ALTER TABLE outbox.inbox ADD COLUMN IF NOT EXISTS expires_at timestamptz;
 -- obstacles.sql recognises the column by this comment.
 COMMENT ON COLUMN outbox.inbox.expires_at IS 'When the row may be purged. NULL means never.';
+ALTER TABLE outbox.message ADD COLUMN IF NOT EXISTS enqueued_as bigint, ADD COLUMN IF NOT EXISTS enqueued_by bigint;
+-- obstacles.sql recognises these two by their comments too.
+COMMENT ON COLUMN outbox.message.enqueued_as IS 'The id that the enqueue returned, if the commit drew a new one. Otherwise NULL.';
+COMMENT ON COLUMN outbox.message.enqueued_by IS 'The transaction that inserted it, if its commit had to check the order of the group. Ignore it.';

@@ -6,6 +6,7 @@ mod enqueue;
 mod example_consumer;
 mod inbox;
 mod message_id;
+mod overtaken;
 pub(crate) mod payload;
 mod producer_crate;
 mod row_constraints;

@@ -19,6 +19,7 @@ mod health;
 mod list;
 mod manual;
 mod operate;
+mod overtaken;
 mod print_sql;
 mod purge;
 mod read_only_login;

@@ -217,10 +217,10 @@ impl Database {
     /// SQL expressions over `i` for `columns`, which must include the destination.
     pub async fn fill(&self, n: i64, columns: &str, values: &str) {
         self.run(&format!(
-            "ALTER TABLE outbox.message DISABLE TRIGGER message_inserted;
+            "ALTER TABLE outbox.message DISABLE TRIGGER message_inserted, DISABLE TRIGGER message_committed;
              INSERT INTO outbox.message (message_id, message_type, payload, {columns})
              SELECT lpad(to_hex(i), 32, '0')::uuid, 'order.placed.v1', '{{}}', {values} FROM generate_series(1, {n}) AS i;
-             ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_inserted"
+             ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_inserted, ENABLE ALWAYS TRIGGER message_committed"
         ))
         .await;
     }

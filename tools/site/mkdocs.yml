@@ -121,6 +121,7 @@ nav:
           - Received messages: reference/received-messages.md
           - The inbox: reference/inbox.md
           - Locking: reference/locks.md
+          - The order of commits: reference/commit-order.md
           - Status and alarms: reference/status.md
           - The schema: reference/schema.md
           - Logins, LISTEN and poolers: reference/logins.md

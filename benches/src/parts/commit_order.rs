@@ -22,7 +22,7 @@ pub(super) async fn run(bench: &Bench) -> anyhow::Result<Results> {
         ["groups", "commits a second, off", "commits a second, on", "median change in a round"];
     let mut results = Results::new("What commit order costs producers", &head);
     results.table.about = format!(
-        "{PRODUCERS} producers commit as fast as they can, with [commit order](../docs/guides/order.md#commit-order) off and on. Each transaction inserts a \
+        "{PRODUCERS} producers commit as fast as they can, with [commit order](../docs/reference/commit-order.md#taking-turns) off and on. Each transaction inserts a \
          business row and then enqueues one message."
     );
     for (label, figure, group) in CASES {

@@ -37,6 +37,7 @@ pub(crate) struct ArchiveLine<'a> {
     #[serde(borrow)]
     payload: &'a RawValue,
     replay_id: Option<i64>,
+    enqueued_as: Option<i64>,
 }
 
 /// Reads an `s3://` address.

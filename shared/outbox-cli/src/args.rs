@@ -248,11 +248,12 @@ pub(crate) enum Verb {
     /// shows that beforehand. Ending the pause of all destinations does not end pauses of single
     /// ones, or the other way round. Exits 1 if there was nothing to resume.
     Resume(ResumeArgs),
-    /// Send each group of a destination in the order of its commits
+    /// Make the producers of a group take turns, so that no id changes
     ///
-    /// With commit order on, a transaction that enqueues to a group waits until the one before it
-    /// has ended. A transaction with several groups should call outbox.lock_groups first, or it can
-    /// deadlock.
+    /// Few destinations need this. Without it, of two transactions that change the same row, the
+    /// first to commit is already sent first. With commit order on, a transaction that enqueues to
+    /// a group waits until the one before it has ended. A transaction with several groups should
+    /// call outbox.lock_groups first, or it can deadlock.
     ///
     /// It applies to transactions that begin afterwards. The command waits up to 3 s for older
     /// ones, and lists those that are still open. It is safe to repeat. `outbox doctor` shows where

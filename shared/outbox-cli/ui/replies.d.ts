@@ -373,6 +373,7 @@ type Shown = {
 
 type ShownMessage = {
   id: number;
+  enqueued_as?: number | null;
   message_id: string;
   destination: string;
   message_type: string;

@@ -18,11 +18,11 @@ static DEFAULT: LazyLock<Producer> = LazyLock::new(|| Producer::new(&Schema::def
 /// Enqueues a message in the caller's transaction and returns its row id.
 ///
 /// If the destination already has a message with this message id, it inserts nothing and returns
-/// that row's id. If that message has another type, the server only warns. Prefer
-/// [`enqueue_strict`], which fails then.
+/// the id that the first call returned.
 ///
 /// # Errors
-/// [`Error::Refused`] for an invalid message, otherwise [`Error::Database`].
+/// [`Error::Refused`] for an invalid message, [`Error::Conflict`] if the message id already names a
+/// message of another type, otherwise [`Error::Database`].
 ///
 /// # Cancellation
 /// A dropped future may have inserted the row. Roll the transaction back.
@@ -30,25 +30,21 @@ pub async fn enqueue<C: GenericClient>(client: &C, message: &NewMessage) -> Resu
     DEFAULT.enqueue(client, message).await
 }
 
-/// Like [`enqueue`], but fails if the message id already names a message of another type.
-///
-/// # Errors
-/// [`Error::Refused`] for an invalid message, [`Error::Conflict`] for such a message id, otherwise
-/// [`Error::Database`].
+/// Another name for [`enqueue`].
 pub async fn enqueue_strict<C: GenericClient>(
     client: &C,
     message: &NewMessage,
 ) -> Result<i64, Error> {
-    DEFAULT.enqueue_strict(client, message).await
+    DEFAULT.enqueue(client, message).await
 }
 
-/// Like [`enqueue_strict`], with these bytes in place of the message's own payload.
+/// Like [`enqueue`], with these bytes in place of the message's own payload.
 ///
 /// JSON and other text is sent as it is. Anything else is sent as base64, with the attribute
 /// `content_transfer_encoding`.
 ///
 /// # Errors
-/// See [`enqueue_strict`].
+/// See [`enqueue`].
 pub async fn enqueue_bytes<C: GenericClient>(
     client: &C,
     message: &NewMessage,
@@ -61,7 +57,7 @@ pub async fn enqueue_bytes<C: GenericClient>(
 /// their groups first.
 ///
 /// # Errors
-/// See [`enqueue_strict`]. After an error, none of them is enqueued.
+/// See [`enqueue`]. After an error, none of them is enqueued.
 pub async fn enqueue_many<C: GenericClient>(
     client: &C,
     messages: &[NewMessage],
@@ -137,18 +133,16 @@ impl Producer {
         id.map_err(Error::of_enqueue)
     }
 
-    /// Enqueues a message in this schema, and fails on a conflict.
+    /// Another name for [`Self::enqueue`].
     ///
     /// # Errors
-    /// See [`enqueue_strict`].
+    /// See [`enqueue`].
     pub async fn enqueue_strict<C: GenericClient>(
         &self,
         client: &C,
         message: &NewMessage,
     ) -> Result<i64, Error> {
-        let id =
-            sql::enqueue(client, &self.statements.enqueue_strict, message, &message.headers).await;
-        id.map_err(Error::of_enqueue)
+        self.enqueue(client, message).await
     }
 
     /// Enqueues bytes in this schema.
@@ -161,7 +155,7 @@ impl Producer {
         message: &NewMessage,
         payload: &[u8],
     ) -> Result<i64, Error> {
-        let (statement, payload) = (&self.statements.enqueue_strict, (&payload as _, Type::BYTEA));
+        let (statement, payload) = (&self.statements.enqueue, (&payload as _, Type::BYTEA));
         let id = sql::enqueue_payload(client, statement, message, payload, &message.headers).await;
         id.map_err(Error::of_enqueue)
     }

@@ -63,22 +63,6 @@ impl Producer {
         .await?)
     }
 
-    /// For each message, whether its message id names a message of another type.
-    pub async fn other_types<C: GenericClient>(
-        &self,
-        client: &C,
-        messages: &[&NewMessage],
-    ) -> Result<Vec<bool>, Error> {
-        if messages.is_empty() {
-            return Ok(Vec::new());
-        }
-        let message_ids: Vec<_> = messages.iter().map(|it| it.message_id).collect();
-        let destinations: Vec<_> = messages.iter().map(|it| &it.destination).collect();
-        let types: Vec<_> = messages.iter().map(|it| &it.message_type).collect();
-        let other_types = sql!("other_types.sql", message_ids, destinations, types);
-        Ok(statement::query(client, &self.schema, other_types).await?)
-    }
-
     /// Locks the groups of these messages, so that enqueueing them can't deadlock. `is_partial`
     /// says that the transaction has other messages too.
     pub async fn lock_groups<C: GenericClient>(

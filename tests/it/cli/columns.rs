@@ -44,7 +44,9 @@ const DECISIONS: &str = "
     first_due_at          no        no      no
     replay_id             yes       no      no
     sent_as               no        no      no
-    erased_at             no        yes     no";
+    erased_at             no        yes     no
+    enqueued_as           yes       no      no
+    enqueued_by           no        no      no";
 
 /// A sent message in which no column has its default value, except those of [`UNSET`].
 const SENT_MESSAGE: &str = r#"
@@ -55,7 +57,8 @@ const SENT_MESSAGE: &str = r#"
     UPDATE outbox.message
     SET available_at = created_at, first_failed_at = created_at, last_error_code = 'timeout', last_error = 'too slow', attempts = 3,
         lost_claims = 1, locked_until = created_at, claim_token = gen_random_uuid(), claimed_by = 'relay', dispatched_at = created_at,
-        broker_message_id = 'b-1', padding = '{filler}', first_due_at = created_at, sent_as = gen_random_uuid()"#;
+        broker_message_id = 'b-1', padding = '{filler}', first_due_at = created_at, sent_as = gen_random_uuid(),
+        enqueued_as = 0"#;
 
 /// A sent message with one of these is neither archived nor replayed, or can't exist.
 const UNSET: [&str; 5] = ["dead_at", "dead_reason", "erased_at", "holds_group", "replay_id"];

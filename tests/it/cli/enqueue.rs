@@ -186,7 +186,7 @@ async fn a_missing_file_is_a_usage_error() {
 }
 
 #[tokio::test]
-async fn reusing_a_message_id_with_another_type_gets_a_warning() {
+async fn reusing_a_message_id_with_another_type_fails_and_names_the_line() {
     let db = Database::fresh().await;
     let id = uuid::Uuid::new_v4();
     let lines = ["placed", "placed", "paid"].map(|message_type| {
@@ -194,8 +194,9 @@ async fn reusing_a_message_id_with_another_type_gets_a_warning() {
             .to_string()
     });
     let (code, output) = enqueue(&db.url_as("outbox_producer").await, &lines.join("\n"), &[]).await;
-    assert_eq!(code, Some(0), "{output}");
-    assert!(output.contains("line 3: not enqueued") && !output.contains("line 2"), "{output}");
+    assert_eq!(code, Some(1), "{output}");
+    assert!(output.contains("line 3: ") && output.contains("OB002"), "{output}");
+    assert_eq!(db.count("pending").await, 0);
 }
 
 #[tokio::test]

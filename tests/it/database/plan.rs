@@ -160,6 +160,7 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("as_claimed", vec![ids.to_owned()]),
         ("id_range", vec!["0".to_owned()]),
         ("cutoff", vec![String::new()]),
+        ("current_ids", vec![ids.to_owned()]),
         ("excerpts", vec![format!("{ids}, 'a', 'a|b', 400")]),
         ("copies", vec![format!("ARRAY[{TOKEN}::uuid], 5000, 20")]),
         ("send_now", vec![format!("{ids}, 'test', '{{}}', 'test'")]),

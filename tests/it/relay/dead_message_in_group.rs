@@ -154,3 +154,23 @@ async fn an_invalid_message_holds_its_group_too() {
     scene.db.run("UPDATE outbox.message SET payload = '' WHERE payload = 'g1'").await;
     scene.assert_held().await;
 }
+
+#[tokio::test]
+async fn a_group_with_two_dead_messages_counts_as_one_held_group() {
+    let db = Database::fresh().await;
+    db.insert(5, "'orders'", "'g'").await;
+    db.insert(2, "'orders'", "'h'").await;
+    db.run(
+        "UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused', holds_group = true
+         WHERE id IN (1, 3, 6)",
+    )
+    .await;
+    let store = db.store();
+    let backlog = &store.backlog().await.unwrap()[0];
+    assert_eq!((backlog.held_groups, backlog.held, backlog.dead), (2, 4, 3));
+    assert_eq!(store.due().await.unwrap()[0].held_groups, 2);
+
+    let status = Box::pin(outbox_ops::status(&store, outbox_ops::StatusOptions::default())).await;
+    let backlog = &status.unwrap().destinations[0].counts.backlog;
+    assert_eq!((backlog.held_groups, backlog.held, backlog.dead), (2, 4, 3));
+}

@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::relay::claim::{TERMS, claim, claim_of, ids, quota};
 
+mod commits;
 mod interleavings;
 mod many_groups;
 mod reference;

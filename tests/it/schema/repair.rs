@@ -21,7 +21,7 @@ async fn doctor_names_each_difference_and_migrate_repairs_it() {
     let replaced = "CREATE OR REPLACE FUNCTION outbox.check_delete() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'";
     for (damage, expected) in [
         ("DROP TRIGGER message_inserted ON outbox.message", "trigger message_inserted is missing"),
-        ("ALTER TABLE outbox.message DISABLE TRIGGER ALL", "trigger message_inserted is disabled"),
+        ("ALTER TABLE outbox.message DISABLE TRIGGER ALL", "trigger message_deleted is disabled"),
         (
             "CREATE OR REPLACE TRIGGER message_deleted AFTER DELETE ON outbox.message EXECUTE FUNCTION outbox.check_delete()",
             "trigger message_deleted has been changed",

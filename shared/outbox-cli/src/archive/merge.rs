@@ -194,7 +194,10 @@ fn is_selected(line: &ArchiveLine<'_>, selection: &MessageSelection) -> bool {
     line.replay_id.is_none()
         && line.destination != PROBE_DESTINATION
         && line.payload.get() != r#""""#
-        && row_ids.as_ref().is_none_or(|sorted| sorted.binary_search(&line.id).is_ok())
+        && row_ids.as_ref().is_none_or(|sorted| {
+            let is_named = |id| sorted.binary_search(&id).is_ok();
+            is_named(line.id) || line.enqueued_as.is_some_and(is_named)
+        })
         && message_id.is_none_or(|id| id == line.message_id)
         && fits(destination.as_deref(), Some(&line.destination))
         && fits(message_type.as_deref(), Some(&line.message_type))

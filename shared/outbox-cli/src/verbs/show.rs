@@ -140,6 +140,9 @@ fn of_message(message: &ShownMessage, width: usize, colour: Colour) -> String {
     let or_none = |text: &Option<String>| text.clone().unwrap_or_default();
 
     say("message", &format!("{} ({})", message.id, message.message_id));
+    if let Some(first_id) = message.enqueued_as {
+        say("enqueued as", &format!("{first_id}, before another transaction overtook it"));
+    }
     if let Some(replay) = message.replay_id {
         say("copied by", &format!("replay {replay}"));
     }

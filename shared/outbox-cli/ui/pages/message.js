@@ -137,6 +137,7 @@ function story(steps, isCut) {
 function details({ correlation_id, message_group: group, ...message }) {
   return facts({
     "Message id": message.message_id,
+    "Enqueued as": message.enqueued_as && `#${message.enqueued_as}, before another transaction overtook it`,
     "Copied by": message.replay_id && html`<a href=${link("replays")}>Replay ${message.replay_id}</a>`,
     "Sent as":
       message.sent_as && html`<a href=${link("search", { message_id: message.sent_as })}>${message.sent_as}</a>, the original's id`,

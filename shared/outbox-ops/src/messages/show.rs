@@ -69,6 +69,8 @@ pub struct Shown {
 #[expect(missing_docs, reason = "the columns of outbox.message, where each has its comment")]
 pub struct ShownMessage {
     pub id: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enqueued_as: Option<i64>,
     pub message_id: Uuid,
     pub destination: String,
     pub message_type: String,

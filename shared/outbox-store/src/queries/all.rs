@@ -151,6 +151,12 @@
         columns: &["acted_ms", "actor", "db_user", "action", "reason", "names_it"],
     },
     Query {
+        name: "current_ids",
+        sql: include_str!("../operator/messages/current_ids.sql"),
+        params: &[Type::INT8_ARRAY],
+        columns: &["id"],
+    },
+    Query {
         name: "cutoff",
         sql: include_str!("../operator/messages/cutoff.sql"),
         params: &[],
@@ -268,7 +274,7 @@
         name: "show",
         sql: include_str!("../operator/messages/show.sql"),
         params: &[Type::INT8, Type::UUID, Type::BOOL, Type::BOOL],
-        columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "pending_status", "attempts", "lost_claims", "content_type", "correlation_id", "traceparent", "tracestate", "payload_bytes", "payload", "header_names", "headers", "created_ms", "available_ms", "first_failed_ms", "locked_until_ms", "dispatched_ms", "dead_ms", "now_ms", "claimed_by", "broker_message_id", "dead_reason", "last_error_code", "last_error", "holds_group", "paused_name", "paused_by", "pause_reason", "paused_ms", "breaker_opened_ms", "probe_ms", "breaker_code", "head_id", "head_is_dead", "replay_id", "sent_as", "erased_ms"],
+        columns: &["id", "message_id", "destination", "message_type", "message_group", "status", "pending_status", "attempts", "lost_claims", "content_type", "correlation_id", "traceparent", "tracestate", "payload_bytes", "payload", "header_names", "headers", "created_ms", "available_ms", "first_failed_ms", "locked_until_ms", "dispatched_ms", "dead_ms", "now_ms", "claimed_by", "broker_message_id", "dead_reason", "last_error_code", "last_error", "holds_group", "paused_name", "paused_by", "pause_reason", "paused_ms", "breaker_opened_ms", "probe_ms", "breaker_code", "head_id", "head_is_dead", "replay_id", "sent_as", "enqueued_as", "erased_ms"],
     },
     Query {
         name: "tail",
@@ -316,7 +322,7 @@
         name: "purgeable",
         sql: include_str!("../operator/purge/purgeable.sql"),
         params: &[Type::INT8, Type::INT8, Type::INT8, Type::INT8, Type::INT8],
-        columns: &["id", "message_id", "destination", "message_group", "message_type", "content_type", "correlation_id", "traceparent", "tracestate", "headers", "payload", "created_at", "dispatched_at", "broker_message_id", "attempts", "replay_id", "is_erased", "dispatched_on", "row_version"],
+        columns: &["id", "message_id", "destination", "message_group", "message_type", "content_type", "correlation_id", "traceparent", "tracestate", "headers", "payload", "created_at", "dispatched_at", "broker_message_id", "attempts", "replay_id", "enqueued_as", "is_erased", "dispatched_on", "row_version"],
     },
     Query {
         name: "resume",
@@ -383,12 +389,6 @@
         sql: include_str!("../operator/status/unknown_destinations.sql"),
         params: &[Type::TEXT_ARRAY, Type::INT8_ARRAY],
         columns: &["destination"],
-    },
-    Query {
-        name: "other_types",
-        sql: include_str!("../other_types.sql"),
-        params: &[Type::UUID_ARRAY, Type::TEXT_ARRAY, Type::TEXT_ARRAY],
-        columns: &["has_other_type"],
     },
     Query {
         name: "bookmark_state",

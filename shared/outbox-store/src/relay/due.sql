@@ -60,9 +60,9 @@ SELECT oldest.destination,
           AND m.lost_claims > 0 AND m.dispatched_at IS NULL AND m.dead_at IS NULL
         ORDER BY m.destination
         LIMIT 1) IS NOT NULL AS has_suspects,
-       (SELECT count(*)
+       (SELECT count(DISTINCT held.message_group)
         FROM (
-            SELECT FROM outbox.message AS m
+            SELECT m.message_group FROM outbox.message AS m
             WHERE m.holds_group AND m.destination = oldest.destination
             ORDER BY m.message_group
             LIMIT 1000

@@ -13,8 +13,8 @@ use crate::schema::installed::version;
 use crate::schema::name::{SCHEMA_VERSION, Schema};
 use crate::schema::repair::{self, Repairs};
 use crate::schema::script::{
-    CHECK_NAMES, FILES, INDEX_STATEMENTS, LOCK_TABLES, MOVES_PAYLOADS, NEEDS_INDEX,
-    PREPARE_SUBSCRIBER, USE_OWN_PAYLOADS, install_sql, upgrade_sql,
+    CHECK_NAMES, FILES, INDEX_BUILDS, LOCK_TABLES, MOVES_PAYLOADS, PREPARE_SUBSCRIBER,
+    USE_OWN_PAYLOADS, install_sql, upgrade_sql,
 };
 use crate::statement::{self, params};
 
@@ -129,8 +129,8 @@ async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Er
 
 /// Applies one migration. An index that it needs is built first, without blocking producers.
 async fn apply(client: &Client, schema: &Schema, number: i32) -> Result<(), tokio_postgres::Error> {
-    if number == NEEDS_INDEX {
-        let statements = schema.render(&INDEX_STATEMENTS.replace("\\gexec", ""));
+    if let Some((_, query)) = INDEX_BUILDS.iter().find(|(needed_by, _)| *needed_by == number) {
+        let statements = schema.render(&query.replace("\\gexec", ""));
         for row in client.query(&statements, &[]).await? {
             client.batch_execute(row.get("statement")).await?;
         }

@@ -53,8 +53,13 @@ const FIRST_SELF_CONTAINED: i32 = 16;
 /// A logical subscriber stays at this version until its publisher has left it.
 const SUBSCRIBER_WAITS_AT: i32 = 15;
 
-/// This migration needs an index that is built beforehand.
-pub(crate) const NEEDS_INDEX: i32 = 12;
+/// This migration needs an index, and can't build it itself.
+const NEEDS_INDEX: i32 = 12;
+
+/// The migrations whose index is built beforehand in a large table. Each has a query that returns
+/// the statements.
+pub(crate) const INDEX_BUILDS: [(i32, &str); 2] =
+    [(NEEDS_INDEX, script!("upgrade/index")), (25, script!("upgrade/index_25"))];
 
 /// This migration needs `USE_OWN_PAYLOADS` beforehand.
 pub(crate) const MOVES_PAYLOADS: i32 = 16;
@@ -67,7 +72,6 @@ pub(crate) const USE_OWN_PAYLOADS: &str = script!("upgrade/own_payloads");
 pub(crate) const LOCK_TABLES: &str = script!("upgrade/lock");
 pub(crate) const RESTORE_LATE_BELOW: &str = script!("upgrade/late_below");
 pub(crate) const PREPARE_SUBSCRIBER: &str = script!("upgrade/subscriber");
-pub(crate) const INDEX_STATEMENTS: &str = script!("upgrade/index");
 
 /// A migration, rendered for a schema.
 #[derive(Clone, Debug, PartialEq, Eq)]

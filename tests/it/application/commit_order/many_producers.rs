@@ -1,5 +1,5 @@
-//! Many producers at once, with random waits and rollbacks. Each test compares the order of ids
-//! with the order of commits.
+//! Many producers at once, with random waits and rollbacks. Each test compares the order of the
+//! returned ids with the order of commits.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const RECORD_COMMIT: &str = "
 const OUT_OF_ORDER: &str = "
     SELECT count(*) FILTER (WHERE position < previous), count(*)
     FROM (
-        SELECT position, lag(position) OVER (PARTITION BY destination, message_group ORDER BY id) AS previous
+        SELECT position, lag(position) OVER (PARTITION BY destination, message_group ORDER BY coalesce(enqueued_as, id)) AS previous
         FROM outbox.message JOIN committed ON tag = payload
     ) AS messages";
 

@@ -39,7 +39,7 @@ async fn every_field_is_stored_as_by_a_single_enqueue() {
         let one = enqueue_strict(&db.client, &message).await.unwrap();
         let of_many = enqueue_many(&db.client, &[message]).await.unwrap()[0];
         let row = async |id| {
-            let row = "SELECT to_jsonb(m) - '{id, message_id, created_at}'::text[] FROM outbox.message AS m";
+            let row = "SELECT to_jsonb(m) - '{id, message_id, created_at, enqueued_by}'::text[] FROM outbox.message AS m";
             db.value::<Value>(&format!("{row} WHERE id = {id}")).await
         };
         assert_eq!(row(of_many).await, row(one).await);

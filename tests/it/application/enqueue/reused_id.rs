@@ -1,57 +1,58 @@
 //! Enqueueing an existing message id, and deriving ids. A retry succeeds silently, but a different
-//! message type is reported.
+//! message type is refused.
 
-use outbox_producer::{Error, NewMessage, enqueue_strict, message_id_for};
+use outbox_producer::{Error, NewMessage, enqueue, enqueue_strict, message_id_for};
 use outbox_tests::Database;
 use serde_json::Value;
 
 use crate::database::roles::connect_as;
 use crate::repository::markdown::page;
-use crate::schema::upgrade::client_program;
-
-/// What psql prints as warnings and errors for a producer's statement, which must succeed.
-async fn warnings(db: &Database, sql: &str) -> String {
-    let mut psql = client_program("psql");
-    psql.args(["-X", "-d", &db.url_as("outbox_producer").await, "-c", sql]);
-    let output = psql.output().await.unwrap();
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stderr).unwrap()
-}
 
 #[tokio::test]
-async fn reusing_a_message_id_warns_for_another_type_but_not_for_a_retry() {
+async fn every_function_refuses_another_type_under_a_known_id_and_accepts_a_retry() {
     let db = Database::fresh().await;
+    let producer = connect_as(&db, "outbox_producer").await;
     let id = message_id_for("placed", 42);
-    let one =
-        |kind: &str| format!("SELECT outbox.enqueue('orders', '{kind}', 'private', NULL, '{id}')");
-    let many = |kind: &str| {
-        let fields = r#""destination": "orders", "payload": "private""#;
-        format!(
-            r#"SELECT outbox.enqueue_many('[{{{fields}, "message_type": "{kind}", "message_id": "{id}"}}]')"#
-        )
+    let list = format!(
+        r#"'[{{"destination": "orders", "payload": "private", "message_type": "KIND", "message_id": "{id}"}}]'"#
+    );
+    let one = |name, cast| {
+        format!("outbox.{name}('orders', 'KIND', '\"private\"'::{cast}, message_id => '{id}')")
     };
-    for sql in [one("placed"), one("placed"), many("placed")] {
-        assert_eq!(warnings(&db, &sql).await, "");
-    }
-    for sql in [one("paid"), many("paid")] {
-        let stderr = warnings(&db, &sql).await;
-        assert!(stderr.starts_with("WARNING") && stderr.contains(&id.to_string()), "{stderr}");
-        assert!(!stderr.contains("private") && !stderr.contains("placed"), "{stderr}");
+    for call in [
+        one("enqueue", "text"),
+        one("enqueue", "jsonb"),
+        one("enqueue", "bytea"),
+        one("enqueue_strict", "text"),
+        one("enqueue_strict", "bytea"),
+        format!("(outbox.enqueue_many({list}))[1]"),
+        format!("(outbox.enqueue_many({list}, is_strict => false))[1]"),
+        format!("(outbox.enqueue_many({list}, is_strict => true))[1]"),
+    ] {
+        let with = async |kind| {
+            producer.query_one(&format!("SELECT {}", call.replace("KIND", kind)), &[]).await
+        };
+        assert_eq!(with("placed").await.unwrap().get::<_, i64>(0), 1, "{call}");
+        let error = with("paid").await.unwrap_err();
+        assert_eq!(error.code().unwrap().code(), "OB002", "{call}");
+        let said = format!("{error:?}");
+        assert!(said.contains(&id.to_string()), "{said}");
+        assert!(!said.contains("private") && !said.contains("placed"), "{said}");
     }
     assert_eq!(db.value::<String>("SELECT message_type FROM outbox.message").await, "placed");
 }
 
 #[tokio::test]
-async fn a_strict_enqueue_fails_on_another_type_and_not_on_a_retry() {
+async fn the_crates_enqueue_fails_on_another_type_and_not_on_a_retry() {
     let db = Database::fresh().await;
     let producer = connect_as(&db, "outbox_producer").await;
     let message = |destination, kind, payload| {
         NewMessage::new(destination, kind, payload).with_message_id(message_id_for("placed", 42))
     };
-    let first = enqueue_strict(&producer, &message("orders", "placed", "1")).await.unwrap();
+    let first = enqueue(&producer, &message("orders", "placed", "1")).await.unwrap();
     assert_eq!(enqueue_strict(&producer, &message("orders", "placed", "2")).await.unwrap(), first);
     assert_ne!(enqueue_strict(&producer, &message("audit", "paid", "1")).await.unwrap(), first);
-    let conflict = enqueue_strict(&producer, &message("orders", "paid", "1")).await;
+    let conflict = enqueue(&producer, &message("orders", "paid", "1")).await;
     assert!(matches!(conflict, Err(Error::Conflict { .. })), "{conflict:?}");
     let refusal = enqueue_strict(&producer, &message("orders", "placed", "")).await;
     assert!(matches!(refusal, Err(Error::Refused { .. })), "{refusal:?}");

@@ -14,6 +14,7 @@ INSERT INTO outbox.message (destination, message_type, payload, message_group)
 SELECT 'with-burst', 't', '{}', CASE WHEN i % 2 = 0 THEN 'g' || i % 20 END FROM generate_series(1, 2000) AS i;
 
 -- These lie side by side.
+SET CONSTRAINTS ALL IMMEDIATE;
 ALTER TABLE outbox.message RESET (fillfactor);
 
 INSERT INTO outbox.message (destination, message_type, payload, dead_at, dead_reason, last_error_code)

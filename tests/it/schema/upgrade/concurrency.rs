@@ -1,17 +1,20 @@
 //! During the migration: producers, interruptions and a second migrator. The two *tools* are
 //! `outbox migrate` (the *program*) and psql with `sql/upgrade.sql`. The *printed upgrade* is the
-//! SQL that the program prints for other tools. The *index* is the one that migration 12 needs.
+//! SQL that the program prints for other tools. The *index* is the one that migration 12 needs,
+//! or migration 25.
 
 use outbox_store::{SCHEMA_VERSION, Schema, upgrade_sql};
 use outbox_tests::{Database, eventually};
 use tokio_postgres::Client;
 
-use super::{ENQUEUE, TOOLS, Tool, at_version, grow_beyond, in_use, psql};
+use super::{ALL_TOOLS, ENQUEUE, TOOLS, Tool, at_version, grow_beyond, in_use, psql};
+use crate::database::roles::connect_as;
+use crate::schema::install_file::assert_same_as_a_new_install;
 
 #[tokio::test]
 async fn producers_can_enqueue_while_the_index_build_waits() {
-    for tool in TOOLS {
-        let (db, reader) = large_with_an_old_snapshot().await;
+    for (tool, version) in TOOLS.into_iter().flat_map(|tool| [(tool, 8), (tool, 24)]) {
+        let (db, reader) = large_with_an_old_snapshot(version).await;
         let (upgraded, ()) = tokio::join!(tool.upgrade(&db), async {
             waiting_build(&db).await;
             enqueue_one_id_twice(&db.client).await;
@@ -43,7 +46,7 @@ async fn producers_can_enqueue_while_the_migration_retries_its_lock() {
 #[tokio::test]
 async fn either_tool_resumes_after_the_other_was_terminated_in_the_index_build() {
     for (first, second) in [(Tool::Psql, Tool::Program), (Tool::Program, Tool::Psql)] {
-        let (db, reader) = large_with_an_old_snapshot().await;
+        let (db, reader) = large_with_an_old_snapshot(8).await;
         let (interrupted, ()) = tokio::join!(first.upgrade(&db), async {
             let pid = waiting_build(&db).await;
             db.run(&format!("SELECT pg_terminate_backend({pid})")).await;
@@ -55,6 +58,21 @@ async fn either_tool_resumes_after_the_other_was_terminated_in_the_index_build()
         let output = second.upgrade(&db).await.unwrap();
         assert!(output.contains("V12__") && !output.contains("V11__"), "{output}");
         assert_migrated(&db).await;
+    }
+}
+
+#[tokio::test]
+async fn every_tool_resumes_after_the_index_build_of_migration_25_was_terminated() {
+    for tool in ALL_TOOLS {
+        let (db, reader) = large_with_an_old_snapshot(24).await;
+        let (interrupted, ()) = tokio::join!(Tool::Program.upgrade(&db), async {
+            let pid = waiting_build(&db).await;
+            db.run(&format!("SELECT pg_terminate_backend({pid})")).await;
+        });
+        interrupted.unwrap_err();
+        reader.batch_execute("COMMIT").await.unwrap();
+        tool.upgrade(&db).await.unwrap();
+        assert_same_as_a_new_install(&db).await;
     }
 }
 
@@ -90,7 +108,7 @@ async fn migration_12_refuses_a_large_table_if_it_is_run_without_the_upgrade_scr
     assert_eq!(db.value::<i32>("SELECT outbox.schema_version()").await, 11);
 }
 
-/// The printed SQL runs in a transaction. Its error has the `CREATE INDEX` statement to run first.
+/// The printed SQL runs in a transaction. Its errors have the statements to run first.
 #[tokio::test]
 async fn the_printed_upgrade_of_a_large_table_fails_until_the_index_is_built_by_hand() {
     let db = in_use().await;
@@ -98,6 +116,13 @@ async fn the_printed_upgrade_of_a_large_table_fails_until_the_index_is_built_by_
     let error = Tool::PrintedInTransaction.upgrade(&db).await.unwrap_err();
     let statement = &error[error.find("CREATE UNIQUE INDEX CONCURRENTLY").expect(&error)..];
     db.run(statement.lines().next().unwrap()).await;
+
+    let error = Tool::PrintedInTransaction.upgrade(&db).await.unwrap_err();
+    assert_eq!(db.value::<i32>("SELECT outbox.schema_version()").await, 8);
+    let statements = error.lines().skip_while(|line| !line.ends_with("migrate again:")).skip(1);
+    for statement in statements.take_while(|line| line.ends_with(';')) {
+        db.run(statement).await;
+    }
     Tool::PrintedInTransaction.upgrade(&db).await.unwrap();
     assert_migrated(&db).await;
 }
@@ -119,6 +144,21 @@ async fn an_enqueue_of_version_8_that_waits_for_the_whole_upgrade_succeeds() {
 }
 
 #[tokio::test]
+async fn a_repeated_enqueue_of_version_24_that_waits_for_the_upgrade_succeeds() {
+    let db = at_version(24).await;
+    let (producer, migrator) = (connect_as(&db, "outbox_producer").await, db.connect().await);
+    let enqueue = "SELECT outbox.enqueue('orders', 't', repeat('p', 2000), 'g', md5('once')::uuid)";
+    producer.batch_execute(enqueue).await.unwrap();
+    let upgrade = upgrade_sql(&Schema::default(), 24, SCHEMA_VERSION);
+    migrator.batch_execute("BEGIN; LOCK TABLE outbox.message").await.unwrap();
+    let (enqueued, ()) = tokio::join!(producer.query_one(enqueue, &[]), async {
+        db.lock_waits(1).await;
+        migrator.batch_execute(&format!("{upgrade} COMMIT")).await.unwrap();
+    });
+    assert_eq!(enqueued.unwrap().get::<_, i64>(0), 1);
+}
+
+#[tokio::test]
 async fn a_transaction_that_began_before_the_migration_can_enqueue_after_it() {
     for (tool, isolation) in [(Tool::Program, "READ COMMITTED"), (Tool::Psql, "REPEATABLE READ")] {
         let db = in_use().await;
@@ -135,8 +175,8 @@ async fn a_transaction_that_began_before_the_migration_can_enqueue_after_it() {
 }
 
 /// The index build cannot end until the returned session commits.
-async fn large_with_an_old_snapshot() -> (Database, Client) {
-    let db = in_use().await;
+async fn large_with_an_old_snapshot(version: usize) -> (Database, Client) {
+    let db = at_version(version).await;
     grow_beyond(&db, 4).await;
     let reader = db.connect().await;
     reader.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await.unwrap();

@@ -166,6 +166,41 @@ async fn the_upgrade_succeeds_where_a_tool_has_dropped_the_old_objects() {
     assert_same_as_a_new_install(&db).await;
 }
 
+#[tokio::test]
+async fn the_upgrade_keeps_options_of_views_and_functions_and_lets_readers_of_ids_read_the_first_id()
+ {
+    let db = with_a_message().await;
+    db.run(
+        "ALTER VIEW outbox.dead_letter SET (security_barrier);
+         ALTER FUNCTION outbox.enqueue_many SET search_path = pg_catalog, pg_temp;
+         GRANT SELECT (id) ON outbox.message, outbox.message_status TO pg_monitor",
+    )
+    .await;
+    Tool::Psql.upgrade(&db).await.unwrap();
+    let options = "SELECT reloptions || proconfig FROM pg_class AS c, pg_proc
+                   WHERE c.oid = 'outbox.dead_letter'::regclass AND proname = 'enqueue_many'";
+    assert_eq!(
+        db.value::<Vec<String>>(options).await,
+        ["security_barrier=true", "search_path=pg_catalog, pg_temp"]
+    );
+    for (name, may_read) in [("message", true), ("message_status", true), ("dead_letter", false)] {
+        let sql = format!(
+            "SELECT has_column_privilege('pg_monitor', 'outbox.{name}', 'enqueued_as', 'SELECT')"
+        );
+        assert_eq!(db.value::<bool>(&sql).await, may_read, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn the_upgrade_does_not_take_over_an_applications_column_enqueued_as() {
+    let db = with_a_message().await;
+    db.run("ALTER TABLE outbox.message ADD COLUMN enqueued_as bigint").await;
+    for tool in ALL_TOOLS {
+        let error = tool.upgrade(&db).await.unwrap_err();
+        assert!(error.contains("column enqueued_as of table outbox.message"), "{tool:?}: {error}");
+    }
+}
+
 async fn with_a_message() -> Database {
     let db = at_version(24).await;
     db.run(ENQUEUE).await;

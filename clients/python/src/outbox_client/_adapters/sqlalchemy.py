@@ -35,7 +35,7 @@ def _kind_of(call: Call[Any]) -> str:
 
 
 def flush(session: object) -> None:
-    """Pending changes go first: new rows get their ids, and row locks keep a group's messages in order."""
+    """Pending changes go first: new rows get their ids, and with commit order, rows are locked before the group."""
     # A flush event must not flush again, and only a private field shows that one is running.
     if isinstance(session, Session) and session.autoflush and not getattr(session, "_flushing", False):
         session.flush()

@@ -130,7 +130,8 @@ class SqlAlchemyDatabase:
 
     def _write_now(self, owner: Owner, bind: Engine | Connection, outlook: Outlook | None, task: Task) -> None:
         try:
-            # Only row locks keep a group in order. Otherwise a flush could only hurt, because a new row may still lack the task's id.
+            # With commit order, a group's lock must come after the row locks, or it could deadlock.
+            # Without a group, a flush could only hurt, because a new row may lack the task's id.
             if isinstance(owner, Session) and task.messages[0].message_group is not None:
                 flush(owner)
             connection = _connect(owner, bind) if isinstance(owner, Session) else owner

@@ -125,7 +125,7 @@ impl Writer<'_> {
             });
         let answers = future::join_all(inserts).await;
 
-        let (mut repeated_lines, mut repeated, mut times) = (Vec::new(), Vec::new(), Vec::new());
+        let mut times = Vec::new();
         for ((line, written), answer) in chunk.messages.iter().zip(answers) {
             let id = answer.map_err(|error| self.refused(*line, &error))?;
             if ids.insert(id) {
@@ -133,20 +133,9 @@ impl Writer<'_> {
                 times.extend(written.created_at.as_deref().map(|time| (id, time)));
             } else {
                 after.n_there += 1;
-                repeated_lines.push(*line);
-                repeated.push(&written.message);
             }
         }
-        producer.backdate(transaction, times).await.map_err(failed)?;
-
-        // Such a line is another event and not a retry, so it is lost unless it gets its own
-        // message id.
-        let other_types = producer.other_types(transaction, &repeated).await.map_err(failed)?;
-        for (line, _) in repeated_lines.iter().zip(other_types).filter(|(_, is_other)| *is_other) {
-            let problem = "not enqueued: its message_id already names a message of another type";
-            self.warn(&format!("line {line}: {problem}"));
-        }
-        Ok(())
+        producer.backdate(transaction, times).await.map_err(failed)
     }
 
     pub(super) fn warn(&self, warning: &str) {

@@ -12,7 +12,8 @@
 -- The message's own row shows which replay inserted it. An erasure names every message that it changed.
 -- Uses message_pkey.
 WITH marks AS MATERIALIZED (
-    SELECT array_agg(m.replay_id) AS replay_ids, array_agg(m.message_type) AS types, array_agg(m.correlation_id) AS correlation_ids
+    SELECT array_agg(m.replay_id) AS replay_ids, array_agg(m.message_type) AS types, array_agg(m.correlation_id) AS correlation_ids,
+           array_agg(m.enqueued_as) AS first_ids
     FROM outbox.message AS m
     WHERE m.id = ANY ($1::bigint[])
 )
@@ -29,7 +30,7 @@ CROSS JOIN marks
 CROSS JOIN LATERAL (
     SELECT (a.id = ANY (marks.replay_ids)) IS TRUE
            OR EXISTS (
-               SELECT FROM unnest($1::bigint[]) AS of (id)
+               SELECT FROM unnest($1::bigint[] || marks.first_ids) AS of (id)
                WHERE a.selection -> 'ids' @> to_jsonb(of.id)
                   OR (a.n_messages > 0 AND a.selection -> 'row_ids' @> to_jsonb(of.id))
                   OR a.details ? of.id::text

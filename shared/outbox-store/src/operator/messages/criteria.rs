@@ -9,7 +9,7 @@ use uuid::Uuid;
 use crate::error::Error;
 use crate::operator::messages::cutoff::Cutoff;
 use crate::statement::marks::{Section, with_included};
-use crate::statement::{FromRows, Statement, params};
+use crate::statement::{FromRows, Statement, params, sql};
 use crate::store::Store;
 
 /// The text of a file whose sections other queries include.
@@ -264,8 +264,16 @@ impl Store {
                 text = section.fill("");
             }
         }
-        let all = [params![criteria.ids, filters], own_values].concat();
+        let ids = Box::pin(self.current_ids(criteria)).await?;
+        let all = [params![ids, filters], own_values].concat();
         self.guarded((&text, &all)).await
+    }
+
+    /// The ids of the rows that the criteria name. A commit may have drawn a new id for a message,
+    /// and the one that its enqueue returned still names it.
+    pub(crate) async fn current_ids(&self, criteria: &Criteria) -> Result<Option<Vec<i64>>, Error> {
+        let Some(ids) = &criteria.ids else { return Ok(None) };
+        self.guarded(sql!("current_ids.sql", ids)).await.map(Some)
     }
 }
 

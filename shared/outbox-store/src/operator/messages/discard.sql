@@ -19,10 +19,11 @@ WITH locked AS MATERIALIZED (
 discarded AS (
     DELETE FROM outbox.message AS m
     WHERE m.id = ANY (ARRAY(SELECT id FROM locked))
-    RETURNING m.id, m.message_id
+    RETURNING m.id, m.enqueued_as, m.message_id
 ),
 counted AS (
-    SELECT count(*) AS n_messages, jsonb_object_agg(id, message_id) AS message_ids
+    SELECT count(*) AS n_messages,
+           jsonb_object_agg(id, message_id) || jsonb_object_agg(coalesce(enqueued_as, id), message_id) AS message_ids
     FROM discarded
 ),
 audited AS (

@@ -71,7 +71,7 @@ impl Store {
     /// The only ids that can match, if the criteria name ids or a message id.
     pub async fn named_ids(&self, criteria: &Criteria) -> Result<Option<Vec<i64>>, Error> {
         let (None, Some(message_id)) = (&criteria.ids, criteria.message_id) else {
-            return Ok(criteria.ids.clone());
+            return self.current_ids(criteria).await;
         };
         Ok(Some(Listing::copies(self, message_id).await?.ids()))
     }

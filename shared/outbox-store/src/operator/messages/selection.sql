@@ -1,5 +1,5 @@
 -- Which messages an operator's selection matches. Every query of list, redrive, discard and replay includes these lines.
---   $1 bigint[] ids, or NULL for any
+--   $1 bigint[] ids as current_ids.sql returns them, or NULL for any
 --   $2 jsonb    the other filters, as criteria.rs writes them. Times are in microseconds since 1970, and both ends are included.
 -- The server plans each query for its parameters, so a filter that isn't given costs nothing.
 -- One destination is a range and no equality, for the reason that claim.sql gives.

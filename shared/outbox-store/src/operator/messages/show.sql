@@ -1,11 +1,11 @@
 -- outbox.show
 -- Read one message and what it may be waiting for: its destination's pause and breaker, and its group's first message.
---   $1 bigint   id, or NULL
+--   $1 bigint   id, or the one that its enqueue returned; or NULL
 --   $2 uuid     message id, for all that have it; or NULL
 --   $3 boolean  whether the values of the headers are wanted
 --   $4 boolean  whether the payload is wanted
 -- Returns a row for each message, with times in milliseconds since 1970. Header values and the payload are fetched only with $3 and $4.
--- Uses message_pkey, message_identity_idx and message_group_idx.
+-- Uses message_pkey, message_identity_idx, message_enqueued_as_idx and message_group_idx.
 SELECT
     m.id, m.message_id, m.destination, m.message_type, m.message_group,
     CASE
@@ -44,7 +44,7 @@ SELECT
     CASE WHEN state.breaker_opened_at IS NOT NULL THEN state.last_error_code END AS breaker_code,
     head.id AS head_id,
     head.dead_at IS NOT NULL AS head_is_dead,
-    m.replay_id, m.sent_as,
+    m.replay_id, m.sent_as, m.enqueued_as,
     floor(extract(epoch FROM m.erased_at) * 1000)::bigint AS erased_ms
 FROM outbox.message AS m
 LEFT JOIN LATERAL (
@@ -71,5 +71,6 @@ LEFT JOIN LATERAL (
     ORDER BY g.destination, g.message_group, g.id
     LIMIT 1
 ) AS head ON true
-WHERE m.id = ANY (ARRAY(SELECT id FROM outbox.message WHERE message_id = $2::uuid) || $1::bigint)
+WHERE m.id = ANY (ARRAY(SELECT id FROM outbox.message WHERE message_id = $2::uuid)
+                  || ARRAY(SELECT id FROM outbox.message WHERE enqueued_as = $1::bigint) || $1)
 ORDER BY m.id

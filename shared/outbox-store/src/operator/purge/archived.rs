@@ -56,6 +56,9 @@ pub struct PurgeableMessage {
     /// Set if it is a copy that a replay sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replay_id: Option<i64>,
+    /// The id that its enqueue returned, if the commit drew a new one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub enqueued_as: Option<i64>,
     /// Whether its payload was erased. Such a message is purged without being archived.
     #[serde(skip)]
     pub is_erased: bool,

@@ -24,6 +24,7 @@ SELECT
     broker_message_id,
     attempts,
     replay_id,
+    enqueued_as,
     erased_at IS NOT NULL AS is_erased,
     to_json(day) #>> '{}' AS dispatched_on,
     row_version

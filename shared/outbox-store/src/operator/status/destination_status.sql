@@ -209,7 +209,7 @@ counted AS MATERIALIZED (
                                    available_at IS NULL AND created_at > share.live_from, ctid
                             FROM waiting WHERE kind = 'waiting'
                             UNION ALL
-                            SELECT n_dead, NULL, false, NULL FROM holding WHERE kind = 'holding'
+                            SELECT 1, NULL, false, NULL FROM holding WHERE kind = 'holding'
                             UNION ALL
                             SELECT n_messages, NULL, false, NULL FROM held WHERE kind = 'held'
                             UNION ALL

@@ -45,7 +45,7 @@ pub(crate) enum Work {
 struct Plan {
     destination: &'static Destination,
     group: Option<String>,
-    /// Whether it locks the aggregate's row before it enqueues.
+    /// Whether it changes the aggregate's row.
     locks: bool,
     messages: Vec<Draft>,
     ending: Ending,
@@ -250,13 +250,10 @@ async fn book_and_enqueue(
     client.batch_execute("BEGIN").await?;
     let number = i64::try_from(number).expect("there are not that many transactions");
     client.execute("INSERT INTO fault.booking VALUES ($1)", &[&number]).await?;
-    let mut sequence = None;
-    if let (true, Some(group)) = (plan.locks, &plan.group) {
-        let name = format!("{}/{group}", outbox.qualified(plan.destination.name));
-        let sql =
-            "UPDATE fault.aggregate SET sequence = sequence + 1 WHERE name = $1 RETURNING sequence";
-        sequence = Some(client.query_one(sql, &[&name]).await?.get(0));
-    }
+    // The group's order must be the row's, whether the row changes before the enqueue or after it.
+    let locks_first = number % 2 == 0;
+    let mut sequence =
+        if locks_first { change_aggregate(client, outbox, plan).await? } else { None };
     if plan.messages.len() > 4 {
         insert(client, outbox, plan).await?;
     } else {
@@ -264,11 +261,26 @@ async fn book_and_enqueue(
             enqueue(client, outbox, plan, draft).await?;
         }
     }
+    if !locks_first {
+        sequence = change_aggregate(client, outbox, plan).await?;
+    }
     if plan.ending == Ending::Fail {
         // Inserting the booking again causes a unique violation.
         client.execute("INSERT INTO fault.booking VALUES ($1)", &[&number]).await?;
     }
     Ok(sequence)
+}
+
+async fn change_aggregate(
+    client: &Client,
+    outbox: &Outbox,
+    plan: &Plan,
+) -> Result<Option<i64>, Error> {
+    let (true, Some(group)) = (plan.locks, &plan.group) else { return Ok(None) };
+    let name = format!("{}/{group}", outbox.qualified(plan.destination.name));
+    let sql =
+        "UPDATE fault.aggregate SET sequence = sequence + 1 WHERE name = $1 RETURNING sequence";
+    Ok(Some(client.query_one(sql, &[&name]).await?.get(0)))
 }
 
 async fn enqueue(

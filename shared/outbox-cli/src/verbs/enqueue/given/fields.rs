@@ -33,6 +33,8 @@ const IGNORED_FIELDS: &[&str] = &[
     "dispatched_at",
     "due_in_seconds",
     "ended_early",
+    "enqueued_as",
+    "enqueued_by",
     "excerpt",
     "first_due_at",
     "first_failed_at",

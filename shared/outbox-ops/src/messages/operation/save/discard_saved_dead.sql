@@ -16,10 +16,11 @@ WITH discarded AS (
           AND CASE WHEN m.dead_at IS NOT NULL THEN m.xmin::text = (SELECT jsonb_object($1::text[], $2::bigint[]::text[])) ->> m.id::text END
         FOR UPDATE OF m SKIP LOCKED
     ))
-    RETURNING id, message_id
+    RETURNING id, enqueued_as, message_id
 ),
 counted AS (
-    SELECT count(*) AS n_messages, jsonb_object_agg(id, message_id) AS message_ids
+    SELECT count(*) AS n_messages,
+           jsonb_object_agg(id, message_id) || jsonb_object_agg(coalesce(enqueued_as, id), message_id) AS message_ids
     FROM discarded
 ),
 audited AS (

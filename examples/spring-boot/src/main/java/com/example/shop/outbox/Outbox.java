@@ -81,7 +81,7 @@ public class Outbox {
           "the primary transaction manager must manage the primary DataSource");
     }
     transaction.hasMessages = true;
-    if (message.group != null) { // JPA delays the UPDATE whose row lock keeps the group in order.
+    if (message.group != null) { // With commit order, locking a row after its group can deadlock.
       new TransactionTemplate(manager).executeWithoutResult(TransactionStatus::flush);
     }
 

@@ -1,0 +1,89 @@
+-- A group is sent in the order of its commits.
+--
+-- The relay sends a group in order of id, and an id is drawn at the INSERT. So a transaction is *overtaken* if another one commits a
+-- higher id in the same group first. It then draws new ids for its messages of that group, during its COMMIT. It still holds its own
+-- locks then, and takes no other. So of two transactions that change the same row, the second always sees the first one's messages.
+--
+-- outbox.order_message marks the rows to check, with enqueued_by. It marks none under REPEATABLE READ or SERIALIZABLE. The check could
+-- see no later commit there, and Postgres itself refuses the second writer of a row.
+
+CREATE OR REPLACE FUNCTION outbox.has_just_drawn(id bigint) RETURNS boolean
+LANGUAGE plpgsql
+AS $function$
+BEGIN
+    RETURN id = currval('outbox.message_id_seq');
+EXCEPTION WHEN object_not_in_prerequisite_state THEN -- The session has drawn no id.
+    RETURN false;
+END
+$function$;
+COMMENT ON FUNCTION outbox.has_just_drawn IS 'Part of outbox.order_message: whether this is the latest id that the session has drawn.';
+
+-- Each row looks only at the next one of its group, so a large transaction costs the same for each message.
+CREATE OR REPLACE FUNCTION outbox.move_if_overtaken() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    next_by  bigint;
+    setting  text;
+    first_id bigint;
+    own_id   bigint;
+BEGIN
+    -- outbox.order_message has checked the schema for this row.
+    IF NEW.id = pg_sequence_last_value('outbox.message_id_seq') THEN -- Nobody has enqueued since.
+        RETURN NULL;
+    END IF;
+
+    -- An equality on the group would let the planner walk the primary key.
+    SELECT m.enqueued_by INTO next_by
+    FROM outbox.message AS m
+    WHERE m.destination = NEW.destination AND (m.message_group, m.id) > (NEW.message_group, NEW.id) AND m.message_group <= NEW.message_group
+      AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+    ORDER BY m.message_group, m.id
+    LIMIT 1;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+
+    -- The triggers fire in order of id, so this setting is a lower bound of the rows that may have to move.
+    setting := 'outbox_locks.first_id_' || TG_RELID;
+    first_id := set_config(setting, least(NEW.id, nullif(current_setting(setting, true), '')::bigint)::text, true);
+    IF next_by = NEW.enqueued_by THEN -- That row's trigger is still to come.
+        RETURN NULL;
+    ELSIF NOT EXISTS (SELECT FROM outbox.message AS m WHERE m.id = NEW.id) THEN -- It has moved already, or was cancelled.
+        RETURN NULL;
+    ELSIF EXISTS (
+        -- No message may pass a later one of its own transaction that has no mark, such as one with a given id. A visible row whose
+        -- transaction is in progress is our own. xmin has only 32 bits, so its full number is counted from this transaction's.
+        SELECT FROM (
+            SELECT m.enqueued_by, age(m.xmin) AS age
+            FROM outbox.message AS m
+            WHERE m.destination = NEW.destination AND (m.message_group, m.id) > (NEW.message_group, NEW.id) AND m.message_group <= NEW.message_group
+              AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+            ORDER BY m.message_group, m.id
+            OFFSET 0
+        ) AS later
+        WHERE CASE WHEN later.enqueued_by IS NULL AND later.age <= 0
+                   THEN pg_xact_status((NEW.enqueued_by - later.age)::text::xid8) = 'in progress' END
+    ) THEN
+        RETURN NULL;
+    END IF;
+
+    FOR own_id IN
+        SELECT m.id
+        FROM outbox.message AS m
+        WHERE m.destination = NEW.destination AND (m.message_group, m.id) >= (NEW.message_group, first_id) AND m.message_group <= NEW.message_group
+          AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group) AND m.enqueued_by = NEW.enqueued_by
+        ORDER BY m.message_group, m.id
+    LOOP
+        UPDATE outbox.message AS m SET id = DEFAULT, enqueued_as = coalesce(m.enqueued_as, m.id) WHERE m.id = own_id;
+    END LOOP;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.move_if_overtaken IS 'At COMMIT, gives this transaction''s messages of a group new ids, if another transaction has committed a higher one there.';
+
+DROP TRIGGER IF EXISTS message_committed ON outbox.message;
+CREATE CONSTRAINT TRIGGER message_committed AFTER INSERT ON outbox.message DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
+    WHEN (NEW.enqueued_by IS NOT NULL)
+    EXECUTE FUNCTION outbox.move_if_overtaken();
+ALTER TABLE outbox.message ENABLE ALWAYS TRIGGER message_committed;

@@ -1,0 +1,136 @@
+//! A transaction that another has overtaken in a group draws new ids at its commit.
+
+use outbox_tests::Database;
+
+use super::commit_order::begun;
+use crate::database::roles::connect_as;
+
+fn enqueue(payload: &str, group: &str) -> String {
+    format!("SELECT outbox.enqueue('orders', 't', '{payload}', '{group}', md5('{payload}')::uuid);")
+}
+
+/// The payloads in order of id. One that has moved is followed by its first id.
+async fn order(db: &Database) -> String {
+    db.value("SELECT string_agg(concat(payload, enqueued_as), ' ' ORDER BY id) FROM outbox.message")
+        .await
+}
+
+/// Message `a` gets the id 1, and `b` overtakes it.
+async fn overtake(db: &Database) {
+    let slow = begun(db, &enqueue("a", "g")).await;
+    db.run(&enqueue("b", "g")).await;
+    slow.batch_execute("COMMIT").await.unwrap();
+}
+
+#[tokio::test]
+async fn only_the_overtaken_group_moves_and_it_keeps_its_own_order() {
+    let db = Database::fresh().await;
+    let slow =
+        begun(&db, &[enqueue("a", "g"), enqueue("x", "h"), enqueue("b", "g")].concat()).await;
+    db.run(&enqueue("c", "g")).await;
+    db.run("SELECT outbox.enqueue('ledger', 't', 'y', 'h')").await;
+    slow.batch_execute(&format!("{} COMMIT", enqueue("d", "g"))).await.unwrap();
+    assert_eq!(order(&db).await, "x c y a1 b3 d6");
+}
+
+#[tokio::test]
+async fn transactions_that_write_two_groups_in_opposite_orders_never_wait() {
+    let db = Database::fresh().await;
+    let no_wait = "SET lock_timeout = 1;";
+    let one = begun(&db, &format!("{no_wait} {}", enqueue("a", "g"))).await;
+    let other = begun(&db, &format!("{no_wait} {}", enqueue("b", "h"))).await;
+    one.batch_execute(&enqueue("c", "h")).await.unwrap();
+    other.batch_execute(&format!("{} COMMIT", enqueue("d", "g"))).await.unwrap();
+    one.batch_execute("COMMIT").await.unwrap();
+    assert_eq!(order(&db).await, "b c d a1");
+}
+
+#[tokio::test]
+async fn the_returned_id_still_names_the_message() {
+    let db = Database::fresh().await;
+    overtake(&db).await;
+    assert_eq!(order(&db).await, "b a1");
+    let producer = connect_as(&db, "outbox_producer").await;
+    let many = "jsonb_build_array(jsonb_build_object(
+        'destination', 'orders', 'message_type', 't', 'payload', 'a', 'message_id', md5('a')::uuid))";
+    for (call, expected) in [
+        ("outbox.enqueue('orders', 't', 'a', 'g', md5('a')::uuid)", "1"),
+        (&format!("outbox.enqueue_many({many})"), "{1}"),
+        ("outbox.reschedule(1, now() + interval '1 day')", "rescheduled"),
+        ("outbox.reschedule(3, now())", "rescheduled"),
+        ("outbox.cancel(1)", "cancelled"),
+        ("outbox.cancel(1)", "not_found"),
+    ] {
+        let row = producer.query_one(&format!("SELECT {call}::text"), &[]).await.unwrap();
+        assert_eq!(row.get::<_, &str>(0), expected, "{call}");
+    }
+    assert_eq!(order(&db).await, "b");
+}
+
+#[tokio::test]
+async fn a_message_that_moves_twice_keeps_its_first_id_and_can_be_backdated_by_it() {
+    let db = Database::fresh().await;
+    let slow = begun(&db, &enqueue("a", "g")).await;
+    db.run(&enqueue("b", "g")).await;
+    let check_early = "SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED;";
+    let backdate = "SELECT outbox.backdate('{1}', '{2020-01-01Z}');";
+    slow.batch_execute(&[check_early, backdate, &enqueue("c", "g")].concat()).await.unwrap();
+    db.run(&enqueue("d", "g")).await;
+    slow.batch_execute("COMMIT").await.unwrap();
+    assert_eq!(order(&db).await, "b d a1 c4");
+    let old = "SELECT payload FROM outbox.message WHERE created_at = '2020-01-01Z'";
+    assert_eq!(db.value::<String>(old).await, "a");
+}
+
+#[tokio::test]
+async fn a_row_with_its_own_time_moves_and_one_with_its_own_id_stays() {
+    for (column, value, expected) in [("created_at", "'2020-01-01Z'", "b a1"), ("id", "-7", "a b")]
+    {
+        let db = Database::fresh().await;
+        let owner = db.connect().await;
+        let insert = format!(
+            "BEGIN; INSERT INTO outbox.message ({column}, destination, message_type, payload, message_group)
+             VALUES ({value}, 'orders', 't', 'a', 'g')"
+        );
+        owner.batch_execute(&insert).await.unwrap();
+        db.run(&enqueue("b", "g")).await;
+        owner.batch_execute("COMMIT").await.unwrap();
+        assert_eq!(order(&db).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn no_message_passes_a_later_one_of_its_transaction_whose_id_was_given() {
+    let db = Database::fresh().await;
+    db.run(&format!(
+        "BEGIN; {} SELECT setval('outbox.message_id_seq', 9); SAVEPOINT s;
+         INSERT INTO outbox.message (id, destination, message_type, payload, message_group) VALUES (5, 'orders', 't', 'b', 'g');
+         COMMIT",
+        enqueue("a", "g")
+    ))
+    .await;
+    assert_eq!(order(&db).await, "a b");
+}
+
+#[tokio::test]
+async fn nothing_moves_in_a_destination_whose_groups_have_no_order() {
+    for (is_ordered, expected) in [(false, "a b"), (true, "b a1")] {
+        let db = Database::fresh().await;
+        db.run(&format!(
+            "INSERT INTO outbox.destination (name, ordered_groups) VALUES ('orders', {is_ordered})"
+        ))
+        .await;
+        overtake(&db).await;
+        assert_eq!(order(&db).await, expected);
+    }
+}
+
+/// Alembic can run several revisions in one transaction.
+#[tokio::test]
+async fn a_migrations_lock_lets_it_alter_the_table_after_an_enqueue_in_its_transaction() {
+    let db = Database::fresh().await;
+    let lock = include_str!("../../../sql/upgrade/lock.sql");
+    let alter = "ALTER TABLE outbox.message ADD COLUMN mine text";
+    db.run(&format!("BEGIN; {} {lock} {alter}; COMMIT", enqueue("a", "g"))).await;
+    assert_eq!(order(&db).await, "a");
+}

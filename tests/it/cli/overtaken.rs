@@ -1,0 +1,98 @@
+//! Every command takes the id that `enqueue` returned, also if the commit drew a new one.
+
+use outbox_tests::{Bucket, Database};
+use serde_json::json;
+
+use super::replay::archive::purge;
+use super::replay::{reply, run};
+
+const DIE: &str = "UPDATE outbox.message SET dead_at = now(), dead_reason = 'defect'";
+
+/// The message `slow` was enqueued as 1, and is 3 now. The message `quick` is 2.
+async fn with_a_moved_message() -> Database {
+    let db = Database::fresh().await;
+    let slow = db.connect().await;
+    slow.batch_execute("BEGIN; SELECT outbox.enqueue('orders', 't', 'slow', 'g')").await.unwrap();
+    db.run("SELECT outbox.enqueue('orders', 't', 'quick', 'g')").await;
+    slow.batch_execute("COMMIT").await.unwrap();
+    db
+}
+
+async fn payloads(db: &Database, condition: &str) -> Vec<String> {
+    db.value(&format!(
+        "SELECT ARRAY(SELECT payload FROM outbox.message WHERE {condition} ORDER BY id)"
+    ))
+    .await
+}
+
+#[tokio::test]
+async fn show_and_list_find_the_message_by_either_id() {
+    let db = with_a_moved_message().await;
+    for id in [1, 3] {
+        let shown = &reply(&db, &format!("show {id}"), 0).await["messages"][0];
+        assert_eq!((&shown["id"], &shown["enqueued_as"]), (&json!(3), &json!(1)));
+        assert_eq!(reply(&db, &format!("list {id}"), 0).await["messages"][0]["id"], 3);
+    }
+    assert!(run(&db, "show 3").await.stdout.contains("enqueued as     1,"));
+    assert!(!run(&db, "show 2").await.stdout.contains("enqueued as"));
+}
+
+#[tokio::test]
+async fn a_redrive_takes_the_returned_id_and_shows_in_the_history_of_both() {
+    let db = with_a_moved_message().await;
+    db.run(DIE).await;
+    reply(&db, "redrive 1 --reason fixed", 0).await;
+    assert_eq!(payloads(&db, "dead_at IS NULL").await, ["slow"]);
+    for id in [1, 3] {
+        let entry = &reply(&db, &format!("show {id}"), 0).await["audit"][0];
+        assert_eq!((&entry["action"], &entry["names_it"]), (&json!("redrive"), &json!(true)));
+    }
+}
+
+#[tokio::test]
+async fn after_a_discard_by_either_id_the_audit_names_the_message_by_both() {
+    for (set_up, discard) in [(DIE, "discard 1"), (DIE, "discard 3"), ("", "discard 3 --pending")] {
+        let db = with_a_moved_message().await;
+        db.run(set_up).await;
+        reply(&db, &format!("{discard} --reason wrong --yes"), 0).await;
+        assert_eq!(payloads(&db, "true").await, ["quick"]);
+        for id in [1, 3] {
+            assert_eq!(reply(&db, &format!("show {id}"), 1).await["audit"][0]["action"], "discard");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_saved_message_can_be_enqueued_again_and_is_known_while_it_is_there() {
+    let db = with_a_moved_message().await;
+    let file = std::env::temp_dir().join(format!("outbox-{}.ndjson", uuid::Uuid::new_v4()));
+    let file = file.to_str().unwrap();
+    let enqueue =
+        async || super::answer(&db, &["enqueue", "--file", file]).await.0["enqueued"].clone();
+
+    let row: String =
+        db.value("SELECT row_to_json(m)::text FROM outbox.message AS m WHERE id = 3").await;
+    std::fs::write(file, row).unwrap();
+    assert_eq!(enqueue().await, 0);
+    std::fs::remove_file(file).unwrap();
+
+    reply(&db, &format!("discard 1 --pending --save {file} --reason wrong --yes"), 0).await;
+    assert_eq!(payloads(&db, "true").await, ["quick"]);
+    assert_eq!(enqueue().await, 1);
+    std::fs::remove_file(file).unwrap();
+}
+
+#[tokio::test]
+async fn a_replay_takes_the_returned_id_from_the_table_and_from_the_archive() {
+    for is_archived in [false, true] {
+        let (db, bucket) = tokio::join!(with_a_moved_message(), Bucket::create());
+        db.run("UPDATE outbox.message SET dispatched_at = now()").await;
+        let mut replay = "replay 1 --ids new --reason lost --yes".to_owned();
+        if is_archived {
+            purge(&db, &bucket).await;
+            replay = format!("{replay} --archive {}", bucket.archive_url());
+        }
+        reply(&db, &replay, 0).await;
+        assert_eq!(payloads(&db, "replay_id IS NOT NULL AND enqueued_as IS NULL").await, ["slow"]);
+    }
+}
