@@ -42,7 +42,7 @@ type Message struct {
 }
 
 // Keep the casts. In its modes for poolers pgx sends no types, and bytes would be stored as hex.
-const enqueueSQL = `SELECT outbox.enqueue_strict(
+const enqueueSQL = `SELECT outbox.enqueue(
 	destination    => CAST($1 AS text),
 	message_type   => CAST($2 AS text),
 	payload        => CAST($3 AS %s),

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
@@ -66,6 +67,23 @@ func TestEveryFieldIsStoredAndARetryAddsNothing(t *testing.T) {
 		equal(t, fields, `1 t g {"tenant": "Zoë"} application/vnd.shop+json c a=b `+message.Traceparent)
 		equal(t, availableAt.Unix(), message.AvailableAt.Unix())
 	})
+}
+
+func TestAnIDThatNamesAnotherTypeIsAnError(t *testing.T) {
+	pool := connect(t, asRole("outbox_producer"))
+	for name, payload := range map[string]any{"text": "{}", "bytes": []byte{8}} {
+		t.Run(name, func(t *testing.T) {
+			tx := begin(t, pool)
+			_, err := tx.Exec(t.Context(), "SELECT outbox.enqueue('orders', 'placed', '{}', message_id => outbox.message_id_for('paid', 42))")
+			must(t, err)
+
+			err = Enqueue(t.Context(), tx, Message{Destination: "orders", Type: "paid", Payload: payload, IdempotencyKey: "42"})
+			var conflict *pgconn.PgError
+			if !errors.As(err, &conflict) || conflict.Code != "OB002" {
+				t.Fatalf("got %v, want OB002", err)
+			}
+		})
+	}
 }
 
 func TestAnInvalidPayloadIsRefused(t *testing.T) {

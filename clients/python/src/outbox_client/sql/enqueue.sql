@@ -1,4 +1,5 @@
 -- Enqueues one message, and returns its row id.
+-- On schema version 24, only the strict form raises OB002.
 SELECT outbox.enqueue_strict(
     {destination}, {message_type}
     , {payload}

@@ -1,4 +1,5 @@
 -- Enqueues a Celery task, and returns its row id. If the task breaks a limit, it returns the reason, and the transaction goes on.
+-- On schema version 24, only the strict form raises OB002.
 SELECT coalesce(
     array_to_string((outbox.check_message(destination, message_type, payload, message_group, headers, available_at,
                                           correlation_id, traceparent, content_type))[1:2], ' '),

@@ -23,7 +23,7 @@ async fn place_order(client: &mut Client, order: &Order) -> anyhow::Result<()> {
         let message = NewMessage::new("orders", "order.placed.v1", order.event())
             .in_group(order.id.to_string())
             .with_correlation_id(format!("order-{}", order.id));
-        outbox_producer::enqueue_strict(&transaction, &message).await?;
+        outbox_producer::enqueue(&transaction, &message).await?;
     }
     order.charge()?; // If this fails the transaction is dropped, and so rolled back.
     transaction.commit().await?;

@@ -23,7 +23,7 @@ async fn place_order(connection: &mut PgConnection, order: &Order) -> anyhow::Re
         let message = NewMessage::new("orders", "order.placed.v1", order.event())
             .in_group(order.id.to_string())
             .with_correlation_id(format!("order-{}", order.id));
-        outbox_producer::sqlx::enqueue_strict(&mut transaction, &message).await?;
+        outbox_producer::sqlx::enqueue(&mut transaction, &message).await?;
     }
     order.charge()?; // If this fails the transaction is dropped, and so rolled back.
     transaction.commit().await?;

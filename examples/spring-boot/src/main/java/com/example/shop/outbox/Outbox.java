@@ -34,7 +34,7 @@ import tools.jackson.databind.SerializationFeature;
 public class Outbox {
   private static final String ENQUEUE =
       """
-      SELECT outbox.enqueue_strict(
+      SELECT outbox.enqueue(
           CAST(:destination AS text), CAST(:type AS text), CAST(:payload AS %s),
           message_id => CASE WHEN CAST(:key AS text) <> ''
               THEN outbox.message_id_for(CAST(:type AS text), CAST(:key AS text)) END,
