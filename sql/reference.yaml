@@ -36,6 +36,7 @@ Definers:
   move_bookmark: The relay may not write the bookmark, because a wrong one delays messages. This computes it from the table.
   next_ids: No role may read the id sequences. With this, `outbox doctor` finds one that is behind its table.
   note_late_message: No role may write `outbox.late_message`, but a change by any of them must be noted there.
+  note_place: No role may write `outbox.place`, but the S3 locations that copied rows name must be kept there.
   oldest_transaction: Postgres hides other logins' sessions. This shows operators the oldest transaction that the owner can see, without its query.
   order_message: Producers may not read `outbox.destination`, or draw a new id from the sequence.
   prepare_bookmark: The relay may not set `outbox.late_below`. This takes the value from the message ids.
@@ -50,6 +51,7 @@ Definers:
 
 # For each trigger: why it exists.
 Triggers:
+  destination_names_place: A restore or a subscription may copy this table without `outbox.place`. It keeps the location of large bodies there, for erasures.
   message_audited: An operator's change by hand must leave a trace. It fails the commit if the transaction wrote no audit row.
   message_counted: The part of `message_updated` that checks a message's two counters. It is separate so that a claim has only a short condition to parse.
   message_deleted: The purge needs `DELETE`, and a grant can't limit that to finished messages. It lets only the owner delete an unsent one.
@@ -59,3 +61,4 @@ Triggers:
   message_ordered: With commit order, a plain `INSERT` must wait for its group's turn too. It may draw the row's `id` again.
   message_updated: Grants can't say who may mark a message dead or redrive it. It checks that, and the row's rules. It wakes a sleeping relay for a message that is redriven or brought forward.
   message_updated_late: A retry or a redrive can make a message due behind the bookmark. It notes such a message, and does nothing without a bookmark.
+  run_names_place: A restore or a subscription may copy this table without `outbox.place`. It keeps the archive there, for erasures.

@@ -53,11 +53,12 @@ DECLARE
         [20, "column", ["destination.ordered_groups"]],
         [20, "function", ["check_caller", "check_schema", "do_cancel", "do_receive", "do_reschedule"]],
         [20, "function", ["drop_bookmark", "erase_keys", "erase_mentions", "erase_samples", "finish_erasure"]],
-        [20, "function", ["group_text", "installed_version", "record_identity", "record_place", "record_purge"]],
-        [20, "function", ["refuse_source", "scans_are_slow", "unfinished_ids"]],
+        [20, "function", ["group_text", "installed_version", "note_place", "record_identity", "record_place"]],
+        [20, "function", ["record_purge", "refuse_source", "scans_are_slow", "unfinished_ids"]],
         [20, "index", ["audit_unfinished_idx"]],
         [20, "table", ["archive_upload", "bookmark_state", "identity", "identity_history", "identity_state"]],
         [20, "table", ["place"]],
+        [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]],
         [21, "column", ["place.stamp"]],
         [21, "trigger", ["message.message_counted", "message.message_marked"]],
         [22, "function", ["due_groups"]],
@@ -101,10 +102,7 @@ END IF;
 DECLARE
     own_schema     CONSTANT oid := to_regnamespace(quote_ident((parse_ident('outbox.message'))[1]));
     -- An upgrade needs these names on its way, and migration 25 gives them up. An install never uses them.
-    passing_names  CONSTANT jsonb := '[
-        [12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]],
-        [20, "function", ["note_place"]], [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]]
-    ]';
+    passing_names  CONSTANT jsonb := '[[12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]]]';
     prepared_until integer;
     obstacles      text;
 BEGIN
@@ -2772,6 +2770,37 @@ BEGIN
 END
 $function$;
 COMMENT ON FUNCTION outbox.refuse_source IS 'Raises the error for a source that must not use this outbox.';
+
+-- A restore or a subscription may copy the runs and destinations without outbox.place. An erasure would then miss S3, and report success.
+-- It confirms nothing, because the rows may be another outbox's. It takes the schema from its table, so it also works in a schema that was
+-- renamed or copied.
+CREATE OR REPLACE FUNCTION outbox.note_place() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+DECLARE
+    address text;
+BEGIN
+    IF TG_ARGV[0] = 'archive' THEN
+        address := NEW.report ->> 'archive';
+    ELSE
+        address := nullif(NEW.claim_check, OLD.claim_check);
+    END IF;
+    IF address IS NOT NULL THEN
+        EXECUTE format('INSERT INTO %1$I.place (kind, address) SELECT $1, $2 '
+                       || 'WHERE NOT EXISTS (SELECT FROM %1$I.place WHERE kind = $1 AND address = $2 AND is_own)', TG_TABLE_SCHEMA)
+        USING TG_ARGV[0], address;
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.note_place IS 'Keeps the place in S3 that a run or a destination names, also if that row was copied from another database.';
+
+CREATE OR REPLACE TRIGGER run_names_place AFTER INSERT ON outbox.run
+    FOR EACH ROW WHEN (NEW.function = 'purge') EXECUTE FUNCTION outbox.note_place('archive');
+CREATE OR REPLACE TRIGGER destination_names_place AFTER INSERT OR UPDATE OF claim_check ON outbox.destination
+    FOR EACH ROW WHEN (NEW.claim_check IS NOT NULL) EXECUTE FUNCTION outbox.note_place('bodies');
+ALTER TABLE outbox.run ENABLE ALWAYS TRIGGER run_names_place;
+ALTER TABLE outbox.destination ENABLE ALWAYS TRIGGER destination_names_place;
 -- end sql/schema/identity.sql
 
 -- begin sql/schema/probe.sql
@@ -4017,7 +4046,7 @@ GRANT EXECUTE ON FUNCTION outbox.due_groups TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.prepare_bookmark, outbox.move_bookmark, outbox.drop_bookmark TO outbox_relay;
 
 -- Every program reads the identity with the version. Relays and operators record it, and the places in S3.
-REVOKE EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place, outbox.record_purge FROM PUBLIC;
+REVOKE EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place, outbox.record_purge, outbox.note_place FROM PUBLIC;
 GRANT SELECT ON outbox.identity_state TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.refuse_source TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
 GRANT SELECT ON outbox.identity_history TO outbox_relay, outbox_admin;

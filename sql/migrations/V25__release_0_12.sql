@@ -58,11 +58,12 @@ DECLARE
         [20, "column", ["destination.ordered_groups"]],
         [20, "function", ["check_caller", "check_schema", "do_cancel", "do_receive", "do_reschedule"]],
         [20, "function", ["drop_bookmark", "erase_keys", "erase_mentions", "erase_samples", "finish_erasure"]],
-        [20, "function", ["group_text", "installed_version", "record_identity", "record_place", "record_purge"]],
-        [20, "function", ["refuse_source", "scans_are_slow", "unfinished_ids"]],
+        [20, "function", ["group_text", "installed_version", "note_place", "record_identity", "record_place"]],
+        [20, "function", ["record_purge", "refuse_source", "scans_are_slow", "unfinished_ids"]],
         [20, "index", ["audit_unfinished_idx"]],
         [20, "table", ["archive_upload", "bookmark_state", "identity", "identity_history", "identity_state"]],
         [20, "table", ["place"]],
+        [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]],
         [21, "column", ["place.stamp"]],
         [21, "trigger", ["message.message_counted", "message.message_marked"]],
         [22, "function", ["due_groups"]],
@@ -106,10 +107,7 @@ END IF;
 DECLARE
     own_schema     CONSTANT oid := to_regnamespace(quote_ident((parse_ident('outbox.message'))[1]));
     -- An upgrade needs these names on its way, and migration 25 gives them up. An install never uses them.
-    passing_names  CONSTANT jsonb := '[
-        [12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]],
-        [20, "function", ["note_place"]], [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]]
-    ]';
+    passing_names  CONSTANT jsonb := '[[12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]]]';
     prepared_until integer;
     obstacles      text;
 BEGIN
@@ -347,7 +345,7 @@ $function$;
 COMMENT ON FUNCTION outbox.check_update IS 'After an UPDATE, refuses a row that breaks a rule, and a state change that this role may not make. It keeps claimed_by through a redrive.';
 -- end sql/schema/triggers.sql
 
--- begin sql/schema/identity.sql record_identity
+-- begin sql/schema/identity.sql record_identity note_place
 CREATE OR REPLACE FUNCTION outbox.record_identity(
     old_id uuid, old_source bytea, id uuid, source bytea, server text, database_oid oid, schema_name bytea, table_oid oid,
     created_ms bigint, names jsonb, unsure_ids uuid[], disowned text[], unsure text[]
@@ -388,16 +386,32 @@ BEGIN
 END
 $function$;
 COMMENT ON FUNCTION outbox.record_identity IS 'Records a first use, a move, a new name or a copy. Returns false if the identity has changed since the caller read it.';
+CREATE OR REPLACE FUNCTION outbox.note_place() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+DECLARE
+    address text;
+BEGIN
+    IF TG_ARGV[0] = 'archive' THEN
+        address := NEW.report ->> 'archive';
+    ELSE
+        address := nullif(NEW.claim_check, OLD.claim_check);
+    END IF;
+    IF address IS NOT NULL THEN
+        EXECUTE format('INSERT INTO %1$I.place (kind, address) SELECT $1, $2 '
+                       || 'WHERE NOT EXISTS (SELECT FROM %1$I.place WHERE kind = $1 AND address = $2 AND is_own)', TG_TABLE_SCHEMA)
+        USING TG_ARGV[0], address;
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.note_place IS 'Keeps the place in S3 that a run or a destination names, also if that row was copied from another database.';
 -- end sql/schema/identity.sql
-
--- Every program that this version serves records its places in S3 itself.
-DROP TRIGGER IF EXISTS run_names_place ON outbox.run;
-DROP TRIGGER IF EXISTS destination_names_place ON outbox.destination;
 
 FOR statement IN
     SELECT 'DROP VIEW ' || unnest(unused_views)
     UNION ALL
-    SELECT 'DROP FUNCTION ' || unnest(array_remove(ARRAY[to_regprocedure('outbox.note_place()'), to_regprocedure('outbox.finish_upgrade(boolean)')], NULL))
+    SELECT 'DROP FUNCTION ' || old FROM to_regprocedure('outbox.finish_upgrade(boolean)') AS old WHERE old IS NOT NULL
 LOOP
     BEGIN
         EXECUTE statement;

@@ -151,3 +151,34 @@ BEGIN
 END
 $function$;
 COMMENT ON FUNCTION outbox.refuse_source IS 'Raises the error for a source that must not use this outbox.';
+
+-- A restore or a subscription may copy the runs and destinations without outbox.place. An erasure would then miss S3, and report success.
+-- It confirms nothing, because the rows may be another outbox's. It takes the schema from its table, so it also works in a schema that was
+-- renamed or copied.
+CREATE OR REPLACE FUNCTION outbox.note_place() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+DECLARE
+    address text;
+BEGIN
+    IF TG_ARGV[0] = 'archive' THEN
+        address := NEW.report ->> 'archive';
+    ELSE
+        address := nullif(NEW.claim_check, OLD.claim_check);
+    END IF;
+    IF address IS NOT NULL THEN
+        EXECUTE format('INSERT INTO %1$I.place (kind, address) SELECT $1, $2 '
+                       || 'WHERE NOT EXISTS (SELECT FROM %1$I.place WHERE kind = $1 AND address = $2 AND is_own)', TG_TABLE_SCHEMA)
+        USING TG_ARGV[0], address;
+    END IF;
+    RETURN NULL;
+END
+$function$;
+COMMENT ON FUNCTION outbox.note_place IS 'Keeps the place in S3 that a run or a destination names, also if that row was copied from another database.';
+
+CREATE OR REPLACE TRIGGER run_names_place AFTER INSERT ON outbox.run
+    FOR EACH ROW WHEN (NEW.function = 'purge') EXECUTE FUNCTION outbox.note_place('archive');
+CREATE OR REPLACE TRIGGER destination_names_place AFTER INSERT OR UPDATE OF claim_check ON outbox.destination
+    FOR EACH ROW WHEN (NEW.claim_check IS NOT NULL) EXECUTE FUNCTION outbox.note_place('bodies');
+ALTER TABLE outbox.run ENABLE ALWAYS TRIGGER run_names_place;
+ALTER TABLE outbox.destination ENABLE ALWAYS TRIGGER destination_names_place;

@@ -3,10 +3,7 @@
 DECLARE
     own_schema     CONSTANT oid := to_regnamespace(quote_ident((parse_ident('outbox.message'))[1]));
     -- An upgrade needs these names on its way, and migration 25 gives them up. An install never uses them.
-    passing_names  CONSTANT jsonb := '[
-        [12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]],
-        [20, "function", ["note_place"]], [20, "trigger", ["destination.destination_names_place", "run.run_names_place"]]
-    ]';
+    passing_names  CONSTANT jsonb := '[[12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]]]';
     prepared_until integer;
     obstacles      text;
 BEGIN

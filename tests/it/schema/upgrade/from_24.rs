@@ -149,8 +149,7 @@ async fn programs_of_version_24_are_served_and_keep_their_objects_and_privileges
     let lost = before.iter().filter(|object| !after.contains(object));
     let mut lost: Vec<_> = lost.filter_map(|object| object.split([' ', '.', '(']).next()).collect();
     lost.dedup();
-    assert_eq!(lost, ["finish_upgrade", "message_with_payload", "note_place", "payload"]);
-    // Older programs must stop: some relied on the dropped triggers to record their S3 locations.
+    assert_eq!(lost, ["finish_upgrade", "message_with_payload", "payload"]);
     assert_eq!(db.value::<i32>("SELECT outbox.serves_since()").await, 24);
 }
 
@@ -159,7 +158,7 @@ async fn the_upgrade_succeeds_where_a_tool_has_dropped_the_old_objects() {
     let db = with_a_message().await;
     db.run(
         "DROP VIEW outbox.payload, outbox.message_with_payload;
-         DROP FUNCTION outbox.finish_upgrade, outbox.note_place CASCADE",
+         DROP FUNCTION outbox.finish_upgrade",
     )
     .await;
     Tool::Psql.upgrade(&db).await.unwrap();

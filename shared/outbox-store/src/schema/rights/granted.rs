@@ -218,6 +218,7 @@ pub(super) const CLOSED: &[&str] = &[
     "move_bookmark",
     "next_ids",
     "note_late_message",
+    "note_place",
     "oldest_transaction",
     "order_message",
     "prepare_bookmark",
