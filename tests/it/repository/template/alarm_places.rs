@@ -46,7 +46,7 @@ fn places_of_every_alarm(id: &str, name: &str) -> Vec<Place> {
             "its copy (make check-infra ONLY=cdk UPDATE=1)",
             format!("\"{id}\""),
         ),
-        ("shared/outbox-cli/src/verbs/verify/alarms.rs", "its name", format!("\"{name}\",")),
+        ("shared/outbox-cli/src/verbs/verify/alarms.rs", "its name", format!("\"{name}\"")),
         ("docs/operations.md", "a link to its section", format!("(#{name})")),
     ]
 }
