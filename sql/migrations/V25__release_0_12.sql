@@ -173,8 +173,8 @@ WITH old_views AS (
     SELECT oid, relname, relowner, relacl FROM pg_catalog.pg_class
     WHERE relnamespace = outbox_schema AND relkind = 'v' AND relname IN ('message_with_payload', 'payload')
 ), bodies AS MATERIALIZED (
-    -- Postgres records no dependency for a body in quotes. Each body becomes lower-case text, with a mark in place of this schema's name.
-    SELECT replace(lower(replace(f.prosrc, '"', '')), lower(replace(outbox_schema::regnamespace::text, '"', '')) || '.', ' <own>') AS body
+    -- Postgres records no dependency for a body in quotes. Each body becomes lower-case text, without this schema's name.
+    SELECT replace(lower(replace(f.prosrc, '"', '')), lower(replace(outbox_schema::regnamespace::text, '"', '')) || '.', ' ') AS body
     FROM pg_catalog.pg_proc AS f
     WHERE CASE WHEN f.proname = ANY (ARRAY(SELECT jsonb_array_elements_text(entry -> 2)::name FROM jsonb_array_elements(own_names) AS entry))
                     AND f.pronamespace IN (SELECT pronamespace FROM pg_catalog.pg_proc WHERE proname = 'serves_since')
@@ -190,8 +190,9 @@ SELECT ARRAY(
       AND NOT EXISTS (SELECT FROM aclexplode(v.relacl) AS a
                       WHERE a.grantee <> v.relowner
                         AND NOT (a.privilege_type = 'SELECT' AND a.grantee::regrole::text IN ('outbox_relay', 'outbox_admin')))
-      -- A body may name the view with this schema, with a placeholder of format(), or through its search_path.
-      AND NOT EXISTS (SELECT FROM bodies WHERE body ~ (E'(<own>|%[0-9$]*[is][.]|\\m(from|join|table|update|into)\\s+)' || v.relname || E'\\M'))
+      -- A body may name the view with this schema, with a placeholder of format(), or through its search_path. A variable of that name
+      -- keeps the view too, which does no harm.
+      AND NOT EXISTS (SELECT FROM bodies WHERE body ~ ('(%[0-9$]*[is][.]|[^.[:alnum:]_])' || v.relname || E'\\M'))
 ) INTO unused_views;
 
 -- A session that waits for the message table may hold a view or a table that this migration changes. The migration then lets it

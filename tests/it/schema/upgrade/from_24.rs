@@ -13,7 +13,7 @@ use crate::schema::repair::doctor;
 const OLD_VIEWS: [&str; 2] = ["message_with_payload", "payload"];
 
 /// Ways to use the view `{view}`, each with a query that must return the payload afterwards.
-const USES: [(&str, &str); 10] = [
+const USES: [(&str, &str); 11] = [
     ("CREATE VIEW mine AS SELECT payload FROM outbox.{view}", "TABLE mine"),
     ("CREATE MATERIALIZED VIEW mine AS SELECT payload FROM outbox.{view}", "TABLE mine"),
     ("CREATE FUNCTION mine() RETURNS text RETURN (SELECT payload FROM outbox.{view})", "SELECT mine()"),
@@ -24,6 +24,10 @@ const USES: [(&str, &str); 10] = [
     (
         "CREATE FUNCTION outbox.mine() RETURNS text LANGUAGE sql SET search_path = outbox AS 'SELECT v.payload FROM {view} AS v'",
         "SELECT outbox.mine()",
+    ),
+    (
+        "CREATE FUNCTION mine() RETURNS text LANGUAGE sql SET search_path = outbox AS 'SELECT v.payload FROM message, {view} AS v'",
+        "SELECT mine()",
     ),
     (
         "CREATE FUNCTION enqueue(tenant text, OUT body text) LANGUAGE plpgsql
