@@ -2,24 +2,26 @@
 //!
 //! # Embed the relay
 //!
-//! This program reads the relay's `OUTBOX_*` settings, and sends messages until `stop` is
-//! cancelled. A new release keeps what it uses, and may change any other item of these crates.
+//! This function sends one outbox's messages until `stop` is cancelled. It reads the relay's
+//! `OUTBOX_*` settings, except `OUTBOX_SOURCES`. Besides our crates, it needs `tokio-util`, and
+//! `tokio` with the feature `time`.
 //!
 //! ```no_run
 //! use std::error::Error;
 //! use std::time::Duration;
 //!
 //! use outbox_engine::Relay;
-//! use outbox_lambda::{Program, Settings};
+//! use outbox_lambda::{Program, Settings, logs};
 //! use outbox_publish::AwsPublisher;
-//! use outbox_store::{Schema, Store};
+//! use outbox_store::Schema;
 //! use tokio_util::sync::CancellationToken;
 //!
 //! async fn relay(stop: &CancellationToken) -> Result<(), Box<dyn Error>> {
 //!     let settings = Settings::from_env(Program::Relay)?;
-//!     let pool = outbox_lambda::pool(&settings.database)?;
+//!     // Failed sends are logged with `tracing`. Leave this out if you have a subscriber.
+//!     logs::init(&settings.logs, logs::Stream::Stdout);
 //!     let relay = Relay::new(
-//!         Store::new(pool, Schema::new(settings.schema)?),
+//!         outbox_lambda::relay_store(&settings.database, Schema::new(settings.schema)?)?,
 //!         AwsPublisher::new(&outbox_lambda::aws_config().await),
 //!         settings.relay.destinations,
 //!         settings.relay.policy,
@@ -36,7 +38,8 @@
 //! }
 //! ```
 //!
-//! It deletes no sent message, so also schedule `outbox purge`.
+//! It deletes no sent message, so also schedule `outbox purge`. A new release keeps what this
+//! example uses, with the deadline and the report of [`Relay::run`]. It may change any other item.
 //!
 //! # How it works
 //!

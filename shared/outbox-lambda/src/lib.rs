@@ -25,5 +25,5 @@
 
 pub use outbox_runtime::{
     CredentialsError, Database, Error, Invocation, Program, SdkConfig, Settings, SettingsError,
-    Traces, aws_config, claimed_by, deadline, logs, pool,
+    Traces, aws_config, claimed_by, deadline, logs, pool, relay_store,
 };

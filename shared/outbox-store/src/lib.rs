@@ -10,8 +10,8 @@
 //! | `identity` | Everybody: the check of the version and the source, and the places in S3 |
 //! | `schema` | Installing, upgrading and repairing the schema |
 //!
-//! Other programs may rely on [`migrate`], [`Schema`], and what the front page of `outbox-engine`
-//! uses of [`Store`]. Any release may change the rest. Applications use `outbox-producer`.
+//! Other programs may rely on [`migrate`] and [`Schema`], and may pass a [`Store`] to
+//! `outbox-engine`. Any release may change the rest. Applications use `outbox-producer`.
 //!
 //! ```no_run
 //! # async fn install(client: &mut outbox_store::Client) -> Result<(), outbox_store::Error> {
