@@ -41,7 +41,7 @@ jobs:
       CARGO_PROFILE_DEV_DEBUG: "false"
       CHECK: ${{ inputs.check }}
       DEBIAN_FRONTEND: noninteractive
-      NEEDS_JAVA_AND_GO: ${{ endsWith(inputs.check, '=examples') || endsWith(inputs.check, '=go') || endsWith(inputs.check, '=spring-boot') }}
+      NEEDS_JAVA_AND_GO: ${{ endsWith(inputs.check, '=examples') || endsWith(inputs.check, '=go') || endsWith(inputs.check, '=spring-boot') || endsWith(inputs.check, '-released') }}
       PG_VERSION: ${{ inputs.postgres }}
     steps:
       - uses: actions/checkout@v5
