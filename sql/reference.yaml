@@ -39,6 +39,7 @@ Definers:
   move_if_overtaken: Producers may not read a message's group, or change its id. This renumbers only rows of their own transaction.
   next_ids: No role may read the id sequences. With this, `outbox doctor` finds one that is behind its table.
   note_late_message: No role may write `outbox.late_message`, but a change by any of them must be noted there.
+  note_place: No role may write `outbox.place`, but the S3 locations that copied rows name must be kept there.
   oldest_transaction: Postgres hides other logins' sessions. This shows operators the oldest transaction that the owner can see, without its query.
   order_message: Producers may not read `outbox.destination`, or draw a new id from the sequence.
   prepare_bookmark: The relay may not set `outbox.late_below`. This takes the value from the message ids.
@@ -53,6 +54,7 @@ Definers:
 
 # For each trigger: why it exists.
 Triggers:
+  destination_names_place: A restore or a subscription may copy this table without `outbox.place`. It keeps the location of large bodies there, for erasures.
   message_audited: An operator's change by hand must leave a trace. It fails the commit if the transaction wrote no audit row.
   message_committed: A group must be sent in the order of its commits. At the commit, it draws new ids for messages that another transaction has overtaken.
   message_counted: The part of `message_updated` that checks a message's two counters. It is separate so that a claim has only a short condition to parse.
@@ -63,3 +65,4 @@ Triggers:
   message_ordered: A plain `INSERT` must keep its group's order too. It marks the row for `message_committed`. With commit order, it instead waits for the group's turn, and may draw the row's `id` again.
   message_updated: Grants can't say who may mark a message dead or redrive it. It checks that, and the row's rules. It wakes a sleeping relay for a message that is redriven or brought forward.
   message_updated_late: A retry or a redrive can make a message due behind the bookmark. It notes such a message, and does nothing without a bookmark.
+  run_names_place: A restore or a subscription may copy this table without `outbox.place`. It keeps the archive there, for erasures.

@@ -222,6 +222,7 @@ pub(super) const CLOSED: &[&str] = &[
     "move_if_overtaken",
     "next_ids",
     "note_late_message",
+    "note_place",
     "oldest_transaction",
     "order_message",
     "prepare_bookmark",
