@@ -30,12 +30,12 @@ pub async fn enqueue<C: GenericClient>(client: &C, message: &NewMessage) -> Resu
     DEFAULT.enqueue(client, message).await
 }
 
-/// Another name for [`enqueue`].
+/// Like [`enqueue`], but it reports a conflict also on schema version 24.
 pub async fn enqueue_strict<C: GenericClient>(
     client: &C,
     message: &NewMessage,
 ) -> Result<i64, Error> {
-    DEFAULT.enqueue(client, message).await
+    DEFAULT.enqueue_strict(client, message).await
 }
 
 /// Like [`enqueue`], with these bytes in place of the message's own payload.
@@ -133,7 +133,7 @@ impl Producer {
         id.map_err(Error::of_enqueue)
     }
 
-    /// Another name for [`Self::enqueue`].
+    /// [`enqueue_strict`] in this schema.
     ///
     /// # Errors
     /// See [`enqueue`].
@@ -142,7 +142,9 @@ impl Producer {
         client: &C,
         message: &NewMessage,
     ) -> Result<i64, Error> {
-        self.enqueue(client, message).await
+        let id =
+            sql::enqueue(client, &self.statements.enqueue_strict, message, &message.headers).await;
+        id.map_err(Error::of_enqueue)
     }
 
     /// Enqueues bytes in this schema.
@@ -155,7 +157,7 @@ impl Producer {
         message: &NewMessage,
         payload: &[u8],
     ) -> Result<i64, Error> {
-        let (statement, payload) = (&self.statements.enqueue, (&payload as _, Type::BYTEA));
+        let (statement, payload) = (&self.statements.enqueue_strict, (&payload as _, Type::BYTEA));
         let id = sql::enqueue_payload(client, statement, message, payload, &message.headers).await;
         id.map_err(Error::of_enqueue)
     }

@@ -23,12 +23,12 @@ pub async fn enqueue(transaction: &mut PgConnection, message: &NewMessage) -> Re
     DEFAULT.enqueue(transaction, message).await
 }
 
-/// Another name for [`enqueue`].
+/// Enqueues a message, and fails on a conflict. See [`crate::enqueue_strict`].
 pub async fn enqueue_strict(
     transaction: &mut PgConnection,
     message: &NewMessage,
 ) -> Result<i64, Error> {
-    DEFAULT.enqueue(transaction, message).await
+    DEFAULT.enqueue_strict(transaction, message).await
 }
 
 /// Enqueues these bytes in place of the message's payload. See [`crate::enqueue_bytes`].
@@ -103,13 +103,14 @@ impl Producer {
         insert(transaction, &self.statements.enqueue, message, (&message.payload, Type::TEXT)).await
     }
 
-    /// Another name for [`Self::enqueue`].
+    /// [`enqueue_strict`] in this schema.
     pub async fn enqueue_strict(
         &self,
         transaction: &mut PgConnection,
         message: &NewMessage,
     ) -> Result<i64, Error> {
-        self.enqueue(transaction, message).await
+        let payload = (&message.payload as _, Type::TEXT);
+        insert(transaction, &self.statements.enqueue_strict, message, payload).await
     }
 
     /// [`enqueue_bytes`] in this schema.
@@ -119,7 +120,7 @@ impl Producer {
         message: &NewMessage,
         payload: &[u8],
     ) -> Result<i64, Error> {
-        insert(transaction, &self.statements.enqueue, message, (&payload, Type::BYTEA)).await
+        insert(transaction, &self.statements.enqueue_strict, message, (&payload, Type::BYTEA)).await
     }
 
     /// [`enqueue_many`] in this schema.
