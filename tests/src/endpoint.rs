@@ -48,6 +48,9 @@ pub use script::{Answer, Gate};
 /// The account that queues and topics of the endpoint seem to belong to.
 const ACCOUNT: &str = "000000000000";
 
+/// The caller's account in the denial that every lookup of a Classic bus gets.
+pub const BUS_CALLER_ACCOUNT: &str = "444455556666";
+
 /// The region of its topics, and of clients of its queues.
 const REGION: &str = "us-east-1";
 

@@ -25,6 +25,11 @@ const LOOKUP_INTERVAL: Duration = Duration::from_mins(1);
 /// The longest that a repeated lookup delays a request.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
+const DENIED: &str = "AccessDenied";
+
+const ALLOW_LOOKUP: &str = "allow events:DescribeEventBus for the relay's role, because AWS drops \
+                            the events for a missing bus without an error";
+
 /// The client for all Classic buses.
 #[derive(Debug)]
 pub(crate) struct Buses {
@@ -80,8 +85,8 @@ impl Buses {
         Ok(Inspection { rules, ..Inspection::default() })
     }
 
-    /// Fails if the bus is missing, or if AWS has never answered a lookup. A denied lookup passes:
-    /// another account's bus usually allows only `PutEvents`.
+    /// Fails if the bus is missing, or if no lookup has found it yet. Another account's bus usually
+    /// allows only `PutEvents`, so it passes if its lookup is denied.
     async fn check_exists(&self, bus: &Bus) -> Result<(), RequestError> {
         let passed_at = || self.passed_at.lock().unwrap_or_else(PoisonError::into_inner);
         let last = passed_at().get(&bus.arn).copied();
@@ -92,14 +97,16 @@ impl Buses {
                 .timeout_config(TimeoutConfig::builder().operation_timeout(LOOKUP_TIMEOUT).build()),
         };
         if let Err(error) = self.look_up(bus, config).await {
-            if stops_sending(error.code(), last.is_some()) {
+            if stops_sending(bus, error.code(), error.detail(), last.is_some()) {
                 passed_at().remove(&bus.arn);
-                return Err(error.blaming_destination());
+                let advice = (error.code() == DENIED).then_some(ALLOW_LOOKUP);
+                return Err(error.blaming_destination(advice));
             }
             if last.is_none() {
                 tracing::warn!(
                     bus = bus.arn.as_str(),
-                    "events:DescribeEventBus is denied; if this bus is missing, its events are lost"
+                    "events:DescribeEventBus is denied for a bus in another account; if this bus is \
+                     missing, its events are lost"
                 );
             }
         }
@@ -128,12 +135,23 @@ impl Buses {
     }
 }
 
-fn stops_sending(lookup_code: &str, has_passed_before: bool) -> bool {
-    match lookup_code {
+/// `code` and `text` are those of a failed lookup.
+fn stops_sending(bus: &Bus, code: &str, text: &str, has_passed_before: bool) -> bool {
+    match code {
         "ResourceNotFound" => true,
-        "AccessDenied" => false,
+        DENIED if is_in_another_account(bus, text) => false,
         _ => !has_passed_before,
     }
+}
+
+/// A relay doesn't know its own account, but AWS's denial starts with `User: ARN`.
+fn is_in_another_account(bus: &Bus, denial: &str) -> bool {
+    fn account(arn: &str) -> Option<&str> {
+        let account = arn.strip_prefix("arn:")?.split(':').nth(3)?;
+        (account.len() == 12 && account.bytes().all(|it| it.is_ascii_digit())).then_some(account)
+    }
+    let caller = denial.split_once("User: ").and_then(|(_, rest)| account(rest));
+    caller.zip(account(&bus.arn)).is_some_and(|(caller, owner)| caller != owner)
 }
 
 fn in_region(bus: &Bus) -> Builder {
@@ -158,12 +176,38 @@ fn outcomes(results: &[PutEventsResultEntry], n_entries: usize) -> Vec<Outcome> 
 
 #[cfg(test)]
 mod tests {
+    use outbox::Target;
+
     use super::*;
+
+    const ARN: &str = "arn:aws:events:us-east-1:111122223333:event-bus/shop";
+
+    fn stops(code: &str, text: &str, has_passed_before: bool) -> bool {
+        let Ok(Target::ClassicBus(bus)) = Target::parse(ARN) else { panic!("{ARN}") };
+        stops_sending(&bus, code, text, has_passed_before)
+    }
 
     #[test]
     fn after_one_successful_bus_lookup_only_resource_not_found_stops_sending() {
         let codes = ["ResourceNotFound", "AccessDenied", "Throttling"];
-        assert_eq!(codes.map(|code| stops_sending(code, true)), [true, false, false]);
-        assert_eq!(codes.map(|code| stops_sending(code, false)), [true, false, true]);
+        assert_eq!(codes.map(|code| stops(code, "", true)), [true, false, false]);
+        assert_eq!(codes.map(|code| stops(code, "", false)), [true, true, true]);
+    }
+
+    #[test]
+    fn a_denied_first_lookup_stops_sending_unless_it_names_a_caller_of_another_account() {
+        for (caller, is_stopped) in [
+            ("arn:aws:sts::111122223333:assumed-role/relay/444455556666", true),
+            ("arn:aws:sts::444455556666:assumed-role/relay/111122223333", false),
+            ("arn:aws-cn:iam::444455556666:user/relay", false),
+            ("anonymous", true),
+            ("arn:aws:sts", true),
+        ] {
+            let text = format!(
+                "User: {caller} is not authorized to perform: events:DescribeEventBus on resource: {ARN}"
+            );
+            assert_eq!(stops("AccessDenied", &text, false), is_stopped, "{caller}");
+            assert!(stops("Throttling", &text, false), "{caller}");
+        }
     }
 }

@@ -31,6 +31,10 @@ impl RequestError {
         &self.failure.code
     }
 
+    pub(crate) fn detail(&self) -> &str {
+        &self.failure.detail
+    }
+
     pub(crate) fn into_failure(self) -> Failure {
         self.failure
     }
@@ -84,9 +88,12 @@ impl RequestError {
         Self::new(FailureClass::DestinationFault, "invalid_endpoint", &text)
     }
 
-    /// Blames the destination, for a request that carried no message.
-    pub(crate) fn blaming_destination(self) -> Self {
-        Self::new(FailureClass::DestinationFault, &self.failure.code, &self.failure.detail)
+    /// Blames the destination, for a request that carried no message. The advice goes first, because
+    /// a long text is cut.
+    pub(crate) fn blaming_destination(self, advice: Option<&str>) -> Self {
+        let Failure { code, detail, .. } = self.failure;
+        let text = advice.map(|advice| format!("{advice}: {detail}")).unwrap_or(detail);
+        Self::new(FailureClass::DestinationFault, &code, &text)
     }
 
     fn new(class: FailureClass, code: &str, text: &str) -> Self {

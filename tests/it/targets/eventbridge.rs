@@ -4,7 +4,7 @@
 use aws_config::SdkConfig;
 use outbox::{Destinations, NewMessage};
 use outbox_consumer::Message;
-use outbox_tests::endpoint::{Answer, Endpoint};
+use outbox_tests::endpoint::{Answer, BUS_CALLER_ACCOUNT, Endpoint};
 use outbox_tests::{Bus, Database, Queue, eventually, late_retries, relay};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -72,6 +72,21 @@ async fn messages_to_a_missing_bus_wait_until_it_exists() {
     let bus = bus.create().await;
     run_to(&db, &Queue::sdk_config(), bus.arn().into()).await;
     assert_eq!(db.count("dispatched").await, 2);
+}
+
+#[tokio::test]
+async fn a_denied_lookup_stops_sending_unless_the_bus_is_in_another_account() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    db.pending(1).await;
+    let own = BUS.replace("000000000000", BUS_CALLER_ACCOUNT);
+    run_to(&db, &endpoint.sdk_config(), own.into()).await;
+    assert_eq!(states(&db).await, ["pending AccessDenied"]);
+    let error: String = db.value("SELECT last_error FROM outbox.message WHERE attempts = 0").await;
+    assert!(error.contains("allow events:DescribeEventBus"), "{error}");
+    assert_eq!(endpoint.calls(), 0);
+
+    run(&db, &endpoint).await;
+    assert_eq!(db.count("dispatched").await, 1);
 }
 
 #[tokio::test]

@@ -11,7 +11,9 @@ use hyper::http::request::Parts;
 use serde_json::Value;
 use tokio::net::TcpSocket;
 
-use super::{Answer, Broker, Protocol, Request, bus, cbor, custom_bus, json, query};
+use super::{
+    Answer, BUS_CALLER_ACCOUNT, Broker, Protocol, Request, bus, cbor, custom_bus, json, query,
+};
 use crate::http::{Dropped, Response, Server, respond};
 
 /// Serves the broker's answers on `socket`.
@@ -94,6 +96,13 @@ fn denied(head: &Parts) -> Response {
     match head.headers.get("x-amz-target") {
         _ if cbor_operation(head).is_some() => {
             in_cbor(403, &custom_bus::error("AccessDeniedException", text))
+        }
+        // As from AWS, for a bus of another account. Only then does a relay send without the lookup.
+        Some(operation) if operation == "AWSEvents.DescribeEventBus" => {
+            let text = format!(
+                "User: arn:aws:sts::{BUS_CALLER_ACCOUNT}:assumed-role/relay/test is not authorized"
+            );
+            respond(403, json::error("AccessDeniedException", &text))
         }
         Some(_) => respond(403, json::error("AccessDeniedException", text)),
         None => respond(403, query::error("AuthorizationError", text)),

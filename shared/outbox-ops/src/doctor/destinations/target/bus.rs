@@ -17,8 +17,9 @@ pub(super) fn judge(
         Ok(inspection) => inspection.rules,
         Err(failure) if is_denied(failure) => {
             return vec![note(&format!(
-                "could not check that the event bus {} exists ({}). AWS silently drops events to a \
-                 missing bus, so allow events:DescribeEventBus as well as events:PutEvents",
+                "could not check that the event bus {} exists ({}). Allow events:DescribeEventBus as \
+                 well as events:PutEvents. Without it, the relay sends nothing to a bus in its own \
+                 account, and can't notice that another account's bus is missing",
                 destination.target.address(),
                 failure.code
             ))];
