@@ -436,10 +436,10 @@ pub(crate) struct RedriveArgs {
     pub(crate) rate: Option<i64>,
     /// Give each message a new message_id
     ///
-    /// A FIFO target drops a message whose id it accepted in the last five minutes. A new
-    /// id avoids that, but consumers can no longer recognise a duplicate. A producer that enqueues
-    /// the old id again creates a second message. Both ids are recorded in outbox.audit. With --to,
-    /// a message is still not moved if that destination has its old id.
+    /// Use it if the target has a message already, and consumers must handle it again. Neither a FIFO
+    /// target nor an inbox can then recognise a duplicate. A producer that enqueues the old id again
+    /// creates a second message. Both ids are recorded in outbox.audit. With --to, a message is still
+    /// not moved if that destination has its old id.
     #[arg(long)]
     pub(crate) new_dedup_id: bool,
     /// Redrive in every source

@@ -12,12 +12,12 @@ const IDS = [
   [
     "same",
     "Same ids",
-    "For a consumer that lost messages. Its inbox skips those it still has, and a FIFO target drops those of the last five minutes.",
+    "For a consumer that lost messages. Its inbox skips those it still has.",
   ],
   [
     "new",
     "New ids",
-    "For a consumer that handled them wrongly. No inbox or FIFO target recognises them, so every consumer handles each again.",
+    "For a consumer that handled them wrongly. No inbox recognises them, so every consumer handles each again.",
   ],
 ];
 

@@ -83,6 +83,7 @@ fn message(id: i64, group: Option<&str>) -> Message {
     Message {
         id,
         message_id: Uuid::from_u128(id.unsigned_abs().into()),
+        row_message_id: Uuid::from_u128(id.unsigned_abs().into()),
         destination: "a".into(),
         message_type: "t".into(),
         message_group: group.map(str::to_owned),

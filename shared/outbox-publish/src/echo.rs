@@ -215,6 +215,7 @@ mod tests {
         let message = Message {
             id: 1,
             message_id: uuid::Uuid::nil(),
+            row_message_id: uuid::Uuid::nil(),
             destination: "orders".to_owned(),
             message_type: "order.placed.v1".to_owned(),
             message_group: None,

@@ -31,7 +31,7 @@ pub struct Entry {
     pub attributes: Vec<Attribute>,
     /// `MessageGroupId`, where the destination takes one.
     pub group_id: Option<String>,
-    /// `MessageDeduplicationId`, on FIFO targets: the message id, the same on every attempt.
+    /// `MessageDeduplicationId`, on FIFO targets. It is the same on every attempt.
     pub deduplication_id: Option<String>,
     /// The system attribute `AWSTraceHeader`, for a queue or Classic bus and a well-formed
     /// `traceparent`. It counts neither as an attribute nor against the limits.
@@ -315,9 +315,10 @@ fn group_id(message: &Message, destination: &Destination) -> Option<String> {
     }
 }
 
-/// It names the message's source, because two sources may derive the same message id.
+/// It is the row's own id, so that a target doesn't take a replay's copy for its original. It names
+/// the message's source, because two sources may derive the same message id.
 fn deduplication_id(message: &Message, destination: &Destination) -> Option<String> {
-    let id = message.message_id;
+    let id = message.row_message_id;
     destination.target.is_fifo().then(|| match &destination.outbox_source {
         Some(source) => format!("{source}:{id}"),
         None => id.to_string(),
@@ -361,7 +362,7 @@ mod tests {
         assert_eq!((amount.data_type, amount.value.as_str()), (AttributeType::Number, "1.10"));
     }
 
-    /// The deduplication id is the message id, so it is the same on every attempt.
+    /// The deduplication id is the same on every attempt.
     #[test]
     fn a_fifo_entry_carries_group_and_deduplication_id() {
         let mut message = message(7);
@@ -372,6 +373,24 @@ mod tests {
         assert_eq!(first.group_id.as_deref(), Some("customer-1"));
         assert_eq!(first.deduplication_id, Some(message.message_id.to_string()));
         assert_eq!(first.deduplication_id, second.deduplication_id);
+    }
+
+    #[test]
+    fn a_replays_copy_has_the_message_id_of_its_original_but_its_own_deduplication_id() {
+        let copy = Message { message_id: message(7).message_id, ..message(8) };
+        let own = copy.row_message_id;
+        let bus = "arn:aws:events:r:111122223333:event-busv2/b/0123456789abcdefghijklmno";
+        let bus = Destination::new("orders", Target::parse(bus).unwrap());
+        let of_acme = Destination { outbox_source: Some("acme".into()), ..queue("q.fifo") };
+        for (to, expected) in [
+            (queue("q.fifo"), own.to_string()),
+            (bus, own.to_string()),
+            (of_acme, format!("acme:{own}")),
+        ] {
+            let entry = Entry::prepare(copy.clone(), &to, None).unwrap();
+            assert_eq!(entry.deduplication_id, Some(expected));
+            assert_eq!(entry.attributes[0].value, message(7).message_id.to_string());
+        }
     }
 
     #[test]

@@ -135,8 +135,10 @@ impl NewMessage {
 pub struct Message {
     /// Order of publication inside a group.
     pub id: i64,
-    /// The id that every copy carries.
+    /// The id that consumers see. A replay's copy may have that of its original.
     pub message_id: Uuid,
+    /// The row's column `message_id`, which a replay's copy never shares with its original.
+    pub row_message_id: Uuid,
     /// Logical name of the destination.
     pub destination: String,
     /// Logical, versioned name of what happened.
@@ -194,6 +196,7 @@ pub(crate) mod tests {
         Message {
             id,
             message_id: Uuid::from_u128(u128::try_from(id).unwrap()),
+            row_message_id: Uuid::from_u128(u128::try_from(id).unwrap()),
             destination: "orders".into(),
             message_type: "order.placed.v1".into(),
             message_group: None,

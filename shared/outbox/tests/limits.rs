@@ -123,6 +123,7 @@ fn message() -> impl Strategy<Value = Message> {
         )| Message {
             id: 1,
             message_id: Uuid::from_u128(7),
+            row_message_id: Uuid::from_u128(7),
             destination: "orders".into(),
             message_type,
             message_group,

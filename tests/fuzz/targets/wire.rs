@@ -52,6 +52,7 @@ fn entry(index: usize, destination: &Destination) -> Entry {
     let message = Message {
         id: 1,
         message_id: Uuid::from_u128(index as u128),
+        row_message_id: Uuid::from_u128(index as u128),
         destination: "orders".into(),
         message_type: "order.placed.v1".into(),
         message_group: None,

@@ -79,8 +79,7 @@ async fn a_replay_with_the_same_ids_delivers_messages_identical_to_the_originals
     )
     .await;
     let seen = |received: Vec<Received>| -> Vec<_> {
-        let parts = |it: Received| (it.body, it.attributes, it.group_id, it.deduplication_id);
-        received.into_iter().map(parts).collect()
+        received.into_iter().map(|it| (it.body, it.attributes, it.group_id)).collect()
     };
     let first = seen(relay(&db).await);
     let originals = "SELECT array_agg(m::text ORDER BY id) FROM outbox.message AS m WHERE id <= 25";
@@ -88,7 +87,16 @@ async fn a_replay_with_the_same_ids_delivers_messages_identical_to_the_originals
 
     assert_eq!(replay(&db, "--destination orders --ids same").await["replayed"], 25);
     assert!(db.value::<f64>("SELECT oldest_due_seconds FROM outbox.backlog").await < 3_600.0);
-    assert_eq!(seen(relay(&db).await), first);
+    let copies = relay(&db).await;
+    let own_ids =
+        "SELECT array_agg(message_id::text ORDER BY id) FROM outbox.message WHERE id > 25";
+    let ids: Vec<_> = copies.iter().filter_map(|it| it.deduplication_id.clone()).collect();
+    assert_eq!(
+        ids,
+        db.value::<Vec<String>>(own_ids).await,
+        "a FIFO queue must not drop the copies"
+    );
+    assert_eq!(seen(copies), first);
     assert_eq!(db.value::<Vec<String>>(originals).await, before);
 }
 
@@ -273,6 +281,12 @@ async fn a_dead_copy_is_redriven_under_the_original_id_unless_a_new_one_is_asked
     received.sort_by_key(|it| it.group_id.clone());
     let is_original = |it: &Received| originals.contains(&it.attributes["message_id"].1);
     assert_eq!(received.iter().map(is_original).collect::<Vec<_>>(), [true, false]);
+    let own_ids = "SELECT array_agg(message_id::text) FROM outbox.message WHERE id > 2";
+    let mut own_ids: Vec<String> = db.value(own_ids).await;
+    for entry in received {
+        own_ids.retain(|id| Some(id) != entry.deduplication_id.as_ref());
+    }
+    assert!(own_ids.is_empty(), "each row's own id is its deduplication id");
 }
 
 #[tokio::test]

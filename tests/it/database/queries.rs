@@ -28,7 +28,8 @@ async fn every_statement_has_the_parameters_and_columns_listed_in_the_query_tabl
 #[test]
 fn a_claim_returns_its_columns_at_the_positions_where_the_store_reads_them() {
     let message = "id message_id destination message_type message_group payload content_type headers \
-                   correlation_id traceparent attempts lost_claims was_alone has_failed created_at tracestate";
+                   correlation_id traceparent attempts lost_claims was_alone has_failed created_at tracestate \
+                   row_message_id";
     for (name, rest) in [
         ("claim", " is_fresh is_cut failing_seconds age_seconds"),
         ("claim_unordered", " is_fresh is_cut failing_seconds age_seconds"),

@@ -17,6 +17,7 @@ fn message(payload: &str) -> Message {
     Message {
         id: 1,
         message_id: Uuid::new_v4(),
+        row_message_id: Uuid::new_v4(),
         destination: "orders".into(),
         message_type: "order.placed.v1".into(),
         message_group: None,
@@ -112,7 +113,7 @@ async fn a_fifo_entry_has_a_group_id_and_a_deduplication_id_but_no_delay() {
         publisher.publish(&destination, std::slice::from_ref(&entry)).await;
         let received = endpoint.accepted().pop().unwrap();
         assert_eq!(received.group_id.as_deref(), Some("customer-1"));
-        assert_eq!(received.deduplication_id, Some(entry.message.message_id.to_string()));
+        assert_eq!(received.deduplication_id, Some(entry.message.row_message_id.to_string()));
     }
 }
 

@@ -23,6 +23,7 @@ fn message(payload: &Value, headers: &Value) -> Message {
     Message {
         id: 1,
         message_id: Uuid::new_v4(),
+        row_message_id: Uuid::new_v4(),
         destination: "orders".into(),
         message_type: "order.placed".into(),
         message_group: None,

@@ -17,23 +17,21 @@ use crate::walk::WalkFilter;
 #[cfg_attr(feature = "args", derive(clap::ValueEnum))]
 #[serde(rename_all = "snake_case")]
 pub enum ReplayIds {
-    /// A consumer skips the messages that its inbox has, and a FIFO target those of the last five
-    /// minutes
+    /// A consumer skips the messages that its inbox has
     Same,
     /// Every consumer handles every message again
     New,
 }
 
 impl ReplayIds {
-    /// What FIFO deduplication and inboxes do with such a copy.
+    /// What inboxes do with such a copy.
     pub fn consequences(self) -> &'static str {
         match self {
             Self::Same => {
-                "With the same ids, a consumer skips every message that its inbox still has, and a FIFO target drops those that \
-                 it accepted in the last five minutes."
+                "With the same ids, a consumer skips every message that its inbox still has."
             }
             Self::New => {
-                "With new ids, no inbox or FIFO target recognises a message, so every consumer handles each one again."
+                "With new ids, no inbox recognises a message, so every consumer handles each one again."
             }
         }
     }

@@ -30,6 +30,7 @@ fn entry(payload: &str, destination: &Destination) -> Entry {
     let message = Message {
         id: 1,
         message_id: Uuid::new_v4(),
+        row_message_id: Uuid::new_v4(),
         destination: "orders".into(),
         message_type: "order.placed.v1".into(),
         message_group: None,

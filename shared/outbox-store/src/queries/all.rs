@@ -400,19 +400,19 @@
         name: "claim",
         sql: include_str!("../relay/claim.sql"),
         params: &[Type::UUID, Type::TEXT, Type::INT8, Type::INT4, Type::INT4, Type::TEXT_ARRAY, Type::INT4_ARRAY, Type::INT8_ARRAY, Type::INT8, Type::BOOL],
-        columns: &["id", "message_id", "destination", "message_type", "message_group", "payload", "content_type", "headers", "correlation_id", "traceparent", "attempts", "lost_claims", "was_alone", "has_failed", "created_at", "tracestate", "is_fresh", "is_cut", "failing_seconds", "age_seconds"],
+        columns: &["id", "message_id", "destination", "message_type", "message_group", "payload", "content_type", "headers", "correlation_id", "traceparent", "attempts", "lost_claims", "was_alone", "has_failed", "created_at", "tracestate", "row_message_id", "is_fresh", "is_cut", "failing_seconds", "age_seconds"],
     },
     Query {
         name: "claim_groups",
         sql: include_str!("../relay/claim_groups.sql"),
         params: &[Type::UUID, Type::TEXT, Type::INT8, Type::INT4, Type::INT4, Type::TEXT_ARRAY, Type::TEXT_ARRAY, Type::INT4_ARRAY, Type::INT8, Type::BOOL],
-        columns: &["id", "message_id", "destination", "message_type", "message_group", "payload", "content_type", "headers", "correlation_id", "traceparent", "attempts", "lost_claims", "was_alone", "has_failed", "created_at", "tracestate", "is_cut", "failing_seconds", "age_seconds"],
+        columns: &["id", "message_id", "destination", "message_type", "message_group", "payload", "content_type", "headers", "correlation_id", "traceparent", "attempts", "lost_claims", "was_alone", "has_failed", "created_at", "tracestate", "row_message_id", "is_cut", "failing_seconds", "age_seconds"],
     },
     Query {
         name: "claim_unordered",
         sql: include_str!("../relay/claim_unordered.sql"),
         params: &[Type::UUID, Type::TEXT, Type::INT8, Type::INT4, Type::INT4, Type::TEXT_ARRAY, Type::INT4_ARRAY, Type::INT8_ARRAY, Type::INT8, Type::BOOL],
-        columns: &["id", "message_id", "destination", "message_type", "message_group", "payload", "content_type", "headers", "correlation_id", "traceparent", "attempts", "lost_claims", "was_alone", "has_failed", "created_at", "tracestate", "is_fresh", "is_cut", "failing_seconds", "age_seconds"],
+        columns: &["id", "message_id", "destination", "message_type", "message_group", "payload", "content_type", "headers", "correlation_id", "traceparent", "attempts", "lost_claims", "was_alone", "has_failed", "created_at", "tracestate", "row_message_id", "is_fresh", "is_cut", "failing_seconds", "age_seconds"],
     },
     Query {
         name: "claimable",

@@ -252,7 +252,7 @@ impl<'a> From<&'a Wanted> for WantedArrays<'a> {
 }
 
 /// The position of `is_fresh` in the rows of `claim.sql`, right after a [`Message`]'s columns.
-const IS_FRESH_COLUMN: usize = 16;
+const IS_FRESH_COLUMN: usize = 17;
 
 /// Each destination's highest fresh id.
 fn ends<'a>(rows: impl Iterator<Item = &'a Row>) -> BTreeMap<String, i64> {
@@ -289,6 +289,7 @@ impl FromRow for Message {
             has_failed: cell(row, 13),
             created_at: cell::<Option<RawTimestamp>>(row, 14).map(|RawTimestamp(moment)| moment),
             tracestate: cell(row, 15),
+            row_message_id: cell(row, 16),
         }
     }
 }

@@ -15,6 +15,7 @@
 --   lost_claims  earlier claims in a row that ended without an outcome. A lease that is still in the row counts as one.
 --   was_alone    isolate.sql has noted that it was sent alone
 --   has_failed   an attempt has failed since it was enqueued or redriven
+--   row_message_id  the row's own column, where message_id may be that of a replay's original
 --   is_fresh     it was never put back
 --   is_cut       the limit on bytes has left messages out (the same in every row)
 --   failing_seconds  the time since its first failure, or NULL
@@ -107,7 +108,7 @@ RETURNING m.id, coalesce(m.sent_as, m.message_id) AS message_id,
           m.lost_claims, coalesce(m.last_error_code = 'no_outcome', false) AS was_alone,
           m.first_failed_at IS NOT NULL AS has_failed,
           CASE WHEN $10::boolean THEN m.created_at END AS created_at,
-          m.tracestate,
+          m.tracestate, m.message_id AS row_message_id,
           m.message_group IS NULL AND m.available_at IS NULL AS is_fresh,
           EXISTS (SELECT FROM chosen WHERE NOT fits) AS is_cut,
           date_part('epoch', now()) - date_part('epoch', m.first_failed_at) AS failing_seconds,

@@ -188,7 +188,7 @@ pub(super) const ALL: &[Query] = &[
         name: "as_claimed",
         sql: include_str!("../../../../shared/outbox-ops/src/receivers/as_claimed.sql"),
         params: &[Type::INT8_ARRAY],
-        columns: &["id", "message_id", "destination", "message_type", "message_group", "payload", "content_type", "headers", "correlation_id", "traceparent", "attempts", "lost_claims", "was_alone", "has_failed", "created_at", "tracestate"],
+        columns: &["id", "message_id", "destination", "message_type", "message_group", "payload", "content_type", "headers", "correlation_id", "traceparent", "attempts", "lost_claims", "was_alone", "has_failed", "created_at", "tracestate", "row_message_id"],
     },
     Query {
         name: "sample",

@@ -7,13 +7,6 @@ use serde_json::json;
 use super::{Incident, RUNBOOK, blocks, ids_and_statuses, steps};
 
 impl Incident {
-    /// Uses a standard queue, because a FIFO queue would drop a replay for five minutes.
-    async fn with_standard_queue(n_messages: usize) -> Self {
-        let mut incident = Self::new(&vec!["g"; n_messages]).await;
-        incident.queue = Queue::standard().await;
-        incident
-    }
-
     async fn update(&self, change: &str) {
         self.db.run(&format!("UPDATE outbox.message SET {change}")).await;
     }
@@ -40,7 +33,7 @@ impl Incident {
 #[tokio::test]
 async fn a_missing_message_is_found_by_its_payload_and_sent_again_alone() {
     let [find, replay] = blocks(RUNBOOK, "A message is stuck");
-    let incident = Incident::with_standard_queue(3).await;
+    let incident = Incident::new(&["g"; 3]).await;
     incident.db.set_payloads("json_build_object('order', 4709 + id)::text", "true").await;
     incident.relay(json!({})).await;
     incident.queue.received(3).await;
@@ -100,15 +93,15 @@ async fn a_destination_moves_to_a_new_queue_and_doctor_catches_a_misspelt_one() 
 
     incident.follow(&resume).await;
     incident.assert_delivers(&[2, 3]).await;
-    // The new queue drops the copies of the two that it has just accepted.
+    // The new queue also takes the copies of the two that it has just accepted.
     incident.follow(&replay).await;
-    incident.assert_delivers(&[1]).await;
+    incident.assert_delivers(&[1, 2, 3]).await;
 }
 
 #[tokio::test]
 async fn one_consumer_repeats_only_the_work_of_its_bug_and_the_other_repeats_nothing() {
     let [count_messages, count_rows, delete, replay] = steps("Repeat one consumer's work");
-    let incident = Incident::with_standard_queue(4).await;
+    let incident = Incident::new(&["g"; 4]).await;
     assert_eq!(incident.consume(4).await.len(), 8);
     // All were delayed for weeks. Row 1 was handled before the bug, and 2 waited in the queue.
     // Row 4 was handled just after the fix.

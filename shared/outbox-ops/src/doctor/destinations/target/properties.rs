@@ -76,8 +76,8 @@ fn size(destination: &Destination, properties: &Properties) -> Option<(Severity,
 /// Notes on deduplication and encryption, which affect sending.
 fn sending(properties: &Properties) -> Vec<String> {
     let deduplication = properties.content_based_deduplication.then(|| {
-        "content-based deduplication is on but has no effect: the relay sends the message id as \
-         the deduplication id"
+        "content-based deduplication is on but has no effect: the relay sends each row's \
+         message id as the deduplication id"
             .to_owned()
     });
     let key = properties.kms_key.as_ref().map(|key| {
