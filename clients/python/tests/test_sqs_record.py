@@ -26,13 +26,15 @@ def headers(count: int) -> dict[str, str]:
 MESSAGES: list[dict[str, Any]] = [
     {"payload": ' {"name": "Zoë", "n": 1.10}\n', "message_group": "order-1"},
     {"payload": b'{"bytes":"that are JSON"}'},
-    {"payload": bytes(range(256)), "headers": headers(7)},
+    {"payload": bytes(range(256)), "headers": headers(6)},
     {"payload": b"text", "content_type": "application/x-protobuf"},
     {"headers": {"text": "7", "whole": -7, "fraction": 0.1, "tiny": 1.5e-7, "huge": 1e21}},
     {**TRACED, "headers": {"tracestate": "mine"}},
     {"tracestate": "alone=1"},
     *({"traceparent": it} for it in ["broken", f"{TRACEPARENT}-more", f"01{TRACEPARENT[2:-2]}02-more", f"ff{TRACEPARENT[2:]}"]),
-    *({**TRACED, "headers": headers(count), "content_type": it} for count in range(4, 9) for it in (None, "text/plain")),
+    *({**TRACED, "headers": headers(count), "content_type": it} for count in range(4, 7) for it in (None, "text/plain")),
+    {**TRACED, "headers": headers(7)},
+    {"traceparent": TRACEPARENT, "headers": headers(8)},
 ]
 
 
@@ -109,3 +111,9 @@ def test_a_list_or_a_group_that_a_fifo_queue_refuses_is_an_error(owner: Any) -> 
         sqs_record(messages)
     with pytest.raises(ValueError, match="FIFO queue refuses"):
         sqs_record(messages[0], fifo=True)
+
+
+@pytest.mark.parametrize("fields", [{"correlation_id": "c-42"}, {"content_type": "text/plain"}])
+def test_a_message_whose_attributes_do_not_fit_has_no_record(fields: dict[str, Any]) -> None:
+    with pytest.raises(ValueError, match="leave no room"):
+        sqs_record(Message("orders", "t", "{}", headers=headers(8), **fields))

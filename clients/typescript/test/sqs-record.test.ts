@@ -22,15 +22,15 @@ const headers = (length: number) => Object.fromEntries(Array.from({ length }, (_
 const MESSAGES = [
   { payload: ' {"name": "Zoë", "n": 1.10}\n', messageGroup: "order-1" },
   { payload: Buffer.from('{"bytes":"that are JSON"}') },
-  { payload: BYTES, headers: headers(7) },
+  { payload: BYTES, headers: headers(6) },
   { payload: Buffer.from("text"), contentType: "application/x-protobuf" },
   { headers: { text: "7", whole: -7, fraction: 0.1, tiny: 1.5e-7, huge: 1e21 } },
   { ...TRACED, headers: { tracestate: "mine" } },
   { tracestate: "alone=1" },
   ...["broken", `${TRACEPARENT}-more`, `01${TRACEPARENT.slice(2, -2)}02-more`].map((traceparent) => ({ traceparent })),
-  ...[4, 5, 6, 7, 8].flatMap((count) =>
-    [undefined, "text/plain"].map((contentType) => ({ ...TRACED, headers: headers(count), contentType })),
-  ),
+  ...[4, 5, 6].flatMap((count) => [undefined, "text/plain"].map((contentType) => ({ ...TRACED, headers: headers(count), contentType }))),
+  { ...TRACED, headers: headers(7) },
+  { traceparent: TRACEPARENT, headers: headers(8) },
 ];
 
 const database = await createDatabase();
@@ -99,4 +99,10 @@ test("a promise, or a group that a FIFO queue refuses, is an error", async () =>
   const [message = assert.fail()] = await enqueue({ messageGroup: "order 1" });
   assert.throws(() => sqsRecord(Promise.resolve(message) as never), /awaited result/);
   assert.throws(() => sqsRecord(message, { fifo: true }), /FIFO queue refuses/);
+});
+
+test("a message whose attributes do not fit has no record", () => {
+  for (const fields of [{ correlationId: "c-42" }, { contentType: "text/plain" }]) {
+    assert.throws(() => sqsRecord(messageOf({ ...fields, headers: headers(8) })), /leave no room/);
+  }
 });

@@ -79,7 +79,8 @@ pub const CLASSES: &[Class] = &[
             Row {
                 codes: "too_many_attributes",
                 meaning: "the message has more than ten attributes, including the relay's own two. That leaves eight \
-                          for its headers, the destination's type_attribute and, with sources, outbox_source",
+                          for its headers, its correlation id, a content type other than application/json, the destination's \
+                          type_attribute, a large body's pointer and, with sources, outbox_source",
                 advice: correct!(
                     "if it fits in those eight by now, redrive it. Otherwise",
                     "the headers"

@@ -144,7 +144,7 @@ impl Entry {
             check::no_reserved_attributes(&attributes.headers)?;
             // If there is no room for the pointer's attribute, the message goes whole as long as it
             // fits.
-            let has_room = attributes.headers.len() + N_REQUIRED < MAX_ATTRIBUTES;
+            let has_room = attributes.n_required() < MAX_ATTRIBUTES;
             if bytes > claim_check.above && (has_room || bytes > destination.max_bytes) {
                 attributes.headers.push(size_attribute(body_bytes));
                 attributes.make_room()?;
@@ -220,12 +220,11 @@ struct BodyPointer {
 struct Attributes {
     /// The relay's own, the most needed first.
     own: Vec<Attribute>,
+    /// How many of those the message can't be sent without.
+    n_own_required: usize,
     /// Those of the row's headers, by name.
     headers: Vec<Attribute>,
 }
-
-/// How many of the relay's own attributes every message has: its id and its type.
-const N_REQUIRED: usize = 2;
 
 /// Names the source of a message, where a relay serves many.
 const SOURCE_ATTRIBUTE: &str = "outbox_source";
@@ -243,21 +242,24 @@ impl Attributes {
             Attribute::string("message_id", message.message_id.to_string()),
             Attribute::string("message_type", message.message_type.as_str()),
         ];
-        let mut optional = [
-            ("content_type", Some(content_type)),
-            ("correlation_id", message.correlation_id.as_deref()),
-            ("traceparent", message.traceparent.as_deref()),
-        ];
-        if content_type == USUAL_CONTENT_TYPE {
-            // Consumers assume JSON, so its content type is dropped first.
-            optional.rotate_left(1);
-        }
+        let is_json = content_type == USUAL_CONTENT_TYPE;
         // An attribute can't be empty, so an empty text counts as absent.
-        for (name, value) in optional {
-            if let Some(value) = value.filter(|value| !value.is_empty()) {
-                own.push(Attribute::string(name, value));
-            }
-        }
+        let given = |(name, value): (&str, Option<&str>)| {
+            value.filter(|value| !value.is_empty()).map(|value| Attribute::string(name, value))
+        };
+        let needed = [
+            ("content_type", (!is_json).then_some(content_type)),
+            ("correlation_id", message.correlation_id.as_deref()),
+        ];
+        let optional = [
+            ("traceparent", message.traceparent.as_deref()),
+            ("content_type", is_json.then_some(content_type)),
+        ];
+        let n_ids = own.len();
+        own.extend(needed.into_iter().filter_map(given));
+        // An envelope has the content type and the correlation id in the body too.
+        let n_own_required = if destination.wraps_payloads() { n_ids } else { own.len() };
+        own.extend(optional.into_iter().filter_map(given));
 
         let mut headers = check::headers(&message.headers)?;
         // The type attribute and the source count as headers, so that they are never dropped.
@@ -269,13 +271,17 @@ impl Attributes {
         }
 
         check::attributes(own.iter().chain(&headers))?;
-        Ok(Self { own, headers })
+        Ok(Self { own, n_own_required, headers })
     }
 
-    /// Drops the least needed of the relay's own attributes until the rest fits the limit.
+    fn n_required(&self) -> usize {
+        self.n_own_required + self.headers.len()
+    }
+
+    /// Drops the relay's optional attributes, the last one first, until the rest fits the limit.
     /// `outbox.enqueue` uses the same order to count a message's bytes.
     fn make_room(&mut self) -> Result<(), Defect> {
-        let count = N_REQUIRED + self.headers.len();
+        let count = self.n_required();
         if count > MAX_ATTRIBUTES {
             return Err(Defect::TooManyAttributes { count });
         }
@@ -468,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn the_relay_drops_its_least_needed_attributes_to_make_room_for_headers() {
+    fn the_relay_drops_its_optional_attributes_to_make_room_for_headers() {
         let own = |n_headers, content_type: &str, traceparent: Option<&str>| {
             let headers: Vec<_> = (0..n_headers).map(|n| format!(r#""h{n}": "x""#)).collect();
             let message = Message {
@@ -497,7 +503,6 @@ mod tests {
             (6, "application/json", traced, "message_id message_type correlation_id traceparent"),
             (7, "application/json", traced, "message_id message_type correlation_id"),
             (7, "application/json", None, "message_id message_type correlation_id"),
-            (8, "application/json", traced, "message_id message_type"),
             (
                 5,
                 "text/csv",
@@ -505,8 +510,6 @@ mod tests {
                 "message_id message_type content_type correlation_id traceparent",
             ),
             (6, "text/csv", traced, "message_id message_type content_type correlation_id"),
-            (7, "text/csv", traced, "message_id message_type content_type"),
-            (8, "text/csv", traced, "message_id message_type"),
         ] {
             assert_eq!(own(n_headers, content_type, traceparent), expected, "{n_headers} headers");
         }

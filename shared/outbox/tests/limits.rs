@@ -244,12 +244,7 @@ fn faults(message: &Message, destination: &Destination) -> BTreeSet<&'static str
     }
     fault_if(attributes.iter().any(|(_, value)| !is_xml(value)), "invalid_character");
     // The optional attributes, in the order in which they are dropped.
-    for (name, only) in [
-        ("content_type", Some("application/json")),
-        ("traceparent", None),
-        ("correlation_id", None),
-        ("content_type", None),
-    ] {
+    for (name, only) in [("content_type", Some("application/json")), ("traceparent", None)] {
         if attributes.len() > 10 && own.iter().any(|it| it == name) {
             attributes.retain(|(it, value)| it != name || only.is_some_and(|only| value != only));
         }

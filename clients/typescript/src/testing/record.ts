@@ -68,9 +68,12 @@ export function sqsRecord(given: EnqueuedMessage | PlainMessage, { fifo = false 
 function attributesOf(message: EnqueuedMessage): Map<string, string | number> {
   const always = { message_id: message.messageId, message_type: message.messageType, ...message.headers };
   const attributes = new Map<string, string | number>(Object.entries(always));
+  if (message.contentType && message.contentType !== "application/json") attributes.set("content_type", message.contentType);
+  if (message.correlationId) attributes.set("correlation_id", message.correlationId);
+  if (attributes.size > MOST_ATTRIBUTES) {
+    throw new RangeError("the relay would mark this message as dead: its headers leave no room for its contentType or correlationId");
+  }
   const mostNeededFirst = [
-    ["content_type", message.contentType === "application/json" ? null : message.contentType],
-    ["correlation_id", message.correlationId],
     ["traceparent", message.traceparent],
     ["content_type", message.contentType],
     ["tracestate", message.traceparent ? message.tracestate : null],

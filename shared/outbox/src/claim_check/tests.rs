@@ -8,7 +8,7 @@ const KEY: &str = "outbox/00000000-0000-0000-0000-000000000007-7-9";
 fn destination(above: usize) -> Destination {
     let target = Target::parse("arn:aws:sqs:eu-west-1:1:q").unwrap();
     let claim_check = Some(ClaimCheck::parse("s3://my-bucket/outbox/", above).unwrap());
-    Destination { claim_check, ..Destination::new("orders", target) }
+    Destination { claim_check, ordered_groups: true, ..Destination::new("orders", target) }
 }
 
 fn with_headers(n: usize) -> Message {
@@ -86,6 +86,10 @@ fn a_message_without_room_for_the_size_attribute_is_sent_inline_if_it_fits() {
     assert_eq!(is_stored(7, whole), Ok(true));
     assert_eq!(is_stored(8, whole), Ok(false));
     assert_eq!(is_stored(8, whole - 1), Err("too_many_attributes"));
+
+    let correlated = Message { correlation_id: Some("c-42".into()), ..large(7) };
+    let entry = Entry::prepare(correlated, &destination(0), None).unwrap();
+    assert!(entry.to_store.is_none() && entry.attributes.iter().any(|it| it.value == "c-42"));
 }
 
 /// The content type goes to S3 in an HTTP header.

@@ -54,9 +54,11 @@ def sqs_record(message: Message | EnqueuedMessage, *, fifo: bool = False) -> dic
 
 def _attributes(message: EnqueuedMessage, headers: dict[str, Any]) -> dict[str, Any]:
     attributes = {"message_id": str(message.message_id), "message_type": message.message_type, **headers}
+    content_type = None if message.content_type == "application/json" else message.content_type
+    attributes |= {name: value for name, value in [("content_type", content_type), ("correlation_id", message.correlation_id)] if value}
+    if len(attributes) > _MOST_ATTRIBUTES:
+        raise ValueError("the relay would mark this message as dead: its headers leave no room for its content_type or correlation_id")
     most_needed_first = [
-        ("content_type", None if message.content_type == "application/json" else message.content_type),
-        ("correlation_id", message.correlation_id),
         ("traceparent", message.traceparent),
         ("content_type", message.content_type),
         ("tracestate", message.tracestate if message.traceparent else None),
