@@ -5,7 +5,7 @@
 # A pattern must match the whole text, and a dot matches a line break too. Use only what Python, JavaScript and Go all understand,
 # which excludes lookaheads. <NAME> stands for an entry of Patterns.
 
-# An option with a default can't be null.
+# An option with a default can't be null. A default that depends on the target or on other options is left to the relay.
 Options:
   target: { type: string, example: "arn:aws:sqs:eu-west-1:123456789012:orders" }
   max_bytes: { type: number, example: "262144" }
@@ -17,7 +17,7 @@ Options:
   claim_check_above: { type: number, example: "262144" }
   batch_groups: { type: bool, example: "true" }
   max_age: { type: string, example: 10m }
-  on_dead: { type: string, default: continue, example: hold }
+  on_dead: { type: string, example: hold }
   detail: { type: string, example: payload }
   type_attribute: { type: string, example: eventType }
   subject_from: { type: string, example: "header:subject" }

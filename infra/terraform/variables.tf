@@ -438,27 +438,9 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if try(tobool(it.ordered_groups), null) != null && can(regex("(?s)^(arn:[^:]*:events:.*)$", it.target)) && try(tobool(it.ordered_groups), null) == false
-    ])
-    error_message = "A destination's ordered_groups is refused, because its target is an event bus, so ordered_groups can't be false; allowed: false only for a standard queue or topic, for example with \"fair\": true."
-  }
-
-  validation {
-    condition = alltrue([
-      for name, it in var.destinations :
-      false
       if try(tobool(it.ordered_groups), null) != null && can(regex("(?s)^(arn:[^:]*:events:.*:event-busv2/.*|(arn:[^:]*:s[nq]s:|http).*\\.fifo/*)$", it.target)) && try(tobool(it.ordered_groups), null) == false
     ])
-    error_message = "A destination's ordered_groups is refused, because its target is FIFO, so ordered_groups can't be false; allowed: false only for a standard queue or topic, for example with \"fair\": true."
-  }
-
-  validation {
-    condition = alltrue([
-      for name, it in var.destinations :
-      false
-      if try(tobool(it.ordered_groups), null) != null && (try(tobool(it.fair), null) == null || try(tobool(it.fair), null) == false) && try(tobool(it.ordered_groups), null) == false
-    ])
-    error_message = "A destination's ordered_groups is refused, because its target is not set to be fair, so ordered_groups can't be false; allowed: false only together with fair, for example \"fair\": true, \"ordered_groups\": false."
+    error_message = "A destination's ordered_groups is refused, because its target is FIFO, so ordered_groups can't be false; allowed: no ordered_groups, or another kind of target, for example a standard queue."
   }
 
   validation {
@@ -483,7 +465,16 @@ variable "destinations" {
     condition = alltrue([
       for name, it in var.destinations :
       false
-      if try(tobool(it.batch_groups), null) != null && try(tobool(it.batch_groups), null) == false && !can(regex("(?s)^(arn:[^:]*:events:.*:event-busv2/.*|(arn:[^:]*:s[nq]s:|http).*\\.fifo/*)$", it.target)) && (try(tostring(it.on_dead), null) == null || try(tostring(it.on_dead), null) == "continue")
+      if try(tobool(it.batch_groups), null) != null && try(tobool(it.batch_groups), null) == false && !can(regex("(?s)^(arn:[^:]*:events:.*:event-busv2/.*|(arn:[^:]*:s[nq]s:|http).*\\.fifo/*)$", it.target)) && try(tostring(it.on_dead), null) == null
+    ])
+    error_message = "A destination's batch_groups is refused, because its target is not FIFO, so its groups are batched and batch_groups can't turn that off; allowed: no batch_groups, or for example \"on_dead\": \"hold\", which sends one message of a group at a time."
+  }
+
+  validation {
+    condition = alltrue([
+      for name, it in var.destinations :
+      false
+      if try(tobool(it.batch_groups), null) != null && try(tobool(it.batch_groups), null) == false && !can(regex("(?s)^(arn:[^:]*:events:.*:event-busv2/.*|(arn:[^:]*:s[nq]s:|http).*\\.fifo/*)$", it.target)) && try(tostring(it.on_dead), null) == "continue"
     ])
     error_message = "A destination's batch_groups is refused, because its target is not FIFO, so its groups are batched and batch_groups can't turn that off; allowed: no batch_groups, or for example \"on_dead\": \"hold\", which sends one message of a group at a time."
   }

@@ -29,7 +29,7 @@ async function mess(t) {
     emails: { target: url, envelope: "cloudevents" },
     [WAREHOUSE]: url.replace(/[^/]+$/, "warehouse-sync"),
     billing: url,
-    reminders: url,
+    reminders: { target: url, ordered_groups: true },
     invoices: url,
   };
   shop.sql(`

@@ -30,9 +30,9 @@ pub fn late_retries() -> RunPolicy {
     RunPolicy { backoff: Backoff { base: hour, max: hour }, ..RunPolicy::default() }
 }
 
-/// A destination whose target is the queue at `url`.
+/// A destination whose target is the queue at `url`. Its groups are ordered even on a standard queue.
 pub fn queue_at(name: &str, url: &str) -> Destination {
-    Destination::new(name, Target::parse(url).unwrap())
+    Destination { ordered_groups: true, ..Destination::new(name, Target::parse(url).unwrap()) }
 }
 
 /// The map of these destinations.

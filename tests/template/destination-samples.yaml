@@ -56,6 +56,7 @@ Values:
   - { option: envelope, values: ["", Raw, xml] }
   - { option: on_dead, values: ["", Hold, stop, "hold\n"] }
   - { option: on_dead, with: { fair: true, ordered_groups: false }, values: [continue, hold] }
+  - { option: on_dead, with: { batch_groups: false, ordered_groups: true }, values: [continue, hold] }
   - { option: batch_groups, with: { fair: true, ordered_groups: false }, values: [true, false] }
   - { option: detail, values: ["", wrapped, payload_with_id, Payload] }
   - option: max_age

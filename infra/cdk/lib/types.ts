@@ -25,17 +25,17 @@ export interface DestinationSettings {
   readonly typeAttribute?: string;
   /** For a topic, where the subject comes from: the message type or a header. */
   readonly subjectFrom?: 'type' | `header:${string}`;
-  /** For a queue or topic, the headers to send with the type `Binary`, such as `_datadog`. A topic's filters can't read JSON in a `String`. */
+  /** For a queue or topic, the headers to send with the type `Binary`, such as `_datadog`. On a topic, a value that filters can't read is `Binary` too, unless this is `[]`. */
   readonly binaryHeaders?: readonly string[];
   /** Where the bodies of large messages go, as s3://BUCKET or s3://BUCKET/PREFIX without a slash at the end. */
   readonly claimCheck?: string;
   /** A message over this many bytes has its body stored in S3. The default is `maxBytes`. */
   readonly claimCheckAbove?: number;
-  /** Whether a dead message holds back its group. */
+  /** Whether a dead message holds back its group. The default is `hold` for a FIFO target without `batchGroups`, and otherwise `continue`. */
   readonly onDead?: 'continue' | 'hold';
   /** For a FIFO target, whether a request may carry several messages of one group. Later ones can then overtake one that fails. */
   readonly batchGroups?: boolean;
-  /** If false, a group is only a tenant's label, and its messages don't wait for each other. Needs `fair`. */
+  /** If false, a group is only a label, and its messages don't wait for each other. The default is true only for a FIFO target, or if `onDead` is `hold`. */
   readonly orderedGroups?: boolean;
   /** A message that has waited this long is not sent, and becomes dead. A duration in s, m, h or d, such as `10m`. */
   readonly maxAge?: string;

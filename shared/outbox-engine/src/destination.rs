@@ -226,12 +226,14 @@ impl DestinationState {
         let depth = room.group_depth(&self.queue, n_groups, n_per_request);
         wanted.groups.extend(self.groups.quotas(&due.destination, n_grouped, depth));
         if n_messages > n_grouped {
-            wanted.ungrouped.push(Quota {
-                destination: due.destination.clone(),
-                n_messages: n_messages - n_grouped,
-                after: self.cursor,
-            });
+            wanted.ungrouped.push(self.quota(due, n_messages - n_grouped, self.cursor));
         }
+    }
+
+    /// Asks for messages without a group, and for those of unordered groups if the scan found any.
+    fn quota(&self, due: &DueDestination, n_messages: u32, after: i64) -> Quota {
+        let with_groups = due.has_groups && !self.settings.ordered_groups;
+        Quota { destination: due.destination.clone(), n_messages, after, with_groups }
     }
 
     /// Adds the one message of a trial to a claim. A message that AWS always fails must not get
@@ -254,7 +256,7 @@ impl DestinationState {
                 let message_group = group.clone();
                 wanted.groups.push(GroupQuota { destination, message_group, n_messages: 1 });
             }
-            _ => wanted.ungrouped.push(Quota { destination, n_messages: 1, after: self.cursor }),
+            _ => wanted.ungrouped.push(self.quota(due, 1, self.cursor)),
         }
     }
 
@@ -281,7 +283,7 @@ impl DestinationState {
         let after = before_first(due);
         match groups {
             Some(at) => wanted.groups.extend(self.groups.suspects(&destination, at, n_messages)),
-            None => wanted.ungrouped.push(Quota { destination, n_messages, after }),
+            None => wanted.ungrouped.push(self.quota(due, n_messages, after)),
         }
     }
 }

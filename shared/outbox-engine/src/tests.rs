@@ -49,7 +49,8 @@ fn room() -> Room {
 }
 
 fn destination(name: &str) -> Destination {
-    Destination::new(name, Target::parse("arn:aws:sqs:eu-west-1:1:q").unwrap())
+    let target = Target::parse("arn:aws:sqs:eu-west-1:1:q").unwrap();
+    Destination { ordered_groups: true, ..Destination::new(name, target) }
 }
 
 fn due(destination: &str) -> DueDestination {

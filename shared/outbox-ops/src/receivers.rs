@@ -176,11 +176,14 @@ impl CheckedOutbox<'_> {
 
             for (id, message_type, wire) in wires {
                 self.check_time()?;
-                let reception = match wire {
-                    Ok(wire) => Ok(Box::pin(receivers.check(&wire)).await),
+                let result = match wire {
+                    Ok(wire) => {
+                        let reception = Box::pin(receivers.check(&wire)).await;
+                        Ok((wire, reception))
+                    }
                     Err(defect) => Err(defect),
                 };
-                compared.push(Compared::new(id, message_type, reception));
+                compared.push(Compared::new(id, message_type, result));
             }
         }
         Ok(())

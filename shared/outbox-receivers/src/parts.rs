@@ -74,7 +74,7 @@ impl Parts {
         let attributes = self.attributes.as_object().into_iter().flatten();
         let texts = attributes.filter_map(|(name, value)| Some((name, value.as_str()?)));
         let (odd, invalid): (Vec<_>, Vec<_>) = texts
-            .filter(|(_, text)| text.contains(|c: char| c == '"' || c == '\\' || c.is_control()))
+            .filter(|(_, text)| Attribute::is_unreadable_for_filters(text))
             .partition(|(_, text)| serde_json::from_str::<String>(&format!("\"{text}\"")).is_ok());
         if !invalid.is_empty() {
             let names = invalid.into_iter().map(|(name, _)| name.clone()).collect();

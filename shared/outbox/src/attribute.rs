@@ -14,11 +14,12 @@ pub struct Attribute {
 /// The data types that the relay sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AttributeType {
-    /// A JSON string of the headers, and all of the relay's own attributes.
+    /// A JSON string of the headers, or one of the relay's own attributes.
     String,
     /// A JSON number of the headers, so that numeric filter policies match.
     Number,
-    /// A header that the option `binary_headers` names, as the UTF-8 bytes of its text.
+    /// The UTF-8 bytes of a text: of a header that the option `binary_headers` names, or of a value
+    /// that a topic's filters can't read.
     Binary,
 }
 
@@ -38,9 +39,10 @@ impl Attribute {
         Self { name: name.to_owned(), data_type: AttributeType::String, value: value.into() }
     }
 
-    /// Whether `binary_headers` may name this attribute. The relay's own are always text.
-    pub fn can_be_binary(name: &str) -> bool {
-        crate::shape::name_problem(name).is_none()
+    /// Whether the text has a character that JSON escapes. In a `String` attribute, that can make
+    /// SNS drop the message for every subscription that filters on attributes.
+    pub fn is_unreadable_for_filters(text: &str) -> bool {
+        text.contains(|c: char| c == '"' || c == '\\' || c.is_control())
     }
 
     /// Name, type and value count, as SQS and SNS document it.

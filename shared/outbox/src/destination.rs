@@ -27,7 +27,8 @@ pub struct Destination {
     pub claim_check: Option<ClaimCheck>,
     /// What becomes of a group when one of its messages dies.
     pub on_dead: OnDead,
-    /// Whether each group keeps its order. If not, a group is only a label for a fair queue.
+    /// Whether each group keeps its order. If not, a group is only a label. It must be set for a
+    /// FIFO target, and with [`OnDead::Hold`].
     pub ordered_groups: bool,
     /// The option `batch_groups`. [`Self::batches_groups`] says whether groups are batched.
     pub batch_groups: bool,
@@ -39,18 +40,17 @@ pub struct Destination {
     pub type_attribute: Option<String>,
     /// Where a topic's `Subject` comes from.
     pub subject_from: Option<SubjectFrom>,
-    /// The headers that are sent with the type `Binary`.
-    pub binary_headers: Vec<String>,
+    /// The option `binary_headers`. An empty list means that nothing is sent as `Binary`.
+    pub binary_headers: Option<Vec<String>>,
     /// The name of the outbox that it serves, if that is one source among many.
     pub outbox_source: Option<String>,
 }
 
 /// What becomes of the rest of a message group when one of its messages is dead.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum OnDead {
     /// It goes on without that message.
-    #[default]
     Continue,
     /// It waits until a person redrives or discards the message, or lets the group go on without
     /// it.
@@ -61,6 +61,7 @@ impl Destination {
     /// A destination with the default options for its target.
     pub fn new(name: impl Into<String>, target: Target) -> Self {
         let max_bytes = target.default_max_bytes();
+        let is_fifo = target.is_fifo();
         Self {
             name: name.into(),
             target,
@@ -68,14 +69,14 @@ impl Destination {
             fair: false,
             envelope: Envelope::default(),
             claim_check: None,
-            on_dead: OnDead::default(),
-            ordered_groups: true,
+            on_dead: if is_fifo { OnDead::Hold } else { OnDead::Continue },
+            ordered_groups: is_fifo,
             batch_groups: false,
             max_age: None,
             detail: Detail::Wrapped,
             type_attribute: None,
             subject_from: None,
-            binary_headers: Vec::new(),
+            binary_headers: None,
             outbox_source: None,
         }
     }

@@ -164,8 +164,9 @@ impl Entry {
             }
         }
 
-        destination.make_binary(&mut attributes.headers);
-        Ok(EntryParts { envelope, pointer, attributes: attributes.into_vec(), subject, bytes })
+        let mut attributes = attributes.into_vec();
+        destination.make_binary(&mut attributes);
+        Ok(EntryParts { envelope, pointer, attributes, subject, bytes })
     }
 
     /// `added_bytes` is what the bus counts beside an event's source, type and detail.

@@ -10,6 +10,7 @@ use crate::defect::Defect;
 use crate::destination::Destination;
 use crate::limits::MAX_SUBJECT_CHARS;
 use crate::message::Message;
+use crate::target::Target;
 
 /// Attributes that have a meaning for the relay or the consumer libraries.
 const OWN_ATTRIBUTES: [&str; 8] = [
@@ -62,10 +63,28 @@ impl Destination {
         Ok(())
     }
 
-    /// Gives the `binary_headers` their type. This doesn't change a message's size.
-    pub(crate) fn make_binary(&self, headers: &mut [Attribute]) {
-        let named = headers.iter_mut().filter(|header| self.binary_headers.contains(&header.name));
-        named.for_each(|header| header.data_type = AttributeType::Binary);
+    /// Whether the option `binary_headers` names this header.
+    pub fn is_binary_header(&self, name: &str) -> bool {
+        self.binary_headers.iter().flatten().any(|it| it == name)
+    }
+
+    /// Whether an attribute goes as `Binary` if a topic's filters can't read it.
+    pub(crate) fn sends_unreadable_as_binary(&self) -> bool {
+        matches!(self.target, Target::Topic { .. })
+            && !self.binary_headers.as_ref().is_some_and(Vec::is_empty)
+    }
+
+    /// Gives the type `Binary` to the attributes that need it. This doesn't change a message's
+    /// size.
+    pub(crate) fn make_binary(&self, attributes: &mut [Attribute]) {
+        let protects_filters = self.sends_unreadable_as_binary();
+        for attribute in attributes {
+            if self.is_binary_header(&attribute.name)
+                || (protects_filters && Attribute::is_unreadable_for_filters(&attribute.value))
+            {
+                attribute.data_type = AttributeType::Binary;
+            }
+        }
     }
 
     /// A message's `Subject`. Consumers may route by it, so it is never shortened or left out.

@@ -147,6 +147,7 @@ fn destination() -> impl Strategy<Value = Destination> {
         |(target, fair, max_bytes)| Destination {
             fair,
             max_bytes,
+            ordered_groups: true,
             ..Destination::new("orders", Target::parse(target).unwrap())
         },
     )
@@ -265,7 +266,7 @@ fn assert_within_limits(entry: &Entry, destination: &Destination) {
                 && !attribute.value.is_empty()
                 && is_xml(&attribute.value)
         );
-        assert!(attribute.data_type == AttributeType::String || is_valid_number(&attribute.value));
+        assert!(attribute.data_type != AttributeType::Number || is_valid_number(&attribute.value));
         attribute.name.len() + attribute.data_type.as_str().len() + attribute.value.len()
     });
     assert_eq!(entry.bytes, entry.message.payload.len() + counted.sum::<usize>());

@@ -29,6 +29,11 @@ an_outbox() {
     outbox migrate
 }
 
+a_fifo_queue() {
+    call sqs Action=CreateQueue QueueName=orders.fifo Attribute.1.Name=FifoQueue Attribute.1.Value=true
+    export OUTBOX_DESTINATIONS="{\"orders\": \"$queues:orders.fifo\"}"
+}
+
 a_shop() {
     an_outbox
     sql -c "CREATE TABLE orders (id bigint PRIMARY KEY, customer_id bigint, expires_at timestamptz)"

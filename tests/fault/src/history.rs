@@ -314,6 +314,8 @@ pub struct Destination {
     pub holds_group: bool,
     /// The option `batch_groups`.
     pub has_batch_groups: bool,
+    /// Whether a group is only a label, because `ordered_groups` is false.
+    pub is_unordered: bool,
     /// Whether commit order is on.
     pub has_commit_order: bool,
     /// Whether it is a Custom Event Bus, whose requests take a hundred entries.

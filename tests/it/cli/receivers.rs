@@ -73,7 +73,7 @@ async fn doctor_names_a_missing_attribute_and_suggests_a_setting_that_fixes_deli
 
 /// The emulator delivers such a message, but AWS doesn't.
 #[tokio::test]
-async fn a_quote_in_one_messages_header_is_a_problem_until_the_header_is_sent_as_binary() {
+async fn a_quote_in_one_messages_header_is_a_problem_only_if_binary_attributes_are_turned_off() {
     let (db, queue, audit) =
         (Database::fresh().await, Queue::standard().await, Queue::standard().await);
     let topic = filtered_topic(&queue, json!({"message_type": ["booked"]})).await;
@@ -82,15 +82,16 @@ async fn a_quote_in_one_messages_header_is_a_problem_until_the_header_is_sent_as
     for _ in 0..8 {
         enqueue(&db, "booked", json!({"longer": 1}), json!({"trace": "plain"})).await;
     }
-    let (url, plain) = (db.url_as("outbox_admin").await, json!(topic.arn()));
-    let fix = r#"in attribute trace. Give the destination "binary_headers": ["trace"]"#;
+    let url = db.url_as("outbox_admin").await;
+    let plain = json!({"target": topic.arn(), "binary_headers": []});
+    let fix = r#"in attribute trace. Remove the destination's "binary_headers": []"#;
     assert_finds(outbox(&url, &plain, "doctor"), &[("problem", fix), COMPARED]).await;
     let shown = json_of(outbox(&url, &plain, "show 1"), 0).await["wire"][0].to_string();
     let has_all_parts =
         ["SNS drops it", "binary_headers", "outbox replay"].iter().all(|it| shown.contains(it));
     assert!(has_all_parts && !shown.contains("s3cret"), "{shown}");
 
-    let fixed = json!({"target": topic.arn(), "binary_headers": ["trace"]});
+    let fixed = json!(topic.arn());
     assert_finds(outbox(&url, &fixed, "doctor"), &[("ok", "1 of 1 types")]).await;
     let text = expect_exit(outbox(&url, &fixed, "show 1 --headers"), 0).await.stdout;
     assert!(text.contains(r#"trace (Binary): {"id": "s3cret"}"#), "{text}");
@@ -99,8 +100,7 @@ async fn a_quote_in_one_messages_header_is_a_problem_until_the_header_is_sent_as
         r#"UPDATE outbox.message SET content_type = 'text/plain; charset="utf-8"' WHERE id = 2"#,
     )
     .await;
-    let own = ("problem", "Enqueue content_type without such characters");
-    assert_finds(outbox(&url, &fixed, "doctor"), &[own, COMPARED]).await;
+    assert_finds(outbox(&url, &fixed, "doctor"), &[("ok", "1 of 1 types")]).await;
 }
 
 #[tokio::test]
@@ -111,6 +111,10 @@ async fn a_filter_does_not_see_a_binary_header() {
     let to = json!({"target": topic.arn(), "binary_headers": ["depot"]});
     let doctor = outbox(&db.url_as("outbox_admin").await, &to, "doctor");
     assert_finds(doctor, &[("problem", "take depot out of binary_headers"), COMPARED]).await;
+
+    db.run(r#"UPDATE outbox.message SET headers = '{"depot": "\"north\""}'"#).await;
+    let doctor = outbox(&db.url_as("outbox_admin").await, &json!(topic.arn()), "doctor");
+    assert_finds(doctor, &[("problem", "so it goes as Binary"), COMPARED]).await;
 }
 
 #[tokio::test]

@@ -42,10 +42,10 @@ async fn messages_of_a_group_are_batched_unless_the_destination_needs_strict_ord
     let (queue, topic) = (endpoint.queue_url("orders"), endpoint.topic_arn("orders"));
     let (full, single) = (&[10, 2][..], &[1; 12][..]);
     for (options, expected) in [
-        (json!(queue), full),
-        (json!({ "target": queue, "fair": true }), full),
-        (json!(topic), full),
-        (json!(BUS), full),
+        (json!({ "target": queue, "ordered_groups": true }), full),
+        (json!({ "target": queue, "ordered_groups": true, "fair": true }), full),
+        (json!({ "target": topic, "ordered_groups": true }), full),
+        (json!({ "target": BUS, "ordered_groups": true }), full),
         (batched_fifo(&endpoint), full),
         (json!({ "target": format!("{topic}.fifo"), "batch_groups": true }), full),
         (json!(format!("{queue}.fifo")), single),

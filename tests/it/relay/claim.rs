@@ -17,7 +17,12 @@ pub(crate) const TERMS: Terms<'_> = Terms {
 };
 
 pub(crate) fn quota(destination: &str, n_messages: u32) -> Quota {
-    Quota { destination: destination.to_owned(), n_messages, after: Quota::FIRST }
+    Quota {
+        destination: destination.to_owned(),
+        n_messages,
+        after: Quota::FIRST,
+        with_groups: false,
+    }
 }
 
 /// Claims ungrouped messages and free groups, as a relay does. The destination's quota applies to

@@ -23,9 +23,12 @@ struct Scene {
 
 impl Scene {
     async fn of(on_dead: OnDead) -> Self {
+        Self::with("orders", |orders| Destination { on_dead, ..orders }).await
+    }
+
+    async fn with(queue: &str, set: impl Fn(Destination) -> Destination) -> Self {
         let (db, endpoint) = (Database::fresh().await, Endpoint::start());
-        let orders = queue_at("orders", &endpoint.queue_url("orders"));
-        let to = destinations([Destination { on_dead, ..orders }]);
+        let to = destinations([set(queue_at("orders", &endpoint.queue_url(queue)))]);
         let relay = relay(&db, &endpoint.sdk_config(), to, RunPolicy::default());
         let message =
             |body: &str, group: &str| NewMessage::new("orders", "t", body).in_group(group);
@@ -66,8 +69,26 @@ impl Scene {
 }
 
 #[tokio::test]
-async fn by_default_a_group_continues_without_its_dead_message() {
-    assert_eq!(OnDead::default(), OnDead::Continue);
+async fn by_default_a_fifo_group_waits_for_its_dead_message() {
+    Scene::with("orders.fifo", |orders| orders).await.assert_held().await;
+}
+
+/// As after an upgrade from a release whose default was `continue`.
+#[tokio::test]
+async fn a_message_that_died_before_its_destination_held_groups_holds_nothing() {
+    let continuing = |orders| Destination { on_dead: OnDead::Continue, ..orders };
+    let mut scene = Scene::with("orders.fifo", continuing).await;
+    assert_eq!(scene.run().await.len(), 3);
+
+    let to = destinations([queue_at("orders", &scene.endpoint.queue_url("orders.fifo"))]);
+    scene.relay = relay(&scene.db, &scene.endpoint.sdk_config(), to, RunPolicy::default());
+    scene.db.enqueue([NewMessage::new("orders", "t", "g4").in_group("g")]).await;
+    assert_eq!(scene.run().await[3..], ["g4"]);
+    scene.assert_not_held().await;
+}
+
+#[tokio::test]
+async fn with_continue_a_group_goes_on_without_its_dead_message() {
     let scene = Scene::of(OnDead::Continue).await;
     let mut accepted = scene.run().await;
     accepted.sort_unstable();

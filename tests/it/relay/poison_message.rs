@@ -5,6 +5,7 @@ use std::collections::HashSet;
 
 use outbox_tests::endpoint::{Answer, Endpoint, Received, Request};
 use outbox_tests::{Database, Process, eventually};
+use serde_json::json;
 
 use crate::function::set_up;
 
@@ -14,6 +15,9 @@ const POISON: &str = r#"{"n": 4}"#;
 fn start(db: &Database, endpoint: &Endpoint) -> Process {
     let mut command = set_up("outbox", &db.url(), endpoint);
     command.arg("relay").env("OUTBOX_MAX_ATTEMPTS", "5");
+    // The rest of the poison message's group must show that it is unharmed.
+    let orders = json!({"target": endpoint.queue_url("orders.fifo"), "on_dead": "continue"});
+    command.env("OUTBOX_DESTINATIONS", json!({ "orders": orders }).to_string());
     Process::start(command)
 }
 

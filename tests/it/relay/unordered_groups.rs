@@ -1,4 +1,5 @@
-//! With `"ordered_groups": false`, a group is only a label: no message waits for another.
+//! Without `ordered_groups`, which is the default unless the target is FIFO, a group is only a
+//! label: no message waits for another.
 //!
 //! The *bookmark* records where the unsent messages start, so that scans can skip older rows. A
 //! *wake* is a small SQS message that starts a relay run.
@@ -9,7 +10,7 @@ use std::time::Duration;
 use outbox::{Destinations, RunPolicy};
 use outbox_engine::{FullReport, Relay};
 use outbox_publish::AwsPublisher;
-use outbox_store::{NotSentReason as Reason, Store, WantedContent};
+use outbox_store::{NotSentReason as Reason, Quota, Store, WantedContent};
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
 use outbox_tests::{Database, late_retries};
 use serde_json::json;
@@ -40,8 +41,8 @@ impl Rig {
 
     fn destinations(&self) -> Destinations {
         let all = json!({
-            "jobs": { "target": self.endpoint.queue_url("jobs"), "fair": true, "ordered_groups": self.is_ordered },
-            "orders": { "target": self.endpoint.queue_url("orders"), "fair": true },
+            "jobs": { "target": self.endpoint.queue_url("jobs"), "fair": true, "ordered_groups": self.is_ordered.then_some(true) },
+            "orders": { "target": self.endpoint.queue_url("orders"), "fair": true, "ordered_groups": true },
         });
         Destinations::from_json(&all.to_string()).unwrap()
     }
@@ -236,6 +237,7 @@ async fn due_messages_overtake_a_delayed_one_even_behind_the_bookmark() {
     late.batch_execute("COMMIT").await.unwrap();
     rig.set("available_at = now()", "id = 2").await;
     assert_eq!(rig.minutes_to_wake().await, Some(1));
-    let claim = try_claim_of(&rig.configured_store(), &[quota("jobs", 10)]).await.unwrap();
+    let quota = Quota { with_groups: true, ..quota("jobs", 10) };
+    let claim = try_claim_of(&rig.store, &[quota]).await.unwrap();
     assert_eq!(ids(&claim.messages), [2, 3]);
 }

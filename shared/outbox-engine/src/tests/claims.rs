@@ -149,3 +149,15 @@ fn each_number_of_lost_claims_is_either_not_suspect_or_in_exactly_one_level() {
         assert_eq!(levels + usize::from(NOT_SUSPECT.contains(&lost)), 1, "{lost}");
     }
 }
+
+/// Such a claim reads past every retry that is not due, which a destination without groups is spared.
+#[test]
+fn a_claim_asks_for_unordered_groups_only_if_the_scan_found_a_group() {
+    for (ordered_groups, has_groups, expected) in
+        [(false, true, true), (false, false, false), (true, true, false)]
+    {
+        let mut states = scanned(&[DueDestination { has_groups, ..due("a") }]);
+        states.all[0].settings = Destination { ordered_groups, ..destination("a") }.into();
+        assert_eq!(states.divide(10, room()).ungrouped[0].with_groups, expected);
+    }
+}

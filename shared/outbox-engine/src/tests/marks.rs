@@ -27,7 +27,7 @@ fn lock(rig: &Rig, id: i64) {
 /// Claims three messages. Marks the first as dispatched, and releases the others.
 async fn dispatch_one_and_release_two(rig: &Rig) -> WrittenMarks {
     let policy = RunPolicy::default();
-    let quota = Quota { destination: "a".into(), n_messages: 3, after: 0 };
+    let quota = Quota { destination: "a".into(), n_messages: 3, after: 0, with_groups: false };
     let wanted = Wanted { ungrouped: vec![quota], ..Wanted::default() };
     let terms =
         Terms { lease: policy.lease, claimed_by: "test", max_bytes: 100, for_envelopes: false };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
-use outbox::{Defect, Destination, Detail};
+use outbox::{AttributeType, Defect, Destination, Detail, Wire};
 use outbox_advice::Command;
 use outbox_receivers::{Answer, Audience, Miss, Place, Receiver, Reception, Verdict};
 
@@ -28,6 +28,8 @@ pub(super) struct Compared {
     lacking: Vec<(String, Miss)>,
     /// The receivers whose answer is unknown, with the same exception.
     unknown: Vec<String>,
+    /// The attributes that go as `Binary`, which filters don't see.
+    binary: Vec<String>,
 }
 
 /// Why a message may reach nobody. Types with the same trouble share a finding.
@@ -58,10 +60,17 @@ pub(super) struct Comparison<'a> {
 }
 
 impl Compared {
-    pub(super) fn new(id: i64, message_type: String, reception: Result<Reception, Defect>) -> Self {
-        let (trouble, answers) = match reception {
+    pub(super) fn new(
+        id: i64,
+        message_type: String,
+        result: Result<(Wire, Reception), Defect>,
+    ) -> Self {
+        let attributes = result.iter().flat_map(|(wire, _)| &wire.attributes);
+        let binary = attributes.filter(|it| it.data_type == AttributeType::Binary);
+        let binary = binary.map(|it| it.name.clone()).collect();
+        let (trouble, answers) = match result {
             Err(defect) => (Some(SampleTrouble::Defect(defect.code().to_owned())), Vec::new()),
-            Ok(reception) => match reception.reach() {
+            Ok((_, reception)) => match reception.reach() {
                 Audience::Somebody => (None, reception.answers),
                 Audience::Nobody => {
                     (Some(SampleTrouble::Nobody(Reasons::of(&reception))), Vec::new())
@@ -79,7 +88,7 @@ impl Compared {
                 _ => lacking.extend(only_lack(&verdict).map(|miss| (receiver, miss.clone()))),
             }
         }
-        Self { id, message_type, trouble, matched_by, lacking, unknown }
+        Self { id, message_type, trouble, matched_by, lacking, unknown, binary }
     }
 }
 
@@ -87,7 +96,7 @@ impl Reasons {
     fn of(reception: &Reception) -> Self {
         let mut answers: Vec<_> = reception.answers.iter().collect();
         answers.sort_by_key(|answer| match &answer.verdict {
-            verdict if unreadable::names(verdict).is_some() => 0,
+            verdict if unreadable::is_cause_of(verdict) => 0,
             verdict if only_lack(verdict).is_some() => 1,
             Verdict::Misses(misses) => 3 + misses.len(),
             _ => 2,
@@ -232,7 +241,8 @@ impl Comparison<'_> {
         lack: Option<&Miss>,
         example: &Compared,
     ) -> Finding {
-        let sentences = [Some(text), lack.and_then(|it| self.cure(it)), Some(see(example))];
+        let sentences =
+            [Some(text), lack.and_then(|it| self.cure(it, example)), Some(see(example))];
         Finding {
             severity: if is_problem { Severity::Problem } else { Severity::Note },
             subject: self.subject.to_owned(),
@@ -240,12 +250,10 @@ impl Comparison<'_> {
         }
     }
 
-    fn cure(&self, lack: &Miss) -> Option<String> {
+    fn cure(&self, lack: &Miss, example: &Compared) -> Option<String> {
         let field = match lack {
             Miss::Missing(field) => field,
-            Miss::Unreadable(names) => {
-                return Some(unreadable::cure(names, self.destination));
-            }
+            Miss::Unreadable(_) => return Some(unreadable::cure(self.destination)),
             _ => return None,
         };
 
@@ -254,8 +262,12 @@ impl Comparison<'_> {
             .strip_prefix("detail.")
             .is_some_and(|path| !path.starts_with("data.") && !path.starts_with("metadata."));
         match field.place {
-            Place::Attribute if self.destination.binary_headers.contains(name) => Some(format!(
+            Place::Attribute if self.destination.is_binary_header(name) => Some(format!(
                 "Filters don't see Binary attributes, so take {name} out of binary_headers"
+            )),
+            Place::Attribute if example.binary.contains(name) => Some(format!(
+                "{name} has a quote, a backslash or a control character, so it goes as Binary, which \
+                 filters don't see. Enqueue it without that character, or filter on the body"
             )),
             Place::Attribute if self.destination.type_attribute.is_none() => Some(format!(
                 "If {name} is the message type, give the destination \"type_attribute\": \

@@ -90,8 +90,8 @@ impl WireMessage {
             Audience::Nobody => "nobody",
             Audience::CantTell => "can't tell",
         };
-        let names = reception.answers.iter().find_map(|it| unreadable::names(&it.verdict));
-        let advice = names.map(|names| unreadable::cure(names, destination));
+        let is_unreadable = reception.answers.iter().any(|it| unreadable::is_cause_of(&it.verdict));
+        let advice = is_unreadable.then(|| unreadable::cure(destination));
         let answers = reception.answers.into_iter();
         let receivers =
             answers.map(|it| ReceiverAnswer { name: it.receiver, verdict: it.verdict.to_string() });

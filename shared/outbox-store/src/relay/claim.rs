@@ -29,6 +29,9 @@ pub struct Quota {
     /// [`DueDestination::first_fresh_id`](crate::DueDestination::first_fresh_id) every few seconds,
     /// and must not keep the id beyond a run.
     pub after: i64,
+    /// Whether it also takes messages with a group, whatever else waits in that group. Only for a
+    /// destination with unordered groups. Such a claim reads past the retries that are not due.
+    pub with_groups: bool,
 }
 
 impl Quota {
@@ -50,8 +53,7 @@ pub struct GroupQuota {
 /// What a claim asks for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wanted {
-    /// Messages without a group. Where a relay's settings make groups unordered, also messages with
-    /// one.
+    /// Messages without a group, and others if [`Quota::with_groups`] is set.
     pub ungrouped: Vec<Quota>,
     /// The first messages of groups, each group once.
     pub groups: Vec<GroupQuota>,
@@ -150,7 +152,7 @@ impl Store {
         let WantedArrays { group_destinations, groups, group_quotas, trials } =
             WantedArrays::from(wanted);
         let (unordered, ungrouped): (Quotas<'_>, Quotas<'_>) =
-            wanted.ungrouped.iter().partition(|it| self.unordered.contains(&it.destination));
+            wanted.ungrouped.iter().partition(|it| it.with_groups);
         let trial_ms = milliseconds(TRIAL_LEASE);
         let trial = sql!("probe.sql", uuid, trials, trial_ms);
         let (fewest_lost, most_lost) = lost_claims.into_inner();

@@ -1,4 +1,4 @@
-//! Destinations with `"ordered_groups": false`, where a group is only a label.
+//! Destinations without `ordered_groups`, where a group is only a label.
 //!
 //! Their rows and indexes are like any others, so the option can change while messages wait. Their
 //! groups still take turns through `claim_groups.sql`, which keeps one tenant's backlog from
@@ -27,8 +27,8 @@ pub(crate) static NEXT_WAKE_UNORDERED: LazyLock<String> = LazyLock::new(|| {
 });
 
 impl Store {
-    /// The same store for a relay with these settings. Without this call, it claims every group in
-    /// order.
+    /// The same store for a relay with these settings. Without this call, it counts messages and
+    /// plans wakes as if every group were ordered.
     #[must_use]
     pub fn for_destinations(self, destinations: &Destinations) -> Self {
         let unordered = unordered_names(destinations).map(str::to_owned).collect();

@@ -1,7 +1,8 @@
 //! A short digest of where and how a relay sends, by which `outbox status` finds relays that differ.
 //!
-//! Relays of different releases compare their digests. So an option counts only if it differs from
-//! its default, and the way in which an option is written here must never change.
+//! Relays of different releases compare their digests. So it describes what a relay does,
+//! whether a default or an option says so, and the way in which that is written here must never
+//! change. A new entry is `null` for a relay that behaves as the earlier releases did.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use crate::target::Target;
 /// Finds the overridden endpoint of a service, which it gets by the name that AWS's SDKs use.
 type EndpointOf<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// Options by name. Those that are `null` have their default.
+/// Options by name. Those that are `null` are left out.
 type Options = BTreeMap<&'static str, Value>;
 
 impl Destinations {
@@ -73,7 +74,7 @@ fn options(destination: &Destination, region: Option<&str>, endpoint: EndpointOf
         SubjectFrom::Type => "type".to_owned(),
         SubjectFrom::Header(name) => format!("header:{name}"),
     });
-    let binary_headers: BTreeSet<_> = binary_headers.iter().collect();
+    let binary_headers: BTreeSet<_> = binary_headers.iter().flatten().collect();
     let claim_check = claim_check.as_ref();
 
     let mut options = Options::from([
@@ -94,6 +95,7 @@ fn options(destination: &Destination, region: Option<&str>, endpoint: EndpointOf
         ("type_attribute", json!(type_attribute)),
         ("subject_from", json!(subject_from)),
         ("binary_headers", json!(Some(binary_headers).filter(|it| !it.is_empty()))),
+        ("unreadable_as_binary", flag(destination.sends_unreadable_as_binary())),
         ("unordered_groups", flag(!ordered_groups)),
     ]);
     options.retain(|_, value| !value.is_null());

@@ -39,8 +39,7 @@ struct Given {
     batch_groups: Option<bool>,
     /// Any JSON, so that a number gets the same advice as a wrong text.
     max_age: Option<serde_json::Value>,
-    #[serde(default)]
-    on_dead: OnDead,
+    on_dead: Option<OnDead>,
     detail: Option<Detail>,
     type_attribute: Option<String>,
     subject_from: Option<String>,
@@ -72,9 +71,11 @@ pub(super) fn read(name: String, value: &RawValue) -> Result<Destination, Destin
 
     let mut destination = Destination::new(name.clone(), target);
     destination.fair = given.fair;
-    destination.on_dead = given.on_dead;
-    destination.ordered_groups = given.ordered_groups.unwrap_or(destination.ordered_groups);
     destination.batch_groups = given.batch_groups.unwrap_or(destination.batch_groups);
+    // A batched group can't be held, because the rest of a request passes a message that dies.
+    let usual = if destination.batch_groups { OnDead::Continue } else { destination.on_dead };
+    destination.on_dead = given.on_dead.unwrap_or(usual);
+    destination.ordered_groups = given.ordered_groups.unwrap_or(destination.depends_on_order());
     destination.detail = given.detail.unwrap_or(destination.detail);
     destination.type_attribute = given.type_attribute().map_err(of_target)?;
     destination.subject_from = given.subject_from().map_err(of_target)?;

@@ -78,6 +78,35 @@ fn the_claim_check_threshold_defaults_to_max_bytes() {
 }
 
 #[test]
+fn by_default_only_a_fifo_target_orders_its_groups_and_holds_them_at_a_dead_message() {
+    use OnDead::{Continue, Hold};
+    let parsed = |target: &str, options: &str| {
+        let text = format!(r#"{{"a": {{"target": "arn:aws:{target}"{options}}}}}"#);
+        let destinations = Destinations::from_json(&text).ok()?;
+        destinations.get("a").map(|it| (it.ordered_groups, it.on_dead))
+    };
+    let custom_bus = "events:r:111122223333:event-busv2/b/0123456789abcdefghijklmno";
+    for (options, of_fifo, of_others) in [
+        ("", Some((true, Hold)), Some((false, Continue))),
+        (r#", "on_dead": "hold""#, Some((true, Hold)), Some((true, Hold))),
+        (r#", "on_dead": "continue""#, Some((true, Continue)), Some((false, Continue))),
+        (r#", "batch_groups": true"#, Some((true, Continue)), Some((false, Continue))),
+        (r#", "batch_groups": false"#, Some((true, Hold)), None),
+        (r#", "batch_groups": false, "on_dead": "continue""#, Some((true, Continue)), None),
+        (r#", "ordered_groups": true"#, Some((true, Hold)), Some((true, Continue))),
+        (r#", "ordered_groups": false"#, None, Some((false, Continue))),
+        (r#", "ordered_groups": false, "on_dead": "hold""#, None, None),
+    ] {
+        for target in ["sqs:r:1:q.fifo", "sns:r:1:t.fifo", custom_bus] {
+            assert_eq!(parsed(target, options), of_fifo, "{target}{options}");
+        }
+        for target in ["sqs:r:1:q", "sns:r:1:t", "events:r:1:event-bus/b.fifo"] {
+            assert_eq!(parsed(target, options), of_others, "{target}{options}");
+        }
+    }
+}
+
+#[test]
 fn groups_are_batched_if_the_destination_is_unordered_or_sets_batch_groups() {
     let queue = "arn:aws:sqs:eu-west-1:1:q";
     let fifo = "arn:aws:sqs:eu-west-1:1:q.fifo";

@@ -15,7 +15,8 @@ fn entry(id: i64, group: Option<&str>, body_bytes: usize) -> Entry {
     message.message_group = group.map(str::to_owned);
     message.payload = "x".repeat(body_bytes);
     let claim_check = Some(ClaimCheck::parse("s3://my-bucket", S3_THRESHOLD).unwrap());
-    let destination = Destination { claim_check, ..Destination::new("orders", target) };
+    let destination =
+        Destination { claim_check, ordered_groups: true, ..Destination::new("orders", target) };
     Entry::prepare(message, &destination, None).unwrap()
 }
 

@@ -81,7 +81,7 @@ fn an_option_that_does_not_fit_the_target_is_refused_with_the_reason() {
         (TOPIC, json!({"subject_from": "Order placed"}), "invalid subject_from"),
         (TOPIC, json!({"subject_from": "header:"}), "header name is empty"),
         (TOPIC, json!({"subject_from": "header:correlation_id"}), "is reserved"),
-        (QUEUE, json!({"ordered_groups": false}), "not set to be fair"),
+        (CUSTOM_BUS, json!({"ordered_groups": false}), "is FIFO"),
         (FIFO_QUEUE, json!({"ordered_groups": false, "fair": true}), "is FIFO"),
         (QUEUE, json!({"ordered_groups": false, "fair": true, "on_dead": "hold"}), "set to hold"),
     ] {
@@ -92,9 +92,9 @@ fn an_option_that_does_not_fit_the_target_is_refused_with_the_reason() {
 
 #[test]
 fn options_set_to_their_defaults_behave_like_omitted_options() {
-    let named = destinations(BUS, json!({"detail": "wrapped", "ordered_groups": true}));
+    let named = destinations(BUS, json!({"detail": "wrapped", "ordered_groups": false}));
     assert_eq!(named.get("orders"), destinations(BUS, json!({})).get("orders"));
-    assert!(named.get("orders").unwrap().ordered_groups);
+    assert!(!named.get("orders").unwrap().ordered_groups);
 }
 
 #[test]
@@ -260,7 +260,7 @@ fn a_subject_or_type_attribute_counts_towards_the_s3_threshold() {
 
 #[test]
 fn an_unordered_group_is_not_held_back_by_a_defect_or_a_request_in_flight() {
-    let to = destinations(QUEUE, json!({"fair": true, "ordered_groups": false}));
+    let to = destinations(QUEUE, json!({"fair": true}));
     assert!(!to.get("orders").unwrap().ordered_groups);
     let of_acme = |id| Message { message_group: Some("acme".into()), ..message(id) };
     let mut messages: Vec<_> = (0..=20).map(of_acme).collect();
@@ -284,14 +284,14 @@ fn an_event_is_sent_with_its_source_detail_type_and_time_but_no_attributes() {
 }
 
 #[test]
-fn only_the_named_headers_are_binary_and_nothing_else_changes() {
+fn the_named_headers_are_binary_and_nothing_else_changes() {
     let message =
-        with_headers(&json!({"json": r#"{"é": 1}"#, "n": 7, "plain": "a\"b", "title": "Hi"}));
+        with_headers(&json!({"json": r#"{"é": 1}"#, "n": 7, "plain": "a b", "title": "Hi"}));
     let options =
         json!({"binary_headers": ["json", "n", "title", "absent"], "subject_from": "header:title"});
     let binary = wire(&destinations(TOPIC, options), message.clone()).unwrap();
-    let usual =
-        wire(&destinations(TOPIC, json!({"subject_from": "header:title"})), message).unwrap();
+    let options = json!({"binary_headers": [], "subject_from": "header:title"});
+    let usual = wire(&destinations(TOPIC, options), message).unwrap();
 
     let headers =
         binary.attributes[3..].iter().map(|it| (&*it.name, it.data_type.as_str(), &*it.value));
@@ -300,7 +300,7 @@ fn only_the_named_headers_are_binary_and_nothing_else_changes() {
         [
             ("json", "Binary", r#"{"é": 1}"#),
             ("n", "Binary", "7"),
-            ("plain", "String", "a\"b"),
+            ("plain", "String", "a b"),
             ("title", "Binary", "Hi")
         ]
     );
@@ -312,6 +312,69 @@ fn only_the_named_headers_are_binary_and_nothing_else_changes() {
             + binary.attributes.iter().map(Attribute::bytes).sum::<usize>()
     );
     assert_eq!(Wire { attributes: Vec::new(), ..binary }, Wire { attributes: Vec::new(), ..usual });
+}
+
+#[test]
+fn a_value_that_a_topics_filters_cannot_read_is_binary_unless_that_is_turned_off() {
+    let message = Message {
+        message_type: r"App\Placed".into(),
+        content_type: r#"text/plain; charset="utf-8""#.into(),
+        correlation_id: Some("a\tb".into()),
+        ..with_headers(&json!({"lines": "a\nb", "n": 7, "plain": "Zoë's", "size": "27\""}))
+    };
+    let unreadable = "message_type content_type correlation_id lines size";
+    let fifo_topic = format!("{TOPIC}.fifo");
+    for (target, options, expected) in [
+        (TOPIC, json!({}), unreadable),
+        (&*fifo_topic, json!({}), unreadable),
+        (TOPIC, json!({"binary_headers": ["absent"]}), unreadable),
+        (TOPIC, json!({"type_attribute": "kind"}), &*format!("{unreadable} kind")),
+        (TOPIC, json!({"binary_headers": []}), ""),
+        (QUEUE, json!({}), ""),
+        (QUEUE, json!({"binary_headers": ["plain"]}), "plain"),
+    ] {
+        let sent = wire(&destinations(target, options.clone()), message.clone()).unwrap();
+        let binary = sent.attributes.iter().filter(|it| it.data_type == AttributeType::Binary);
+        let names: Vec<_> = binary.map(|it| it.name.as_str()).collect();
+        assert_eq!(names.join(" "), expected, "{target} {options}");
+        assert_eq!(values(&sent, "size"), ["27\""]);
+    }
+}
+
+#[test]
+fn a_message_is_never_sent_without_its_correlation_id_or_a_content_type_other_than_json() {
+    let large = json!({"claim_check": "s3://bodies", "max_bytes": 1_024});
+    for (target, options, content_type, correlation_id, most_headers) in [
+        (QUEUE, json!({}), "application/json", None, 8),
+        (QUEUE, json!({}), "", Some(""), 8),
+        (QUEUE, json!({}), "application/json", Some("c-42"), 7),
+        (TOPIC, json!({}), "text/csv", None, 7),
+        (QUEUE, json!({}), "text/csv", Some("c-42"), 6),
+        (QUEUE, json!({"type_attribute": "kind"}), "application/json", Some("c-42"), 6),
+        (QUEUE, large, "text/csv", Some("c-42"), 5),
+        // These have both in the body.
+        (QUEUE, json!({"envelope": "cloudevents"}), "text/csv", Some("c-42"), 8),
+        (BUS, json!({}), "text/csv", Some("c-42"), 9),
+    ] {
+        let to = destinations(target, options.clone());
+        for n_headers in 0..=9 {
+            let headers: Value = (0..n_headers).map(|n| (format!("h{n}"), json!(n))).collect();
+            let message = Message {
+                content_type: content_type.into(),
+                correlation_id: correlation_id.map(str::to_owned),
+                headers: headers.to_string(),
+                ..padded(2_000)
+            };
+            let has_both = wire(&to, message).map(|sent| {
+                let all = format!("{} {:?}", sent.body, sent.attributes);
+                all.contains(correlation_id.unwrap_or_default())
+                    && (content_type == "application/json" || all.contains(content_type))
+            });
+            let expected =
+                if n_headers <= most_headers { Ok(true) } else { Err("too_many_attributes") };
+            assert_eq!(has_both, expected, "{options} {content_type} with {n_headers} headers");
+        }
+    }
 }
 
 /// Internally, a leading NUL marks an attribute as binary.

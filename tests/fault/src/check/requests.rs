@@ -29,6 +29,10 @@ pub(super) fn check(
         let (_, name) = split_source(name);
         let full = if destination.is_bus { FULL_FOR_A_BUS } else { FULL };
         findings.large_requests += usize::from(request.message_ids.len() > FULL);
+        // The relay packs these like messages without a group.
+        if destination.is_unordered {
+            continue;
+        }
         for (group, members) in groups_of(request, traces) {
             let example = || {
                 let Request { at, sender, .. } = request;

@@ -79,6 +79,7 @@ fn read_producers(directory: &Path, history: &mut History) -> anyhow::Result<()>
             is_fifo: f.flag()?,
             holds_group: f.flag()?,
             has_batch_groups: f.flag()?,
+            is_unordered: f.flag()?,
             has_commit_order: f.flag()?,
             is_bus: f.flag()?,
             max_age: Some(f.number::<i64>()?).filter(|&age| age > 0),

@@ -110,8 +110,9 @@ impl Incident {
 async fn a_corrected_payload_arrives_under_its_id_and_the_original_is_saved() {
     let [save, update, _, show, redrive, _] = steps("Correct a dead message");
     let incident = Incident::new(&["g"; 2]).await;
-    incident.relay(json!({"max_bytes": 1_024})).await;
     for (id, message_id) in ["1", "2"].into_iter().zip(&incident.ids) {
+        // The second message dies only after the first has been corrected and sent.
+        incident.relay(json!({"max_bytes": 1_024})).await;
         let update = update.replace("MESSAGE_ID", message_id);
         let [save, update, show, redrive] =
             [&save, &update, &show, &redrive].map(|it| it.replace("ID", id));
@@ -162,7 +163,7 @@ async fn redriven_messages_arrive_and_a_discard_deletes_only_a_saved_one() {
     let [redrive, discard] = steps("Redrive or discard");
     let incident = Incident::new(&["g"; 4]).await;
     incident.db.set_payloads("''", "id > 2").await;
-    incident.relay(json!({"max_bytes": 1_024})).await;
+    incident.relay(json!({"max_bytes": 1_024, "on_dead": "continue"})).await;
     incident.follow(&redrive).await;
     incident.follow(&discard.replace("ID", "3")).await;
     let saved = incident.follow("cat message-3.ndjson").await;
@@ -202,7 +203,7 @@ async fn a_message_that_was_saved_and_discarded_can_be_enqueued_again_with_all_i
 async fn a_resumed_group_arrives_and_its_dead_message_can_follow() {
     let ([resume], [redrive, _]) = (blocks(RUNBOOK, "held-groups"), steps("Redrive or discard"));
     let incident = Incident::new(&["customer-7"; 3]).await;
-    incident.relay(json!({"max_bytes": 1_024, "on_dead": "hold"})).await;
+    incident.relay(json!({"max_bytes": 1_024})).await;
     incident.follow(&resume).await;
     incident.assert_delivers(&[2, 3]).await;
     incident.follow(&redrive).await;

@@ -131,6 +131,7 @@ async fn a_claim_matches_the_reference_implementation() {
                 destination,
                 n_messages: rng.u32(1..10),
                 after: Quota::FIRST,
+                with_groups: false,
             });
         }
         let mut expected: Vec<i64> = wanted

@@ -67,7 +67,9 @@ async fn by_default_a_topic_gets_no_subject_so_a_long_or_non_ascii_type_is_publi
     let long = "t".repeat(150);
     let types = ["order\nplaced", &long, "bestellung.aufgegeben.für.später.v1", "注文"];
     db.enqueue(types.map(|message_type| NewMessage::new("events", message_type, "{}"))).await;
-    let report = run_to(&db, &endpoint, topic(&endpoint)).await;
+    // The type with a line feed would go as Binary.
+    let all_strings = Destination { binary_headers: Some(Vec::new()), ..topic(&endpoint) };
+    let report = run_to(&db, &endpoint, all_strings).await;
     assert_eq!((report.dispatched, report.dead), (4, 0));
     let received = endpoint.accepted();
     assert!(received.iter().all(|entry| entry.subject.is_none()));

@@ -72,7 +72,12 @@ pub(crate) async fn claim_and_mark(
 }
 
 fn ungrouped(n_messages: u32) -> Wanted {
-    let quota = Quota { destination: DESTINATION.to_owned(), n_messages, after: Quota::FIRST };
+    let quota = Quota {
+        destination: DESTINATION.to_owned(),
+        n_messages,
+        after: Quota::FIRST,
+        with_groups: false,
+    };
     Wanted { ungrouped: vec![quota], ..Wanted::default() }
 }
 

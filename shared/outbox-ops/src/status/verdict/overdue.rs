@@ -134,8 +134,7 @@ fn behind_scheduled(of: &DestinationStatus, wait: &Wait, facts: &Facts) -> Probl
     .showing(Waiting::among(of, &[wait], facts).symptoms())
     .advise(format!(
         "if a redrive with --rate has set that time, wait. Otherwise give scheduled messages a group \
-         of their own, or set \"ordered_groups\": false on a fair queue. If this message may go out \
-         early: {}",
+         of their own. If this message may go out early: {}",
         advice::send_now(*id, State::Scheduled)
     ));
     pointing_at(wait, problem)

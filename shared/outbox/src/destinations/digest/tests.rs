@@ -16,23 +16,61 @@ fn digest(destinations: &Destinations) -> String {
     destinations.digest("probe", Some("eu-west-1"), &|_| None)
 }
 
-/// With another value, `status` would report relays that differ only in their release.
+/// The values are those of 0.11.0 for the same behaviour, where `on_dead` was `continue`,
+/// `ordered_groups` was true, and only the named headers were `Binary`. With other values, `status`
+/// would report relays that differ only in their release.
 #[test]
-fn the_digest_of_a_plain_queue_never_changes() {
-    assert_eq!(digest(&orders(QUEUE, json!({}))), "c748d54e");
+fn a_relay_that_sends_like_one_of_the_last_release_has_its_digest() {
+    let fifo_topic = format!("{TOPIC}.fifo");
+    for (target, options, expected) in [
+        (QUEUE, json!({"ordered_groups": true}), "c748d54e"),
+        (QUEUE, json!({"on_dead": "hold"}), "d63e2396"),
+        (QUEUE, json!({"fair": true}), "4b558577"),
+        (QUEUE, json!({"fair": true, "ordered_groups": false, "batch_groups": true}), "4b558577"),
+        (FIFO, json!({"on_dead": "continue"}), "54776d0d"),
+        (FIFO, json!({}), "052f07bf"),
+        (FIFO, json!({"batch_groups": true}), "49587f6c"),
+        (FIFO, json!({"on_dead": "hold", "max_age": "1h", "type_attribute": "kind"}), "37e8e8a5"),
+        (TOPIC, json!({"ordered_groups": true, "binary_headers": []}), "90ad6c90"),
+        (
+            TOPIC,
+            json!({"ordered_groups": true, "binary_headers": [], "subject_from": "type"}),
+            "418e957a",
+        ),
+        (&*fifo_topic, json!({"binary_headers": []}), "8ff99944"),
+        (BUS, json!({"ordered_groups": true}), "f987b943"),
+        (
+            BUS,
+            json!({"ordered_groups": true, "source": "shop", "detail_type": "A B", "detail": "payload"}),
+            "1bf1e3ea",
+        ),
+        (CUSTOM_BUS, json!({"on_dead": "continue"}), "d645a673"),
+        (CUSTOM_BUS, json!({}), "670f1262"),
+        (CUSTOM_BUS, json!({"batch_groups": true}), "69c462a6"),
+    ] {
+        assert_eq!(digest(&orders(target, options.clone())), expected, "{target} {options}");
+    }
+}
+
+/// The values are those of 0.11.0 for the same JSON, with which it sends differently.
+#[test]
+fn a_changed_default_changes_the_digest() {
+    let named = json!({"ordered_groups": true, "subject_from": "type", "binary_headers": ["a"]});
+    for (target, options, earlier) in [
+        (QUEUE, json!({}), "c748d54e"),
+        (FIFO, json!({}), "54776d0d"),
+        (TOPIC, json!({"ordered_groups": true}), "90ad6c90"),
+        (TOPIC, named, "366f37bf"),
+        (BUS, json!({}), "f987b943"),
+        (CUSTOM_BUS, json!({}), "d645a673"),
+    ] {
+        assert_ne!(digest(&orders(target, options.clone())), earlier, "{target} {options}");
+    }
 }
 
 #[test]
-fn the_digest_of_each_kind_of_target_with_options_never_changes() {
-    for (target, options, expected) in [
-        (QUEUE, json!({"fair": true, "ordered_groups": false, "batch_groups": true}), "4b558577"),
-        (FIFO, json!({"on_dead": "hold", "max_age": "1h", "type_attribute": "kind"}), "37e8e8a5"),
-        (TOPIC, json!({"subject_from": "type", "binary_headers": ["a"]}), "366f37bf"),
-        (BUS, json!({"source": "shop", "detail_type": "A B", "detail": "payload"}), "1bf1e3ea"),
-        (CUSTOM_BUS, json!({"batch_groups": true}), "69c462a6"),
-    ] {
-        assert_eq!(digest(&orders(target, options)), expected, "{target}");
-    }
+fn the_digest_of_a_topic_with_binary_headers_never_changes() {
+    assert_eq!(digest(&orders(TOPIC, json!({"binary_headers": ["a"]}))), "0ef272c6");
 }
 
 #[test]
@@ -55,7 +93,12 @@ fn a_default_that_is_written_out_changes_nothing() {
     for (target, plain, written_out) in [
         (QUEUE, json!({}), json!({"fair": false, "envelope": "raw", "on_dead": "continue"})),
         (QUEUE, json!({}), json!({"max_bytes": 1_048_576, "binary_headers": []})),
-        (FIFO, json!({}), json!({"batch_groups": false})),
+        (QUEUE, json!({}), json!({"ordered_groups": false})),
+        (
+            FIFO,
+            json!({}),
+            json!({"batch_groups": false, "on_dead": "hold", "ordered_groups": true}),
+        ),
         (BUS, json!({}), json!({"source": "orders", "detail": "wrapped"})),
         (QUEUE, events, json!({"envelope": "cloudevents", "source": "/outbox/orders"})),
         (QUEUE, bodies, json!({"claim_check": "s3://bodies/", "claim_check_above": 1_048_576})),
@@ -75,7 +118,7 @@ fn every_target_and_option_changes_the_digest() {
         orders(&QUEUE.replace("1111", "9999"), json!({})),
         orders(QUEUE, json!({"max_bytes": 262_144})),
         orders(QUEUE, json!({"fair": true})),
-        orders(QUEUE, json!({"fair": true, "ordered_groups": false})),
+        orders(QUEUE, json!({"ordered_groups": true})),
         orders(QUEUE, json!({"envelope": "cloudevents"})),
         orders(QUEUE, json!({"envelope": "cloudevents", "source": "/shop"})),
         orders(QUEUE, json!({"claim_check": "s3://bodies"})),
@@ -86,7 +129,9 @@ fn every_target_and_option_changes_the_digest() {
         orders(QUEUE, json!({"binary_headers": ["a"]})),
         orders(FIFO, json!({})),
         orders(FIFO, json!({"batch_groups": true})),
+        orders(FIFO, json!({"on_dead": "continue"})),
         orders(TOPIC, json!({})),
+        orders(TOPIC, json!({"binary_headers": []})),
         orders(TOPIC, json!({"subject_from": "type"})),
         orders(TOPIC, json!({"subject_from": "header:type"})),
         orders(BUS, json!({})),

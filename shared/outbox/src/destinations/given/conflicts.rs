@@ -8,7 +8,6 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 use super::{EnvelopeName, Given};
-use crate::destination::OnDead;
 use crate::target::{Target, TargetError};
 
 #[derive(Deserialize)]
@@ -17,7 +16,7 @@ struct Conflict {
     /// The option that is refused, if it is given.
     option: String,
     /// The values that must all be present: of options, or of the target's `bus`, `topic` and
-    /// `fifo`.
+    /// `fifo`. `null` stands for an option that is not given.
     when: Map<String, Value>,
     /// Completes "the target is".
     problem: String,
@@ -51,10 +50,8 @@ impl Given {
                 "bus" => is_bus.into(),
                 "topic" => is_topic.into(),
                 "fifo" => target.is_fifo().into(),
-                // These three have defaults.
+                // These two have defaults.
                 "fair" => self.fair.into(),
-                "on_dead" if self.on_dead == OnDead::Hold => "hold".into(),
-                "on_dead" => "continue".into(),
                 "envelope" if matches!(self.envelope, EnvelopeName::Raw) => "raw".into(),
                 "envelope" => "cloudevents".into(),
                 _ => given.get(name).cloned().unwrap_or_default(),

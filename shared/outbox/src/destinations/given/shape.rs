@@ -28,10 +28,10 @@ impl Given {
         Err(TargetError::new(self.target.trim(), &problem, allowed))
     }
 
-    pub(super) fn binary_headers(&self) -> Result<Vec<String>, TargetError> {
-        let names = self.binary_headers.clone().unwrap_or_default();
-        let Some(problem) = names.iter().find_map(|name| name_problem(name)) else {
-            return Ok(names);
+    pub(super) fn binary_headers(&self) -> Result<Option<Vec<String>>, TargetError> {
+        let mut names = self.binary_headers.iter().flatten();
+        let Some(problem) = names.find_map(|name| name_problem(name)) else {
+            return Ok(self.binary_headers.clone());
         };
         let problem = format!("set to binary_headers with a name that {problem}");
         let allowed =

@@ -198,7 +198,8 @@ impl Trials {
     }
 
     fn command(&self, name: &str, login: &str) -> Command {
-        let destinations = json!({ "orders": self.endpoint.queue_url("orders") });
+        let orders = json!({ "target": self.endpoint.queue_url("orders"), "ordered_groups": true });
+        let destinations = json!({ "orders": orders });
         let mut command = program(name);
         command.envs([
             ("OUTBOX_DATABASE_URL", self.cluster.url(login, self.cluster.port, MAIN)),

@@ -28,15 +28,20 @@ pub(crate) enum Kind {
 /// The kind of target and the settings that decide on a group's order.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Order {
+    /// A standard target with the default settings, so its groups are unordered.
     Standard,
+    /// A standard target with `ordered_groups`.
+    StandardOrdered,
     /// A standard target with `on_dead: hold`.
     StandardHeld,
+    /// A FIFO target with `on_dead: continue`.
     Fifo,
-    /// A FIFO target with `on_dead: hold`.
+    /// A FIFO target with the default settings, so a dead message holds its group.
     FifoHeld,
     /// A FIFO target with `batch_groups`.
     FifoBatched,
-    /// A FIFO target with commit order. It has producers of its own, which lock nothing.
+    /// A FIFO target with commit order and `on_dead: continue`. It has producers of its own, which
+    /// lock nothing.
     FifoByCommit,
 }
 
@@ -46,12 +51,13 @@ const fn destination(name: &'static str, kind: Kind, n_groups: u32, order: Order
 
 /// The destinations on the scripted endpoint. `stock`, `prices` and `rates` have few groups, so
 /// that each group is busy.
-pub(crate) const ALL: [Destination; 13] = [
+pub(crate) const ALL: [Destination; 14] = [
     destination("orders", Kind::Queue, 160, Order::Fifo),
     destination("events", Kind::Topic, 120, Order::Fifo),
     destination("payments", Kind::Queue, 80, Order::FifoHeld),
     destination("invoices", Kind::Queue, 60, Order::StandardHeld),
-    destination("stock", Kind::Queue, 9, Order::Standard),
+    destination("stock", Kind::Queue, 9, Order::StandardOrdered),
+    destination("jobs", Kind::Queue, 20, Order::Standard),
     destination("prices", Kind::Queue, 9, Order::FifoBatched),
     destination("ledger", Kind::Queue, 8, Order::FifoByCommit),
     destination("mail", Kind::Queue, 0, Order::Standard),
@@ -79,7 +85,7 @@ pub(crate) const LOCAL: [Destination; 3] = [
 
 impl Destination {
     pub(crate) fn is_fifo(&self) -> bool {
-        !matches!(self.order, Order::Standard | Order::StandardHeld)
+        !matches!(self.order, Order::Standard | Order::StandardOrdered | Order::StandardHeld)
     }
 
     fn holds_group(&self) -> bool {
@@ -90,9 +96,9 @@ impl Destination {
         self.order == Order::FifoBatched
     }
 
-    /// Whether it has groups, and a request may carry several messages of one.
+    /// Whether it has ordered groups, and a request may carry several messages of one.
     pub(crate) fn batches_groups(&self) -> bool {
-        self.n_groups > 0 && matches!(self.order, Order::Standard | Order::FifoBatched)
+        self.n_groups > 0 && matches!(self.order, Order::StandardOrdered | Order::FifoBatched)
     }
 
     pub(crate) fn has_commit_order(&self) -> bool {
@@ -116,11 +122,14 @@ pub(crate) fn setting(
     target: impl Fn(&Destination) -> String,
 ) -> String {
     let of_each = destinations.iter().map(|destination| {
-        let on_dead = if destination.holds_group() { "hold" } else { "continue" };
-        let mut object = json!({ "target": target(destination), "on_dead": on_dead });
-        if destination.has_batch_groups() {
-            object["batch_groups"] = json!(true);
-        }
+        let mut object = match destination.order {
+            Order::Standard | Order::FifoHeld => json!({}),
+            Order::StandardOrdered => json!({ "ordered_groups": true }),
+            Order::StandardHeld => json!({ "on_dead": "hold" }),
+            Order::Fifo | Order::FifoByCommit => json!({ "on_dead": "continue" }),
+            Order::FifoBatched => json!({ "batch_groups": true }),
+        };
+        object["target"] = json!(target(destination));
         if let Some(seconds) = destination.max_age_seconds {
             object["max_age"] = json!(format!("{seconds}s"));
         }
@@ -144,11 +153,12 @@ pub(crate) fn write(
         let target = last_part(&target);
         let (is_fifo, holds) = (flag(destination.is_fifo()), flag(destination.holds_group()));
         let batches = flag(destination.has_batch_groups());
+        let is_unordered = flag(destination.order == Order::Standard);
         let by_commit = flag(destination.has_commit_order());
         let is_bus = flag(destination.kind == Kind::Bus);
         let max_age = destination.max_age_seconds.unwrap_or(0) * 1_000_000;
         format!(
-            "{name}\t{target}\t{is_fifo}\t{holds}\t{batches}\t{by_commit}\t{is_bus}\t{max_age}\n"
+            "{name}\t{target}\t{is_fifo}\t{holds}\t{batches}\t{is_unordered}\t{by_commit}\t{is_bus}\t{max_age}\n"
         )
     });
     Ok(std::fs::write(log.directory.join("destinations.tsv"), lines.collect::<String>())?)

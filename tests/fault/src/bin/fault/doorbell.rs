@@ -110,7 +110,8 @@ impl Trials {
     }
 
     fn start_relay(&self) -> Process {
-        let destinations = json!({ "orders": self.endpoint.queue_url("orders") });
+        let orders = json!({ "target": self.endpoint.queue_url("orders"), "ordered_groups": true });
+        let destinations = json!({ "orders": orders });
         let mut command = program("outbox");
         command.arg("relay").envs([
             ("OUTBOX_DATABASE_URL", self.cluster.url("relay", self.cluster.port, MAIN)),

@@ -20,6 +20,11 @@ fn standard(destination: &mut Destination) {
     destination.is_fifo = false;
 }
 
+fn unordered(destination: &mut Destination) {
+    standard(destination);
+    destination.is_unordered = true;
+}
+
 fn held_standard(destination: &mut Destination) {
     standard(destination);
     destination.holds_group = true;
@@ -137,6 +142,7 @@ fn two_messages_of_a_batched_group_must_share_a_request_if_claimed_together() {
     assert_eq!(apart(batched_fifo, None), [("underfilled", 1)]);
     assert_eq!(apart(standard, Some("another claim")), CLEAN);
     assert_eq!(apart(fifo, None), CLEAN);
+    assert_eq!(apart(unordered, None), CLEAN);
 }
 
 #[test]
