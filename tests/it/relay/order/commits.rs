@@ -74,10 +74,10 @@ async fn race(levels: &[&str]) -> i64 {
     let unsent = "SELECT count(*) FROM outbox.message WHERE dispatched_at IS NULL";
     patiently("all to be sent", async || (db.value::<i64>(unsent).await == 0).then_some(())).await;
 
-    let mut seen = HashSet::new();
+    let mut known = HashSet::new();
     let arrivals = endpoint.accepted().into_iter().skip(1).map(|entry| entry.body);
-    let arrivals: Vec<_> = arrivals.filter(|body| seen.insert(body.clone())).collect();
-    assert_eq!(seen, committed.iter().map(|message| message.body.clone()).collect());
+    let arrivals: Vec<_> = arrivals.filter(|body| known.insert(body.clone())).collect();
+    assert_eq!(known, committed.iter().map(|message| message.body.clone()).collect());
 
     let mut latest = HashMap::new();
     for body in arrivals {
