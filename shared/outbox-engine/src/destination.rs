@@ -415,7 +415,7 @@ impl DestinationState {
                 Mark::Released
             }
             Some(Err(Failure { code, detail, .. })) => {
-                let delay = permit.retry_delay(backoff);
+                let delay = backoff.outage_delay(fastrand::f64());
                 Mark::Retry { delay, gives_attempt_back: true, code, detail }
             }
             None => Mark::Released,

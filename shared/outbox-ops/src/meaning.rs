@@ -294,7 +294,7 @@ pub const CLASSES: &[Class] = &[
         name: "Large bodies",
         handling: "The message and the rest of its group wait; other small messages continue. The attempt does not \
                    count, and the circuit breaker stays closed. After three failures in a row the relay tries one \
-                   upload every ten seconds. After a repair, messages may wait up to `OUTBOX_BACKOFF_MAX_MS`.",
+                   upload every ten seconds.",
         rows: &[Row {
             codes: "S3.AccessDenied S3.NoSuchBucket S3.PermanentRedirect S3.SlowDown S3.*",
             meaning: "the large body could not be uploaded to S3",

@@ -45,12 +45,6 @@ impl Backoff {
         let step = failing_for.min(Self::LONGEST_AFTER_AWS_FAULT).max(self.base).min(self.max);
         step.mul_f64(0.8 + 0.2 * jitter.clamp(0.0, 1.0))
     }
-
-    /// The longest wait, for messages that are skipped while S3 is down.
-    #[must_use]
-    pub fn longest_delay(&self, jitter: f64) -> Duration {
-        self.delay(u32::MAX, jitter)
-    }
 }
 
 impl Default for Backoff {

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use outbox::{Backoff, Failure};
+use outbox::Failure;
 
 /// Uploads in flight per destination. Each holds its body in memory.
 const MAX_UPLOADS: usize = 8;
@@ -33,8 +33,7 @@ pub(crate) struct BucketHealth {
 pub(crate) enum UploadPermit {
     Granted,
     Trial,
-    RefusedWhileSuspended(Failure),
-    RefusedDuringTrial(Failure),
+    Refused(Failure),
 }
 
 impl BucketHealth {
@@ -54,10 +53,8 @@ impl BucketHealth {
         }
         if self.failed_in_row < FAILURES_TO_SUSPEND {
             UploadPermit::Granted
-        } else if self.is_on_trial {
-            UploadPermit::RefusedDuringTrial(failure.clone())
-        } else if age < SUSPENSION {
-            UploadPermit::RefusedWhileSuspended(failure.clone())
+        } else if self.is_on_trial || age < SUSPENSION {
+            UploadPermit::Refused(failure.clone())
         } else {
             self.is_on_trial = true;
             UploadPermit::Trial
@@ -104,19 +101,7 @@ impl UploadPermit {
     pub(crate) fn refusal(&self) -> Option<&Failure> {
         match self {
             Self::Granted | Self::Trial => None,
-            Self::RefusedWhileSuspended(failure) | Self::RefusedDuringTrial(failure) => {
-                Some(failure)
-            }
-        }
-    }
-
-    /// The delay before a message whose upload failed is claimed again. Those refused during a
-    /// suspension wait long, because each claim reads their whole payload. The few that were tried
-    /// come back soon and test the bucket.
-    pub(crate) fn retry_delay(&self, backoff: &Backoff) -> Duration {
-        match self {
-            Self::RefusedWhileSuspended(_) => backoff.longest_delay(fastrand::f64()),
-            _ => backoff.outage_delay(fastrand::f64()),
+            Self::Refused(failure) => Some(failure),
         }
     }
 }

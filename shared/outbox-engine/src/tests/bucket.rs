@@ -2,11 +2,9 @@
 
 use std::time::SystemTime;
 
-use outbox::Backoff;
-
 use super::*;
 use crate::destination::BucketHealth;
-use crate::destination::UploadPermit::{Granted, RefusedDuringTrial, RefusedWhileSuspended, Trial};
+use crate::destination::UploadPermit::{Granted, Refused, Trial};
 
 fn denied() -> Failure {
     failure(FailureClass::DestinationFault)
@@ -27,14 +25,14 @@ fn after(uploads: &[bool]) -> (BucketHealth, SystemTime) {
 fn three_failures_in_a_row_pause_uploads_and_then_one_body_is_tried() {
     let (mut bucket, now) = after(&[false, false, true, false, false, false]);
     let refused = bucket.start(now);
-    assert_eq!(refused, RefusedWhileSuspended(denied()));
+    assert_eq!(refused, Refused(denied()));
     let now = now + 10 * SECOND;
     bucket.finish("a", &refused, Some(&Err(denied())), now);
-    assert_eq!([bucket.start(now), bucket.start(now)], [Trial, RefusedDuringTrial(denied())]);
+    assert_eq!([bucket.start(now), bucket.start(now)], [Trial, Refused(denied())]);
     bucket.finish("a", &Trial, None, now);
     assert_eq!(bucket.start(now), Trial, "the first trial was abandoned");
     bucket.finish("a", &Trial, Some(&Err(denied())), now);
-    assert_eq!(bucket.start(now), RefusedWhileSuspended(denied()));
+    assert_eq!(bucket.start(now), Refused(denied()));
     let now = now + 10 * SECOND;
     assert_eq!(bucket.start(now), Trial);
     bucket.finish("a", &Trial, Some(&Ok(())), now);
@@ -47,16 +45,4 @@ fn uploads_resume_without_a_trial_five_minutes_after_a_failure_or_if_the_clock_g
     assert_eq!(bucket.start(now + 300 * SECOND), Granted);
     let (mut bucket, now) = after(&[false; 3]);
     assert_eq!(bucket.start(now - SECOND), Granted);
-}
-
-/// While uploads are paused, the relay doesn't try them. Such a message waits at least a tenth of
-/// the maximum backoff. One that was tried, or that only waited for a trial, is retried within
-/// seconds.
-#[test]
-fn a_message_whose_upload_is_skipped_during_a_pause_gets_a_long_retry_delay() {
-    let backoff = Backoff::default();
-    assert!(RefusedWhileSuspended(denied()).retry_delay(&backoff) >= backoff.max / 10);
-    for permit in [Granted, RefusedDuringTrial(denied())] {
-        assert!(permit.retry_delay(&backoff) <= 16 * SECOND);
-    }
 }
