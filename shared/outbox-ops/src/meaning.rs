@@ -433,6 +433,11 @@ pub const RUN_FAILURES: &[Row] = &[
         meaning: "a table or function is missing",
         advice: "check OUTBOX_SCHEMA",
     },
+    Row {
+        codes: "53100",
+        meaning: "the database's disk is full",
+        advice: "the database's disk is full, so enlarge it (docs/operations.md#table-bloat-or-the-disk-is-full)",
+    },
     Row { codes: "55P03 40P01 40001", meaning: "a lock conflict", advice: "wait for the next run" },
 ];
 
@@ -546,6 +551,12 @@ mod tests {
                 assert_eq!(is_lasting(code), lasts, "{code}");
             }
         }
+    }
+
+    #[test]
+    fn the_advice_for_a_full_disk_names_the_cause_and_the_runbook() {
+        let advice = advice_for_run("53100").unwrap();
+        assert!(advice.contains("disk is full") && advice.contains("docs/operations.md#"));
     }
 
     #[test]
