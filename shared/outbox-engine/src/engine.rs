@@ -173,6 +173,7 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         } else {
             run.await
         };
+        report.keeps_failing = destinations.any(|state| state.breaker.keeps_failing());
         let was_full = deadlines.is_too_late_to_claim() && !report.counts.drained;
         *self.carryover() = Carryover {
             destinations: destinations.into_carryover(),

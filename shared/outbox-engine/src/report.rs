@@ -61,6 +61,9 @@ pub struct FullReport {
     /// failure.
     #[serde(skip)]
     pub own_fault: Option<Failure>,
+    /// Whether this relay's own requests to a destination keep failing.
+    #[serde(skip)]
+    pub keeps_failing: bool,
     /// Whether the table had no unfinished message at the end, not even a scheduled one.
     #[serde(skip)]
     pub is_idle: bool,

@@ -20,6 +20,10 @@ pub(crate) const RETRIES: WakeRetries = WakeRetries {
     clock_error: Duration::ZERO,
 };
 
+/// A relay whose own requests keep failing wakes this much later, so that a healthy one gets the
+/// breaker's trial. That one's wake can be late by as much, because delays are whole seconds.
+pub(crate) const HEAD_START: Duration = Duration::from_secs(1);
+
 /// The wait after the wake queue could not be read. The sweeps go on meanwhile.
 pub(crate) const PAUSE_AFTER_FAILED_RECEIVE: Duration = Duration::from_secs(5);
 

@@ -30,7 +30,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::health::{Evidence, Heartbeat};
 use crate::limits::{
-    OVERDUE_AFTER, PAUSE_AFTER_FAILED_RECEIVE, REPORT_EVERY, RETRIES, RUN, RUN_AFTER_TROUBLE,
+    HEAD_START, OVERDUE_AFTER, PAUSE_AFTER_FAILED_RECEIVE, REPORT_EVERY, RETRIES, RUN, RUN_AFTER_TROUBLE,
 };
 use crate::metrics::PrometheusMetrics;
 use crate::publisher::CountingPublisher;
@@ -305,9 +305,9 @@ impl ServiceHost {
             // the next sweep. Sweeps find them.
             let n_futile = if visited.has_sent() { 0 } else { u8::MAX };
             let next = visitor.next_wake(store, &visited.report, None, n_futile).await?;
-            Ok(VisitOutcome::Done {
-                due_in: next.map(|it| it.delay).filter(|delay| *delay <= 2 * every),
-            })
+            let due_in = next.map(|it| it.delay).filter(|delay| *delay <= 2 * every);
+            let head_start = if visited.report.keeps_failing { HEAD_START } else { Duration::ZERO };
+            Ok(VisitOutcome::Done { due_in: due_in.map(|delay| delay + head_start) })
         };
 
         visitor.visit(outbox, options, plan).await

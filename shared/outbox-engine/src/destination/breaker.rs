@@ -126,7 +126,7 @@ impl RunBreaker {
     }
 
     /// Whether this relay must get one message through before it claims more.
-    pub(super) fn keeps_failing(&self) -> bool {
+    pub(crate) fn keeps_failing(&self) -> bool {
         self.own_failures.are_many()
     }
 
