@@ -19,7 +19,7 @@ use crate::deadlines::{RunDeadlines, earlier, within};
 use crate::destinations::{CarryoverByDestination, RunDestinations};
 use crate::doorbell::DoorbellWatch;
 use crate::error::Error;
-use crate::report::{FinishedRun, FullReport};
+use crate::report::{FinishedRun, FullReport, ROWS_HIDDEN};
 use crate::retries::Retries;
 use crate::run::RunLoop;
 use crate::sender::Sender;
@@ -31,6 +31,9 @@ use crate::targets::TargetRecorder;
 /// A run that lasts this long records the targets beside its work. A shorter one does so at its
 /// end, on the same connection.
 const LONG_RUN: Duration = Duration::from_secs(2);
+
+/// Woken runs can come many times a second, so they rely on a check of row security for this long.
+const ROWS_SHOWN_FOR: Duration = Duration::from_secs(30);
 
 /// What a run leaves for the next one in this process. No message depends on it.
 #[derive(Default)]
@@ -47,6 +50,8 @@ pub(crate) struct Engine<P, S> {
     /// may have been replaced.
     is_version_checked: AtomicBool,
     carryover: Mutex<Carryover>,
+    /// When a check last found that row security hides no message.
+    rows_shown_at: Mutex<Option<SystemTime>>,
     targets: TargetRecorder,
     checker: TableChecker,
 }
@@ -57,6 +62,7 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
             context,
             is_version_checked: AtomicBool::new(false),
             carryover: Mutex::default(),
+            rows_shown_at: Mutex::default(),
             targets: TargetRecorder::default(),
             checker: TableChecker::default(),
         }
@@ -116,6 +122,7 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
             if report.counts.oldest_due_seconds.is_none() {
                 self.report_ages(&mut report, deadlines).await;
             }
+            self.check_row_security(&mut report, deadlines).await;
             Ok::<(), Error>(())
         };
         let span = span::run();
@@ -228,6 +235,28 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
         }
     }
 
+    /// Finds out whether the run could see every message. It comes after the sending, because it
+    /// also reports a policy whose condition happens to hide nothing.
+    async fn check_row_security(&self, report: &mut FullReport, deadlines: RunDeadlines) {
+        let store = &self.context.store;
+        let shown_at = || self.rows_shown_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let age = shown_at().and_then(|at| at.elapsed().ok());
+        if store.is_woken() && age.is_some_and(|age| age < ROWS_SHOWN_FOR) {
+            return;
+        }
+        match within(deadlines.query_until, store.hidden_messages()).await {
+            Ok(None) => *shown_at() = Some(SystemTime::now()),
+            Ok(Some(statement)) => {
+                *shown_at() = None;
+                report.set_rows_hidden(statement);
+            }
+            Err(error) => {
+                report.counts.drained = false;
+                tracing::warn!(error.r#type = error.code(), "could not check row security");
+            }
+        }
+    }
+
     /// Writes the run's row for `outbox status`, and returns whether it did. This never fails the
     /// run or keeps it past its deadline.
     async fn record(
@@ -243,11 +272,12 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
             return false;
         }
         let own_fault = report.own_fault.as_ref().map(|fault| fault.code.as_str());
+        let rows_hidden = report.rows_hidden.is_some().then_some(ROWS_HIDDEN);
         let run = EndedRun {
             function: Function::Relay,
             run_by: &self.context.claimed_by,
             duration: Duration::from_millis(report.counts.duration_ms),
-            error_code: error.map(outbox_store::Error::code).or(own_fault),
+            error_code: error.map(outbox_store::Error::code).or(own_fault).or(rows_hidden),
             report,
         };
         within(deadlines.query_until, self.context.store.record_run(&run)).await.unwrap_or_else(

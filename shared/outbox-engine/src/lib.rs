@@ -149,4 +149,4 @@ mod tests;
 pub use error::Error;
 pub use progress::RunProgress;
 pub use relay::Relay;
-pub use report::{FinishedRun, FullReport, RunReport};
+pub use report::{FinishedRun, FullReport, ROWS_HIDDEN, RunReport};

@@ -12,6 +12,9 @@ use crate::error::Error;
 /// row.
 const MAX_UNKNOWN: usize = 10;
 
+/// The error code of a run from which row security may have hidden messages.
+pub const ROWS_HIDDEN: &str = "rows_hidden";
+
 /// What a run did. The counts are of messages; one that was claimed twice in a run counts twice.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct RunReport {
@@ -61,6 +64,10 @@ pub struct FullReport {
     /// failure.
     #[serde(skip)]
     pub own_fault: Option<Failure>,
+    /// The SQL that shows the relay's login all messages, if row security may hide any from it.
+    /// Report it as a failure, but keep running, because the relay sends the messages that it sees.
+    #[serde(skip)]
+    pub rows_hidden: Option<String>,
     /// Whether this relay's own requests to a destination keep failing.
     #[serde(skip)]
     pub keeps_failing: bool,
@@ -110,6 +117,13 @@ impl FullReport {
             self.figures(&due.destination).waiting_seconds = Some(due.oldest_due_seconds);
         }
         self.counts.destinations = due;
+    }
+
+    /// Withdraws the figures that say that nothing waits, because the run can't know that.
+    pub(crate) fn set_rows_hidden(&mut self, statement: String) {
+        self.rows_hidden = Some(statement);
+        self.counts.drained = false;
+        self.counts.oldest_due_seconds.take_if(|_| self.counts.destinations.is_empty());
     }
 
     /// Counts marks for their destination. They are not written yet, so this includes those that

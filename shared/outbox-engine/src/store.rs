@@ -94,6 +94,8 @@ pub(crate) trait RelayStore: Send + Sync {
         run: &EndedRun<'_, FullReport>,
     ) -> impl Future<Output = StoreResult<bool>> + Send;
 
+    fn hidden_messages(&self) -> impl Future<Output = StoreResult<Option<String>>> + Send;
+
     fn record_targets(&self, all: &Destinations) -> impl Future<Output = StoreResult<bool>> + Send;
 
     /// See [`Error::is_lock_timeout`]. It is part of this trait because only a real server can
@@ -159,6 +161,7 @@ impl RelayStore for Store {
         recovered(destinations: &[String]) -> Vec<String>;
         requests_failed(failed: &[FailedRequests]) -> Vec<String>;
         probe_unused(token: ClaimToken, destinations: &[String]) -> ();
+        hidden_messages() -> Option<String>;
         record_targets(all: &Destinations) -> bool;
     }
 

@@ -5,16 +5,19 @@
 //! Failed sources fail only the timer's invocation, and only if it served none.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use outbox_advice::Failure;
 use outbox_engine::{FullReport, RunProgress};
 use outbox_publish::AwsPublisher;
 use outbox_runtime::settings::{self, SourceRole, Sources, wake_queue};
 use outbox_runtime::{FunctionMetrics, Program, SdkConfig, Settings, claimed_by, new_stack};
-use outbox_sources::scheduler::{Limits, WakeRetries};
-use outbox_sources::{Catalogue, Driver, MOST_NAMED, TroubledSource, Visitor, about_source};
+use outbox_sources::scheduler::{Limits, Name, WakeRetries};
+use outbox_sources::{
+    Catalogue, Driver, MOST_NAMED, Totals, TroubledSource, Visitor, about_source, rows_hidden,
+};
 use outbox_wake::WakeQueue;
 use serde::Serialize;
 use tokio::sync::watch;
@@ -161,7 +164,9 @@ impl RelayFunction {
         // many sources that would repeat the visits of the healthy ones too.
         let is_failure_fatal = !has_served && (is_single || trigger == Trigger::Timer);
         let result = listed.and_then(|()| self.check_visits(&report.sum, is_failure_fatal));
-        let result = self.finish(&visits, event, result).await;
+        // A woken invocation doesn't fail for hidden rows, because its served wakes would come again.
+        let hidden = rows_hidden(&report.sum).filter(|_| trigger == Trigger::Timer);
+        let result = self.finish(&visits, event, result.and(hidden.map_or(Ok(()), Err))).await;
         if has_served {
             new_stack::on_success();
         }
@@ -288,8 +293,7 @@ impl RelayFunction {
         }
 
         let listing = self.catalogue().last();
-        let failed =
-            self.instance.driver.with(|scheduler, now| scheduler.health().unvisited(None, now));
+        let failed = self.failed_sources(&totals);
         let mut failed_sources: Vec<String> =
             failed.keys().take(MOST_NAMED).map(ToString::to_string).collect();
         if visits.trigger == Trigger::Timer {
@@ -311,14 +315,18 @@ impl RelayFunction {
         Report { sum, sources: Some(sources) }
     }
 
+    fn failed_sources(&self, totals: &Totals) -> BTreeMap<Name, Duration> {
+        let driver = &self.instance.driver;
+        totals.and_hidden(driver.with(|scheduler, now| scheduler.health().unvisited(None, now)))
+    }
+
     /// Logs the sources that need attention, and writes their metrics. No metric names a source, so
     /// an alarm leads to these lines.
     fn log_sources(&self, visits: &Visits<'_>, report: &Report) {
         let Some(sources) = &report.sources else { return };
         let is_timer = visits.trigger == Trigger::Timer;
-        let failed =
-            self.instance.driver.with(|scheduler, now| scheduler.health().unvisited(None, now));
-        let health = visits.totals.borrow().health(&self.catalogue().last(), &failed);
+        let totals = visits.totals.borrow();
+        let health = totals.health(&self.catalogue().last(), &self.failed_sources(&totals));
         for TroubledSource { source, cause, value } in health.worst {
             if is_timer || cause != "invalid" {
                 about_source(&source, || tracing::warn!(cause, value, "source needs attention"));

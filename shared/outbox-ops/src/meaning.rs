@@ -424,6 +424,11 @@ pub const RUN_FAILURES: &[Row] = &[
         advice: "wait, because SQS delivers the old wake again. If it lasts, check that the relay can reach SQS",
     },
     Row {
+        codes: "rows_hidden",
+        meaning: "row security may hide messages from the relay, which sends only those that it sees",
+        advice: "give the relay's login an open policy (docs/reference/schema.md#row-security)",
+    },
+    Row {
         codes: "42501",
         meaning: "the login lacks a role, a privilege or a row security policy",
         advice: "run outbox doctor, which prints the GRANT or the policy",

@@ -19,7 +19,7 @@ use outbox_sources::scheduler::{
 };
 use outbox_sources::{
     Catalogue, Driver, EMPTY_CATALOGUE, Host, Outbox, Totals, UNNAMED, VisitOptions, VisitReport,
-    Visitor, wake,
+    Visitor, rows_hidden, wake,
 };
 use outbox_store::Store;
 use outbox_wake::WakeQueue;
@@ -30,7 +30,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::health::{Evidence, Heartbeat};
 use crate::limits::{
-    HEAD_START, OVERDUE_AFTER, PAUSE_AFTER_FAILED_RECEIVE, REPORT_EVERY, RETRIES, RUN, RUN_AFTER_TROUBLE,
+    HEAD_START, OVERDUE_AFTER, PAUSE_AFTER_FAILED_RECEIVE, REPORT_EVERY, RETRIES, RUN,
+    RUN_AFTER_TROUBLE,
 };
 use crate::metrics::PrometheusMetrics;
 use crate::publisher::CountingPublisher;
@@ -222,6 +223,7 @@ impl ServiceHost {
         let (listing, totals) = (catalogue.last(), self.totals.borrow());
         let limit = Some(sweep_every + OVERDUE_AFTER);
         let unvisited = self.driver.with(|it, now| it.health().unvisited(limit, now));
+        let unvisited = totals.and_hidden(unvisited);
         metrics.sources(&totals.health(&listing, &unvisited));
         if totals.n_served > 0 && unvisited.len() < listing.outboxes.len() {
             metrics.progress(RunProgress::Scanned(&totals.of_sources().counts.destinations));
@@ -326,11 +328,15 @@ impl Host for ServiceHost {
             self.follow_destinations();
             let visited = self.run_for_a_minute(&outbox, visit).await;
             let has_failed = visited.outcome != VisitOutcome::More;
+            let hidden = rows_hidden(&visited.report);
+            if let Some(failure) = &hidden {
+                log_retry(failure, Duration::ZERO);
+            }
             if has_failed {
                 metrics.forget_backlog();
             }
             let unrenewed = catalogue.single_store().and_then(|it| it.long_unrenewed());
-            metrics.run_ended(has_failed || unrenewed.is_some());
+            metrics.run_ended(has_failed || unrenewed.is_some() || hidden.is_some());
             visited
         } else {
             self.visit_until(&outbox, visit, &self.stop).await

@@ -54,5 +54,5 @@ pub use listing::{Listing, MOST_NAMED, Outbox, UNNAMED};
 pub use totals::{Health, Totals, TroubledSource};
 #[cfg(feature = "relay")]
 pub use visitor::{
-    TIME_TO_CANCEL, TIME_TO_RESPOND, VisitOptions, VisitReport, Visitor, run_failure,
+    TIME_TO_CANCEL, TIME_TO_RESPOND, VisitOptions, VisitReport, Visitor, rows_hidden, run_failure,
 };

@@ -12,7 +12,7 @@ use outbox_store::DueDestination;
 
 use crate::listing::{Listing, MOST_NAMED, UNNAMED};
 use crate::scheduler::{Name, VisitOutcome};
-use crate::visitor::VisitReport;
+use crate::visitor::{VisitReport, rows_hidden};
 
 /// Sources that are named for each cause. Each is a series of the service's metrics.
 const NAMED_FOR_A_CAUSE: usize = 10;
@@ -30,6 +30,8 @@ pub struct Totals {
     due: HashMap<Name, Vec<DueDestination>>,
     /// The sources whose latest visit did not show that nothing is left.
     undrained: HashSet<Name>,
+    /// The sources whose messages row security hides, and since when that is known.
+    hidden: HashMap<Name, Instant>,
     /// How many messages died, and when the last did.
     dead: HashMap<Name, (u64, Instant)>,
     n_logged: usize,
@@ -78,6 +80,14 @@ impl Totals {
         } else {
             self.undrained.insert(name.clone());
         }
+        match rows_hidden(report) {
+            Some(failure) if !self.hidden.contains_key(name) => {
+                self.hidden.insert(name.clone(), Instant::now());
+                self.log_failure(&failure);
+            }
+            None if is_served => _ = self.hidden.remove(name),
+            _ => {}
+        }
         if report.counts.dead > 0 {
             let n_before = self.dead.get(name).map_or(0, |(n_dead, _)| *n_dead);
             self.dead.insert(name.clone(), (n_before + report.counts.dead, Instant::now()));
@@ -97,6 +107,7 @@ impl Totals {
         self.n_logged = 0;
         self.due.retain(|name, _| listing.outboxes.contains_key(&**name));
         self.undrained.retain(|name| listing.outboxes.contains_key(&**name));
+        self.hidden.retain(|name, _| listing.outboxes.contains_key(&**name));
         self.dead.retain(|_, (_, at)| at.elapsed() < DEAD_NAMED_FOR);
     }
 
@@ -117,7 +128,14 @@ impl Totals {
         report
     }
 
-    /// `unvisited` comes from the scheduler. Its newest are named, so that old failures can't hide
+    /// Adds the sources whose messages row security hides to those that the scheduler calls
+    /// unvisited, so that they raise the same alarm.
+    pub fn and_hidden(&self, unvisited: BTreeMap<Name, Duration>) -> BTreeMap<Name, Duration> {
+        let hidden = self.hidden.iter().map(|(name, since)| (name.clone(), since.elapsed()));
+        hidden.chain(unvisited).collect()
+    }
+
+    /// `unvisited` comes from [`Self::and_hidden`]. Its newest are named, so that old failures can't hide
     /// a new one.
     #[expect(clippy::cast_precision_loss, reason = "counts for a gauge")]
     pub fn health(&self, listing: &Listing, unvisited: &BTreeMap<Name, Duration>) -> Health {

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use outbox::{Destination, Destinations, RunPolicy};
 use outbox_advice::Failure;
-use outbox_engine::{Error, FinishedRun, FullReport, Relay, RunProgress, RunReport};
+use outbox_engine::{Error, FinishedRun, FullReport, ROWS_HIDDEN, Relay, RunProgress, RunReport};
 use outbox_publish::Publish;
 use outbox_runtime::aws_access::settings_digest;
 use outbox_runtime::settings::run_interval;
@@ -266,7 +266,9 @@ impl<P: Publish + Clone> Visitor<P> {
 
             if visited.failure().is_some() {
                 return visited;
-            } else if visited.report.counts.oldest_due_seconds.is_none() {
+            } else if visited.report.counts.oldest_due_seconds.is_none()
+                && visited.report.rows_hidden.is_none()
+            {
                 // Among many sources, a missing age would look like none at all.
                 let failure = transient(
                     "timeout",
@@ -426,6 +428,14 @@ pub fn run_failure(database: &Database, error: &Error) -> Failure {
             failure.and(&format!("{n_messages} messages are not marked and may be sent again"))
         }
     }
+}
+
+/// The failure of a run from which row security may have hidden messages. It is not a visit's
+/// outcome, because the scheduler would then delay the messages that the relay does see.
+pub fn rows_hidden(report: &FullReport) -> Option<Failure> {
+    let statement = report.rows_hidden.as_ref()?;
+    let message = format!("row security hides messages from this login. Run `{statement}`");
+    Some(Failure::new(ROWS_HIDDEN, message))
 }
 
 fn failed(outbox: &Outbox, error: &outbox_store::Error) -> VisitOutcome {

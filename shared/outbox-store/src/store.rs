@@ -35,6 +35,8 @@ pub struct Store {
     /// Set while the last scan found no bookmark. Statements then use whole bounds
     /// (`connection/whole_bounds.rs`).
     pub(crate) has_no_bookmark: Arc<std::sync::atomic::AtomicBool>,
+    /// Set while the last poll found that row security applies to this login.
+    pub(crate) has_row_security: Arc<std::sync::atomic::AtomicBool>,
     pub(crate) sessions: Arc<Sessions>,
     /// See [`Store::owning_its_pool`].
     pub(crate) owns_pool: bool,
@@ -69,6 +71,7 @@ impl Store {
             is_woken: Arc::default(),
             is_interrupted: Arc::default(),
             has_no_bookmark: Arc::default(),
+            has_row_security: Arc::default(),
             sessions: Arc::default(),
             owns_pool: false,
             begin_query: None,

@@ -27,6 +27,7 @@ mod compatibility;
 mod database;
 mod host;
 mod renewal;
+mod row_security;
 mod scene;
 mod sending;
 mod signals;

@@ -103,6 +103,7 @@ pub(super) struct Tables {
     /// How many delayed messages a check reports.
     pub(super) n_delayed: u64,
     pub(super) is_woken: bool,
+    pub(super) rows_hidden: Option<String>,
     pub(super) has_message_for_tomorrow: bool,
     /// `None` simulates a pooler, where the doorbell is off.
     pub(super) doorbell: Option<MemoryDoorbell>,
@@ -489,6 +490,10 @@ impl RelayStore for MemoryStore {
         let row = (run.report.clone(), run.error_code.map(str::to_owned));
         self.answer(StoreQuery::RecordRun, |tables| tables.runs.push(row)).await?;
         Ok(true)
+    }
+
+    async fn hidden_messages(&self) -> StoreResult<Option<String>> {
+        Ok(self.tables().rows_hidden.clone())
     }
 
     async fn record_targets(&self, _: &Destinations) -> StoreResult<bool> {

@@ -25,3 +25,23 @@ fn a_run_report_adds_up_message_counts_and_has_the_age_of_the_oldest_due_message
     report.set_backlog(Vec::new(), &known);
     assert_eq!(report.counts.oldest_due_seconds, Some(0.0));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_timers_run_always_checks_row_security_and_a_woken_one_relies_on_a_recent_check() {
+    let rig = super::rig::Rig::default();
+    let engine = rig.engine(&rig.stop);
+    for (is_woken, is_hidden, is_reported) in [
+        (true, false, false),
+        (true, true, false),
+        (false, true, true),
+        (true, true, true),
+        (true, false, false),
+    ] {
+        rig.store.tables().is_woken = is_woken;
+        rig.store.tables().rows_hidden = is_hidden.then(String::new);
+        let run = Box::pin(engine.run(std::time::Duration::ZERO, None, &rig.stop)).await;
+        assert_eq!(run.report.counts.drained, !is_reported);
+        let (_, code) = rig.store.tables().runs.pop().unwrap();
+        assert_eq!(code.as_deref(), is_reported.then_some("rows_hidden"));
+    }
+}

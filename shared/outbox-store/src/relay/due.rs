@@ -101,6 +101,7 @@ impl Store {
         let scanner =
             self.assuming_no_bookmark(self.has_no_bookmark.swap(false, Ordering::Relaxed));
         let [_, rows, state] = scanner.polled([NEEDS_WRITER, DUE, STATE]).await?;
+        self.note_row_security(&state);
         let bookmark = Bookmark::of(&state);
         self.has_no_bookmark.store(bookmark == Bookmark::Unneeded, Ordering::Relaxed);
         Ok((Vec::from_rows(rows), bookmark))

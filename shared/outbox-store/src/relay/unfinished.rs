@@ -35,18 +35,20 @@ impl Store {
     /// Like [`Store::is_idle`], but it also recognises an outbox whose messages are all for later.
     pub async fn outlook(&self) -> Result<Outlook, Error> {
         let [_, rows] = self.polled([NEEDS_WRITER, sql!("unfinished.sql")]).await?;
+        self.note_row_security(&rows);
         Ok(Outlook::of(&rows))
     }
 
     /// Like [`Store::is_idle`], for one of many outboxes on a connection. It also checks the
-    /// version, and waits only briefly for a lock.
+    /// version, and waits only briefly for a lock. An outbox whose messages are hidden is not idle.
     pub async fn is_idle_source(&self) -> Result<bool, Error> {
         self.adopt().await?;
         match self.guarded_briefly(&[NEEDS_WRITER, sql!("unfinished.sql")]).await {
             Ok(rows) => {
                 let has_no_bookmark = Bookmark::of(&rows) == Bookmark::Unneeded;
                 self.has_no_bookmark.store(has_no_bookmark, Ordering::Relaxed);
-                Ok(Outlook::of(&rows) == Outlook::Idle)
+                self.note_row_security(&rows);
+                Ok(Outlook::of(&rows) == Outlook::Idle && self.hidden_messages().await?.is_none())
             }
             Err(error) if error.is_cancelled() => Ok(false), // A run must start the bookmark.
             Err(error) => Err(error),

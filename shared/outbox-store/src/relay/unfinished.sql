@@ -32,7 +32,8 @@ looked AS MATERIALIZED (
 SELECT state.*
 FROM looked
 CROSS JOIN LATERAL (
-    SELECT looked.due <> 'never' AS any_unfinished, looked.due = 'soon' AS any_due_soon, is_in_use, dead_entries, extra_pages
+    SELECT looked.due <> 'never' AS any_unfinished, looked.due = 'soon' AS any_due_soon, is_in_use, dead_entries, extra_pages,
+           row_security_active('outbox.message'::regclass) AS has_row_security
     FROM outbox.bookmark_state
     OFFSET 0
 ) AS state

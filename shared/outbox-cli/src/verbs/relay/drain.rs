@@ -124,10 +124,7 @@ pub(crate) async fn drain(
         }
     };
     progress.finish_and_clear();
-    let hidden = store.hidden_rows().await;
-    let hidden = hidden.map_err(|error| with_totals(context.failure(error), &sum))?;
-    let hidden = hidden.into_iter().find(|of| of.is_login && of.table == "message");
-    let rows_hidden = hidden.map(|of| of.statement);
+    let rows_hidden = sum.rows_hidden.take();
     sum.counts.drained =
         is_complete && rows_hidden.is_none() && left.iter().all(|of| is_meant_to_wait(of.reason));
     sum.counts.duration_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -199,6 +196,7 @@ async fn progress_bar(
 fn add(sum: &mut FullReport, report: &FullReport) {
     sum.add_counts(report);
     sum.counts.oldest_due_seconds = report.counts.oldest_due_seconds;
+    sum.rows_hidden.clone_from(&report.rows_hidden);
     sum.unknown_destinations.clone_from(&report.unknown_destinations);
 }
 
