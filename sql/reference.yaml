@@ -38,6 +38,7 @@ Definers:
   move_bookmark: The relay may not write the bookmark, because a wrong one delays messages. This computes it from the table.
   move_if_overtaken: Producers may not read a message's group, or change its id. This renumbers only rows of their own transaction.
   next_ids: No role may read the id sequences. With this, `outbox doctor` finds one that is behind its table.
+  keep_targets: The relay may not write a destination's kept target. This changes it only where no operator is needed.
   note_late_message: No role may write `outbox.late_message`, but a change by any of them must be noted there.
   note_place: No role may write `outbox.place`, but the S3 locations that copied rows name must be kept there.
   oldest_transaction: Postgres hides other logins' sessions. This shows operators the oldest transaction that the owner can see, without its query.

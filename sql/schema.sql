@@ -66,8 +66,10 @@ DECLARE
         [23, "function", ["bound_groups", "do_purge_inbox", "do_receive_for", "first_bounds", "purge_inbox"]],
         [23, "function", ["receive_for"]],
         [24, "function", ["limit_time"]],
+        [25, "column", ["destination.kept_stamp", "destination.kept_target", "destination.lacks_relay", "destination.refused_at", "destination.refused_target"]],
         [25, "column", ["message.enqueued_as", "message.enqueued_by"]],
-        [25, "function", ["has_just_drawn", "known_id", "move_if_overtaken"]],
+        [25, "function", ["has_just_drawn", "is_same_target", "keep_targets", "known_id", "move_if_overtaken"]],
+        [25, "function", ["target_account"]],
         [25, "index", ["message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]]
     ]';
@@ -333,6 +335,11 @@ CREATE TABLE outbox.destination (
     target_seen_at    timestamptz,
     claim_check       text,
     ordered_groups    boolean NOT NULL DEFAULT true,
+    kept_target       text,
+    kept_stamp        text,
+    refused_target    text,
+    refused_at        timestamptz,
+    lacks_relay       boolean NOT NULL DEFAULT false,
     PRIMARY KEY (name),
     CONSTRAINT destination_max_bytes_of_one CHECK (max_bytes IS NULL OR name <> '*'),
     CONSTRAINT destination_max_bytes_range CHECK (max_bytes BETWEEN 1024 AND 16777216),
@@ -356,6 +363,11 @@ COMMENT ON COLUMN outbox.destination.target IS 'The queue, topic or bus that a r
 COMMENT ON COLUMN outbox.destination.target_seen_at IS 'When a relay last recorded the target.';
 COMMENT ON COLUMN outbox.destination.claim_check IS 'Where a relay last stored its large bodies, so that `outbox erase` can find them.';
 COMMENT ON COLUMN outbox.destination.ordered_groups IS 'The option ordered_groups, as a relay last had it in its settings. If it is false, a commit never draws new ids.';
+COMMENT ON COLUMN outbox.destination.kept_target IS 'The target that relays must have, unless it moves within its account. It is never an emulator''s. Change it with `outbox resume --target`.';
+COMMENT ON COLUMN outbox.destination.kept_stamp IS 'The running server, database and table in which kept_target was last used or accepted. A copy never matches it.';
+COMMENT ON COLUMN outbox.destination.refused_target IS 'The target of the relay that was last refused.';
+COMMENT ON COLUMN outbox.destination.refused_at IS 'When a relay was last refused, to within a minute.';
+COMMENT ON COLUMN outbox.destination.lacks_relay IS 'Whether only refused relays have run since the refusals began.';
 
 CREATE TABLE outbox.inbox (
     consumer    text NOT NULL,
@@ -388,7 +400,7 @@ COMMENT ON COLUMN outbox.audit.id IS 'Order of the deeds.';
 COMMENT ON COLUMN outbox.audit.acted_at IS 'When.';
 COMMENT ON COLUMN outbox.audit.actor IS 'Who, as the program was told.';
 COMMENT ON COLUMN outbox.audit.db_user IS 'Who, as the database knows.';
-COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, replay, cancel_replay, erase, pause, resume, commit_order_on or commit_order_off.';
+COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, replay, cancel_replay, erase, pause, resume, accept_target, commit_order_on or commit_order_off.';
 COMMENT ON COLUMN outbox.audit.selection IS 'Which messages, message group or destination, as asked for. A large redrive or discard has a row for each of its transactions, with the same operation.';
 COMMENT ON COLUMN outbox.audit.n_messages IS 'How many messages it changed; 0 for a destination''s pause or resume.';
 COMMENT ON COLUMN outbox.audit.reason IS 'Why, as the operator said.';
@@ -2906,6 +2918,91 @@ ALTER TABLE outbox.run ENABLE ALWAYS TRIGGER run_names_place;
 ALTER TABLE outbox.destination ENABLE ALWAYS TRIGGER destination_names_place;
 -- end sql/schema/identity.sql
 
+-- begin sql/schema/targets.sql
+-- A destination keeps its target, so that another environment's relay can't take its messages.
+--
+-- The first relay sets kept_target. A relay with another target replaces it only within the same account, and only in the database
+-- where the kept one was last used, which the stamp of identity_history identifies. Any other relay is refused, until an operator
+-- accepts its target (shared/outbox-store/src/operator/accept_target.sql).
+--
+-- The column `target` can't serve for this, because relays of 0.11.0 overwrite it without a check.
+
+CREATE OR REPLACE FUNCTION outbox.target_account(address text) RETURNS text
+LANGUAGE sql IMMUTABLE STRICT
+RETURN nullif(substring(address, '[:/]([0-9]{12})[:/]'), '000000000000');
+COMMENT ON FUNCTION outbox.target_account IS 'The AWS account in a queue''s URL or in an ARN. NULL for an emulator''s target.';
+
+CREATE OR REPLACE FUNCTION outbox.is_same_target(one text, other text) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE STRICT
+AS $function$
+BEGIN
+    RETURN (
+        SELECT count(DISTINCT CASE WHEN is_arn THEN regexp_replace(address, '^arn:[^:]*:([^:]*):[^:]*:', '\1:')
+                                   ELSE regexp_replace(address, '^.*/([^/]+)/([^/]+)/*$', 'sqs:\1:\2') END) = 1
+           AND count(DISTINCT CASE WHEN is_arn THEN split_part(address, ':', 4)
+                                   ELSE substring(lower(split_part(address, '/', 3)), '(?:^|[.])([a-z]+(?:-[a-z]+)+-[0-9])[.]') END) <= 1
+        FROM (VALUES (one, one LIKE 'arn:%'), (other, other LIKE 'arn:%')) AS given (address, is_arn)
+    );
+END
+$function$;
+COMMENT ON FUNCTION outbox.is_same_target IS 'Whether two URLs or ARNs name the same queue, topic or bus. A URL without a region matches any region.';
+
+-- Every poll calls it, so the first query leaves out the destinations that need nothing. It waits for a lock only to set the first
+-- target, so that only one of two relays can. A later poll repeats any other change that it skips.
+CREATE OR REPLACE FUNCTION outbox.keep_targets(names text[], targets text[]) RETURNS TABLE (destination text, target text, kept_target text)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    given      record;
+    state      record;
+    is_same    boolean;
+    is_refused boolean;
+BEGIN
+    FOR given IN
+        SELECT g.name, g.target, d.kept_target IS NULL AS is_first, (SELECT live.stamp FROM outbox.identity_history AS live) AS stamp
+        FROM unnest(names, targets) AS g (name, target)
+        LEFT JOIN outbox.destination AS d ON d.name = g.name
+        WHERE CASE WHEN d.kept_target IS NULL THEN outbox.target_account(g.target) IS NOT NULL
+                   ELSE d.kept_target <> g.target OR d.lacks_relay
+                        OR d.kept_stamp IS DISTINCT FROM (SELECT live.stamp FROM outbox.identity_history AS live) END
+        ORDER BY g.name COLLATE "C" -- Every statement locks destinations in this order.
+    LOOP
+        IF given.is_first THEN
+            INSERT INTO outbox.destination AS d (name, kept_target, kept_stamp) VALUES (given.name, given.target, given.stamp)
+            ON CONFLICT (name) DO UPDATE SET kept_target = given.target, kept_stamp = given.stamp WHERE d.kept_target IS NULL;
+        END IF;
+
+        SELECT d.kept_target, d.kept_stamp IS NOT DISTINCT FROM given.stamp AS is_confirmed, d.lacks_relay,
+               CASE WHEN d.refused_target = given.target THEN now() - d.refused_at END AS refused_for
+        INTO state FROM outbox.destination AS d WHERE d.name = given.name;
+        is_same := outbox.is_same_target(state.kept_target, given.target);
+        is_refused := NOT is_same
+            AND NOT (state.is_confirmed AND outbox.target_account(state.kept_target) IS NOT DISTINCT FROM outbox.target_account(given.target));
+        IF is_refused THEN
+            RETURN QUERY SELECT given.name, given.target, state.kept_target;
+        END IF;
+
+        CONTINUE WHEN CASE WHEN is_refused THEN state.refused_for < interval '1 minute' ELSE is_same AND state.is_confirmed AND NOT state.lacks_relay END;
+        PERFORM FROM outbox.destination AS d WHERE d.name = given.name AND d.kept_target = state.kept_target FOR NO KEY UPDATE SKIP LOCKED;
+        CONTINUE WHEN NOT FOUND;
+
+        IF is_refused THEN
+            -- A relay that keeps being refused doesn't undo what a working relay has shown since its first refusal.
+            UPDATE outbox.destination AS d
+            SET refused_target = given.target, refused_at = now(),
+                lacks_relay = d.lacks_relay OR (state.refused_for < interval '10 minutes') IS NOT TRUE
+            WHERE d.name = given.name;
+        ELSE
+            UPDATE outbox.destination AS d
+            SET kept_target = given.target, kept_stamp = given.stamp, lacks_relay = false, refused_target = nullif(d.refused_target, given.target)
+            WHERE d.name = given.name;
+        END IF;
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.keep_targets IS 'Compares a relay''s targets with the kept ones, records the result, and returns the destinations that refuse the relay.';
+-- end sql/schema/targets.sql
+
 -- begin sql/schema/probe.sql
 -- `outbox verify` sends one message through a deployed stack. Operators may not enqueue, so this function does it for them.
 
@@ -4175,6 +4272,11 @@ GRANT EXECUTE ON FUNCTION outbox.refuse_source TO outbox_producer, outbox_consum
 GRANT SELECT ON outbox.identity_history TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.record_purge TO outbox_admin;
+
+-- A relay changes a destination's kept target only by the rules of keep_targets. Operators accept any other.
+REVOKE EXECUTE ON FUNCTION outbox.keep_targets, outbox.target_account, outbox.is_same_target FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION outbox.keep_targets TO outbox_relay;
+GRANT EXECUTE ON FUNCTION outbox.target_account, outbox.is_same_target TO outbox_admin;
 
 -- An erasure also removes traces outside the payload, and waits for the purge's uploads.
 REVOKE EXECUTE ON FUNCTION outbox.erase_keys, outbox.erase_mentions, outbox.erase_samples, outbox.finish_erasure FROM PUBLIC;

@@ -74,8 +74,10 @@ DECLARE
         [23, "function", ["bound_groups", "do_purge_inbox", "do_receive_for", "first_bounds", "purge_inbox"]],
         [23, "function", ["receive_for"]],
         [24, "function", ["limit_time"]],
+        [25, "column", ["destination.kept_stamp", "destination.kept_target", "destination.lacks_relay", "destination.refused_at", "destination.refused_target"]],
         [25, "column", ["message.enqueued_as", "message.enqueued_by"]],
-        [25, "function", ["has_just_drawn", "known_id", "move_if_overtaken"]],
+        [25, "function", ["has_just_drawn", "is_same_target", "keep_targets", "known_id", "move_if_overtaken"]],
+        [25, "function", ["target_account"]],
         [25, "index", ["message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]]
     ]';
@@ -993,6 +995,110 @@ $function$;
 COMMENT ON FUNCTION outbox.note_place IS 'Keeps the place in S3 that a run or a destination names, also if that row was copied from another database.';
 -- end sql/schema/identity.sql
 
+ALTER TABLE outbox.destination
+    ADD COLUMN kept_target text, ADD COLUMN kept_stamp text, ADD COLUMN refused_target text, ADD COLUMN refused_at timestamptz,
+    ADD COLUMN lacks_relay boolean NOT NULL DEFAULT false;
+COMMENT ON COLUMN outbox.destination.kept_target IS 'The target that relays must have, unless it moves within its account. It is never an emulator''s. Change it with `outbox resume --target`.';
+COMMENT ON COLUMN outbox.destination.kept_stamp IS 'The running server, database and table in which kept_target was last used or accepted. A copy never matches it.';
+COMMENT ON COLUMN outbox.destination.refused_target IS 'The target of the relay that was last refused.';
+COMMENT ON COLUMN outbox.destination.refused_at IS 'When a relay was last refused, to within a minute.';
+COMMENT ON COLUMN outbox.destination.lacks_relay IS 'Whether only refused relays have run since the refusals began.';
+COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, replay, cancel_replay, erase, pause, resume, accept_target, commit_order_on or commit_order_off.';
+
+-- begin sql/schema/targets.sql
+-- A destination keeps its target, so that another environment's relay can't take its messages.
+--
+-- The first relay sets kept_target. A relay with another target replaces it only within the same account, and only in the database
+-- where the kept one was last used, which the stamp of identity_history identifies. Any other relay is refused, until an operator
+-- accepts its target (shared/outbox-store/src/operator/accept_target.sql).
+--
+-- The column `target` can't serve for this, because relays of 0.11.0 overwrite it without a check.
+
+CREATE OR REPLACE FUNCTION outbox.target_account(address text) RETURNS text
+LANGUAGE sql IMMUTABLE STRICT
+RETURN nullif(substring(address, '[:/]([0-9]{12})[:/]'), '000000000000');
+COMMENT ON FUNCTION outbox.target_account IS 'The AWS account in a queue''s URL or in an ARN. NULL for an emulator''s target.';
+
+CREATE OR REPLACE FUNCTION outbox.is_same_target(one text, other text) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE STRICT
+AS $function$
+BEGIN
+    RETURN (
+        SELECT count(DISTINCT CASE WHEN is_arn THEN regexp_replace(address, '^arn:[^:]*:([^:]*):[^:]*:', '\1:')
+                                   ELSE regexp_replace(address, '^.*/([^/]+)/([^/]+)/*$', 'sqs:\1:\2') END) = 1
+           AND count(DISTINCT CASE WHEN is_arn THEN split_part(address, ':', 4)
+                                   ELSE substring(lower(split_part(address, '/', 3)), '(?:^|[.])([a-z]+(?:-[a-z]+)+-[0-9])[.]') END) <= 1
+        FROM (VALUES (one, one LIKE 'arn:%'), (other, other LIKE 'arn:%')) AS given (address, is_arn)
+    );
+END
+$function$;
+COMMENT ON FUNCTION outbox.is_same_target IS 'Whether two URLs or ARNs name the same queue, topic or bus. A URL without a region matches any region.';
+
+-- Every poll calls it, so the first query leaves out the destinations that need nothing. It waits for a lock only to set the first
+-- target, so that only one of two relays can. A later poll repeats any other change that it skips.
+CREATE OR REPLACE FUNCTION outbox.keep_targets(names text[], targets text[]) RETURNS TABLE (destination text, target text, kept_target text)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    given      record;
+    state      record;
+    is_same    boolean;
+    is_refused boolean;
+BEGIN
+    FOR given IN
+        SELECT g.name, g.target, d.kept_target IS NULL AS is_first, (SELECT live.stamp FROM outbox.identity_history AS live) AS stamp
+        FROM unnest(names, targets) AS g (name, target)
+        LEFT JOIN outbox.destination AS d ON d.name = g.name
+        WHERE CASE WHEN d.kept_target IS NULL THEN outbox.target_account(g.target) IS NOT NULL
+                   ELSE d.kept_target <> g.target OR d.lacks_relay
+                        OR d.kept_stamp IS DISTINCT FROM (SELECT live.stamp FROM outbox.identity_history AS live) END
+        ORDER BY g.name COLLATE "C" -- Every statement locks destinations in this order.
+    LOOP
+        IF given.is_first THEN
+            INSERT INTO outbox.destination AS d (name, kept_target, kept_stamp) VALUES (given.name, given.target, given.stamp)
+            ON CONFLICT (name) DO UPDATE SET kept_target = given.target, kept_stamp = given.stamp WHERE d.kept_target IS NULL;
+        END IF;
+
+        SELECT d.kept_target, d.kept_stamp IS NOT DISTINCT FROM given.stamp AS is_confirmed, d.lacks_relay,
+               CASE WHEN d.refused_target = given.target THEN now() - d.refused_at END AS refused_for
+        INTO state FROM outbox.destination AS d WHERE d.name = given.name;
+        is_same := outbox.is_same_target(state.kept_target, given.target);
+        is_refused := NOT is_same
+            AND NOT (state.is_confirmed AND outbox.target_account(state.kept_target) IS NOT DISTINCT FROM outbox.target_account(given.target));
+        IF is_refused THEN
+            RETURN QUERY SELECT given.name, given.target, state.kept_target;
+        END IF;
+
+        CONTINUE WHEN CASE WHEN is_refused THEN state.refused_for < interval '1 minute' ELSE is_same AND state.is_confirmed AND NOT state.lacks_relay END;
+        PERFORM FROM outbox.destination AS d WHERE d.name = given.name AND d.kept_target = state.kept_target FOR NO KEY UPDATE SKIP LOCKED;
+        CONTINUE WHEN NOT FOUND;
+
+        IF is_refused THEN
+            -- A relay that keeps being refused doesn't undo what a working relay has shown since its first refusal.
+            UPDATE outbox.destination AS d
+            SET refused_target = given.target, refused_at = now(),
+                lacks_relay = d.lacks_relay OR (state.refused_for < interval '10 minutes') IS NOT TRUE
+            WHERE d.name = given.name;
+        ELSE
+            UPDATE outbox.destination AS d
+            SET kept_target = given.target, kept_stamp = given.stamp, lacks_relay = false, refused_target = nullif(d.refused_target, given.target)
+            WHERE d.name = given.name;
+        END IF;
+    END LOOP;
+END
+$function$;
+COMMENT ON FUNCTION outbox.keep_targets IS 'Compares a relay''s targets with the kept ones, records the result, and returns the destinations that refuse the relay.';
+-- end sql/schema/targets.sql
+
+-- Each destination keeps the target that a relay last recorded, because the first relay after the upgrade may be another environment's.
+-- It is confirmed only if that happened in this very database, since its server started.
+UPDATE outbox.destination AS d
+SET kept_target = d.target,
+    kept_stamp = (SELECT live.stamp FROM outbox.identity_history AS live, outbox.identity_state AS i
+                  WHERE d.target_seen_at >= i.live_since AND (i.database_oid, i.table_oid) = (i.live_database_oid, i.live_table_oid)
+                  LIMIT 1)
+WHERE outbox.target_account(d.target) IS NOT NULL AND d.name <> '_outbox_verify';
+
 FOR statement IN
     SELECT 'DROP VIEW ' || unnest(unused_views)
     UNION ALL
@@ -1054,6 +1160,8 @@ FOR statement IN
 LOOP
     EXECUTE statement;
 END LOOP;
+GRANT EXECUTE ON FUNCTION outbox.keep_targets TO outbox_relay;
+GRANT EXECUTE ON FUNCTION outbox.target_account, outbox.is_same_target TO outbox_admin;
 
 -- begin sql/upgrade/readers.sql
 -- Gives readers what was added after the first release, so that their queries and dumps keep working. None of it shows a payload to a

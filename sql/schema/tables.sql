@@ -122,6 +122,11 @@ CREATE TABLE outbox.destination (
     target_seen_at    timestamptz,
     claim_check       text,
     ordered_groups    boolean NOT NULL DEFAULT true,
+    kept_target       text,
+    kept_stamp        text,
+    refused_target    text,
+    refused_at        timestamptz,
+    lacks_relay       boolean NOT NULL DEFAULT false,
     PRIMARY KEY (name),
     CONSTRAINT destination_max_bytes_of_one CHECK (max_bytes IS NULL OR name <> '*'),
     CONSTRAINT destination_max_bytes_range CHECK (max_bytes BETWEEN 1024 AND 16777216),
@@ -145,6 +150,11 @@ COMMENT ON COLUMN outbox.destination.target IS 'The queue, topic or bus that a r
 COMMENT ON COLUMN outbox.destination.target_seen_at IS 'When a relay last recorded the target.';
 COMMENT ON COLUMN outbox.destination.claim_check IS 'Where a relay last stored its large bodies, so that `outbox erase` can find them.';
 COMMENT ON COLUMN outbox.destination.ordered_groups IS 'The option ordered_groups, as a relay last had it in its settings. If it is false, a commit never draws new ids.';
+COMMENT ON COLUMN outbox.destination.kept_target IS 'The target that relays must have, unless it moves within its account. It is never an emulator''s. Change it with `outbox resume --target`.';
+COMMENT ON COLUMN outbox.destination.kept_stamp IS 'The running server, database and table in which kept_target was last used or accepted. A copy never matches it.';
+COMMENT ON COLUMN outbox.destination.refused_target IS 'The target of the relay that was last refused.';
+COMMENT ON COLUMN outbox.destination.refused_at IS 'When a relay was last refused, to within a minute.';
+COMMENT ON COLUMN outbox.destination.lacks_relay IS 'Whether only refused relays have run since the refusals began.';
 
 CREATE TABLE outbox.inbox (
     consumer    text NOT NULL,
@@ -177,7 +187,7 @@ COMMENT ON COLUMN outbox.audit.id IS 'Order of the deeds.';
 COMMENT ON COLUMN outbox.audit.acted_at IS 'When.';
 COMMENT ON COLUMN outbox.audit.actor IS 'Who, as the program was told.';
 COMMENT ON COLUMN outbox.audit.db_user IS 'Who, as the database knows.';
-COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, replay, cancel_replay, erase, pause, resume, commit_order_on or commit_order_off.';
+COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, replay, cancel_replay, erase, pause, resume, accept_target, commit_order_on or commit_order_off.';
 COMMENT ON COLUMN outbox.audit.selection IS 'Which messages, message group or destination, as asked for. A large redrive or discard has a row for each of its transactions, with the same operation.';
 COMMENT ON COLUMN outbox.audit.n_messages IS 'How many messages it changed; 0 for a destination''s pause or resume.';
 COMMENT ON COLUMN outbox.audit.reason IS 'Why, as the operator said.';

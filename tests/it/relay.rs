@@ -11,6 +11,7 @@ mod doorbell;
 mod end_to_end;
 mod expiry;
 mod fairness;
+pub(crate) mod kept_target;
 mod kill_matrix;
 mod linger;
 mod mark;

@@ -242,7 +242,7 @@ pub(crate) enum Verb {
     /// Takes effect at the next claim. Producers can still enqueue. If it was already paused, the
     /// command says by whom, since when and why, and exits 1. Leave that pause to its owner.
     Pause(PauseArgs),
-    /// End a pause, close a circuit breaker or unblock a group
+    /// End a pause, close a breaker, unblock a group or accept a target
     ///
     /// Without --mine, it ends a pause whoever made it, and then says whose it was. `outbox status`
     /// shows that beforehand. Ending the pause of all destinations does not end pauses of single
@@ -386,7 +386,8 @@ pub(crate) struct ResumeArgs {
     /// Resume it in every source
     ///
     /// This also ends a pause that was made for one source alone. So it first lists who made each
-    /// pause and why, and asks for confirmation.
+    /// pause and why, and asks for confirmation. With --target, it changes the sources that have
+    /// refused a relay for that destination.
     #[arg(long, conflicts_with_all = ["message_group", "mine"])]
     pub(crate) all_sources: bool,
     /// With --all-sources, only list the pauses that would end; needs no --reason

@@ -292,6 +292,12 @@ type Redriven = {
   already_there?: number;
 };
 
+type RefusedTarget = {
+  destination: string;
+  target: string;
+  kept_target: string;
+};
+
 type ReplayCopy = {
   id: number;
   destination: string;
@@ -359,6 +365,7 @@ type Replays = {
 type Resumed = {
   resumed: boolean;
   pause?: ActivePause | null;
+  former_target?: string | null;
   note?: string | null;
 };
 
@@ -433,6 +440,7 @@ type Status = {
   destinations: Array<DestinationRow>;
   pauses: Array<ActivePause>;
   breakers: Array<OpenBreaker>;
+  refused_targets?: Array<RefusedTarget>;
   last_runs: LastRuns;
   database: DatabaseStatus;
   inbox?: InboxSize | null;

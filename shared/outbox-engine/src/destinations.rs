@@ -75,6 +75,10 @@ impl RunDestinations {
     pub(crate) fn on_scan(&mut self, due: &[DueDestination], known: &Destinations, at: Instant) {
         for state in &mut self.all {
             state.due = None;
+            // It has refused the relay's target since the last scan.
+            if known.get(&state.settings.name).is_none() {
+                state.expiry.to_check = None;
+            }
         }
         for due in due {
             let Some(settings) = known.get(&due.destination) else { continue };

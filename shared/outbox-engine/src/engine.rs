@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use outbox_publish::Publish;
-use outbox_store::{EndedRun, Function};
+use outbox_store::{EndedRun, Function, Scan};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
@@ -26,7 +26,7 @@ use crate::sender::Sender;
 use crate::span;
 use crate::store::RelayStore;
 use crate::table_check::TableChecker;
-use crate::targets::TargetRecorder;
+use crate::targets::Targets;
 
 /// A run that lasts this long records the targets beside its work. A shorter one does so at its
 /// end, on the same connection.
@@ -52,7 +52,7 @@ pub(crate) struct Engine<P, S> {
     carryover: Mutex<Carryover>,
     /// When a check last found that row security hides no message.
     rows_shown_at: Mutex<Option<SystemTime>>,
-    targets: TargetRecorder,
+    targets: Targets,
     checker: TableChecker,
 }
 
@@ -63,7 +63,7 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
             is_version_checked: AtomicBool::new(false),
             carryover: Mutex::default(),
             rows_shown_at: Mutex::default(),
-            targets: TargetRecorder::default(),
+            targets: Targets::default(),
             checker: TableChecker::default(),
         }
     }
@@ -102,10 +102,9 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
     }
 
     async fn record_targets(&self, deadlines: RunDeadlines) {
-        let RelayContext { store, destinations, .. } = &self.context;
         if self.is_version_checked.load(Ordering::Relaxed) {
             let now = SystemTime::now();
-            self.targets.record_if_due(store, destinations, now, deadlines.query_until).await;
+            self.targets.record_if_due(&self.context.store, now, deadlines.query_until).await;
         }
     }
 
@@ -132,6 +131,7 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
             span::record_error(&span, error.store());
         }
         drop(span);
+        report.refused_targets = self.targets.refused();
         report.counts.duration_ms =
             u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
         report.log();
@@ -174,7 +174,8 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
             report,
         );
         let doorbell = DoorbellWatch::default();
-        let run = RunLoop::new(&self.context, &self.checker, &doorbell, sender).drain();
+        let run =
+            RunLoop::new(&self.context, &self.checker, &self.targets, &doorbell, sender).drain();
         let ended = if Instant::now() < deadlines.linger_until {
             Box::pin(doorbell.listen_during(&self.context.store, run)).await
         } else {
@@ -228,7 +229,10 @@ impl<P: Publish, S: RelayStore> Engine<P, S> {
     /// healthy.
     async fn report_ages(&self, report: &mut FullReport, deadlines: RunDeadlines) {
         match within(deadlines.query_until, self.context.store.scan()).await {
-            Ok((due, _)) => report.set_backlog(due, &self.context.destinations),
+            Ok(Scan { due, refused, .. }) => {
+                self.targets.on_poll(&self.context.destinations, refused, SystemTime::now());
+                report.set_backlog(due, &self.targets.served());
+            }
             Err(error) => {
                 tracing::warn!(error.r#type = error.code(), "age of the oldest message is unknown");
             }

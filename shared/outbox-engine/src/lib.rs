@@ -49,7 +49,7 @@
 //!
 //! ```text
 //! relay.rs             Relay: the public methods
-//!   engine.rs          starts a run and reports it (targets.rs: records the destinations of the settings)
+//!   engine.rs          starts a run and reports it (targets.rs: which destinations it serves and records)
 //!   run.rs             the loop: scan, find groups, claim or wait (batch_size.rs: how many; retries.rs: after a failure)
 //!     room.rs          how much each destination and group may claim, so that none delays another
 //!     pace.rs          when the next round starts
@@ -114,6 +114,7 @@
 //! breaker/request_limit.rs   how many requests a destination gets at once (sender.rs: in total)
 //! destination/bucket.rs      the wait after a failed upload to S3
 //! destinations.rs            a destination outside the settings is skipped
+//! targets.rs                 so is one that keeps another target
 //! engine.rs, destination.rs  what a run leaves for the next
 //! room.rs                    the memory limit
 //! ```

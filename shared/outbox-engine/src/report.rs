@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use outbox::{Destinations, Failure, Mark};
-use outbox_store::{DueDestination, Figures, Tally};
+use outbox_store::{DueDestination, Figures, RefusedTarget, Tally};
 use serde::Serialize;
 
 use crate::error::Error;
@@ -60,6 +60,9 @@ pub struct FullReport {
     /// The first ten destinations, by name, that have due messages but are not in this relay's
     /// settings.
     pub unknown_destinations: Vec<String>,
+    /// The destinations that keep another target than this relay's. It treats them as unknown.
+    #[serde(skip)]
+    pub refused_targets: Vec<RefusedTarget>,
     /// Set if the run ended because the relay has no region or no valid credentials. Report it as a
     /// failure.
     #[serde(skip)]
@@ -104,6 +107,11 @@ impl FullReport {
         self.counts.released += other.counts.released;
         self.overtaken += other.overtaken;
         self.expired += other.expired;
+    }
+
+    /// Whether that destination has refused the relay's target.
+    pub fn is_refused(&self, destination: &str) -> bool {
+        self.refused_targets.iter().any(|it| it.destination == destination)
     }
 
     /// Sets what is still due at the end of the run.

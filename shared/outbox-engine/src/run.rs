@@ -27,6 +27,7 @@ use crate::retries::Retries;
 use crate::sender::Sender;
 use crate::store::{RelayStore, StoreResult};
 use crate::table_check::TableChecker;
+use crate::targets::Targets;
 
 use bookmark::BookmarkPace;
 use scan::LastScan;
@@ -42,6 +43,7 @@ pub(crate) struct RunLoop<'a, P, S> {
     suspects: Suspects,
     bookmark: BookmarkPace,
     checker: &'a TableChecker,
+    targets: &'a Targets,
     last_scan: Option<LastScan>,
     /// How long the last scan took. Slow scans are repeated less often.
     scan_took: Duration,
@@ -82,6 +84,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
     pub(crate) fn new(
         context: &'a RelayContext<P, S>,
         checker: &'a TableChecker,
+        targets: &'a Targets,
         doorbell: &'a DoorbellWatch,
         sender: Sender<'a, P, S>,
     ) -> Self {
@@ -96,6 +99,7 @@ impl<'a, P: Publish, S: RelayStore> RunLoop<'a, P, S> {
             suspects: Suspects::new(now, deadlines.suspects_at),
             bookmark: BookmarkPace::new(now),
             checker,
+            targets,
             last_scan: None,
             scan_took: Duration::ZERO,
             forced_scan_at: Some(now),

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use outbox::{ClaimToken, Destinations};
 use outbox_store::{
-    Bookmark, Candidates, Claim, DueDestination, EndedRun, Error, FailedRequests, GroupPages,
-    GroupsFrom, Listener, Marks, Outlook, Ring, Store, TableCheck, Tally, Terms, Wanted,
+    Candidates, Claim, EndedRun, Error, FailedRequests, GroupPages, GroupsFrom, Listener, Marks,
+    Outlook, RefusedTarget, Ring, Scan, Store, TableCheck, Tally, Terms, Wanted,
 };
 use uuid::Uuid;
 
@@ -40,9 +40,9 @@ pub(crate) trait RelayStore: Send + Sync {
 
     fn is_woken(&self) -> bool;
 
-    fn outlook(&self) -> impl Future<Output = StoreResult<Outlook>> + Send;
+    fn outlook(&self) -> impl Future<Output = StoreResult<(Outlook, Vec<RefusedTarget>)>> + Send;
 
-    fn scan(&self) -> impl Future<Output = StoreResult<(Vec<DueDestination>, Bookmark)>> + Send;
+    fn scan(&self) -> impl Future<Output = StoreResult<Scan>> + Send;
 
     fn free_groups(
         &self,
@@ -151,8 +151,8 @@ impl RelayStore for Store {
         drop_bookmark() -> bool;
         check_table() -> TableCheck;
         check_part_of_table(first_id: i64) -> TableCheck;
-        outlook() -> Outlook;
-        scan() -> (Vec<DueDestination>, Bookmark);
+        outlook() -> (Outlook, Vec<RefusedTarget>);
+        scan() -> Scan;
         free_groups(from: &[GroupsFrom], n_groups: u32) -> GroupPages;
         expire(max_ages: &[(String, Duration)], candidates: Candidates<'_>) -> Vec<(i64, String)>;
         isolate(token: ClaimToken, id: i64) -> ();

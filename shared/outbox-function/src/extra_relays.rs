@@ -29,17 +29,11 @@ pub(crate) struct ExtraRelays {
     /// The name and version of this function.
     function: String,
     settings: FanOut,
-    /// The destinations whose messages count.
-    destinations: Vec<String>,
 }
 
 impl ExtraRelays {
     /// `None` outside Lambda, where there is no function to invoke.
-    pub(crate) fn new(
-        aws: &SdkConfig,
-        settings: FanOut,
-        destinations: Vec<String>,
-    ) -> Option<Self> {
+    pub(crate) fn new(aws: &SdkConfig, settings: FanOut) -> Option<Self> {
         let function = std::env::var("AWS_LAMBDA_FUNCTION_NAME").ok()?;
         let version = std::env::var("AWS_LAMBDA_FUNCTION_VERSION").unwrap_or_default();
         let function = match &*version {
@@ -51,14 +45,19 @@ impl ExtraRelays {
             aws_sdk_lambda::config::Builder::from(&outbox_runtime::with_fresh_connections(aws))
                 .retry_config(RetryConfig::disabled());
         let client = Client::from_conf(config.build());
-        Some(Self { client, function, settings, destinations })
+        Some(Self { client, function, settings })
     }
 
     /// How many relays the backlog needs. Returns 0 if it can't be counted in time.
-    pub(crate) async fn count_needed(&self, store: &Store, deadline: Instant) -> u32 {
+    pub(crate) async fn count_needed(
+        &self,
+        store: &Store,
+        destinations: &[String],
+        deadline: Instant,
+    ) -> u32 {
         let FanOut { threshold, max_helpers } = self.settings;
         let max_counted = i64::from(threshold) * (i64::from(max_helpers) + 1);
-        let counted = store.claimable(&self.destinations, max_counted, i64::from(threshold));
+        let counted = store.claimable(destinations, max_counted, i64::from(threshold));
         let code = match tokio::time::timeout(time_limit(deadline), counted).await {
             Ok(Ok(n_due)) => return n_needed(n_due, self.settings),
             Ok(Err(error)) => error.code().to_owned(),

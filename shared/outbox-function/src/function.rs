@@ -111,9 +111,7 @@ impl RelayFunction {
                 catalogue,
                 driver: Driver::new(Limits { postpones_slow: sends_retries, ..limits }),
                 listing: RefCell::default(),
-                extra_relays: fan_out.and_then(|fan_out| {
-                    ExtraRelays::new(aws, fan_out, visitor.destination_names())
-                }),
+                extra_relays: fan_out.and_then(|fan_out| ExtraRelays::new(aws, fan_out)),
                 visitor,
                 wake_sender,
                 has_found_work,

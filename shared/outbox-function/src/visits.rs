@@ -112,7 +112,8 @@ impl<'a> Visits<'a> {
         // The backlog is counted before the run starts, because the run's own claims would hide it.
         let n_extra = match (extra_relays, catalogue.single_store()) {
             (Some(extra_relays), Some(store)) if self.trigger == Trigger::Timer => {
-                extra_relays.count_needed(&visitor.configured(&store), self.deadline).await
+                let (store, served) = (visitor.configured(&store), visitor.served_names(UNNAMED));
+                extra_relays.count_needed(&store, &served, self.deadline).await
             }
             _ => 0,
         };
@@ -305,7 +306,7 @@ impl<'a> Visits<'a> {
         let slot = catalogue.connections.enter(&outbox).await?;
         let planned = async {
             let store = visitor.configured(&slot.store);
-            let next = store.next_wake(&visitor.destination_names(), lost, 0).await?;
+            let next = store.next_wake(&visitor.served_names(source), lost, 0).await?;
             wake_sender.send_next(source, &slot.store, next, 0).await
         }
         .await;

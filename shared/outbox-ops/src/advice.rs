@@ -7,7 +7,7 @@
 //! is safe only after another step, such as a pause, the advice names the runbook's section instead.
 
 use outbox_advice::Command;
-use outbox_store::State;
+use outbox_store::{RefusedTarget, State};
 
 use crate::meaning::{can_be_redriven, class_of};
 
@@ -112,6 +112,19 @@ pub(crate) fn send_now(id: i64, status: State) -> Command {
     Command::new("redrive").arg(id).option("status", status.as_str()).because("send it now")
 }
 
+/// What to do about a relay whose target was refused.
+pub(crate) fn if_target_refused(
+    RefusedTarget { destination, target, .. }: &RefusedTarget,
+) -> String {
+    let accept = Command::new("resume").arg(destination).option("target", target);
+    format!(
+        "if that relay is on the wrong database, stop it. In a copy of another database, first discard \
+         the waiting messages (docs/operating/restore.md#a-clone-for-staging). To send them to the \
+         new target: {}",
+        accept.because("new target")
+    )
+}
+
 pub(crate) fn show(id: i64) -> Command {
     Command::new("show").arg(id)
 }
@@ -140,6 +153,7 @@ pub fn advice_for_any(next: &str) -> String {
                 Some("DESTINATION")
             }
             [.., "--group"] => Some("GROUP"),
+            [.., "--target"] => Some("TARGET"),
             _ => None,
         };
 

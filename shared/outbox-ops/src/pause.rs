@@ -1,5 +1,6 @@
 //! Pause and resume: relays claim nothing for a paused destination.
 
+use outbox::Target;
 use outbox_advice::Command;
 use outbox_store::{ALL_DESTINATIONS, ActivePause, Store};
 use serde::{Deserialize, Serialize};
@@ -23,8 +24,8 @@ pub struct Pause {
     pub reason: String,
 }
 
-/// What to resume, and why: a destination that is paused or whose circuit breaker is open, or a
-/// message group that a dead message holds.
+/// What to resume, and why: a destination that is paused, whose circuit breaker is open or that
+/// refuses a new target, or a message group that a dead message holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
@@ -37,6 +38,14 @@ pub struct Resume {
     #[serde(default, alias = "group", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
     pub message_group: Option<String>,
+    /// Accept this queue, topic or bus as the destination's target, and change nothing else
+    ///
+    /// A destination refuses a relay whose target is in another account, or is new while the
+    /// database may be a copy. Its waiting messages go to the accepted target. A queue's URL works
+    /// too, and {source} stands for the source's name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "args", arg(long, value_name = "ARN", conflicts_with_all = ["message_group", "mine"]))]
+    pub target: Option<String>,
     /// End a pause only if you made it, with the same --reason
     ///
     /// Any other pause stays: the command names its owner, and exits 1. Without a pause, it closes
@@ -82,6 +91,9 @@ pub struct Resumed {
     /// The pause that has ended, or that `mine` has left alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause: Option<ActivePause>,
+    /// The target that the destination kept before it accepted the new one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_target: Option<String>,
     /// A warning, for example that another pause still applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
@@ -113,10 +125,18 @@ impl Pause {
 }
 
 impl Resume {
-    /// Checks the same as for a pause, and that a group comes with its destination.
+    /// Checks the same as for a pause, and that a group or a target comes with its destination.
     pub fn check(&self) -> Result<(), VerbError> {
         check("resume", self.destination.as_deref(), &self.reason)?;
+        self.target_for(Some("source"))?;
         let problem = match (&self.message_group, name(self.destination.as_deref())) {
+            (group, _) if self.target.is_some() && (group.is_some() || self.mine) => {
+                "`target` ends no pause and no hold, so leave out `mine` and `message_group`"
+                    .to_owned()
+            }
+            (_, ALL_DESTINATIONS) if self.target.is_some() => {
+                "a target needs its destination too, for example \"orders\"".to_owned()
+            }
             (Some(_), _) if self.mine => {
                 "`mine` only applies to a pause, not to a message group".to_owned()
             }
@@ -139,6 +159,12 @@ impl Resume {
         store.check_source().await?;
         // The resume clears who paused it and why, so they are read first.
         let before = pauses(store).await;
+        if let Some(target) = self.target_for(store.source_name())? {
+            store.check_version().await?;
+            let former_target = store.accept_target(destination, &target, actor, reason).await?;
+            let (resumed, note) = (former_target.is_some(), self.still_paused(&before));
+            return Ok(Resumed { resumed, pause: None, former_target, note });
+        }
         let resumed = match &self.message_group {
             Some(group) => store.resume_group(destination, group, actor, reason).await?,
             None if self.mine => store.resume_own(destination, actor, reason).await?,
@@ -153,7 +179,19 @@ impl Resume {
         } else {
             None
         };
-        Ok(Resumed { resumed, pause, note: self.still_paused(&before) })
+        Ok(Resumed { resumed, pause, former_target: None, note: self.still_paused(&before) })
+    }
+
+    /// The target to accept, if there is one.
+    fn target_for(&self, source: Option<&str>) -> Result<Option<Target>, VerbError> {
+        let Some(given) = &self.target else { return Ok(None) };
+        if source.is_none() && given.contains("{source}") {
+            return Err(VerbError::Usage(
+                "the target has {source}, but no source is chosen".to_owned(),
+            ));
+        }
+        let target = Target::parse(&given.replace("{source}", source.unwrap_or_default()));
+        target.map(Some).map_err(|error| VerbError::Usage(error.to_string()))
     }
 
     /// Lists the other pauses that still hold these messages back. Each needs a resume of its own.
@@ -161,7 +199,9 @@ impl Resume {
         let resumed = name(self.destination.as_deref());
         let stands = |pause: &&ActivePause| match resumed {
             ALL_DESTINATIONS => pause.destination != ALL_DESTINATIONS,
-            _ if pause.destination == resumed => self.message_group.is_some(),
+            _ if pause.destination == resumed => {
+                self.message_group.is_some() || self.target.is_some()
+            }
             _ => pause.destination == ALL_DESTINATIONS,
         };
         let standing: Vec<String> = pauses
@@ -230,6 +270,7 @@ mod tests {
             Resume {
                 destination: destination.map(str::to_owned),
                 message_group: Some(group.to_owned()),
+                target: None,
                 mine: false,
                 reason: reason.to_owned(),
             }

@@ -10,6 +10,7 @@ pub(crate) mod inbox;
 pub(crate) mod problem;
 pub(crate) mod producers;
 pub(crate) mod purge_wait;
+mod refusals;
 mod relay_settings;
 mod unfinished;
 pub(crate) mod verdict;
@@ -18,7 +19,7 @@ pub(crate) mod waits;
 use outbox_store::statement::sql;
 use outbox_store::{
     ActivePause, DatabaseStatus, DeadCount, DestinationStatus, DoorbellState, LastRuns,
-    OpenBreaker, Store,
+    OpenBreaker, RefusedTarget, Store,
 };
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +33,7 @@ use counted::Counted;
 use inbox::InboxSize;
 use problem::Problem;
 use producers::BlockedProducers;
+use refusals::Refusal;
 use unfinished::Unfinished;
 use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS};
 use waits::Wait;
@@ -89,6 +91,9 @@ pub struct Status {
     pub pauses: Vec<ActivePause>,
     /// The open circuit breakers.
     pub breakers: Vec<OpenBreaker>,
+    /// The targets that destinations have lately refused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub refused_targets: Vec<RefusedTarget>,
     /// The latest run of the relay and of the purge.
     pub last_runs: LastRuns,
     /// The state of the database.
@@ -173,6 +178,7 @@ async fn gather(
         targets,
         pauses: states.pauses,
         breakers: states.breakers,
+        refusals: Refusal::find(store).await?,
         last_runs,
         database,
         owner,
@@ -227,6 +233,7 @@ impl Status {
             destinations: facts.destinations.into_iter().map(row).collect(),
             pauses: facts.pauses,
             breakers: facts.breakers,
+            refused_targets: facts.refusals.into_iter().map(|it| it.refused).collect(),
             last_runs: facts.last_runs,
             database: facts.database,
             inbox: None,

@@ -16,7 +16,7 @@ use outbox_publish::Publish;
 use outbox_runtime::aws_access::settings_digest;
 use outbox_runtime::settings::run_interval;
 use outbox_runtime::{Database, SdkConfig, describe};
-use outbox_store::{EndedRun, Function, NextWake, Observation, Store};
+use outbox_store::{EndedRun, Function, NextWake, Observation, RefusedTarget, Store};
 use tokio_util::sync::CancellationToken;
 
 use crate::connections::{Connections, Slot};
@@ -66,6 +66,8 @@ pub struct Visitor<P> {
     claimed_by: String,
     /// The one used last is at the end.
     engines: RefCell<VecDeque<CachedEngine<P>>>,
+    /// By source, if any destination refused the relay in the last visit.
+    refused: RefCell<BTreeMap<String, Vec<RefusedTarget>>>,
 }
 
 struct CachedEngine<P> {
@@ -129,6 +131,7 @@ impl<P: Publish + Clone> Visitor<P> {
             policy,
             claimed_by,
             engines: RefCell::default(),
+            refused: RefCell::default(),
         }
     }
 
@@ -136,6 +139,15 @@ impl<P: Publish + Clone> Visitor<P> {
     pub fn destination_names(&self) -> Vec<String> {
         let all = self.destinations.iter().map(AsRef::as_ref).chain(&self.verify_destination);
         all.map(|destination| destination.name.clone()).collect()
+    }
+
+    /// Those names, except the destinations that refused the relay in its last visit to this source.
+    pub fn served_names(&self, source: &str) -> Vec<String> {
+        let mut names = self.destination_names();
+        if let Some(refused) = self.refused.borrow().get(source) {
+            names.retain(|name| refused.iter().all(|it| it.destination != *name));
+        }
+        names
     }
 
     /// That store, set up for the destinations that it serves.
@@ -167,6 +179,11 @@ impl<P: Publish + Clone> Visitor<P> {
         });
 
         if matches!(visited.outcome, VisitOutcome::Done { .. } | VisitOutcome::More) {
+            let source = options.visit.source.to_string();
+            match &visited.report.refused_targets[..] {
+                [] => self.refused.borrow_mut().remove(&source),
+                refused => self.refused.borrow_mut().insert(source, refused.to_vec()),
+            };
             let planned = self.query(&options, Box::pin(plan(&store, &visited))).await;
             visited.outcome = planned.unwrap_or_else(|error| failed(outbox, &error));
         }
@@ -188,7 +205,9 @@ impl<P: Publish + Clone> Visitor<P> {
         if report.is_idle && arrived.is_none() {
             return Ok(None);
         }
-        self.configured(store).next_wake(&self.destination_names(), arrived, n_futile).await
+        let mut served = self.destination_names();
+        served.retain(|name| !report.is_refused(name));
+        self.configured(store).next_wake(&served, arrived, n_futile).await
     }
 
     /// Sends an outbox's due messages: in a whole run for a single outbox, and in one turn for a
@@ -200,8 +219,13 @@ impl<P: Publish + Clone> Visitor<P> {
         options: &VisitOptions<'_>,
     ) -> Result<VisitReport, outbox_store::Error> {
         let started = Instant::now();
-        if !outbox.is_single() && self.query(options, store.is_idle_source()).await? {
-            return Ok(self.record_idle(store, started).await);
+        if !outbox.is_single() {
+            // An idle source confirms its targets too, or it would look like a copy after a restart.
+            // If they are invalid, the first turn reports that.
+            let own = self.destinations.for_source(outbox.name()).unwrap_or_default();
+            if self.query(options, store.clone().for_destinations(&own).is_idle_source()).await? {
+                return Ok(self.record_idle(store, started).await);
+            }
         }
         if options.skips_if_claim_pending
             && self.query(options, store.has_slow_claim(self.policy.lease)).await?

@@ -75,16 +75,16 @@ impl Store {
     }
 
     /// Runs guarded statements with short time limits, so that a source whose table is locked soon
-    /// frees its connection. Returns the rows of the last one.
+    /// frees its connection.
     pub(crate) async fn guarded_briefly(
         &self,
         statements: &[Statement<'_>],
-    ) -> Result<Vec<Row>, Error> {
+    ) -> Result<Vec<Vec<Row>>, Error> {
         // One `set_config` query could set both, but RDS Proxy may pin the connection for it.
         let lock_timeout = sql!("relay/short_lock_timeout.sql");
         let statement_timeout = sql!("relay/short_statement_timeout.sql");
         let all = [&[lock_timeout, statement_timeout], statements].concat();
-        Ok(self.guarded_all(&all).await?.pop().unwrap_or_default())
+        Ok(self.guarded_all(&all).await?.split_off(2))
     }
 
     async fn plan_and_run(

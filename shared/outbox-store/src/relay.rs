@@ -13,7 +13,7 @@ pub(crate) mod groups;
 pub(crate) mod mark;
 pub(crate) mod not_sent;
 pub(crate) mod run;
-mod targets;
+pub(crate) mod targets;
 pub(crate) mod unfinished;
 pub(crate) mod unordered;
 pub(crate) mod wake;

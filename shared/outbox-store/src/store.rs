@@ -13,6 +13,7 @@ use crate::connection::settings::{BEGIN_GUARDED, BEGIN_TIMED};
 use crate::error::Error;
 use crate::identity::observation::{ListedSource, Observation};
 use crate::relay::doorbell_config::Doorbell;
+use crate::relay::targets::OwnTargets;
 use crate::schema::name::Schema;
 use crate::statement::sql;
 
@@ -50,6 +51,8 @@ pub struct Store {
     pub(crate) adopted: Arc<Mutex<Option<(SystemTime, Observation)>>>,
     /// The destinations whose groups are unordered. See [`Store::for_destinations`].
     pub(crate) unordered: Arc<BTreeSet<String>>,
+    /// See [`Store::for_destinations`].
+    pub(crate) own_targets: Arc<OwnTargets>,
     /// See [`Store::cancelling_with`].
     pub(crate) canceller: Option<Canceller>,
     /// See [`Store::with_doorbell`].
@@ -79,6 +82,7 @@ impl Store {
             confirms_swap: false,
             adopted: Arc::default(),
             unordered: Arc::default(),
+            own_targets: Arc::default(),
             canceller: None,
             doorbell: None,
             is_doorbell_wanted: true,

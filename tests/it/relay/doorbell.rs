@@ -160,7 +160,7 @@ async fn each_transaction_notifies_once_per_destination_even_after_a_savepoint_r
 async fn a_relay_need_not_poll_until_a_scheduled_message_is_nearly_due() {
     let db = Database::fresh().await;
     let store = db.store();
-    assert_eq!(store.outlook().await.unwrap(), Outlook::Idle);
+    assert_eq!(store.outlook().await.unwrap().0, Outlook::Idle);
     db.run("SELECT outbox.enqueue(name, 't', '1', available_at => now() + '1 day') FROM unnest('{a, b, c}'::text[]) AS name").await;
     let mut listener = armed_listener(&db).await;
     for (change, n_rings, outlook) in [
@@ -177,7 +177,7 @@ async fn a_relay_need_not_poll_until_a_scheduled_message_is_nearly_due() {
             vec![Ring::Anything; n_rings],
             "{change}"
         );
-        assert_eq!(store.outlook().await.unwrap(), outlook, "{change}");
+        assert_eq!(store.outlook().await.unwrap().0, outlook, "{change}");
     }
 }
 

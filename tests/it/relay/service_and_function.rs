@@ -26,6 +26,7 @@ mod catalogue;
 mod compatibility;
 mod database;
 mod host;
+mod kept_target;
 mod renewal;
 mod row_security;
 mod scene;

@@ -93,6 +93,10 @@ pub(crate) async fn resume(
     let reply: Resumed =
         backend.send_as(Request::Resume(resume.clone()), who, &ProgressBar::hidden()).await?;
     let text = match &reply.pause {
+        _ if resume.target.is_some() => match &reply.former_target {
+            Some(former) => format!("accepted the target of {what}, in place of {}", plain(former)),
+            None => format!("{what}: nothing to accept, because it keeps that target or none"),
+        },
         Some(ended) if reply.resumed => {
             format!("resumed {what}\nthis ended the pause {}", whose(ended))
         }

@@ -61,9 +61,10 @@ export function stateOf(row, status) {
   const pause = pauseOf(destination, status) ?? pauseOf("*", status);
   const breaker = status.breakers.find((it) => it.destination === destination);
   const failing = breaker && `${breaker.error_code ?? "failing"} for ${age(breaker.seconds)}; next try in ${age(breaker.probe_in_seconds)}`;
+  const isRefused = status.problems.some((it) => it.code === "target_refused" && it.destination === destination);
   const states = [
     failing && html`${badge("breaker open", "bad")}<small>${failing}</small>`,
-    is_unknown && badge("no relay has it", "bad"),
+    isRefused ? badge("relay has another target", "bad") : is_unknown && badge("no relay has it", "bad"),
     held_groups && badge(`${row.is_bounded ? "at least " : ""}${counted(held_groups, "group")} held`, "bad"),
     pause && html`${badge("paused", "info")}<small>${age(pause.seconds)} ago by ${pause.by}: ${pause.reason}</small>`,
   ].filter(Boolean);

@@ -1,10 +1,10 @@
 //! The start of a round: finding out which destinations have something due, by the cheapest way
 //! that fits.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use outbox_publish::Publish;
-use outbox_store::{Bookmark, Breaker, DueDestination, Outlook, Ring};
+use outbox_store::{Bookmark, Breaker, DueDestination, Outlook, Ring, Scan};
 use tokio::time::Instant;
 
 use super::RunLoop;
@@ -41,11 +41,7 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
             if let Ring::Message { destination, has_group } = ring
                 && !self.last_scan.as_ref().is_some_and(|last| last.is_blocked(&destination))
             {
-                self.sender.destinations.on_ring(
-                    &destination,
-                    has_group,
-                    &self.context.destinations,
-                );
+                self.sender.destinations.on_ring(&destination, has_group, &self.targets.served());
             }
         }
         self.sender.needs_rescan = true;
@@ -108,7 +104,7 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
 
     /// Tells each destination what it has due, and keeps the scan for reuse.
     fn apply_scan(&mut self, scan: LastScan) {
-        self.sender.destinations.on_scan(&scan.due, &self.context.destinations, scan.started);
+        self.sender.destinations.on_scan(&scan.due, &self.targets.served(), scan.started);
         self.last_scan = Some(scan);
         // Another relay may have opened or closed a breaker.
         self.sender.start_calls();
@@ -121,7 +117,9 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
         let may_be_idle = self.bookmark.state == Bookmark::Unneeded
             && last.is_some_and(|last| last.due.is_empty() || may_be_done);
         if may_be_idle {
-            self.query(self.context.store.outlook()).await
+            let (outlook, refused) = self.query(self.context.store.outlook()).await?;
+            self.targets.on_poll(&self.context.destinations, refused, SystemTime::now());
+            Ok(outlook)
         } else {
             Ok(Outlook::MayHaveWork)
         }
@@ -129,7 +127,8 @@ impl<P: Publish, S: RelayStore> RunLoop<'_, P, S> {
 
     async fn query_due(&mut self) -> Result<Vec<DueDestination>, Error> {
         let started = Instant::now();
-        let (due, bookmark) = self.query(self.context.store.scan()).await?;
+        let Scan { due, bookmark, refused } = self.query(self.context.store.scan()).await?;
+        self.targets.on_poll(&self.context.destinations, refused, SystemTime::now());
         self.bookmark.on_scan(bookmark, started.elapsed());
         Ok(due)
     }

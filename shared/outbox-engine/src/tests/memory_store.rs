@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use outbox::{Destinations, Mark};
 use outbox_store::{
     Bookmark, Candidates, Claim, EndedRun, Error, FailedRequests, GroupPage, GroupPages,
-    GroupsFrom, Marks, Outlook, Ring, TableCheck, Tally, Terms, Wanted,
+    GroupsFrom, Marks, Outlook, RefusedTarget, Ring, Scan, TableCheck, Tally, Terms, Wanted,
 };
 
 use super::memory_doorbell::{MemoryDoorbell, MemoryListener};
@@ -103,6 +103,9 @@ pub(super) struct Tables {
     /// How many delayed messages a check reports.
     pub(super) n_delayed: u64,
     pub(super) is_woken: bool,
+    pub(super) refused: Vec<RefusedTarget>,
+    /// The destinations of the last record of targets.
+    pub(super) recorded: Vec<String>,
     pub(super) rows_hidden: Option<String>,
     pub(super) has_message_for_tomorrow: bool,
     /// `None` simulates a pooler, where the doorbell is off.
@@ -369,9 +372,9 @@ impl RelayStore for MemoryStore {
         self.tables().is_woken
     }
 
-    async fn outlook(&self) -> StoreResult<Outlook> {
+    async fn outlook(&self) -> StoreResult<(Outlook, Vec<RefusedTarget>)> {
         self.answer(StoreQuery::Scan, |tables| {
-            if tables.bookmark != Bookmark::Unneeded
+            let outlook = if tables.bookmark != Bookmark::Unneeded
                 || tables.rows.values().any(MemoryRow::is_unfinished)
             {
                 Outlook::MayHaveWork
@@ -379,13 +382,19 @@ impl RelayStore for MemoryStore {
                 Outlook::Later
             } else {
                 Outlook::Idle
-            }
+            };
+            (outlook, tables.refused.clone())
         })
         .await
     }
 
-    async fn scan(&self) -> StoreResult<(Vec<DueDestination>, Bookmark)> {
-        self.answer(StoreQuery::Scan, |tables| (tables.due(), tables.bookmark)).await
+    async fn scan(&self) -> StoreResult<Scan> {
+        self.answer(StoreQuery::Scan, |tables| Scan {
+            due: tables.due(),
+            bookmark: tables.bookmark,
+            refused: tables.refused.clone(),
+        })
+        .await
     }
 
     async fn free_groups(&self, from: &[GroupsFrom], limit: u32) -> StoreResult<GroupPages> {
@@ -496,8 +505,10 @@ impl RelayStore for MemoryStore {
         Ok(self.tables().rows_hidden.clone())
     }
 
-    async fn record_targets(&self, _: &Destinations) -> StoreResult<bool> {
-        self.answer(StoreQuery::RecordTargets, |_| true).await
+    async fn record_targets(&self, all: &Destinations) -> StoreResult<bool> {
+        let names: Vec<_> = all.iter().map(|it| it.name.clone()).collect();
+        self.answer(StoreQuery::RecordTargets, |tables| tables.recorded = names).await?;
+        Ok(true)
     }
 
     fn is_lock_timeout(&self, error: &Error) -> bool {

@@ -29,6 +29,7 @@ fn finding(problem: &Problem, status: &Status) -> Option<Finding> {
         status.breakers.iter().find(|it| problem.destination.as_ref() == Some(&it.destination));
     let is_problem = match problem.kind()? {
         Code::Retrying => is_critical,
+        Code::TargetRefused => true,
         Code::BreakerOpen => {
             is_critical && breaker.and_then(|it| it.error_code.as_deref()).is_some_and(is_lasting)
         }

@@ -19,6 +19,7 @@ pub(crate) enum Code {
     RelayFailed,
     IdsBehind,
     ProducersBlocked,
+    TargetRefused,
     BreakerOpen,
     UnknownDestination,
     GroupsHeld,

@@ -10,6 +10,7 @@ mod failures;
 mod overdue;
 mod producers;
 mod rank;
+mod refused;
 mod runs;
 mod unfinished;
 pub(super) mod unknown;
@@ -27,6 +28,7 @@ use outbox_store::{
 use super::counted::FirstDead;
 use super::problem::Problem;
 use super::producers::BlockedProducers;
+use super::refusals::Refusal;
 use super::unfinished::Unfinished;
 use super::waits::Wait;
 use crate::bookmark::BookmarkTrouble;
@@ -65,6 +67,8 @@ pub(super) struct Facts {
     pub(super) pauses: Vec<ActivePause>,
     /// The open circuit breakers.
     pub(super) breakers: Vec<OpenBreaker>,
+    /// The relays' targets that destinations have lately refused.
+    pub(super) refusals: Vec<Refusal>,
     /// The latest run of the relay and of the purge.
     pub(super) last_runs: LastRuns,
     /// The state of the database.
@@ -116,6 +120,7 @@ pub(super) fn need_explaining(destinations: &[DestinationStatus], limit: f64) ->
 /// Returns the problems, the worst first.
 pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
     let mut problems = database::problems(facts);
+    problems.extend(refused::problems(facts));
     problems.extend(runs::connections_not_renewed(facts));
     problems.extend(producers::problems(facts, limit));
     problems.extend(runs::purge_failed(facts));
@@ -134,6 +139,7 @@ pub(super) fn notes(facts: &Facts, problems: &[Problem]) -> Vec<Problem> {
     notes.extend(database::notes(facts));
     notes.extend(what_is_cut(facts));
     notes.retain(|note| problems.iter().all(|problem| problem.code != note.code));
+    notes.extend(refused::notes(facts));
     notes.extend(unknown::notes(facts));
     notes.extend(facts.unfinished.findings().filter(|it| it.severity.is_none()));
     notes

@@ -39,12 +39,12 @@ impl Store {
         Ok(one_each(rows))
     }
 
-    /// Like [`Store::prepared`], for statements that only read. They share the round trip of an
+    /// Like [`Store::prepared_all`], for idempotent statements. They share the round trip of an
     /// idle connection's ping, because they can be repeated if it fails.
-    pub(crate) async fn polled<const N: usize>(
+    pub(crate) async fn polled(
         &self,
-        statements: [(&str, &[Param<'_>]); N],
-    ) -> Result<[Vec<Row>; N], Error> {
+        statements: &[(&str, &[Param<'_>])],
+    ) -> Result<Vec<Vec<Row>>, Error> {
         loop {
             let mut connection =
                 PooledConnection::acquire_without_ping(self, IfAbandoned::Cancel).await?;
@@ -61,9 +61,9 @@ impl Store {
 
             let answered = OptionFuture::from(ping.map(Ping::gets_answer));
             let pinged = answered.map(|it| if it == Some(false) { Err(()) } else { Ok(()) });
-            let answer = within_time(Box::pin(self.run_prepared(&mut connection, &statements)));
+            let answer = within_time(Box::pin(self.run_prepared(&mut connection, statements)));
             match future::try_join(pinged, answer.map(Ok)).await {
-                Ok(((), answer)) => return connection.release(answer).map(one_each),
+                Ok(((), answer)) => return connection.release(answer),
                 Err(()) => connection.close(),
             }
         }

@@ -174,7 +174,7 @@ impl Store {
     ) -> Result<Option<(Identity, Vec<String>)>, Error> {
         let history = sql!("identity_history.sql");
         let rows = match self.source {
-            Some(_) => self.guarded_briefly(&[history]).await?,
+            Some(_) => self.guarded_briefly(&[history]).await?.swap_remove(0),
             None => self.guarded(history).await?,
         };
 

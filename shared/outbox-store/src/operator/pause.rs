@@ -1,5 +1,7 @@
 //! Pauses and resumes one destination or all of them, from the next claim on. Also resumes a group
-//! that a dead message holds.
+//! that a dead message holds, and accepts a new target.
+
+use outbox::Target;
 
 use crate::error::Error;
 use crate::statement::sql;
@@ -45,6 +47,22 @@ impl Store {
         reason: &str,
     ) -> Result<bool, Error> {
         self.guarded(sql!("resume.sql", destination, actor, reason, true)).await
+    }
+
+    /// Makes a destination keep this target. Returns the one that it kept before, or `None` if
+    /// nothing has changed, because it keeps this one or none.
+    ///
+    /// # Errors
+    /// After [`Error::Timeout`] or a lost connection, it may have changed. After any other error,
+    /// it hasn't.
+    pub async fn accept_target(
+        &self,
+        destination: &str,
+        target: &Target,
+        actor: &str,
+        reason: &str,
+    ) -> Result<Option<String>, Error> {
+        self.guarded(sql!("accept_target.sql", destination, target.address(), actor, reason)).await
     }
 
     /// Resumes a group that dead messages hold (`on_dead: hold`). They stay dead, and can be

@@ -73,6 +73,12 @@
         columns: &["may_operate"],
     },
     Query {
+        name: "accept_target",
+        sql: include_str!("../operator/accept_target.sql"),
+        params: &[Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT],
+        columns: &["former_target"],
+    },
+    Query {
         name: "audit",
         sql: include_str!("../operator/audit.sql"),
         params: &[Type::INT8, Type::INT8, Type::INT8],
@@ -394,7 +400,7 @@
         name: "bookmark_state",
         sql: include_str!("../relay/bookmark_state.sql"),
         params: &[],
-        columns: &["is_in_use", "dead_entries", "extra_pages"],
+        columns: &["is_in_use", "dead_entries", "extra_pages", "has_row_security"],
     },
     Query {
         name: "claim",
@@ -479,6 +485,12 @@
         sql: include_str!("../relay/isolate.sql"),
         params: &[Type::UUID, Type::INT8],
         columns: &["id"],
+    },
+    Query {
+        name: "keep_targets",
+        sql: include_str!("../relay/keep_targets.sql"),
+        params: &[Type::TEXT_ARRAY, Type::TEXT_ARRAY],
+        columns: &["destination", "target", "kept_target"],
     },
     Query {
         name: "last_runs",
@@ -610,7 +622,7 @@
         name: "unfinished",
         sql: include_str!("../relay/unfinished.sql"),
         params: &[],
-        columns: &["any_unfinished", "any_due_soon", "is_in_use", "dead_entries", "extra_pages"],
+        columns: &["any_unfinished", "any_due_soon", "is_in_use", "dead_entries", "extra_pages", "has_row_security"],
     },
     Query {
         name: "unfinished_destinations",

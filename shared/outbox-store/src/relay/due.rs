@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use macro_rules_attribute::derive;
 use tokio_postgres::Row;
 
-use super::NEEDS_WRITER;
 use super::bookmark::{Bookmark, STATE};
+use super::targets::{PollWay, RefusedTarget};
 use super::unordered::CLAIMABLE_UNORDERED;
 use crate::error::Error;
 use crate::statement::{FromRow, FromRows, Statement, params, sql};
@@ -41,6 +41,17 @@ pub struct DueDestination {
     /// The state of its circuit breaker.
     #[derive_args(with = breaker)]
     pub breaker: Breaker,
+}
+
+/// What a relay's scan has found.
+#[derive(Debug)]
+pub struct Scan {
+    /// The destinations with due messages, sorted by name.
+    pub due: Vec<DueDestination>,
+    /// The state of the bookmark.
+    pub bookmark: Bookmark,
+    /// The destinations that the relay must leave alone.
+    pub refused: Vec<RefusedTarget>,
 }
 
 /// The state of a destination's circuit breaker.
@@ -91,20 +102,20 @@ impl Store {
         Ok(Vec::from_rows(rows))
     }
 
-    /// Like [`Store::due`], for a relay. It also returns the state of the bookmark.
+    /// Like [`Store::due`], for a relay.
     ///
     /// # Errors
     /// It fails on a read-only database.
-    pub async fn scan(&self) -> Result<(Vec<DueDestination>, Bookmark), Error> {
+    pub async fn scan(&self) -> Result<Scan, Error> {
         // The flag stays cleared if this scan times out, because it may need a bookmark that
         // another relay has started.
         let scanner =
             self.assuming_no_bookmark(self.has_no_bookmark.swap(false, Ordering::Relaxed));
-        let [_, rows, state] = scanner.polled([NEEDS_WRITER, DUE, STATE]).await?;
+        let ([rows, state], refused) = scanner.poll([DUE, STATE], PollWay::Prepared).await?;
         self.note_row_security(&state);
         let bookmark = Bookmark::of(&state);
         self.has_no_bookmark.store(bookmark == Bookmark::Unneeded, Ordering::Relaxed);
-        Ok((Vec::from_rows(rows), bookmark))
+        Ok(Scan { due: Vec::from_rows(rows), bookmark, refused })
     }
 }
 

@@ -1,15 +1,84 @@
-//! Relays record the destinations of their settings, so that operators see idle ones too.
+//! A relay's targets. Each poll compares them with those that the destinations keep
+//! (`sql/schema/targets.sql`). Relays also record them, so that operators see idle destinations too.
 
 use std::collections::BTreeSet;
 
+use macro_rules_attribute::derive;
 use outbox::Destinations;
+use serde::{Deserialize, Serialize};
+use tokio_postgres::Row;
 
+use super::NEEDS_WRITER;
 use super::unordered::unordered_names;
 use crate::error::Error;
-use crate::statement::{param, sql};
+use crate::operator::PROBE_DESTINATION;
+use crate::statement::{FromRow, FromRows, Statement, param, sql};
 use crate::store::Store;
 
+/// A relay's target that a destination refuses, because it keeps another.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct RefusedTarget {
+    /// Its logical name.
+    pub destination: String,
+    /// The relay's target: a queue's URL, or the ARN of a topic or bus.
+    pub target: String,
+    /// The target that the destination keeps.
+    pub kept_target: String,
+}
+
+/// A relay's destinations and their targets, as the arrays that `keep_targets.sql` takes.
+#[derive(Default)]
+pub(crate) struct OwnTargets {
+    names: Vec<String>,
+    targets: Vec<String>,
+}
+
+/// How a poll runs.
+#[derive(Clone, Copy)]
+pub(super) enum PollWay {
+    /// On a connection that polls this outbox again and again.
+    Prepared,
+    /// With short time limits, for one of many outboxes on a connection.
+    Briefly,
+}
+
+impl OwnTargets {
+    /// It leaves out destinations that await a source, whose targets are only samples. Each stack
+    /// has its own queue for probes, and they mean nothing to a consumer.
+    pub(super) fn of(destinations: &Destinations) -> Self {
+        let own = destinations.iter().filter_map(|it| destinations.get(&it.name));
+        let own = own.filter(|it| it.name != PROBE_DESTINATION);
+        let (names, targets) =
+            own.map(|it| (it.name.clone(), it.target.address().to_owned())).unzip();
+        Self { names, targets }
+    }
+}
+
 impl Store {
+    /// Runs a relay's poll, in one round trip with the checks that every poll needs.
+    /// Returns the rows of `statements`, and the destinations that refuse the relay.
+    pub(super) async fn poll<const N: usize>(
+        &self,
+        statements: [Statement<'_>; N],
+        way: PollWay,
+    ) -> Result<([Vec<Row>; N], Vec<RefusedTarget>), Error> {
+        let OwnTargets { names, targets } = &*self.own_targets;
+        let keep_targets = sql!("keep_targets.sql", names, targets);
+        let mut all = vec![NEEDS_WRITER];
+        all.extend((!names.is_empty()).then_some(keep_targets));
+        let n_checks = all.len();
+        all.extend(statements);
+
+        let mut checks = match way {
+            PollWay::Prepared => self.polled(&all).await?,
+            PollWay::Briefly => self.guarded_briefly(&all).await?,
+        };
+        let rows = checks.split_off(n_checks);
+        let rows = rows.try_into().unwrap_or_else(|_| unreachable!("an answer for each statement"));
+        Ok((rows, checks.into_iter().flat_map(Vec::from_rows).collect()))
+    }
+
     /// Records each destination's target, `claim_check` and `ordered_groups`, and the time. It also
     /// confirms the places for large bodies, and ends the holds on unordered groups. Returns
     /// `false` if it skipped a locked destination, or the database takes no writes.

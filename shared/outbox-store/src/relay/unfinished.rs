@@ -1,12 +1,13 @@
 //! Whether any message is unfinished: the cheap query of an idle relay.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio_postgres::Row;
 
-use super::NEEDS_WRITER;
 use super::bookmark::Bookmark;
+use super::targets::{PollWay, RefusedTarget};
 use crate::error::Error;
 use crate::statement::{milliseconds, sql};
 use crate::store::Store;
@@ -29,26 +30,30 @@ impl Store {
     /// # Errors
     /// It fails on a read-only database.
     pub async fn is_idle(&self) -> Result<bool, Error> {
-        Ok(self.outlook().await? == Outlook::Idle)
+        let without_targets = Self { own_targets: Arc::default(), ..self.clone() };
+        Ok(without_targets.outlook().await?.0 == Outlook::Idle)
     }
 
-    /// Like [`Store::is_idle`], but it also recognises an outbox whose messages are all for later.
-    pub async fn outlook(&self) -> Result<Outlook, Error> {
-        let [_, rows] = self.polled([NEEDS_WRITER, sql!("unfinished.sql")]).await?;
+    /// Like [`Store::is_idle`], but it also recognises an outbox whose messages are all for later,
+    /// and returns the destinations that refuse the relay.
+    pub async fn outlook(&self) -> Result<(Outlook, Vec<RefusedTarget>), Error> {
+        let ([rows], refused) = self.poll([sql!("unfinished.sql")], PollWay::Prepared).await?;
         self.note_row_security(&rows);
-        Ok(Outlook::of(&rows))
+        Ok((Outlook::of(&rows), refused))
     }
 
     /// Like [`Store::is_idle`], for one of many outboxes on a connection. It also checks the
-    /// version, and waits only briefly for a lock. An outbox whose messages are hidden is not idle.
+    /// version, and waits only briefly for a lock. An outbox that hides its messages or refuses the
+    /// relay is not idle, because a run must report that.
     pub async fn is_idle_source(&self) -> Result<bool, Error> {
         self.adopt().await?;
-        match self.guarded_briefly(&[NEEDS_WRITER, sql!("unfinished.sql")]).await {
-            Ok(rows) => {
+        match self.poll([sql!("unfinished.sql")], PollWay::Briefly).await {
+            Ok(([rows], refused)) => {
                 let has_no_bookmark = Bookmark::of(&rows) == Bookmark::Unneeded;
                 self.has_no_bookmark.store(has_no_bookmark, Ordering::Relaxed);
                 self.note_row_security(&rows);
-                Ok(Outlook::of(&rows) == Outlook::Idle && self.hidden_messages().await?.is_none())
+                let is_idle = Outlook::of(&rows) == Outlook::Idle && refused.is_empty();
+                Ok(is_idle && self.hidden_messages().await?.is_none())
             }
             Err(error) if error.is_cancelled() => Ok(false), // A run must start the bookmark.
             Err(error) => Err(error),

@@ -12,6 +12,7 @@ use std::sync::{Arc, LazyLock};
 
 use outbox::Destinations;
 
+use super::targets::OwnTargets;
 use crate::statement::marks::with_variant;
 use crate::store::Store;
 
@@ -28,11 +29,12 @@ pub(crate) static NEXT_WAKE_UNORDERED: LazyLock<String> = LazyLock::new(|| {
 
 impl Store {
     /// The same store for a relay with these settings. Without this call, it counts messages and
-    /// plans wakes as if every group were ordered.
+    /// plans wakes as if every group were ordered, and its polls check no target.
     #[must_use]
     pub fn for_destinations(self, destinations: &Destinations) -> Self {
         let unordered = unordered_names(destinations).map(str::to_owned).collect();
-        Self { unordered: Arc::new(unordered), ..self }
+        let own_targets = Arc::new(OwnTargets::of(destinations));
+        Self { unordered: Arc::new(unordered), own_targets, ..self }
     }
 
     /// Splits destinations into those with ordered groups and those with unordered ones.

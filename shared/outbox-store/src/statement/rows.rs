@@ -59,7 +59,7 @@ macro_rules! first_column {
     )*};
 }
 
-first_column!(bool, Option<bool>, i32, i64, String, Uuid);
+first_column!(bool, Option<bool>, i32, i64, String, Option<String>, Uuid);
 
 impl<A: FromSqlOwned, B: FromSqlOwned> FromRow for (A, B) {
     fn from_row(row: &Row) -> Self {

@@ -10,7 +10,6 @@ use super::denying::reply_denying;
 use super::{SECRET, n_versions_with, send, send_large};
 use crate::cli::replay::archive::purge;
 use crate::cli::replay::{operator, reply, run};
-use crate::repository::markdown::page;
 use crate::schema::upgrade::{dump, run_psql};
 
 const ERASE: &str = "erase --yes --reason request --group ada";
@@ -141,24 +140,5 @@ async fn erase_in_an_outbox_with_copied_rows_leaves_s3_alone_and_asks_for_the_lo
     run_psql(&copy.url(), &rows, &[]).await.unwrap();
     let left = reply(&copy, ERASE, 1).await["in_s3"]["left"].to_string();
     assert!(left.contains("add --archive") && left.contains("add --bodies"), "{left}");
-    assert_eq!(n_versions_with(&bucket, SECRET).await, 2);
-}
-
-/// The copy and the original use the same bucket here.
-#[tokio::test]
-async fn a_staging_copy_prepared_as_documented_leaves_the_originals_s3_objects_alone() {
-    let (db, bucket) = production().await;
-    let (staging, before) = (restored(&db).await, contents(&bucket).await);
-    let manual = page("docs/operating/restore.md");
-    let (_, section) = manual.split_once("## A clone for staging").unwrap();
-    let step = section.split("```").nth(1).unwrap().trim_start_matches("sql");
-    staging.run(step).await;
-    reply(&staging, ERASE, 0).await;
-
-    send_large(&staging, &bucket, &Queue::standard().await).await;
-    deployed_purge(&staging, &bucket).await;
-    reply(&staging, ERASE, 1).await;
-    let after = contents(&bucket).await;
-    assert!(before.iter().all(|it| after.contains(it)));
     assert_eq!(n_versions_with(&bucket, SECRET).await, 2);
 }

@@ -43,7 +43,7 @@ async fn number(client: &Client, sql: &str) -> i64 {
 async fn rounds(db: &Database, store: &Store) {
     db.pending(10).await;
     for _ in 0..10 {
-        assert_eq!(store.scan().await.unwrap().0.len(), 1);
+        assert_eq!(store.scan().await.unwrap().due.len(), 1);
         assert_eq!(claim(store, &[quota("orders", 1)]).await.len(), 1);
     }
 }

@@ -251,6 +251,12 @@ pub(super) const ALL: &[Query] = &[
         columns: &["archive", "waited_seconds"],
     },
     Query {
+        name: "refusals",
+        sql: include_str!("../../../../shared/outbox-ops/src/status/refusals.sql"),
+        params: &[],
+        columns: &["destination", "target", "kept_target", "seconds_ago", "lacks_relay"],
+    },
+    Query {
         name: "relay_settings",
         sql: include_str!("../../../../shared/outbox-ops/src/status/relay_settings.sql"),
         params: &[],

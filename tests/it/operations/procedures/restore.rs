@@ -4,6 +4,7 @@ use outbox_tests::Database;
 
 use crate::cli::via::runbook::reader::{Shell, blocks};
 use crate::cli::via::runbook::untidy::{Fate, Untidy, usual};
+use crate::relay::kept_target::refusals;
 use crate::schema::upgrade::{dump, run_psql};
 
 const PAGE: &str = "docs/operating/restore.md";
@@ -126,13 +127,47 @@ async fn a_message_that_is_newer_than_the_backup_reaches_the_copy_once_unless_it
     assert_eq!(copy.db.value::<String>(&added).await, "newer");
 }
 
+const PRODUCTION: &str = "arn:aws:sqs:eu-west-1:111122223333:orders";
+const STAGING: &str = "arn:aws:sqs:eu-west-1:111122223333:staging-orders";
+
+/// An outbox that production's relay has used in a server that no longer runs, and a shell for it.
+async fn restarted_or_cloned() -> (Untidy, Shell) {
+    let untidy = Untidy::new("orders").await;
+    assert_eq!(refusals(&untidy.db, PRODUCTION).await, 0);
+    untidy.db.run("UPDATE outbox.destination SET kept_stamp = 'earlier'").await;
+    let url = untidy.db.url_of("operator");
+    let shell =
+        Shell::new(&[("STAGING_URL", &url), ("destination", "orders"), ("target", STAGING)]);
+    (untidy, shell)
+}
+
 #[tokio::test]
-async fn the_step_for_a_staging_copy_deletes_nothing_in_production() {
-    let production = Untidy::new("orders").await;
-    production.claims_and_backoffs_end().await;
-    production.relay().await;
-    let [truncate] = blocks(PAGE, "A clone for staging");
-    let error = run_psql(&production.db.url_of("owner"), &truncate, &[]).await.unwrap_err();
-    assert!(error.contains("nothing was deleted"), "{error}");
-    production.assert_fates(usual).await;
+async fn a_staging_copy_accepts_its_target_only_once_productions_messages_are_gone() {
+    let (copy, shell) = restarted_or_cloned().await;
+    let [step] = blocks(PAGE, "A clone for staging");
+    assert_eq!(refusals(&copy.db, STAGING).await, 1);
+    assert_ne!(shell.paste(&step).await.code, Some(0), "two messages are claimed");
+    assert_eq!(refusals(&copy.db, STAGING).await, 1);
+
+    copy.db.expire_leases().await;
+    assert!(shell.follow(&step).await.contains("accepted the target"));
+    assert_eq!(refusals(&copy.db, STAGING).await, 0);
+    copy.assert_fates(|name| if name.starts_with("emails") { usual(name) } else { Fate::Deleted })
+        .await;
+}
+
+#[tokio::test]
+async fn the_step_for_a_staging_copy_deletes_nothing_in_a_restarted_production() {
+    let (production, shell) = restarted_or_cloned().await;
+    let [step] = blocks(PAGE, "A clone for staging");
+    let count = async || production.db.value::<i64>("SELECT count(*) FROM outbox.message").await;
+    let n_messages = count().await;
+    assert_ne!(shell.paste(&step).await.code, Some(0));
+
+    // Staging's relay has the same wrong address.
+    for (target, n_refusals) in [(STAGING, 1), (PRODUCTION, 0)] {
+        assert_eq!(refusals(&production.db, target).await, n_refusals);
+    }
+    assert_ne!(shell.paste(&step).await.code, Some(0));
+    assert_eq!(count().await, n_messages);
 }

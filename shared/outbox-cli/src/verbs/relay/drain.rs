@@ -87,9 +87,11 @@ pub(crate) async fn drain(
         if report.counts.dispatched + report.counts.dead > 0 {
             got_further_at = Instant::now();
         }
+        let mut served = destinations.clone();
+        served.retain(|name| !report.is_refused(name));
         let mut is_checked = false;
         loop {
-            let left = store.not_sent(&destinations, started.elapsed()).await;
+            let left = store.not_sent(&served, started.elapsed()).await;
             let left = left.map_err(|error| with_totals(context.failure(error), &sum))?;
             // Another relay that fails again and again with the same message is no progress.
             for of in left.iter().filter(|of| of.reason == Reason::Claimed) {
@@ -196,6 +198,7 @@ async fn progress_bar(
 fn add(sum: &mut FullReport, report: &FullReport) {
     sum.add_counts(report);
     sum.counts.oldest_due_seconds = report.counts.oldest_due_seconds;
+    sum.refused_targets.clone_from(&report.refused_targets);
     sum.rows_hidden.clone_from(&report.rows_hidden);
     sum.unknown_destinations.clone_from(&report.unknown_destinations);
 }
@@ -230,8 +233,12 @@ fn text(DrainReport { sum, left, rows_hidden, .. }: &DrainReport) -> String {
     }
 
     for of in left {
-        lines.push(hanging("left: ", &left::sentence(of), width()));
-        let next = left::next_step(of).unwrap_or_default();
+        let refused = sum.refused_targets.iter().find(|it| it.destination == of.destination);
+        let (sentence, next) = match refused {
+            Some(refused) => left::refused(of, refused),
+            None => (left::sentence(of), left::next_step(of).unwrap_or_default()),
+        };
+        lines.push(hanging("left: ", &sentence, width()));
         lines.extend(next.lines().map(|line| format!("    {}", plain(line))));
     }
     if let Some(statement) = rows_hidden {

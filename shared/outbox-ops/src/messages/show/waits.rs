@@ -136,6 +136,7 @@ fn causes(message: &Message, status: &Status, is_free: bool) -> Vec<String> {
                 "a working relay"
             }
             Code::UnknownDestination => "a relay that has its destination",
+            Code::TargetRefused if problem.severity.is_some() => "a relay with the right target",
             Code::WaitingForRun if is_free => "the relay's next run",
             Code::Retrying if is_critical && message.last_error_code.is_none() => {
                 "its destination to recover"

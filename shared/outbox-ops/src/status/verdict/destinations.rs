@@ -3,7 +3,7 @@
 use outbox_store::{ALL_DESTINATIONS, ActivePause, Backlog, DestinationStatus, OpenBreaker};
 
 use super::waiting::Waiting;
-use super::{Facts, exceeds, failures};
+use super::{Facts, exceeds, failures, refused};
 use crate::advice::{ASK_BEFORE_RESUMING, IF_DESTINATION_UNKNOWN, if_aws_fails, retry_now, show};
 use crate::meaning::{class_of, is_lasting, is_like, meaning};
 use crate::status::code::Code;
@@ -16,7 +16,7 @@ pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
     let mut under_pause_of_all = Vec::new();
     for of in &facts.destinations {
         let name = &of.backlog.destination;
-        if facts.unknown.contains(name) {
+        if facts.unknown.contains(name) && !refused::stops(name, facts) {
             problems.push(unknown_destination(of));
         }
         // It opened between two queries, or the list of breakers was cut.
@@ -45,11 +45,12 @@ pub(super) fn may_be_overdue(of: &DestinationStatus, limit: f64) -> bool {
     of.age_is_bounded || exceeds(of.backlog.oldest_due_seconds, limit)
 }
 
-/// Whether one of [`problems`] explains all of this destination's overdue messages.
+/// Whether a refused target or one of [`problems`] explains all of this destination's overdue messages.
 pub(super) fn is_stopped(of: &DestinationStatus, facts: &Facts) -> bool {
     let Backlog { destination: name, paused, breaker_open, .. } = &of.backlog;
     let is_paused = *paused || has_pause(name, facts);
-    is_paused || *breaker_open || facts.has_listed_breaker(name) || facts.unknown.contains(name)
+    let lacks_relay = facts.unknown.contains(name) || refused::stops(name, facts);
+    is_paused || *breaker_open || facts.has_listed_breaker(name) || lacks_relay
 }
 
 pub(super) fn has_pause(name: &str, facts: &Facts) -> bool {

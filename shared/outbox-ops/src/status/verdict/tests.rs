@@ -66,6 +66,7 @@ pub(in crate::status) fn healthy() -> Facts {
         schema: "outbox".to_owned(),
         pauses: Vec::new(),
         breakers: Vec::new(),
+        refusals: Vec::new(),
         last_runs: LastRuns { relay: Some(ran(30.0)), purge: Some(ran(1_800.0)) },
         database: DatabaseStatus {
             takes_writes: true,

@@ -6,7 +6,7 @@
 
 use outbox_store::{Backlog, LastRun};
 
-use super::{Facts, exceeds};
+use super::{Facts, exceeds, refused};
 use crate::advice::if_misspelt;
 use crate::status::code::Code;
 use crate::status::counted::Counted;
@@ -43,7 +43,8 @@ pub(in crate::status) fn find(
 pub(super) fn notes(facts: &Facts) -> impl Iterator<Item = Problem> {
     let backlogs = facts.destinations.iter().map(|of| &of.backlog);
     let suspects = backlogs
-        .filter(|of| is_suspect(of, &facts.unrecorded) && !facts.unknown.contains(&of.destination));
+        .filter(|of| is_suspect(of, &facts.unrecorded) && !facts.unknown.contains(&of.destination))
+        .filter(|of| !refused::stops(&of.destination, facts));
     suspects.take(MOST_NOTES).map(|Backlog { destination, .. }| {
         let shown = name_in_words(destination);
         let text =

@@ -2,14 +2,12 @@
 
 use outbox_advice::Command;
 use outbox_ops::{ASK_BEFORE_RESUMING, IF_DESTINATION_UNKNOWN, age_in_words};
-use outbox_store::{NotSent, NotSentReason as Reason};
+use outbox_store::{NotSent, NotSentReason as Reason, RefusedTarget};
 
 use crate::output::{messages, width, wrapped};
 
 /// `2 messages for orders are behind the dead message 7 of their group (AccessDenied)`.
 pub(super) fn sentence(of: &NotSent) -> String {
-    let at_least = if of.is_bounded { "at least " } else { "" };
-    let n_messages = messages(of.messages.unsigned_abs());
     let code = of.error_code.as_deref().unwrap_or("an unknown error");
     let in_time = |seconds: Option<f64>| {
         seconds.map_or("an infinite time".to_owned(), |it| age_in_words(it.max(0.1)))
@@ -34,7 +32,20 @@ pub(super) fn sentence(of: &NotSent) -> String {
         Reason::Due => "due, but not claimed".to_owned(),
         other => format!("{other:?}"),
     };
-    format!("{at_least}{n_messages} for {}: {why}", of.destination)
+    with_count(of, &why)
+}
+
+/// The sentence and the next step for a destination that has refused the relay.
+pub(super) fn refused(of: &NotSent, refused: &RefusedTarget) -> (String, String) {
+    let RefusedTarget { target, kept_target, .. } = refused;
+    let why =
+        format!("the destination keeps the target {kept_target}, but this relay has {target}");
+    (with_count(of, &why), Command::new("status").to_string())
+}
+
+fn with_count(of: &NotSent, why: &str) -> String {
+    let at_least = if of.is_bounded { "at least " } else { "" };
+    format!("{at_least}{} for {}: {why}", messages(of.messages.unsigned_abs()), of.destination)
 }
 
 /// What a person can do, as a command where there is one.

@@ -1,0 +1,54 @@
+//! A refused relay is a problem if no other relay serves the destination, and otherwise a note.
+
+use outbox_store::RefusedTarget;
+
+use super::Facts;
+use super::waiting::Waiting;
+use crate::advice::if_target_refused;
+use crate::status::code::Code;
+use crate::status::problem::Problem;
+use crate::status::problem::ProblemSeverity::{Critical, Warning};
+use crate::status::refusals::Refusal;
+use crate::words::{age_in_words, name_in_words};
+
+pub(super) fn problems(facts: &Facts) -> impl Iterator<Item = Problem> {
+    facts.refusals.iter().filter(|it| is_problem(it, facts)).map(|refusal| {
+        let name = &refusal.refused.destination;
+        let of = facts.destinations.iter().find(|of| of.backlog.destination == *name);
+        let symptoms = of.map(|of| Waiting::at(of).symptoms()).unwrap_or_default();
+        let severity = if symptoms.is_empty() { Warning } else { Critical };
+        Problem::new(severity, Code::TargetRefused, "Relay has another target", text(refusal))
+            .about(name)
+            .showing(symptoms)
+            .advise(if_target_refused(&refusal.refused))
+    })
+}
+
+pub(super) fn notes(facts: &Facts) -> impl Iterator<Item = Problem> {
+    facts.refusals.iter().filter(|it| !is_problem(it, facts)).map(|refusal| {
+        let text = format!("{}. Another relay has served it since", text(refusal));
+        Problem::note(Code::TargetRefused, text)
+            .about(&refusal.refused.destination)
+            .advise(if_target_refused(&refusal.refused))
+    })
+}
+
+/// Whether one of [`problems`] explains why this destination's messages wait.
+pub(super) fn stops(name: &str, facts: &Facts) -> bool {
+    facts.refusals.iter().any(|it| it.refused.destination == name && is_problem(it, facts))
+}
+
+/// The other relay may have stopped since, as at the end of a rolling deploy. The destination is
+/// then unknown to every relay that runs.
+fn is_problem(refusal: &Refusal, facts: &Facts) -> bool {
+    refusal.lacks_relay || facts.unknown.contains(&refusal.refused.destination)
+}
+
+fn text(Refusal { refused, seconds_ago, .. }: &Refusal) -> String {
+    let RefusedTarget { destination, target, kept_target } = refused;
+    format!(
+        "{} keeps the target {kept_target}, and refused a relay with {target} {} ago",
+        name_in_words(destination),
+        age_in_words(*seconds_ago)
+    )
+}
