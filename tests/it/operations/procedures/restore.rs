@@ -171,3 +171,17 @@ async fn the_step_for_a_staging_copy_deletes_nothing_in_a_restarted_production()
     assert_ne!(shell.paste(&step).await.code, Some(0));
     assert_eq!(count().await, n_messages);
 }
+
+#[tokio::test]
+async fn the_step_for_a_staging_copy_deletes_nothing_between_two_polls_of_production() {
+    let (production, shell) = restarted_or_cloned().await;
+    let [step] = blocks(PAGE, "A clone for staging");
+    let in_other_account = STAGING.replace("111122223333", "444455556666");
+    for (target, n_refusals) in [(PRODUCTION, 0), (&in_other_account, 1)] {
+        assert_eq!(refusals(&production.db, target).await, n_refusals);
+    }
+    let count = async || production.db.value::<i64>("SELECT count(*) FROM outbox.message").await;
+    let n_messages = count().await;
+    assert_ne!(shell.paste(&step).await.code, Some(0));
+    assert_eq!(count().await, n_messages);
+}
