@@ -996,8 +996,8 @@ COMMENT ON FUNCTION outbox.note_place IS 'Keeps the place in S3 that a run or a 
 -- end sql/schema/identity.sql
 
 ALTER TABLE outbox.destination
-    ADD COLUMN kept_target text, ADD COLUMN kept_stamp text, ADD COLUMN refused_target text, ADD COLUMN refused_at timestamptz,
-    ADD COLUMN lacks_relay boolean NOT NULL DEFAULT false;
+    ADD COLUMN IF NOT EXISTS kept_target text, ADD COLUMN IF NOT EXISTS kept_stamp text, ADD COLUMN IF NOT EXISTS refused_target text,
+    ADD COLUMN IF NOT EXISTS refused_at timestamptz, ADD COLUMN IF NOT EXISTS lacks_relay boolean NOT NULL DEFAULT false;
 COMMENT ON COLUMN outbox.destination.kept_target IS 'The target that relays must have, unless it moves within its account. It is never an emulator''s. Change it with `outbox resume --target`.';
 COMMENT ON COLUMN outbox.destination.kept_stamp IS 'The running server, database and table in which kept_target was last used or accepted. A copy never matches it.';
 COMMENT ON COLUMN outbox.destination.refused_target IS 'The target of the relay that was last refused.';
@@ -1142,7 +1142,7 @@ LOOP
     EXECUTE statement;
 END LOOP;
 
--- A login that could read a message's id, or repeat an enqueue, still can. Both now need one more privilege.
+-- A login with direct grants can still read a message's id, repeat an enqueue, relay and resume. Each now needs one more privilege.
 GRANT SELECT (enqueued_as) ON outbox.message TO outbox_producer;
 GRANT EXECUTE ON FUNCTION outbox.known_id TO outbox_producer;
 FOR statement IN
@@ -1155,6 +1155,14 @@ FOR statement IN
         SELECT 'EXECUTE ON FUNCTION outbox.known_id', coalesce(proacl, acldefault('f', proowner)), 'EXECUTE'
         FROM pg_catalog.pg_proc
         WHERE pronamespace = outbox_schema AND proname = 'repeated_id'
+        UNION ALL
+        SELECT 'EXECUTE ON FUNCTION outbox.keep_targets', proacl, 'EXECUTE'
+        FROM pg_catalog.pg_proc
+        WHERE pronamespace = outbox_schema AND proname = 'move_bookmark'
+        UNION ALL
+        SELECT 'EXECUTE ON FUNCTION outbox.target_account, outbox.is_same_target', proacl, 'EXECUTE'
+        FROM pg_catalog.pg_proc
+        WHERE pronamespace = outbox_schema AND proname = 'record_purge'
     ) AS needed (privilege, acl, kind)
     JOIN aclexplode(needed.acl) AS a ON a.privilege_type = needed.kind
 LOOP

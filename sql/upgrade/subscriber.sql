@@ -36,3 +36,6 @@ ALTER TABLE outbox.message ADD COLUMN IF NOT EXISTS enqueued_as bigint, ADD COLU
 -- obstacles.sql recognises these two by their comments too.
 COMMENT ON COLUMN outbox.message.enqueued_as IS 'The id that the enqueue returned, if the commit drew a new one. Otherwise NULL.';
 COMMENT ON COLUMN outbox.message.enqueued_by IS 'The transaction that inserted it, if its commit had to check the order of the group. Ignore it.';
+ALTER TABLE outbox.destination
+    ADD COLUMN IF NOT EXISTS kept_target text, ADD COLUMN IF NOT EXISTS kept_stamp text, ADD COLUMN IF NOT EXISTS refused_target text,
+    ADD COLUMN IF NOT EXISTS refused_at timestamptz, ADD COLUMN IF NOT EXISTS lacks_relay boolean NOT NULL DEFAULT false;
