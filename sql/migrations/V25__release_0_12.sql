@@ -192,7 +192,7 @@ SELECT ARRAY(
                         AND NOT (a.privilege_type = 'SELECT' AND a.grantee::regrole::text IN ('outbox_relay', 'outbox_admin')))
       -- A body may name the view with this schema, with a placeholder of format(), or through its search_path. A variable of that name
       -- keeps the view too, which does no harm.
-      AND NOT EXISTS (SELECT FROM bodies WHERE body ~ ('(%[0-9$]*[is][.]|[^.[:alnum:]_])' || v.relname || E'\\M'))
+      AND NOT EXISTS (SELECT FROM bodies WHERE body ~ ('(%[0-9$]*[is][.]|[^.a-z0-9_])' || v.relname || E'\\M'))
 ) INTO unused_views;
 
 -- A session that waits for the message table may hold a view or a table that this migration changes. The migration then lets it
