@@ -19,7 +19,7 @@ BEGIN
         SELECT count(DISTINCT CASE WHEN is_arn THEN regexp_replace(address, '^arn:[^:]*:([^:]*):[^:]*:', '\1:')
                                    ELSE regexp_replace(address, '^.*/([^/]+)/([^/]+)/*$', 'sqs:\1:\2') END) = 1
            AND count(DISTINCT CASE WHEN is_arn THEN split_part(address, ':', 4)
-                                   ELSE substring(lower(split_part(address, '/', 3)), '(?:^|[.])([a-z]+(?:-[a-z]+)+-[0-9])[.]') END) <= 1
+                                   ELSE substring('.' || lower(split_part(address, '/', 3)), '[.]([a-z]+(-[a-z]+)+-[0-9])[.]') END) <= 1
         FROM (VALUES (one, one LIKE 'arn:%'), (other, other LIKE 'arn:%')) AS given (address, is_arn)
     );
 END
@@ -32,26 +32,29 @@ CREATE OR REPLACE FUNCTION outbox.keep_targets(names text[], targets text[]) RET
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
+    -- The stamp of outbox.identity_history. That view also reads outbox.run, and a lock on that table must not stop the relay.
+    live_stamp CONSTANT text := (SELECT concat_ws('/', extract(epoch FROM pg_postmaster_start_time()), oid, 'outbox.place'::regclass::oid)
+                                 FROM pg_catalog.pg_database WHERE datname = current_database());
     given      record;
     state      record;
     is_same    boolean;
     is_refused boolean;
 BEGIN
     FOR given IN
-        SELECT g.name, g.target, d.kept_target IS NULL AS is_first, (SELECT live.stamp FROM outbox.identity_history AS live) AS stamp
+        SELECT g.name, g.target, d.kept_target IS NULL AS is_first
         FROM unnest(names, targets) AS g (name, target)
         LEFT JOIN outbox.destination AS d ON d.name = g.name
         WHERE CASE WHEN d.kept_target IS NULL THEN outbox.target_account(g.target) IS NOT NULL
                    ELSE d.kept_target <> g.target OR d.lacks_relay
-                        OR d.kept_stamp IS DISTINCT FROM (SELECT live.stamp FROM outbox.identity_history AS live) END
+                        OR d.kept_stamp IS DISTINCT FROM live_stamp END
         ORDER BY g.name COLLATE "C" -- Every statement locks destinations in this order.
     LOOP
         IF given.is_first THEN
-            INSERT INTO outbox.destination AS d (name, kept_target, kept_stamp) VALUES (given.name, given.target, given.stamp)
-            ON CONFLICT (name) DO UPDATE SET kept_target = given.target, kept_stamp = given.stamp WHERE d.kept_target IS NULL;
+            INSERT INTO outbox.destination AS d (name, kept_target, kept_stamp) VALUES (given.name, given.target, live_stamp)
+            ON CONFLICT (name) DO UPDATE SET kept_target = given.target, kept_stamp = live_stamp WHERE d.kept_target IS NULL;
         END IF;
 
-        SELECT d.kept_target, d.kept_stamp IS NOT DISTINCT FROM given.stamp AS is_confirmed, d.lacks_relay,
+        SELECT d.kept_target, d.kept_stamp IS NOT DISTINCT FROM live_stamp AS is_confirmed, d.lacks_relay,
                CASE WHEN d.refused_target = given.target THEN now() - d.refused_at END AS refused_for
         INTO state FROM outbox.destination AS d WHERE d.name = given.name;
         is_same := outbox.is_same_target(state.kept_target, given.target);
@@ -73,7 +76,7 @@ BEGIN
             WHERE d.name = given.name;
         ELSE
             UPDATE outbox.destination AS d
-            SET kept_target = given.target, kept_stamp = given.stamp, lacks_relay = false, refused_target = nullif(d.refused_target, given.target)
+            SET kept_target = given.target, kept_stamp = live_stamp, lacks_relay = false, refused_target = nullif(d.refused_target, given.target)
             WHERE d.name = given.name;
         END IF;
     END LOOP;
