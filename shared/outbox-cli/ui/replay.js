@@ -9,16 +9,8 @@ import { age, count, counted, link, withTimes } from "./words.js";
 export const UNANSWERED = ". Then continue the replay under Replays. It sends no message twice";
 
 const IDS = [
-  [
-    "same",
-    "Same ids",
-    "For a consumer that lost messages. Its inbox skips those it still has.",
-  ],
-  [
-    "new",
-    "New ids",
-    "For a consumer that handled them wrongly. No inbox recognises them, so every consumer handles each again.",
-  ],
+  ["same", "Same ids", "For a consumer that lost messages. Its inbox skips those it still has."],
+  ["new", "New ids", "For a consumer that handled them wrongly. No inbox recognises them, so every consumer handles each again."],
 ];
 
 /** The dry runs' counts of the replays that this tab has started, by reason, because a replay's id is only in its last reply.

@@ -77,7 +77,7 @@ async fn a_row_gets_a_message_id_even_if_its_row_id_is_zero_negative_or_the_maxi
 #[tokio::test]
 async fn a_generated_message_id_deduplicates_per_destination_like_a_chosen_one() {
     let db = Database::fresh().await;
-    db.run("SELECT outbox.enqueue('orders', 'order.placed.v1', '{}')").await;
+    db.run("SELECT outbox.enqueue('orders', 'a.v1', '{}')").await;
     let (generated, chosen) = (message_id(&db, 1).await, Uuid::new_v4());
     db.run(&format!("SELECT outbox.enqueue('orders', 'a.v1', '{{}}', message_id => '{chosen}')"))
         .await;

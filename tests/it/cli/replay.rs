@@ -295,7 +295,7 @@ async fn invalid_arguments_are_refused_with_the_cause_and_start_no_replay() {
     sent(&db, 2).await;
     for (args, code, cause) in [
         ("--yes --ids new", 2, "select the messages"),
-        ("--yes --group g1", 2, "a FIFO target drops"),
+        ("--yes --group g1", 2, "choose the message ids"),
         ("--ids new --group g1", 2, "pass --yes"),
         ("--yes --ids new --group g1 --rate 0", 2, "1 to 10000"),
         ("--yes --ids new --group g1 --to *", 2, "one name"),

@@ -372,6 +372,7 @@ async fn the_dead_letter_view_shows_the_message_and_its_error_and_omits_only_the
         "claim_token",
         "claimed_by",
         "dispatched_at",
+        "enqueued_by",
         "erased_at",
         "first_due_at",
         "locked_until",

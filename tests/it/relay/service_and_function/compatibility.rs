@@ -114,6 +114,7 @@ async fn an_idle_single_outbox_stays_within_its_query_and_connection_budget(scen
             "begin" | "commit" => continue,
             "connect" | "backend" => n_connections,
             "check_version" | "record_targets" => 1,
+            "end_holds" => count("record_targets"), // It shares that round trip.
             // These share the round trip of a poll.
             "needs_writer" | "keep_targets" => count("due") + count("unfinished"),
             "unfinished" => n_polls,
