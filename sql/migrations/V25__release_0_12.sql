@@ -998,7 +998,7 @@ COMMENT ON FUNCTION outbox.note_place IS 'Keeps the place in S3 that a run or a 
 ALTER TABLE outbox.destination
     ADD COLUMN IF NOT EXISTS kept_target text, ADD COLUMN IF NOT EXISTS kept_stamp text, ADD COLUMN IF NOT EXISTS refused_target text,
     ADD COLUMN IF NOT EXISTS refused_at timestamptz, ADD COLUMN IF NOT EXISTS lacks_relay boolean NOT NULL DEFAULT false;
-COMMENT ON COLUMN outbox.destination.kept_target IS 'The target that relays must have, unless it moves within its account. It is never an emulator''s. Change it with `outbox resume --target`.';
+COMMENT ON COLUMN outbox.destination.kept_target IS E'The target that relays must have, unless it moves within its account. It is never an emulator''s. Change it with `outbox resume -\-target`.';
 COMMENT ON COLUMN outbox.destination.kept_stamp IS 'The running server, database and table in which kept_target was last used or accepted. A copy never matches it.';
 COMMENT ON COLUMN outbox.destination.refused_target IS 'The target of the relay that was last refused.';
 COMMENT ON COLUMN outbox.destination.refused_at IS 'When a relay was last refused, to within a minute.';
@@ -1025,7 +1025,7 @@ AS $function$
 BEGIN
     RETURN (
         SELECT count(DISTINCT CASE WHEN is_arn THEN regexp_replace(address, '^arn:[^:]*:([^:]*):[^:]*:', '\1:')
-                                   ELSE regexp_replace(address, '^.*/([^/]+)/([^/]+)/*$', 'sqs:\1:\2') END) = 1
+                                   ELSE regexp_replace(address, '^.*/([^/]+)/([^/]+)[/]*$', 'sqs:\1:\2') END) = 1
            AND count(DISTINCT CASE WHEN is_arn THEN split_part(address, ':', 4)
                                    ELSE substring('.' || lower(split_part(address, '/', 3)), '[.]([a-z]+(-[a-z]+)+-[0-9])[.]') END) <= 1
         FROM (VALUES (one, one LIKE 'arn:%'), (other, other LIKE 'arn:%')) AS given (address, is_arn)

@@ -17,7 +17,7 @@ AS $function$
 BEGIN
     RETURN (
         SELECT count(DISTINCT CASE WHEN is_arn THEN regexp_replace(address, '^arn:[^:]*:([^:]*):[^:]*:', '\1:')
-                                   ELSE regexp_replace(address, '^.*/([^/]+)/([^/]+)/*$', 'sqs:\1:\2') END) = 1
+                                   ELSE regexp_replace(address, '^.*/([^/]+)/([^/]+)[/]*$', 'sqs:\1:\2') END) = 1
            AND count(DISTINCT CASE WHEN is_arn THEN split_part(address, ':', 4)
                                    ELSE substring('.' || lower(split_part(address, '/', 3)), '[.]([a-z]+(-[a-z]+)+-[0-9])[.]') END) <= 1
         FROM (VALUES (one, one LIKE 'arn:%'), (other, other LIKE 'arn:%')) AS given (address, is_arn)

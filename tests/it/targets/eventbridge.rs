@@ -85,6 +85,7 @@ async fn a_denied_lookup_stops_sending_unless_the_bus_is_in_another_account() {
     assert!(error.contains("allow events:DescribeEventBus"), "{error}");
     assert_eq!(endpoint.calls(), 0);
 
+    db.run("UPDATE outbox.destination SET kept_target = NULL").await; // The bus moves.
     run(&db, &endpoint).await;
     assert_eq!(db.count("dispatched").await, 1);
 }

@@ -150,7 +150,8 @@ async fn a_repeated_enqueue_of_version_24_that_waits_for_the_upgrade_succeeds() 
     let enqueue = "SELECT outbox.enqueue('orders', 't', repeat('p', 2000), 'g', md5('once')::uuid)";
     producer.batch_execute(enqueue).await.unwrap();
     let upgrade = upgrade_sql(&Schema::default(), 24, SCHEMA_VERSION);
-    migrator.batch_execute("BEGIN; LOCK TABLE outbox.message").await.unwrap();
+    // The migration's own locks. The call waits while it reads the destination's size limit.
+    migrator.batch_execute("BEGIN; LOCK TABLE outbox.message, outbox.destination").await.unwrap();
     let (enqueued, ()) = tokio::join!(producer.query_one(enqueue, &[]), async {
         db.lock_waits(1).await;
         migrator.batch_execute(&format!("{upgrade} COMMIT")).await.unwrap();
