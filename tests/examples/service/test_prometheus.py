@@ -100,10 +100,11 @@ def stage(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stage]:
         queue_url = sqs.create_queue(QueueName=name)["QueueUrl"]
         stack.callback(sqs.delete_queue, QueueUrl=queue_url)
 
-        # The service starts with the example's ConfigMap, and gets the real queue by a reload.
+        # The service starts with the example's ConfigMap, and gets the real queue by a reload. A destination would keep the example's
+        # account, and refuse that queue.
         manifests = {manifest["kind"]: manifest for manifest in yaml.safe_load_all((EXAMPLES / "kubernetes.yaml").read_text())}
         destinations = folder / "destinations.json"
-        destinations.write_text(manifests["ConfigMap"]["data"]["destinations.json"])
+        destinations.write_text(re.sub(r"\d{12}", "0" * 12, manifests["ConfigMap"]["data"]["destinations.json"]))
         env = {key: value for key, value in os.environ.items() if not key.startswith("OUTBOX_")}
         env |= {"OUTBOX_DATABASE_URL": database_url, "OUTBOX_PURGE_DATABASE_URL": database_url}
         env |= {"OUTBOX_DESTINATIONS_FILE": str(destinations), "OUTBOX_POLL_MS": "2000"}
