@@ -111,13 +111,15 @@ def test_a_first_example_keeps_a_failing_message(example: str, reports_failures:
     billing.deliver_after_fault(trigger)
 
 
+@with_any_trigger
 @pytest.mark.parametrize("example", FIRST_EXAMPLES)
-def test_a_first_example_keeps_a_failing_message_after_a_change_to_consume(example: str, billing: Billing, load: Load) -> None:
+def test_a_first_example_keeps_a_failing_message_after_a_change_to_consume(
+    example: str, reports_failures: bool, billing: Billing, load: Load
+) -> None:
     handler = load(FIRST_EXAMPLES[example].replace("inbox.consume_events(", "inbox.consume("))["handler"]
-    trigger = Trigger(handler, records(), reports_failures=True)
+    trigger = Trigger(handler, records(), reports_failures)
     billing.connection.execute(REFUSE_ORDER_2)
-    trigger.deliver()
-    assert waiting(trigger) == [2]
+    billing.deliver_during_fault(trigger)
 
 
 @with_any_trigger
@@ -162,14 +164,11 @@ def test_the_readmes_consumer_keeps_its_batch_while_the_database_is_down(reports
     billing.deliver_after_fault(trigger)
 
 
-@pytest.mark.parametrize(("reports_failures", "kept"), [(True, [2]), (False, [])])
-def test_consume_keeps_a_failing_message_only_with_the_setting(
-    reports_failures: bool, kept: list[int], billing: Billing, load: Load
-) -> None:
-    trigger = Trigger(load(FIRST_EXAMPLES["consumers"], section("Report single failures"))["handler"], records(), reports_failures)
+def test_with_the_setting_only_the_failing_message_comes_again(billing: Billing, load: Load) -> None:
+    trigger = Trigger(load(FIRST_EXAMPLES["consumers"], section("Report single failures"))["handler"], records(), reports_failures=True)
     billing.connection.execute(REFUSE_ORDER_2)
     trigger.deliver()
-    assert (billing.invoices(), waiting(trigger)) == ([1, *ORDERS[2:]], kept)
+    assert (billing.invoices(), waiting(trigger)) == ([1, *ORDERS[2:]], [2])
 
 
 def test_the_manuals_on_error_records_a_failure(billing: Billing, load: Load) -> None:

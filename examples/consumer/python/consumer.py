@@ -24,5 +24,5 @@ inbox = Inbox(connect, "revenue")
 
 
 def handler(event, context):
-    # The trigger must have ReportBatchItemFailures, as in ../template.yaml. Otherwise Lambda deletes unfinished messages.
-    return inbox.consume(event, context, add_order)
+    # The template's trigger has ReportBatchItemFailures.
+    return inbox.consume(event, context, add_order, report_batch_item_failures=True)

@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from contextvars import ContextVar
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Generic, Literal, TypeVar, cast
@@ -10,6 +9,7 @@ from uuid import UUID
 
 from ._consumer import ReceivedMessage
 from ._errors import RECEIVED_AGAIN, MessageRefused, SetupError
+from ._handling import being_handled
 from ._json import to_json
 from ._message import Message, arguments_of, current_trace, message_id_text, storable, timestamp
 
@@ -17,9 +17,6 @@ T = TypeVar("T")
 
 CancelOutcome = Literal["cancelled", "too_late", "not_found"]
 RescheduleOutcome = Literal["rescheduled", "too_late", "not_found"]
-
-# While an inbox's handler runs: the arguments of its `receive_for`
-being_handled: ContextVar[Mapping[str, Any]] = ContextVar("outbox_client.being_handled")
 
 
 @dataclass(slots=True)
@@ -123,15 +120,16 @@ def _selection(id: int | None, destination: str | None, message_id: UUID | str |
 def receive(consumer: str, message: ReceivedMessage | UUID | str) -> Call[bool]:
     arguments = _inbox_row(consumer, message)
     # Postgres refuses this too, but only on the handler's connection. On a second connection, the call would wait for the handler.
-    if arguments.items() <= being_handled.get({}).items():
+    if (handling := being_handled.get()) and arguments.items() <= handling.row.items():
         raise SetupError(RECEIVED_AGAIN)
     return Call("receive", arguments, lambda text: text == "true", "true|false", role="outbox_consumer")
 
 
-def receive_for(consumer: str, message: ReceivedMessage, keep: timedelta | None) -> Call[bool]:
+def receive_for(consumer: str, message: ReceivedMessage, keep: timedelta | None) -> Call[str]:
+    """Returns the database's id, or nothing for a duplicate."""
     interval = None if keep is None else f"{keep.days} days {keep.seconds} seconds {keep.microseconds} microseconds"
     arguments = _inbox_row(consumer, message) | {"keep": interval}
-    return Call("receive_for", arguments, lambda text: text == "true", "true|false", role="outbox_consumer")
+    return Call("receive_for", arguments, str, r"(\d[\d.]* .+)?", role="outbox_consumer")
 
 
 def _inbox_row(consumer: str, message: ReceivedMessage | UUID | str) -> dict[str, Any]:

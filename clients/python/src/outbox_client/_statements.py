@@ -22,6 +22,11 @@ def statement(name: str, arguments: dict[str, Any], schema: str, style: Style, *
     return sql, arguments if style == "colon" else [arguments[parameter] for parameter in order]
 
 
+def plain_sql(name: str) -> str:
+    """The text of a statement without parameters or schema."""
+    return statement(name, {}, "", "dollar")[0]
+
+
 @lru_cache(maxsize=1024)  # Bounded, because each tenant may have a schema.
 def _statement(name: str, parameters: tuple[str, ...], schema: str, style: Style, is_guarded: bool) -> tuple[str, list[str]]:
     template = _template(name, parameters)

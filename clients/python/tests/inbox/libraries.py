@@ -70,6 +70,11 @@ class Library:
     def handle(self, inbox: Any, record: object, handler: Handler | None = None) -> Any:
         return wait(inbox.handle(record, self.native(handler or self.write_body)))
 
+    def consume(self, inbox: Any, records: list[Any], handler: Handler | None = None, context: Any = None) -> list[str]:
+        """Returns the SQS ids of the unfinished records."""
+        response = inbox.consume({"Records": records}, context, self.native(handler or self.write_body), report_batch_item_failures=True)
+        return [it["itemIdentifier"] for it in wait(response)["batchItemFailures"]]
+
     async def execute(self, tx: Any, sql: str) -> None:
         await resolved((tx if hasattr(tx, "execute") else tx.cursor()).execute(sql))
 

@@ -45,9 +45,9 @@ class InFlask(Scoped):
             self._closers.append(db.engine.dispose)
 
     def inbox(self, consumer: str = "billing", **options: Any) -> Any:
-        def in_app_context(method: Callable[..., Any], *arguments: object) -> Any:
+        def in_app_context(method: Callable[..., Any], *arguments: object, **options: object) -> Any:
             with self.app.app_context():
-                return method(*arguments)
+                return method(*arguments, **options)
 
         inbox = super().inbox(consumer, **options)
         return SimpleNamespace(handle=partial(in_app_context, inbox.handle), consume=partial(in_app_context, inbox.consume))

@@ -24,7 +24,8 @@ from .conftest import Effects, only
 from .libraries import DISCONNECTS, FAILS, LIBRARIES, Library, entered, lambda_context, new_record
 
 CASES = json.loads((servers.CHECKOUT / "clients/batches.json").read_text("utf-8"))
-RUNS = [(case, "consume") for case in CASES if case["via"] != "bus"] + [(case, "consume_events") for case in CASES]
+METHODS = ("consume with reports", "consume", "consume_events")
+RUNS = [(case, method) for case in CASES for method in METHODS if case["via"] != "bus" or method == "consume_events"]
 SQL = {
     "end": "ROLLBACK",
     "lose": DISCONNECTS,
@@ -78,12 +79,14 @@ def test_a_shared_case(case: Any, method: str, library: Library, effects: Effect
         event = records if case["via"] == "bus" else {"Records": records}
         context, counts = lambda_context(delivery.get("remaining_ms", 60_000)), delivery["counts"]
 
-        if method == "consume":
-            assert reported(inbox.consume(event, context, handler)) == delivery["reported"]
+        if method == "consume with reports":
+            assert reported(inbox.consume(event, context, handler, report_batch_item_failures=True)) == delivery["reported"]
         elif counts["failed"] or counts["not_tried"]:
             with pytest.raises(BatchFailed) as failure:
-                wait(inbox.consume_events(event, context, handler))
+                wait(getattr(inbox, method)(event, context, handler))
             assert {name: getattr(failure.value.counts, name) for name in counts} == counts
+        elif method == "consume":
+            assert reported(inbox.consume(event, context, handler)) == []
         else:
             assert json.loads(json.dumps(wait(inbox.consume_events(event, context, handler)))) == counts
 
@@ -91,9 +94,6 @@ def test_a_shared_case(case: Any, method: str, library: Library, effects: Effect
         assert {name: getattr(summary, name) for name in counts} == counts
         assert caplog.text.count("message failed") == counts["failed"]
         assert effects() == delivery["effects"]
-        for it in caplog.records:
-            if it.message.startswith(("message failed", "deadline reached")):
-                assert getattr(it, "needs", None) == ("ReportBatchItemFailures" if method == "consume" else None)
 
 
 @only("psycopg_function")
@@ -123,11 +123,9 @@ def test_a_payload_with_the_key_records_is_still_the_event_of_a_bus(library: Lib
 
 
 @only("psycopg_function")
-def test_handle_does_not_name_the_triggers_setting(library: Library, caplog: pytest.LogCaptureFixture) -> None:
-    with pytest.raises(ZeroDivisionError):
-        library.inbox().handle(new_record(), lambda *_: 1 / 0)
-    assert "message failed" in caplog.text
-    assert "ReportBatchItemFailures" not in caplog.text
+def test_a_text_does_not_count_as_the_triggers_setting(library: Library) -> None:
+    with pytest.raises(BatchFailed):
+        library.inbox().consume({"Records": [new_record()]}, None, lambda *_: 1 / 0, report_batch_item_failures="false")
 
 
 @only("psycopg_function", "asyncpg_function", "sqlalchemy_psycopg", "django")
@@ -136,11 +134,10 @@ def test_without_a_database_the_batch_fails_with_one_log_line(name: str, produce
         not_listening.bind(("127.0.0.1", 0))
         with closing(LIBRARIES[name](servers.with_port(producer_url, not_listening.getsockname()[1]), False)) as library:
             event = {"Records": [new_record(), new_record()]}
-            assert len(reported(library.inbox().consume(event, None, print))) == 2
+            assert len(library.consume(library.inbox(), event["Records"])) == 2
             with pytest.raises(BatchFailed, match="2 not tried"):
                 wait(library.inbox().consume_events(event, None, print))
-    lines = [(it.message.partition(" {")[0], getattr(it, "needs", None)) for it in caplog.records]
-    assert lines == [("no connection to the database", "ReportBatchItemFailures"), ("no connection to the database", None)]
+    assert [it.message.partition(" {")[0] for it in caplog.records] == ["no connection to the database"] * 2
 
 
 @only("asyncpg", "sqlalchemy_psycopg_async")
@@ -153,7 +150,7 @@ def test_a_handler_that_ignores_its_cancellation_is_rolled_back(
             await asyncio.Event().wait()
 
     inbox, record = library.inbox(), new_record()
-    assert reported(inbox.consume({"Records": [record]}, lambda_context(2500), hang)) == [record["messageId"]]
+    assert library.consume(inbox, [record], hang, lambda_context(2500)) == [record["messageId"]]
     assert "out_of_time" in caplog.text
     assert (library.handle(inbox, record), effects()) == ("handled", ["a"])
 
@@ -163,7 +160,7 @@ def test_a_fetch_that_hangs_fails_only_its_message(library: Library, effects: Ef
     large, end = new_record(json.dumps(["pointer", {"s3BucketName": "bodies", "s3Key": "key"}])), threading.Event()
     large["messageAttributes"]["ExtendedPayloadSize"] = {"stringValue": "1"}
     inbox = library.inbox(s3=SimpleNamespace(get_object=lambda **_: end.wait(60)), bucket="bodies", margin=timedelta(0))
-    failed = reported(inbox.consume({"Records": [large, new_record()]}, lambda_context(4000), library.native(library.write_body)))
+    failed = library.consume(inbox, [large, new_record()], context=lambda_context(4000))
     end.set()
     assert (failed, effects()) == ([large["messageId"]], ["a"])
 

@@ -14,7 +14,7 @@ import psycopg2
 import pytest
 import sqlalchemy
 
-from outbox_client import AsyncInbox, Inbox, Outbox, OutboxError, SetupError, install_sql
+from outbox_client import AsyncInbox, Inbox, Outbox, OutboxError, SetupError, install_sql, read_message
 
 from .. import servers
 from ..clients import wait
@@ -72,7 +72,7 @@ def test_a_restart_fails_no_message_with_djangos_pool(owner: Any, owner_url: str
 def test_the_log_says_why_connecting_failed(name: str, producer_url: str, caplog: pytest.LogCaptureFixture) -> None:
     url = urlsplit(producer_url)
     with closing(LIBRARIES[name](url._replace(path="/misspelt").geturl(), False)) as library:
-        wait(library.inbox().consume({"Records": [new_record()]}, None, print))
+        library.consume(library.inbox(), [new_record()])
     assert "misspelt" in caplog.text
     assert str(url.password) not in caplog.text
 
@@ -80,7 +80,7 @@ def test_the_log_says_why_connecting_failed(name: str, producer_url: str, caplog
 @pytest.mark.parametrize("connect", [psycopg.connect, psycopg2.connect])
 @pytest.mark.parametrize("url", ["postgres://app:s3cret%@127.0.0.1/shop", "app:s3cret", "postgres://app:s3cret@[::1/shop"])
 def test_the_log_never_quotes_a_malformed_url(connect: Any, url: str, caplog: pytest.LogCaptureFixture) -> None:
-    Inbox(lambda: connect(url), "billing").consume({"Records": [new_record()]}, None, print)
+    Inbox(lambda: connect(url), "billing").consume({"Records": [new_record()]}, None, print, report_batch_item_failures=True)
     assert "URL is invalid" in caplog.text
     assert "s3cret" not in caplog.text
 
@@ -112,11 +112,25 @@ def test_a_schema_without_limit_time_fails_the_message_and_asks_for_a_migration(
 ) -> None:
     owner.execute("ALTER FUNCTION outbox.limit_time RENAME TO missing")
     try:
-        response = wait(library.inbox().consume({"Records": [new_record()]}, lambda_context(60_000), library.write_body))
+        failed = library.consume(library.inbox(), [new_record()], context=lambda_context(60_000))
     finally:
         owner.execute("ALTER FUNCTION outbox.missing RENAME TO limit_time")
-    assert (len(response["batchItemFailures"]), effects()) == (1, [])
+    assert (len(failed), effects()) == (1, [])
     assert "schema is missing or too old" in caplog.text
+
+
+@only("psycopg_function", "psycopg2", "asyncpg", "sqlalchemy_psycopg", "sqlalchemy_asyncpg", "django")
+@pytest.mark.parametrize("lock", ["SELECT outbox.receive('billing', '{}')", "LOCK TABLE outbox.inbox -- {}"], ids=["row", "table"])
+def test_recording_a_message_waits_for_a_lock_only_half_of_the_time(
+    library: Library, owner: Any, lock: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    inbox, record = library.inbox(), new_record()
+    for _ in range(7):  # The drivers then prepare the statement.
+        library.consume(inbox, [new_record()], context=lambda_context(60_000))
+    with owner.transaction(force_rollback=True):
+        owner.execute(lock.format(read_message(record).message_id))
+        assert library.consume(inbox, [record], context=lambda_context(4000)) == [record["messageId"]]
+    assert "canceling statement due to lock timeout" in caplog.text
 
 
 @only("asyncpg_function")

@@ -15,7 +15,6 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scop
 
 from outbox_client import Inbox, NotCommitted, NotInTransaction, ReceivedMessage, SetupError
 from outbox_client._coroutines import resolved
-from outbox_client._inbox.sqlalchemy_session import warn_of_named_engine
 from outbox_client.celery import use_django, use_sqlalchemy
 from outbox_client.django.testing import assert_enqueued
 
@@ -119,7 +118,9 @@ def test_a_scoped_session_that_picks_its_own_engine_joins_the_transaction(librar
 
     scoped = scoped_session(sessionmaker(class_=AsInFlask))
     before = scoped()
-    Inbox(scoped, "billing").consume({"Records": [new_record("no number"), new_record("1")]}, None, handler)
+    Inbox(scoped, "billing").consume(
+        {"Records": [new_record("no number"), new_record("1")]}, None, handler, report_batch_item_failures=True
+    )
     assert (effects(), scoped()) == (["1"], before)
 
 
@@ -134,24 +135,20 @@ def test_a_second_engine_and_autocommit_are_refused(library: SqlAlchemy, effects
 
 
 @only("sqlalchemy_psycopg")
-def test_a_connection_for_a_named_engine_is_the_inboxs_or_warns(
-    library: SqlAlchemy, effects: Effects, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_a_connection_for_a_named_engine_is_the_inboxs_or_may_not_write(library: SqlAlchemy, effects: Effects) -> None:
     def handler(session: Session, message: ReceivedMessage) -> None:
         session.connection(bind_arguments={"bind": library.engine}).execute(insert(Effect).values(name=message.text()))
         session.commit()
         int(message.text())
 
     batch = {"Records": [new_record("no number"), new_record("1")]}
-    Inbox(sessionmaker(library.engine), "billing").consume(batch, None, handler)
+    Inbox(sessionmaker(library.engine), "billing").consume(batch, None, handler, report_batch_item_failures=True)
     assert effects() == ["1"]
 
     reader = library.engine.execution_options()  # A reader whose URL leads to the writer
-    warn_of_named_engine.cache_clear()
-    for number in "23":
-        assert Inbox(sessionmaker(reader), "billing").handle(new_record(number), handler) == "handled"
-    assert effects() == ["1", "2", "3"]
-    assert caplog.text.count("second engine") == 1
+    with pytest.raises(NotCommitted, match="through another connection"):
+        Inbox(sessionmaker(reader), "billing").handle(new_record("2"), handler)
+    assert effects() == ["1"]
 
 
 @only("sqlalchemy_psycopg", "sqlalchemy_psycopg2", "sqlalchemy_asyncpg")
@@ -229,7 +226,7 @@ def test_a_celery_task_commits_and_rolls_back_with_its_handler(library: Library,
             use_sqlalchemy(app, library.engine, strict=True)
         else:
             use_django(app, using=library.database, strict=True)
-        wait(library.inbox().consume({"Records": [new_record("no number"), new_record("1")]}, None, library.native(handler)))
+        library.consume(library.inbox(), [new_record("no number"), new_record("1")], handler)
         with app.connection_for_read() as broker:
             assert broker.SimpleQueue("celery").qsize() == 0
     assert effects() == ["first", "last"]

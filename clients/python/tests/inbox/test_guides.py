@@ -17,10 +17,11 @@ from sqlalchemy.orm import sessionmaker
 from outbox_client import BatchFailed, Inbox, Message
 from outbox_client.testing import sqs_record
 
+from .. import servers
 from ..clients import DjangoClient
 from ..test_guides import page
 from .conftest import Effects, only
-from .libraries import Library, SqlAlchemy, lambda_context
+from .libraries import TABLE, Library, SqlAlchemy, lambda_context
 from .test_frameworks import Effect
 
 Function = Callable[[object, object], object]
@@ -68,13 +69,16 @@ def test_djangos_function_raises_if_one_message_fails(library: Library, effects:
 
 
 @only("django")
-def test_djangos_function_reconnects_to_a_second_database(library: Library, producer_url: str, effects: Effects) -> None:
-    with closing(DjangoClient(producer_url, False)) as second:
+def test_djangos_function_reconnects_to_a_second_database(library: Library, empty_url: str) -> None:
+    servers.execute(empty_url, TABLE)
+    with closing(DjangoClient(empty_url, False)) as second:
         function = djangos_function(library.database, lambda **fields: insert(second.alias, **fields))
         function({"Records": [record("before")]}, None)
         connections[second.alias].connection.close()  # Behind Django's back, as when the server ends an idle connection
         function({"Records": [record("after")]}, None)
-    assert effects() == ["after", "before"]
+        with connections[second.alias].cursor() as cursor:
+            cursor.execute("SELECT name FROM effect ORDER BY name")
+            assert cursor.fetchall() == [("after",), ("before",)]
 
 
 @only("sqlalchemy_psycopg")

@@ -229,7 +229,7 @@ def test_a_handler_that_does_not_fit_its_transaction_is_logged_with_the_cause(
     async def handler(tx: Any, _: ReceivedMessage) -> None:
         await resolved(mistake(tx))
 
-    wait(library.inbox().consume({"Records": [new_record()]}, None, library.native(handler)))
+    library.consume(library.inbox(), [new_record()], handler)
     assert cause in caplog.text
 
 

@@ -187,7 +187,11 @@ def test_an_acknowledged_message_has_its_effects_exactly_once(name: str, library
                 return
             # Not through the proxy: before libpq 17, psycopg holds the GIL while it cancels a statement, which stops the proxy's threads.
             handler = library.native(partial(run.handler, library))
-            response = await resolved(inbox.consume({"Records": [run.record]}, lambda_context(30_000 + LATE_MILLISECONDS), handler))
+            response = await resolved(
+                inbox.consume(
+                    {"Records": [run.record]}, lambda_context(30_000 + LATE_MILLISECONDS), handler, report_batch_item_failures=True
+                )
+            )
             if response["batchItemFailures"]:
                 raise Undo
 

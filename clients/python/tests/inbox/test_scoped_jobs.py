@@ -11,7 +11,7 @@ from flask import Flask
 from sqlalchemy import func, insert, select, text
 from sqlalchemy.orm import Session
 
-from outbox_client import ReceivedMessage
+from outbox_client import NotCommitted, ReceivedMessage
 from outbox_client._coroutines import resolved
 from outbox_client.celery import use_sqlalchemy
 
@@ -23,10 +23,6 @@ from .test_frameworks import Effect
 from .test_scoped import service
 
 ENQUEUES = "SELECT outbox.enqueue('orders', 'by a function', '{}')"
-
-
-def warnings_in(caplog: pytest.LogCaptureFixture) -> list[str]:
-    return [record.getMessage() for record in caplog.records if record.levelname == "WARNING"]
 
 
 def handle_job_that_raises(library: Scoped, *steps: Any, closes: bool = False) -> object:
@@ -52,13 +48,14 @@ def test_a_job_that_raises_leaves_nothing_that_a_function_wrote(library: Scoped,
 
 
 @only("flask", "scoped_by_task")
-def test_a_reading_job_that_raises_never_undoes_an_inner_jobs_commit(
-    library: Scoped, effects: Effects, caplog: pytest.LogCaptureFixture
-) -> None:
-    reads = partial(library.execute, library.database, "SELECT now()")
-    outcome = handle_job_that_raises(library, reads, partial(library.run_job, partial(service, library, "inner")))
-    assert (outcome, effects()) == ("handled", ["inner"])
-    assert "the inbox keeps whatever it wrote" in caplog.text
+def test_a_job_that_raises_never_undoes_an_inner_jobs_commit_nor_keeps_a_functions_write(library: Scoped, effects: Effects) -> None:
+    def handle(query: str) -> object:
+        commits = partial(library.run_job, partial(service, library, "inner"))
+        return handle_job_that_raises(library, partial(library.execute, library.database, query), commits)
+
+    with pytest.raises(NotCommitted, match="rolled back after another"):
+        handle(ENQUEUES)
+    assert (handle("SELECT count(*) FROM effect"), effects()) == ("handled", ["inner"])
 
 
 @only("flask", "scoped_by_task")
@@ -77,24 +74,22 @@ def test_a_job_that_raises_keeps_its_celery_task_unless_it_may_have_written(
 
 
 @only("flask")
-def test_a_job_under_a_second_flask_app_is_logged_once(library: InFlask, effects: Effects, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_job_under_a_second_flask_app_may_only_read(library: InFlask, effects: Effects) -> None:
     async def handler(app: Flask, _: object, message: ReceivedMessage) -> None:
         with app.app_context():
-            await service(library, message.text())
-        raise Undo
+            await library.execute(library.database, message.text())
+            library.database.commit()
 
     db, second = library.app.extensions["sqlalchemy"], Flask(__name__)
     second.config.update(library.app.config)
     db.init_app(second)
-    inbox, n_warnings = library.inbox(), []
-    for app, name in (library.app, "inside"), (second, "outside"), (second, "outside"):
-        with pytest.raises(Undo):
-            library.handle(inbox, new_record(name), partial(handler, app))
-        n_warnings.append(len(warnings_in(caplog)))
+    inbox = library.inbox()
+    with pytest.raises(NotCommitted, match="create_app"):
+        library.handle(inbox, new_record(ENQUEUES), partial(handler, second))
+    assert (library.handle(inbox, new_record("SELECT 1"), partial(handler, second)), effects()) == ("handled", [])
+    assert (library.handle(inbox, new_record(ENQUEUES), partial(handler, library.app)), effects()) == ("handled", ["by a function"])
     with second.app_context():
         db.engine.dispose()
-    assert (effects(), n_warnings) == (["outside", "outside"], [0, 1, 1])
-    assert "create_app()" in warnings_in(caplog)[0]
 
 
 @only("flask")
@@ -108,7 +103,7 @@ def test_a_jobs_connection_for_a_named_engine_is_the_inboxs(library: InFlask, ef
         await library.run_job(partial(job, message.text()))
         int(message.text())
 
-    library.inbox().consume({"Records": [new_record("no number"), new_record("1")]}, None, library.native(handler))
+    library.consume(library.inbox(), [new_record("no number"), new_record("1")], handler)
     assert effects() == ["1"]
 
 
@@ -137,22 +132,24 @@ def test_tasks_that_only_set_a_timeout_run_in_parallel(library: Scoped, monkeypa
 
 
 @only("flask", "scoped_by_task")
-@pytest.mark.parametrize(("jobs_tenant", "n_warnings"), [("a", 0), ("b", 1)])
-def test_a_jobs_other_tenant_is_logged_and_fails_no_rollback(
-    library: Scoped, effects: Effects, caplog: pytest.LogCaptureFixture, jobs_tenant: str, n_warnings: int
-) -> None:
-    async def job() -> None:
-        await library.execute(library.database, f"SET LOCAL app.tenant = '{jobs_tenant}'")
+@pytest.mark.parametrize("sets", ["SET LOCAL app.tenant = '{}'", "SELECT set_config('app.tenant', '{}', true)"])
+def test_a_handler_never_runs_a_statement_under_its_jobs_tenant(library: Scoped, effects: Effects, sets: str) -> None:
+    async def job(tenant: str) -> None:
+        await library.execute(library.database, sets.format(tenant))
         await service(library, "job")
 
-    async def handler(scoped: Any, _: ReceivedMessage) -> None:
+    async def handler(scoped: Any, message: ReceivedMessage) -> None:
         await library.execute(scoped, "SET LOCAL app.tenant = 'a'")
-        await library.run_job(job)
-        await library.write(scoped, "undone")
-        await resolved(scoped.rollback())
+        await library.run_job(partial(job, message.text()))
+        if message.text() == "set again":
+            await library.execute(scoped, "SET LOCAL app.tenant = 'a'")
+        with suppress(NotCommitted):
+            await library.execute(scoped, "INSERT INTO effect VALUES (current_setting('app.tenant'))")
 
-    assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["job"])
-    assert len(warnings_in(caplog)) == n_warnings
+    with pytest.raises(NotCommitted, match="changed or undone its setting"):
+        library.handle(library.inbox(), new_record("b"), handler)
+    assert [library.handle(library.inbox(), new_record(it), handler) for it in ("a", "set again")] == ["handled"] * 2
+    assert effects() == ["a", "a", "job", "job"]
 
 
 class OwnSession(Session):

@@ -91,6 +91,8 @@ class Comparison:
             return Line.CLOSING
         if "rolled back after another" in error and any(self._is_crossed(it) for it in self._transactions if _is_undone(it)):
             return Line.CROSSED_ROLLBACK
+        if "changed or undone its setting" in error and any(map(_has_job_with_tenant, self._transactions)):
+            return Line.SETTINGS
         is_parallel = any(self._beside(it) for it in self._transactions if it.steps_with("stream", "COPY"))
         has_collided = any(_COLLISION.search(str(it)) for it in self._with_inbox.unplanned_errors)
         return Line.STREAMS if is_parallel and has_collided else None
@@ -103,19 +105,13 @@ class Comparison:
             return Line.INDIRECT_WRITES
         if write.action == HIDDEN_WRITE and (transaction.inner() or self._beside(transaction)):
             return Line.HIDDEN_WRITES
-        has_warned = "the inbox keeps whatever it wrote" in self._with_inbox.warnings
-        if is_extra and write.action in INDIRECT_WRITES and transaction.end in ERRORS and self._is_crossed(transaction) and has_warned:
-            return Line.INDIRECT_WRITES
         return None
 
     def _line_of_tenant(self, read: Step) -> Line | None:
-        """A transaction that has set its tenant keeps it. Only its own jobs may change it, and that is logged."""
+        """A transaction that has set its tenant keeps it."""
         transaction = self._transaction_of[read]
-        own = [step for step in transaction.steps[: transaction.steps.index(read) + 1] if step.action in TENANT_CHANGES]
-        if not own:
-            return Line.SETTINGS
-        is_changed = any(inner.steps_with(*TENANT_CHANGES) for inner in transaction.inner(after=own[-1], before=read))
-        return Line.SETTINGS if is_changed and "changed or undone its setting" in self._with_inbox.warnings else None
+        has_own = any(step.action in TENANT_CHANGES for step in transaction.steps[: transaction.steps.index(read) + 1])
+        return None if has_own else Line.SETTINGS
 
     def _is_crossed(self, transaction: Transaction) -> bool:
         """Whether it writes or calls a function, and another session then keeps work on top of that."""
@@ -128,6 +124,13 @@ class Comparison:
 
     def _beside(self, transaction: Transaction) -> list[Transaction]:
         return [other for other in self._transactions if other.steps[0].runs_beside(transaction.steps[0])]
+
+
+def _has_job_with_tenant(transaction: Transaction) -> bool:
+    """Whether it sets a tenant, and then runs a job that sets another."""
+    return any(
+        inner.steps_with(*TENANT_CHANGES) for own in transaction.steps_with(*TENANT_CHANGES) for inner in transaction.inner(after=own)
+    )
 
 
 def _is_undone(transaction: Transaction) -> bool:

@@ -36,7 +36,6 @@ class Outcome:
     n_credits: int = 0
     rows_read: dict[Step, set[str]] = field(default_factory=dict)
     tenants_read: dict[Step, str] = field(default_factory=dict)
-    warnings: str = ""
 
 
 def is_planned(error: BaseException) -> bool:
@@ -61,7 +60,6 @@ class Run:
         return self._outcome
 
     async def _with_inbox(self, handler: Job) -> None:
-        """Each run has a new inbox, because an inbox logs each warning only once."""
         sessions, steps = self._setup.sessions, partial(self._steps, handler)
         if self._setup.is_async:
             await AsyncInbox(sessions, "oracle", keep=None).handle(new_record(), lambda session, _: steps(session))

@@ -44,14 +44,11 @@ def observer(url: str) -> Iterator[psycopg.Connection[Any]]:
 
 @pytest.mark.parametrize("name", SETUPS)
 @pytest.mark.filterwarnings("ignore::DeprecationWarning:sqlalchemy")  # SQLModel warns when SQLAlchemy itself calls execute().
-def test_a_handler_does_what_it_would_do_without_an_inbox(
-    name: str, url: str, observer: psycopg.Connection[Any], caplog: pytest.LogCaptureFixture
-) -> None:
+def test_a_handler_does_what_it_would_do_without_an_inbox(name: str, url: str, observer: psycopg.Connection[Any]) -> None:
     def outcome_of(setup: Setup, handler: Job, *, has_inbox: bool) -> Outcome:
-        caplog.clear()
         outcome = Run(setup, has_inbox=has_inbox).handle(handler)
         ((rows, outcome.n_credits),) = observer.execute(TAKE_ROWS)
-        outcome.rows, outcome.warnings = set(rows), caplog.text
+        outcome.rows = set(rows)
         return outcome
 
     seeds, failures, n_acknowledged = SEEDS[list(SETUPS).index(name) :: len(SETUPS)], [], 0

@@ -33,6 +33,13 @@ def follow_transactions() -> None:
             import_module(".sqlalchemy_events", __name__).follow_transactions()
 
 
+def watch_other_connections() -> None:
+    """A handler may use SQLAlchemy or Django, whichever library its inbox has."""
+    follow_transactions()
+    if "django.db" in sys.modules and sys.modules["django"].VERSION >= (4, 2) and sys.modules["django.conf"].settings.configured:
+        import_module(".django_writes", __name__).watch_connections()
+
+
 def watch_for_stray_messages() -> None:
     """For the test helpers, which a test may import before it imports SQLAlchemy."""
     with suppress(ImportError):

@@ -20,6 +20,7 @@ from sqlalchemy import Connection, Dialect, Engine, ExceptionContext, event, ins
 from sqlalchemy.orm.session import Session, SessionTransaction, SessionTransactionOrigin
 
 from .._errors import NotInTransaction, is_from_postgres
+from .._handling import being_handled
 from .._scopes import Outcome, current_caller, stack_of
 from .._wake import Waker
 from .base import has_failed
@@ -42,7 +43,7 @@ def follow_transactions() -> None:
         event.listen(Engine, f"begin{suffix}", lambda connection, *_: _begin(connection, is_explicit=False))
         event.listen(Engine, f"commit{suffix}", _connection_commits)
         event.listen(Engine, f"rollback{suffix}", _connection_rolls_back)
-    event.listen(Engine, "prepare_twophase", run_pending_writes)
+    event.listen(Engine, "prepare_twophase", _finish_writing)
     event.listen(Engine, "savepoint", _connection_begins_savepoint)
     event.listen(Engine, "release_savepoint", lambda connection, *_: _end_savepoint(connection, is_kept=True))
     event.listen(Engine, "rollback_savepoint", lambda connection, *_: _end_savepoint(connection, is_kept=False))
@@ -184,7 +185,7 @@ def _connection_begins_savepoint(connection: Connection, *_: object) -> None:
     _begin_savepoint(connection)
 
 
-def _connection_commits(connection: Connection, *_: object) -> None:
+def _connection_commits(connection: Connection, _xid: object = None, is_prepared: bool = False) -> None:
     with _rolling_back_on_error(connection):
         while (level := top_of(connection)) and level.parent:
             _end_savepoint(connection, is_kept=True)
@@ -192,10 +193,22 @@ def _connection_commits(connection: Connection, *_: object) -> None:
             level.check_complete()
             if (session := latest[connection].of_session) and len(session.connections) > 1:
                 session.commits_in_parts = True
-        run_pending_writes(connection)
+        if not is_prepared:
+            _finish_writing(connection)
         if level and latest[connection].is_aborted:
             _note_failed_commit(latest[connection])
         _end(connection, is_kept=True)
+
+
+def _finish_writing(connection: Connection, *_: object) -> None:
+    """With AUTOCOMMIT, no write is left for an inbox to refuse."""
+
+    def query(sql: str) -> object:
+        return connection.exec_driver_sql(sql).scalar()
+
+    run_pending_writes(connection)
+    if (handling := being_handled.get()) and connection.dialect.name == "postgresql" and handling.is_other_connection(connection, query):
+        handling.refuse_writes(query)
 
 
 def _connection_rolls_back(connection: Connection, *_: object) -> None:

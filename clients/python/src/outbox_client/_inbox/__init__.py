@@ -14,6 +14,7 @@ from .batch import BatchResponse, Counts, LambdaContext
 from .consumer import KEEP, MARGIN, Consumer, OnError
 from .database import Database, is_from
 from .delivery import HandleOutcome
+from .handler import Handler
 from .pools import driver_database
 
 if TYPE_CHECKING:
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     Tx = typing_extensions.TypeVar("Tx", default=Any)  # With a default, `inbox = Inbox(...)` needs no annotation.
 else:
     Tx = TypeVar("Tx")
+H = TypeVar("H", bound=Handler)
 
 
 class _Base:
@@ -49,31 +51,39 @@ class _Base:
         self._consumer = Consumer(_database_for(database, schema, self._is_async), consumer, keep, margin, s3, bucket, on_error)
 
 
-class Inbox(_Base, Generic[Tx]):
-    """The inbox for psycopg 3, psycopg2 and SQLAlchemy. Create it once. It serves all threads.
+class SyncCalls(Generic[H]):
+    """What `Inbox` shares with Django's inbox. Only the arguments of their handlers differ."""
 
-    A handler takes `(connection, message)`, and must do all its work on that connection or session before it returns.
-    """
+    _consumer: Consumer
 
-    _is_async = False
-
-    def handle(self, record: object, handler: Callable[[Tx, ReceivedMessage], object]) -> HandleOutcome:
+    def handle(self, record: object, handler: H) -> HandleOutcome:
         """Returns only if the handler's work is committed, now or earlier. Otherwise it logs the cause and raises.
 
         `record` is what `read_message` takes or returns.
         """
         return run_now(self._consumer.handle(record, handler))
 
-    def consume(self, event: object, context: LambdaContext | None, handler: Callable[[Tx, ReceivedMessage], object]) -> BatchResponse:
-        """Handles Lambda's SQS event, and lists the records to deliver again.
+    def consume(
+        self, event: object, context: LambdaContext | None, handler: H, *, report_batch_item_failures: bool = False
+    ) -> BatchResponse:
+        """Handles Lambda's SQS event. If a message is unfinished, it raises BatchFailed, which must end the function.
 
-        Lambda deletes those too, unless you return the result and the trigger has `ReportBatchItemFailures`.
+        If the trigger has `ReportBatchItemFailures`, say so. The result then lists the unfinished records, and you must return it.
         """
-        return run_now(self._consumer.consume(event, context, handler))
+        return run_now(self._consumer.consume(event, context, handler, report_batch_item_failures))
 
-    def consume_events(self, event: object, context: LambdaContext | None, handler: Callable[[Tx, ReceivedMessage], object]) -> Counts:
+    def consume_events(self, event: object, context: LambdaContext | None, handler: H) -> Counts:
         """Handles Lambda's event from a queue or a bus. If a message is unfinished, it raises BatchFailed, which must end the function."""
         return run_now(self._consumer.consume_events(event, context, handler))
+
+
+class Inbox(_Base, SyncCalls[Callable[[Tx, ReceivedMessage], object]], Generic[Tx]):
+    """The inbox for psycopg 3, psycopg2 and SQLAlchemy. Create it once. It serves all threads.
+
+    A handler takes `(connection, message)`, and must do all its work on that connection or session before it returns.
+    """
+
+    _is_async = False
 
     def close(self) -> None:
         """Closes the idle connections that your function has opened. A pool or an engine stays open."""
@@ -93,13 +103,18 @@ class AsyncInbox(_Base, Generic[Tx]):
         return await self._consumer.handle(record, handler)
 
     async def consume(
-        self, event: object, context: LambdaContext | None, handler: Callable[[Tx, ReceivedMessage], Awaitable[object]]
+        self,
+        event: object,
+        context: LambdaContext | None,
+        handler: Callable[[Tx, ReceivedMessage], Awaitable[object]],
+        *,
+        report_batch_item_failures: bool = False,
     ) -> BatchResponse:
-        """Handles Lambda's SQS event, and lists the records to deliver again.
+        """Handles Lambda's SQS event. If a message is unfinished, it raises BatchFailed, which must end the function.
 
-        Lambda deletes those too, unless you return the result and the trigger has `ReportBatchItemFailures`.
+        If the trigger has `ReportBatchItemFailures`, say so. The result then lists the unfinished records, and you must return it.
         """
-        return await self._consumer.consume(event, context, handler)
+        return await self._consumer.consume(event, context, handler, report_batch_item_failures)
 
     async def consume_events(
         self, event: object, context: LambdaContext | None, handler: Callable[[Tx, ReceivedMessage], Awaitable[object]]

@@ -68,6 +68,11 @@ class Item:
     failure: str | None = None  # Its type of error and its id
 
 
+def require_finished(items: list[Item], counts: Counts) -> None:
+    if counts.failed or counts.not_tried:
+        raise BatchFailed(counts, next((item.failure for item in items if item.failure), None))
+
+
 def items_of_queue(event: object) -> list[Item]:
     given = as_mapping(event)
     records = given.get("Records") if isinstance(given, Mapping) else None

@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 import logging
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
@@ -11,11 +11,12 @@ from random import SystemRandom
 from typing import Any
 
 from .. import _calls
+from .._adapters import watch_other_connections
 from .._consumer import ReceivedMessage, read_message
 from .._coroutines import resolved
 from .._wake import flush
 from . import logs
-from .batch import BatchFailed, BatchResponse, Counts, Item, LambdaContext, items_of_queue, items_of_queue_or_bus
+from .batch import BatchResponse, Counts, Item, LambdaContext, items_of_queue, items_of_queue_or_bus, require_finished
 from .database import Database, is_from
 from .deadline import Deadline
 from .delivery import Delivery, HandleOutcome
@@ -30,8 +31,6 @@ OnError = Callable[[Exception, Any], object]
 _MESSAGES_PER_CLEANING = 100
 _CLEANING_SECONDS = 1
 _FLUSH_SECONDS = 2
-# A function can't see its trigger's settings. So `consume` names this one whenever it logs that a message is unfinished.
-_NEEDS_SETTING = {"needs": "ReportBatchItemFailures"}
 _random = SystemRandom()  # Forked workers would all get the same counter or seed.
 
 
@@ -57,39 +56,41 @@ class Consumer:
         if inspect.iscoroutinefunction(self.on_error) and not self.database.is_async:
             raise TypeError(f"this inbox can't await on_error; {self.database.how_to_run_async}")
 
+        watch_other_connections()
         self._has_handled = False
         self._n_cleanings_due = 0
 
     async def handle(self, record: object, handler: Handler) -> HandleOutcome:
         deadline = Deadline(None)
-        outcome = await self._deliver(Delivery(self.database, deadline), record, handler, log_fields={})
+        outcome = await self._deliver(Delivery(self.database, deadline), record, handler)
         await self._clean_if_due(deadline)
         return outcome
 
-    async def consume(self, event: object, context: LambdaContext | None, handler: Handler) -> BatchResponse:
+    async def consume(self, event: object, context: LambdaContext | None, handler: Handler, reports_failures: bool) -> BatchResponse:
         items = items_of_queue(event)
-        await self._run_batch(items, context, handler, log_fields=_NEEDS_SETTING)
+        counts = await self._run_batch(items, context, handler)
+        if reports_failures is not True:  # A function can't see its trigger, and a text such as "false" must not count.
+            require_finished(items, counts)
         return {"batchItemFailures": [{"itemIdentifier": item.record["messageId"]} for item in items if not item.is_done]}
 
     async def consume_events(self, event: object, context: LambdaContext | None, handler: Handler) -> Counts:
         items = items_of_queue_or_bus(event)
-        counts = await self._run_batch(items, context, handler, log_fields={})
-        if counts.failed or counts.not_tried:
-            raise BatchFailed(counts, next((item.failure for item in items if item.failure), None))
+        counts = await self._run_batch(items, context, handler)
+        require_finished(items, counts)
         return counts
 
-    async def _run_batch(self, items: list[Item], context: LambdaContext | None, handler: Handler, log_fields: Mapping[str, str]) -> Counts:
+    async def _run_batch(self, items: list[Item], context: LambdaContext | None, handler: Handler) -> Counts:
         deadline, counts, held_groups = self._deadline_of(context), Counts(), set()
         for item in items:
             if deadline.has_passed():
-                logs.write(logging.WARNING, "deadline reached before the batch's end", {"consumer": self.name, **log_fields})
+                logs.write(logging.WARNING, "deadline reached before the batch's end", {"consumer": self.name})
                 break
             if item.ordered_group and item.ordered_group in held_groups:
                 continue
             # As in Rust, a connection that fails in the middle of a batch ends that batch.
             delivery = Delivery(self.database, deadline, may_reconnect=not (counts.handled or counts.copies))
             try:
-                outcome = await self._deliver(delivery, item.record, handler, log_fields)
+                outcome = await self._deliver(delivery, item.record, handler)
             except Exception as error:
                 if delivery.stage == "connecting":
                     break
@@ -116,7 +117,7 @@ class Consumer:
         margin = self.margin.total_seconds()
         return Deadline(context.get_remaining_time_in_millis() / 1000 - margin, margin / 3)
 
-    async def _deliver(self, delivery: Delivery, record: object, handler: Handler, log_fields: Mapping[str, str]) -> HandleOutcome:
+    async def _deliver(self, delivery: Delivery, record: object, handler: Handler) -> HandleOutcome:
         try:
             message = await self._read(record, delivery.deadline)
             delivery.message_id = str(message.message_id)
@@ -125,7 +126,7 @@ class Consumer:
                 outcome = await self._within(delivery.deadline, delivery.handle(receive, message, handler))
         except Exception as error:
             event = "no connection to the database" if delivery.stage == "connecting" else "message failed"
-            about = {"consumer": self.name, "outbox.message.id": delivery.message_id, **log_fields}
+            about = {"consumer": self.name, "outbox.message.id": delivery.message_id}
             may_quote_payload = delivery.stage == "handling" or (delivery.stage == "reading" and not is_from(error, "botocore"))
             logs.write(logging.ERROR, event, about | logs.of_record(record) | logs.of_error(error, may_quote_payload=may_quote_payload))
             await self._call_on_error(error, record)

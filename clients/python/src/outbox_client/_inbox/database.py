@@ -6,7 +6,7 @@ from typing import Any
 
 from .._calls import Call, T
 from .._errors import NotCommitted, sqlstate_of
-from .._statements import statement
+from .._statements import plain_sql
 
 ABORTED = "the handler caught a database error, so its work was rolled back; to go on after an error, put that statement in a savepoint"
 CAUGHT_INSIDE = "the handler caught an error inside a nested block, which then rolled back silently; catch it outside that block"
@@ -20,6 +20,7 @@ class Checkout:
     """A connection that is taken for one transaction."""
 
     schema: str
+    connection: Any  # As its library's hooks name it
     is_in_test = False  # A test's transaction is open, so the inbox's is a savepoint.
 
     def transaction(self) -> AbstractAsyncContextManager[None]:
@@ -69,10 +70,6 @@ class Database:
 def is_from(given: object, *libraries: str) -> bool:
     """Imports no library."""
     return any(parent.__module__.partition(".")[0] in libraries for parent in given.__class__.__mro__)
-
-
-def plain_sql(name: str) -> str:
-    return statement(name, {}, "", "dollar")[0]
 
 
 def allow_commit(driver_connection: Any) -> str:

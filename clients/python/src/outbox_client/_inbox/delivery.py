@@ -8,12 +8,17 @@ BEGIN -> receive_for -> first time: handler -> allow_commit -> COMMIT
 import math
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
 from typing import Literal
 
-from .._calls import Call, being_handled
+from .._adapters import watch_other_connections
+from .._calls import Call
 from .._consumer import ReceivedMessage
 from .._errors import RECEIVED_AGAIN, NotCommitted, SetupError, is_forbidden_commit, sqlstate_of
-from .database import ENDED, Checkout, Database, plain_sql
+from .._handling import Handling, being_handled
+from .._scopes import current_caller
+from .._statements import plain_sql
+from .database import ENDED, Checkout, Database
 from .deadline import Deadline
 from .handler import Handler, call_handler
 
@@ -36,7 +41,7 @@ class Delivery:
         self._database = database
         self._may_reconnect = may_reconnect
 
-    async def handle(self, receive: Call[bool], message: ReceivedMessage, handler: Handler) -> HandleOutcome:
+    async def handle(self, receive: Call[str], message: ReceivedMessage, handler: Handler) -> HandleOutcome:
         """A connection may have died while it was idle. That shows before the handler runs, so it is safe to try the next one."""
         retries_left = None if self._may_reconnect else 0
         while True:
@@ -48,56 +53,64 @@ class Delivery:
                 retries_left = self._database.n_idle() if retries_left is None else retries_left - 1
 
     async def clean(self) -> None:
-        async with self._connection() as checkout, checkout.transaction():
+        async with self._connection() as (checkout, _), checkout.transaction():
             if await checkout.run(Call("isolation_level", {}, str)) != "read committed":  # RDS Proxy pins a connection after a SET.
                 await checkout.execute(plain_sql("read_committed"))
-            await self._limit_time(checkout)
+            if limits := self._limits(checkout):
+                await checkout.run(Call("limit_time", limits, str, role="outbox_consumer"))
             await checkout.run(Call("purge_inbox", {}, int, r"\d+", role="outbox_consumer"))
 
-    async def _attempt(self, receive: Call[bool], message: ReceivedMessage, handler: Handler) -> HandleOutcome:
+    async def _attempt(self, receive: Call[str], message: ReceivedMessage, handler: Handler) -> HandleOutcome:
         async def work(*connection: object) -> None:
             self.deadline.check()
-            self.stage = "handling"
-            token = being_handled.set(receive.make_arguments())
+            watch_other_connections()
+            self.stage, handling.is_running = "handling", True
             try:
                 await call_handler(handler, *connection, message, database=self._database)
             except Exception as error:
+                handling.check()
                 if is_forbidden_commit(error):
                     raise NotCommitted(ENDED) from error
                 if sqlstate_of(error) == "OB004":
                     raise SetupError(RECEIVED_AGAIN) from error
                 raise
             finally:
-                being_handled.reset(token)
+                handling.is_running = False
+            handling.check()
             self.deadline.check()
 
-        async with self._connection() as checkout, checkout.transaction():
-            self.is_in_test = checkout.is_in_test
-            await self._limit_time(checkout)
-            if not await checkout.run(receive):
+        async with self._connection() as (checkout, handling), checkout.transaction():
+            self.is_in_test, row = checkout.is_in_test, receive.make_arguments()
+            handling.database_id = await checkout.run(replace(receive, arguments=row | self._limits(checkout)))
+            if not handling.database_id:
                 return "duplicate"
-            await checkout.finish(work)
+            handling.row, handling.finisher = row, current_caller()
+            try:
+                await checkout.finish(work)
+            finally:
+                handling.row, handling.finisher = {}, None
         return "handled"
 
     @asynccontextmanager
-    async def _connection(self) -> AsyncGenerator[Checkout]:
+    async def _connection(self) -> AsyncGenerator[tuple[Checkout, Handling]]:
         self.stage, self.has_lost_connection = "connecting", False
         checkout = await self._database.check_out(self.deadline.seconds_left())
-        self.stage = "recording"
+        self.stage, handling = "recording", Handling(checkout.connection)
+        token = being_handled.set(handling)  # From the start, because a handler may call a second inbox, which commits once too.
         try:
-            yield checkout
+            yield checkout, handling
         except BaseException as error:
             is_interrupted = not isinstance(error, Exception)  # A statement may still be running.
             self.has_lost_connection = is_interrupted or checkout.is_lost() or sqlstate_of(error).startswith(_STATES_OF_LOST_CONNECTION)
             raise
         finally:
+            being_handled.reset(token)
             with suppress(Exception):  # The transaction has ended, so this can't change its outcome.
                 await checkout.release(discard=self.has_lost_connection)
 
-    async def _limit_time(self, checkout: Checkout) -> None:
+    def _limits(self, checkout: Checkout) -> dict[str, str]:
         seconds = self.deadline.seconds_left()
-        if seconds is not None and not checkout.is_in_test:  # The limits would last for the rest of a test.
-            left = min(max(math.ceil(seconds * 1000), 2), _MOST_MILLISECONDS)  # Zero is no limit.
-            # A duplicate that waits for a lock must leave time for the other messages.
-            limits = {"left": str(left), "half": str(left // 2)}
-            await checkout.run(Call("limit_time", limits, str, role="outbox_consumer"))
+        if seconds is None or checkout.is_in_test:  # The limits would last for the rest of a test.
+            return {}
+        left = min(max(math.ceil(seconds * 1000), 2), _MOST_MILLISECONDS)  # Zero is no limit.
+        return {"left": str(left), "half": str(left // 2)}  # A duplicate that waits for a lock must leave time for the other messages.

@@ -17,7 +17,7 @@ class DriverCheckout(Checkout):
     def __init__(self, driver: Driver, schema: str, put_back: Callable[[Any], object]) -> None:
         self.schema = schema
         self._driver = driver
-        self._connection = driver.connection
+        self.connection = driver.connection
         self._put_back = put_back
         self._restore = AsyncExitStack()  # Undoes `_configure`.
         self._prefix = ""  # SQL to send with the first statement
@@ -52,7 +52,7 @@ class DriverCheckout(Checkout):
 
     async def finish(self, work: Work) -> None:
         self._has_worked = True
-        await work(self._connection)
+        await work(self.connection)
 
     def is_lost(self) -> bool:
         return self._driver.is_closed()
@@ -67,11 +67,11 @@ class DriverCheckout(Checkout):
             with suppress(Exception):
                 await self._driver.disconnect()
         finally:
-            await resolved(self._put_back(self._connection))
+            await resolved(self._put_back(self.connection))
 
     async def _configure(self) -> None:
         """With autocommit, the statements after a handler's ROLLBACK would commit one by one."""
-        if getattr(self._connection, "autocommit", False):
+        if getattr(self.connection, "autocommit", False):
             await self._set_autocommit(False)
             self._restore.push_async_callback(self._set_autocommit, True)
 
@@ -82,13 +82,13 @@ class DriverCheckout(Checkout):
     async def _check(self) -> None:
         if self._has_worked:
             with explaining_failed_check():
-                await self.execute(allow_commit(self._connection))
+                await self.execute(allow_commit(self.connection))
 
     async def _set_autocommit(self, value: bool) -> None:
         if isinstance(self._driver, AsyncDriver):
-            await self._connection.set_autocommit(value)
+            await self.connection.set_autocommit(value)
         else:
-            self._connection.autocommit = value
+            self.connection.autocommit = value
 
 
 class _InboxBlock(Block):

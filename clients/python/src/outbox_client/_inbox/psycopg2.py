@@ -33,7 +33,7 @@ class Psycopg2Checkout(DriverCheckout):
 
     async def _configure(self) -> None:
         await super()._configure()
-        connection = self._connection
+        connection = self.connection
         # SET TRANSACTION READ WRITE would override a database that an operator has made read-only.
         self._prefix = f"ROLLBACK; {_BEGIN[connection.isolation_level]}{_ACCESS[connection.readonly]}; "
         self._restore.callback(setattr, connection, "readonly", connection.readonly)

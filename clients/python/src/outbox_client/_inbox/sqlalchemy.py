@@ -3,7 +3,6 @@
 from collections.abc import AsyncGenerator, Callable
 from contextlib import AbstractContextManager, asynccontextmanager, nullcontext, suppress
 from copy import copy
-from functools import cache
 from typing import Any
 
 from sqlalchemy import Connection, Engine, Transaction
@@ -13,12 +12,12 @@ from .._adapters.base import Adapter
 from .._adapters.sqlalchemy_transactions import of_inboxes, top_of
 from .._calls import Call, T
 from .._errors import NotCommitted, SetupError
-from .._statements import Style, statement
-from .._wake import log
-from .database import ABORTED, ENDED, OUTER_TRANSACTION, Checkout, Database, Work, allow_commit, explaining_failed_check, plain_sql
+from .._handling import being_handled
+from .._statements import plain_sql, statement
+from .database import ABORTED, ENDED, OUTER_TRANSACTION, Checkout, Database, Work, allow_commit, explaining_failed_check
 from .sqlalchemy_inner import InnerSessions
 from .sqlalchemy_scoped import HandlerRegistry
-from .sqlalchemy_session import HandlerSession, handler_session_class
+from .sqlalchemy_session import HandlerSession, handler_session_class, style_of
 
 
 class Sessions(Database):
@@ -32,10 +31,9 @@ class Sessions(Database):
             raise TypeError(f"pass sessionmaker(engine) or async_sessionmaker(engine), not a {type(self._factory).__name__}")
         self.require_kind(is_async=hasattr(self._factory.class_, "sync_session_class"))
         self._registry = HandlerRegistry.of(given) if hasattr(given, "registry") else None
-        self._warn_once: Callable[[str], None] = cache(log.warning)
 
     async def check_out(self, timeout: float | None) -> Checkout:
-        checkout = _SessionCheckout(self._new_session(), self._registry, self._schema, self._warn_once)
+        checkout = _SessionCheckout(self._new_session(), self._registry, self._schema)
         await checkout.connect()
         return checkout
 
@@ -52,15 +50,14 @@ class Sessions(Database):
 
 
 class _SessionCheckout(Checkout):
-    _connection: Connection
+    connection: Connection
     _inner: InnerSessions | None = None  # Only with a scoped session
 
-    def __init__(self, session: Any, registry: HandlerRegistry | None, schema: str, warn_once: Callable[[str], None]) -> None:
+    def __init__(self, session: Any, registry: HandlerRegistry | None, schema: str) -> None:
         self.schema = schema
         self._given = session
         self._session: HandlerSession = getattr(session, "sync_session", session)
         self._registry = registry
-        self._warn_once = warn_once
         try:
             self._bind = self._session.get_bind()
         except UnboundExecutionError:
@@ -69,7 +66,7 @@ class _SessionCheckout(Checkout):
             raise SetupError(f"the inbox needs PostgreSQL, but this database is {self._bind.dialect.name}")
 
     async def connect(self) -> None:
-        self._connection = await self._call(self._bind.connect) if isinstance(self._bind, Engine) else self._bind
+        self.connection = await self._call(self._bind.connect) if isinstance(self._bind, Engine) else self._bind
 
     @asynccontextmanager
     async def transaction(self) -> AsyncGenerator[None]:
@@ -88,33 +85,32 @@ class _SessionCheckout(Checkout):
                 self._inner.end(is_committed=is_committed)
 
     async def run(self, call: Call[T]) -> T:
-        style: Style = "dollar" if self._connection.dialect.paramstyle == "numeric_dollar" else "percent"
-        sql, values = statement(call.name, call.make_arguments(), self.schema, style)
-        with Adapter(self._connection).translating_errors(call):
-            return call.result(await self._call(lambda: self._connection.exec_driver_sql(sql, tuple(values)).scalar()))
+        sql, values = statement(call.name, call.make_arguments(), self.schema, style_of(self.connection))
+        with Adapter(self.connection).translating_errors(call):
+            return call.result(await self._call(lambda: self.connection.exec_driver_sql(sql, tuple(values)).scalar()))
 
     async def execute(self, sql: str) -> None:
-        await self._call(lambda: self._connection.exec_driver_sql(sql))
+        await self._call(lambda: self.connection.exec_driver_sql(sql))
 
     async def finish(self, work: Work) -> None:
-        self._session.join_inbox(self._connection)
-        of_inboxes.add(self._connection)
+        self._session.join_inbox(self.connection)
+        of_inboxes.add(self.connection)
         if self._registry:
-            self._inner = InnerSessions(self._connection, self._session, self._warn_once)
+            self._inner = InnerSessions(self.connection, self._session)
         with self._as_scoped_session():
             await work(self._given)
         with self._as_scoped_session():  # For the commit's listeners. Tasks that the handler has started are left out.
             await self._call(self._check)
 
     def is_lost(self) -> bool:
-        return self._connection.invalidated
+        return self.connection.invalidated
 
     async def release(self, *, discard: bool) -> None:
-        of_inboxes.discard(self._connection)
+        of_inboxes.discard(self.connection)
         if isinstance(self._bind, Engine):
             if discard:
-                await self._call(self._connection.invalidate)
-            await self._call(self._connection.close)
+                await self._call(self.connection.invalidate)
+            await self._call(self.connection.close)
 
     async def _call(self, function: Callable[[], T]) -> T:
         """An async session wraps sync objects, which work only in `run_sync`."""
@@ -122,15 +118,15 @@ class _SessionCheckout(Checkout):
         return result
 
     def _begin(self) -> Transaction:
-        if getattr(self._connection.connection.dbapi_connection, "autocommit", False):
+        if getattr(self.connection.connection.dbapi_connection, "autocommit", False):
             raise SetupError("the inbox needs an engine whose isolation level is not AUTOCOMMIT")
-        if not self._connection.in_transaction():
-            return self._connection.begin()
+        if not self.connection.in_transaction():
+            return self.connection.begin()
         # SQLAlchemy's recipe for test suites has this mode.
         if isinstance(self._bind, Engine) or self._session.join_transaction_mode != "create_savepoint":
             raise SetupError(f'{OUTER_TRANSACTION}; if it is a test\'s, give the sessionmaker join_transaction_mode="create_savepoint"')
         self.is_in_test = True
-        return self._connection.begin_nested()
+        return self.connection.begin_nested()
 
     def _check(self) -> None:
         if not self._transaction.is_active:
@@ -144,12 +140,14 @@ class _SessionCheckout(Checkout):
             except PendingRollbackError:  # The handler caught the error of a flush.
                 raise NotCommitted(ABORTED) from None
             self._session.leave_inbox()
-            if level := top_of(self._connection):
+            if handling := being_handled.get():
+                handling.check()
+            if level := top_of(self.connection):
                 level.check_complete()
                 level.root().check_complete()
-            driver = self._connection.connection.driver_connection
+            driver = self.connection.connection.driver_connection
             prepares_all = getattr(driver, "prepare_threshold", None) == 0  # Two statements can't be prepared.
-            self._connection.exec_driver_sql(plain_sql("allow_commit") if self.is_in_test or prepares_all else allow_commit(driver))
+            self.connection.exec_driver_sql(plain_sql("allow_commit") if self.is_in_test or prepares_all else allow_commit(driver))
 
     def _roll_back(self) -> None:
         """Raises nothing, because that would hide the handler's error."""
@@ -160,12 +158,12 @@ class _SessionCheckout(Checkout):
             self._session.leave_inbox()
         try:
             if self.is_in_test:
-                while self._transaction.is_active and (savepoint := self._connection.get_nested_transaction()):
+                while self._transaction.is_active and (savepoint := self.connection.get_nested_transaction()):
                     savepoint.rollback()
             else:
-                self._connection.rollback()
+                self.connection.rollback()
         except Exception:
-            self._connection.invalidate()
+            self.connection.invalidate()
 
     def _as_scoped_session(self) -> AbstractContextManager[None]:
         return self._registry.lending(self._given, self._inner) if self._registry and self._inner else nullcontext()

@@ -19,17 +19,13 @@ S = TypeVar("S", bound=Session)
 
 # All of a session's statements pass through these.
 _STATEMENT_METHODS = ("execute", "scalar", "scalars", "flush", "bulk_save_objects", "bulk_insert_mappings", "bulk_update_mappings")
-_SECOND_ENGINE = (
-    "a handler's job uses the scoped session with another engine, as it does under a second Flask app from create_app(). "
-    "That work is outside the inbox's transaction, so a retry repeats it. To keep it inside, use current_app.app_context()"
-)
 
 
 class InnerSessions:
     """Those of one message. They end together with the handler's session."""
 
-    def __init__(self, connection: Connection, handlers_session: HandlerSession, warn_once: Callable[[str], None]) -> None:
-        self._shared = SharedConnection(connection, handlers_session, warn_once)
+    def __init__(self, connection: Connection, handlers_session: HandlerSession) -> None:
+        self._shared = SharedConnection(connection, handlers_session)
         self._handlers_session = handlers_session
         self._callers: dict[_InnerSession, Caller] = {}
         self._last_turn = ExitStack()
@@ -169,8 +165,6 @@ class _InnerSession(_TakingTurns):
             raise NotInTransaction(HAS_RETURNED)
         shared = self._inbox_shared
         if bind is not shared.connection.engine:
-            if bind is not shared.connection and not shared.has_ended:
-                shared.warn_once(_SECOND_ENGINE)
             return bind
         if not shared.has_ended:
             return shared.connection

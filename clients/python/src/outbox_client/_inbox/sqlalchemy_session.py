@@ -1,6 +1,6 @@
 """The session that a handler gets. It is a subclass of the application's own, so that class and its events stay as they are."""
 
-from functools import cache, lru_cache
+from functools import lru_cache
 from typing import Any, cast
 
 from sqlalchemy import ClauseElement, Connection, Engine, event
@@ -9,7 +9,7 @@ from sqlalchemy.orm import Session, SessionTransaction
 from .._adapters.sqlalchemy_binds import ANY_WRITE
 from .._adapters.sqlalchemy_transactions import kind_of
 from .._errors import NotCommitted, NotInTransaction, OutboxError, SetupError
-from .._wake import log
+from .._statements import Style
 from .database import CAUGHT_INSIDE
 
 HAS_RETURNED = "the handler of this session has returned; finish all work before that"
@@ -73,11 +73,8 @@ class HandlerSession(Session):
 
     def connection(self, bind_arguments: Any = None, execution_options: Any = None) -> Connection:
         self._inbox_may_have_written = True
-        if self._inbox_connection is not None and (bind := named_bind(bind_arguments)):
-            if self._inbox_uses(bind):
-                bind_arguments = {"bind": self.get_bind(clause=ANY_WRITE)}
-            else:  # The handler has named it, and may only read there.
-                warn_of_named_engine()
+        if (bind := named_bind(bind_arguments)) and self._inbox_uses(bind):
+            bind_arguments = {"bind": self.get_bind(clause=ANY_WRITE)}
         return super().connection(bind_arguments=bind_arguments, execution_options=execution_options)
 
     def close(self) -> None:
@@ -125,9 +122,8 @@ def named_bind(bind_arguments: Any) -> Engine | Connection | None:
     return bind_arguments.get("bind") if bind_arguments else None
 
 
-@cache  # Once for each process
-def warn_of_named_engine() -> None:
-    log.warning("%s. A retry repeats what the handler writes there", _SECOND_ENGINE)
+def style_of(connection: Connection) -> Style:
+    return "dollar" if connection.dialect.paramstyle == "numeric_dollar" else "percent"
 
 
 def has_unflushed_changes(session: Session) -> bool:

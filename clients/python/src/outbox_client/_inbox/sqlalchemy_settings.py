@@ -5,12 +5,16 @@ A setting belongs to the whole transaction in Postgres, but each session expects
 
 import re
 from collections.abc import Mapping, Sequence
+from contextlib import closing
 
+from sqlalchemy import Connection
 from sqlalchemy.orm import Session
 
 from .._adapters.sqlalchemy_transactions import without_preamble
+from .._statements import statement
+from .sqlalchemy_session import style_of
 
-Values = dict[str, str]  # The name of each setting, and the statement that changed it
+Values = dict[str, str]  # The name of each setting, and its value or else the statement that changed it
 
 _SET = re.compile(r"(?:\A|;)\s*SET\s+(?:LOCAL\s+|SESSION\s+)?\"?([\w.]+)", re.IGNORECASE)
 _SET_CONFIG = re.compile(r"\bset_config\s*\(\s*(?:'(?P<name>[^']*)'|%\((?P<key>\w+)\)s|\$(?P<position>\d+))?", re.IGNORECASE)
@@ -21,6 +25,17 @@ def settings_in(sql: str, parameters: object) -> Values:
     """The settings that a statement changes. Timeouts are left out, because they don't change what a query returns."""
     names = _SET.findall(without_preamble(sql)) + [_name_in(call, parameters) for call in _SET_CONFIG.finditer(sql)]
     return {name.lower(): f"{sql} {parameters}" for name in names if not _TIMEOUT.fullmatch(name)}
+
+
+def held_values(connection: Connection, changed: Values) -> Values:
+    """Reads them from Postgres, because two statements that differ may set the same tenant."""
+    values = {}
+    with closing(connection.connection.cursor()) as cursor:
+        for name, sql in changed.items():
+            cursor.execute(*statement("setting", {"name": name}, "", style_of(connection)))
+            value = cursor.fetchall()[0][0]
+            values[name] = sql if value is None else value
+    return values
 
 
 def _name_in(call: re.Match[str], parameters: object) -> str:

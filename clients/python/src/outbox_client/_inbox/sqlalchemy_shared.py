@@ -6,7 +6,7 @@ would undo another session's writes fails the message.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Generator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -21,14 +21,14 @@ from .._adapters.sqlalchemy_transactions import kind_of
 from .._errors import NotCommitted, NotInTransaction, OutboxError
 from .._scopes import Caller, current_caller
 from .database import ABORTED
-from .sqlalchemy_settings import Settings, settings_in
+from .sqlalchemy_settings import Settings, Values, held_values, settings_in
 from .sqlalchemy_turns import TaskTurns, Turns
 
 _MIXED = "a session rolled back after another app context or task had written; commit or roll back before that one starts"
 _TOO_LATE = "the handler's transaction ended during this task's work; await the task, or give it a session from session_factory()"
-_KEPT = (
-    "a handler's job ended with an error, but the inbox keeps whatever it wrote with COPY or through a function. "
-    "A rollback would also have undone another session's work, or a Celery task"
+_MAY_HAVE_COPIED = (
+    "a job raised after it had sent a Celery task and called connection(), so the inbox can't tell whether that task must be dropped; "
+    "commit or roll back before the job ends"
 )
 _LOST_SETTING = (
     "a session of a handler ran a statement after another app context or task had changed or undone its setting, such as a tenant. "
@@ -46,9 +46,8 @@ class _Write:
 
 
 class SharedConnection:
-    def __init__(self, connection: Connection, handlers_session: Session, warn_once: Callable[[str], None]) -> None:
+    def __init__(self, connection: Connection, handlers_session: Session) -> None:
         self.connection = connection
-        self.warn_once = warn_once
         self.settings = Settings()
         self.turns = TaskTurns() if connection.dialect.is_async else Turns()
         self.failure: OutboxError | None = None  # It fails the message, even if the handler catches it.
@@ -64,6 +63,7 @@ class SharedConnection:
         self._schemas: dict[Session, Any] = {}  # Each session's `schema_translate_map`
         self._default_schemas = connection.get_execution_options().get("schema_translate_map")
         self._running: _Write | None = None
+        self._changing: Values = {}  # The settings that the running statement changes
 
         # No hook lets a session's savepoint end later, or encloses a whole statement.
         self._patches = {name: partial(self._run, name) for name in ("execute", "scalar", "exec_driver_sql")}
@@ -104,6 +104,8 @@ class SharedConnection:
             self.possible_writers.append(session)
         if kind == "read":
             return None
+        if kind == "task" and not self.connection.dialect.is_async and self.writes[-1:] == [_Write(session, "connection")]:
+            self.writes[-1].kind = kind  # `delay` has called `connection()` for this task.
         self.writes.append(_Write(session, kind))
         return self.writes[-1]
 
@@ -162,7 +164,7 @@ class SharedConnection:
 
     def _before_statement(self, _connection: object, _cursor: object, sql: str, values: object, context: Any, _is_many: bool) -> None:
         if sql.startswith(("SAVEPOINT", "RELEASE", "ROLLBACK")):
-            self._running = None
+            self._running, self._changing = None, {}
             return
         kind = context.execution_options.get(KIND_OPTION) or kind_of(sql)
         if kind == "read" and "_advisory_" in sql:
@@ -170,14 +172,16 @@ class SharedConnection:
         session, settings = self._user(), settings_in(sql, values)
         may_call_function = "(" in sql.replace("%(", "")  # Not a %(parameter)s
         self._running = self.prepare(session, kind, may_call_function=may_call_function, changes_setting=bool(settings))
-        if settings:
-            self.settings.change(session, settings)
-        elif not self.settings.are_as_expected(session):
-            self.warn_once(_LOST_SETTING)
+        self._changing = settings
+        if not settings and not self.settings.are_as_expected(session):
+            self.failure = NotCommitted(_LOST_SETTING)
+            raise self.failure
         self.is_aborted = True  # Until it succeeds
 
     def _after_statement(self, _connection: object, cursor: Any, *_: object) -> None:
         self.is_aborted = False
+        if self._changing:
+            self.settings.change(self._user(), held_values(self.connection, self._changing))
         if write := self._running:
             write.has_changed_rows = write.kind in ("change", "other") and cursor.rowcount != 0
 
@@ -234,10 +238,7 @@ class _Savepoint:
                 self.rollback()
             elif self.has_job_raised and self.may_have_written and not self._shared.has_ended:
                 run_pending_writes(self._shared.connection)  # Its Celery tasks
-                if self._can_undo_queries():
-                    self.rollback()
-                else:
-                    self._shared.warn_once(_KEPT)
+                self._undo_queries()
 
     def __enter__(self) -> _Savepoint:
         return self
@@ -256,14 +257,14 @@ class _Savepoint:
     def _writes(self) -> list[_Write]:
         return self._shared.writes[self._n_writes_before :]
 
-    def _can_undo_queries(self) -> bool:
-        """They may have written nothing. So their rollback must neither fail the message nor lose other work."""
+    def _undo_queries(self) -> None:
+        """A function or a raw cursor counts as a write. Other queries are undone only if that loses nothing, not even a Celery task."""
         kinds = {write.kind for write in self._writes() if write.session is self._session}
-        if "task" in kinds and "function" not in kinds:  # Without an inbox, a job that only reads sends its task at once.
-            return False
-        if kinds & {"function", "connection"}:
-            return not self._would_undo_others()
-        return all(session is self._session for session in self._shared.possible_writers[self._n_possible_writers_before :])
+        if {"task", "connection"} <= kinds and "function" not in kinds:
+            self._shared.failure = NotCommitted(_MAY_HAVE_COPIED)
+        is_alone = all(session is self._session for session in self._shared.possible_writers[self._n_possible_writers_before :])
+        if kinds & {"function", "connection"} or (is_alone and "task" not in kinds):
+            self.rollback()
 
     def _would_undo_others(self) -> bool:
         others = (write for write in self._writes() if write.session is not self._session)

@@ -11,20 +11,17 @@ from django.db import DEFAULT_DB_ALIAS, Error, connections, transaction
 from .._adapters.django import Django, is_from_test
 from .._calls import Call, T
 from .._consumer import ReceivedMessage
-from .._coroutines import run_now
 from .._errors import NotCommitted, SetupError
-from .._inbox.batch import BatchResponse, Counts, LambdaContext
+from .._inbox import SyncCalls
 from .._inbox.consumer import KEEP, MARGIN, Consumer, OnError
-from .._inbox.database import ABORTED, CAUGHT_INSIDE, OUTER_TRANSACTION, Checkout, Database, Work, explaining_failed_check, plain_sql
-from .._inbox.delivery import HandleOutcome
+from .._inbox.database import ABORTED, CAUGHT_INSIDE, OUTER_TRANSACTION, Checkout, Database, Work, explaining_failed_check
+from .._statements import plain_sql
 from ._settings import schema
-
-Handler = Callable[[ReceivedMessage], object]
 
 _CLOSED = "the handler closed its connection, as close_old_connections() does; call that outside the handler"
 
 
-class Inbox:
+class Inbox(SyncCalls[Callable[[ReceivedMessage], object]]):
     """Handles each message once, in an outermost `atomic(using)`. The options are those of `outbox_client.Inbox`."""
 
     def __init__(
@@ -39,25 +36,6 @@ class Inbox:
         on_error: OnError | None = None,
     ) -> None:
         self._consumer = Consumer(_Alias(using), consumer, keep, margin, s3, bucket, on_error)
-
-    def handle(self, record: object, handler: Handler) -> HandleOutcome:
-        """Returns only if the handler's work is committed, now or earlier. Otherwise it logs the cause and raises.
-
-        `record` is what `read_message` takes or returns.
-        """
-        return run_now(self._consumer.handle(record, handler))
-
-    def consume(self, event: object, context: LambdaContext | None, handler: Handler) -> BatchResponse:
-        """Handles Lambda's SQS event, and lists the records to deliver again.
-
-        Lambda deletes those too, unless you return the result and the trigger has `ReportBatchItemFailures`.
-        `consume_events` needs neither.
-        """
-        return run_now(self._consumer.consume(event, context, handler))
-
-    def consume_events(self, event: object, context: LambdaContext | None, handler: Handler) -> Counts:
-        """Handles Lambda's event from a queue or a bus. If a message is unfinished, it raises BatchFailed, which must end the function."""
-        return run_now(self._consumer.consume_events(event, context, handler))
 
 
 class _Alias(Database):
@@ -80,45 +58,45 @@ class _DjangoCheckout(Checkout):
         connection.ensure_connection()
         self.schema = schema(connection.alias)
         self.is_in_test = bool(connection.atomic_blocks) and is_from_test(connection.atomic_blocks[-1])
-        self._connection = connection
+        self.connection = connection
         self._driver_connection = connection.connection  # Django may replace it after a failure.
 
     @asynccontextmanager
     async def transaction(self) -> AsyncGenerator[None]:
-        if not self.is_in_test and (self._connection.in_atomic_block or not self._connection.get_autocommit()):
+        if not self.is_in_test and (self.connection.in_atomic_block or not self.connection.get_autocommit()):
             raise SetupError(f"{OUTER_TRANSACTION}; call the inbox outside atomic() and ATOMIC_REQUESTS, with autocommit on")
-        with transaction.atomic(self._connection.alias, durable=True):
+        with transaction.atomic(self.connection.alias, durable=True):
             yield
 
     async def run(self, call: Call[T]) -> T:
-        return Django(self._connection).run(call, self.schema)
+        return Django(self.connection).run(call, self.schema)
 
     async def execute(self, sql: str) -> None:
-        with self._connection.cursor() as cursor:
+        with self.connection.cursor() as cursor:
             cursor.execute(sql)
 
     async def finish(self, work: Work) -> None:
-        depth, rollbacks = len(self._connection.atomic_blocks), _SilentRollbacks(self._connection)
+        depth, rollbacks = len(self.connection.atomic_blocks), _SilentRollbacks(self.connection)
         try:
-            with self._connection.execute_wrapper(rollbacks):
+            with self.connection.execute_wrapper(rollbacks):
                 await work()
         except Error as error:
-            if self._connection.closed_in_transaction:
+            if self.connection.closed_in_transaction:
                 raise NotCommitted(_CLOSED) from error
             raise
         finally:
             # An unfinished generator can leave a block open. Django would then end that block in place of the inbox's.
-            left_open = self._connection.atomic_blocks[depth:]
+            left_open = self.connection.atomic_blocks[depth:]
             for block in reversed(left_open):
                 block.__exit__(NotCommitted, None, None)
 
-        if self._connection.closed_in_transaction:
+        if self.connection.closed_in_transaction:
             raise NotCommitted(_CLOSED)
         if left_open:
             raise NotCommitted("the handler left an atomic block open")
         if rollbacks.has_seen_one:
             raise NotCommitted(CAUGHT_INSIDE)
-        if self._connection.needs_rollback:
+        if self.connection.needs_rollback:
             raise NotCommitted(f"the transaction is marked for rollback. Usually {ABORTED}")
         with explaining_failed_check():
             await self.execute(plain_sql("allow_commit"))
@@ -127,10 +105,10 @@ class _DjangoCheckout(Checkout):
         return bool(getattr(self._driver_connection, "closed", False))
 
     async def release(self, *, discard: bool) -> None:
-        if discard and not self._connection.in_atomic_block and self._connection.connection is self._driver_connection:
+        if discard and not self.connection.in_atomic_block and self.connection.connection is self._driver_connection:
             with suppress(Exception):
                 self._driver_connection.close()  # Otherwise Django's pool would keep it.
-            self._connection.close()
+            self.connection.close()
 
 
 class _SilentRollbacks:

@@ -7,6 +7,7 @@ from django.db import connections, router
 from django.db.migrations.loader import MigrationLoader
 from django.db.models.signals import post_migrate
 
+from .._adapters.django_writes import watch_connections
 from .._process import is_on_lambda
 from .._wake import flush, make_commits_wait, sender_for
 from ._checks import check_database, check_settings
@@ -27,6 +28,7 @@ class OutboxConfig(AppConfig):
             from ._tenants import follow_tenants
 
             follow_tenants(self)
+        watch_connections()  # Now, because another thread may connect before an inbox exists.
         request_started.connect(_before_request)
         request_finished.connect(_after_request)
         if url := wake_queue_url():
