@@ -1,5 +1,6 @@
 """Reads a database's URL. No error quotes it, because it may have a password."""
 
+import os
 import re
 from argparse import ArgumentTypeError
 from dataclasses import dataclass
@@ -14,6 +15,8 @@ HAS_PASSWORD = (
     "leave the password out of the URL, because other users and your shell's history can see arguments. "
     "The command asks for it, or reads OUTBOX_DATABASE_PASSWORD"
 )
+# A name of this form may hold a password, and the plan would print it.
+NOT_A_NAME = re.compile(r"[{=]|://|:.*@")
 FORM = "write the URL as postgres://OWNER@HOST:PORT/DATABASE"
 # Ignoring one of these would connect to another place, or in another way, than the URL asks for.
 REFUSED_OPTIONS = ("host", "hostaddr", "port", "dbname", "user", "service", "sslcert", "sslkey")
@@ -46,6 +49,10 @@ def parse(text: str) -> Url:
     is_postgres = parts.scheme.partition("+")[0] in ("postgres", "postgresql")
     if not (is_postgres and user and name and port and (user + name).isprintable() and re.fullmatch(r"[a-z0-9_.-]+", host)):
         raise ArgumentTypeError(FORM)
+    if NOT_A_NAME.search(user) or NOT_A_NAME.search(name):
+        raise ArgumentTypeError(FORM)
+    if parts.port is None and os.environ.get("PGPORT", "").strip() not in ("", "5432"):
+        raise ArgumentTypeError("the URL names no port, and PGPORT names another than 5432, so add the port to the URL")
     if parts.password:
         raise ArgumentTypeError(HAS_PASSWORD)
     options = dict(parse_qsl(parts.query))

@@ -228,6 +228,7 @@ class Urls(Case):
             (f"postgres://owner@{NEON}", "--database", "OWNER@HOST:PORT/DATABASE"),
             (f"postgres://{NEON}/shop", "--database", "OWNER@HOST:PORT/DATABASE"),
             (f"postgres://owner@{NEON}:port/shop", "--database", "OWNER@HOST:PORT/DATABASE"),
+            (f"postgres://owner@{NEON}/shop%3Bpwd=x", "--database", "OWNER@HOST:PORT/DATABASE"),
             (f"postgres://owner@{NEON}/shop?sslmode=disable", "need TLS", "remove sslmode"),
             (f"postgres://owner@{NEON}/shop?host=other", "option host", "OWNER@HOST:PORT/DATABASE"),
         ]:

@@ -47,7 +47,7 @@ pub(crate) use parameters::{Parameters, Password, Server};
 use reader::Reader;
 pub(crate) use security::Security;
 pub(crate) use sources::CONNECTIONS;
-pub(crate) use value::{unwrapped, without_line_end};
+pub(crate) use value::{may_hold_secret, unwrapped, without_line_end};
 
 /// All settings there are, in the order of `.env.example`: for documents and the tests that check
 /// them.
@@ -176,13 +176,11 @@ impl Settings {
     }
 }
 
-/// Only the name's length is checked. The store quotes it, so any character is safe.
+/// The store quotes the name, so no character needs escaping.
 fn schema(reader: &mut Reader) -> String {
     let schema = reader.text_or_default(&table::SCHEMA).to_owned();
     if schema.len() > value::MAX_NAME_BYTES {
         reader.refuse(&table::SCHEMA, "is too long for a Postgres name");
-    } else if schema.contains("://") {
-        reader.refuse(&table::SCHEMA, "is a URL, not a schema name");
     }
     schema
 }

@@ -326,6 +326,31 @@ async fn a_secret_can_supply_the_databases_address_as_well_as_the_login() {
 }
 
 #[tokio::test]
+async fn a_function_follows_its_secret_to_a_new_address_within_half_a_minute() {
+    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
+    let url = db.url_as("outbox_relay").await;
+    let at = |port: u16| {
+        let user = Url::parse(&url).unwrap().username().to_owned();
+        json!({"username": user, "password": "secret", "port": port}).to_string()
+    };
+    let secret = Secret::holding(&at(9)).await;
+    let mut command = relay(&url, "secret", &Queue::endpoint_url(), &endpoint);
+    command.env("OUTBOX_DATABASE_SECRET_ARN", secret.arn()).env_remove("OUTBOX_DATABASE_PORT");
+    let started = tokio::time::Instant::now();
+    let relay = Function::start(command).await;
+    let error = relay.invoke(&json!({}), MINUTE).await.unwrap_err();
+    assert_eq!(error["errorType"], "database_unreachable", "{error}");
+
+    secret.put(&at(Url::parse(&url).unwrap().port().unwrap_or(5432))).await;
+    while relay.invoke(&json!({}), MINUTE).await.is_err() {
+        assert!(started.elapsed() < 2 * MINUTE, "{}", relay.process.output());
+        tokio::time::sleep(Duration::from_secs(2)).await;
+    }
+    assert!(started.elapsed() >= Duration::from_secs(30), "it fetched the secret too often");
+    assert_eq!(dispatched(&relay, &db).await, 3);
+}
+
+#[tokio::test]
 async fn the_error_for_an_unreadable_secret_names_the_secret_and_the_cause() {
     let endpoint = Endpoint::start();
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -163,6 +163,7 @@ impl Connector {
                 earlier = Some(error);
                 tokio::time::sleep(RETRY_PAUSE).await;
             } else {
+                self.credentials.doubt();
                 return Err(error);
             }
         }

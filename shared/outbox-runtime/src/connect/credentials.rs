@@ -4,7 +4,7 @@
 //! its rotation. So `connector.rs` asks [`Credentials`] for the login of each new connection. An open
 //! connection keeps working when the login changes.
 //!
-//! A secret is cached, and fetched again only after the server has refused it. An IAM token is
+//! A secret is cached, and fetched again only after a connection has failed. An IAM token is
 //! signed locally, with AWS credentials that the whole process shares.
 
 mod iam;
@@ -34,6 +34,9 @@ pub trait Credentials: Send + Sync {
         let _ = refused;
         Box::pin(async { Ok(None) })
     }
+
+    /// Notes that a connection has failed, so the login's address may be out of date.
+    fn doubt(&self) {}
 }
 
 /// What one connection signs in with. A secret may add the database's address. Its `Debug` form shows no password.

@@ -12,6 +12,7 @@ use crate::settings::reader::Reader;
 use crate::settings::security::Security;
 use crate::settings::setting::Setting;
 use crate::settings::table;
+use crate::settings::value::may_hold_secret;
 
 /// Aurora Serverless usually resumes in 15 seconds, and can take 30. A function has 60 for its
 /// whole run.
@@ -138,7 +139,7 @@ impl Database {
             (None, Some(url)) => {
                 let auth = if own == Auth::Iam { own } else { Auth::Password };
                 let setting = &table::PURGE_DATABASE_URL;
-                let given = database_url::parse(&url, &auth);
+                let given = database_url::parse(&url, &auth, reader.has_other_pgport);
                 let given = given.map_err(|problem| reader.refuse(setting, &problem)).ok()?;
                 auth.check_url(reader, setting, &given.parameters);
                 (auth, given)
@@ -216,7 +217,7 @@ fn read_connection(reader: &mut Reader, auth: &Auth) -> GivenConnection {
 
 fn from_url(reader: &mut Reader, setting: &Setting, auth: &Auth) -> GivenConnection {
     let url = reader.text(setting).unwrap_or_default();
-    let mut url = match database_url::parse(url, auth) {
+    let mut url = match database_url::parse(url, auth, reader.has_other_pgport) {
         Ok(url) => url,
         Err(problem) => {
             reader.refuse(setting, &problem);
@@ -272,16 +273,11 @@ fn part(reader: &mut Reader, setting: &Setting, auth: &Auth) -> Option<String> {
         };
         reader.require(setting, problem);
     }
-    // A URL here would appear in every error as the database's or user's name, with its password.
-    if !setting.is_secret && value.as_ref().is_some_and(|value| value.contains("://")) {
-        reader.refuse(setting, "is a URL (put it in OUTBOX_DATABASE_URL instead)");
-        return None;
-    }
     value
 }
 
 /// Refuses the usual mistakes: `host:port`, or a whole URL.
 pub(super) fn is_host(host: &str) -> bool {
     let is_name = !host.contains([':', '/', '@', ',', '?']) && !host.contains(char::is_whitespace);
-    is_name || host.starts_with('/') || host.parse::<IpAddr>().is_ok()
+    (is_name || host.starts_with('/') || host.parse::<IpAddr>().is_ok()) && !may_hold_secret(host)
 }

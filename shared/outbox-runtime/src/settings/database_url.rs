@@ -14,6 +14,7 @@ use tokio_postgres::config::{Host, LoadBalanceHosts};
 
 use crate::settings::auth::Auth;
 use crate::settings::parameters::{Options, Parameters, Password};
+use crate::settings::value::may_hold_secret;
 use options::Query;
 
 /// What a URL says, or the parts in its place.
@@ -22,6 +23,8 @@ pub(super) struct GivenConnection {
     pub(super) parameters: Parameters,
     pub(super) sslmode: Option<String>,
     pub(super) ca_file: Option<PathBuf>,
+    /// The option that demands TLS, if the URL has one.
+    pub(super) tls_demand: Option<&'static str>,
 }
 
 /// The schemes of a Postgres URL. `jdbc:` may precede them, and a driver such as `+psycopg` may
@@ -29,7 +32,11 @@ pub(super) struct GivenConnection {
 const SCHEMES: [&str; 4] = ["postgres", "postgresql", "postgis", "pgsql"];
 
 /// Reads `postgres://USER:PASSWORD@HOST:PORT/NAME?OPTIONS`.
-pub(super) fn parse(url: &str, auth: &Auth) -> Result<GivenConnection, String> {
+pub(super) fn parse(
+    url: &str,
+    auth: &Auth,
+    has_other_pgport: bool,
+) -> Result<GivenConnection, String> {
     // A URL that was assembled from secrets may contain their line ends. Intended ones are escaped.
     let url = url.replace(['\r', '\n', '\t'], "");
     let Some((_, address)) = url.split_once("://").filter(|(scheme, _)| is_postgres(scheme)) else {
@@ -43,13 +50,36 @@ pub(super) fn parse(url: &str, auth: &Auth) -> Result<GivenConnection, String> {
         format!("{problem} (check the port, and percent-encode the password)")
     })?;
     let of_options = read_with_driver(&format!("?{}", query.of_the_driver.join("&")))?;
+    let has_port = names_port(place)
+        || !of_options.ports.is_empty()
+        || of_options
+            .hosts
+            .iter()
+            .flat_map(|list| list.split(','))
+            .any(|it| host_and_port(it).1.is_some());
     let mut parameters = overridden(own, of_options)?;
     parameters.options.chooses_primary = query.chooses_primary;
 
-    let given = GivenConnection { parameters, sslmode: query.sslmode, ca_file: query.ca_file };
+    let tls_demand = query.tls_demand().or(parameters.has_direct_tls().then_some("sslnegotiation"));
+    let given =
+        GivenConnection { parameters, sslmode: query.sslmode, ca_file: query.ca_file, tls_demand };
     check_no_password_in_names(&given)?;
     check_complete(&given.parameters, auth)?;
+    // Following the variable instead would move a running relay to another server.
+    if has_other_pgport && !has_port {
+        return Err("names no port, and PGPORT names another than 5432 (add the port to the URL)"
+            .to_owned());
+    }
     Ok(given)
+}
+
+/// Whether `USER:PASSWORD@HOST:PORT/NAME` has a port. The driver reports 5432 for none.
+fn names_port(place: &str) -> bool {
+    let after_login = place.split_once('@').map_or(place, |(_, rest)| rest);
+    let hosts = after_login.split('/').next().unwrap_or_default();
+    hosts
+        .split(',')
+        .any(|host| host.rsplit_once(':').is_some_and(|(_, it)| it.parse::<u16>().is_ok()))
 }
 
 fn is_postgres(scheme: &str) -> bool {
@@ -147,22 +177,22 @@ fn host_and_port(text: &str) -> (String, Option<u16>) {
 /// logs show those.
 fn check_no_password_in_names(given: &GivenConnection) -> Result<(), String> {
     let Parameters { hosts, database, user, options, .. } = &given.parameters;
+    if database.as_ref().is_some_and(|name| name.contains("://")) {
+        return Err("has a URL as the database's name (use that URL alone)".to_owned());
+    }
     let ca_file = given.ca_file.as_ref().map(|path| path.display().to_string());
     let has_any = |text: &str, signs: &[&str]| {
         signs.iter().any(|sign| text.to_ascii_lowercase().contains(sign))
     };
-    let mut names = hosts.iter().chain([database, user, &ca_file].into_iter().flatten());
     // Free text needs a separator too, because `-c app.password=...` is a valid setting.
     let mut texts = [&options.application_name, &options.startup].into_iter().flatten();
-    if names.any(|name| has_any(name, &["password=", "passwd=", "pass=", "pwd="]))
+    if hosts.iter().chain(database).chain(user).any(|name| may_hold_secret(name))
+        || ca_file.is_some_and(|path| has_any(&path, &["password=", "passwd=", "pass=", "pwd="]))
         || texts.any(|text| has_any(text, &["?password=", "&password=", ";password="]))
     {
-        return Err("has the option password inside another value (write ? before the first \
+        return Err("has an option or a password inside another value (write ? before the first \
                     option, and & before each other)"
             .to_owned());
-    }
-    if database.as_ref().is_some_and(|name| name.contains("://")) {
-        return Err("has a URL as the database's name (use that URL alone)".to_owned());
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::settings::setting::{Allowed, Setting, WhenUnset};
-use crate::settings::value::{is_of_kubernetes, unwrapped, without_line_end};
+use crate::settings::value::{is_of_kubernetes, may_hold_secret, unwrapped, without_line_end};
 use crate::settings::{aws, table};
 
 /// A variable with this prefix that is not a setting is refused as misspelt.
@@ -44,6 +44,10 @@ impl fmt::Display for SettingsError {
 /// Lambda's own variable.
 const MEMORY: &str = "AWS_LAMBDA_FUNCTION_MEMORY_SIZE";
 
+const NOT_A_NAME: &str = "the value (not shown) looks like a URL, JSON or KEY=VALUE, and may hold a \
+                          password; give only the name (a URL belongs in OUTBOX_DATABASE_URL, and of \
+                          a secret's JSON, pass one key)";
+
 /// The variables that were given, and the problems found so far.
 #[derive(Default)]
 pub(super) struct Reader {
@@ -54,6 +58,8 @@ pub(super) struct Reader {
     missing: Vec<String>,
     /// Memory of the function, in MiB; unknown outside Lambda.
     pub(super) memory_mib: Option<u64>,
+    /// Whether psql would take a URL without a port to another port than ours.
+    pub(super) has_other_pgport: bool,
 }
 
 impl Reader {
@@ -75,9 +81,23 @@ impl Reader {
                 reader.aws.insert(name, value.into().to_string_lossy().into_owned());
             } else if name == MEMORY {
                 reader.memory_mib = value.into().to_str().and_then(|mib| mib.parse().ok());
+            } else if name == "PGPORT" {
+                let port = value.into();
+                reader.has_other_pgport =
+                    !["", "5432"].contains(&unwrapped(&port.to_string_lossy()));
+            }
+        }
+        for setting in table::NAMES {
+            if reader.has_secret_as_name(setting) {
+                reader.complain(setting, &NOT_A_NAME);
             }
         }
         reader
+    }
+
+    fn has_secret_as_name(&self, setting: &Setting) -> bool {
+        table::NAMES.iter().any(|it| it.name == setting.name)
+            && self.text(setting).is_some_and(may_hold_secret)
     }
 
     fn take(&mut self, name: String, value: OsString) {
@@ -180,6 +200,9 @@ impl Reader {
         range: &str,
         example: &str,
     ) {
+        if self.has_secret_as_name(setting) {
+            return; // It was refused on arrival.
+        }
         let value = match (self.text(setting), setting.default) {
             (Some(value), _) if self.shows(setting) => format!("{value:?} "),
             (Some(_), _) => "the value (not shown) ".to_owned(),

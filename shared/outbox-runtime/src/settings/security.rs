@@ -25,7 +25,7 @@ pub(crate) enum Security {
 }
 
 impl Security {
-    /// The settings win over the URL's own options.
+    /// The settings win over the URL's own options, but can't turn off TLS that the URL demands.
     pub(super) fn read(reader: &mut Reader, given: &GivenConnection, auth: &Auth) -> Self {
         let ca_file = reader.text(&table::DATABASE_CA_FILE).map(PathBuf::from);
         let ca_file = ca_file.or_else(|| given.ca_file.clone());
@@ -33,7 +33,8 @@ impl Security {
         // Channel binding needs TLS, which a socket never has.
         let binds_channel = given.parameters.options.channel_binding == ChannelBinding::Require
             && given.parameters.servers().any(|server| server.has_loopback_name());
-        let needs_tls = *auth == Auth::Iam || ca_file.is_some() || binds_channel;
+        let needs_tls =
+            *auth == Auth::Iam || ca_file.is_some() || binds_channel || given.tls_demand.is_some();
         let is_plain = match mode {
             Some(mode) => mode == "disable",
             None => !needs_tls && given.parameters.is_local(),
@@ -46,6 +47,13 @@ impl Security {
         if is_plain && ca_file.is_some() {
             let problem = "turns TLS off, but a CA file is set (turn TLS on, or unset the file)";
             reader.refuse(&table::DATABASE_SSLMODE, problem);
+        }
+        if is_plain && let Some(option) = given.tls_demand {
+            let problem = format!(
+                "turns TLS off, but the URL's option {option} demands it (turn TLS on, or remove \
+                 that option)"
+            );
+            reader.refuse(&table::DATABASE_SSLMODE, &problem);
         }
         match reader.word(&table::DATABASE_TRUST) {
             _ if is_plain => Self::Plain,

@@ -243,7 +243,7 @@ impl Fields {
     fn identifier(&mut self, field: &str) -> Result<Option<String>, String> {
         match self.take(field)? {
             Some(name) if !is_identifier(&name) => {
-                Err(format!("{field} is not a name of at most 63 bytes"))
+                Err(format!("{field} is not a name of at most 63 bytes, without {{, = or ://"))
             }
             name => Ok(name),
         }

@@ -57,11 +57,15 @@ pub(super) const DATABASE_PASSWORD: Setting =
         .example("PASSWORD")
         .secret();
 
-pub(super) const DATABASE_SSLMODE: Setting =
-    Setting::one_of("OUTBOX_DATABASE_SSLMODE", &["disable", "require", "verify-full"])
-        .about("TLS mode. Both require and verify-full check the certificate and the host name.")
-        .default_is("verify-full; disable on loopback and sockets, unless iam, a CA file or channel_binding=require is set")
-        .example("verify-full");
+pub(super) const DATABASE_SSLMODE: Setting = Setting::one_of(
+    "OUTBOX_DATABASE_SSLMODE",
+    &["disable", "require", "verify-full"],
+)
+.about("TLS mode. Both require and verify-full check the certificate and the host name.")
+.default_is(
+    "verify-full; disable on loopback and sockets, unless iam, a CA file or the URL demands TLS",
+)
+.example("verify-full");
 
 pub(super) const DATABASE_TRUST: Setting = Setting::one_of(
     "OUTBOX_DATABASE_TRUST",
@@ -321,6 +325,18 @@ pub(super) const METRICS_NAMESPACE: Setting = Setting::text(
 )
 .about("CloudWatch namespace of the metrics, or off to disable them.")
 .default("Outbox");
+
+/// The settings that name a host, a database, a schema or logins.
+pub(super) const NAMES: [&Setting; 8] = [
+    &DATABASE_HOST,
+    &DATABASE_NAME,
+    &DATABASE_USER,
+    &SCHEMA,
+    &MIGRATION_HOST,
+    &MIGRATION_RELAY_USER,
+    &MIGRATION_PRODUCERS,
+    &MIGRATION_CONSUMERS,
+];
 
 /// All settings, under their headings in `.env.example` and `docs/reference/settings.md`.
 pub const SECTIONS: &[(&str, &[&Setting])] = &[

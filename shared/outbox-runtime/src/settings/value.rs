@@ -3,10 +3,18 @@
 /// Postgres cuts off longer names.
 pub(super) const MAX_NAME_BYTES: usize = 63;
 
-/// Whether it can name a login, database or schema. Names are logged, so a URL with its password
-/// must not pass.
+/// Whether it can name a login, database or schema.
 pub(super) fn is_identifier(name: &str) -> bool {
-    (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.contains("://")
+    (1..=MAX_NAME_BYTES).contains(&name.len()) && !may_hold_secret(name)
+}
+
+/// Whether a name looks like JSON, `KEY=VALUE`, a URL or `USER:PASSWORD@HOST`. Our errors and the
+/// server's log show names, so such a one is refused wherever it comes from.
+pub(crate) fn may_hold_secret(name: &str) -> bool {
+    name.contains(['{', '='])
+        || name
+            .split_once(':')
+            .is_some_and(|(_, rest)| rest.starts_with("//") || rest.contains('@'))
 }
 
 /// A value without surrounding spaces, line ends and quotes. `docker --env-file` keeps quotes,

@@ -1,11 +1,12 @@
-//! A secret of AWS Secrets Manager: fetched at the first connection, and once more when the server
-//! refuses it.
+//! A secret of AWS Secrets Manager: fetched at the first connection, and again after a failed one.
 //!
 //! A rotation changes the password, and with alternating users also the user. Open connections keep
-//! working. The next one is refused, and then finds the new login in the secret.
+//! working. The next one is refused, and at once finds the new login in the secret. After any other
+//! failure, the database may have moved, so a later connection looks for a new address.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, SystemTime};
 
 use aws_config::{Region, timeout::TimeoutConfig};
 use aws_sdk_secretsmanager::Client;
@@ -14,14 +15,18 @@ use aws_sdk_secretsmanager::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_secretsmanager::operation::get_secret_value::GetSecretValueError;
 use serde_json::Value;
 use tokio::sync::{Mutex, OnceCell};
+use tokio::time::timeout;
 
 use crate::connect::aws::advice;
-use crate::settings::without_line_end;
+use crate::settings::{may_hold_secret, without_line_end};
 
 use super::{Asked, Credentials, CredentialsError, DatabaseAddress, Login};
 
 /// Leaves time for a second attempt within a typical connect timeout.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// While the database is unreachable, the secret is fetched at most this often.
+const REFETCH_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The errors that a person must fix.
 const PERMANENT: [&str; 5] = [
@@ -37,12 +42,30 @@ pub(super) struct Secret {
     arn: String,
     client: Arc<OnceCell<Client>>,
     /// Locked during a fetch, so that connections that open at the same time fetch only once.
-    known: Mutex<Option<Login>>,
+    known: Mutex<Option<Known>>,
+    /// Whether a connection has failed since the last fetch.
+    is_doubted: AtomicBool,
+}
+
+struct Known {
+    login: Login,
+    /// When the last fetch began. The monotonic clock may stand still in a frozen function.
+    fetched_at: SystemTime,
+}
+
+impl Known {
+    fn new(login: Login) -> Self {
+        Self { login, fetched_at: SystemTime::now() }
+    }
+
+    fn is_recent(&self) -> bool {
+        self.fetched_at.elapsed().is_ok_and(|age| age < REFETCH_INTERVAL)
+    }
 }
 
 impl Secret {
     pub(super) fn new(arn: String, client: Arc<OnceCell<Client>>) -> Self {
-        Self { arn, client, known: Mutex::default() }
+        Self { arn, client, known: Mutex::default(), is_doubted: AtomicBool::new(false) }
     }
 
     async fn fetch(&self) -> Result<Login, CredentialsError> {
@@ -61,10 +84,19 @@ impl Credentials for Secret {
     fn login(&self) -> Asked<'_, Login> {
         Box::pin(async {
             let mut known = self.known.lock().await;
-            if let Some(login) = &*known {
-                return Ok(login.clone());
+            let Some(known) = &mut *known else {
+                return Ok(known.insert(Known::new(self.fetch().await?)).login.clone());
+            };
+            if !known.is_recent() && self.is_doubted.swap(false, Ordering::Relaxed) {
+                known.fetched_at = SystemTime::now();
+                // An outage of Secrets Manager must not keep us from a database that is back.
+                if let Ok(Ok(login)) = timeout(ATTEMPT_TIMEOUT, self.fetch()).await {
+                    known.login = login;
+                } else {
+                    tracing::warn!("could not fetch the secret again; using its last value");
+                }
             }
-            Ok(known.insert(self.fetch().await?).clone())
+            Ok(known.login.clone())
         })
     }
 
@@ -72,11 +104,15 @@ impl Credentials for Secret {
         Box::pin(async move {
             let mut known = self.known.lock().await;
             // Another connection may have fetched it while this one was being refused.
-            if known.as_ref() == Some(refused) {
-                *known = Some(self.fetch().await?);
+            if known.as_ref().is_some_and(|it| it.login == *refused) {
+                *known = Some(Known::new(self.fetch().await?));
             }
-            Ok(known.clone().filter(|login| login != refused))
+            Ok(known.as_ref().map(|it| it.login.clone()).filter(|login| login != refused))
         })
+    }
+
+    fn doubt(&self) {
+        self.is_doubted.store(true, Ordering::Relaxed);
     }
 }
 
@@ -134,15 +170,21 @@ fn parse(text: &str) -> Result<Login, CredentialsError> {
         Some(Value::String(text)) => Ok(Some(text.clone()).filter(|text| !text.is_empty())),
         Some(_) => Err(not_a_login(&format!("its {key:?} is not a string"))),
     };
+    let name_of = |key: &str| match text_of(key)? {
+        Some(name) if may_hold_secret(&name) => {
+            Err(not_a_login(&format!("its {key:?} looks like a URL, JSON or KEY=VALUE")))
+        }
+        name => Ok(name),
+    };
     let password = text_of("password")?.ok_or_else(|| not_a_login("it has no \"password\""))?;
     let port = match secret.get("port") {
         None | Some(Value::Null) => None,
         Some(Value::String(digits)) => Some(digits.parse().map_err(|_| bad_port())?),
         Some(number) => Some(number.to_string().parse().map_err(|_| bad_port())?),
     };
-    let address = DatabaseAddress { host: text_of("host")?, port, database: text_of("dbname")? };
+    let address = DatabaseAddress { host: name_of("host")?, port, database: name_of("dbname")? };
     let password = without_line_end(&password).to_owned();
-    Ok(Login { user: text_of("username")?, password: Some(password), address })
+    Ok(Login { user: name_of("username")?, password: Some(password), address })
 }
 
 fn bad_port() -> CredentialsError {
@@ -196,6 +238,9 @@ mod tests {
             (r#"{"username": "u", "password": ""}"#, "no \"password\""),
             (r#"{"username": ["s3cret"], "password": "p"}"#, "\"username\" is not a string"),
             (r#"{"username": "u", "password": "p", "port": "s3cret"}"#, "\"port\" is not"),
+            (r#"{"username": "u:s3cret@db", "password": "p"}"#, "\"username\" looks like"),
+            (r#"{"password": "p", "host": "postgres://u:s3cret@db"}"#, "\"host\" looks like"),
+            (r#"{"password": "p", "dbname": "shop;pwd=s3cret"}"#, "\"dbname\" looks like"),
             (r#"{"username": "u", "password": "p", "port": 65536}"#, "\"port\" is not"),
         ] {
             let error = parse(text).expect_err(text);

@@ -106,6 +106,8 @@ pub(super) struct Query {
     /// Whether the mode was given as `ssl` or in another spelling that libpq lacks.
     has_ssl_alias: bool,
     pub(super) ca_file: Option<PathBuf>,
+    /// Whether it has `sslrootcert=system`.
+    has_system_roots: bool,
     pub(super) chooses_primary: bool,
 }
 
@@ -116,6 +118,12 @@ impl Query {
             query.take(i + 1, option)?;
         }
         Ok(query)
+    }
+
+    /// The option that demands TLS, apart from a CA file.
+    pub(super) fn tls_demand(&self) -> Option<&'static str> {
+        let has_mode = self.sslmode.as_ref().is_some_and(|mode| mode != "disable");
+        has_mode.then_some("sslmode").or(self.has_system_roots.then_some("sslrootcert"))
     }
 
     fn take(&mut self, number: usize, option: &str) -> Result<(), String> {
@@ -140,7 +148,8 @@ impl Query {
                     .to_owned());
             }
             // libpq's word for the system's own authorities.
-            "sslrootcert" if ["system", ""].contains(&&*value) => {}
+            "sslrootcert" if value == "system" => self.has_system_roots = true,
+            "sslrootcert" if value.is_empty() => {}
             "sslrootcert" => self.ca_file = Some(PathBuf::from(&*value)),
             "sslcert" | "sslkey" | "sslpassword" | "sslidentity" => {
                 return Err(format!(

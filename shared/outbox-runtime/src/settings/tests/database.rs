@@ -73,7 +73,40 @@ fn sslmode_is_taken_from_the_url_unless_the_setting_overrides_it() {
     assert!(read("", "localhost/shop?sslmode=verify-full&connect_timeout=3"));
     assert!(read("require", "localhost/shop"));
     assert!(read("verify-full", "db/shop?sslmode=disable"));
-    assert!(!read("disable", "db/shop?sslmode=verify-full"));
+    assert!(!read("disable", "db/shop"));
+}
+
+#[test]
+fn a_urls_demand_for_tls_is_met_or_refused() {
+    let off = ("OUTBOX_DATABASE_SSLMODE", "disable");
+    for demand in ["sslmode=verify-full", "ssl=true", "sslrootcert=system", "sslnegotiation=direct"]
+    {
+        let url = format!("postgres://u:p@localhost/shop?{demand}");
+        assert!(is_verified(&of_url(&url).unwrap()), "{demand}");
+        let error = database(&[("DATABASE_URL", &url), off]).expect_err(demand).to_string();
+        assert!(error.contains("demands it"), "{error}");
+    }
+    let error = of_url("postgres://u@db/shop?sslmode=disable&sslrootcert=system").unwrap_err();
+    assert!(error.to_string().contains("option sslrootcert demands it"), "{error}");
+    assert!(!is_verified(&of_url("postgres://u@localhost/shop?sslnegotiation=postgres").unwrap()));
+}
+
+#[test]
+fn a_url_without_a_port_is_refused_if_pgport_names_another() {
+    let read = |address: &str, port: &str| {
+        database(&[("DATABASE_URL", &format!("postgres://{address}")), ("PGPORT", port)])
+    };
+    for address in ["u:1@db/shop", "u@db:/shop", "u@[::1]/shop", "u@a,b/shop", "u@/shop?host=/run"]
+    {
+        let error = read(address, "5433").expect_err(address).to_string();
+        assert!(error.contains("PGPORT names another"), "{error}");
+        assert!(read(address, "5432").is_ok() && read(address, "").is_ok(), "{address}");
+    }
+    for address in
+        ["u@db:5432/shop", "u@[::1]:5432/shop", "u@db/shop?port=5432", "u@/shop?host=db:5432"]
+    {
+        assert!(read(address, "5433").expect(address).server().ends_with(":5432"));
+    }
 }
 
 #[test]
@@ -185,6 +218,35 @@ fn url_errors_and_debug_output_never_show_the_password() {
     }
     let settings = read(&[]).unwrap();
     assert!(!format!("{settings:?} {settings:#?}").contains("s3cret"));
+}
+
+/// ECS passes a secret's whole JSON if its key is left out.
+#[test]
+fn a_secret_in_the_place_of_a_name_is_refused_once_and_not_shown() {
+    let parts = [
+        ("OUTBOX_DATABASE_HOST", "db"),
+        ("OUTBOX_DATABASE_NAME", "shop"),
+        ("OUTBOX_DATABASE_USER", "ops@corp"),
+        ("OUTBOX_DATABASE_PASSWORD", "{p=1}"),
+    ];
+    assert!(database(&parts).is_ok());
+    for secret in
+        [r#"{"user":"u","pw":"s3cret"}"#, "Uid=u;Pwd=s3cret", "u:s3cret@db", "pg://s3cret"]
+    {
+        for setting in crate::settings::table::NAMES {
+            let error = database(&[&parts[..], &[(setting.name, secret)]].concat()).unwrap_err();
+            assert!(error.to_string().starts_with(setting.name), "{error}");
+            assert!(
+                error.problems().len() == 1 && !error.to_string().contains("s3cret"),
+                "{error}"
+            );
+        }
+        let encoded: String = url::form_urlencoded::byte_serialize(secret.as_bytes()).collect();
+        for address in [format!("{encoded}@db/shop"), format!("u@db/{encoded}")] {
+            let error = of_url(&format!("postgres://{address}")).unwrap_err().to_string();
+            assert!(!error.contains("s3cret"), "{error}");
+        }
+    }
 }
 
 /// People paste a whole URL where a host belongs.

@@ -86,7 +86,6 @@ fn channel_binding_turns_tls_on_for_a_loopback_host_unless_sslmode_is_disable() 
         ("u@localhost/shop?channel_binding=require&sslmode=disable", true),
         ("u@localhost/shop?channel_binding=require&host=/run", true),
         ("u@localhost/shop?channel_binding=prefer", true),
-        ("u@localhost/shop?sslrootcert=system", true),
     ] {
         let security = of_url(address).expect(address).security;
         assert_eq!(security == Security::Plain, is_plain, "{address}");
