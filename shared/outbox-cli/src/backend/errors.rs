@@ -79,11 +79,20 @@ pub(super) async fn not_invoked(
         )),
         (Some(400), _) => Failure::usage(format!("cannot invoke {name}: {cause}")),
         (Some(401..500), _) => Failure::unreachable(format!("cannot invoke {name}: {cause}")),
+        (Some(502), Some(code)) if could_not_start(code) => {
+            return Failure::unreachable(format!("cannot invoke {name}: {cause}"));
+        }
         _ => in_doubt(Failure::unreachable(format!("no reply from {name}: {cause}")), effect),
     };
 
     failure.is_transient = matches!(status, None | Some(200 | 409 | 429 | 500..));
     failure
+}
+
+/// Whether the code of a 502 says that the function's network, key or code kept it from starting. A
+/// proxy's 502 has no such code.
+fn could_not_start(code: &str) -> bool {
+    ["EC2", "ENI", "Invalid", "KMS", "Subnet"].iter().any(|start| code.starts_with(start))
 }
 
 /// IAM refused. The role may still be allowed to invoke the alias that only reads.

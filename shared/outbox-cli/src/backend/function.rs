@@ -4,12 +4,16 @@ use std::cell::RefCell;
 use std::env;
 use std::time::{Duration, Instant};
 
+use aws_sdk_lambda::config::Builder;
 use aws_sdk_lambda::config::retry::RetryConfig;
 use aws_sdk_lambda::config::timeout::TimeoutConfig;
 use aws_sdk_lambda::error::SdkError;
 use aws_sdk_lambda::operation::invoke::InvokeError;
 use aws_sdk_lambda::primitives::Blob;
 use aws_sdk_lambda::{Client, Config};
+use aws_smithy_http_client::pool::{self, ConnectionPool, DriverSpawner, Partition, PartitionId};
+use aws_smithy_http_client::proxy::ProxyConfig;
+use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
 use outbox_advice::scope;
 use outbox_ops::via::{Envelope, READ_ONLY, TIME_LIMIT, check_alias};
 use outbox_ops::{Effect, Event, Failure, Reply, Request};
@@ -31,6 +35,9 @@ const SLACK: Duration = Duration::from_secs(15);
 const ACTIVATION_TIME: Duration = Duration::from_mins(5);
 
 const ACTIVATION_POLL: Duration = Duration::from_secs(2);
+
+/// A NAT gateway drops a connection after 350 idle seconds, and a migration's reply with it.
+const KEEPALIVE: Duration = Duration::from_secs(30);
 
 const OUR_VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -75,7 +82,7 @@ impl AdminFunction {
         Ok(Self {
             name: name.to_owned(),
             source: None,
-            client: Client::new(&aws),
+            client: Client::from_conf(Builder::from(&aws).http_client(kept_alive()).build()),
             aws,
             version: RefCell::default(),
         })
@@ -184,4 +191,18 @@ impl AdminFunction {
         });
         since.elapsed() < ACTIVATION_TIME
     }
+}
+
+/// The SDK's default client sends no TCP keep-alives. This one has the same TLS and proxy settings.
+fn kept_alive() -> pool::Client {
+    let id = PartitionId::from_index(0);
+    let spawner = DriverSpawner::from_fn(|driver| drop(tokio::spawn(driver)));
+    let pool = ConnectionPool::builder()
+        .tcp_keepalive(KEEPALIVE)
+        .proxy_config(ProxyConfig::from_env())
+        .partitions([Partition::new(id, spawner)])
+        .tls_provider(Provider::Rustls(CryptoMode::AwsLc))
+        .build_https()
+        .expect("one partition is a valid pool");
+    pool::Client::from_partition(&pool, id).expect("the pool has that partition")
 }

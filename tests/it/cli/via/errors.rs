@@ -21,6 +21,9 @@ async fn each_failure_of_lambda_is_explained_and_a_change_is_not_retried() {
         (Refuse(404, "ResourceNotFoundException"), 2, "no function shop-admin in us-east-1"),
         (Refuse(429, "TooManyRequestsException"), 3, "throttled"),
         (Refuse(500, "ServiceException"), 3, "may have been made"),
+        (Refuse(502, "BadGateway"), 3, "may have been made"),
+        (Refuse(502, "InvalidSubnetIDException"), 3, "cannot invoke shop-admin: InvalidSubnet"),
+        (Refuse(502, "KMSDisabledException"), 3, "cannot invoke shop-admin: KMSDisabled"),
         (
             Fail(r#"{"errorType": "Sandbox.Timedout", "errorMessage": "Task timed out"}"#),
             1,

@@ -105,8 +105,8 @@ impl Stack {
 
         let Self { name, .. } = self;
         let list = self.lambda.list_event_source_mappings().function_name(format!("{name}-relay"));
-        let listed = match Box::pin(list.send()).await {
-            Ok(listed) => listed.event_source_mappings.unwrap_or_default(),
+        let listed = match Box::pin(list.into_paginator().items().send().try_collect()).await {
+            Ok(listed) => listed,
             Err(error) => return problem(aws_failure("lambda:ListEventSourceMappings", &error)),
         };
 
