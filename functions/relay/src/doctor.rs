@@ -57,14 +57,21 @@ async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &m
         Err(error) => findings.push(Finding::problem("database", error.to_string())),
     }
 
-    let publisher = AwsPublisher::new(aws);
+    let (publisher, receivers) = (AwsPublisher::new(aws), ReceiverCheck::with_aws(aws));
     let allowed = allowed_bytes.as_ref();
     let schema = &settings.schema;
     // Only a stack has a probe queue, and its URL ends in ACCOUNT/NAME.
     let probe_queue = probe_queue();
     let account = probe_queue.as_ref().and_then(|url| url.rsplit('/').nth(1));
     let (of_destinations, of_probe_queue) = tokio::join!(
-        Doctor::examine_destinations(account, &publisher, destinations, allowed, schema),
+        Doctor::examine_destinations(
+            account,
+            &publisher,
+            &receivers,
+            destinations,
+            allowed,
+            schema
+        ),
         async {
             let url = probe_queue.as_ref()?;
             Doctor::examine_probe_queue(&publisher, url, destinations, wake_queue().is_some()).await
@@ -77,6 +84,6 @@ async fn check(store: &Store, settings: &Settings, aws: &SdkConfig, findings: &m
         findings.push(Doctor::examine_wake_queue(&queue).await);
     }
     if has_database {
-        findings.extend(ReceiverCheck::with_aws(aws).examine(store, destinations).await);
+        findings.extend(receivers.examine(store, destinations).await);
     }
 }

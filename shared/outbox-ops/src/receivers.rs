@@ -141,7 +141,11 @@ impl ReceiverCheck {
     }
 
     /// Returns `None` for a queue.
-    async fn read(&self, destination: &Destination, time: Duration) -> Option<Receivers> {
+    pub(crate) async fn read(
+        &self,
+        destination: &Destination,
+        time: Duration,
+    ) -> Option<Receivers> {
         if !has_receivers(&destination.target) {
             return None;
         }
@@ -198,7 +202,7 @@ impl CheckedOutbox<'_> {
 }
 
 /// Adds the cure to the reason for an incomplete list of receivers, if AWS denied a call.
-fn with_permission_advice(gap: &str) -> String {
+pub(crate) fn with_permission_advice(gap: &str) -> String {
     if !["AccessDenied", "AuthorizationError"].iter().any(|code| gap.contains(code)) {
         return gap.to_owned();
     }

@@ -19,7 +19,8 @@ use crate::request_error::RequestError;
 use crate::retries::{NoteRetries, note_retry};
 use crate::run_trace::WithoutRunTrace;
 use crate::{
-    Inspection, Publish, address, custom_bus, inspect, send_permission, sns, span, sqs, store,
+    Lifecycle, Properties, Publish, address, custom_bus, inspect, send_permission, sns, span, sqs,
+    store,
 };
 
 /// Time for one attempt. A batch is answered in tens of milliseconds, and a megabyte on a slow link
@@ -145,26 +146,21 @@ impl AwsPublisher {
         store::head(self.objects(), claim_check).await
     }
 
-    /// Reads after how many days the bucket deletes bodies, in one call. `None` if no rule deletes
-    /// them.
-    pub async fn days_until_deletion(
-        &self,
-        claim_check: &ClaimCheck,
-    ) -> Result<Option<u32>, Failure> {
-        store::days_until_deletion(self.objects(), claim_check).await
+    /// Reads what the bucket's lifecycle rules do to the bodies.
+    pub async fn lifecycle(&self, claim_check: &ClaimCheck) -> Result<Lifecycle, Failure> {
+        store::lifecycle(self.objects(), claim_check).await
     }
 
-    /// Reads a target's properties and counts its receivers, and sends no message. A queue takes
-    /// one call. A topic takes up to three, and one more for each subscription.
+    /// Reads a target's properties, and sends no message.
     ///
     /// # Errors
     /// The failure, classified as for a message. A denied inspection doesn't mean that sending
     /// would fail, because that needs another permission.
-    pub async fn examine(&self, target: &Target) -> Result<Inspection, Failure> {
+    pub async fn examine(&self, target: &Target) -> Result<Properties, Failure> {
         self.check_signing(target).map_err(RequestError::into_failure)?;
         let inspected = match target {
             Target::Queue { url, region } => {
-                inspect::queue(&self.sqs, url, region.as_deref()).await.map(Inspection::from)
+                inspect::queue(&self.sqs, url, region.as_deref()).await
             }
             Target::Topic { arn, region } => inspect::topic(&self.sns, arn, region).await,
             Target::ClassicBus(bus) => Box::pin(self.buses.classic().inspect(bus)).await,

@@ -11,11 +11,11 @@ use aws_config::timeout::TimeoutConfig;
 use aws_sdk_eventbridge::Client;
 use aws_sdk_eventbridge::config::{Builder, Config, Region};
 use aws_sdk_eventbridge::operation::RequestId;
-use aws_sdk_eventbridge::types::{PutEventsRequestEntry, PutEventsResultEntry, RuleState};
+use aws_sdk_eventbridge::types::{PutEventsRequestEntry, PutEventsResultEntry};
 use outbox::{Bus, Destination, Entry, Outcome};
 
 use crate::answer::{EntryOutcomes, entry_id};
-use crate::inspect::Inspection;
+use crate::inspect::Properties;
 use crate::request_error::RequestError;
 use crate::span::record_request_id;
 
@@ -75,14 +75,9 @@ impl Buses {
         Ok(outcomes(output?.entries(), request.len()))
     }
 
-    /// Asks whether the bus exists, and counts its enabled rules.
-    pub(crate) async fn inspect(&self, bus: &Bus) -> Result<Inspection, RequestError> {
-        let known_as = self.look_up(bus, in_region(bus)).await?;
-        let call = self.client.list_rules().event_bus_name(known_as).customize();
-        let rules = call.config_override(in_region(bus)).send().await.ok().map(|listed| {
-            listed.rules().iter().filter(|rule| rule.state != Some(RuleState::Disabled)).count()
-        });
-        Ok(Inspection { rules, ..Inspection::default() })
+    /// Asks whether the bus exists.
+    pub(crate) async fn inspect(&self, bus: &Bus) -> Result<Properties, RequestError> {
+        self.look_up(bus, in_region(bus)).await.map(|()| Properties::default())
     }
 
     /// Fails if the bus is missing, or if no lookup has found it yet. Another account's bus usually
@@ -114,16 +109,15 @@ impl Buses {
         Ok(())
     }
 
-    /// Finds the bus, and returns what found it: its ARN, or its name. `MiniStack` knows a bus only
-    /// by name. A name means a bus of the caller's own account, so it counts only if that bus has
-    /// the right ARN.
-    async fn look_up<'a>(&self, bus: &'a Bus, config: Builder) -> Result<&'a str, RequestError> {
+    /// Finds the bus by its ARN, or else by its name, because `MiniStack` knows only that. A name
+    /// means a bus of the caller's own account, so it counts only if that bus has the right ARN.
+    async fn look_up(&self, bus: &Bus, config: Builder) -> Result<(), RequestError> {
         let missing = match self.describe(&bus.arn, config.clone()).await {
             Err(error) if error.code() == "ResourceNotFound" => error,
-            found => return found.map(|_| &*bus.arn),
+            found => return found.map(drop),
         };
         match self.describe(bus.name(), config).await {
-            Ok(Some(arn)) if arn == bus.arn => Ok(bus.name()),
+            Ok(Some(arn)) if arn == bus.arn => Ok(()),
             _ => Err(missing),
         }
     }

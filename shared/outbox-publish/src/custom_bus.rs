@@ -6,15 +6,14 @@ use aws_sdk_eventbridgev2::Client;
 use aws_sdk_eventbridgev2::config::{Builder, Config, Region};
 use aws_sdk_eventbridgev2::operation::RequestId;
 use aws_sdk_eventbridgev2::types::{
-    BusState, OrderingType, PutEventsRequestEntry, PutEventsResultEntry, PutEventsSystemMetadata,
-    SubscriberState, SubscriberSummary,
+    BusState, PutEventsRequestEntry, PutEventsResultEntry, PutEventsSystemMetadata,
 };
 use aws_smithy_types::error::operation::BuildError;
 use outbox::{Bus, Destination, Entry, Outcome};
 
 use crate::answer::{EntryOutcomes, entry_id};
 use crate::classify::plain;
-use crate::inspect::{CustomBus, Inspection};
+use crate::inspect::Properties;
 use crate::request_error::RequestError;
 use crate::span::record_request_id;
 
@@ -35,28 +34,13 @@ pub(crate) async fn send_nothing(client: &Client, bus: &Bus) -> Result<(), Reque
     put(client, bus, Vec::new()).await.map(drop)
 }
 
-/// Asks for the bus's state, and counts its running subscribers.
-pub(crate) async fn inspect(client: &Client, bus: &Bus) -> Result<Inspection, RequestError> {
+/// Asks for the bus's state.
+pub(crate) async fn inspect(client: &Client, bus: &Bus) -> Result<Properties, RequestError> {
     let call = client.describe_event_bus().event_bus_arn(&bus.arn).customize();
     let state = call.config_override(in_region(bus)).send().await?.state;
     let takes_events = [BusState::Active, BusState::Updating, BusState::UpdateFailed];
     let unusable_state = state.filter(|it| !takes_events.contains(it)).map(|it| plain(it.as_str()));
-
-    let call = client.list_subscribers().event_bus_arn(&bus.arn).customize();
-    let listed = call.config_override(in_region(bus)).send().await.ok();
-    let running: Option<Vec<_>> =
-        listed.map(|it| it.subscribers.into_iter().flatten().filter(is_running).collect());
-    let fifo = running.iter().flatten().filter(|it| it.r#type == Some(OrderingType::Fifo));
-    let custom_bus = CustomBus {
-        unusable_state,
-        fifo_subscribers: fifo.count(),
-        subscribers: running.as_ref().map(Vec::len),
-    };
-    Ok(Inspection { custom_bus: Some(custom_bus), ..Inspection::default() })
-}
-
-fn is_running(subscriber: &SubscriberSummary) -> bool {
-    subscriber.state != Some(SubscriberState::Stopped) && subscriber.revoked != Some(true)
+    Ok(Properties { unusable_state, ..Properties::default() })
 }
 
 fn event(

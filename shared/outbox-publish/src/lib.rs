@@ -47,7 +47,8 @@ use outbox::{ClaimCheck, Destination, Entry, Failure, Outcome, StoredBody};
 
 pub use aws::AwsPublisher;
 pub use codes::CODES;
-pub use inspect::{CustomBus, Inspection, Keeping, Properties};
+pub use inspect::{Keeping, Properties};
+pub use outbox_s3::{Kept, Lifecycle};
 pub use retries::watch_retries;
 
 /// Sends batch requests to queues, topics and event buses.

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use outbox::{ClaimCheck, Failure, FailureClass, Scope, StoredBody};
-use outbox_s3::{Bytes, Object, Objects};
+use outbox_s3::{Bytes, Lifecycle, Object, Objects};
 
 use crate::echo::without_body;
 use crate::request_error::RequestError;
@@ -42,15 +42,14 @@ pub(crate) async fn head(objects: &Objects, claim_check: &ClaimCheck) -> Result<
     head.map_err(|error| failure(&RequestError::from(error).into_failure(), bucket))
 }
 
-/// Reads after how many days the bucket deletes the objects under the prefix.
-pub(crate) async fn days_until_deletion(
+/// Reads what the bucket's lifecycle rules do to the bodies.
+pub(crate) async fn lifecycle(
     objects: &Objects,
     claim_check: &ClaimCheck,
-) -> Result<Option<u32>, Failure> {
+) -> Result<Lifecycle, Failure> {
     let bucket = claim_check.location.bucket();
-    let key = claim_check.location.key("");
-    let days = objects.days_until_deletion(bucket, &key, ASK_TIMEOUT).await;
-    days.map_err(|error| failure(&RequestError::from(error).into_failure(), bucket))
+    let read = objects.lifecycle(bucket, &claim_check.location.key(""), ASK_TIMEOUT).await;
+    read.map_err(|error| failure(&RequestError::from(error).into_failure(), bucket))
 }
 
 /// The message itself was not sent, so the failure is never unknown or permanent.

@@ -27,7 +27,7 @@ use std::time::Duration;
 use outbox::{Destination, Target, Wire};
 
 pub use aws_config::SdkConfig;
-pub use receiver::{Delivery, Receiver};
+pub use receiver::{Delivery, Receiver, Subscription};
 pub use verdict::{Answer, Audience, Field, Inactive, Miss, Place, Reception, Verdict};
 
 use crate::parts::Parts;
@@ -77,6 +77,11 @@ impl Receivers {
     /// Why there may be more receivers than were found.
     pub fn gap(&self) -> Option<&str> {
         self.listing.gap.as_deref()
+    }
+
+    /// Whether the list was read to its end. It may still lack other accounts' receivers.
+    pub fn is_read_to_end(&self) -> bool {
+        self.listing.is_read_to_end
     }
 
     /// Says for each receiver whether it would get the message.

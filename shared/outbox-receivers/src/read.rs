@@ -36,6 +36,7 @@ fn account_in(arn: &str) -> Option<&str> {
 pub(crate) struct ListedItems<T> {
     pub(crate) items: Vec<T>,
     pub(crate) gap: Option<String>,
+    pub(crate) is_read_to_end: bool,
 }
 
 impl<T> ListedItems<T> {
@@ -48,6 +49,7 @@ impl<T> ListedItems<T> {
         ListedItems {
             items: stream::iter(calls).buffered(CALLS_AT_ONCE).collect().await,
             gap: self.gap,
+            is_read_to_end: self.is_read_to_end,
         }
     }
 }
@@ -95,7 +97,9 @@ impl Deadline {
                     items.extend(more.into_iter().flatten());
                     token = next.filter(|next| !next.is_empty());
                 }
-                Err(reason) => return ListedItems { items, gap: Some(reason) },
+                Err(reason) => {
+                    return ListedItems { items, gap: Some(reason), is_read_to_end: false };
+                }
             }
 
             if items.len() > MAX_RECEIVERS {
@@ -103,13 +107,14 @@ impl Deadline {
                 break;
             }
             if token.is_none() {
-                return ListedItems { items, gap: None };
+                return ListedItems { items, gap: None, is_read_to_end: true };
             }
         }
 
         ListedItems {
             gap: Some(format!("only the first {} receivers were read", items.len())),
             items,
+            is_read_to_end: false,
         }
     }
 }

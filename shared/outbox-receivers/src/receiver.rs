@@ -19,10 +19,25 @@ pub struct Receiver {
     pub inactive: Option<Inactive>,
     /// Why its settings are unknown.
     pub unread: Option<String>,
+    /// What a topic gives it, if that could be read.
+    pub subscription: Option<Subscription>,
+    /// Whether it is a Custom Event Bus's subscriber that gets each group in order.
+    pub is_fifo: bool,
     /// How a Custom Event Bus delivers to it.
     pub delivery: Option<Delivery>,
     /// A message must match all of these.
     pub(crate) filters: Vec<ReceiverFilter>,
+}
+
+/// The settings of a topic's subscription.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Subscription {
+    /// Whether its endpoint is a queue.
+    pub is_queue: bool,
+    /// Whether it has raw delivery.
+    pub is_raw: bool,
+    /// Whether its filter reads the body.
+    pub filters_by_body: bool,
 }
 
 /// The delivery settings of a Custom Event Bus's subscriber.

@@ -5,6 +5,7 @@
 //! for itself what an error means.
 
 mod existing;
+mod lifecycle;
 mod versions;
 
 use std::time::Duration;
@@ -18,7 +19,6 @@ use aws_sdk_s3::operation::get_bucket_lifecycle_configuration::GetBucketLifecycl
 use aws_sdk_s3::operation::head_bucket::HeadBucketError;
 use aws_sdk_s3::operation::put_object::PutObjectError;
 use aws_sdk_s3::primitives::{ByteStream, SdkBody};
-use aws_sdk_s3::types::{ExpirationStatus, LifecycleRule};
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
 use aws_smithy_runtime_api::http::StatusCode;
 use aws_types::service_config::ServiceConfigKey;
@@ -26,6 +26,7 @@ use aws_types::service_config::ServiceConfigKey;
 pub use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 pub use bytes::Bytes;
 pub use existing::Fetched;
+pub use lifecycle::{Kept, Lifecycle};
 pub use versions::{History, Version, VersionListing, WantedKeys};
 
 /// An upload failed, or its result is unknown.
@@ -123,57 +124,6 @@ impl Objects {
         let get = self.client.get_bucket_versioning().bucket(bucket).customize();
         !get.config_override(within(time)).send().await.is_ok_and(|it| it.status.is_none())
     }
-
-    /// Reads after how many days the bucket deletes the objects under that prefix, or `None` if it
-    /// keeps them. With versioning, expiry only hides an object, so a rule must delete the old
-    /// versions too.
-    ///
-    /// # Errors
-    /// [`LifecycleError`], even for a role that may write, because this needs another permission.
-    pub async fn days_until_deletion(
-        &self,
-        bucket: &str,
-        prefix: &str,
-        time: Duration,
-    ) -> Result<Option<u32>, LifecycleError> {
-        let ask = self.client.get_bucket_lifecycle_configuration().bucket(bucket).customize();
-        let rules = match ask.config_override(within(time)).send().await {
-            Err(error) if error.code() == Some("NoSuchLifecycleConfiguration") => Vec::new(),
-            answer => answer?.rules.unwrap_or_default(),
-        };
-        let of_prefix = rules.iter().filter(|rule| is_for_all_of(rule, prefix));
-        let days = of_prefix.clone().filter_map(|rule| rule.expiration.as_ref()?.days).min();
-        let deletes_old_versions =
-            of_prefix.filter_map(|rule| rule.noncurrent_version_expiration.as_ref()).any(|old| {
-                old.noncurrent_days.is_some() && old.newer_noncurrent_versions.unwrap_or(0) == 0
-            });
-        if days.is_some() && !deletes_old_versions && self.may_keep_versions(bucket, time).await {
-            return Ok(None);
-        }
-        Ok(days.and_then(|days| u32::try_from(days).ok()))
-    }
-}
-
-/// Whether a rule is in force for every object under the prefix. One that selects by tag or by size
-/// is not.
-fn is_for_all_of(rule: &LifecycleRule, prefix: &str) -> bool {
-    #[expect(deprecated, reason = "rules from before there were filters have it still")]
-    let own = rule.prefix.as_deref();
-    let filter = rule.filter.as_ref();
-    let both = filter.and_then(|filter| filter.and.as_ref());
-    let has_tags = filter.is_some_and(|filter| filter.tag.is_some())
-        || both.is_some_and(|both| both.tags.as_ref().is_some_and(|tags| !tags.is_empty()));
-    let sizes = [
-        filter.map(|it| (it.object_size_greater_than, it.object_size_less_than)),
-        both.map(|it| (it.object_size_greater_than, it.object_size_less_than)),
-    ];
-    let has_size = sizes.into_iter().flatten().any(|(above, below)| above.max(below) > Some(0));
-    let prefixes =
-        [own, filter.and_then(|f| f.prefix.as_deref()), both.and_then(|b| b.prefix.as_deref())];
-    rule.status == ExpirationStatus::Enabled
-        && !has_tags
-        && !has_size
-        && prefixes.into_iter().flatten().all(|start| prefix.starts_with(start))
 }
 
 /// An error of any AWS SDK and its causes in one line, safe to log.

@@ -168,7 +168,15 @@ impl Examiner {
             Err(failure) => return vec![Finding::problem("AWS", &failure.message)],
         };
         let schema = &context.settings.schema;
-        Doctor::examine_destinations(None, publisher, destinations, allowed_bytes, schema).await
+        Doctor::examine_destinations(
+            None,
+            publisher,
+            &self.receivers,
+            destinations,
+            allowed_bytes,
+            schema,
+        )
+        .await
     }
 }
 

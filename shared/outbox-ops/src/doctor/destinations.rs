@@ -5,9 +5,11 @@
 
 mod backlog;
 mod large;
+mod receivers;
 mod target;
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, future, stream};
 use outbox::{Destination, Destinations, StoredBody, Target};
@@ -15,10 +17,14 @@ use outbox_publish::{AwsPublisher, Publish};
 use outbox_store::{Backlog, Store};
 
 use super::{Doctor, Finding, commit_order};
+use crate::receivers::ReceiverCheck;
 use crate::words::schema_in_sql;
 
 /// Destinations that are checked at once.
 const CONCURRENCY: usize = 8;
+
+/// For reading the receivers of all destinations. A function has a minute for the whole of `doctor`.
+const TIME_FOR_RECEIVERS: Duration = Duration::from_secs(15);
 
 /// No body has this name, so an erasure ignores it.
 const TEST_OBJECT: &str = "_outbox_verify";
@@ -44,10 +50,12 @@ impl Doctor {
     pub async fn examine_destinations(
         account: Option<&str>,
         publisher: &AwsPublisher,
+        receivers: &ReceiverCheck,
         destinations: &Destinations,
         allowed_bytes: Option<&BTreeMap<String, usize>>,
         schema: &str,
     ) -> Vec<Finding> {
+        let deadline = Instant::now() + TIME_FOR_RECEIVERS;
         let judged = destinations.iter().map(|destination| async {
             let inspected = publisher.examine(&destination.target);
             let send_check = publisher.check_send_permission(&destination.target);
@@ -65,12 +73,20 @@ impl Doctor {
                 findings.extend(target::custom_bus_of_source(destination, source));
             }
 
+            if let Ok(properties) = &inspected
+                && properties.unusable_state.is_none()
+                && let time = deadline.saturating_duration_since(Instant::now())
+                && let Some(read) = Box::pin(receivers.read(destination, time)).await
+            {
+                let gap = read.gap().filter(|_| !read.is_read_to_end());
+                findings.extend(receivers::judge(destination, properties, read.list(), gap));
+            }
+
             findings.extend(of_bucket);
             findings.extend(allowed_bytes.and_then(|allowed| {
                 let allowed = allowed.get(&destination.name).copied();
                 let inspected = inspected.as_ref().ok();
-                let real = inspected
-                    .and_then(|it| target::real_max_bytes(&destination.target, &it.properties));
+                let real = inspected.and_then(|it| target::real_max_bytes(&destination.target, it));
                 large::judge_producers(destination, real, allowed, &schema_in_sql(schema))
             }));
             findings
@@ -116,8 +132,10 @@ async fn examine_bucket(
     };
     let mut findings = vec![finding];
     if is_there {
-        let days = publisher.days_until_deletion(claim_check).await;
-        findings.extend(large::judge_deletion(destination, claim_check, &days));
+        // A denied request gives no finding, because no relay needs that permission.
+        if let Ok(lifecycle) = publisher.lifecycle(claim_check).await {
+            findings.extend(large::judge_lifecycle(destination, claim_check, &lifecycle));
+        }
     }
     findings
 }

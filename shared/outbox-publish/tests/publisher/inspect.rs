@@ -10,7 +10,7 @@ use crate::{QUEUE, TOPIC, destination, sqs};
 
 async fn inspect(stub: &Stub, target: &str) -> Result<Properties, Failure> {
     let publisher = AwsPublisher::new(&stub.sdk_config());
-    Ok(publisher.examine(&destination(target).target).await?.properties)
+    publisher.examine(&destination(target).target).await
 }
 
 fn attributes(action: &str, attributes: &[(&str, &str)]) -> String {
@@ -21,54 +21,6 @@ fn attributes(action: &str, attributes: &[(&str, &str)]) -> String {
     format!(
         "<{action}Response><{action}Result><Attributes>{entries}</Attributes></{action}Result></{action}Response>"
     )
-}
-
-/// A topic with three subscriptions: a queue with raw delivery, a function that filters by the
-/// body, and an unconfirmed one. The flags allow listing them and reading their attributes.
-fn topic(may_list: bool, may_read: bool) -> Stub {
-    Stub::new(move |body| {
-        let denied = || {
-            let error =
-                "<ErrorResponse><Error><Code>AuthorizationError</Code></Error></ErrorResponse>";
-            StubReply::Http(403, error.to_owned())
-        };
-        let member = |arn: &str, protocol: &str| {
-            format!(
-                "<member><SubscriptionArn>{arn}</SubscriptionArn><Protocol>{protocol}</Protocol></member>"
-            )
-        };
-        let members = [
-            member("arn:aws:sns:us-east-1:0:t:1", "sqs"),
-            member("arn:aws:sns:us-east-1:0:t:2", "lambda"),
-            member("PendingConfirmation", "sqs"),
-        ]
-        .concat();
-        match () {
-            () if body.contains("Action=GetTopicAttributes") => {
-                let values = [("SubscriptionsConfirmed", "7"), ("FifoTopic", "false")];
-                StubReply::Http(200, attributes("GetTopicAttributes", &values))
-            }
-            () if body.contains("Action=ListSubscriptionsByTopic") && may_list => {
-                let action = "ListSubscriptionsByTopic";
-                let list = format!(
-                    "<{action}Result><Subscriptions>{members}</Subscriptions></{action}Result>"
-                );
-                StubReply::Http(200, format!("<{action}Response>{list}</{action}Response>"))
-            }
-            () if body.contains("Action=GetSubscriptionAttributes") && may_read => {
-                assert!(!body.contains("PendingConfirmation"), "{body}");
-                let scope =
-                    if body.contains("%3At%3A1") { "MessageAttributes" } else { "MessageBody" };
-                let values = [
-                    ("RawMessageDelivery", "true"),
-                    ("FilterPolicy", "{}"),
-                    ("FilterPolicyScope", scope),
-                ];
-                StubReply::Http(200, attributes("GetSubscriptionAttributes", &values))
-            }
-            () => denied(),
-        }
-    })
 }
 
 #[tokio::test]
@@ -104,21 +56,20 @@ async fn inspecting_a_queue_returns_its_size_limit_kind_encryption_and_retention
             visibility_timeout: Some(Duration::from_secs(30)),
         }),
         subscriptions: None,
-        raw_queues: None,
-        body_filters: 0,
+        unusable_state: None,
     };
     assert_eq!(found, expected);
 }
 
 #[tokio::test]
-async fn inspecting_a_topic_returns_as_much_as_the_permissions_allow() {
-    for (may_list, may_read, subscriptions, raw_queues, body_filters) in
-        [(true, true, 2, Some(1), 1), (true, false, 2, None, 0), (false, true, 7, None, 0)]
-    {
-        let found = inspect(&topic(may_list, may_read), TOPIC).await.unwrap();
-        assert_eq!((found.subscriptions, found.raw_queues), (Some(subscriptions), raw_queues));
-        assert_eq!(found.body_filters, body_filters);
-    }
+async fn inspecting_a_topic_returns_its_kind_and_its_number_of_subscriptions() {
+    let values = [("SubscriptionsConfirmed", "7"), ("FifoTopic", "true")];
+    let found =
+        inspect(&sqs(200, &attributes("GetTopicAttributes", &values)), TOPIC).await.unwrap();
+    assert_eq!(
+        found,
+        Properties { subscriptions: Some(7), is_fifo: true, ..Properties::default() }
+    );
 }
 
 #[tokio::test]

@@ -65,7 +65,8 @@ impl Rules {
                 listing = by_name;
             }
         }
-        ListedItems { items: listing.items.iter().filter_map(receiver).collect(), gap: listing.gap }
+        let ListedItems { items, gap, is_read_to_end } = listing;
+        ListedItems { items: items.iter().filter_map(receiver).collect(), gap, is_read_to_end }
     }
 
     async fn list(&self, bus: &str) -> ListedItems<Rule> {

@@ -6,8 +6,8 @@ use aws_config::SdkConfig;
 use aws_sdk_eventbridgev2::Client;
 use aws_sdk_eventbridgev2::operation::describe_subscriber::DescribeSubscriberOutput;
 use aws_sdk_eventbridgev2::types::{
-    FilterConfiguration, FilterLanguage, FilterScope, InvocationType, SubscriberState,
-    SubscriberSummary,
+    FilterConfiguration, FilterLanguage, FilterScope, InvocationType, OrderingType,
+    SubscriberState, SubscriberSummary,
 };
 use futures_util::TryFutureExt;
 
@@ -49,6 +49,7 @@ async fn describe(client: &Client, subscriber: SubscriberSummary, deadline: Dead
             (_, Some(SubscriberState::Stopped)) => Some(Inactive::Stopped),
             _ => None,
         },
+        is_fifo: subscriber.r#type == Some(OrderingType::Fifo),
         ..Receiver::default()
     };
 

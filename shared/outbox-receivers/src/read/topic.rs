@@ -7,7 +7,7 @@ use futures_util::TryFutureExt;
 
 use super::{Deadline, ListedItems};
 use crate::filter::ReceiverFilter;
-use crate::receiver::Receiver;
+use crate::receiver::{self, Receiver};
 use crate::verdict::{Inactive, Place};
 
 pub(crate) async fn read(
@@ -42,6 +42,12 @@ async fn describe(client: &Client, subscription: Subscription, deadline: Deadlin
     if get("PendingConfirmation") == Some("true") {
         receiver.inactive = Some(Inactive::Unconfirmed);
     }
+    receiver.subscription = Some(receiver::Subscription {
+        is_queue: subscription.protocol() == Some("sqs"),
+        is_raw: get("RawMessageDelivery") == Some("true"),
+        // The scope stays set after its policy is removed.
+        filters_by_body: get("FilterPolicy").and(get("FilterPolicyScope")) == Some("MessageBody"),
+    });
     if let Some(policy) = get("FilterPolicy") {
         match get("FilterPolicyScope") {
             None | Some("MessageAttributes") => {

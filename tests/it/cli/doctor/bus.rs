@@ -52,7 +52,7 @@ async fn doctor_checks_a_custom_bus_its_subscribers_and_the_permission_to_send()
     endpoint.answer_lookup("DescribeEventBus", json!({"State": "CREATE_FAILED"}));
     expect(&["problem"], "is CREATE_FAILED, so it takes no events").await;
     endpoint.answer_lookup("DescribeEventBus", json!({"State": "ACTIVE"}));
-    expect(&["ok", "note"], "allow events:ListSubscribers").await;
+    expect(&["ok", "note"], "events:ListSubscribers failed").await;
     subscriber(json!({"Type": "FIFO", "State": "STOPPED"}));
     expect(&["ok", "note"], "no running subscriber").await;
     subscriber(json!({"Type": "UNORDERED", "State": "RUNNING"}));

@@ -172,3 +172,20 @@ async fn doctor_notes_subscriptions_without_raw_delivery_and_queues_that_share_a
     let shared = advice(&found, "destination large", "2 queues share each body");
     assert!(shared[2].contains("withPayloadSupportEnabled(s3, bucket, false)"), "{shared:?}");
 }
+
+#[tokio::test]
+async fn doctor_reads_every_subscription_of_a_large_topic() {
+    let (db, topic) = (Database::fresh().await, Topic::standard().await);
+    let mut queues = Vec::new();
+    for n in 0..30 {
+        let queue = Queue::standard().await;
+        if n < 25 {
+            topic.deliver_to(&queue).await;
+        } else {
+            topic.deliver_wrapped_to(&queue).await;
+        }
+        queues.push(queue);
+    }
+    let (found, _) = findings(&db.url(), &json!({ "orders": topic.arn() })).await;
+    assert_eq!(advice(&found, "destination orders", "wraps the messages for 5 of")[0], "note");
+}

@@ -1,6 +1,7 @@
 //! Checks the size limit for producers, and the bucket for large bodies.
 
 use outbox::{ClaimCheck, Destination, Failure, Target};
+use outbox_publish::{Kept, Lifecycle};
 
 use crate::Finding;
 use crate::advice::count_replay;
@@ -135,28 +136,42 @@ pub(super) fn judge_bucket(
     }
 }
 
-/// Judges when the bucket deletes bodies. A denied request gives no finding, because no relay needs
-/// that permission.
-pub(super) fn judge_deletion(
+/// Judges when bodies become unreadable, and whether they are ever deleted.
+pub(super) fn judge_lifecycle(
     destination: &Destination,
     claim_check: &ClaimCheck,
-    days: &Result<Option<u32>, Failure>,
-) -> Option<Finding> {
+    lifecycle: &Lifecycle,
+) -> Vec<Finding> {
     let bucket = claim_check.location.bucket();
-    let advice = match days {
-        Ok(None) => format!(
-            "the bucket {bucket} keeps large messages forever. Add a lifecycle rule that deletes \
-             them after 60 days. With versioning, it needs NoncurrentVersionExpiration too \
+    let ends = format!("a lifecycle rule of the bucket {bucket} makes large messages unreadable");
+    let early = lifecycle.unreadable_after_days.filter(|days| *days < MOST_DAYS_IN_QUEUES);
+    let early = early.map(|days| {
+        let unit = if days == 1 { "day" } else { "days" };
+        format!(
+            "{ends} after {days} {unit}, but consumers may need them for {MOST_DAYS_IN_QUEUES} (14 in \
+             the queue, 14 in the dead-letter queue, both again after a redrive). Set that rule to \
+             60 days"
+        )
+    });
+    let dated = lifecycle.unreadable_from.as_ref().map(|date| {
+        format!(
+            "{ends} from {date} on, however new they are. Give that rule 60 days instead of a date"
+        )
+    });
+    let kept = lifecycle.kept.map(|kept| {
+        let what = match kept {
+            Kept::All => "large messages",
+            Kept::Others => "the large messages that no rule selects",
+            Kept::OldVersions => "the hidden versions of expired messages",
+        };
+        format!(
+            "the bucket {bucket} keeps {what} forever. It needs a lifecycle rule that deletes large \
+             messages after 60 days, with NoncurrentVersionExpiration if it has versioning \
              (docs/guides/large-messages.md)"
-        ),
-        Ok(Some(days)) if *days < MOST_DAYS_IN_QUEUES => format!(
-            "the bucket {bucket} deletes large messages after {days} days, but consumers may need \
-             them for {MOST_DAYS_IN_QUEUES} (14 in the queue, 14 in the dead-letter queue, both \
-             again after a redrive). Set the lifecycle rule to 60 days"
-        ),
-        _ => return None,
-    };
-    Some(Finding::note(subject(destination), advice))
+        )
+    });
+    let notes = [early, dated, kept].into_iter().flatten();
+    notes.map(|advice| Finding::note(subject(destination), advice)).collect()
 }
 
 #[cfg(test)]
@@ -230,13 +245,21 @@ mod tests {
     #[test]
     fn bodies_that_expire_too_early_or_never_are_a_note() {
         let checked = destination(Some("s3://my-bucket/outbox"));
-        let judge =
-            |days| judge_deletion(&checked, checked.claim_check.as_ref().unwrap(), &Ok(days));
-        for (days, said) in [(None, "lifecycle rule"), (Some(29), "after 29 days")] {
-            let finding = judge(days).unwrap();
-            assert_eq!(finding.severity, Note);
-            assert!(finding.advice.contains(said), "{finding:?}");
+        let judge = |days, date: Option<&str>, kept| {
+            let unreadable_from = date.map(str::to_owned);
+            let lifecycle = Lifecycle { unreadable_after_days: days, unreadable_from, kept };
+            judge_lifecycle(&checked, checked.claim_check.as_ref().unwrap(), &lifecycle)
+        };
+        for (found, said) in [
+            (judge(Some(60), None, None), &[][..]),
+            (judge(None, None, Some(Kept::All)), &["keeps large messages forever"]),
+            (judge(Some(60), Some("2020-01-01"), None), &["from 2020-01-01 on"]),
+            (judge(Some(1), None, Some(Kept::OldVersions)), &["after 1 day,", "hidden versions"]),
+        ] {
+            assert_eq!(found.len(), said.len(), "{found:?}");
+            for (finding, said) in found.iter().zip(said) {
+                assert!(finding.severity == Note && finding.advice.contains(said), "{finding:?}");
+            }
         }
-        assert_eq!(judge(Some(60)), None);
     }
 }

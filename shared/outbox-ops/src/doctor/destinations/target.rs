@@ -1,12 +1,11 @@
 //! Judges a destination by its target's attributes, and by the response to an empty test request.
 
 mod bus;
-mod custom_bus;
 mod properties;
 mod refusal;
 
 use outbox::{Destination, Failure, Target};
-use outbox_publish::{Inspection, Properties};
+use outbox_publish::Properties;
 
 use crate::subjects::PROBE_QUEUE;
 use crate::{Finding, Severity};
@@ -17,21 +16,22 @@ use refusal::{inspection_denied, is_denied, permissions, refused, unanswered};
 /// request's result (`send_check`).
 pub(super) fn judge(
     destination: &Destination,
-    inspected: &Result<Inspection, Failure>,
+    inspected: &Result<Properties, Failure>,
     send_check: &Result<(), Failure>,
 ) -> Vec<Finding> {
     let target = &destination.target;
     match target {
-        Target::ClassicBus(_) => return bus::judge(destination, inspected),
+        Target::ClassicBus(_) => return vec![bus::judge(destination, inspected)],
         Target::Queue { .. } | Target::Topic { .. } | Target::CustomBus(_) => {}
     }
     let (mut found, fine) = match inspected {
-        Ok(Inspection { custom_bus: Some(bus), .. }) => {
-            (custom_bus::judge(bus), "the event bus exists".to_owned())
+        Ok(Properties { unusable_state: Some(state), .. }) => {
+            (vec![(Severity::Problem, unusable(state))], String::new())
         }
-        Ok(inspection) => {
-            (compare(destination, inspection), is_there(target, &inspection.properties))
+        Ok(_) if matches!(target, Target::CustomBus(_)) => {
+            (Vec::new(), "the event bus exists".to_owned())
         }
+        Ok(properties) => (compare(destination, properties), is_there(target, properties)),
         Err(failure) if is_denied(failure) => {
             let fine = format!("its {} was reached", kind(target));
             (vec![(Severity::Note, inspection_denied(target, failure))], fine)
@@ -54,6 +54,14 @@ pub(super) fn judge(
         _ => Finding::note(subject(destination), advice),
     });
     is_fine.into_iter().chain(found).collect()
+}
+
+fn unusable(state: &str) -> String {
+    let cure = match state {
+        "CREATING" => "Wait until it is ACTIVE",
+        _ => "Create a new bus, and put its ARN into OUTBOX_DESTINATIONS",
+    };
+    format!("the event bus is {state}, so it takes no events. {cure}")
 }
 
 /// Explains why a Custom Event Bus that is named after a source may not be found.
@@ -84,7 +92,7 @@ pub(super) fn no_route_to_probe_queue(failure: &Failure, needs_sqs: bool) -> Opt
 /// shows a missing grant, even where AWS refuses an empty request before it checks the permission.
 pub(super) fn ungranted(
     destination: &Destination,
-    inspected: &Result<Inspection, Failure>,
+    inspected: &Result<Properties, Failure>,
     account: &str,
 ) -> Option<Finding> {
     let target = &destination.target;
@@ -111,7 +119,7 @@ pub(super) fn real_max_bytes(target: &Target, inspected: &Properties) -> Option<
     }
 }
 
-fn subject(destination: &Destination) -> String {
+pub(super) fn subject(destination: &Destination) -> String {
     format!("destination {}", destination.name)
 }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use outbox::{Destination, Envelope, MAX_ATTRIBUTES, Target};
-use outbox_publish::{Inspection, Keeping, Properties};
+use outbox::{Destination, Target};
+use outbox_publish::{Keeping, Properties};
 
 use super::{kind, real_max_bytes};
 use crate::{Severity, age_in_words};
@@ -34,18 +34,15 @@ pub(super) fn is_there(target: &Target, properties: &Properties) -> String {
 /// The problems and notes for one destination.
 pub(super) fn compare(
     destination: &Destination,
-    inspection: &Inspection,
+    properties: &Properties,
 ) -> Vec<(Severity, String)> {
     let note = |advice| (Severity::Note, advice);
-    let properties = &inspection.properties;
     let mut found = Vec::from_iter(size(destination, properties));
     found.extend(sending(properties).into_iter().map(note));
     if let Some(keeping) = &properties.keeping {
         let is_encrypted = properties.kms_key.is_some() || properties.has_sqs_key;
         found.extend(queue(keeping, is_encrypted).into_iter().map(note));
     }
-    found.extend(subscriptions(destination, properties).into_iter().map(note));
-    found.extend(queues_behind(destination, inspection).into_iter().map(note));
     found.extend(name(&destination.target, properties.is_fifo));
     found
 }
@@ -117,79 +114,6 @@ fn queue(keeping: &Keeping, is_encrypted: bool) -> Vec<String> {
         ));
     }
     notes
-}
-
-/// Notes on the topic's subscriptions.
-fn subscriptions(destination: &Destination, properties: &Properties) -> Vec<String> {
-    let mut notes = Vec::new();
-    if properties.subscriptions == Some(0) {
-        notes.push(
-            "the topic has no confirmed subscription, so a message sent to it reaches nobody"
-                .to_owned(),
-        );
-    }
-    if properties.body_filters > 0 {
-        notes.extend(body_filters(destination, properties.body_filters));
-    }
-
-    match properties.raw_queues {
-        Some(0) => {}
-        Some(n_queues) => notes.push(format!(
-            "raw delivery is on for {n_queues} of the topic's queues. SNS would drop a message \
-             with more than {MAX_ATTRIBUTES} attributes there, so the relay never sends that many"
-        )),
-        None if properties.subscriptions.is_some() => notes.push(
-            "could not list the topic's subscriptions. To check them, allow \
-             sns:ListSubscriptionsByTopic"
-                .to_owned(),
-        ),
-        None => {}
-    }
-    notes
-}
-
-/// Notes for the consumers of a topic's queues: SNS may wrap messages, and several queues may share
-/// one large body.
-fn queues_behind(destination: &Destination, inspection: &Inspection) -> Vec<String> {
-    let n_queues = inspection.queues.unwrap_or(0);
-    let n_wrapped = n_queues.saturating_sub(inspection.properties.raw_queues.unwrap_or(0));
-    let has_large = destination.claim_check.is_some();
-    let wrapped = (n_wrapped > 0).then(|| {
-        let harm = if has_large {
-            "AWS's extended clients can't find the body in S3"
-        } else {
-            "a consumer finds the payload under `Message`"
-        };
-        format!(
-            "SNS wraps the messages for {n_wrapped} of the topic's queues, so {harm}. Set \
-             RawMessageDelivery to true on those subscriptions"
-        )
-    });
-    let shared = (has_large && n_queues > 1).then(|| {
-        format!(
-            "{n_queues} queues share each body in S3, but AWS's extended client for Java deletes \
-             it when the first consumer is done. Have every consumer call \
-             withPayloadSupportEnabled(s3, bucket, false)"
-        )
-    });
-    wrapped.into_iter().chain(shared).collect()
-}
-
-/// Warns if subscriptions filter by the body, but the body is not the payload.
-fn body_filters(destination: &Destination, n_filters: usize) -> Vec<String> {
-    let mend = "Filter by attributes (FilterPolicyScope MessageAttributes)";
-    let filters = format!("the body is filtered by {n_filters} of the topic's subscriptions");
-    let in_envelope = (destination.envelope != Envelope::Raw).then(|| {
-        format!("{filters}, but the envelope puts the payload under `data`. {mend}, or by `data`")
-    });
-    let pointed_to = destination.claim_check.as_ref().map(|claim_check| {
-        format!(
-            "{filters}, but a message of more than {} bytes is a pointer to S3 and won't match. \
-             {mend}",
-            claim_check.above
-        )
-    });
-    in_envelope.into_iter().chain(pointed_to).collect()
 }
 
 /// Checks that the target is FIFO exactly if its name says so.

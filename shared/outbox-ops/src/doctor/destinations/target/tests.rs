@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use outbox::{ClaimCheck, Envelope, FailureClass, Scope, Source};
+use outbox::{ClaimCheck, FailureClass, Scope};
 use outbox_publish::{Keeping, Properties};
 
 use super::*;
@@ -8,15 +8,6 @@ use Severity::{Note, Ok as Fine, Problem};
 
 const QUEUE: &str = "https://sqs.eu-west-1.amazonaws.com/1/orders";
 const TOPIC: &str = "arn:aws:sns:eu-west-1:1:orders";
-
-/// The findings, assuming that all queues of a topic have raw delivery.
-fn judge(
-    destination: &Destination,
-    inspected: &Result<Properties, Failure>,
-    send_check: &Result<(), Failure>,
-) -> Vec<Finding> {
-    super::judge(destination, &inspected.clone().map(Inspection::from), send_check)
-}
 
 fn judged(target: &str, inspected: &Result<Properties, Failure>) -> Vec<(Severity, String)> {
     let destination = Destination::new("orders", Target::parse(target).unwrap());
@@ -53,7 +44,7 @@ fn refusal(code: &str) -> Failure {
 }
 
 fn topic() -> Properties {
-    Properties { subscriptions: Some(1), raw_queues: Some(0), ..Properties::default() }
+    Properties { subscriptions: Some(1), ..Properties::default() }
 }
 
 #[test]
@@ -104,67 +95,10 @@ fn a_notable_attribute_adds_a_note_to_a_passing_target() {
             keeps(Keeping { delay: Some(Duration::from_secs(7)), ..keeping() }),
             "for 7 s, which",
         ),
-        (TOPIC, Properties { subscriptions: Some(0), ..topic() }, "reaches nobody"),
-        (TOPIC, Properties { raw_queues: Some(2), ..topic() }, "more than 10 attributes"),
-        (TOPIC, Properties { raw_queues: None, ..topic() }, "ListSubscriptionsByTopic"),
     ] {
         let judged = judged(target, &Ok(inspected));
         assert_eq!(judged.iter().map(|found| found.0).collect::<Vec<_>>(), [Fine, Note]);
         assert!(judged[1].1.contains(named), "{judged:?}");
-    }
-}
-
-#[test]
-fn a_body_filter_gets_a_note_if_the_payload_is_wrapped_or_stored_in_s3() {
-    let plain = || Destination::new("orders", Target::parse(TOPIC).unwrap());
-    let source = Source::of_destination("orders");
-    let event = Destination { envelope: Envelope::CloudEvents { source }, ..plain() };
-    let claim_check = Some(ClaimCheck::parse("s3://my-bucket", 2_000).unwrap());
-    let checked = Destination { claim_check: claim_check.clone(), ..plain() };
-    let both = Destination { claim_check, ..event.clone() };
-    let data = "payload under `data`";
-    let pointer = "more than 2000 bytes is a pointer";
-    for (destination, said) in
-        [(plain(), &[][..]), (event, &[data]), (checked, &[pointer]), (both, &[data, pointer])]
-    {
-        for (body_filters, said) in [(0, &[][..]), (2, said)] {
-            let inspected = Ok(Properties { body_filters, ..topic() });
-            let found = judge(&destination, &inspected, &Ok(()));
-            assert_eq!(found.len(), 1 + said.len(), "{found:?}");
-            for (finding, said) in found[1..].iter().zip(said) {
-                assert_eq!(finding.severity, Note);
-                assert!(finding.advice.contains(said), "{finding:?}");
-                assert!(finding.advice.contains("2 of"), "{finding:?}");
-            }
-        }
-    }
-}
-
-#[test]
-fn queues_get_a_note_if_they_lack_raw_delivery_or_read_the_same_body_from_s3() {
-    let plain = Destination::new("orders", Target::parse(TOPIC).unwrap());
-    let claim_check = Some(ClaimCheck::parse("s3://my-bucket", 262_144).unwrap());
-    let checked = Destination { claim_check, ..plain.clone() };
-    let wrapped = "the payload under `Message`";
-    let lost = "extended clients";
-    let shared = "withPayloadSupportEnabled(s3, bucket, false)";
-    for (destination, n_queues, n_raw, said) in [
-        (&plain, 2, 2, &[][..]),
-        (&plain, 2, 1, &[wrapped]),
-        (&checked, 1, 1, &[]),
-        (&checked, 1, 0, &[lost]),
-        (&checked, 2, 2, &[shared]),
-        (&checked, 2, 1, &[lost, shared]),
-    ] {
-        let properties = Properties { raw_queues: Some(n_raw), ..topic() };
-        let mut inspection = Inspection::from(properties);
-        inspection.queues = Some(n_queues);
-        let found = super::judge(destination, &Ok(inspection), &Ok(()));
-        assert!(found.iter().all(|finding| finding.severity != Problem), "{found:?}");
-        let is_reported = |said: &str| found.iter().any(|finding| finding.advice.contains(said));
-        for one in [wrapped, lost, shared] {
-            assert_eq!(is_reported(one), said.contains(&one), "{one}: {found:?}");
-        }
     }
 }
 
