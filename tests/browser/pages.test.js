@@ -13,8 +13,9 @@ test("the demo ends in a console on its data", async (t) => {
   await ada.sees("2 problems");
   await ada.sees("Sent 405");
   await ada.inspects("demo");
-  await ada.follows("See why");
-  await ada.sees("1 message, 1 cause");
+  await ada.sees("Dead messages hold their groups");
+  await ada.follows("Open message");
+  await ada.sees("invalid_message_group");
 });
 
 test("pages say when they are empty, loading or out of date, and recover", async (t) => {
