@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use deadpool_postgres::{Manager, ManagerConfig, Pool, RecyclingMethod};
 use outbox::NewMessage;
+use outbox_producer::sql;
 use outbox_store::{Schema, Store};
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Config, NoTls, Transaction};
@@ -18,6 +19,17 @@ use crate::teardown;
 /// The password `secret`, hashed once. Postgres would hash it 4,096 times, and so would every
 /// sign-in.
 const CHEAP_SECRET: &str = "SCRAM-SHA-256$1:b3V0Ym94LXRlc3Rz$GyU3yug28Q9Qgdd3sEWeFpEQKu2lah+kIgZdyD+I2vo=:+uu9KkD4MdGiU4l4aqoD+0sq3gumN4+6ZAXo4Tmq6yk=";
+
+/// Makes a producer's call in a transaction of its own, which commits if the call succeeds.
+pub async fn committed<T>(
+    client: &mut Client,
+    call: impl AsyncFnOnce(&Transaction<'_>) -> Result<T, outbox_producer::Error>,
+) -> Result<T, outbox_producer::Error> {
+    let transaction = client.transaction().await?;
+    let result = call(&transaction).await?;
+    transaction.commit().await?;
+    Ok(result)
+}
 
 /// A fresh database with an empty outbox, dropped at the end.
 pub struct Database {
@@ -159,7 +171,8 @@ impl Database {
     pub async fn enqueue(&self, messages: impl IntoIterator<Item = NewMessage>) -> Vec<i64> {
         let mut ids = Vec::new();
         for message in messages {
-            ids.push(outbox_producer::enqueue(&self.client, &message).await.unwrap());
+            let id = sql::enqueue(&self.client, sql::ENQUEUE, &message, &message.headers);
+            ids.push(id.await.unwrap());
         }
         ids
     }

@@ -32,7 +32,7 @@ pub mod tls;
 pub use bucket::Bucket;
 pub use clock::ClockShift;
 pub use consumer::consumer;
-pub use database::Database;
+pub use database::{Database, committed};
 pub use eventually::{Limit, eventually, patiently, with_enough_time};
 pub use lambda::{Invoked, LambdaAnswer, ScriptedLambda};
 pub use local::{pgbouncer, postgres_bin, tracking_pgbouncer};

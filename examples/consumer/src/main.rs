@@ -4,14 +4,11 @@
 //! A sum is not idempotent by itself. The inbox makes it so: `Inbox::consume` remembers the message
 //! in the transaction that `add_order` writes in. `template.yaml` deploys it; the table is in
 //! `schema.sql`.
-//!
-//! The trigger must have `ReportBatchItemFailures`, as in that template. Otherwise Lambda deletes
-//! unfinished messages.
 
 use std::time::Duration;
 
 use lambda_runtime::{Error, LambdaEvent, service_fn};
-use outbox_consumer::{HandlerError, Inbox, Message, SqsEvent, Transaction};
+use outbox_consumer::{HandlerError, Inbox, Message, Reason, SqsEvent, Transaction};
 use outbox_lambda::{Invocation, Program, Settings, deadline, logs};
 use outbox_store::Schema;
 use serde::Deserialize;
@@ -28,6 +25,10 @@ async fn add_order(
     transaction: &mut Transaction<'_>,
     message: &Message,
 ) -> Result<(), HandlerError> {
+    // Returning Ok would record the message, so a later release of this function would skip it.
+    if message.attribute("message_type") != Some("order.placed.v1") {
+        return Err(Reason("no handler for this type").into());
+    }
     let order: OrderPlaced = serde_json::from_str(&message.body)?;
     let sql = "INSERT INTO revenue (customer, n_orders, cents) VALUES ($1, 1, $2)
                ON CONFLICT (customer) DO UPDATE
@@ -50,7 +51,9 @@ async fn main() -> anyhow::Result<()> {
     let inbox = &connect()?.keeping(Duration::from_hours(70 * 24));
     let handler = service_fn(|LambdaEvent::<SqsEvent> { payload, context }| async move {
         let _invocation = Invocation::begin(&context.request_id);
-        Ok::<_, Error>(inbox.consume(payload, deadline(context.deadline), add_order).await)
+        let response = inbox.consume(payload, deadline(context.deadline), add_order).await;
+        // The trigger in template.yaml has this setting. Without it, call `into_result`.
+        Ok::<_, Error>(response.report_batch_item_failures())
     });
     lambda_runtime::run(handler).await.map_err(anyhow::Error::from_boxed)
 }

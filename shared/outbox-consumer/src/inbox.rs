@@ -110,7 +110,7 @@ impl Inbox {
     }
 
     /// Consumes a batch, one message after the other, and returns those that SQS must deliver
-    /// again. Return the result to Lambda.
+    /// again. [`BatchResponse`] says how to pass that on to Lambda.
     ///
     /// The handler is called for a message's first delivery, inside the transaction that records it
     /// in the inbox. It should write its effect there, and must not commit. Anything that it does
@@ -138,9 +138,6 @@ impl Inbox {
     /// without the payload. A record fails if the handler fails or panics, or if it is
     /// [`Unreadable`](crate::Unreadable). On a FIFO queue, the rest of its group fails too. So does
     /// the rest of the batch when time runs out or the database is gone.
-    ///
-    /// **Lambda deletes those records too, unless the trigger has `ReportBatchItemFailures`.**
-    /// [`BatchResponse::into_result`] is safe without that setting.
     ///
     /// Only the queue retries, even after a serialization failure or a deadlock. Its visibility
     /// timeout sets the pause, and its redrive policy ends the retries.

@@ -9,9 +9,12 @@
 //! ```no_run
 //! use std::time::Instant;
 //!
-//! use outbox_consumer::{BatchFailed, HandlerError, Inbox, Message, SqsEvent, Transaction};
+//! use outbox_consumer::{BatchFailed, HandlerError, Inbox, Message, Reason, SqsEvent, Transaction};
 //!
 //! async fn count(transaction: &mut Transaction<'_>, message: &Message) -> Result<(), HandlerError> {
+//!     if message.attribute("message_type") != Some("order.placed.v1") {
+//!         return Err(Reason("no handler for this type").into());
+//!     }
 //!     let sql = "UPDATE orders_placed SET n = n + 1";
 //!     transaction.execute_typed(sql, &[]).await?;
 //!     Ok(())
@@ -27,10 +30,10 @@
 //! again, and the inbox skips the finished messages. Give the function a timeout of 30 seconds, its
 //! trigger a batch size of 1, and the queue a dead-letter queue.
 //!
-//! With larger batches, you can return the [`BatchResponse`] instead, so that SQS delivers only the
-//! unfinished messages again. The trigger then needs `ReportBatchItemFailures`, or Lambda deletes
-//! them. `examples/consumer` is such a function with its template, and `docs/guides/consumers.md`
-//! says what else a consumer needs.
+//! If the trigger has `ReportBatchItemFailures`, return
+//! [`BatchResponse::report_batch_item_failures`] instead, so that SQS delivers only the unfinished
+//! messages again. `examples/consumer` is such a function with its template, and
+//! `docs/guides/consumers.md` says what else a consumer needs.
 //!
 //! If an event bus invokes the function without a queue between them, use
 //! [`Inbox::consume_events`].
@@ -65,6 +68,6 @@ pub use inbox::{DEADLINE_MARGIN, Inbox};
 pub use message::{Message, Unreadable};
 pub use outbox_producer::{Schema, SchemaError};
 pub use pointer::Pointer;
-pub use response::{BatchFailed, BatchItemFailure, BatchResponse, Counts};
+pub use response::{BatchFailed, BatchItemFailure, BatchResponse, Counts, FailureReport};
 pub use tokio_postgres::Transaction;
 pub use uuid::Uuid;

@@ -3,17 +3,31 @@
 use serde::Serialize;
 use thiserror::Error;
 
-/// The response to Lambda for a batch, if the mapping has `ReportBatchItemFailures`. Lambda deletes
-/// every message that it doesn't list. Without that setting, use [`BatchResponse::into_result`].
-#[must_use = "return it to Lambda or call `into_result`, or Lambda deletes the failed messages"]
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
+/// What happened to a batch. Call [`into_result`](Self::into_result) on it, or
+/// [`report_batch_item_failures`](Self::report_batch_item_failures).
+///
+/// A function can't return it as it is, because a default trigger would delete the failed messages:
+///
+/// ```compile_fail,E0277
+/// fn respond(response: outbox_consumer::BatchResponse) -> impl serde::Serialize {
+///     response
+/// }
+/// ```
+#[must_use = "call `into_result` and return its error, or Lambda deletes the failed messages"]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BatchResponse {
     /// The messages to deliver again, in the batch's order; empty if all went well.
     pub batch_item_failures: Vec<BatchItemFailure>,
-    /// The batch's outcomes, for your own metrics. They are not sent to Lambda.
-    #[serde(skip)]
+    /// The batch's outcomes, for your own metrics.
     pub counts: Counts,
+}
+
+/// A function's response for a trigger that has `ReportBatchItemFailures`.
+#[must_use = "return it to Lambda, or Lambda deletes the failed messages"]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FailureReport {
+    batch_item_failures: Vec<BatchItemFailure>,
 }
 
 /// One message that must be delivered again.
@@ -66,6 +80,12 @@ impl BatchResponse {
         if self.batch_item_failures.is_empty() { Ok(counts) } else { Err(BatchFailed { counts }) }
     }
 
+    /// Lists the unfinished messages, so that SQS delivers only those again. By calling this, you
+    /// say that the trigger has `ReportBatchItemFailures`. Any other trigger deletes them.
+    pub fn report_batch_item_failures(self) -> FailureReport {
+        FailureReport { batch_item_failures: self.batch_item_failures }
+    }
+
     pub(crate) fn report(&mut self, sqs_message_id: String) {
         self.batch_item_failures.push(BatchItemFailure { item_identifier: sqs_message_id });
     }
@@ -78,9 +98,10 @@ mod tests {
     #[test]
     fn the_response_has_the_format_that_lambda_expects() {
         let mut response = BatchResponse::default();
-        assert_eq!(serde_json::to_string(&response).unwrap(), r#"{"batchItemFailures":[]}"#);
+        let json =
+            |it: BatchResponse| serde_json::to_string(&it.report_batch_item_failures()).unwrap();
+        assert_eq!(json(response.clone()), r#"{"batchItemFailures":[]}"#);
         response.report("sqs-1".to_owned());
-        let expected = r#"{"batchItemFailures":[{"itemIdentifier":"sqs-1"}]}"#;
-        assert_eq!(serde_json::to_string(&response).unwrap(), expected);
+        assert_eq!(json(response), r#"{"batchItemFailures":[{"itemIdentifier":"sqs-1"}]}"#);
     }
 }

@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 use std::time::SystemTime;
 
 use outbox::NewMessage;
-use tokio_postgres::GenericClient;
 use tokio_postgres::types::{Json, Type};
+use tokio_postgres::{GenericClient, Transaction};
 use uuid::Uuid;
 
 use crate::change::{self, Change, MessageKey};
@@ -26,16 +26,25 @@ static DEFAULT: LazyLock<Producer> = LazyLock::new(|| Producer::new(&Schema::def
 ///
 /// # Cancellation
 /// A dropped future may have inserted the row. Roll the transaction back.
-pub async fn enqueue<C: GenericClient>(client: &C, message: &NewMessage) -> Result<i64, Error> {
-    DEFAULT.enqueue(client, message).await
+///
+/// # A client is no transaction
+/// The message would commit by itself, so this doesn't compile:
+///
+/// ```compile_fail,E0308
+/// async fn alone(client: &tokio_postgres::Client, message: &outbox_producer::NewMessage) {
+///     _ = outbox_producer::enqueue(client, message).await;
+/// }
+/// ```
+pub async fn enqueue(transaction: &Transaction<'_>, message: &NewMessage) -> Result<i64, Error> {
+    DEFAULT.enqueue(transaction, message).await
 }
 
 /// Like [`enqueue`], but it reports a conflict also on schema version 24.
-pub async fn enqueue_strict<C: GenericClient>(
-    client: &C,
+pub async fn enqueue_strict(
+    transaction: &Transaction<'_>,
     message: &NewMessage,
 ) -> Result<i64, Error> {
-    DEFAULT.enqueue_strict(client, message).await
+    DEFAULT.enqueue_strict(transaction, message).await
 }
 
 /// Like [`enqueue`], with these bytes in place of the message's own payload.
@@ -45,12 +54,12 @@ pub async fn enqueue_strict<C: GenericClient>(
 ///
 /// # Errors
 /// See [`enqueue`].
-pub async fn enqueue_bytes<C: GenericClient>(
-    client: &C,
+pub async fn enqueue_bytes(
+    transaction: &Transaction<'_>,
     message: &NewMessage,
     payload: &[u8],
 ) -> Result<i64, Error> {
-    DEFAULT.enqueue_bytes(client, message, payload).await
+    DEFAULT.enqueue_bytes(transaction, message, payload).await
 }
 
 /// Enqueues all messages in one round trip, and returns their row ids in the same order. It locks
@@ -58,11 +67,11 @@ pub async fn enqueue_bytes<C: GenericClient>(
 ///
 /// # Errors
 /// See [`enqueue`]. After an error, none of them is enqueued.
-pub async fn enqueue_many<C: GenericClient>(
-    client: &C,
+pub async fn enqueue_many(
+    transaction: &Transaction<'_>,
     messages: &[NewMessage],
 ) -> Result<Vec<i64>, Error> {
-    DEFAULT.enqueue_many(client, messages).await
+    DEFAULT.enqueue_many(transaction, messages).await
 }
 
 /// Deletes a message in the caller's transaction, unless a relay has ever claimed it. The rest of
@@ -89,23 +98,23 @@ pub async fn reschedule<C: GenericClient>(
 ///
 /// Call it once, before the first [`enqueue`] of a transaction that enqueues to several groups. Two
 /// such transactions could otherwise deadlock.
-pub async fn lock_groups<C: GenericClient>(
-    client: &C,
+pub async fn lock_groups(
+    transaction: &Transaction<'_>,
     messages: &[NewMessage],
 ) -> Result<(), Error> {
-    DEFAULT.lock_groups(client, messages).await
+    DEFAULT.lock_groups(transaction, messages).await
 }
 
 /// Records a message in a consumer's inbox. Returns true the first time, and false for a duplicate.
 ///
 /// Call it in the transaction that handles the message. A concurrent call waits for that
 /// transaction, and returns true if it rolled back.
-pub async fn receive<C: GenericClient>(
-    client: &C,
+pub async fn receive(
+    transaction: &Transaction<'_>,
     consumer: &str,
     message_id: Uuid,
 ) -> Result<bool, Error> {
-    DEFAULT.receive(client, consumer, message_id).await
+    DEFAULT.receive(transaction, consumer, message_id).await
 }
 
 /// This crate's functions for a schema that is not named `outbox`.
@@ -124,12 +133,13 @@ impl Producer {
     ///
     /// # Errors
     /// See [`enqueue`].
-    pub async fn enqueue<C: GenericClient>(
+    pub async fn enqueue(
         &self,
-        client: &C,
+        transaction: &Transaction<'_>,
         message: &NewMessage,
     ) -> Result<i64, Error> {
-        let id = sql::enqueue(client, &self.statements.enqueue, message, &message.headers).await;
+        let id =
+            sql::enqueue(transaction, &self.statements.enqueue, message, &message.headers).await;
         id.map_err(Error::of_enqueue)
     }
 
@@ -137,13 +147,14 @@ impl Producer {
     ///
     /// # Errors
     /// See [`enqueue`].
-    pub async fn enqueue_strict<C: GenericClient>(
+    pub async fn enqueue_strict(
         &self,
-        client: &C,
+        transaction: &Transaction<'_>,
         message: &NewMessage,
     ) -> Result<i64, Error> {
         let id =
-            sql::enqueue(client, &self.statements.enqueue_strict, message, &message.headers).await;
+            sql::enqueue(transaction, &self.statements.enqueue_strict, message, &message.headers)
+                .await;
         id.map_err(Error::of_enqueue)
     }
 
@@ -151,14 +162,15 @@ impl Producer {
     ///
     /// # Errors
     /// See [`enqueue_bytes`].
-    pub async fn enqueue_bytes<C: GenericClient>(
+    pub async fn enqueue_bytes(
         &self,
-        client: &C,
+        transaction: &Transaction<'_>,
         message: &NewMessage,
         payload: &[u8],
     ) -> Result<i64, Error> {
         let (statement, payload) = (&self.statements.enqueue_strict, (&payload as _, Type::BYTEA));
-        let id = sql::enqueue_payload(client, statement, message, payload, &message.headers).await;
+        let id =
+            sql::enqueue_payload(transaction, statement, message, payload, &message.headers).await;
         id.map_err(Error::of_enqueue)
     }
 
@@ -166,13 +178,13 @@ impl Producer {
     ///
     /// # Errors
     /// See [`enqueue_many`].
-    pub async fn enqueue_many<C: GenericClient>(
+    pub async fn enqueue_many(
         &self,
-        client: &C,
+        transaction: &Transaction<'_>,
         messages: &[NewMessage],
     ) -> Result<Vec<i64>, Error> {
         let params = [(&Json(messages) as _, Type::JSONB)];
-        let row = client.query_typed_one(&self.statements.enqueue_many, &params).await;
+        let row = transaction.query_typed_one(&self.statements.enqueue_many, &params).await;
         Ok(row.map_err(Error::of_enqueue)?.get("ids"))
     }
 
@@ -207,24 +219,24 @@ impl Producer {
     ///
     /// # Errors
     /// See [`lock_groups`].
-    pub async fn lock_groups<C: GenericClient>(
+    pub async fn lock_groups(
         &self,
-        client: &C,
+        transaction: &Transaction<'_>,
         messages: &[NewMessage],
     ) -> Result<(), Error> {
-        Ok(sql::lock_groups(client, &self.statements.lock_groups, messages, false).await?)
+        Ok(sql::lock_groups(transaction, &self.statements.lock_groups, messages, false).await?)
     }
 
     /// Records a message in this schema's inbox.
     ///
     /// # Errors
     /// See [`receive`].
-    pub async fn receive<C: GenericClient>(
+    pub async fn receive(
         &self,
-        client: &C,
+        transaction: &Transaction<'_>,
         consumer: &str,
         message_id: Uuid,
     ) -> Result<bool, Error> {
-        Ok(sql::receive(client, &self.statements.receive, consumer, message_id).await?)
+        Ok(sql::receive(transaction, &self.statements.receive, consumer, message_id).await?)
     }
 }

@@ -9,7 +9,7 @@ use outbox::{Mark, RunPolicy};
 use outbox_producer::{Change, NewMessage, Uuid, cancel, enqueue_strict, reschedule};
 use outbox_store::{Marks, Reach};
 use outbox_tests::endpoint::Endpoint;
-use outbox_tests::{Database, destinations, queue_at, relay};
+use outbox_tests::{Database, committed, destinations, queue_at, relay};
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 use tokio_util::sync::CancellationToken;
@@ -59,7 +59,7 @@ async fn a_cancelled_message_is_never_sent_and_frees_its_group() {
 #[tokio::test]
 async fn cancel_and_reschedule_by_message_id_affect_only_the_given_destination() {
     let db = Database::fresh().await;
-    let (producer, id) = (connect_as(&db, "outbox_producer").await, Uuid::new_v4());
+    let (mut producer, id) = (connect_as(&db, "outbox_producer").await, Uuid::new_v4());
     let order = message("first").with_message_id(id);
     db.enqueue([order.clone(), NewMessage { destination: "audit".into(), ..order }]).await;
 
@@ -67,7 +67,11 @@ async fn cancel_and_reschedule_by_message_id_affect_only_the_given_destination()
     assert_eq!(cancel(&producer, ("orders", id)).await.unwrap(), Change::Done);
     assert_eq!(cancel(&producer, ("orders", id)).await.unwrap(), Change::NotFound);
     assert_eq!(reschedule(&producer, ("other", id), tomorrow()).await.unwrap(), Change::NotFound);
-    enqueue_strict(&producer, &message("second").with_message_id(id)).await.unwrap();
+    committed(&mut producer, async |it| {
+        enqueue_strict(it, &message("second").with_message_id(id)).await
+    })
+    .await
+    .unwrap();
     let rows =
         "SELECT array_agg(concat_ws(' ', destination, payload, available_at > now()) ORDER BY id)
                 FROM outbox.message";

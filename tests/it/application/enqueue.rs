@@ -2,7 +2,7 @@
 
 use outbox::NewMessage;
 use outbox_store::{Producer, Schema};
-use outbox_tests::Database;
+use outbox_tests::{Database, committed};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
@@ -91,10 +91,10 @@ async fn a_concurrent_enqueue_of_one_message_id_inserts_only_if_the_first_rolls_
     let message = order("{}").with_message_id(Uuid::new_v4());
     for first_commits in [true, false] {
         db.run("DELETE FROM outbox.message").await;
-        let (mut one, two) = (db.connect().await, db.connect().await);
+        let (mut one, mut two) = (db.connect().await, db.connect().await);
         let transaction = one.transaction().await.unwrap();
         let first = outbox_producer::enqueue(&transaction, &message).await.unwrap();
-        let second = outbox_producer::enqueue(&two, &message);
+        let second = committed(&mut two, async |it| outbox_producer::enqueue(it, &message).await);
         let finish = async {
             if first_commits { transaction.commit().await } else { transaction.rollback().await }
         };
@@ -145,7 +145,12 @@ async fn a_payload_is_kept_byte_for_byte() {
 async fn each_consumer_receives_a_message_once() {
     let db = Database::fresh().await;
     let id = Uuid::new_v4();
-    let receive = |consumer: &'static str| outbox_producer::receive(&db.client, consumer, id);
+    let receive = async |consumer: &str| {
+        committed(&mut db.connect().await, async |it| {
+            outbox_producer::receive(it, consumer, id).await
+        })
+        .await
+    };
     assert!(receive("billing").await.unwrap());
     assert!(!receive("billing").await.unwrap());
     assert!(receive("shipping").await.unwrap());
@@ -159,7 +164,12 @@ async fn a_message_can_be_received_again_after_a_rollback() {
     let transaction = client.transaction().await.unwrap();
     assert!(outbox_producer::receive(&transaction, "billing", id).await.unwrap());
     transaction.rollback().await.unwrap();
-    assert!(outbox_producer::receive(&db.client, "billing", id).await.unwrap());
+    assert!(
+        committed(&mut db.connect().await, async |it| outbox_producer::receive(it, "billing", id)
+            .await)
+        .await
+        .unwrap()
+    );
 }
 
 /// The number becomes a message attribute, which must have the digits that the producer wrote.

@@ -181,7 +181,11 @@ async fn poison_messages_end_in_the_dead_letter_queue_and_the_rest_are_handled()
     topic.deliver_wrapped_to(&queue).await;
     let consumer = consumer(&url).await;
     enqueue(&db, 30, "CASE WHEN i % 10 <> 0 THEN 'customer-s3cret' END", "NULL").await;
-    assert_eq!(publish(&db, topic.arn()).await, 30);
+    db.run(
+        r#"SELECT outbox.enqueue('orders', 'order.cancelled.v1', '{"customer":"c","cents":1}')"#,
+    )
+    .await;
+    assert_eq!(publish(&db, topic.arn()).await, 31);
     queue.send_foreign(r#"{"customer":"foreign-s3cret","cents":1}"#).await;
 
     while !queue.is_drained().await {
@@ -190,15 +194,16 @@ async fn poison_messages_end_in_the_dead_letter_queue_and_the_rest_are_handled()
     let effects: i64 = db.value("SELECT coalesce(sum(n_orders), 0)::bigint FROM revenue").await;
     assert_eq!(effects, 27, "{}", consumer.process.output());
     let mut bodies = Vec::new();
-    while bodies.len() < 4 {
+    while bodies.len() < 5 {
         bodies.append(&mut dead.bodies().await);
     }
     let is_foreign = |body: &&String| body.contains("foreign-s3cret");
-    assert_eq!((bodies.len(), bodies.iter().filter(is_foreign).count()), (4, 1), "{bodies:?}");
+    assert_eq!((bodies.len(), bodies.iter().filter(is_foreign).count()), (5, 1), "{bodies:?}");
     assert!(dead.is_drained().await);
 
     let log = consumer.process.output();
     assert!(log.contains("no_message_id") && log.contains("is not the JSON"), "{log}");
+    assert!(log.contains("no handler for this type"), "{log}");
     assert!(!log.contains("s3cret"), "a payload is in the log: {log}");
 }
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use outbox_producer::{Change, Error, NewMessage, Producer, Schema, Uuid, enqueue, receive};
-use outbox_tests::Database;
+use outbox_tests::{Database, committed};
 use serde_json::{Value, json};
 
 fn order() -> NewMessage {
@@ -25,8 +25,12 @@ async fn every_builder_fills_its_column() {
         .with_traceparent(traceparent)
         .with_tracestate("shop=1")
         .with_content_type("text/plain");
-    let row_id = enqueue(&db.client, &message).await.unwrap();
-    assert_eq!(enqueue(&db.client, &message).await.unwrap(), row_id);
+    let row_id =
+        committed(&mut db.connect().await, async |it| enqueue(it, &message).await).await.unwrap();
+    assert_eq!(
+        committed(&mut db.connect().await, async |it| enqueue(it, &message).await).await.unwrap(),
+        row_id
+    );
 
     let row: Value = db.value("SELECT to_jsonb(m) FROM outbox.message AS m").await;
     let expected = json!({
@@ -49,8 +53,8 @@ async fn a_rollback_undoes_enqueue_and_receive() {
     assert!(receive(&transaction, "billing", id).await.unwrap());
     transaction.rollback().await.unwrap();
     assert_eq!(db.count("pending").await, 0);
-    assert!(receive(&client, "billing", id).await.unwrap());
-    assert!(!receive(&client, "billing", id).await.unwrap());
+    assert!(committed(&mut client, async |it| receive(it, "billing", id).await).await.unwrap());
+    assert!(!committed(&mut client, async |it| receive(it, "billing", id).await).await.unwrap());
 }
 
 #[tokio::test]
@@ -64,7 +68,9 @@ async fn an_invalid_message_is_refused_without_quoting_its_content() {
         (order().with_header("tenant", "private\0"), None),
         (NewMessage::new("orders", "order.placed.v1", "private\0"), None),
     ] {
-        let error = enqueue(&db.client, &message).await.unwrap_err();
+        let error = committed(&mut db.connect().await, async |it| enqueue(it, &message).await)
+            .await
+            .unwrap_err();
         let Error::Refused { field, .. } = &error else { panic!("{error:?}") };
         assert_eq!(field.as_deref(), expected, "{error}");
         assert!(!format!("{error} {error:?}").contains("private"), "{error:?}");
@@ -77,15 +83,32 @@ async fn a_producer_uses_its_schema_and_a_missing_schema_is_a_database_error() {
     let schema = outbox_store::Schema::new(name).unwrap();
     outbox_store::migrate(&mut db.connect().await, &schema).await.unwrap();
     let producer = Producer::new(&Schema::new(name).unwrap());
-    let id = producer.enqueue(&db.client, &order()).await.unwrap();
+    let id = committed(&mut db.connect().await, async |it| producer.enqueue(it, &order()).await)
+        .await
+        .unwrap();
     assert_eq!(db.value::<i64>(r#"SELECT id FROM "My-Schema".message"#).await, id);
-    assert!(producer.receive(&db.client, "billing", Uuid::new_v4()).await.unwrap());
-    producer.enqueue_bytes(&db.client, &order(), b"\0").await.unwrap();
-    let ids = producer.enqueue_many(&db.client, &[order()]).await.unwrap();
+    assert!(
+        committed(&mut db.connect().await, async |it| producer
+            .receive(it, "billing", Uuid::new_v4())
+            .await)
+        .await
+        .unwrap()
+    );
+    committed(&mut db.connect().await, async |it| {
+        producer.enqueue_bytes(it, &order(), b"\0").await
+    })
+    .await
+    .unwrap();
+    let ids =
+        committed(&mut db.connect().await, async |it| producer.enqueue_many(it, &[order()]).await)
+            .await
+            .unwrap();
     assert_eq!(producer.reschedule(&db.client, ids[0], UNIX_EPOCH).await.unwrap(), Change::Done);
     assert_eq!(producer.cancel(&db.client, id).await.unwrap(), Change::Done);
 
-    let error = enqueue(&db.client, &order()).await.unwrap_err();
+    let error = committed(&mut db.connect().await, async |it| enqueue(it, &order()).await)
+        .await
+        .unwrap_err();
     assert!(matches!(error, Error::Database(_)), "{error:?}");
     assert!(error.to_string().contains("3F000"), "{error}");
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use outbox::{Mark, NewMessage};
 use outbox_store::{Criteria, FailedRequests, Listing, Marks, Terms, Wanted};
-use outbox_tests::Database;
+use outbox_tests::{Database, committed};
 use tokio_postgres::{Client, NoTls};
 
 use crate::operations::purge::{WEEK, purge_once};
@@ -29,11 +29,18 @@ pub(crate) async fn refused(client: &Client, sql: &str) {
 #[tokio::test]
 async fn a_producer_can_enqueue_but_cannot_read_payloads_or_use_the_inbox() {
     let db = Database::fresh().await;
-    let client = connect_as(&db, "outbox_producer").await;
+    let mut client = connect_as(&db, "outbox_producer").await;
     let message =
         NewMessage::new("orders", "order.placed.v1", "{}").with_message_id(uuid::Uuid::new_v4());
-    let first = outbox_producer::enqueue(&client, &message).await.unwrap();
-    assert_eq!(outbox_producer::enqueue(&client, &message).await.unwrap(), first);
+    let first = committed(&mut client, async |it| outbox_producer::enqueue(it, &message).await)
+        .await
+        .unwrap();
+    assert_eq!(
+        committed(&mut client, async |it| outbox_producer::enqueue(it, &message).await)
+            .await
+            .unwrap(),
+        first
+    );
     let insert = "INSERT INTO outbox.message (destination, message_type, payload) VALUES ('d', 't', 'p') RETURNING id";
     client.query_one(insert, &[]).await.unwrap();
 
@@ -55,10 +62,18 @@ async fn a_producer_can_enqueue_but_cannot_read_payloads_or_use_the_inbox() {
 #[tokio::test]
 async fn a_consumer_receives_and_does_nothing_else() {
     let db = Database::fresh().await;
-    let client = connect_as(&db, "outbox_consumer").await;
+    let mut client = connect_as(&db, "outbox_consumer").await;
     let id = uuid::Uuid::new_v4();
-    assert!(outbox_producer::receive(&client, "billing", id).await.unwrap());
-    assert!(!outbox_producer::receive(&client, "billing", id).await.unwrap());
+    assert!(
+        committed(&mut client, async |it| outbox_producer::receive(it, "billing", id).await)
+            .await
+            .unwrap()
+    );
+    assert!(
+        !committed(&mut client, async |it| outbox_producer::receive(it, "billing", id).await)
+            .await
+            .unwrap()
+    );
     for sql in [
         "SELECT outbox.enqueue('d', 't', 'p')",
         "INSERT INTO outbox.message (destination, message_type, payload) VALUES ('d', 't', 'p')",

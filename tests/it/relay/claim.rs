@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use outbox::Message;
 use outbox_store::{Claim, Error, GroupQuota, GroupsFrom, Quota, Store, Terms, Wanted};
-use outbox_tests::Database;
+use outbox_tests::{Database, committed};
 
 use crate::database::statement;
 
@@ -262,7 +262,9 @@ async fn the_configured_schema_is_used_whatever_the_search_path() {
 
     let producer = outbox_producer::Producer::new(&schema);
     let message = outbox::NewMessage::new("orders", "order.placed.v1", "{}");
-    let id = producer.enqueue(&db.connect().await, &message).await.unwrap();
+    let id = committed(&mut db.connect().await, async |it| producer.enqueue(it, &message).await)
+        .await
+        .unwrap();
     let call = r#"SELECT "My-""Schema".enqueue('orders', 'order.placed.v1', '{}'::jsonb, 7)"#;
     let of_jsonb: i64 = db.connect().await.query_one(call, &[]).await.unwrap().get(0);
     assert!(

@@ -7,8 +7,8 @@ use outbox::{ClaimCheck, Destination, NewMessage, RunPolicy};
 use outbox_engine::Relay;
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{
-    Bucket, Database, Limit, Queue, ScriptedS3, consumer, destinations, eventually, late_retries,
-    queue_at, relay, with_enough_time,
+    Bucket, Database, Limit, Queue, ScriptedS3, committed, consumer, destinations, eventually,
+    late_retries, queue_at, relay, with_enough_time,
 };
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -76,7 +76,11 @@ async fn the_extended_client_of_python_reads_three_megabytes() {
 async fn enqueue_applies_the_destinations_size_limit_or_else_one_mebibyte() {
     let db = Database::fresh().await;
     let enqueue = async |payload: String| {
-        outbox_producer::enqueue(&db.client, &message(payload)).await.map_err(|e| e.to_string())
+        committed(&mut db.connect().await, async |it| {
+            outbox_producer::enqueue(it, &message(payload)).await
+        })
+        .await
+        .map_err(|e| e.to_string())
     };
     let refused = enqueue(payload(1_100_000)).await.unwrap_err();
     assert!(refused.contains("1048576 bytes with all attributes"), "{refused}");
@@ -100,7 +104,9 @@ async fn enqueue_allows_only_seven_headers_on_a_message_that_must_go_to_s3() {
     let enqueue = async |n_headers: usize, n_bytes: usize| {
         let headers = (0..n_headers).map(|n| (format!("h{n}"), json!("x"))).collect();
         let message = NewMessage { headers, ..message(payload(n_bytes)) };
-        outbox_producer::enqueue(&db.client, &message).await.map_err(|e| e.to_string())
+        committed(&mut db.connect().await, async |it| outbox_producer::enqueue(it, &message).await)
+            .await
+            .map_err(|e| e.to_string())
     };
     enqueue(7, 1_100_000).await.unwrap();
     enqueue(8, 1_000_000).await.unwrap();
@@ -113,9 +119,14 @@ async fn a_producer_needs_no_extra_privilege_to_enqueue_a_large_message() {
     let db = Database::fresh().await;
     set_max_bytes(&db, 2 * 1024 * 1024).await;
     let url = db.url_as("outbox_producer").await;
-    let (client, connection) = tokio_postgres::connect(&url, tokio_postgres::NoTls).await.unwrap();
+    let (mut client, connection) =
+        tokio_postgres::connect(&url, tokio_postgres::NoTls).await.unwrap();
     tokio::spawn(connection);
-    outbox_producer::enqueue(&client, &message(payload(1_100_000))).await.unwrap();
+    committed(&mut client, async |it| {
+        outbox_producer::enqueue(it, &message(payload(1_100_000))).await
+    })
+    .await
+    .unwrap();
 }
 
 /// A relay that sends to the scripted endpoint and stores in the scripted S3.

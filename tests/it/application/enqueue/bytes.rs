@@ -2,7 +2,7 @@
 
 use outbox::{Destination, Envelope, RunPolicy, Source};
 use outbox_producer::{NewMessage, enqueue_bytes};
-use outbox_tests::{Database, Queue, Received, destinations, queue_at, relay};
+use outbox_tests::{Database, Queue, Received, committed, destinations, queue_at, relay};
 use serde_json::{Map, Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -30,7 +30,7 @@ fn as_consumed(received: &Received) -> outbox_consumer::Message {
 #[tokio::test]
 async fn text_stays_text_and_other_bytes_become_base64() {
     let db = Database::fresh().await;
-    let producer = connect_as(&db, "outbox_producer").await;
+    let mut producer = connect_as(&db, "outbox_producer").await;
     let in_many = "SELECT outbox.enqueue_many(jsonb_build_array(jsonb_build_object(
                        'destination', 'orders', 'message_type', 't', 'payload_base64', encode($1, 'base64'), 'content_type', $2::text)))";
     let in_sql = "SELECT outbox.enqueue('orders', 't', $1::bytea, content_type => $2)";
@@ -44,7 +44,9 @@ async fn text_stays_text_and_other_bytes_become_base64() {
         (b"\\x7b7d", Some("application/json"), "XHg3Yjdk application/json base64"),
         (b"tea", Some("application/x-protobuf"), "dGVh application/x-protobuf base64"),
     ] {
-        enqueue_bytes(&producer, &of_type(content_type), bytes).await.unwrap();
+        committed(&mut producer, async |it| enqueue_bytes(it, &of_type(content_type), bytes).await)
+            .await
+            .unwrap();
         assert_eq!(db.value::<String>(STORED).await, expected);
         for sql in [in_sql, in_many] {
             producer.query(sql, &[&bytes, &content_type]).await.unwrap();
@@ -69,7 +71,9 @@ async fn a_consumer_gets_the_same_bytes_and_trace_state_with_or_without_an_envel
         for (bytes, content_type) in payloads {
             let message =
                 of_type(content_type).with_traceparent("00-aa-bb-01").with_tracestate("shop=1");
-            enqueue_bytes(&db.client, &message, bytes).await.unwrap();
+            committed(&mut db.connect().await, async |it| enqueue_bytes(it, &message, bytes).await)
+                .await
+                .unwrap();
         }
         let to = destinations([Destination { envelope, ..queue_at("orders", queue.url()) }]);
         let relay = relay(&db, &Queue::sdk_config(), to, RunPolicy::default());

@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use outbox_producer::{Error, NewMessage, Uuid, enqueue_many, enqueue_strict};
-use outbox_tests::Database;
+use outbox_tests::{Database, committed};
 use serde_json::{Value, json};
 
 use super::order;
@@ -13,14 +13,17 @@ use crate::database::roles::connect_as;
 #[tokio::test]
 async fn ten_thousand_messages_get_their_ids_in_the_order_given() {
     let db = ordered().await;
-    let producer = connect_as(&db, "outbox_producer").await;
+    let mut producer = connect_as(&db, "outbox_producer").await;
     let messages: Vec<_> =
         (0..10_000).map(|n| order(&n.to_string()).in_group(format!("g{}", n % 100))).collect();
-    let ids = enqueue_many(&producer, &messages).await.unwrap();
+    let ids = committed(&mut producer, async |it| enqueue_many(it, &messages).await).await.unwrap();
     let by_payload = "SELECT array_agg(id ORDER BY payload::integer) FROM outbox.message";
     assert_eq!(ids, db.value::<Vec<i64>>(by_payload).await);
     assert!(ids.len() == 10_000 && ids.is_sorted());
-    assert_eq!(enqueue_many(&producer, &[]).await.unwrap(), [0; 0]);
+    assert_eq!(
+        committed(&mut producer, async |it| enqueue_many(it, &[]).await).await.unwrap(),
+        [0; 0]
+    );
 }
 
 #[tokio::test]
@@ -36,8 +39,13 @@ async fn every_field_is_stored_as_by_a_single_enqueue() {
         .with_tracestate("shop=1")
         .with_content_type("text/plain");
     for message in [message, order("null")] {
-        let one = enqueue_strict(&db.client, &message).await.unwrap();
-        let of_many = enqueue_many(&db.client, &[message]).await.unwrap()[0];
+        let one = committed(&mut db.connect().await, async |it| enqueue_strict(it, &message).await)
+            .await
+            .unwrap();
+        let of_many =
+            committed(&mut db.connect().await, async |it| enqueue_many(it, &[message]).await)
+                .await
+                .unwrap()[0];
         let row = async |id| {
             let row = "SELECT to_jsonb(m) - '{id, message_id, created_at, enqueued_by}'::text[] FROM outbox.message AS m";
             db.value::<Value>(&format!("{row} WHERE id = {id}")).await
@@ -50,17 +58,21 @@ async fn every_field_is_stored_as_by_a_single_enqueue() {
 #[tokio::test]
 async fn a_repeated_message_id_returns_the_existing_row_unless_the_message_type_differs() {
     let db = Database::fresh().await;
-    let producer = connect_as(&db, "outbox_producer").await;
+    let mut producer = connect_as(&db, "outbox_producer").await;
     let known = |n| order(&format!("known {n}")).with_message_id(Uuid::from_u128(n));
     let elsewhere = NewMessage { destination: "audit".into(), ..known(1) };
-    let first = enqueue_strict(&producer, &known(1)).await.unwrap();
+    let first =
+        committed(&mut producer, async |it| enqueue_strict(it, &known(1)).await).await.unwrap();
     let messages = [known(1), elsewhere, order("a"), known(2), known(2), known(0), known(1)];
-    let ids = enqueue_many(&producer, &messages).await.unwrap();
+    let ids = committed(&mut producer, async |it| enqueue_many(it, &messages).await).await.unwrap();
     let all: Vec<i64> = db.value("SELECT array_agg(id ORDER BY id) FROM outbox.message").await;
     assert_eq!(ids, [first, all[1], all[2], all[3], all[3], all[4], first]);
 
     let other_type = NewMessage { message_type: "other".into(), ..known(3) };
-    let conflict = enqueue_many(&producer, &[order("b"), known(3), other_type]).await;
+    let conflict = committed(&mut producer, async |it| {
+        enqueue_many(it, &[order("b"), known(3), other_type]).await
+    })
+    .await;
     assert!(matches!(conflict, Err(Error::Conflict { .. })), "{conflict:?}");
     assert_eq!(db.count("pending").await, 5);
 }
@@ -104,8 +116,12 @@ async fn two_calls_with_their_groups_in_opposite_order_do_not_deadlock() {
     let db = ordered().await;
     let blocker = begun(&db, "SELECT outbox.enqueue('orders', 't', 'p', 'b')").await;
     let enqueue = async |groups: [&str; 3]| {
-        let producer = connect_as(&db, "outbox_producer").await;
-        enqueue_many(&producer, &groups.map(|group| order("p").in_group(group))).await.unwrap();
+        let mut producer = connect_as(&db, "outbox_producer").await;
+        committed(&mut producer, async |it| {
+            enqueue_many(it, &groups.map(|group| order("p").in_group(group))).await
+        })
+        .await
+        .unwrap();
     };
     tokio::join!(enqueue(["a", "b", "c"]), enqueue(["c", "b", "a"]), async {
         db.lock_waits(2).await;

@@ -3,7 +3,7 @@
 
 use outbox::{Destination, Entry, NewMessage, Target};
 use outbox_store::{Producer, Schema};
-use outbox_tests::Database;
+use outbox_tests::{Database, committed};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tokio_postgres::NoTls;
@@ -266,7 +266,12 @@ async fn a_message_at_the_size_limit_is_enqueued_and_one_byte_more_is_refused() 
         message.payload += if (MAX_BYTES - small.bytes) % 2 == 1 { "x" } else { "" };
         db.enqueue([message.clone()]).await;
         message.payload += "x";
-        let error = outbox_producer::enqueue(&db.client, &message).await.unwrap_err().to_string();
+        let error = committed(&mut db.connect().await, async |it| {
+            outbox_producer::enqueue(it, &message).await
+        })
+        .await
+        .unwrap_err()
+        .to_string();
         assert!(error.contains(&format!("{} with all attributes", MAX_BYTES + 1)), "{error}");
         db.run("TRUNCATE outbox.message").await;
     }
@@ -275,7 +280,7 @@ async fn a_message_at_the_size_limit_is_enqueued_and_one_byte_more_is_refused() 
 #[tokio::test]
 async fn validation_does_not_depend_on_the_producers_role_or_session_settings() {
     let db = Database::fresh().await;
-    let (client, connection) =
+    let (mut client, connection) =
         tokio_postgres::connect(&db.url_as("outbox_producer").await, NoTls).await.unwrap();
     tokio::spawn(connection);
     client.batch_execute("SET search_path = pg_catalog").await.unwrap();
@@ -285,9 +290,12 @@ async fn validation_does_not_depend_on_the_producers_role_or_session_settings() 
     }
     let good =
         with(&json!({ "payload": "\\u0001 \u{1F980}", "headers": { "a.b": "\\", "n": -1.5 } }));
-    outbox_producer::enqueue(&client, &good).await.unwrap();
+    committed(&mut client, async |it| outbox_producer::enqueue(it, &good).await).await.unwrap();
     for bad in [json!({ "payload": "\u{1}" }), json!({ "headers": { "a..b": "x" } })] {
-        let error = outbox_producer::enqueue(&client, &with(&bad)).await.unwrap_err();
+        let error =
+            committed(&mut client, async |it| outbox_producer::enqueue(it, &with(&bad)).await)
+                .await
+                .unwrap_err();
         assert!(matches!(error, outbox_producer::Error::Refused { .. }), "{error}");
         assert!(error.to_string().contains("(For example "), "{error}");
     }

@@ -2,7 +2,7 @@
 //! message type is refused.
 
 use outbox_producer::{Error, NewMessage, enqueue, enqueue_strict, message_id_for};
-use outbox_tests::Database;
+use outbox_tests::{Database, committed};
 use serde_json::Value;
 
 use crate::database::roles::connect_as;
@@ -45,16 +45,36 @@ async fn every_function_refuses_another_type_under_a_known_id_and_accepts_a_retr
 #[tokio::test]
 async fn the_crates_enqueue_fails_on_another_type_and_not_on_a_retry() {
     let db = Database::fresh().await;
-    let producer = connect_as(&db, "outbox_producer").await;
+    let mut producer = connect_as(&db, "outbox_producer").await;
     let message = |destination, kind, payload| {
         NewMessage::new(destination, kind, payload).with_message_id(message_id_for("placed", 42))
     };
-    let first = enqueue(&producer, &message("orders", "placed", "1")).await.unwrap();
-    assert_eq!(enqueue_strict(&producer, &message("orders", "placed", "2")).await.unwrap(), first);
-    assert_ne!(enqueue_strict(&producer, &message("audit", "paid", "1")).await.unwrap(), first);
-    let conflict = enqueue(&producer, &message("orders", "paid", "1")).await;
+    let first =
+        committed(&mut producer, async |it| enqueue(it, &message("orders", "placed", "1")).await)
+            .await
+            .unwrap();
+    assert_eq!(
+        committed(&mut producer, async |it| enqueue_strict(it, &message("orders", "placed", "2"))
+            .await)
+        .await
+        .unwrap(),
+        first
+    );
+    assert_ne!(
+        committed(&mut producer, async |it| enqueue_strict(it, &message("audit", "paid", "1"))
+            .await)
+        .await
+        .unwrap(),
+        first
+    );
+    let conflict =
+        committed(&mut producer, async |it| enqueue(it, &message("orders", "paid", "1")).await)
+            .await;
     assert!(matches!(conflict, Err(Error::Conflict { .. })), "{conflict:?}");
-    let refusal = enqueue_strict(&producer, &message("orders", "placed", "")).await;
+    let refusal = committed(&mut producer, async |it| {
+        enqueue_strict(it, &message("orders", "placed", "")).await
+    })
+    .await;
     assert!(matches!(refusal, Err(Error::Refused { .. })), "{refusal:?}");
 }
 

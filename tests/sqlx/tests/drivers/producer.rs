@@ -20,12 +20,15 @@ async fn by_sqlx(db: &Database, given: &Given, is_many: bool) -> Result<i64, Err
 }
 
 async fn by_tokio(db: &Database, given: &Given, is_many: bool) -> Result<i64, Error> {
-    let (client, message) = (db.tokio.get().await.unwrap(), given.message.clone());
-    match &given.bytes {
-        Some(bytes) => outbox_producer::enqueue_bytes(&**client, &message, bytes).await,
-        None if is_many => Ok(outbox_producer::enqueue_many(&**client, &[message]).await?[0]),
-        None => outbox_producer::enqueue_strict(&**client, &message).await,
-    }
+    let (mut client, message) = (db.tokio.get().await.unwrap(), given.message.clone());
+    let tx = client.transaction().await?;
+    let id = match &given.bytes {
+        Some(bytes) => outbox_producer::enqueue_bytes(&tx, &message, bytes).await?,
+        None if is_many => outbox_producer::enqueue_many(&tx, &[message]).await?[0],
+        None => outbox_producer::enqueue_strict(&tx, &message).await?,
+    };
+    tx.commit().await?;
+    Ok(id)
 }
 
 /// Deletes the message. Returns whether it had the expected columns, and all that a producer sets.
