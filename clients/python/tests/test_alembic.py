@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from alembic.migration import MigrationContext
 from alembic.operations import Operations
-from sqlalchemy import NullPool, create_engine, make_url
+from sqlalchemy import NullPool, create_engine, inspect, make_url
 
 from outbox_client import install_sql
 from outbox_client.alembic import execute
@@ -43,6 +43,15 @@ def test_offline_sql_is_printed_unchanged(options: dict[str, str]) -> None:
     with Operations.context(MigrationContext.configure(url="postgresql+psycopg://", dialect_opts=options, opts=offline)):
         execute(sql)
     assert printed.getvalue().strip() == sql.strip()
+
+
+def test_a_revision_installs_nothing_on_sqlite() -> None:
+    printed = io.StringIO()
+    with create_engine("sqlite://", poolclass=NullPool).begin() as connection:
+        for options in ({}, {"as_sql": True, "output_buffer": printed}):
+            with Operations.context(MigrationContext.configure(connection, opts=options)):
+                execute(install_sql())
+        assert (inspect(connection).get_table_names(), printed.getvalue()) == ([], "")
 
 
 @pytest.mark.parametrize("driver", ["psycopg", "psycopg2"])
