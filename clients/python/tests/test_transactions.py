@@ -17,11 +17,11 @@ from sqlalchemy import text
 from sqlalchemy.ext.asyncio import async_sessionmaker
 from sqlalchemy.orm import Session
 
-from outbox_client import AsyncOutbox, MessageRefused, NotCommitted, NotInTransaction, Outbox
+from outbox_client import AsyncOutbox, MessageRefused, NotCommitted, NotInTransaction, Outbox, SetupError
 from outbox_client._scopes import stack_of
 from outbox_client.testing import enqueued
 
-from .clients import CLIENTS, Client, SqlAlchemyClient, Undo, wait
+from .clients import CLIENTS, Client, SqlAlchemyClient, Undo, entered, wait
 from .programs import inside, resolved
 
 outbox = Outbox()
@@ -259,6 +259,41 @@ def test_a_block_notices_a_rollback_inside_it_and_allows_set_transaction(library
         library.execute("ROLLBACK; BEGIN")
         with pytest.raises(NotInTransaction):
             wait(call(library))
+    assert stored(owner) == []
+
+
+@only("psycopg", "psycopg_async")
+@pytest.mark.parametrize("earlier", ["SELECT 1", "SELECT FROM outbox.message FOR UPDATE", "CREATE TEMPORARY TABLE change ()"])
+def test_a_block_refuses_a_transaction_that_psycopg_began_and_leaves_it_open(library: Client, owner: Any, earlier: str) -> None:
+    wait(library.connection.set_autocommit(False))
+    library.execute(earlier)
+    with pytest.raises(SetupError, match=r"autocommit=True.*commit\(\) before"), library.transaction():
+        pytest.fail("the block was entered")
+    wait(call(library, 1))
+    wait(library.connection.rollback())
+    with library.transaction():
+        library.execute(earlier)
+        with library.savepoint():
+            wait(call(library, 2))
+    assert stored(owner) == [2]
+
+
+@only("psycopg", "psycopg_async")
+def test_a_block_in_a_transaction_that_the_application_began_is_a_savepoint(library: Client, owner: Any) -> None:
+    library.execute("BEGIN")
+    with library.transaction():
+        wait(call(library))
+    library.execute("ROLLBACK")
+
+    wait(library.connection.set_autocommit(False))
+    with entered(library.connection.transaction(force_rollback=True)):
+        library.execute("SELECT 1")
+        with library.transaction():
+            wait(call(library))
+    wait(library.connection.tpc_begin("one"))
+    with library.transaction():
+        wait(call(library))
+    wait(library.connection.tpc_rollback())
     assert stored(owner) == []
 
 

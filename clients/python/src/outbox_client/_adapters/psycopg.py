@@ -10,10 +10,15 @@ from psycopg.pq import TransactionStatus
 from psycopg.rows import scalar_row
 
 from .._coroutines import resolved
-from .._errors import NotCommitted
+from .._errors import NotCommitted, SetupError
 from .block import ABORTED, Block
 from .driver import AsyncDriver, Driver, SyncDriver
 from .psycopg_pools import follow_checkouts
+
+_BEGUN_BY_ITSELF = (
+    "psycopg has begun a transaction for an earlier statement, so this block would be only a savepoint, and commit nothing. "
+    "Connect with autocommit=True, move that statement into the block, or call commit() before the block"
+)
 
 
 class _Shared(Driver):
@@ -40,6 +45,13 @@ class _Shared(Driver):
     async def execute(self, sql: str) -> None:
         await resolved(self.connection.execute(sql, prepare=False))
 
+    def _new_transaction(self, block: Block, options: dict[str, Any]) -> Any:
+        connection, block.commits = self.connection, not self.has_begun()
+        is_explicit = connection.autocommit or connection._num_transactions or connection._tpc  # No public field shows a block.
+        if not (block.commits or is_explicit or connection.closed):
+            raise SetupError(_BEGUN_BY_ITSELF)
+        return connection.transaction(**options)
+
     def _is_in_pipeline(self) -> bool:
         return not self.connection.closed and bool(self.connection.pgconn.pipeline_status)
 
@@ -52,9 +64,8 @@ class Psycopg(_Shared, SyncDriver):
 
     @contextmanager
     def own_block(self, block: Block, options: dict[str, Any]) -> Generator[None]:
-        was_idle = not self.has_begun()
-        with self.connection.transaction(**options) as transaction:
-            block.commits, block.is_dry_run = was_idle or not transaction.savepoint_name, transaction.force_rollback
+        with self._new_transaction(block, options) as transaction:
+            block.commits, block.is_dry_run = block.commits or not transaction.savepoint_name, transaction.force_rollback
             yield
 
 
@@ -66,9 +77,8 @@ class AsyncPsycopg(_Shared, AsyncDriver):
 
     @asynccontextmanager
     async def own_block(self, block: Block, options: dict[str, Any]) -> AsyncGenerator[None]:
-        was_idle = not self.has_begun()
-        async with self.connection.transaction(**options) as transaction:
-            block.commits, block.is_dry_run = was_idle or not transaction.savepoint_name, transaction.force_rollback
+        async with self._new_transaction(block, options) as transaction:
+            block.commits, block.is_dry_run = block.commits or not transaction.savepoint_name, transaction.force_rollback
             yield
             if block.commits and not block.is_dry_run and self.has_begun() and await self._may_be_overtaken():
                 await self._commit()
