@@ -205,21 +205,6 @@ def test_aliases_and_excluded_fields_count_at_any_depth(owner: Any, payload: obj
         assert body_of(owner, box(it={7: [payload]})) == '{"it":{"7":[' + body + "]}}"
 
 
-def test_a_class_that_cannot_read_its_own_payload_gets_one_warning(owner: Any, caplog: pytest.LogCaptureFixture) -> None:
-    class Model(Refund):
-        pass
-
-    @pydantic.dataclasses.dataclass
-    class Dataclass(Account):
-        pass
-
-    class ByName(Refund, serialize_by_alias=False):
-        pass
-
-    body_of(owner, [Box(it=Model()), Dataclass(), ByName(), EitherName(), OwnDump(), TwoIds(), User()])
-    assert [text.split()[0] for text in caplog.messages if "its own payload" in text] == ["Model", "Dataclass"]
-
-
 def test_an_error_in_the_payloads_own_code_stays_its_own(owner: Any) -> None:
     def fail(self: Any) -> int:
         raise ValueError("mine")

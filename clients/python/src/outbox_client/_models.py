@@ -1,7 +1,6 @@
 """Turns dataclasses and Pydantic models into dicts, with every field but the excluded ones."""
 
 import dataclasses
-import logging
 import sys
 from collections import deque
 from collections.abc import Mapping
@@ -15,8 +14,6 @@ from ._rows import load_row
 _COLLECTIONS = (list, tuple, set, frozenset, deque)
 _SCALARS = (str, int, float, type(None))
 
-log = logging.getLogger("outbox_client")
-
 
 @dataclasses.dataclass(frozen=True)
 class _Field:
@@ -24,7 +21,6 @@ class _Field:
     alias: str | None = None
     is_excluded: bool = False
     exclude_if: Any = None
-    is_read_by_name: bool = True
 
 
 def dump_dataclass(value: Any) -> dict[str, object]:
@@ -37,7 +33,6 @@ def dump_dataclass(value: Any) -> dict[str, object]:
         # A TypedDict is a plain dict at run time, so only Pydantic can find its excluded keys.
         _load_rows(value)
         return dict(_corrected(value, value.__pydantic_serializer__.to_python(value, mode="json")))
-    _warn_once_if_unreadable(value.__class__)
     uses_aliases = _config_of(value.__class__).get("serialize_by_alias")
     dumped = {field.alias if uses_aliases and field.alias else field.name: members[field.name] for field in fields}
     if _config_of(value.__class__).get("extra") == "allow":
@@ -100,8 +95,6 @@ def _corrected_fields(value: Any, dumped: dict[str, Any]) -> dict[str, Any]:
     # One field's alias may be another's name, so find out which of the two Pydantic wrote.
     has_aliases = _config_of(value.__class__).get("serialize_by_alias") or any(key in by_alias and key not in by_name for key in dumped)
     fields = by_name | by_alias if has_aliases else by_name
-    if not has_aliases:
-        _warn_once_if_unreadable(value.__class__)
     corrected = {}
     for key, it in dumped.items():
         field = fields.get(key) or _Field(key)
@@ -148,7 +141,7 @@ def _fields_of(model: Any) -> list[_Field]:
     else:
         infos = getattr(model, "model_fields", {})
     return [
-        _Field(name, info.serialization_alias, info.exclude is True, getattr(info, "exclude_if", None), _is_read_by_name(name, info))
+        _Field(name, info.serialization_alias, info.exclude is True, getattr(info, "exclude_if", None))
         if hasattr(info, "serialization_alias")
         else _Field(name)
         for name, info in infos.items()
@@ -171,26 +164,6 @@ def _declared_info(model: Any, field: dataclasses.Field[Any]) -> Any:
 def _config_of(model: type) -> Mapping[str, Any]:
     config = getattr(model, "__pydantic_config__", None) or getattr(model, "model_config", None)
     return config if isinstance(config, Mapping) else {}
-
-
-def _is_read_by_name(name: str, info: Any) -> bool:
-    return name in getattr(info.validation_alias, "choices", [info.validation_alias or name])
-
-
-@lru_cache(maxsize=1024)
-def _warn_once_if_unreadable(model: Any) -> None:
-    """Sending the aliases instead would break consumers that read the names."""
-    config = _config_of(model)
-    if "serialize_by_alias" in config or config.get("populate_by_name") or config.get("validate_by_name"):
-        return
-    if names := [field.name for field in _fields_of(model) if not field.is_excluded and not field.is_read_by_name]:
-        log.warning(
-            "%s can't read its own payload, because it sends these fields by name and reads them by alias: %s. In its config, set "
-            "populate_by_name=True to read the names, serialize_by_alias=True to send the aliases, "
-            "or serialize_by_alias=False to hide this warning",
-            model.__name__,
-            ", ".join(names),
-        )
 
 
 @lru_cache(maxsize=1024)
