@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, Generic, Literal, TypeVar, cast
+from typing import Any, Generic, Literal, TypeVar
 from uuid import UUID
 
 from ._consumer import ReceivedMessage
@@ -88,11 +88,7 @@ def _read_ids(text: str) -> list[int]:
 
 
 def cancel(id: int | None, destination: str | None, message_id: UUID | str | None) -> Call[CancelOutcome]:
-    arguments = _selection(id, destination, message_id)
-    # The rest of the message's group may be free now.
-    return Call(
-        "cancel", arguments, lambda text: cast(CancelOutcome, text), "cancelled|too_late|not_found", needs_wake=lambda it: it == "cancelled"
-    )
+    return _change_of("cancel", _selection(id, destination, message_id), "cancelled")
 
 
 def reschedule(
@@ -100,13 +96,12 @@ def reschedule(
 ) -> Call[RescheduleOutcome]:
     arguments = _selection(id, destination, message_id)
     arguments["available_at"] = None if available_at is None else timestamp(available_at)
-    return Call(
-        "reschedule",
-        arguments,
-        lambda text: cast(RescheduleOutcome, text),
-        "rescheduled|too_late|not_found",
-        needs_wake=lambda it: it == "rescheduled",
-    )
+    return _change_of("reschedule", arguments, "rescheduled")
+
+
+def _change_of(name: str, arguments: dict[str, Any], success: str) -> Call[Any]:
+    """A success wakes the relay, because the message or the rest of its group may be due now."""
+    return Call(name, arguments, str, f"{success}|too_late|not_found", needs_wake=success.__eq__)
 
 
 def _selection(id: int | None, destination: str | None, message_id: UUID | str | None) -> dict[str, Any]:

@@ -72,24 +72,17 @@ def arguments_of(message: Message, trace: Mapping[str, str]) -> dict[str, Any]:
         arguments["payload_base64"] = b64encode(payload).decode()
     else:
         arguments["payload"] = storable(payload if isinstance(payload, str) else to_json(payload, "payload"), "payload")
-    if message.message_group is not None:
-        arguments["message_group"] = key_text(message.message_group, "message_group")
     if message.message_id is not None:
         arguments["message_id"] = message_id_text(message.message_id)
     if message.headers:
         arguments["headers"] = _checked_headers(message.headers)
     if message.available_at is not None:
         arguments["available_at"] = timestamp(message.available_at)
-    if message.correlation_id is not None:
-        arguments["correlation_id"] = key_text(message.correlation_id, "correlation_id")
-    if message.content_type is not None:
-        arguments["content_type"] = storable(message.content_type, "content_type")
-    if message.traceparent is not None:
-        arguments["traceparent"] = storable(message.traceparent, "traceparent")
-    elif trace:
-        arguments.update(trace)
-    if message.tracestate is not None:
-        arguments["tracestate"] = storable(message.tracestate, "tracestate")
+    if message.traceparent is None:
+        arguments |= trace
+    for name in ("message_group", "correlation_id", "content_type", "traceparent", "tracestate"):
+        if (value := getattr(message, name)) is not None:
+            arguments[name] = key_text(value, name) if name in ("message_group", "correlation_id") else storable(value, name)
     return arguments
 
 

@@ -1,13 +1,17 @@
-"""The operation in each of the app's migrations."""
+"""What the app's migrations share."""
 
 from functools import partial
 
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
-from django.db.migrations import RunPython
+from django.db.migrations import Migration, RunPython
 
 from .._schema import install_sql, upgrade_sql
 from ._database import migrate
 from ._settings import schema
+
+
+class OutboxMigration(Migration):
+    atomic = False  # Each statement is atomic by itself, and an upgrade of a large outbox commits in batches.
 
 
 class MigrateOutbox(RunPython):

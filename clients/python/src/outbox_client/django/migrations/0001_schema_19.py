@@ -1,9 +1,5 @@
-from django.db import migrations
-
-from outbox_client.django._operation import MigrateOutbox
+from outbox_client.django._operation import MigrateOutbox, OutboxMigration
 
 
-class Migration(migrations.Migration):
-    atomic = False  # Each statement is atomic by itself, and an upgrade of a large outbox commits in batches.
-
+class Migration(OutboxMigration):
     operations = (MigrateOutbox(),)

@@ -1,11 +1,7 @@
-from django.db import migrations
-
-from outbox_client.django._operation import MigrateOutbox
+from outbox_client.django._operation import MigrateOutbox, OutboxMigration
 
 
-class Migration(migrations.Migration):
-    atomic = False  # The upgrade is atomic by itself.
-
+class Migration(OutboxMigration):
     dependencies = (("outbox_client", "0003_schema_21"),)
 
     operations = (MigrateOutbox(from_version=21),)
