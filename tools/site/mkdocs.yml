@@ -46,6 +46,7 @@ nav:
       - Django: libraries/django.md
       - SQLAlchemy: libraries/sqlalchemy.md
       - Scoped sessions and Flask: libraries/flask.md
+      - FastAPI: libraries/fastapi.md
       - Celery: libraries/celery.md
       - Django's tasks: libraries/django-tasks.md
       - TypeScript: libraries/typescript.md

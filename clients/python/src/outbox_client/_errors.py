@@ -14,7 +14,7 @@ class NotInTransaction(OutboxError):
 
 
 class NotCommitted(OutboxError):
-    """The work of a block or of an inbox's handler could not be committed."""
+    """The work of a block, a session or an inbox's handler could not be committed."""
 
 
 class SetupError(OutboxError):
@@ -62,12 +62,6 @@ def is_forbidden_commit(error: BaseException) -> bool:
 def is_aborted(error: BaseException) -> bool:
     """Whether a statement failed only because an earlier one had aborted the transaction."""
     return sqlstate_of(error) == "25P02"
-
-
-def is_from_postgres(error: BaseException) -> bool:
-    """asyncpg also gives a SQLSTATE to an argument that it refuses itself, but no message."""
-    sqlstate, text, _ = _diagnose(error)
-    return bool(sqlstate and text)
 
 
 def raise_as_ours(error: BaseException, role: str, how_to_install: str) -> None:

@@ -36,8 +36,7 @@ class _Base:
         self._waker = Waker(sender_for(url, sqs)) if url else None
         if self._waker and source != "":
             self._waker = self._waker.for_source(source)
-        if self._waker or isinstance(self, AsyncOutbox):
-            follow_transactions()
+        follow_transactions()
 
     def for_source(self, source: Key, *, schema: str | None = None) -> Self:
         """The outbox of one tenant, in `schema` or else in this outbox's. It shares the SQS client, so make one for each request.

@@ -5,10 +5,11 @@ import functools
 import os
 import sys
 import threading
-import traceback
 from collections.abc import Callable
 from importlib.util import find_spec
 from typing import NoReturn
+
+from ._frames import is_called_from
 
 _is_exiting = False
 
@@ -25,10 +26,7 @@ def may_patch_ssl() -> bool:
 
 def is_too_early_for_urllib3() -> bool:
     """Whether gunicorn is preloading the application for workers that may patch `ssl`."""
-    if "urllib3" in sys.modules or not may_patch_ssl():
-        return False
-    callers = ((frame.f_globals.get("__name__"), frame.f_code.co_name) for frame, _ in traceback.walk_stack(sys._getframe()))
-    return ("gunicorn.arbiter", "setup") in callers
+    return "urllib3" not in sys.modules and may_patch_ssl() and is_called_from("gunicorn.arbiter", "setup")
 
 
 def may_start_thread() -> bool:

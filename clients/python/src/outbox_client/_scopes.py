@@ -57,9 +57,6 @@ def has_raised(caller: Caller) -> bool:
     return caller.cancelled() or _has_unread_error(caller) or caller.exception() is not None
 
 
-Outcome = Literal["committed", "rolled back", "closed"]
-
-
 class Scope:
     def __init__(self, *, is_exclusive: bool) -> None:
         """An exclusive scope is only for the caller that opens it, and for the tasks that are started in it."""

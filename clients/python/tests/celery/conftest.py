@@ -29,9 +29,9 @@ def app(queue: Queue) -> Iterator[Celery]:
 
 @pytest.fixture
 def database(app: Celery, producer_url: str) -> Iterator[DjangoClient]:
-    """The Django database whose outbox the app uses. Each warning is an error."""
+    """The Django database whose outbox the app uses."""
     with closing(DjangoClient(producer_url, False)) as client:
-        use_django(app, using=client.alias, strict=True)
+        use_django(app, using=client.alias)
         yield client
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, field
 from random import Random
 from typing import Any
@@ -13,6 +13,9 @@ from celery import Celery
 from django.db import DatabaseError, connections, transaction
 from kombu.transport.virtual import Channel
 from sqlalchemy import exc, text
+
+from outbox_client import NotInTransaction
+from outbox_client.celery import tasks_in
 
 from ..clients import Undo
 from ..programs import Step, inside, resolved
@@ -43,9 +46,10 @@ class Level:
 class Sent:
     name: str
     levels: list[Level]
-    data: list[int]  # The rows that its transaction had written
     is_chosen: bool
-    published: list[object] = field(compare=False)  # What went to the broker during the call
+    is_refused: bool
+    may_be_refused: bool
+    is_as_plain: bool  # During the call, the broker got what plain Celery sends.
 
 
 def _comparable(message: dict[str, Any]) -> object:
@@ -53,23 +57,30 @@ def _comparable(message: dict[str, Any]) -> object:
 
 
 class Run:
-    """Each task is sent from a line of its own, in a file with the task's name."""
-
     def __init__(self, app: Celery, name: str) -> None:
         self.app, self.name = app, name
         self.sent: list[Sent] = []
-        self.errors: list[str] = []
         self.n_rows = 0
+        self._plain_app = Celery(broker="memory://", set_as_current=False, task_default_queue=app.conf.task_default_queue)
 
-    def delay(self, levels: list[Level]) -> None:
+    def delay(self, levels: list[Level], block: AbstractContextManager[None] | None = None, *, can_join: bool = True) -> None:
+        """`block` goes around a task that is chosen."""
         name = f"<{self.name} {len(self.sent)}>"
         random = Random(name)
-        is_chosen, call = random.random() < 0.5, random.choice(["app.send_task(name, ", "task.apply_async(", "task.s().apply_async("])
-        task = self.app.task(name=name, shared=False, **({"use_outbox": True} if is_chosen else {}))(do_nothing)
-        with patch.object(Channel, "basic_publish", autospec=True, side_effect=Channel.basic_publish) as publish:
-            eval(compile(f"{call}task_id=name)", name, "eval"), {"app": self.app, "name": name, "task": task})
-        published = [_comparable(it.args[1]) for it in publish.call_args_list if type(it.args[0]).__module__.startswith("kombu.")]
-        self.sent.append(Sent(name, list(levels), [row for level in levels for row in level.rows], is_chosen, published))
+        is_chosen, call = random.random() < 0.7, random.choice(["app.send_task(name, ", "task.apply_async(", "task.s().apply_async("])
+
+        def published_by(app: Celery) -> list[object]:
+            task = app.task(name=name, shared=False, **({"use_outbox": True} if is_chosen else {}))(do_nothing)
+            with patch.object(Channel, "basic_publish", autospec=True, side_effect=Channel.basic_publish) as publish:
+                eval(f"{call}task_id=name)", {"app": app, "name": name, "task": task})
+            return [_comparable(it.args[1]) for it in publish.call_args_list if type(it.args[0]).__module__.startswith("kombu.")]
+
+        published = None
+        with suppress(NotInTransaction), (is_chosen and block) or nullcontext():
+            published = published_by(self.app)
+        may_be_refused = not can_join or any(level.end == "rolled back" for level in levels)
+        is_as_plain = not is_chosen and published == published_by(self._plain_app)
+        self.sent.append(Sent(name, list(levels), is_chosen, published is None, may_be_refused, is_as_plain))
 
     def new_row(self, levels: list[Level]) -> int:
         self.n_rows += 1
@@ -88,8 +99,7 @@ class Run:
         for step in steps:
             try:
                 await self.steps([step])
-            except Exception as error:
-                self.errors.append(type(error).__name__)
+            except (Undo, DatabaseError, exc.SQLAlchemyError):
                 await self.recover()
 
     async def recover(self) -> None: ...
@@ -108,9 +118,9 @@ class DjangoRun(Run):
         levels = self._levels[alias]
         match kind.removeprefix("other "):
             case "delay":
-                self.delay(self._levels[self._aliases[0]] or self._levels[self._aliases[1]])
+                self._delay_now()
             case "on_commit":
-                transaction.on_commit(self._after_commit, using=alias)
+                transaction.on_commit(self._after_commit if levels else self._delay_now, using=alias)
             case "write":
                 connections[alias].cursor().execute(f"INSERT INTO celery_order (part_of) VALUES ({self.new_row(levels)})")
             case "read":
@@ -125,6 +135,10 @@ class DjangoRun(Run):
             case "block":
                 with suppress(Undo):
                     await self._block(alias, inner)
+
+    def _delay_now(self) -> None:
+        own, other = self._levels.values()
+        self.delay(own or other, can_join=bool(own or not other))
 
     def _after_commit(self) -> None:
         self.delay(self._levels[self._aliases[0]])
@@ -169,7 +183,7 @@ class SqlAlchemyRun(Run):
     async def step(self, kind: str, inner: list[Step]) -> None:
         match kind:
             case "delay":
-                self.delay(self._levels if self._has_begun() else [])
+                self.delay(self._levels, tasks_in(self._owner))
             case "write":
                 await self._execute(f"INSERT INTO celery_order (part_of) VALUES ({self.new_row(self._levels)})")
             case "function":
@@ -209,6 +223,8 @@ class SqlAlchemyRun(Run):
         try:
             async with inside(self._owner.begin_nested() if is_nested else self._owner.begin()):
                 await self.steps(steps)
+            if is_nested:
+                self._levels[-2].rows += level.rows
         except Exception:
             level.end = "rolled back"
             raise

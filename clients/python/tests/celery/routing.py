@@ -20,7 +20,7 @@ from ..inbox.libraries import entered
 from .tasks import note
 
 SECOND_COMMIT_FAILED = "ignore:transaction already deassociated"  # SQLAlchemy warns when it rolls back the connection that has committed.
-WAYS = ("enqueue", "tasks_in", "guess")
+WAYS = ("enqueue", "tasks_in")
 MOMENTS = {
     "first": ["send", "add"],
     "after a read": ["read", "send", "add"],
@@ -83,11 +83,9 @@ async def send(way: str, session: Any) -> None:
         outbox, helpers = (AsyncOutbox(), aio) if hasattr(session, "sync_session") else (Outbox(), testing)
         await resolved(outbox.enqueue(session, "orders", "sold", {}))
         await resolved(helpers.assert_enqueued(session, "orders", "sold"))
-    elif way == "tasks_in":
+    else:
         with tasks_in(session):
             note.delay()
-    else:
-        note.delay()
 
 
 async def reads_from_standby(session: Any) -> bool:

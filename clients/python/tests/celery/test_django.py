@@ -1,23 +1,23 @@
 """Which Django transaction a task joins."""
 
+import asyncio
+import threading
 from contextlib import closing, suppress
 from functools import partial
 from typing import Any
-from unittest.mock import patch
 
 import pytest
 from asgiref.sync import async_to_sync, sync_to_async
 from celery import Celery, current_app
-from django.db import IntegrityError, transaction
-from django.test import TestCase
+from django.db import connections, transaction
 
-from outbox_client import NotInTransaction, install_sql
+from outbox_client import NotInTransaction, SetupError, install_sql
 from outbox_client.celery import send_directly, tasks_in, use_django
 
 from .. import servers
 from ..clients import DjangoClient
 from ..queues import Queue
-from .conftest import FAILS_AT_COMMIT, Counts
+from .conftest import Counts
 from .tasks import note
 
 
@@ -38,48 +38,6 @@ def test_a_task_rolls_back_with_its_savepoint(database: DjangoClient, counts: Co
     assert counts() == {"outbox": 0, "direct": 0}
 
 
-def test_each_dropped_task_is_logged_and_no_other(
-    app: Celery, database: DjangoClient, counts: Counts, caplog: pytest.LogCaptureFixture
-) -> None:
-    with pytest.raises(ZeroDivisionError), database.transaction():
-        transaction.on_commit(lambda: 1 / 0, using=database.alias)
-        app.send_task("committed")
-        savepoint = database.connection.savepoint()
-        app.send_task("savepoint")
-        transaction.savepoint_rollback(savepoint, using=database.alias)
-    with pytest.raises(IntegrityError), database.transaction():
-        database.execute(FAILS_AT_COMMIT)
-        app.send_task("failed commit")
-    with database.transaction():
-        app.send_task("close")
-        database.connection.close()
-    assert [message.split("'")[1] for message in caplog.messages] == ["savepoint", "failed commit", "close"]
-    assert counts() == {"outbox": 1, "direct": 0}
-
-
-def test_a_close_is_noticed_after_a_test_has_patched_it(database: DjangoClient, caplog: pytest.LogCaptureFixture) -> None:
-    with patch.object(database.connection, "close"), database.transaction():
-        note.delay()
-    with database.transaction():
-        note.delay()
-        database.connection.close()
-    assert "closed without a commit" in caplog.text
-
-
-def test_the_end_of_a_test_case_logs_no_task(app: Celery, database: DjangoClient, caplog: pytest.LogCaptureFixture) -> None:
-    case: Any = type("Case", (TestCase,), {"databases": {database.alias}})
-    of_class = case._enter_atomics()
-    app.send_task("of the class")
-    of_test = case._enter_atomics()
-    for name in ("kept", "undone"):
-        with database.transaction():
-            app.send_task(name)
-            transaction.set_rollback(name == "undone", using=database.alias)
-    case._rollback_atomics(of_test)
-    case._rollback_atomics(of_class)
-    assert [message.split("'")[1] for message in caplog.messages] == ["undone"]
-
-
 def test_the_commit_wakes_the_relay(database: DjangoClient, queue: Queue) -> None:
     with database.configured(wake_queue_url=queue.url), database.transaction():
         note.delay()
@@ -96,27 +54,22 @@ def test_another_databases_transaction_must_be_chosen(database: DjangoClient, pr
     assert counts() == {"outbox": 1, "direct": 0}
 
 
-@pytest.mark.parametrize("is_other_outside", [False, True])
-@pytest.mark.parametrize("undone", ["neither", "both", "other"])
-def test_a_task_that_outlives_another_databases_rollback_is_reported(
-    database: DjangoClient, producer_url: str, caplog: pytest.LogCaptureFixture, is_other_outside: bool, undone: str
-) -> None:
-    with closing(DjangoClient(producer_url, False)) as other:
-        outer, inner = (other, database) if is_other_outside else (database, other)
-        with outer.transaction(), inner.transaction():
+def test_tasks_in_needs_an_atomic_block_except_in_a_commit_hook(database: DjangoClient, counts: Counts) -> None:
+    with tasks_in(database.connection):
+        with pytest.raises(NotInTransaction, match="no atomic block"):
             note.delay()
-            transaction.set_rollback(undone != "neither", using=other.alias)
-            transaction.set_rollback(undone == "both", using=database.alias)
-        assert ("another database's transaction" in caplog.text) == (undone == "other")
+        with database.transaction():
+            transaction.on_commit(note.delay, using=database.alias)
+    assert counts() == {"outbox": 0, "direct": 1}
 
 
-def test_a_wrong_database_is_named(app: Celery, database: DjangoClient, counts: Counts, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_wrong_database_is_named(app: Celery, database: DjangoClient, counts: Counts) -> None:
     with tasks_in(database.alias), pytest.raises(TypeError, match="but got a str"):  # type: ignore[arg-type]
         note.delay()
     use_django(app, using="misspelt")
-    note.delay()
-    assert counts() == {"outbox": 0, "direct": 1}
-    assert "'misspelt', which is not in DATABASES" in caplog.text
+    with pytest.raises(NotInTransaction, match="'misspelt', which is not in DATABASES"):
+        note.delay()
+    assert counts() == {"outbox": 0, "direct": 0}
 
 
 def test_the_current_app_keeps_a_wrapper_of_its_own(app: Celery, producer_url: str, counts: Counts) -> None:
@@ -135,40 +88,55 @@ def test_a_commit_hook_sends_while_another_databases_block_is_open(database: Dja
     assert counts() == {"outbox": 0, "direct": 1}
 
 
-def test_async_code_sends_while_another_coroutine_is_inside_atomic(app: Celery, database: DjangoClient, counts: Counts) -> None:
-    async def as_channels_does() -> None:
-        block = database.transaction()
-        await sync_to_async(block.__enter__)()
-        app.send_task("note")
-        await sync_to_async(block.__exit__)(None, None, None)
+@pytest.mark.parametrize("run", [lambda main: asyncio.run(main()), lambda main: async_to_sync(main)()], ids=["asyncio", "async_to_sync"])
+def test_async_code_sends_while_another_consumer_is_inside_atomic(app: Celery, database: DjangoClient, counts: Counts, run: Any) -> None:
+    is_inside, has_sent = threading.Event(), threading.Event()
 
-    use_django(app, using=database.alias)
-    async_to_sync(as_channels_does)()
+    @sync_to_async
+    @transaction.atomic(using=database.alias)
+    def save(*, waits: bool) -> None:
+        if waits:
+            is_inside.set()
+            assert has_sent.wait(30)
+
+    async def as_channels_does() -> None:
+        await save(waits=False)  # This consumer has had a block of its own, on the same connection.
+        other = asyncio.ensure_future(save(waits=True))
+        await asyncio.to_thread(is_inside.wait, 30)
+        try:
+            app.send_task("note")
+        finally:
+            has_sent.set()
+        await other
+        await sync_to_async(lambda: connections[database.alias].close())()
+
+    run(as_channels_does)
     assert counts() == {"outbox": 0, "direct": 1}
 
 
-def test_without_a_usable_outbox_a_task_goes_to_sqs_and_its_data_is_committed(
-    app: Celery, empty_url: str, queue: Queue, caplog: pytest.LogCaptureFixture
-) -> None:
-    def warning_of(client: DjangoClient, first: str = "CREATE TEMPORARY TABLE change () ON COMMIT DROP") -> str:
-        caplog.clear()
+def test_a_read_only_transaction_sends_its_task(database: DjangoClient, counts: Counts) -> None:
+    with database.transaction():
+        database.execute("SET TRANSACTION READ ONLY")
+        note.delay()
+        database.execute("SELECT 'the transaction goes on'")
+    assert counts() == {"outbox": 0, "direct": 1}
+
+
+def test_without_a_usable_outbox_a_task_raises_as_a_message_does(app: Celery, empty_url: str, queue: Queue) -> None:
+    def assert_refused(client: DjangoClient, advice: str) -> None:
         use_django(app, using=client.alias)
-        with client.transaction():
-            client.execute(first)
+        with pytest.raises(SetupError, match=advice), client.transaction():
             note.delay()
-            client.execute("SELECT 'the transaction goes on'")
-        assert len(queue.take()) == 1
-        return caplog.text
 
     with closing(DjangoClient(empty_url, False)) as owner:
-        assert "run the migrations" in warning_of(owner)
+        assert_refused(owner, "run the migrations")
         servers.execute(empty_url, install_sql())
-        assert warning_of(owner, first="SET TRANSACTION READ ONLY") == ""
-        with servers.login(empty_url, "outbox_consumer") as url, closing(DjangoClient(url, False)) as consumer:
-            assert "GRANT outbox_producer" in warning_of(consumer)
+        with servers.login(empty_url) as url, closing(DjangoClient(url, False)) as stranger:
+            assert_refused(stranger, "GRANT")
         servers.execute(empty_url, "ALTER SCHEMA outbox RENAME TO other")
         with owner.configured(schema="other"):
-            assert "renamed" in warning_of(owner)
+            assert_refused(owner, "renamed")
+    assert queue.bodies() == []
 
 
 def test_without_autocommit_a_task_needs_atomic(database: DjangoClient, counts: Counts) -> None:
@@ -186,9 +154,19 @@ def test_async_code_inside_atomic_needs_sync_to_async(app: Celery, database: Dja
     async def send() -> None:
         app.send_task("note")
 
+    async def send_in_own_block() -> None:
+        await sync_to_async((block := database.transaction()).__enter__)()
+        try:
+            await send()
+        finally:
+            await sync_to_async(block.__exit__)(None, None, None)
+
+    with pytest.raises(NotInTransaction, match="sync_to_async"):
+        async_to_sync(send_in_own_block)()
     with database.transaction():
-        with pytest.raises(NotInTransaction, match="sync_to_async"):
-            async_to_sync(send)()
+        for run in (async_to_sync(send), lambda: asyncio.run(send())):
+            with pytest.raises(NotInTransaction, match="sync_to_async"):
+                run()
         async_to_sync(sync_to_async(app.send_task))("note")
     async_to_sync(send)()
     assert counts() == {"outbox": 1, "direct": 1}

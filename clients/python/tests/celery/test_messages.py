@@ -14,7 +14,7 @@ from kombu import Exchange
 from kombu import Queue as Route
 from kombu.common import Broadcast
 
-from outbox_client import NotInTransaction
+from outbox_client import MessageRefused, NotInTransaction
 from outbox_client.celery import use_django
 from outbox_client.testing import enqueued
 
@@ -99,25 +99,25 @@ def test_a_given_producer_or_connection_does_not_skip_the_outbox(app: Celery, da
     ("options", "reason"),
     [
         ({"message_attributes": {"a": {"DataType": "Binary", "BinaryValue": b"1"}}}, "message_attributes"),
-        ({"message_attributes": {"message_id": {"DataType": "String", "StringValue": "reserved"}}}, "its headers"),
-        ({"args": ["x" * 5000]}, "its payload"),
+        ({"message_attributes": {"message_id": {"DataType": "String", "StringValue": "reserved"}}}, "headers"),
+        ({"args": ["x" * 5000]}, "payload"),
     ],
 )
-def test_a_task_that_the_outbox_refuses_goes_to_sqs_and_its_transaction_goes_on(
-    app: Celery, database: DjangoClient, owner: Any, queue: Queue, caplog: pytest.LogCaptureFixture, options: Any, reason: str
+def test_a_task_that_the_outbox_refuses_raises_and_its_transaction_goes_on(
+    database: DjangoClient, owner: Any, queue: Queue, options: Any, reason: str
 ) -> None:
     owner.execute("INSERT INTO outbox.destination (name, max_bytes) VALUES (%s, 4096) ON CONFLICT DO NOTHING", [queue.name])
-    use_django(app, using=database.alias)
     with database.transaction():
-        note.apply_async(**options)
+        with pytest.raises(MessageRefused, match=reason):
+            note.apply_async(**options)
         note.delay()
-    assert (len(queue.take()), len(enqueued(owner))) == (1, 1)
-    assert reason in caplog.text
+    assert (len(queue.take()), len(enqueued(owner))) == (0, 1)
 
 
 def test_a_broadcast_or_another_brokers_task_cannot_join(app: Celery, database: DjangoClient) -> None:
     with pytest.raises(NotInTransaction, match="broadcast"):
         message_for(database, queue=Broadcast("everyone"))
+    use_django(app, using=database.alias, strict=True)
     with pytest.raises(NotInTransaction, match="another broker"):
         message_for(database, connection=app.connection_for_write(transport_options={"queue_name_prefix": "other-"}))
 

@@ -1,4 +1,4 @@
-"""A task is never worse off than with plain Celery, in random programs. A task that is not chosen behaves exactly as there.
+"""In random programs, a chosen task arrives exactly if its data does. A task that is not chosen behaves as in plain Celery.
 
 PROPERTY_SEEDS=500 runs more of them.
 """
@@ -29,13 +29,8 @@ from .programs import DjangoRun, Run, Sent, SqlAlchemyRun, random_steps
 Library = tuple[list[str], Callable[[Celery, str, list[Step]], Run]]
 
 
-@pytest.fixture(params=[False, True], ids=["all tasks", "chosen tasks"])
-def opt_in(request: pytest.FixtureRequest) -> bool:
-    return bool(request.param)
-
-
 @pytest.fixture(params=["django", *(name for name in CLIENTS if "sqlalchemy" in name)])
-def library(request: pytest.FixtureRequest, app: Celery, owner_url: str, opt_in: bool) -> Iterator[Library]:
+def library(request: pytest.FixtureRequest, app: Celery, owner_url: str) -> Iterator[Library]:
     """The kinds of steps, and a function that runs a program."""
 
     def run_django(app: Celery, name: str, steps: list[Step]) -> Run:
@@ -60,30 +55,28 @@ def library(request: pytest.FixtureRequest, app: Celery, owner_url: str, opt_in:
         client: Any = stack.enter_context(closing(CLIENTS[request.param](owner_url, False)))
         if request.param == "django":
             other = stack.enter_context(closing(DjangoClient(owner_url, False)))
-            use_django(app, using=client.alias, opt_in=opt_in)
+            use_django(app, using=client.alias, opt_in=True)
             yield programs.DJANGO, run_django
         else:
-            use_sqlalchemy(app, client.engine, opt_in=opt_in)
+            use_sqlalchemy(app, client.engine, opt_in=True)
             yield programs.SESSION if client.is_session else programs.CONNECTION, run_sqlalchemy
 
 
-def broken_promise(task: Sent, n_arrived: int, rows: set[int], log: str) -> str | None:
-    ends, has_warning = {level.end for level in task.levels}, f"{task.name}:1:" in log
+def broken_promise(task: Sent, n_arrived: int, rows: set[int]) -> str | None:
+    ends, data = {level.end for level in task.levels}, {row for level in task.levels for row in level.rows}
+    if task.is_refused:
+        return None if task.may_be_refused and n_arrived == 0 else "it was refused, but could join or was sent"
     if n_arrived > 1:
         return "it was sent twice"
-    if n_arrived == 0 and "rolled back" not in ends and not ("closed" in ends and has_warning):
+    if n_arrived == 0 and "rolled back" not in ends and not ("closed" in ends and data):
         return "it vanished"
-    if (n_arrived == 0) != (f"{task.name!r} was not sent" in log):
-        return "the log is wrong about whether it was dropped"
-    if n_arrived == 1 and not rows.issuperset(task.data) and not has_warning:
-        return "it was sent without its data, and without a warning"
+    if n_arrived == 1 and not rows.issuperset(data):
+        return "it was sent without its data"
     return None
 
 
 @pytest.mark.usefixtures("orders")
-def test_a_task_is_never_worse_off(
-    library: Library, app: Celery, owner: Any, queue: Queue, caplog: pytest.LogCaptureFixture, opt_in: bool
-) -> None:
+def test_a_task_arrives_with_its_data(library: Library, app: Celery, owner: Any, queue: Queue) -> None:
     def take_rows() -> set[int]:
         return {row["part_of"] for row in owner.execute("DELETE FROM celery_order WHERE id > 0 RETURNING part_of")}
 
@@ -91,21 +84,16 @@ def test_a_task_is_never_worse_off(
     owner.execute("INSERT INTO celery_order (id) OVERRIDING SYSTEM VALUE SELECT 0 EXCEPT SELECT id FROM celery_order")
     take_rows()
     results = []
-    with Celery(broker="memory://", set_as_current=False) as plain_app:
-        plain_app.conf.task_default_queue = queue.name
-        for seed in SEEDS:
-            steps = random_steps(Random(seed), kinds)
-            plain, plain_rows = run(plain_app, f"seed {seed}", steps), take_rows()
-            ours, rows = run(app, f"seed {seed}", steps), take_rows()
-            assert (ours.errors, rows, ours.sent) == (plain.errors, plain_rows, plain.sent), f"seed {seed}: {steps}"
-            results += [(task, as_plain, rows, steps) for task, as_plain in zip(ours.sent, plain.sent, strict=True)]
+    for seed in SEEDS:
+        steps = random_steps(Random(seed), kinds)
+        sent, rows = run(app, f"seed {seed}", steps).sent, take_rows()
+        results += [(task, rows, steps) for task in sent]
 
     joined = Counter(message.message_type for message in enqueued(owner))
     direct = Counter(json.loads(b64decode(body))["headers"]["task"] for body in queue.bodies())
-    for task, as_plain, rows, steps in results:
-        if opt_in and not task.is_chosen:
-            assert len(task.published) == 1 and task.published == as_plain.published, f"{task}: {steps}"
-            assert (joined[task.name], direct[task.name], task.name in caplog.text) == (0, 1, False), f"{task}: {steps}"
+    for task, rows, steps in results:
+        if task.is_chosen:
+            assert broken_promise(task, joined[task.name] + direct[task.name], rows) is None, f"{task}: {steps}"
         else:
-            assert broken_promise(task, joined[task.name] + direct[task.name], rows, caplog.text) is None, f"{task}: {steps}"
-    assert joined.total() > len(SEEDS) / (8 if opt_in else 4)  # Sending everything directly, with a warning, would keep the promise too.
+            assert (joined[task.name], direct[task.name], task.is_as_plain) == (0, 1, True), f"{task}: {steps}"
+    assert joined.total() > len(SEEDS) / 8

@@ -1,29 +1,29 @@
 """Sessions with several engines: a message or a task uses the connection that holds the change."""
 
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from typing import Any
 
 import pytest
 from celery import Celery
 from flask import Flask
 from flask_sqlalchemy import SQLAlchemy
-from sqlalchemy import Delete, Engine, Update, create_engine, make_url, text
-from sqlalchemy.exc import IntegrityError
+from sqlalchemy import Delete, Engine, StaticPool, Update, create_engine, make_url, text
+from sqlalchemy.exc import DBAPIError
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.ext.horizontal_shard import ShardedSession
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
-from outbox_client import NotInTransaction, Outbox, SetupError
+from outbox_client import NotCommitted, NotInTransaction, Outbox, SetupError
 from outbox_client._coroutines import resolved
-from outbox_client.celery import tasks_in, use_sqlalchemy
-from outbox_client.testing import assert_enqueued, assert_not_enqueued
+from outbox_client.celery import use_sqlalchemy
+from outbox_client.testing import assert_enqueued, assert_not_enqueued, enqueued
 
 from ..clients import wait
 from ..inbox.libraries import entered
 from ..queues import Queue
 from ..standby import Pair
-from .routing import SECOND_COMMIT_FAILED, WAYS, Sale, Shop, reads_from_standby, send, shop_on
+from .routing import MOMENTS, SECOND_COMMIT_FAILED, WAYS, Sale, Shop, reads_from_standby, send, shop_on
 from .tasks import note
 
 Router = Callable[[Session, Any], bool]  # Whether a statement goes to the primary
@@ -44,15 +44,13 @@ def by_flushing(session: Session, _: Any) -> bool:
 
 @pytest.fixture
 def open_shop(app: Celery, replicated: Pair) -> Iterator[OpenShop]:
-    """Each warning is an error."""
-
     def engine_for(url: str, driver: str, **options: Any) -> Any:
         create: Any = create_async_engine if driver == "asyncpg" else create_engine
         engine = create(make_url(url).set(drivername=f"postgresql+{driver}"), **options)
         cleanup.callback(lambda: wait(engine.dispose()))
         return engine
 
-    def open_shop(driver: str, reader: str, is_write: Router = as_in_the_manual, *, names_reader: bool = False) -> Shop:
+    def open_shop(driver: str, reader: str, is_write: Router = as_in_the_manual) -> Shop:
         url = replicated.standby_url if reader.startswith("standby") else replicated.primary_url
         options = {"isolation_level": "AUTOCOMMIT"} if reader.endswith("autocommit") else {}
         writer, replica = engine_for(replicated.primary_url, driver), engine_for(url, driver, **options)
@@ -64,7 +62,7 @@ def open_shop(app: Celery, replicated: Pair) -> Iterator[OpenShop]:
                 engine = writer if is_write(self, clause) else replica
                 return getattr(engine, "sync_engine", engine)
 
-        use_sqlalchemy(app, writer, *([replica] if names_reader else []), strict=True)
+        use_sqlalchemy(app, writer, opt_in=True)
         sessions = async_sessionmaker(sync_session_class=Routing) if driver == "asyncpg" else sessionmaker(class_=Routing)
         return cleanup.enter_context(shop_on(replicated.primary_url, sessions))
 
@@ -77,13 +75,6 @@ def open_shop(app: Celery, replicated: Pair) -> Iterator[OpenShop]:
 @pytest.mark.parametrize("way", WAYS)
 def test_a_message_commits_only_with_its_change(open_shop: OpenShop, queue: Queue, driver: str, reader: str, way: str) -> None:
     wait(open_shop(driver, reader).check_every_transaction(way))
-    assert queue.bodies() == []
-
-
-@sync_and_async
-@pytest.mark.parametrize("reader", READERS[:2])
-def test_the_guess_also_works_if_both_engines_are_named(open_shop: OpenShop, queue: Queue, driver: str, reader: str) -> None:
-    wait(open_shop(driver, reader, names_reader=True).check_every_transaction("guess"))
     assert queue.bodies() == []
 
 
@@ -115,25 +106,61 @@ def test_a_session_that_enqueues_nothing_is_never_asked_for_a_write(open_shop: O
 
 
 @sync_and_async
-@pytest.mark.parametrize("reader", READERS[:2])
-def test_a_task_that_meets_a_read_only_connection_is_refused(open_shop: OpenShop, queue: Queue, driver: str, reader: str) -> None:
-    with pytest.raises(NotInTransaction, match="read-only connection"):
-        wait(open_shop(driver, reader, by_flushing).sell("tasks_in", "first", "commit"))
-    assert queue.bodies() == []
+@pytest.mark.parametrize("reader", READERS)
+@pytest.mark.parametrize("way", WAYS)
+def test_a_router_that_separates_a_message_from_its_change_is_refused(
+    open_shop: OpenShop, queue: Queue, driver: str, reader: str, way: str
+) -> None:
+    shop = open_shop(driver, reader, by_flushing)
+    # Otherwise the call itself fails, because its connection is read-only or has no transaction.
+    fails_at_commit = reader == "primary" or (reader, way) == ("standby", "tasks_in")
+    for moment in MOMENTS:
+        with pytest.raises(NotCommitted, match="bind_arguments") if fails_at_commit else pytest.raises((NotInTransaction, DBAPIError)):
+            wait(shop.sell(way, moment, "commit"))
+    assert (shop.take_counts(), queue.bodies()) == ((0, 0), [])
 
 
-@sync_and_async
-def test_a_task_that_meets_autocommit_beside_a_change_is_refused(open_shop: OpenShop, driver: str) -> None:
-    with pytest.raises(NotInTransaction, match="AUTOCOMMIT"):
-        wait(open_shop(driver, "primary with autocommit", by_flushing).sell("tasks_in", "after flush and read", "commit"))
-
-
-@pytest.mark.parametrize(("driver", "way"), [("psycopg", "guess"), ("asyncpg", "guess"), ("asyncpg", "tasks_in")])
-def test_a_task_follows_the_flush_of_a_router_that_looks_only_at_flushing(open_shop: OpenShop, driver: str, way: str) -> None:
-    shop = open_shop(driver, "standby", by_flushing)
-    for end in ("commit", "rollback"):
-        wait(shop.sell(way, "after flush", end))
-    assert shop.take_counts() == (1, 1)
+@pytest.mark.parametrize(
+    ("steps", "is_refused"),
+    [
+        (["message", "change elsewhere"], True),
+        (["cancel", "change elsewhere"], True),
+        (["message", "undone change here", "change elsewhere"], True),
+        (["message", "change here", "change elsewhere"], False),
+        (["message", "function here", "change elsewhere"], False),
+        (["message", "read elsewhere"], False),
+        (["message", "undone change elsewhere"], False),
+        (["undone message", "change elsewhere"], False),
+        (["assertion", "change elsewhere"], False),
+    ],
+)
+def test_a_commit_is_refused_only_if_the_messages_connection_has_no_change(
+    engine: Engine, owner: Any, steps: list[str], is_refused: bool
+) -> None:
+    other = create_engine("sqlite://", poolclass=StaticPool)
+    Sale.metadata.create_all(other)
+    actions: dict[str, Callable[[], object]] = {
+        "message": lambda: Outbox().enqueue(session, "orders", "sold", {}),
+        "cancel": lambda: Outbox().cancel(session, 0),
+        "assertion": lambda: assert_not_enqueued(session),
+        "change here": lambda: session.execute(text("CREATE TEMPORARY TABLE change () ON COMMIT DROP")),
+        "function here": lambda: session.execute(text("SELECT now()")),
+        "change elsewhere": lambda: session.add(Sale(number=1)),
+        "read elsewhere": lambda: session.get(Sale, 1),
+    }
+    with Session(engine, binds={Sale: other}) as session:
+        session.connection()
+        for step in steps:
+            with session.begin_nested() if step.startswith("undone") else nullcontext() as savepoint:
+                actions[step.removeprefix("undone ")]()
+                if savepoint:
+                    session.flush()
+                    savepoint.rollback()
+        with pytest.raises(NotCommitted) if is_refused else nullcontext():
+            session.commit()
+    with Session(other) as session:
+        assert session.query(Sale).count() == ("change elsewhere" in steps and not is_refused)
+    assert len(enqueued(owner)) == ("message" in steps and not is_refused)
 
 
 @pytest.mark.parametrize("way", ["enqueue", "tasks_in"])
@@ -180,36 +207,13 @@ def test_a_session_that_cannot_choose_a_bind_is_told_what_to_pass(app: Celery, e
     def every_shard(*_: object, **__: object) -> list[str]:
         return ["only"]
 
-    use_sqlalchemy(app, engine, strict=True)
+    use_sqlalchemy(app, engine, opt_in=True)
     sharded = ShardedSession(lambda *_, **__: "only", every_shard, every_shard, shards={"only": engine})
     cases: list[tuple[Session, dict[str, Any]]] = [(sharded, {"shard_id": "only"}), (Session(binds={Sale: engine}), {"mapper": Sale})]
     for session, arguments in cases:
         with session:
             for way in ("enqueue", "tasks_in"):
-                with pytest.raises((SetupError, NotInTransaction), match=r"mapper.*shard_id"):
+                with pytest.raises(SetupError, match=r"mapper.*shard_id"):
                     wait(send(way, session))
             wait(send("enqueue", session.connection(bind_arguments=arguments)))
     assert queue.bodies() == []
-
-
-def test_a_failed_commit_of_several_connections_leaves_its_task_in_doubt(
-    app: Celery, engine: Engine, replicated: Pair, owner: Any, caplog: pytest.LogCaptureFixture
-) -> None:
-    sales = create_engine(make_url(replicated.primary_url).set(drivername="postgresql+psycopg"))
-    use_sqlalchemy(app, engine, sales, strict=True)
-
-    def sell_twice(end: str) -> None:
-        with Session(engine, binds={Sale: sales}) as session, tasks_in(session):
-            session.add_all([Sale(number=1), Sale(number=1)])
-            session.flush()
-            note.delay()
-            getattr(session, end)()
-
-    sell_twice("rollback")
-    for _ in range(10):  # SQLAlchemy commits the connections in no fixed order.
-        with pytest.raises(IntegrityError):
-            sell_twice("commit")
-    sales.dispose()
-    rollback, *commits = caplog.messages
-    assert "was not sent" in rollback
-    assert ["may not have been sent" in it for it in commits] == [True] * 10

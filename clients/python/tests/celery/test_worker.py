@@ -17,9 +17,9 @@ import time_machine
 from celery import Celery, chain, group
 from outbox_relay import Relay
 from sqlalchemy import Engine
-from sqlalchemy.orm import sessionmaker
+from sqlalchemy.orm import Session
 
-from outbox_client.celery import use_django, use_sqlalchemy
+from outbox_client.celery import tasks_in, use_django, use_sqlalchemy
 from outbox_client.testing import assert_enqueued, enqueued
 
 from ..clients import DjangoClient
@@ -91,9 +91,10 @@ def test_an_unchanged_worker_runs_each_committed_task_once(
         use_django(app, using=django.alias)
         roll_back_and_commit(app, django.transaction)
     with make_app(PREFIX) as app:
-        use_sqlalchemy(app, engine)
-        roll_back_and_commit(app, sessionmaker(engine).begin)
-        with engine.begin():
+        use_sqlalchemy(app, engine, opt_in=True)
+        with Session(engine) as session, tasks_in(session):
+            roll_back_and_commit(app, session.begin)
+        with engine.begin() as connection, tasks_in(connection):
             not_due = note.apply_async(["not due"], countdown=COUNTDOWN_SECONDS)
     expected = sorted(RUNS * 2)  # Once from each library
 
@@ -117,10 +118,11 @@ from tests.celery.tasks import make_app
 
 app = make_app({prefix!r})
 app.conf.update(worker_pool_start_method="spawn", imports=["shop"])
-use_sqlalchemy(app, engine)
+use_sqlalchemy(app, engine, opt_in=True)
 """
 SPAWNED_TASKS = """
 from celery import shared_task
+from outbox_client.celery import tasks_in
 from sqlalchemy import create_engine
 from tests.celery.tasks import note
 
@@ -128,7 +130,7 @@ engine = create_engine({url!r})
 
 @shared_task(name="place")
 def place():
-    with engine.begin():
+    with engine.begin() as connection, tasks_in(connection):
         note.delay()
 """
 

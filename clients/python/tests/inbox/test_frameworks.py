@@ -15,7 +15,7 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scop
 
 from outbox_client import Inbox, NotCommitted, NotInTransaction, ReceivedMessage, SetupError
 from outbox_client._coroutines import resolved
-from outbox_client.celery import use_django, use_sqlalchemy
+from outbox_client.celery import tasks_in, use_django, use_sqlalchemy
 from outbox_client.django.testing import assert_enqueued
 
 from ..clients import entered, wait
@@ -216,14 +216,15 @@ def test_an_error_may_be_caught_outside_a_block_but_not_inside(name: str, method
 @only("sqlalchemy_psycopg", "sqlalchemy_psycopg_async", "sqlalchemy_asyncpg", "django")
 def test_a_celery_task_commits_and_rolls_back_with_its_handler(library: Library, effects: Effects) -> None:
     async def handler(tx: Any, message: ReceivedMessage) -> None:
-        app.send_task("first")
-        await library.execute(tx, "SELECT 1")
-        app.send_task("last")
+        with tasks_in(tx) if isinstance(library, SqlAlchemy) else nullcontext():
+            app.send_task("first")
+            await library.execute(tx, "SELECT 1")
+            app.send_task("last")
         int(message.text())
 
     with Celery(broker="memory://", set_as_current=False) as app:
         if isinstance(library, SqlAlchemy):
-            use_sqlalchemy(app, library.engine, strict=True)
+            use_sqlalchemy(app, library.engine, opt_in=True, strict=True)
         else:
             use_django(app, using=library.database, strict=True)
         library.consume(library.inbox(), [new_record("no number"), new_record("1")], handler)

@@ -16,7 +16,7 @@ from sqlalchemy.orm import scoped_session
 
 from outbox_client import NotCommitted, NotInTransaction, ReceivedMessage
 from outbox_client._coroutines import resolved, run_now
-from outbox_client.celery import use_sqlalchemy
+from outbox_client.celery import tasks_in, use_sqlalchemy
 
 from ..clients import Undo, wait
 from .conftest import Effects, only
@@ -435,13 +435,13 @@ def test_a_jobs_celery_task_commits_with_the_message(library: Scoped, effects: E
             await resolved(library.database.rollback())
 
     async def handler(scoped: Any, message: ReceivedMessage) -> None:
-        use_sqlalchemy(app, scoped.get_bind().engine, strict=True)
+        use_sqlalchemy(app, scoped.get_bind().engine, opt_in=True, strict=True)
         await library.write_body(scoped, message)
         app.send_task("handler")
         await library.run_job(partial(job, "undone"))
         await library.run_job(partial(job, "job"))
 
-    with Celery(broker="memory://", set_as_current=False) as app:
+    with Celery(broker="memory://", set_as_current=False) as app, tasks_in(library.database):
         assert (library.handle(library.inbox(), new_record(), handler), effects()) == ("handled", ["a", "handler", "job"])
 
 

@@ -13,7 +13,7 @@ from sqlalchemy.orm import Session
 
 from outbox_client import NotCommitted, ReceivedMessage
 from outbox_client._coroutines import resolved
-from outbox_client.celery import use_sqlalchemy
+from outbox_client.celery import tasks_in, use_sqlalchemy
 
 from ..clients import Undo
 from .conftest import Effects, only
@@ -63,10 +63,10 @@ def test_a_job_that_raises_never_undoes_an_inner_jobs_commit_nor_keeps_a_functio
 def test_a_job_that_raises_keeps_its_celery_task_unless_it_may_have_written(
     library: Scoped, effects: Effects, query: str, expected: list[str]
 ) -> None:
-    with Celery(broker="memory://", set_as_current=False) as app:
+    with Celery(broker="memory://", set_as_current=False) as app, tasks_in(library.database):
         outcome = handle_job_that_raises(
             library,
-            lambda: use_sqlalchemy(app, library.database.get_bind().engine, strict=True),
+            lambda: use_sqlalchemy(app, library.database.get_bind().engine, opt_in=True, strict=True),
             partial(library.execute, library.database, query),
             lambda: app.send_task("report"),
         )

@@ -26,9 +26,9 @@ def async_adapter_for(connection: Any) -> AsyncAdapter:
     return adapter(connection)
 
 
-def follow_transactions() -> None:
-    """Starts before the first call, because that call may already be a late one, or be in a savepoint."""
-    if "sqlalchemy" in sys.modules:
+def follow_transactions(*, may_import: bool = False) -> None:
+    """Starts before the first call, because that call may already be a late one, be in a savepoint, or follow a commit."""
+    if may_import or "sqlalchemy" in sys.modules:
         with suppress(ImportError):  # SQLAlchemy 1 is not supported.
             import_module(".sqlalchemy_events", __name__).follow_transactions()
 
@@ -38,12 +38,6 @@ def watch_other_connections() -> None:
     follow_transactions()
     if "django.db" in sys.modules and sys.modules["django"].VERSION >= (4, 2) and sys.modules["django.conf"].settings.configured:
         import_module(".django_writes", __name__).watch_connections()
-
-
-def watch_for_stray_messages() -> None:
-    """For the test helpers, which a test may import before it imports SQLAlchemy."""
-    with suppress(ImportError):
-        import_module(".sqlalchemy_events", __name__).follow_changes()
 
 
 @lru_cache  # Bounded, because each sessionmaker() creates a class.

@@ -11,6 +11,7 @@ from typing import Any, cast
 
 from .._coroutines import resolved
 from .._errors import NotCommitted, NotInTransaction, is_aborted
+from .._frames import callers
 from .._scopes import SHARED, Scope, Stack, current_caller
 from .._wake import Waker, log
 from .base import Adapter
@@ -57,7 +58,6 @@ class Block(Scope):
         # The first call reads it, because a query right after BEGIN would rule out SET TRANSACTION.
         self.transaction_id: str | None = None
         self.wakers: set[Waker] = set()
-        self.if_undone: list[Callable[[bool], None]] = []  # The argument is true if the COMMIT may have succeeded after all.
         self._driver = driver
         self._stack = driver.stack
         self._own_block = AsyncExitStack()  # It takes a sync or an async block.
@@ -114,7 +114,7 @@ class Block(Scope):
         finally:
             if self._is_open():  # It was interrupted.
                 while self._is_open():
-                    self._pop(is_kept=False, is_in_doubt=error is None and self.commits)
+                    self._stack.pop(is_kept=False)
                 await self._disconnect()
         if error is None:
             raise NotCommitted(_OUT_OF_ORDER)
@@ -150,8 +150,7 @@ class Block(Scope):
         try:
             is_swallowed = bool(await self._own_block.__aexit__(*exit_arguments))
         except Exception as failure:
-            is_disconnected = bool(getattr(self._driver.connection, "closed", False))
-            self._pop(is_kept=False, is_in_doubt=error is None and self.commits and is_disconnected)
+            self._stack.pop(is_kept=False)
             if self.parent:
                 self.parent.failure = "a nested block could not be ended, so this block was rolled back"
             elif self.commits and (error is not None or self._driver.has_begun()):
@@ -161,24 +160,13 @@ class Block(Scope):
                 raise
             log.warning("could not roll back: %s", type(failure).__name__)
             return False
-        self._pop(is_kept=error is None and not self.is_dry_run)
+        self._stack.pop(is_kept=error is None and not self.is_dry_run)
         for waker in self.wakers if self.state == "kept" else ():
             if self.commits:
                 waker.wake()
             else:
                 wake_after(innermost_block(self._stack), waker)
         return is_swallowed
-
-    def _pop(self, *, is_kept: bool, is_in_doubt: bool = False) -> None:
-        """Ends the innermost block. A released savepoint can still be undone with the block around it."""
-        ended = innermost_block(self._stack)
-        assert ended
-        self._stack.pop(is_kept=is_kept)
-        if not is_kept:
-            for report in ended.if_undone:
-                report(is_in_doubt)
-        elif outer := innermost_block(self._stack):
-            outer.if_undone += ended.if_undone
 
     async def _disconnect(self) -> None:
         """The last way to roll back. Otherwise the connection's next user could commit this block's work."""
@@ -192,17 +180,15 @@ def innermost_block(stack: Stack) -> Block | None:
 
 def _is_opened_by_framework() -> bool:
     """Recognises a block in a FastAPI dependency or a pytest fixture. It is meant for code that may run in another thread."""
-    frame = inspect.currentframe()
-    while frame:
-        package = frame.f_globals.get("__name__", "").partition(".")[0]
-        is_wrapper = frame.f_code.co_flags & inspect.CO_GENERATOR or frame.f_code.co_name == "__enter__"
+    for module, function, frame in callers():
+        package = module.partition(".")[0]
+        is_wrapper = frame.f_code.co_flags & inspect.CO_GENERATOR or function == "__enter__"
         if package in ("anyio", "asgiref", "concurrent", "_pytest"):
             return True
         if package not in ("outbox_client", "contextlib") and not is_wrapper:
             return False
-        if package == "contextlib" and frame.f_code.co_name == "inner":  # The block decorates a function.
+        if package == "contextlib" and function == "inner":  # The block decorates a function.
             return False
-        frame = frame.f_back
     return False
 
 

@@ -17,10 +17,9 @@ from .._statements import statement
 from .._wake import Waker
 from .base import AsyncAdapter, SyncAdapter, T
 from .sqlalchemy_binds import writer_of
+from .sqlalchemy_close import AFTER_COMMIT, watch_close
 from .sqlalchemy_events import follow_transactions, wake_after_commit
-from .sqlalchemy_transactions import latest
-
-KIND_OPTION = "outbox_client_kind"  # An execution option of our calls, because their text doesn't show that they write.
+from .sqlalchemy_transactions import KIND_OPTION, has_changes, latest, session_of
 
 
 @lru_cache(maxsize=1024)  # Bounded, because each tenant may have a schema.
@@ -29,9 +28,9 @@ def _clause(sql: str) -> TextClause:
 
 
 def _kind_of(call: Call[Any]) -> str:
-    if call.name in ("task_outlook", "enqueue_task"):  # Unlike a message, a Celery task is still sent if its session is only closed.
+    if call.name == "enqueue_task":  # Unlike a message, a Celery task is still sent if its session is only closed.
         return "task"
-    return "change" if call.needs_transaction else "read"
+    return "change" if call.needs_transaction and call.name != "enqueued_in_transaction" else "read"
 
 
 def flush(session: object) -> None:
@@ -52,7 +51,9 @@ class SqlAlchemy(SyncAdapter):
     style = "colon"
 
     def __init__(self, connection: Any) -> None:
+        follow_transactions()
         self._given = connection() if isinstance(connection, scoped_session) else connection
+        self._handled = sys.exc_info()[1]  # An async call runs in a greenlet, which can't see it.
 
     def has_begun(self) -> bool:
         return bool(self._given.in_transaction())
@@ -66,13 +67,9 @@ class SqlAlchemy(SyncAdapter):
 
     def stray_messages(self, schema: str) -> tuple[Collection[int], str]:
         transaction = latest.get(self._given)
-        if not isinstance(self._given, Session) or transaction is None or transaction.has_changes():
+        if not isinstance(self._given, Session) or transaction is None or has_changes(self._given):
             return (), ""
-        return {id for its_schema, id in transaction.ids_after_commit if its_schema == schema}, (
-            "the session committed its changes before this message was enqueued, and closing the session would discard the message. "
-            "Enqueue before that commit, for example by changing a helper's commit() to flush(). "
-            "If the message belongs to no change, enqueue it in a session.begin() block"
-        )
+        return {id for its_schema, id in transaction.ids_after_commit if its_schema == schema}, AFTER_COMMIT
 
     def run(self, call: Call[T], schema: str, waker: Waker | None = None, check: Callable[[], None] = lambda: None) -> T:
         check()
@@ -86,8 +83,9 @@ class SqlAlchemy(SyncAdapter):
         check()  # Other tasks may have run during the flush.
         with self.translating_errors(call):
             result = call.result(self._fetch(*statement(call.name, arguments, schema, self.style), _kind_of(call)))
-        if (transaction := latest.get(self._given)) and transaction.follows_commit:
-            transaction.ids_after_commit.update((schema, id) for id in call.enqueued_ids(result))
+        if (session := session_of(self._given)) is not None and session in latest and latest[session].follows_commit:
+            latest[session].ids_after_commit.update((schema, id) for id in call.enqueued_ids(result))
+            watch_close(session, self._handled)
         if call.needs_transaction:
             mark_changed_for_zope(self._given)
         if waker and call.needs_wake(result):
@@ -112,7 +110,6 @@ class AsyncSqlAlchemy(AsyncAdapter):
     """Each async object wraps a sync one, and `run_sync` runs the sync adapter on that."""
 
     def __init__(self, connection: Any) -> None:
-        follow_transactions()
         self.connection = connection() if callable(connection) else connection  # An async_scoped_session returns its session.
         wrapped = self.connection.sync_session if hasattr(self.connection, "sync_session") else self.connection.sync_connection
         self.stack = stack_of(wrapped)

@@ -1,31 +1,43 @@
 """Follows SQLAlchemy's transactions and savepoints. The inbox has three more listeners, in `_inbox/sqlalchemy_{session,shared}.py`.
 
-The listeners serve three purposes:
+The listeners serve four purposes:
 
 - They keep each connection's and session's stack of levels, so that a late call is refused.
 - They pass a level's `wakers` outwards, or drop them with a savepoint. `wake_after_commit` sends the wake after the real COMMIT.
-- They run a level's `writes` and `at_end`. Only Celery's tasks add those, and `enqueue` never does. The inbox also runs pending writes.
+- They note each level's `work`, so that a commit or a close can't separate a message from its change.
+- They write the Celery tasks that wait for a statement, and send those of a transaction that is closed without a change.
 """
 
-import sys
 import threading
-import traceback
-from collections.abc import Callable, Generator
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Generator
+from contextlib import contextmanager, suppress
 from functools import cache
 from typing import Any, cast
-from weakref import WeakKeyDictionary, WeakSet, ref
+from weakref import WeakKeyDictionary, WeakSet
 
-from sqlalchemy import Connection, Dialect, Engine, ExceptionContext, event, inspect
+from sqlalchemy import Connection, Dialect, Engine, event
 from sqlalchemy.orm.session import Session, SessionTransaction, SessionTransactionOrigin
 
-from .._errors import NotInTransaction, is_from_postgres
+from .._errors import NotCommitted, NotInTransaction
 from .._handling import being_handled
-from .._scopes import Outcome, current_caller, stack_of
+from .._scopes import current_caller, stack_of
 from .._wake import Waker
 from .base import has_failed
-from .sqlalchemy_binds import bind_of
-from .sqlalchemy_transactions import Level, Owner, Transaction, kind_of, latest, level_of, top_of
+from .sqlalchemy_binds import WHAT_TO_PASS
+from .sqlalchemy_close import is_rolling_back, is_unchanged, refuse_lost_messages
+from .sqlalchemy_transactions import (
+    CHANGES,
+    KIND_OPTION,
+    JoinedTask,
+    Level,
+    Owner,
+    Transaction,
+    kind_of,
+    latest,
+    level_of,
+    session_of,
+    top_of,
+)
 
 _waking: WeakKeyDictionary[object, Level] = WeakKeyDictionary()  # The transaction of each pooled connection that owes a wake
 _wrapped_dialects: WeakSet[Dialect] = WeakSet()
@@ -46,20 +58,11 @@ def follow_transactions() -> None:
     event.listen(Engine, "prepare_twophase", _finish_writing)
     event.listen(Engine, "savepoint", _connection_begins_savepoint)
     event.listen(Engine, "release_savepoint", lambda connection, *_: _end_savepoint(connection, is_kept=True))
-    event.listen(Engine, "rollback_savepoint", lambda connection, *_: _end_savepoint(connection, is_kept=False))
-
-
-@cache
-def follow_changes() -> None:
-    """Reads every statement, which only Celery and the test helpers need."""
-    follow_transactions()
-    event.listen(Session, "after_attach", _session_attached)
+    event.listen(Engine, "rollback_savepoint", _connection_undoes_savepoint)
     event.listen(Engine, "before_cursor_execute", _connection_executes)
-    event.listen(Engine, "handle_error", _connection_failed)
 
 
 def wake_after_commit(connection: Connection, waker: Waker) -> None:
-    follow_transactions()
     level = level_of(connection)
     level.wakers.add(waker)
     _waking[connection.connection] = cast(Level, level.root())
@@ -85,48 +88,43 @@ def _wrap_commit(dialect: Any) -> None:
 def _session_began(session: Session, transaction: SessionTransaction) -> None:
     if transaction.parent is None:
         _begin(session, is_explicit=transaction.origin is SessionTransactionOrigin.BEGIN)
-    elif top_of(session):  # A savepoint or a flush
-        latest[session].note_use()
-        if transaction.nested:
-            _begin_savepoint(session)
+    elif transaction.nested:
+        _begin_savepoint(session)
 
 
 def _session_connected(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
-    level, bind = top_of(session), bind_of(session)
+    level = top_of(session)
     if level is None:
         return
     level_of(connection)
     latest[connection].of_session = latest[session]
-    latest[session].note_use()
     # A session that is in a savepoint connects each outer level first.
     inner = session.get_nested_transaction()
     while inner and inner is not transaction and level.parent:
         inner, level = inner.parent, cast(Level, level.parent)
     level.connections.add(connection)
-    if bind in (connection, connection.engine):
-        level.connection = ref(connection)
-        _hand_to_connection(session, level)
+    hand_to_connections(level)
 
 
-def _hand_to_connection(session: Session, level: Level) -> None:
-    if connection := level.connection():
-        level_of(connection).writes += level.writes
-        level.writes = []
-        if bind_of(session) is connection:  # The outer transaction decides what is committed.
-            level_of(connection).at_end |= level.at_end
-            level.at_end = {}
-
-
-def _session_attached(session: Session, row: Any) -> None:
-    if transaction := latest.get(session):
-        transaction.note_use("read" if inspect(row).has_identity else "change")
+def hand_to_connections(level: Level) -> None:
+    """Moves a session's waiting tasks to the connections that it has taken for them."""
+    tasks, level.waiting_tasks = level.waiting_tasks, []
+    for task in tasks:
+        holder = next((level_of(it) for it in level.connections if task.bind in (it, it.engine)), level)
+        holder.waiting_tasks.append(task)
+        if holder is not level:
+            task.bind = None
 
 
 def _session_commits(session: Session) -> None:
-    if (level := top_of(session)) and not level.parent:
-        level.check_complete()
-        if level.writes:
-            session.connection(bind_arguments={"bind": bind_of(session)})
+    if level := top_of(session):
+        if not level.parent:
+            level.check_complete()
+            latest[session].ids_after_commit.clear()  # If the commit fails, that is the error to report.
+        for bind in {task.bind for task in level.waiting_tasks}:
+            session.connection(bind_arguments={"bind": bind})
+        for connection in list(level.connections):  # Before the first of them commits
+            run_pending_writes(connection)
 
 
 def _session_committed(session: Session) -> None:
@@ -137,52 +135,43 @@ def _session_committed(session: Session) -> None:
 def _session_rolled_back(session: Session) -> None:
     """A flush that fails rolls back at once, but the level ends only later."""
     if level := top_of(session):
-        _note_rollback(level)
-
-
-def _note_rollback(level: Level) -> None:
-    level.at_end = {key: _always(action, "rolled back") for key, action in level.at_end.items()}
+        level.note_rollback()
 
 
 def _session_ended(session: Session, transaction: SessionTransaction) -> None:
-    if level := top_of(session):
-        if transaction.nested:
-            _end_savepoint(session, is_kept=level.state == "kept")
-            if level.writes:
-                _hand_to_connection(session, level_of(session))
-        elif transaction.parent is None:
-            _end(session, is_kept=level.state == "kept")
+    level = top_of(session)
+    if level and transaction.nested:
+        _end_savepoint(session, is_kept=level.state == "kept")
+        hand_to_connections(level_of(session))
+    elif level and transaction.parent is None and (ended := _end(session, is_kept=level.state == "kept")):
+        refuse_lost_messages(ended)
+        for task in ended.waiting_tasks if ended.state == "kept" or is_unchanged(ended) else ():
+            if isinstance(task.bind, Connection) and task.bind.in_transaction():  # The outer transaction decides.
+                level_of(task.bind).waiting_tasks.append(task)
+            else:
+                task.send_directly()
 
 
-def _connection_executes(connection: Connection, _cursor: object, statement: str, *_: object) -> None:
-    if transaction := latest.get(connection):
-        run_pending_writes(connection)
-        transaction.note_use(kind_of(statement))
-        transaction.is_aborted = False  # This statement either fails too, or rolls back to a savepoint.
-
-
-def _connection_failed(context: ExceptionContext) -> None:
-    transaction = latest.get(context.connection) if context.connection else None
-    if transaction is None or not (context.is_disconnect or is_from_postgres(context.original_exception)):
-        return
-    transaction.is_aborted = True
-    if transaction.state == "kept":  # Any later statement would have begun another transaction, so this is the COMMIT.
-        transaction.is_in_doubt = context.is_disconnect
-        _note_failed_commit(transaction)
-        while transaction.if_commit_fails:
-            transaction.if_commit_fails.pop(0)()
-
-
-def _note_failed_commit(transaction: Transaction) -> None:
-    _note_rollback(transaction)
-    if (session := transaction.of_session) and session.connection() is transaction.owner():
-        session.is_in_doubt = transaction.is_in_doubt
-        _note_rollback(session)
+def _connection_executes(connection: Connection, _cursor: object, statement: str, _values: object, context: Any, _is_many: bool) -> None:
+    if level := top_of(connection):
+        if not statement.startswith("ROLLBACK"):  # It would undo them.
+            run_pending_writes(connection)
+        own_kind = context.execution_options.get(KIND_OPTION) if context else None
+        work = connection.engine, "message" if own_kind == "change" else own_kind or kind_of(statement)
+        level.work.add(work)
+        if (session := session_of(connection)) is not None:
+            level_of(session).work.add(work)
 
 
 def _connection_begins_savepoint(connection: Connection, *_: object) -> None:
     run_pending_writes(connection)
     _begin_savepoint(connection)
+
+
+def _connection_undoes_savepoint(connection: Connection, *_: object) -> None:
+    if (level := top_of(connection)) and level.parent and is_rolling_back():
+        level.note_rollback()
+    _end_savepoint(connection, is_kept=False)
 
 
 def _connection_commits(connection: Connection, _xid: object = None, is_prepared: bool = False) -> None:
@@ -191,20 +180,27 @@ def _connection_commits(connection: Connection, _xid: object = None, is_prepared
             _end_savepoint(connection, is_kept=True)
         if level:
             level.check_complete()
-            if (session := latest[connection].of_session) and len(session.connections) > 1:
-                session.commits_in_parts = True
         if not is_prepared:
             _finish_writing(connection)
-        if level and latest[connection].is_aborted:
-            _note_failed_commit(latest[connection])
-        _end(connection, is_kept=True)
+        if (session := session_of(connection)) is not None and not session.twophase:
+            _refuse_separate_commits(latest[session])
+        if ended := _end(connection, is_kept=True):
+            _send_after_session(connection, [task for task in ended.written_tasks if not task.is_stored])
+
+
+def _refuse_separate_commits(transaction: Transaction) -> None:
+    """A session has flushed when its first connection commits, so only then are all its changes known."""
+    with_message = {engine for engine, kind in transaction.work if kind in ("message", "task")}
+    may_have_change = {engine for engine, kind in transaction.work if kind in (*CHANGES, "function")}
+    if transaction.kinds() & CHANGES and not with_message <= may_have_change:
+        raise NotCommitted(f"the session has its change on one connection, and its message or task on another, so {WHAT_TO_PASS}")
 
 
 def _finish_writing(connection: Connection, *_: object) -> None:
     """With AUTOCOMMIT, no write is left for an inbox to refuse."""
 
     def query(sql: str) -> object:
-        return connection.exec_driver_sql(sql).scalar()
+        return connection.exec_driver_sql(sql, execution_options={KIND_OPTION: "read"}).scalar()
 
     run_pending_writes(connection)
     if (handling := being_handled.get()) and connection.dialect.name == "postgresql" and handling.is_other_connection(connection, query):
@@ -212,10 +208,21 @@ def _finish_writing(connection: Connection, *_: object) -> None:
 
 
 def _connection_rolls_back(connection: Connection, *_: object) -> None:
-    if top_of(connection) and (session := latest[connection].of_session) and session.at_end:
-        session.has_changes()  # Notes them, before the session forgets what it has not flushed.
     with _rolling_back_on_error(connection):
-        _end(connection, is_kept=False)
+        ended = _end(connection, is_kept=False)
+        tasks = ended.written_tasks + ended.waiting_tasks if ended else []
+        if ended and tasks and not is_rolling_back() and is_unchanged(ended, connection):
+            _send_after_session(connection, tasks)
+
+
+def _send_after_session(connection: Connection, tasks: list[JoinedTask]) -> None:
+    """A session that owns the connection ends next, and knows of its other connections' changes."""
+    session = session_of(connection)
+    if session is not None and not isinstance(session.bind, Connection):
+        latest[session].waiting_tasks += tasks
+    else:
+        for task in tasks:
+            task.send_directly()
 
 
 @contextmanager
@@ -229,29 +236,31 @@ def _rolling_back_on_error(connection: Connection) -> Generator[None]:
                 connection.connection.rollback()
             except BaseException:
                 connection.invalidate()
-        if top_of(connection):
-            _note_failed_commit(latest[connection])
         _end(connection, is_kept=False)
         raise
 
 
 def run_pending_writes(connection: Connection, *_: object) -> None:
     level = top_of(connection)
-    while level and (writes := level.writes):
-        level.writes = []  # Removed first, because each write is a statement too.
-        for index, write in enumerate(writes):
+    while level and (tasks := level.waiting_tasks):
+        level.waiting_tasks = []  # Removed first, because each write is a statement too.
+        for index, task in enumerate(tasks):
             try:
-                write(connection)
+                write_task(connection, task)
             except BaseException:
-                level.writes = writes[index:]  # Even if the error is caught, the data can't commit without these.
+                level.waiting_tasks = tasks[index:]  # Even if the error is caught, the data can't commit without these.
                 raise
+
+
+def write_task(connection: Connection, task: JoinedTask) -> None:
+    task.is_stored = task.write(connection)
+    level_of(connection).written_tasks.append(task)
 
 
 def _begin(owner: Owner, *, is_explicit: bool) -> None:
     _end(owner, is_kept=False)  # A BEGIN that failed has left its level open.
     stack, caller, transaction = stack_of(owner), current_caller(), Transaction(owner, is_explicit=is_explicit)
     stack.push(transaction)
-    transaction.note_use()
     # Any statement of an abandoned branch begins a transaction. That is not the one which the branch meant.
     if not isinstance(caller, threading.Thread) and (is_explicit or not stack.is_abandoned(caller)):
         stack.remember(transaction)
@@ -277,20 +286,21 @@ def _end_savepoint(owner: Owner, *, is_kept: bool) -> None:
     if stack.remembered() is level:
         level.was_ended_for_opener = current_caller() is not level.opener()
         stack.remember(parent)
+    parent.work |= level.work
     if is_kept:
         parent.failure = parent.failure or level.failure
         parent.wakers |= level.wakers
-        parent.writes += level.writes
-        parent.at_end |= level.at_end
-    else:
-        parent.at_end |= {key: _always(action, _how_undone()) for key, action in level.at_end.items()}
+        parent.waiting_tasks += level.waiting_tasks
+        parent.written_tasks += level.written_tasks
+    elif is_unchanged(level) and "function" not in level.kinds():  # It was only closed, so its tasks are written again.
+        parent.waiting_tasks += level.written_tasks + level.waiting_tasks
     stack.pop(is_kept=is_kept)
 
 
-def _end(owner: Owner, *, is_kept: bool) -> None:
+def _end(owner: Owner, *, is_kept: bool) -> Transaction | None:
     stack = stack_of(owner)
     if stack.top is None:
-        return
+        return None
     root, remembered = latest[owner], stack.remembered()
     if remembered and remembered.root() is root and current_caller() is not root.opener():
         # `async with session` closes it in a new task. The opener may go on after that, but a rollback abandons its branches.
@@ -300,17 +310,4 @@ def _end(owner: Owner, *, is_kept: bool) -> None:
         _end_savepoint(owner, is_kept=is_kept)
     stack.remember(None)
     stack.pop(is_kept=is_kept)
-    actions, root.at_end, root.writes = root.at_end.values(), {}, []
-    with ExitStack() as each_even_after_an_error:
-        for action in reversed(actions):
-            each_even_after_an_error.callback(action, "committed" if is_kept else _how_undone())
-
-
-def _always(action: Callable[[Outcome], None], outcome: Outcome) -> Callable[[Outcome], None]:
-    return lambda _: action(outcome)
-
-
-def _how_undone() -> Outcome:
-    """Closing a connection fires the same event as a rollback, so only the call stack shows the difference."""
-    frames = (frame for frame, _ in traceback.walk_stack(sys._getframe()) if frame.f_code.co_name == "rollback")
-    return "rolled back" if any(frame.f_globals.get("__name__", "").startswith("sqlalchemy.") for frame in frames) else "closed"
+    return root

@@ -9,7 +9,7 @@ from sqlalchemy import Connection, Engine, Transaction
 from sqlalchemy.exc import PendingRollbackError, UnboundExecutionError
 
 from .._adapters.base import Adapter
-from .._adapters.sqlalchemy_transactions import of_inboxes, top_of
+from .._adapters.sqlalchemy_transactions import top_of
 from .._calls import Call, T
 from .._errors import NotCommitted, SetupError
 from .._handling import being_handled
@@ -94,7 +94,6 @@ class _SessionCheckout(Checkout):
 
     async def finish(self, work: Work) -> None:
         self._session.join_inbox(self.connection)
-        of_inboxes.add(self.connection)
         if self._registry:
             self._inner = InnerSessions(self.connection, self._session)
         with self._as_scoped_session():
@@ -106,7 +105,6 @@ class _SessionCheckout(Checkout):
         return self.connection.invalidated
 
     async def release(self, *, discard: bool) -> None:
-        of_inboxes.discard(self.connection)
         if isinstance(self._bind, Engine):
             if discard:
                 await self._call(self.connection.invalidate)

@@ -15,9 +15,8 @@ from typing import Any
 from sqlalchemy import Connection, NestedTransaction, event
 from sqlalchemy.orm import Session
 
-from .._adapters.sqlalchemy import KIND_OPTION
 from .._adapters.sqlalchemy_events import run_pending_writes
-from .._adapters.sqlalchemy_transactions import kind_of
+from .._adapters.sqlalchemy_transactions import KIND_OPTION, kind_of
 from .._errors import NotCommitted, NotInTransaction, OutboxError
 from .._scopes import Caller, current_caller
 from .database import ABORTED

@@ -21,7 +21,7 @@ def use_django(app: Celery, *, using: str = "default", opt_in: bool | None = Non
     """From now on, a task that is sent inside `atomic(using)` goes through that database's outbox.
 
     With `opt_in=True`, that holds only for tasks with the option `use_outbox=True`.
-    `strict=True` is for tests: it raises NotInTransaction if such a task skips the outbox, and takes a memory:// broker for SQS.
+    `strict=True` is for tests: it takes a memory:// broker for SQS, and refuses any other broker.
     A later call replaces this one, but keeps `opt_in` unless it is given.
     """
     from ._django import DjangoDatabase
@@ -32,9 +32,9 @@ def use_django(app: Celery, *, using: str = "default", opt_in: bool | None = Non
 def use_sqlalchemy(
     app: Celery, *engines: Engine | AsyncEngine, outbox: Outbox | None = None, opt_in: bool | None = None, strict: bool = False
 ) -> None:
-    """From now on, a task that is sent in a transaction of one of these engines goes through the outbox.
+    """From now on, `tasks_in` sends tasks through the outbox. A task with `use_outbox=True` needs that block, or `send_directly`.
 
-    `opt_in` and `strict` work as in `use_django`.
+    It needs `opt_in=True`. `strict` works as in `use_django`.
     """
     from ._sqlalchemy import SqlAlchemyDatabase
 

@@ -1,7 +1,5 @@
 """Wraps an app's `send_task`, through which every task and canvas passes, and chooses between the outbox and the broker."""
 
-import sys
-import traceback
 from collections.abc import Generator
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -14,21 +12,32 @@ from weakref import WeakKeyDictionary
 from celery import Celery, signals
 from celery.local import Proxy
 
+from .._errors import NotInTransaction, SetupError
+from .._frames import callers, is_called_from
 from .._wake import log
 from ._canvas import signatures_behind
 from ._other_apps import through_set_up_app
-from ._task import CannotJoin, Join, Origin
+from ._task import Join, cannot_join
 from ._worker import is_sent_by_worker
+
+_NEEDS_OPT_IN = (
+    "use_sqlalchemy needs opt_in=True, because SQLAlchemy has no current transaction that a task could join by itself. "
+    "Pass it, and put `with tasks_in(session):` around the code whose tasks must commit with their data"
+)
+_LIBRARIES = ("outbox_client", "celery", "kombu", "django", "sqlalchemy", "asgiref", "anyio", "starlette", "fastapi")
+_WRAPPERS = ("sentry_sdk", "ddtrace", "opentelemetry", "newrelic", "wrapt", "contextlib", "concurrent", "threading")
 
 
 class Database(Protocol):
-    def find(self, origin: Origin) -> Join | None:
-        """Finds the caller's transaction. Returns None if there is no data to protect, and raises CannotJoin if it is not sure."""
+    needs_opt_in: bool
+
+    def find(self) -> Join | None:
+        """The caller's transaction, or None if there is no data to protect. Otherwise it raises NotInTransaction."""
 
     def has_transaction(self) -> bool:
-        """Whether the caller has one that a task could join. It runs no statement."""
+        """Whether the caller has one open. It runs no statement."""
 
-    def given(self, connection: Any) -> Join:
+    def given(self, connection: Any) -> Join | None:
         """The transaction that `tasks_in` names."""
 
 
@@ -37,11 +46,15 @@ class _Setup:
     database: Database
     is_opt_in: bool
     is_strict: bool
-    warned_lines: set[str] = field(default_factory=set)
-    has_warned_of_eager_mode: bool = False
+    warnings: set[str] = field(default_factory=set)
 
     def covers(self, task: object) -> bool:
         return bool(getattr(task, "use_outbox", not self.is_opt_in))
+
+    def warn_once(self, text: str) -> None:
+        if text not in self.warnings:
+            self.warnings.add(text)
+            log.warning("%s", text)
 
 
 @dataclass
@@ -70,12 +83,14 @@ def install(app: Celery, database: Database, *, is_opt_in: bool | None, is_stric
     """Reads no configuration, because Django's settings may not be loaded yet."""
     if isinstance(app, Proxy):  # celery.current_app
         app = app._get_current_object()
+    if is_opt_in is None:  # A test's call that only adds `strict` must not change which tasks are covered.
+        is_opt_in = app in _setups and _setups[app].is_opt_in
+    if database.needs_opt_in and not is_opt_in:
+        raise SetupError(_NEEDS_OPT_IN)
     if app not in _setups:
         app.send_task = partial(_send_task, app, vars(app).get("send_task"))
         # A spawned worker process gets a pickled copy of the app. Celery calls the copy's fixups.
         app.fixups = {*app.fixups, partial(_note_copy, _module_being_imported())}
-    if is_opt_in is None:  # A test's call that only adds `strict` must not change which tasks are covered.
-        is_opt_in = app in _setups and _setups[app].is_opt_in
     _setups[app] = _Setup(database, is_opt_in, is_strict)
     signals.task_prerun.connect(_before_task)
 
@@ -92,29 +107,38 @@ def _send_task(app: Celery, earlier_wrapper: Any, /, *args: Any, **options: Any)
     if is_mock or is_chosen is False or is_sent_by_worker():
         return send(*args, **options)
 
-    origin = Origin(name, setup.warned_lines, is_strict=setup.is_strict, is_in_tasks_in=bool(choice and choice.is_open))
     if is_chosen is None:
-        if setup.database.has_transaction():
-            origin.warn_of_unknown_name()
+        if setup.database.has_transaction():  # No error, because the task may well be another service's.
+            setup.warn_once(
+                f"the task {name!r} skips the outbox, because this process doesn't know its use_outbox. "
+                "Import its module, or pass use_outbox=True or False in the call"
+            )
         return send(*args, **options)
 
-    try:
-        if choice and choice.is_open:
-            join = None if choice.connection is None else setup.database.given(choice.connection)
-        else:
-            join = setup.database.find(origin)
-        if join:
-            _require_own_sqs(app, options)
-    except CannotJoin as reason:
-        origin.warn(reason)
+    join = _transaction_for(setup.database, choice)  # Before the broker's kind, so that a mistake shows with every broker.
+    if join and (reason := _why_not_own_sqs(app, options)):
+        if setup.is_strict:
+            raise cannot_join(reason)
+        setup.warn_once(f"{_callers_line()}: the task {name!r} skips the outbox, so it doesn't commit or roll back with its data: {reason}")
         join = None
     if join is None:
         return send(*args, **options)
 
     from ._producer import outbox_producer  # Not earlier: it imports urllib3, which must wait until gevent has patched ssl.
 
-    with outbox_producer(app, _given_producer(options), origin, join) as producer:
+    with outbox_producer(app, _given_producer(options), join) as producer:
         return send(*args, **options | {"producer": producer, "connection": None})
+
+
+def _transaction_for(database: Database, choice: _Choice | None) -> Join | None:
+    if choice and choice.is_open:
+        return None if choice.connection is None else database.given(choice.connection)
+    try:
+        return database.find()
+    except NotInTransaction:
+        if is_called_from("celery.beat"):  # A schedule has no data to wait for.
+            return None
+        raise
 
 
 def _is_chosen(app: Celery, name: str, args: Any, kwargs: Any, options: dict[str, Any]) -> bool | None:
@@ -137,23 +161,26 @@ def _given_producer(options: dict[str, Any]) -> Any:
     return options.get("producer") or options.get("publisher")
 
 
-def _require_own_sqs(app: Celery, options: dict[str, Any]) -> None:
+def _why_not_own_sqs(app: Celery, options: dict[str, Any]) -> str | None:
     broker, producer = app.connection_for_write(), _given_producer(options)  # It connects only when it is used.
     kind = broker.get_transport_cls().driver_type
     if kind != "sqs" and not (kind == "memory" and _setups[app].is_strict):  # In a test, no other task should reach a real queue.
-        raise CannotJoin("the app's broker is not SQS")
+        return "the app's broker is not SQS"
     given = options.get("connection") or (producer and producer.connection)
-    if given and _address(given) != _address(broker):
-        raise CannotJoin("it is for another broker than the app's own")
+    return "it is for another broker than the app's own" if given and _address(given) != _address(broker) else None
 
 
 def _address(broker: Any) -> list[object]:
     return [broker.as_uri(), *map(broker.transport_options.get, ("region", "queue_name_prefix", "predefined_queues"))]
 
 
+def _callers_line() -> str:
+    frames = (frame for module, _, frame in callers() if module.partition(".")[0] not in _LIBRARIES + _WRAPPERS)
+    return next((f"{frame.f_code.co_filename}:{frame.f_lineno}" for frame in frames), "a library")
+
+
 def _module_being_imported() -> str:
-    frames = (frame for frame, _ in traceback.walk_stack(sys._getframe()) if frame.f_code.co_name == "<module>")
-    return next((frame.f_globals.get("__name__", "__main__") for frame in frames), "__main__")
+    return next((module for module, function, _ in callers() if module and function == "<module>"), "__main__")
 
 
 def _note_copy(module: str, app: Celery) -> None:
@@ -165,9 +192,8 @@ def _before_task(task: Any, **_: object) -> None:
     while _copies:
         _set_up_copy(*_copies.popitem())
     setup = _setups.get(task.app)
-    if setup and setup.covers(task) and task.app.conf.task_always_eager and not setup.has_warned_of_eager_mode:
-        setup.has_warned_of_eager_mode = True
-        log.warning("task_always_eager is set, so tasks skip the outbox and run before the commit")
+    if setup and setup.covers(task) and task.app.conf.task_always_eager:
+        setup.warn_once("task_always_eager is set, so tasks skip the outbox and run before the commit")
 
 
 def _set_up_copy(copy: Celery, module: str) -> None:

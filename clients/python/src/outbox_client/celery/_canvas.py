@@ -1,8 +1,8 @@
 """Celery sends some built-in tasks on behalf of the application's. This finds the signatures whose `use_outbox` they follow."""
 
-import sys
-import traceback
 from typing import Any
+
+from .._frames import callers
 
 
 def signatures_behind(name: str, args: Any, kwargs: Any) -> list[dict[str, Any]]:
@@ -27,5 +27,4 @@ def signatures_behind(name: str, args: Any, kwargs: Any) -> list[dict[str, Any]]
 
 def _header_being_sent() -> object:
     """`chord_unlock` is sent before the header, and has only its ids. So only the call stack shows the header's tasks."""
-    frames = (frame for frame, _ in traceback.walk_stack(sys._getframe()) if frame.f_globals.get("__name__") == "celery.canvas")
-    return next((frame.f_locals.get("header") for frame in frames if frame.f_code.co_name == "run"), None)
+    return next((frame.f_locals.get("header") for module, name, frame in callers() if (module, name) == ("celery.canvas", "run")), None)

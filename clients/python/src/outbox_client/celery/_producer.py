@@ -14,20 +14,21 @@ from celery.utils.time import maybe_iso8601, maybe_make_aware
 from kombu import Connection, Producer, serialization
 from kombu.transport import SQS
 
+from .._errors import MessageRefused
 from .._message import Message, message_id_for
-from ._task import CannotJoin, Join, Origin, Task
+from ._task import Join, Task, cannot_join
 
 _SQS_DEDUPLICATION_SECONDS = 300
 
 
 @contextmanager
-def outbox_producer(app: Celery, given: Producer | None, origin: Origin, join: Join) -> Generator[Producer]:
+def outbox_producer(app: Celery, given: Producer | None, join: Join) -> Generator[Producer]:
     def publish_to_broker(body: object, options: dict[str, Any]) -> None:
         with app.producer_or_acquire(given) as producer:
             producer.publish(body, **options)
 
     with Connection(transport=_Transport, transport_options=app.connection_for_write().transport_options) as connection:
-        yield _Producer(connection.default_channel, origin, join, publish_to_broker)
+        yield _Producer(connection.default_channel, join, publish_to_broker)
     given = None  # It may be back in its pool when a waiting task needs one.
 
 
@@ -49,7 +50,7 @@ class _Channel(SQS.Channel):
     def _new_queue(self, queue: str, **_: object) -> str:
         name: str = self.canonical_queue_name(queue)
         if self.predefined_queues and name not in self.predefined_queues:
-            raise CannotJoin(f"the queue {name!r} is not in predefined_queues")
+            raise cannot_join(f"the queue {name!r} is not in predefined_queues")
         return name
 
     def _update_queue_cache(self, queue_name_prefix: str) -> None:
@@ -66,9 +67,8 @@ class _Transport(SQS.Transport):
 class _Producer(Producer):
     """Serves one call of `send_task`."""
 
-    def __init__(self, channel: _Channel, origin: Origin, join: Join, publish_to_broker: Callable[..., None]) -> None:
+    def __init__(self, channel: _Channel, join: Join, publish_to_broker: Callable[..., None]) -> None:
         super().__init__(channel, auto_declare=False)
-        self._origin = origin
         self._join = join
         self._publish_to_broker = publish_to_broker
 
@@ -78,16 +78,11 @@ class _Producer(Producer):
             return  # The event task-sent. Celery has no events on SQS.
         # Serialized now, because the arguments may change before a waiting task is sent.
         options["content_type"], options["content_encoding"], body = serialization.dumps(body, options.get("serializer"))
-        task = Task(self._origin, [], partial(self._publish_to_broker, body, options))
-        try:
-            super().publish(body, **options | {"retry": False})
-            task.messages = [_message(fields, request, options) for request in self.channel.requests]
-            if not task.messages:
-                raise CannotJoin("its route leads to no queue, as for a broadcast")
-            self._join(task)
-        except CannotJoin as reason:
-            self._origin.warn(reason)
-            task.send_directly()
+        super().publish(body, **options | {"retry": False})
+        if not self.channel.requests:
+            raise cannot_join("its route leads to no queue, as for a broadcast")
+        messages = [_message(fields, request, options) for request in self.channel.requests]
+        self._join(Task(messages, partial(self._publish_to_broker, body, options)))
 
 
 def _message(fields: dict[str, Any], request: dict[str, Any], options: dict[str, Any]) -> Message:
@@ -121,7 +116,7 @@ def _header(attribute: dict[str, Any]) -> Any:
             number = json.loads(text)
             if str(number) == text:
                 return number
-    raise CannotJoin("message_attributes may hold only a String, or a Number as Python prints it")
+    raise MessageRefused("a task's message_attributes may hold only a String, or a Number as Python prints it", "headers")
 
 
 def _available_at(eta: str | None, delay_seconds: int | None) -> datetime | None:

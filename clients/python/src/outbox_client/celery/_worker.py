@@ -4,25 +4,20 @@
 task has ended, so nothing would commit a transaction that it left open. Celery doesn't mark these calls, so this reads the call stack.
 """
 
-import inspect
-from types import FrameType
+from itertools import pairwise
+
+from .._frames import callers
 
 _TRACER = "celery.app.trace"  # Runs a task, and then its callbacks.
-_SENDERS_OF_CALLBACKS = (_TRACER, "celery.app.amqp", "celery.backends.")
+_SENDERS_OF_CALLBACKS = (_TRACER, "celery.app.amqp", "celery.app.builtins", "celery.backends.")
+_SENDING_FUNCTIONS = {"celery.app.task": ("retry", "replace"), "celery.app.builtins": ("chunks", "chord")}
 
 
 def is_sent_by_worker() -> bool:
-    frame = inspect.currentframe()
-    while frame and _module(frame) != _TRACER:
-        module, function, caller = _module(frame), frame.f_code.co_name, frame.f_back
-        if module == "celery.app.task" and function in ("retry", "replace"):
-            return True
+    for (module, function, _), (caller, _, _) in pairwise(callers()):
+        if module == _TRACER:
+            break
         sends_signature = module == "celery.canvas" and function in ("apply_async", "delay")
-        if sends_signature and caller and _module(caller).startswith(_SENDERS_OF_CALLBACKS):
+        if function in _SENDING_FUNCTIONS.get(module, ()) or (sends_signature and caller.startswith(_SENDERS_OF_CALLBACKS)):
             return True
-        frame = caller
     return False
-
-
-def _module(frame: FrameType) -> str:
-    return str(frame.f_globals.get("__name__"))

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from .._adapters import sync_adapter_for, watch_for_stray_messages
+from .._adapters import follow_transactions, sync_adapter_for
 from .._connections import SyncConnection
 from .._coroutines import run_now
 from .._schema import schema_name
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 __all__ = ["EnqueuedMessage", "assert_enqueued", "assert_not_enqueued", "clear", "enqueued", "sqs_record"]
 __tracebackhide__ = True  # pytest shows the test's own line.
 
-watch_for_stray_messages()
+follow_transactions(may_import=True)  # A test may import this module before SQLAlchemy.
 
 
 def enqueued(

@@ -1,0 +1,68 @@
+"""What closing means for a transaction's messages and Celery tasks. Postgres rolls back, but an application also closes after a success."""
+
+import sys
+from collections.abc import Callable
+from contextlib import closing
+from functools import partial
+
+from sqlalchemy import Connection
+from sqlalchemy.orm import Session
+
+from .._errors import NotCommitted
+from .._frames import is_called_from
+from .._statements import statement
+from .sqlalchemy_transactions import CHANGES, Level, Transaction, has_changes, latest, top_of
+
+AFTER_COMMIT = (
+    "the session committed its changes before this message was enqueued, and closing the session discards the message. "
+    "Enqueue before that commit, for example by changing a helper's commit() to flush(). "
+    "If the message belongs to no change, enqueue it in a session.begin() block"
+)
+
+
+def watch_close(session: Session, handled: BaseException | None) -> None:
+    """No event precedes `close`, and an async session's events can't see the caller's exception. So this wraps the method.
+
+    `handled` is the exception that the caller is handling already, so it won't be the cause of the close.
+    """
+    asyncio_extension = sys.modules.get("sqlalchemy.ext.asyncio")
+    given = (asyncio_extension and asyncio_extension.async_session(session)) or session
+    for name in ("close", "reset"):
+        if method := getattr(given, name, None):  # SQLAlchemy has reset() since 2.0.22.
+            own = method.args[0] if getattr(method, "func", None) is _close else method
+            setattr(given, name, partial(_close, own, session, handled))
+
+
+def _close(close: Callable[[], object], session: Session, handled: BaseException | None) -> object:
+    if top_of(session):
+        latest[session].is_closed_normally = sys.exc_info()[1] in (None, handled)
+        if has_changes(session):  # It is about to forget those that it has not flushed.
+            for level in filter(None, [top_of(session), *map(top_of, latest[session].connections)]):
+                level.work.add((None, "change"))
+    return close()
+
+
+def refuse_lost_messages(closed: Transaction) -> None:
+    has_only_messages = closed.ids_after_commit and "message" in closed.kinds() and not closed.kinds() & CHANGES
+    has_outer_transaction = any(connection.in_transaction() for connection in closed.connections)  # Its owner decides.
+    if closed.is_closed_normally and has_only_messages and not has_outer_transaction:
+        raise NotCommitted(f"a message was not stored: {AFTER_COMMIT}")
+
+
+def is_rolling_back() -> bool:
+    """Closing a connection fires the same event as a rollback, so only the call stack shows the difference."""
+    return is_called_from("sqlalchemy", "rollback")
+
+
+def is_unchanged(level: Level, connection: Connection | None = None) -> bool:
+    """Whether closing discards nothing but tasks. Only Postgres knows whether a query has written, so pass a connection to ask it."""
+    if level.kinds() & {*CHANGES, "message"}:
+        return False
+    if connection is None:
+        return True
+    try:
+        with closing(connection.connection.cursor()) as cursor:
+            cursor.execute(statement("written_tables", {}, "", "percent")[0])
+            return not cursor.fetchall()
+    except Exception:  # The transaction has failed, or the connection is lost.
+        return "function" not in level.kinds()
