@@ -37,7 +37,9 @@ func TestAMissingWakeQueueFailsNoOrder(t *testing.T) {
 	q := newQueue(t)
 	t.Setenv("OUTBOX_WAKE_QUEUE_URL", q.url+"-missing")
 
-	must(t, checkOut(t.Context(), connect(t), order))
+	another := order
+	another.ID = "7e2a5b90-1c64-4d3f-8b07-6a5c4d3e2f18"
+	must(t, checkOut(t.Context(), connect(t), another))
 	q.expect(t)
 }
 
