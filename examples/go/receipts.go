@@ -26,6 +26,9 @@ func SendReceipt(ctx context.Context, tx pgx.Tx, order Order) error {
 // StoreReceipt saves those bytes once.
 func StoreReceipt(ctx context.Context, pool *pgxpool.Pool, message outbox.Received) error {
 	return outbox.Handle(ctx, pool, "receipts", message, func(tx pgx.Tx) error {
+		if message.Type != "receipt.issued.v1" {
+			return outbox.NoHandler(message)
+		}
 		_, err := tx.Exec(ctx, "INSERT INTO receipt (content) VALUES ($1)", message.Body)
 		return err
 	})

@@ -23,12 +23,20 @@ import (
 // Work stops this long before Lambda's timeout, so that the failures are still reported.
 const deadlineMargin = 2 * time.Second
 
-// Consume calls handle for each message of a batch, and returns the ones that SQS must deliver again.
-// Turn on ReportBatchItemFailures in the trigger, or Lambda deletes those too. In handle, pass ctx on to Handle or HandleSQL.
+// A TriggerSetting tells Consume how the function's trigger is set up.
+type TriggerSetting int
+
+// ReportBatchItemFailures says that the trigger has the setting of this name. Without it, Lambda ignores the response.
+const ReportBatchItemFailures TriggerSetting = 1
+
+// Consume calls handle for each message of a batch, and returns an error if any is unfinished. Return both results to Lambda.
+// With ReportBatchItemFailures, only the response lists the unfinished messages. In handle, pass ctx on to Handle or HandleSQL.
 //
 // On a FIFO queue, no message overtakes a failed one of its group. At the deadline, or if the database is unavailable,
 // the rest of the batch is not tried.
-func Consume(ctx context.Context, event events.SQSEvent, handle func(context.Context, Received) error) (events.SQSEventResponse, error) {
+func Consume(
+	ctx context.Context, event events.SQSEvent, handle func(context.Context, Received) error, trigger ...TriggerSetting,
+) (events.SQSEventResponse, error) {
 	response := events.SQSEventResponse{BatchItemFailures: []events.SQSBatchItemFailure{}}
 	if event.Records == nil || slices.ContainsFunc(event.Records, func(record events.SQSMessage) bool { return record.MessageId == "" }) {
 		return response, errors.New("outbox: not an SQS event: check the function's trigger")
@@ -58,6 +66,9 @@ func Consume(ctx context.Context, event events.SQSEvent, handle func(context.Con
 	}
 	if notTried > 0 {
 		slog.WarnContext(ctx, "left messages for the next delivery", "count", notTried, "out_of_time", isOver(ctx))
+	}
+	if unfinished := len(response.BatchItemFailures); unfinished > 0 && !slices.Contains(trigger, ReportBatchItemFailures) {
+		return response, fmt.Errorf("outbox: the batch must be delivered again (%d failed, %d not tried)", unfinished-notTried, notTried)
 	}
 	return response, nil
 }

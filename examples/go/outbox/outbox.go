@@ -182,6 +182,11 @@ type Received struct {
 	Attributes map[string]string
 }
 
+// NoHandler returns the error for a message of an unknown type. Return it from your handler, so that a duplicate still passes.
+func NoHandler(message Received) error {
+	return earlyError{fmt.Errorf("outbox: no_handler: no handler for the message type %q", message.Type)}
+}
+
 // Read decodes the body and the message attributes of an SQS message. It refuses a body that only wraps the payload.
 func Read(body string, attributes map[string]string) (Received, error) {
 	if advice := adviceIfWrapped(body, attributes); advice != "" {
@@ -310,7 +315,7 @@ type unavailableError struct{ error }
 
 func (e unavailableError) Unwrap() error { return e.error }
 
-// An earlyError happened before the handler ran, so its text has no payload.
+// An earlyError happened before the handler's work, so its text has no payload.
 type earlyError struct{ error }
 
 func (e earlyError) Unwrap() error { return e.error }

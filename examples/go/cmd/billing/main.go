@@ -3,7 +3,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"log"
 	"os"
 
@@ -23,14 +22,10 @@ func main() {
 	lambda.Start(handler(pool))
 }
 
-func handler(pool *pgxpool.Pool) func(context.Context, events.SQSEvent) error {
-	return func(ctx context.Context, event events.SQSEvent) error {
-		response, err := outbox.Consume(ctx, event, func(ctx context.Context, message outbox.Received) error {
+func handler(pool *pgxpool.Pool) func(context.Context, events.SQSEvent) (events.SQSEventResponse, error) {
+	return func(ctx context.Context, event events.SQSEvent) (events.SQSEventResponse, error) {
+		return outbox.Consume(ctx, event, func(ctx context.Context, message outbox.Received) error {
 			return shop.Bill(ctx, pool, message)
 		})
-		if len(response.BatchItemFailures) > 0 {
-			return errors.New("the batch must be delivered again")
-		}
-		return err
 	}
 }

@@ -38,7 +38,7 @@ func invoke(t *testing.T, event any, remaining time.Duration, handle func(contex
 	defer cancel()
 
 	function := lambda.NewHandler(func(ctx context.Context, event events.SQSEvent) (events.SQSEventResponse, error) {
-		return Consume(ctx, event, handle)
+		return Consume(ctx, event, handle, ReportBatchItemFailures)
 	})
 	output, err := function.Invoke(ctx, []byte(toJSON(t, event)))
 	result := invocation{err: err, log: log.String()}
@@ -50,6 +50,38 @@ func invoke(t *testing.T, event any, remaining time.Duration, handle func(contex
 		}
 	}
 	return result
+}
+
+func TestAnUnfinishedMessageIsAnErrorUnlessTheTriggerReportsFailures(t *testing.T) {
+	id := newID()
+	attributes := map[string]events.SQSMessageAttribute{"message_id": {StringValue: &id}}
+	event := events.SQSEvent{Records: []events.SQSMessage{{MessageId: "1", Body: "{}", MessageAttributes: attributes}}}
+	succeed := func(context.Context, Received) error { return nil }
+	fail := func(context.Context, Received) error { return errors.New("s3cret") }
+	late, cancel := context.WithTimeout(t.Context(), deadlineMargin)
+	defer cancel()
+
+	_, err := Consume(t.Context(), event, succeed)
+	must(t, err)
+	_, err = Consume(t.Context(), event, fail)
+	equal(t, fmt.Sprint(err), "outbox: the batch must be delivered again (1 failed, 0 not tried)")
+	_, err = Consume(late, event, succeed)
+	equal(t, fmt.Sprint(err), "outbox: the batch must be delivered again (0 failed, 1 not tried)")
+
+	response, err := Consume(t.Context(), event, fail, ReportBatchItemFailures)
+	must(t, err)
+	equal(t, len(response.BatchItemFailures), 1)
+}
+
+func TestTheLogNamesATypeWithoutAHandler(t *testing.T) {
+	attributes := object{"message_id": object{"stringValue": newID()}, "message_type": object{"stringValue": "order.placed.v2"}}
+	event := object{"Records": []object{{"messageId": "1", "body": "{}", "messageAttributes": attributes}}}
+
+	result := invoke(t, event, time.Minute, func(_ context.Context, message Received) error { return NoHandler(message) })
+
+	if len(result.reported) != 1 || !regexp.MustCompile(`no_handler.*order\.placed\.v2`).MatchString(result.log) {
+		t.Fatalf("reported %v, and logged %s", result.reported, result.log)
+	}
 }
 
 type lockedBuffer struct {

@@ -17,8 +17,10 @@ func TestTheFunctionFailsIfOneMessageFailsAndBillsTheOthersOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer pool.Close()
-	broken := record("5a1f7c93-0d2e-4b68-8c41-7e9a6d3b2f05", "not JSON")
-	good := record("c47b2e08-6f19-4a5d-b3e7-1d8f0a9c6e24", `{"order_id": "`+orderID+`", "customer": "Zoë", "cents": 1250}`)
+	broken := record("5a1f7c93-0d2e-4b68-8c41-7e9a6d3b2f05", "order.placed.v1", "not JSON")
+	good := record("c47b2e08-6f19-4a5d-b3e7-1d8f0a9c6e24", "order.placed.v1", `{"order_id": "`+orderID+`", "customer": "Zoë", "cents": 1250}`)
+	unknown := record("0b9d4e71-3c5a-4f28-a6e0-92f1c7d8b354", "order.cancelled.v1", good.Body)
+	retired := record(good.MessageId, "order.placed.v0", good.Body)
 
 	for _, delivery := range []struct {
 		name    string
@@ -28,6 +30,9 @@ func TestTheFunctionFailsIfOneMessageFailsAndBillsTheOthersOnce(t *testing.T) {
 		{"one message fails", []events.SQSMessage{broken, good}, true},
 		{"the batch comes again", []events.SQSMessage{broken, good}, true},
 		{"only the finished message comes again", []events.SQSMessage{good}, false},
+		{"the type is unknown", []events.SQSMessage{unknown}, true},
+		{"the unknown type was not recorded", []events.SQSMessage{unknown}, true},
+		{"a finished message needs no handler", []events.SQSMessage{retired}, false},
 		{"the event is not from SQS", nil, true},
 	} {
 		event, err := json.Marshal(events.SQSEvent{Records: delivery.records})
@@ -46,7 +51,10 @@ func TestTheFunctionFailsIfOneMessageFailsAndBillsTheOthersOnce(t *testing.T) {
 	}
 }
 
-func record(messageID, body string) events.SQSMessage {
-	attributes := map[string]events.SQSMessageAttribute{"message_id": {DataType: "String", StringValue: &messageID}}
+func record(messageID, messageType, body string) events.SQSMessage {
+	attributes := map[string]events.SQSMessageAttribute{
+		"message_id":   {DataType: "String", StringValue: &messageID},
+		"message_type": {DataType: "String", StringValue: &messageType},
+	}
 	return events.SQSMessage{MessageId: messageID, Body: body, MessageAttributes: attributes}
 }

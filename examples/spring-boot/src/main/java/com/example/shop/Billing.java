@@ -23,10 +23,13 @@ class Billing {
   @SqsListener("${ORDERS_QUEUE_URL}")
   void on(String body, @Headers Map<String, Object> headers) {
     byte[] payload = Inbox.read(body, headers);
-    inbox.handle("billing", headers, () -> bill(payload));
+    inbox.handle("billing", headers, () -> bill(headers.get("message_type"), payload));
   }
 
-  void bill(byte[] payload) {
+  void bill(Object type, byte[] payload) {
+    if (!"order.placed.v1".equals(type)) {
+      throw new Inbox.NoHandlerException(type);
+    }
     jdbc.sql("INSERT INTO invoice VALUES (:orderId, :customer, :cents)")
         .paramSource(json.readValue(payload, Order.Placed.class))
         .update();

@@ -16,11 +16,7 @@ public class BillingFunction implements RequestHandler<SQSEvent, SQSBatchRespons
 
   @Override
   public SQSBatchResponse handleRequest(SQSEvent event, Context context) {
-    var response =
-        inbox.consume("billing", event, context, message -> billing.bill(message.body()));
-    if (!response.getBatchItemFailures().isEmpty()) {
-      throw new IllegalStateException("the batch must be delivered again");
-    }
-    return response;
+    return inbox.consume(
+        "billing", event, context, message -> billing.bill(message.type(), message.body()));
   }
 }

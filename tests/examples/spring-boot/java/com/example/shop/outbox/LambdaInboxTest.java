@@ -32,6 +32,45 @@ class LambdaInboxTest extends LambdaTest {
   }
 
   @Test
+  void thePagesFunctionFailsAnUnknownTypeUnlessTheMessageIsFinished() {
+    var order = new Order.Placed(UUID.randomUUID(), "Zoë", 1250);
+    var event = asLambdaReadsIt(batchOf(JSON.writeValueAsString(order)));
+    var type = event.getRecords().get(0).getMessageAttributes().get("message_type");
+    var function = new BillingFunction();
+
+    type.setStringValue("order.cancelled.v1");
+    assertThatIllegalStateException()
+        .isThrownBy(() -> function.handleRequest(event, context(60_000)));
+    assertThat(count("outbox.inbox")).isZero();
+
+    for (var name : List.of("order.placed.v1", "order.cancelled.v1")) {
+      type.setStringValue(name);
+      assertThat(reported(function.handleRequest(event, context(60_000)))).isEmpty();
+    }
+    assertThat(count("invoice WHERE order_id = '" + order.orderId() + "'")).isOne();
+  }
+
+  @Test
+  void theLogNamesATypeWithoutAHandler() {
+    LambdaInbox.Handler unknown =
+        message -> {
+          throw new Inbox.NoHandlerException(message.type());
+        };
+
+    var result = invoke(batchOf("a"), 60_000, unknown);
+
+    assertThat(result.log()).singleElement().asString().contains("no_handler", "order.placed.v1");
+  }
+
+  @Test
+  void consumeThrowsIfAMessageIsNotTried() {
+    var event = asLambdaReadsIt(batchOf("a"));
+
+    assertThatIllegalStateException()
+        .isThrownBy(() -> lambda.consume("billing", event, context(0), message -> {}));
+  }
+
+  @Test
   void thePagesFunctionStartsWithAWakeQueue() {
     System.setProperty("outbox.wake-queue-url", System.getenv("AWS_ENDPOINT_URL") + "/0/wake");
     try {
@@ -125,8 +164,9 @@ class LambdaInboxTest extends LambdaTest {
   private static Object batchOf(String... bodies) {
     var records = new ArrayList<Object>();
     for (var body : bodies) {
-      records.add(
-          sqsRecord(body, body, Map.of("message_id", UUID.randomUUID().toString()), List.of()));
+      var id = UUID.randomUUID().toString();
+      var attributes = Map.of("message_id", id, "message_type", "order.placed.v1");
+      records.add(sqsRecord(body, body, attributes, List.of()));
     }
     return Map.of("Records", records);
   }

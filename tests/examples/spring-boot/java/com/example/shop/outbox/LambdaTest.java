@@ -55,7 +55,8 @@ abstract class LambdaTest extends DatabaseTest {
     logger.addAppender(log);
     try {
       var response =
-          lambda.consume("billing", asLambdaReadsIt(event), context(remainingMillis), handler);
+          lambda.consumeAndReportBatchItemFailures(
+              "billing", asLambdaReadsIt(event), context(remainingMillis), handler);
       return new Invocation(
           reported(response), log.list.stream().map(ILoggingEvent::getFormattedMessage).toList());
     } finally {

@@ -69,6 +69,15 @@ public class Inbox {
     void run() throws E;
   }
 
+  /** For a message of an unknown type. Throw it in the handler, so that a duplicate passes. */
+  public static class NoHandlerException extends RuntimeException {
+    private static final long serialVersionUID = 1;
+
+    public NoHandlerException(Object type) {
+      super("no_handler: no handler for the message type " + type);
+    }
+  }
+
   /**
    * Runs the handler in a new transaction, unless this consumer has already handled the message.
    * Returns only if the work is committed: true if now, and false if earlier.

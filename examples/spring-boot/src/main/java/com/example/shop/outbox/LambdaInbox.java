@@ -53,8 +53,8 @@ public class LambdaInbox {
   }
 
   /**
-   * Handles each message once, and returns the ones that SQS must deliver again. Turn on
-   * ReportBatchItemFailures in the trigger, or Lambda deletes those too.
+   * Handles each message once, and throws if any is unfinished. Let that exception end the
+   * function, so that SQS delivers the batch again.
    *
    * <p>On a FIFO queue, no message overtakes a failed one of its group. At the deadline, or if the
    * database is unavailable, the rest of the batch is not tried.
@@ -66,6 +66,30 @@ public class LambdaInbox {
 
   /** The same with the definition's isolation level and timeout. */
   public SQSBatchResponse consume(
+      String consumer,
+      SQSEvent event,
+      Context context,
+      TransactionDefinition definition,
+      Handler handler) {
+    var response = consumeAndReportBatchItemFailures(consumer, event, context, definition, handler);
+    if (!response.getBatchItemFailures().isEmpty()) {
+      throw new IllegalStateException("the batch must be delivered again");
+    }
+    return response;
+  }
+
+  /**
+   * Like consume, but lists the unfinished messages in the response, which you must return. Call it
+   * only if the trigger has ReportBatchItemFailures, because Lambda otherwise ignores the response.
+   */
+  public SQSBatchResponse consumeAndReportBatchItemFailures(
+      String consumer, SQSEvent event, Context context, Handler handler) {
+    return consumeAndReportBatchItemFailures(
+        consumer, event, context, TransactionDefinition.withDefaults(), handler);
+  }
+
+  /** The same with the definition's isolation level and timeout. */
+  public SQSBatchResponse consumeAndReportBatchItemFailures(
       String consumer,
       SQSEvent event,
       Context context,
@@ -172,7 +196,7 @@ public class LambdaInbox {
 
     /** The text of a handler's exception may quote the payload, so it is left out. */
     private String describe(Throwable failure) {
-      if (!hasReachedHandler) {
+      if (!hasReachedHandler || failure instanceof Inbox.NoHandlerException) {
         return causesOf(failure).toList().toString();
       }
       return "%s, SQLSTATE %s, at %s"
