@@ -2,6 +2,7 @@ import type { Adapter } from "./adapter.js";
 import type { AwsClient } from "./aws-client.js";
 import type { ReceivedMessage } from "./consumer/read.js";
 import { type MessageOf, toArguments } from "./message.js";
+import { refuseUnknownOptions } from "./options.js";
 import { schemaName } from "./schema-name.js";
 import { type Source, wakeBody } from "./source.js";
 import { cancel, enqueue, enqueueMany, inboxRow, type MessageRef, receive, reschedule } from "./statements.js";
@@ -9,7 +10,6 @@ import { activeTrace } from "./trace.js";
 import { transact } from "./transaction/begin.js";
 import { call, type Run } from "./transaction/call.js";
 import { refuseSecondReceive } from "./transaction/handler-rules.js";
-import { handlersAround } from "./transaction/lookup.js";
 import { requireAwait } from "./transaction/unread-answer.js";
 import { type Logger, Waker, warn } from "./waker.js";
 
@@ -27,9 +27,6 @@ export interface OutboxOptions {
 }
 
 const OPTIONS: string[] = ["schema", "source", "wakeQueueUrl", "sqs", "logger"] satisfies (keyof OutboxOptions)[];
-const SEPARATE_COMMIT =
-  "outbox.transaction inside a handler commits separately, so each retry of the message repeats its work: " +
-  "pass on the handler's tx, or nest with createOutbox(tx).transaction(...)";
 
 /** Create one for each database, with `createOutbox` from your library's module, such as `outbox-relay-client/prisma`. */
 export class Outbox<Tx, Options = never, Events = unknown> {
@@ -40,15 +37,14 @@ export class Outbox<Tx, Options = never, Events = unknown> {
   /** Undefined if the source's name is invalid. */
   #wakeBody: string | undefined;
   /** Shared with the outboxes of `forSource`. */
-  #warned = { ofLostWake: false, ofSeparateCommit: false };
+  #warned = { ofLostWake: false };
   /** Always the same function, so that a transaction notes it once. */
   readonly #wake = () => this.wake();
 
   constructor(adapter: Adapter<Tx, Options>, options: OutboxOptions = {}) {
     const { source = process.env.OUTBOX_SOURCE ?? "", wakeQueueUrl = process.env.OUTBOX_WAKE_QUEUE_URL, sqs, logger = console } = options;
     if (adapter.db == null) throw new TypeError("createOutbox needs your database client as its first argument");
-    const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
-    if (unknown !== undefined) throw new TypeError(`the option ${unknown} is unknown; allowed: ${OPTIONS.join(", ")}`);
+    refuseUnknownOptions(options, OPTIONS);
     this.adapter = adapter;
     this.schema = schemaName(options.schema);
     this.logger = logger;
@@ -76,11 +72,11 @@ export class Outbox<Tx, Options = never, Events = unknown> {
 
   /**
    * Runs the work in a transaction of your library, with that library's options. It resolves only if Postgres has committed, and
-   * wakes the relay if needed. If the outbox's client is itself a transaction, the work runs in a savepoint of it.
+   * wakes the relay if needed. Inside another one or a handler on the same client, it is a savepoint, and refuses options.
    */
   async transaction<T>(work: (tx: Tx) => Promise<T>, options?: Options): Promise<T> {
     if (typeof work !== "function") throw new TypeError("outbox.transaction takes a function, such as async (tx) => ..., and no array");
-    return transact(this.adapter, "package", work, options, () => this.#warnInHandler());
+    return transact(this.adapter, "package", work, options);
   }
 
   /** Returns the row's id. If the destination already has this `messageId` and type, it adds nothing and returns the first id. */
@@ -145,12 +141,6 @@ export class Outbox<Tx, Options = never, Events = unknown> {
   flushAfter<Args extends unknown[], T>(handler: (...args: Args) => T): (...args: Args) => Promise<Awaited<T>> {
     const run = async (args: Args): Promise<Awaited<T>> => await handler(...args);
     return (...args) => run(args).finally(() => this.flush());
-  }
-
-  #warnInHandler(): void {
-    if (this.#warned.ofSeparateCommit || handlersAround().length === 0) return;
-    this.#warned.ofSeparateCommit = true;
-    warn(this.logger, SEPARATE_COMMIT);
   }
 
   #call<T>(tx: Tx, body: (run: Run) => Promise<T>): Promise<T> {

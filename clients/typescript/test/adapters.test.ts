@@ -3,6 +3,7 @@
 import { after, before, beforeEach, describe } from "node:test";
 import { messageCases } from "./suite/messages.js";
 import { mistakeCases } from "./suite/mistakes.js";
+import { nestingCases } from "./suite/nesting.js";
 import type { Setup } from "./suite/setup.js";
 import { transactionCases } from "./suite/transactions.js";
 import { wakeCases } from "./suite/wakes.js";
@@ -30,6 +31,7 @@ for (const [name, connect] of Object.entries(libraries)) {
 
       messageCases(setup);
       transactionCases(setup);
+      nestingCases(setup);
       mistakeCases(setup);
       wakeCases(setup);
     });

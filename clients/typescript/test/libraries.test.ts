@@ -1,6 +1,7 @@
 // Round trips, and what is special about one library.
 
 import assert from "node:assert/strict";
+import { AsyncResource } from "node:async_hooks";
 import { randomUUID } from "node:crypto";
 import { createRequire } from "node:module";
 import { after, type TestContext, test } from "node:test";
@@ -149,15 +150,47 @@ test("a single client refuses a second transaction while the first one's work ru
   await client.connect();
   t.after(() => client.end());
   const outboxes = [forPg(client), forDrizzle(drizzleOnPg(client))] as Outbox<unknown>[];
+  const elsewhere = new AsyncResource("another request");
   for (const first of outboxes) {
-    for (const second of outboxes)
-      await first.transaction(() =>
-        assert.rejects(
-          second.transaction(async () => {}),
-          /pass a Pool/,
-        ),
-      );
+    for (const second of outboxes) {
+      const begin = () => second.transaction(async () => "nested");
+      await first.transaction(async () => {
+        await assert.rejects(elsewhere.runInAsyncScope(begin), /pass a Pool/);
+        if (first === second) assert.equal(await begin(), "nested");
+        else await assert.rejects(begin(), /pass a Pool/);
+      });
+    }
   }
+});
+
+test("a transaction on another client is no savepoint", async (t) => {
+  const pool = new pg.Pool({ connectionString: database.ownerUrl });
+  t.after(() => pool.end());
+  const failing = forPg(database.owner).transaction(async () => {
+    await forPg(pool).transaction((tx) => tx.query("INSERT INTO note VALUES ('other client')"));
+    throw new Error("declined");
+  });
+  await assert.rejects(failing, /declined/);
+  assert(await hasNote("other client"));
+});
+
+test("a nested transaction that commits or rolls back by hand ends only itself", async (t) => {
+  const knex = createKnex({ client: "pg", connection: database.ownerUrl });
+  const sql = postgres(database.ownerUrl);
+  t.after(() => Promise.all([knex.destroy(), sql.end()]));
+  const [onKnex, onPostgres] = [forKnex(knex), forPostgres(sql)];
+  const failing = onKnex.transaction(async (outer) => {
+    await assert.rejects(onKnex.transaction(async (trx) => trx.rollback()), /Transaction rejected/);
+    await onKnex.transaction(async (trx) => trx.commit());
+    await outer("note").insert({ text: "after both" });
+    throw new Error("declined");
+  });
+  await assert.rejects(failing, /declined/);
+  await onPostgres.transaction(async (outer) => {
+    await assert.rejects(onPostgres.transaction(async (tx) => tx.rollback()), /rolled back/);
+    await outer`INSERT INTO note VALUES ('after a rollback')`;
+  });
+  assert.deepEqual([await hasNote("after both"), await hasNote("after a rollback")], [false, true]);
 });
 
 test("hooks that change results don't make a new message a duplicate", async (t) => {

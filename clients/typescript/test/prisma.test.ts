@@ -355,7 +355,7 @@ test("a conflict in a call has the code that retry loops expect", async () => {
   const racing = async (tx: Prisma.TransactionClient) => {
     const message = messageOf({ messageId: randomUUID() });
     await tx.cart.count();
-    await outbox.transaction((other) => outbox.enqueue(other, message));
+    await prisma.$transaction((other) => outbox.enqueue(other, message));
     await outbox.enqueue(tx, message);
   };
   await assert.rejects(outbox.transaction(racing, { isolationLevel: "Serializable" }), hasCode("P2034"));

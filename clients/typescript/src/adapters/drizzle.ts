@@ -37,6 +37,7 @@ export function createOutbox<Tx extends DrizzleTransaction, Config>(
         part: ["with"],
         read: ["select", "selectDistinct", "selectDistinctOn", "query", "$count"],
       },
+      savepoint: (tx, work) => (tx as Tx & DrizzleDatabase<Tx, never>).transaction(work),
       queuesStatements: isPgClient || "totalCount" in driver,
       hasObjectPerTransaction: true,
       onlyConnection: isPgClient ? driver : undefined,

@@ -1,5 +1,6 @@
 import type { Knex } from "knex";
 import { isClientTimeout } from "../database-errors.js";
+import { STATEMENTS } from "../generated/statements.js";
 import { Outbox, type OutboxOptions } from "../outbox.js";
 import { innermost } from "../transaction/lookup.js";
 import type { Library, Work } from "../transaction/traits.js";
@@ -23,6 +24,7 @@ export function createOutbox(knex: Knex, options?: OutboxOptions): Outbox<Knex.T
         rollback: ["rollback"],
         builder: ["()", "raw", "table", "from", "into", "insert", "update", "delete", "del", "with", "withSchema", "queryBuilder"],
       },
+      savepoint,
       queuesStatements: true,
       hasObjectPerTransaction: true,
       watch(trx, scope) {
@@ -32,6 +34,16 @@ export function createOutbox(knex: Knex, options?: OutboxOptions): Outbox<Knex.T
     },
   };
   return new Outbox(adapter, options);
+}
+
+/** After a failed RELEASE, knex doesn't roll back to its savepoint. So another statement finds a swallowed error first. */
+async function savepoint<T>(outer: Knex.Transaction, work: Work<Knex.Transaction, T>): Promise<T> {
+  const checked = async (trx: Knex.Transaction) => {
+    const result = await work(trx);
+    if (!trx.isCompleted()) await trx.raw(STATEMENTS.current_id);
+    return result;
+  };
+  return outer.transaction(checked, { doNotRejectOnRollback: false });
 }
 
 async function transaction<T>(knex: Knex, work: Work<Knex.Transaction, T>, config?: Knex.TransactionConfig): Promise<T> {

@@ -22,6 +22,7 @@ export function createOutbox<Types extends Record<string, unknown>>(
     },
     traits: {
       roles: { savepoint: ["savepoint", "begin"], rollback: ["rollback"], builder: ["()", "unsafe", "file"], read: STREAMS },
+      savepoint: <T>(tx: TransactionSql<Types>, work: (tx: TransactionSql<Types>) => Promise<T>) => tx.savepoint(work) as Promise<T>,
       queuesStatements: false, // Once the transaction has ended, a queued statement may never get its answer.
       hasObjectPerTransaction: true,
     },

@@ -1,53 +1,72 @@
 // Runs a transaction of the package, and resolves only if Postgres has committed it.
 
-import { OutboxError, SetupError } from "../errors.js";
+import { NotInTransactionError, OutboxError, SetupError } from "../errors.js";
 import { confirmCanCommit, confirmCommitted } from "./confirm.js";
 import { enter } from "./handle.js";
-import { isDeepMock, register, scopeOf, scopesAround } from "./lookup.js";
+import { innermost, isDeepMock, register, scopeOf, scopesAround, scopesOn } from "./lookup.js";
 import { inSavepoint, join } from "./savepoint.js";
 import { type BegunBy, Scope, Transaction } from "./scope.js";
-import type { Library, Work } from "./traits.js";
+import type { Framework, Library, Work } from "./traits.js";
 
 const MOCKED = "the client runs no transaction: if it is a mock, use a test database, or stub the methods of the outbox or inbox";
+const ABANDONED = "the transaction around this call was rolled back while its work was running, for example after a timeout";
+const NESTED_OPTIONS = "a nested outbox.transaction is a savepoint, which takes no options: give them to the outermost transaction or the Inbox";
 
 /** The single connections on which a transaction of ours is beginning, open or ending. */
 const busy = new WeakSet<object>();
 
-/** `onBegin` is called before a new transaction, but not before a savepoint. */
-export async function transact<Tx, Options, T>(
-  library: Library<Tx, Options>,
-  begunBy: BegunBy,
-  work: Work<Tx, T>,
-  options?: Options,
-  onBegin?: () => void,
-) {
+/** Inside an open transaction, the work runs in a savepoint of it. */
+export async function transact<Tx, Options, T>(library: Library<Tx, Options>, begunBy: BegunBy, work: Work<Tx, T>, options?: Options) {
   const client = library.db as Tx;
   const connection = library.traits?.onlyConnection;
-
   if (isDeepMock(client)) throw new SetupError(MOCKED);
-  const scope = scopeOf(client);
-  const open = scope?.transaction;
-  const isTaken = open ? open.library.db === client && open.begunBy === "package" : connection && busy.has(connection);
-  if (isTaken) throw new OutboxError("a single connection runs one transaction at a time: pass a Pool, or a client that has one");
-  if (scope) return inSavepoint(library, scope, work);
-  if (library.inTransaction(client)) return join(library, client, work);
-  const wrongClient = library.traits?.wrongClient?.();
-  if (wrongClient) throw wrongClient;
 
   // If the framework knew a test's transaction, code that lacks its own would pass.
   const framework = begunBy === "test" ? undefined : library.traits?.framework?.();
+  const outer = outerScope(library, framework);
+  if (outer) {
+    if (!outer.live?.isInTest) refuseOptions(options); // In production, this call would be the outermost.
+    return inSavepoint(library, outer, work);
+  }
+  if (library.inTransaction(client)) {
+    refuseOptions(options);
+    return join(library, client, work);
+  }
+  const wrongClient = library.traits?.wrongClient?.();
+  if (wrongClient) throw wrongClient;
   if (framework && library.inTransaction(framework.current)) {
     const advice = "call outbox.enqueue(dataSource.manager, ...) alone";
     throw new OutboxError(`outbox.transaction would commit separately from the open transaction: ${advice}`);
   }
 
-  onBegin?.();
   if (connection) busy.add(connection);
   try {
     return await commit(library, begunBy, work, (body) => (framework ?? library).transaction(body, options));
   } finally {
     if (connection) busy.delete(connection);
   }
+}
+
+/** The scope that the caller is in, or that the outbox was created on. It throws if a new transaction can't take its place. */
+function outerScope<Tx, Options>(library: Library<Tx, Options>, framework: Framework<Tx, Options> | undefined): Scope | undefined {
+  const around = scopesOn(library);
+  if (around.some((scope) => scope.isAbandoned)) throw new NotInTransactionError(ABANDONED);
+  // The application's repositories follow the framework, which may have suspended our transaction.
+  if (framework) return scopeOf(framework.current);
+  const open = around.findLast((scope) => scope.live);
+  if (open) return innermost(open);
+
+  const scope = scopeOf(library.db);
+  const connection = library.traits?.onlyConnection;
+  const isTaken = scope ? scope.transaction.library.db === library.db && scope.transaction.begunBy === "package" : connection && busy.has(connection);
+  if (isTaken) throw new OutboxError("a single connection runs one transaction at a time: pass a Pool, or a client that has one");
+  return scope;
+}
+
+/** An empty object asks for nothing. */
+function refuseOptions(options: unknown): void {
+  const values = typeof options === "object" ? Object.values(options ?? {}) : [options || undefined];
+  if (values.some((value) => value !== undefined)) throw new OutboxError(NESTED_OPTIONS);
 }
 
 async function commit<Tx, T>(library: Library<Tx>, begunBy: BegunBy, work: Work<Tx, T>, begin: (body: Work<Tx, T>) => Promise<T>) {

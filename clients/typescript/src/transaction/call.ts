@@ -7,7 +7,7 @@ import { UnreadableResultError } from "../result.js";
 import { render } from "../schema-name.js";
 import type { Statement } from "../statements.js";
 import { runInTransaction } from "./confirm.js";
-import { scopeOf, scopesAround } from "./lookup.js";
+import { scopeOf, scopesAround, scopesOn } from "./lookup.js";
 import { type Scope, Transaction } from "./scope.js";
 import type { Library } from "./traits.js";
 
@@ -46,7 +46,7 @@ export function call<Tx, T>(library: Library<Tx>, schema: string, given: Tx, bod
 
 /** A framework's decorator joins our transaction. In a branch that outlives the rollback, it silently begins a new one instead. */
 function abandonedScope<Tx>(library: Library<Tx>): Scope | undefined {
-  const root = scopesAround().findLast(({ transaction }) => transaction.library.db === library.db)?.root;
+  const root = scopesOn(library).at(-1)?.root;
   return root?.state === "undone" && library.traits?.framework?.() ? root : undefined;
 }
 

@@ -6,7 +6,7 @@
 
 import { RECEIVED_AGAIN } from "../database-errors.js";
 import { OutboxError, SetupError } from "../errors.js";
-import { handlersAround, scopeOf } from "./lookup.js";
+import { scopeOf, scopesOn } from "./lookup.js";
 import { isPlainPromise } from "./own-statements.js";
 import { intercept, type Method } from "./proxy.js";
 import type { Rules, Scope } from "./scope.js";
@@ -105,9 +105,8 @@ export class HandlerRules implements Rules {
 }
 
 /** Postgres refuses this too, but only in the handler's transaction. In a second one, the call would wait for its own handler. */
-export function refuseSecondReceive({ db }: { db: unknown }, tx: unknown, inboxRow: string): void {
-  const ofSameClient = handlersAround().filter(({ scope }) => scope.transaction.library.db === db);
-  const handler = [scopeOf(tx)?.transaction.activeRules, ...ofSameClient].find((rules) => rules?.inboxRow === inboxRow);
+export function refuseSecondReceive(library: { db: unknown }, tx: unknown, inboxRow: string): void {
+  const handler = [scopeOf(tx), ...scopesOn(library)].map((scope) => scope?.transaction.activeRules).find((rules) => rules?.inboxRow === inboxRow);
   if (!handler) return;
   const error = new SetupError(RECEIVED_AGAIN);
   handler.scope.fail(error);

@@ -1,7 +1,7 @@
 // Finds the scope that a caller means by the `tx` that it passes.
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { Rules, Scope } from "./scope.js";
+import type { Scope } from "./scope.js";
 
 /** The property in which a handle has its scope. It can be read through a framework's proxy, and by the package's other module format. */
 export const SCOPE = Symbol.for("outbox-relay-client.scope.3");
@@ -22,9 +22,9 @@ export function scopesAround(): Scope[] {
   return context.getStore() ?? [];
 }
 
-/** The rules of the inbox handlers that have started the running code, and have not ended. */
-export function handlersAround(): Rules[] {
-  return scopesAround().flatMap(({ transaction }) => transaction.activeRules ?? []);
+/** Those of them that belong to this client. */
+export function scopesOn({ db }: { db: unknown }): Scope[] {
+  return scopesAround().filter(({ transaction }) => transaction.library.db === db);
 }
 
 /** `around` is passed in, because a pool may call back in another caller's context. */

@@ -1,6 +1,6 @@
-// `outbox.transaction` inside a transaction that is already open: a test's, a framework's, or the one that the outbox was created on.
+// `outbox.transaction` inside a transaction that is already open.
 
-import { NotInTransactionError } from "../errors.js";
+import { NotInTransactionError, OutboxError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
 import { queryText } from "../result.js";
 import { enter } from "./handle.js";
@@ -16,24 +16,32 @@ export function inSavepoint<Tx, T>(library: Library<Tx>, scope: Scope, work: Wor
   const outer = scope.live;
   if (!outer) throw new NotInTransactionError();
   const around = scopesAround();
+  return outer.nest(async (savepoint) => {
+    savepoint.isInTest = false;
+    const body = (tx: Tx) => enter(library, savepoint, tx, around, work);
+    const result = await (library.traits?.savepoint?.(outer.tx as Tx, body) ?? inSqlSavepoint(library, outer, savepoint, body));
+    if (savepoint.state !== "kept") throw new OutboxError("the savepoint was rolled back before its work had ended");
+    return result;
+  });
+}
+
+async function inSqlSavepoint<Tx, T>(library: Library<Tx>, outer: Scope, savepoint: Scope, body: Work<Tx, T>): Promise<T> {
   const run = (sql: string) => library.query(outer.tx as Tx, sql, []);
   const release = () => run("RELEASE SAVEPOINT outbox_client");
-  return outer.nest(async (savepoint) => {
-    await run("SAVEPOINT outbox_client");
-    try {
-      const result = await enter(library, savepoint, outer.tx as Tx, around, work);
-      await release();
-      return result;
-    } catch (error) {
-      savepoint.undo();
-      const undoing = run("ROLLBACK TO SAVEPOINT outbox_client").then(release);
-      await undoing.catch((failure) => {
-        outer.fail(failure);
-        outer.noteError(failure);
-      });
-      throw error;
-    }
-  });
+  await run("SAVEPOINT outbox_client");
+  try {
+    const result = await body(outer.tx as Tx);
+    await release();
+    return result;
+  } catch (error) {
+    savepoint.undo();
+    const undoing = run("ROLLBACK TO SAVEPOINT outbox_client").then(release);
+    await undoing.catch((failure) => {
+      outer.fail(failure);
+      outer.noteError(failure);
+    });
+    throw error;
+  }
 }
 
 /** The same, in a transaction that the package didn't begin. */

@@ -93,7 +93,7 @@ export class Scope {
   check: (() => Promise<void>) | undefined;
   /** The transaction's count of uses when the work ended. */
   usesByWork = 0;
-  /** It is the scope of `withRollback`, or a savepoint in that. */
+  /** It is the scope of `withRollback`, or a savepoint in that which doesn't stand for a transaction. */
   isInTest: boolean;
   /** Called when all work has ended. If one returns an error, the scope rolls back. */
   readonly objections: (() => Error | undefined)[] = [];
@@ -101,6 +101,7 @@ export class Scope {
   readonly #calls = new Set<Call<unknown>>();
   /** The statements that are running, those of calls too. These promises never reject. */
   readonly #statements = new Set<Promise<unknown>>();
+  #isWorking = false;
   #finishing: Promise<unknown> | undefined;
   #fault: { error: unknown } | undefined;
   /** The error with which the work ended. It may come from another service than the database. */
@@ -126,6 +127,11 @@ export class Scope {
     const outer = this.parent?.live;
     if (this.parent && !outer) return undefined;
     return this.state === "open" ? this : outer;
+  }
+
+  /** It was rolled back under its work, which is still running. */
+  get isAbandoned(): boolean {
+    return this.#isWorking && this.state === "undone" && !this.isRolledBackByHand;
   }
 
   get root(): Scope {
@@ -177,9 +183,11 @@ export class Scope {
       if (!this.live) throw new NotInTransactionError();
       return await new Promise<T>((resolve, reject) => {
         this.#interrupt = reject;
-        work()
-          .then((result) => this.finish().then(() => resolve(result)))
-          .catch(reject);
+        this.#isWorking = true;
+        const working = work();
+        const onEnd = () => (this.#isWorking = false);
+        working.then(onEnd, onEnd);
+        working.then((result) => this.finish().then(() => resolve(result))).catch(reject);
       });
     } catch (error) {
       this.#workError = error;

@@ -17,6 +17,8 @@ export interface Traits<Tx, Options> extends StatementTraits {
   wrongClient?(): Error | undefined;
   /** A statement on `tx` may run outside the transaction, for a reason that the package can't see. */
   mayRunElsewhere?(tx: Tx): boolean;
+  /** The library's own savepoint, if its `tx` would keep the errors of one in SQL, or could end the whole transaction. */
+  savepoint?<T>(tx: Tx, work: Work<Tx, T>): Promise<T>;
   /** Reports all statements and their errors to the scope, for a library in which they can bypass `tx`. */
   watch?(tx: Tx, scope: Scope): void;
   /** Calls back once the transaction has committed, although the package didn't begin it. */

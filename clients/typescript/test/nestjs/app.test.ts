@@ -12,7 +12,7 @@ import { ClsModule } from "nestjs-cls";
 import { Inbox, NotInTransactionError, Outbox } from "outbox-relay-client";
 import { assertEnqueued, clear, enqueued, sqsRecord, withRollback } from "outbox-relay-client/testing";
 import { DataSource, type EntityManager } from "typeorm";
-import { addTransactionalDataSource, initializeTransactionalContext, runInTransaction, StorageDriver } from "typeorm-transactional";
+import { addTransactionalDataSource, initializeTransactionalContext, Propagation, runInTransaction, StorageDriver } from "typeorm-transactional";
 import { clsInboxProvider } from "./cls-inbox.provider.js";
 import { OrdersService as ClsOrdersService } from "./cls-orders.service.js";
 import { Outbox1798329600000 } from "./migrations/1798329600000-Outbox.js";
@@ -92,6 +92,14 @@ test("typeorm-transactional does too, and never commits separately from outbox.t
     /would commit separately/,
   );
   await assert.rejects(
+    outbox.transaction(() => runInTransaction(() => outbox.transaction(place), { propagation: Propagation.REQUIRES_NEW })),
+    /would commit separately/,
+  );
+  await assert.rejects(
+    outbox.transaction(() => outbox.transaction(place).then(decline)),
+    /declined/,
+  );
+  await assert.rejects(
     withRollback(outbox, () => outbox.enqueue(db.manager, message)),
     NotInTransactionError,
   );
@@ -112,4 +120,7 @@ test("typeorm-transactional does too, and never commits separately from outbox.t
   await deliverThreeTimes(inbox, place);
   await assert.rejects(runInTransaction(() => inbox.handle(sqsRecord(message), place)), /outermost/);
   assert.deepEqual(await counts(), { orders: 3, messages: 3, wakes: 3 });
+
+  await outbox.transaction(() => assert.rejects(outbox.transaction(() => place().then(decline)), /declined/).then(place));
+  assert.deepEqual(await counts(), { orders: 4, messages: 4, wakes: 4 });
 });

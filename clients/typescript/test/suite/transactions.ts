@@ -152,7 +152,7 @@ export function transactionCases(setup: Setup): void {
     const message = messageOf({ messageId: randomUUID(), payload: "s3cret" });
     const racing = outbox.transaction(async (tx) => {
       await sql(tx)`SELECT text FROM note`;
-      await outbox.transaction((other) => outbox.enqueue(other, message));
+      await library.ownTransaction((other) => outbox.enqueue(other, message));
       await outbox.enqueue(tx, message);
     }, library.serializable);
     await assert.rejects(racing, (error) => {
