@@ -112,3 +112,20 @@ test("an S3 object that is not UTF-8 is unreadable", async () => {
   const record = wrapped("sqs", pointer, { message_id: ID, ExtendedPayloadSize: "1" });
   await assert.rejects(readMessage(record, { s3, bucket }), { code: "body" });
 });
+
+test("json() gives an integer beyond the safe range as a string, and changes nothing else", async () => {
+  const json = async (body: string) => (await readMessage({ body, messageAttributes: { message_id: { stringValue: crypto.randomUUID() } } })).json();
+  assert.equal(await json("9007199254740993"), "9007199254740993");
+  assert.deepEqual(await json('{"a\\\\":[9007199254740992,-9007199254740993 ,{"b":123456789012345678901234567890}],"c":1}'), {
+    "a\\": ["9007199254740992", "-9007199254740993", { b: "123456789012345678901234567890" }],
+    c: 1,
+  });
+
+  const unchanged = [
+    "[9007199254740991, -9007199254740991, 0.30000000000000004, 12345678901234567.5, 12345678901234567e2, 1e-12345678901234567, 6.02e+23]",
+    '{"9007199254740993": "a \\" 9007199254740993", "__proto__": 1}',
+    JSON.stringify(`9007199254740993${'"'.repeat(3_000_000)}`),
+  ];
+  for (const body of unchanged) assert.deepEqual(await json(body), JSON.parse(body));
+  for (const body of ["{9007199254740993: 1}", "09007199254740993"]) await assert.rejects(json(body), { code: "body" });
+});

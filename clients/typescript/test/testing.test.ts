@@ -34,6 +34,13 @@ test("a filter matches the values that were enqueued, and parts of objects", asy
   for (const filter of others) await assertNotEnqueued(outbox, filter);
 });
 
+test("a filter tells integers beyond the safe range apart", async () => {
+  await enqueue(messageOf({ payload: '{"id": 9007199254740993, "mass": 100000000000000000000}' }));
+  const { payload } = await assertEnqueued(outbox, { payload: { id: 9007199254740993n, mass: 1e20 } });
+  assert.equal(Object(payload).id, "9007199254740993");
+  await assertNotEnqueued(outbox, { payload: { id: 9007199254740992 } });
+});
+
 test("text and bytes are listed and matched as they were given", async () => {
   const payloads = ["plain text", Buffer.from([0, 255])];
   for (const payload of payloads) await enqueue(messageOf({ payload }));

@@ -17,6 +17,29 @@ export function parse(json: string): unknown {
   }
 }
 
+/** The same as `parse`, but an integer that a number can't hold exactly becomes a string. */
+export function parsePayload(json: string): unknown {
+  const value = parse(json);
+  return value !== undefined && /\d{16}/.test(json) ? JSON.parse(quoteUnsafeIntegers(json)) : value;
+}
+
+/** Takes valid JSON. Node 20's reviver can't see a number's digits. */
+function quoteUnsafeIntegers(json: string): string {
+  const quoteOrNumber = /"|-?\d[\d.eE+-]*/g;
+  let quoted = "";
+  let copied = 0;
+  for (let match = quoteOrNumber.exec(json); match; match = quoteOrNumber.exec(json)) {
+    const [token] = match;
+    if (token === '"') {
+      quoteOrNumber.lastIndex = endOfString(json, match.index) + 1;
+    } else if (/^-?\d{16,}$/.test(token) && !Number.isSafeInteger(Number(token))) {
+      quoted += `${json.slice(copied, match.index)}"${token}"`;
+      copied = quoteOrNumber.lastIndex;
+    }
+  }
+  return quoted + json.slice(copied);
+}
+
 /** The text of each member of a valid JSON object, with the space around it. Parsing and printing it would round its long numbers. */
 export function rawMembers(json: string): Map<string, string> {
   return new Map([...spans(json)].map(([name, span]) => [name, json.slice(...span)]));

@@ -3,7 +3,7 @@ import { UnreadableMessageError } from "../errors.js";
 import { UUID } from "../message-id.js";
 import { inboxId } from "../source.js";
 import { readCloudEvent } from "./cloud-event.js";
-import { asObject, asString, type JsonObject, parse } from "./json.js";
+import { asObject, asString, type JsonObject, parsePayload } from "./json.js";
 import { fetchBody } from "./pointer.js";
 import { isBusEvent, unwrapRecord } from "./transport.js";
 
@@ -28,6 +28,7 @@ export interface ReceivedMessage {
   /** The payload's bytes. */
   body: Buffer;
   text(): string;
+  /** An integer beyond `Number.MAX_SAFE_INTEGER` becomes a string, so that it keeps its digits. */
   json<T = unknown>(): T;
 }
 
@@ -64,7 +65,7 @@ export async function readMessage(record: object, { bucket, s3 }: ReadOptions = 
     body,
     text: () => body.toString(),
     json<T>() {
-      const value = parse(body.toString());
+      const value = parsePayload(body.toString());
       if (value === undefined) throw new UnreadableMessageError("body", "the message's body is not JSON");
       return value as T;
     },

@@ -1,6 +1,6 @@
 // Reads and resets a test's outbox.
 
-import { parse } from "../consumer/json.js";
+import { parsePayload } from "../consumer/json.js";
 import { translate } from "../database-errors.js";
 import { NotInTransactionError, SetupError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
@@ -9,7 +9,7 @@ import type { Outbox } from "../outbox.js";
 import { queryText } from "../result.js";
 import { render } from "../schema-name.js";
 import { transact } from "../transaction/begin.js";
-import { scopeOf, scopesAround } from "../transaction/lookup.js";
+import { scopeOf, scopesOn } from "../transaction/lookup.js";
 import type { Library } from "../transaction/traits.js";
 import type { AsJson, EnqueuedMessage } from "./enqueued-message.js";
 import { type Filter, matcher } from "./filter.js";
@@ -43,8 +43,7 @@ export async function enqueued<Tx, Options, Events = unknown, Type extends TypeI
 function transactionAround<Tx>(library: Library<Tx>): Tx | undefined {
   const ofFramework = library.traits?.framework?.()?.current;
   if (ofFramework && library.inTransaction(ofFramework)) return ofFramework;
-  const scope = scopesAround().findLast(({ transaction }) => transaction.library.db === library.db);
-  return scope?.live?.tx as Tx | undefined;
+  return scopesOn(library).at(-1)?.live?.tx as Tx | undefined;
 }
 
 /** Deletes all messages and inbox rows, so that a test starts with none. It needs the schema's owner. Use it only on a test database. */
@@ -53,7 +52,7 @@ export async function clear<Tx, Options, Events = unknown>(outbox: Outbox<Tx, Op
   await run(outbox, STATEMENTS.clear, tx ?? transactionAround(outbox.adapter));
 }
 
-/** Runs a test in a transaction, and always rolls it back. An `Inbox` handles its messages in savepoints of it. */
+/** Runs a test in a transaction, and always rolls it back. `outbox.transaction` and `Inbox` make savepoints in it. */
 export async function withRollback<Tx, Options, Events = unknown>(
   outbox: Outbox<Tx, Options, Events>,
   test: (tx: Tx) => Promise<unknown>,
@@ -90,6 +89,6 @@ function decode(stored: StoredMessage): EnqueuedMessage {
   const isBase64 = stored.headers.content_transfer_encoding === "base64";
   const body = Buffer.from(stored.payload, isBase64 ? "base64" : "utf8");
   const availableAt = stored.availableAt === null ? null : new Date(stored.availableAt);
-  const parsed = isBase64 ? body : parse(stored.payload);
+  const parsed = isBase64 ? body : parsePayload(stored.payload);
   return { ...stored, payload: parsed === undefined ? stored.payload : parsed, body, availableAt };
 }

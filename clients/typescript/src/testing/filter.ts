@@ -1,5 +1,5 @@
 import { isDeepStrictEqual, types } from "node:util";
-import { asObject } from "../consumer/json.js";
+import { asObject, parsePayload } from "../consumer/json.js";
 import { FIELDS, type Message, type PayloadIn, type TypeIn } from "../message.js";
 import { bytesOf, isThenable, kindOf, toJson } from "../payload.js";
 import type { EnqueuedMessage } from "./enqueued-message.js";
@@ -106,7 +106,7 @@ function matchesWith(expected: Matcher, actual: unknown): boolean {
 
 function asJson(value: unknown, path: string): unknown {
   try {
-    return JSON.parse(toJson(value));
+    return parsePayload(toJson(value));
   } catch {
     return refuse(path);
   }
