@@ -50,3 +50,17 @@ export class UnreadableMessageError extends OutboxError {
     super(message);
   }
 }
+
+/** The handlers have no entry for a message's type. */
+export class NoHandlerError extends OutboxError {
+  override name = "NoHandlerError";
+  readonly code = "no_handler";
+
+  constructor(readonly messageType: string | undefined) {
+    super(
+      messageType === undefined
+        ? 'the message has no type: if you poll, request the message attributes "All"'
+        : `no handler for the message type ${JSON.stringify(messageType)}: add one, or map the type to ignore`,
+    );
+  }
+}

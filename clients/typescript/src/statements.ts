@@ -42,9 +42,11 @@ export function receive(consumer: string, messageId: string): Statement {
   return { sql: STATEMENTS.receive, values: [text("consumer", consumer), uuid("messageId", messageId)], expected: /^(true|false)$/ };
 }
 
-export function receiveFor(consumer: string, messageId: string, keepDays: number | null): Statement {
+/** With `limits`, it first lowers the transaction's timeouts. */
+export function receiveFor(consumer: string, messageId: string, keepDays: number | null, limits?: string[]): Statement {
   const { values, expected } = receive(consumer, messageId);
-  return { sql: STATEMENTS.receive_for, values: [...values, keepDays?.toString() ?? null], expected };
+  const sql = limits ? STATEMENTS.receive_within : STATEMENTS.receive_for;
+  return { sql, values: [...values, keepDays?.toString() ?? null, ...(limits ?? [])], expected };
 }
 
 /** Identifies the row that a statement of `receive` or `receiveFor` writes. */

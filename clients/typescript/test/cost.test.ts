@@ -5,7 +5,7 @@ import { randomUUID } from "node:crypto";
 import { after, test } from "node:test";
 import { Inbox } from "outbox-relay-client";
 import { messageOf } from "./support/cases.js";
-import { recordOf } from "./support/consumer.js";
+import { contextWith, recordingLogger, recordOf } from "./support/consumer.js";
 import { createDatabase } from "./support/database.js";
 import { libraries } from "./support/libraries.js";
 import { countingProxy } from "./support/network.js";
@@ -45,10 +45,12 @@ for (const [name, connect] of Object.entries(libraries)) {
       if (calls.length === 2) assert.equal(await statements((tx) => Promise.all(calls.map((call) => call(tx)))), expected);
     }
 
-    const inbox = new Inbox(outbox, "revenue", { keepDays: null });
-    proxy.counter.statements = 0;
-    await inbox.handle(recordOf(), write);
-    assert.equal(counted(), ["BEGIN", "the server's check", "receive", "write", "the check", "COMMIT"].length);
+    const inbox = new Inbox(library.createOutbox({ logger: recordingLogger() }), "revenue", { keepDays: null });
+    for (const deliver of [() => inbox.handle(recordOf(), write), () => inbox.consume({ Records: [recordOf()] }, contextWith(600_000), write)]) {
+      proxy.counter.statements = 0;
+      await deliver();
+      assert.equal(counted(), ["BEGIN", "receive", "write", "the check", "COMMIT"].length);
+    }
     assert.deepEqual(warnings, []);
   });
 

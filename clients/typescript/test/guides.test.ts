@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { createQueue, endpoint, sqs } from "./support/aws.js";
 import { createDatabase, type Database } from "./support/database.js";
 import { inCheckout, run } from "./support/environment.js";
-import { listen, withPort } from "./support/network.js";
+import { countingProxy, listen, withPort } from "./support/network.js";
 
 /** The commands that can't run as written, and what runs in their place. install.test.ts covers the installs. */
 const SUBSTITUTES: [RegExp, string][] = [
@@ -136,15 +136,17 @@ test("the example of the project's README sends its order", async (t) => {
   assert.deepEqual(await runExample("README.md", cwd, database), ['{"id":43,"amount":30}']);
 });
 
-/** Delivers a batch with a bad message twice, and then its good message alone. */
+/** Delivers a batch with a bad message twice, then its good message alone, and then an unknown and an ignored type. */
 const INVOKE_CONSUMER = `
 import { sqsRecord } from "outbox-relay-client/testing";
 import { handler } from "./consumer.js";
 
-const [bad, good] = ["not a UUID", crypto.randomUUID()].map((id) => sqsRecord({ messageType: "t", payload: { id } }));
+const recordOf = (messageType, id = crypto.randomUUID()) => sqsRecord({ messageType, payload: { id } });
+const [bad, good] = [recordOf("order.placed.v1", "not a UUID"), recordOf("order.placed.v1")];
 const context = { getRemainingTimeInMillis: () => 600_000 };
 const invoke = (...Records) => handler({ Records }, context).then(() => "returned", (error) => error.name);
 console.log(await invoke(bad, good), await invoke(bad, good), await invoke(good));
+console.log("types:", await invoke(recordOf("order.cancelled.v1")), await invoke(recordOf("cart.reminder")));
 process.exit();
 `;
 
@@ -182,27 +184,65 @@ test("the guide for TypeScript works with Drizzle, after an earlier migration", 
     writeFileSync(join(cwd, "src/invoke.ts"), INVOKE_CONSUMER);
     const output = await run("tsx", ["src/invoke.ts"], { cwd, env: { DATABASE_URL: database.ownerUrl } });
     assert.match(output, /^BatchFailedError BatchFailedError returned$/m);
+    assert.match(output, /^types: BatchFailedError returned$/m);
     assert.equal((await database.owner.query("TABLE receipts")).rowCount, 1);
   });
 
-  await t.test("its worker outlives an unanswered request, pauses after a failure, and finishes its message at SIGTERM", async (t) => {
+  /** Runs the page's worker with shorter times, until its handler has stored a receipt. `before` is the handler's first code. */
+  async function runWorker(t: TestContext, ids: string[], before: string, env: Record<string, string>) {
     await database.owner.query("TRUNCATE receipts");
     const queue = await createQueue(t);
-    for (const id of ["not a UUID", crypto.randomUUID()]) {
-      const MessageAttributes = { message_id: { DataType: "String", StringValue: crypto.randomUUID() } };
-      await sqs.sendMessage({ QueueUrl: queue.url, MessageBody: JSON.stringify({ id }), MessageAttributes });
+    for (const id of ids) {
+      const [message_id, message_type] = [crypto.randomUUID(), "order.placed.v1"].map((StringValue) => ({ DataType: "String", StringValue }));
+      await sqs.sendMessage({ QueueUrl: queue.url, MessageBody: JSON.stringify({ id }), MessageAttributes: { message_id, message_type } as never });
     }
-    const worker = readFileSync(join(cwd, "src/worker.ts"), "utf8")
-      .replace("15_000", "6000")
-      .replace("sleep(5000)", 'sleep(0, "paused").then(console.log)')
-      .replace("record, addReceipt)", 'record, (tx, message) => addReceipt(tx, message).then(() => process.kill(process.pid, "SIGTERM")))');
+    const handler = `async (tx, message) => {
+      console.log("delivery", record.Attributes.ApproximateReceiveCount);
+      ${before};
+      await handlers["order.placed.v1"](tx, message);
+      process.kill(process.pid, "SIGTERM");
+      await sleep(300);
+    }`;
+    const changes = {
+      "120_000": "6000",
+      "30_000": "6000",
+      "visibilityTimeout: 60": "visibilityTimeout: 3, waitTimeSeconds: 1",
+      "heartbeatInterval: 20": "heartbeatInterval: 1",
+      "sleep(5000)": 'sleep(0, "paused").then(console.log)',
+      "record, handlers,": `record, ${handler},`,
+    };
+    let worker = readFileSync(join(cwd, "src/worker.ts"), "utf8");
+    for (const [text, replacement] of Object.entries(changes)) {
+      assert(worker.includes(text), text);
+      worker = worker.replace(text, replacement);
+    }
     writeFileSync(join(cwd, "src/stopping.ts"), worker);
 
-    const env = { DATABASE_URL: database.ownerUrl, ORDERS_QUEUE_URL: queue.url, AWS_ENDPOINT_URL: await ignoringFirstRequest(t) };
-    assert.match(await run("tsx", ["src/stopping.ts"], { cwd, env }), /^paused$/m);
+    const output = await run("tsx", ["src/stopping.ts"], { cwd, env: { DATABASE_URL: database.ownerUrl, ORDERS_QUEUE_URL: queue.url, ...env } });
     assert.equal((await database.owner.query("TABLE receipts")).rowCount, 1);
     const { Attributes } = await sqs.getQueueAttributes({ QueueUrl: queue.url, AttributeNames: ["All"] });
-    assert.equal(Number(Attributes?.ApproximateNumberOfMessages) + Number(Attributes?.ApproximateNumberOfMessagesNotVisible), 1);
+    return { output, left: Number(Attributes?.ApproximateNumberOfMessages) + Number(Attributes?.ApproximateNumberOfMessagesNotVisible) };
+  }
+
+  await t.test("its worker outlives an unanswered request and a bad message, and finishes its message at SIGTERM", async (t) => {
+    const { left } = await runWorker(t, ["not a UUID", crypto.randomUUID()], "", { AWS_ENDPOINT_URL: await ignoringFirstRequest(t) });
+    assert.equal(left, 1);
+  });
+
+  await t.test("its worker receives nothing during an outage, hides a slow message, and ends a hung handler", async (t) => {
+    let refusals = 3;
+    const proxy = await countingProxy(database.ownerUrl, (_, client) => refusals-- > 0 && client.destroy());
+    t.after(proxy.close);
+    // Without the heartbeat, the message would be visible again after three seconds.
+    const hangOnce = `if (record.Attributes.ApproximateReceiveCount === "1") {
+      await sleep(4000);
+      const { SQS } = await import("@aws-sdk/client-sqs");
+      const { Messages = [] } = await new SQS().receiveMessage({ QueueUrl: process.env.ORDERS_QUEUE_URL });
+      console.log("visible", Messages.length);
+      await new Promise(() => {});
+    }`;
+    const { output, left } = await runWorker(t, [crypto.randomUUID()], hangOnce, { DATABASE_URL: proxy.url });
+    assert.deepEqual([output.trim().split("\n"), left], [["paused", "paused", "paused", "delivery 1", "visible 0", "delivery 2"], 0]);
   });
 });
 

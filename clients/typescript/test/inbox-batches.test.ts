@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, describe, test } from "node:test";
 import { BatchFailedError, type Handler, messageIdFor } from "outbox-relay-client";
-import { type Consumer, contextWith, createConsumerDatabase, swallow } from "./support/consumer.js";
+import { type Consumer, contextWith, createConsumerDatabase, REPORTING, swallow } from "./support/consumer.js";
 import { inCheckout } from "./support/environment.js";
 import { libraries } from "./support/libraries.js";
 
@@ -46,7 +46,7 @@ function eventOf({ name, via }: Case, records: Item[]): object {
 }
 
 async function deliver(consumer: Consumer, call: Call, batch: Case, { records, remaining_ms = 600_000, counts, reported }: Delivery) {
-  const consuming = consumer.inbox[call](eventOf(batch, records) as never, contextWith(remaining_ms), handlerOf(consumer));
+  const consuming = consumer.inbox[call](eventOf(batch, records) as never, contextWith(remaining_ms), handlerOf(consumer), REPORTING);
   const { not_tried: notTried, ...others } = counts;
 
   if (call === "consume") assert.deepEqual(await consuming, { batchItemFailures: reported?.map((itemIdentifier) => ({ itemIdentifier })) });

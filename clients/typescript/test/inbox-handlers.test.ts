@@ -2,13 +2,14 @@
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { EventEmitter, once } from "node:events";
 import { after, describe, test } from "node:test";
 import { inspect } from "node:util";
 import type { NodePgDatabase } from "drizzle-orm/node-postgres";
 import { pgTable, text } from "drizzle-orm/pg-core";
 import type { Knex } from "knex";
 import type { Kysely } from "kysely";
-import { type Handler, Inbox, Outbox, SetupError } from "outbox-relay-client";
+import { type Handler, Inbox, NotInTransactionError, Outbox, SetupError } from "outbox-relay-client";
 import { createOutbox } from "outbox-relay-client/pg";
 import { withRollback } from "outbox-relay-client/testing";
 import pg from "pg";
@@ -16,7 +17,7 @@ import type { Sql } from "postgres";
 import type { EntityManager } from "typeorm";
 import type { Prisma } from "./generated/client.js";
 import { buildersOf } from "./support/builders.js";
-import { contextWith, createConsumerDatabase, recordingLogger, recordOf, swallow } from "./support/consumer.js";
+import { contextWith, createConsumerDatabase, REPORTING, recordingLogger, recordOf, swallow } from "./support/consumer.js";
 import { familyOf, libraries } from "./support/libraries.js";
 import { countingProxy } from "./support/network.js";
 import { startPgBouncer } from "./support/pgbouncer.js";
@@ -188,6 +189,7 @@ for (const [name, connect] of Object.entries(libraries)) {
         await assert.rejects(inbox.handle(record, (tx) => swallow(() => sql(tx)`SELECT 1 / 0`)));
         await assert.rejects(inbox.handle(record, (tx) => sql(tx)`COMMIT`), ENDS);
         await assert.rejects(inbox.handle(record, () => handle()), /outermost/);
+        await assert.rejects(outbox.transaction(() => handle()), /outermost/);
         assert.deepEqual(await Promise.all([handle(), handle()]), ["handled", "duplicate"]);
         assert.equal(await handle(new Inbox(outboxOn(outer), "mail")), "handled");
       });
@@ -241,7 +243,7 @@ for (const [name, connect] of Object.entries(libraries)) {
     });
 
     test("a receive that was left in the handler fails the message, and the log says to remove it", async (t) => {
-      const { inbox, outbox, sql, log } = await database.consumer(t, connect, { poolSize: 2 });
+      const { library, inbox, outbox, sql, log } = await database.consumer(t, connect, { poolSize: 2 });
       const handlers: Handler<unknown>[] = [
         (tx, message) => swallow(() => outbox.receive(tx, "billing", message)),
         (tx, message) => sql(tx)`SELECT outbox.receive('billing', ${message.inboxId}::text::uuid)::text`,
@@ -251,27 +253,67 @@ for (const [name, connect] of Object.entries(libraries)) {
         assert.match(String(log.pop()?.error), /remove the call of receive/);
       }
       // This call would wait for its own handler's row.
-      const inSecond: Handler<unknown> = (_, message) => outbox.transaction((tx) => outbox.receive(tx, "billing", message));
+      const inSecond: Handler<unknown> = (_, message) => library.ownTransaction((tx) => outbox.receive(tx, "billing", message));
       await assert.rejects(inbox.handle(recordOf(), inSecond), SetupError);
       assert.equal(await inbox.handle(recordOf(), (tx, message) => outbox.receive(tx, "mail", message)), "handled");
     });
 
-    test("a second transaction in a handler commits separately and warns once, and the advised way nests", async (t) => {
-      const { library, write } = await database.consumer(t, connect, { poolSize: 2 });
-      const warnings: string[] = [];
-      const options = { logger: { warn: (line: string) => warnings.push(line), error() {} } };
-      const outbox = library.createOutbox(options);
-      const inbox = new Inbox(outbox, "billing");
-      const failAfter = (work: Handler<unknown>) => assert.rejects(inbox.handle(recordOf(), (...given) => work(...given).then(decline)), /declined/);
+    test("a transaction in a handler commits once, with the handler", async (t) => {
+      const { outbox, inbox, write, sql } = await database.consumer(t, connect);
+      const record = recordOf();
+      const handler = async () => {
+        await swallow(() => outbox.transaction(async (tx) => write(tx, "undone").then(() => sql(tx)`SELECT 1 / 0`)));
+        await outbox.transaction((tx) => write(tx, "nested"));
+      };
+      await assert.rejects(inbox.handle(record, () => handler().then(decline)), /declined/);
+      await assert.rejects(inbox.handle(record, () => outbox.transaction(async (tx) => sql(tx)`COMMIT`)), ENDS);
+      assert.deepEqual([await inbox.handle(record, handler), await inbox.handle(record, handler)], ["handled", "duplicate"]);
+      assert.deepEqual(await database.effects(), ["nested"]);
+    });
 
-      await failAfter((tx) => library.createOutbox(options, tx).transaction((inner) => write(inner, "nested")));
-      await outbox.transaction((tx) => write(tx, "outside"));
-      assert.equal(warnings.length, 0);
+    test("after timeoutMs, a hung handler frees its message, and can't commit later", async (t) => {
+      const { outbox, inbox, write, sql } = await database.consumer(t, connect, { poolSize: 2 });
+      const [asleep, inPostgres] = [recordOf(), recordOf()];
+      const alarm = new EventEmitter();
+      let late: Promise<unknown> | undefined;
+      const sleeper = async (tx: unknown) => {
+        await write(tx, "half");
+        late = once(alarm, "ring").then(() => outbox.transaction((inner) => write(inner, "late")));
+        await late;
+      };
+      await inbox.handle(recordOf(), async () => {}); // Connecting takes none of the time below.
+      await assert.rejects(inbox.handle(asleep, sleeper, { timeoutMs: 1000 }), { code: "out_of_time" });
+      await assert.rejects(inbox.handle(inPostgres, async (tx) => sql(tx)`SELECT pg_sleep(600)::text`, { timeoutMs: 300 }));
 
-      for (const text of ["a", "b"]) await failAfter(() => outbox.transaction((tx) => write(tx, text)));
-      assert.deepEqual(await database.effects(), ["a", "b", "outside"]);
-      assert.equal(warnings.length, 1);
-      assert.match(String(warnings), /commits separately.*createOutbox\(tx\)\.transaction/);
+      for (const record of [asleep, inPostgres]) await inbox.handle(record, (tx) => write(tx, "whole"), { timeoutMs: 60_000 });
+      alarm.emit("ring");
+      await assert.rejects(late ?? assert.fail(), NotInTransactionError);
+      assert.deepEqual(await database.effects(), ["whole", "whole"]);
+    });
+
+    test("the statement that sets the limit for a lock is itself limited", async (t) => {
+      const id = randomUUID();
+      for (const lock of [`SELECT outbox.receive('billing', '${id}')`, "LOCK TABLE outbox.inbox"]) {
+        const { inbox, log } = await database.consumer(t, connect);
+        const holder = await database.owner.connect();
+        try {
+          await holder.query(`BEGIN; ${lock}`);
+          await assert.rejects(inbox.handle(recordOf({}, id), decline, { timeoutMs: 1500 }));
+        } finally {
+          await holder.query("ROLLBACK").finally(() => holder.release());
+        }
+        assert.deepEqual(log.map((line) => [line.message, line["error.type"]]), [["message failed", "55P03"]], lock);
+      }
+    });
+
+    test("a server that stays read-only is logged as such, and no message is tried", async (t) => {
+      const login = new URL(database.applicationUrl).username;
+      await database.owner.query(`ALTER ROLE ${login} SET default_transaction_read_only = on`);
+      t.after(() => database.owner.query(`ALTER ROLE ${login} RESET default_transaction_read_only`));
+      const { inbox, log } = await database.consumer(t, connect);
+
+      await assert.rejects(inbox.consume({ Records: [recordOf(), recordOf()] }, contextWith(600_000), decline), /0 failed, 2 not tried/);
+      assert.deepEqual([log[0]?.message, log[0]?.error], ["no connection to the database", "the database is read-only: connect to the writer"]);
     });
 
     test("the deadline only lowers timeouts, and sends no SET", async (t) => {
@@ -302,7 +344,7 @@ for (const [name, connect] of Object.entries(libraries)) {
       await database.owner.query("ALTER FUNCTION outbox.limit_time RENAME TO missing");
       t.after(() => database.owner.query("ALTER FUNCTION outbox.missing RENAME TO limit_time"));
 
-      const response = await new Inbox(outbox, "billing").consume({ Records: [recordOf()] }, contextWith(60_000), async () => {});
+      const response = await new Inbox(outbox, "billing").consume({ Records: [recordOf()] }, contextWith(60_000), async () => {}, REPORTING);
       assert.equal(response.batchItemFailures.length, 1);
       assert.match(JSON.stringify(log), /is missing or too old.*run your migrations/);
     });

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { readMessage } from "outbox-relay-client";
 import { messageOf } from "./support/cases.js";
-import { type Consumer, contextWith, createConsumerDatabase, recordOf, swallow } from "./support/consumer.js";
+import { type Consumer, contextWith, createConsumerDatabase, REPORTING, recordOf, swallow } from "./support/consumer.js";
 import { libraries, olderLibraries } from "./support/libraries.js";
 import { countingProxy } from "./support/network.js";
 import { seeded } from "./support/programs.js";
@@ -38,6 +38,7 @@ function mishapsOf({ outbox, sql, write, savepoint }: Consumer) {
     "catch an error": (tx) => swallow(() => sql(tx)`SELECT 1 / 0`),
     "undo a savepoint": (tx) => swallow(() => savepoint(tx, (inner) => write(inner, "undone").then(decline))),
     "fail in a savepoint": (tx) => swallow(() => savepoint(tx, async (inner) => sql(inner)`SELECT 1 / 0`)),
+    "nest a transaction and throw": () => outbox.transaction((inner) => write(inner, "nested")).then(decline),
     "commit and throw": async (tx) => sql(tx)`COMMIT`.then(decline),
     "roll back and go on": (tx) => swallow(() => sql(tx)`ROLLBACK`),
     "break a deferred constraint": (tx) => sql(tx)`INSERT INTO note SELECT txid_current() FROM generate_series(1, 2) RETURNING text`,
@@ -111,7 +112,7 @@ for (const [name, connect] of Object.entries({ ...libraries, ...olderLibraries }
     const consumer = await database.consumer(t, connect, { url: proxy.url, poolSize: 3, marginMs: 0 });
     const deliver: Deliver = async (record, handler, isLate) => {
       if (!isLate) return resolves(consumer.inbox.handle(record, handler));
-      const response = await consumer.inbox.consume({ Records: [record] }, contextWith(LATE_MS), handler);
+      const response = await consumer.inbox.consume({ Records: [record] }, contextWith(LATE_MS), handler, REPORTING);
       return response.batchItemFailures.length === 0;
     };
     for (const seed of seeds) assert.equal(await play(consumer, deliver, seed), undefined);

@@ -8,13 +8,13 @@ import { context, SpanKind, type SpanOptions, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import { PrismaPg } from "@prisma/adapter-pg";
 import type { Kysely } from "kysely";
-import { BatchFailedError, Inbox, readMessage } from "outbox-relay-client";
+import { BatchFailedError, type Handler, Inbox, readMessage } from "outbox-relay-client";
 import { createOutbox as forPg } from "outbox-relay-client/pg";
 import { createOutbox as forPrisma } from "outbox-relay-client/prisma";
 import { sqsRecord } from "outbox-relay-client/testing";
 import { PrismaClient } from "./generated/client.js";
 import { messageOf } from "./support/cases.js";
-import { contextWith, createConsumerDatabase, recordingLogger, recordOf } from "./support/consumer.js";
+import { contextWith, createConsumerDatabase, REPORTING, recordingLogger, recordOf } from "./support/consumer.js";
 import { libraries } from "./support/libraries.js";
 import { listen, withPort } from "./support/network.js";
 
@@ -77,26 +77,24 @@ test("without a database, no message is tried, even if onError fails", async (t)
   t.after(() => server.close());
   const url = withPort(database.applicationUrl, await listen(server));
   const { inbox, log } = await database.consumer(t, pg, { url, onError: () => Promise.reject(new Error("broken")) });
-  const response = await inbox.consume({ Records: [recordOf(), recordOf()] }, undefined, nothing);
+  const response = await inbox.consume({ Records: [recordOf(), recordOf()] }, undefined, nothing, REPORTING);
   assert.deepEqual(log.map(({ message }) => message), ["no connection to the database", "onError failed", "batch consumed"]);
   assert.deepEqual([response.batchItemFailures.length, log[2]?.not_tried], [2, 2]);
-  assert.equal(log[0]?.needs, "ReportBatchItemFailures");
   await assert.rejects(inbox.consumeEvents({ Records: [recordOf(), recordOf()] }, undefined, nothing), /0 failed, 2 not tried/);
 });
 
-test("only consume names the trigger's setting when a message fails or there is no time", async (t) => {
-  const { inbox, log } = await database.consumer(t, pg);
-  const fail = () => Promise.reject(new Error("declined"));
-  const settings = () => log.splice(0).flatMap(({ message, needs }) => (message === "batch consumed" ? [] : [needs]));
+test("consume throws if a message is unfinished, unless it is told that the trigger reports failures", async (t) => {
+  const { inbox, write } = await database.consumer(t, pg);
+  const [good, bad] = [recordOf("good"), recordOf("bad")];
+  const handler: Handler<unknown> = (tx, message) => (message.text() === "bad" ? Promise.reject(new Error("declined")) : write(tx, "a"));
 
-  for (const context of [undefined, contextWith(0)]) {
-    await inbox.consume({ Records: [recordOf()] }, context, fail);
-    assert.deepEqual(settings(), ["ReportBatchItemFailures"]);
-    await assert.rejects(inbox.consumeEvents({ Records: [recordOf()] }, context, fail), { name: "BatchFailedError" });
-    assert.deepEqual(settings(), [undefined]);
+  for (const options of [undefined, {}, { reportBatchItemFailures: false }]) {
+    await assert.rejects(inbox.consume({ Records: [bad, good] }, undefined, handler, options), BatchFailedError);
+    await assert.rejects(inbox.consume({ Records: [good] }, contextWith(0), handler, options), BatchFailedError);
+    assert.deepEqual(await inbox.consume({ Records: [good] }, undefined, handler, options), { batchItemFailures: [] });
   }
-  await assert.rejects(inbox.handle(recordOf(), fail));
-  assert.deepEqual(settings(), [undefined]);
+  const response = await inbox.consume({ Records: [bad, good] }, undefined, handler, REPORTING);
+  assert.deepEqual([response, await database.effects()], [{ batchItemFailures: [{ itemIdentifier: bad.messageId }] }, ["a"]]);
 });
 
 test("a batch's error names its first failure, without the payload", async (t) => {
@@ -156,7 +154,7 @@ test("Lambda's deadline replaces Prisma's default timeout, but not the inbox's o
   t.after(() => prisma.$disconnect());
   for (const [transaction, failures] of [[{}, 0], [{ timeout: 20 }, 1]] as const) {
     const inbox = new Inbox(forPrisma(prisma, { logger: recordingLogger() }), "billing", { transaction });
-    const response = await inbox.consume({ Records: [recordOf()] }, contextWith(600_000), () => sleep(60));
+    const response = await inbox.consume({ Records: [recordOf()] }, contextWith(600_000), () => sleep(60), REPORTING);
     assert.equal(response.batchItemFailures.length, failures);
   }
 });
@@ -208,5 +206,9 @@ test("wrong arguments are refused", async (t) => {
   await assert.rejects(inbox.consumeEvents({ Records: [{ Sns: {} }] }, undefined, nothing), /not an SQS event/);
   await assert.rejects(inbox.consumeEvents({ Messages: [] }, undefined, nothing), /expected EventBridge events or an SQS event/);
   await assert.rejects(inbox.consume({ Records: [] }, nothing as never, undefined as never), /must be the handler/);
+  await assert.rejects(inbox.consume({ Records: [] }, undefined, nothing, { reportBatchItemFailures: "false" as never }), /true or false/);
+  await assert.rejects(inbox.consume({ Records: [] }, undefined, nothing, true as never), /must be an object/);
+  await assert.rejects(inbox.handle(recordOf(), nothing, { timeout: 5 } as never), /timeout is unknown/);
+  for (const timeoutMs of [0, -1, Number.NaN, "5", null]) await assert.rejects(inbox.handle(recordOf(), nothing, { timeoutMs } as never), RangeError);
   await assert.rejects(inbox.handle(recordOf(), async function* () {} as never), /generator/);
 });

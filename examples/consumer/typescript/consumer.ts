@@ -17,5 +17,6 @@ async function addOrder(client: pg.ClientBase, message: ReceivedMessage): Promis
   await client.query(ADD, [order.customer, order.cents]);
 }
 
-// The trigger must have ReportBatchItemFailures, as in ../template.yaml. Otherwise Lambda deletes unfinished messages.
-export const handler = (event: SQSEvent, context: Context) => inbox.consume(event, context, addOrder);
+// The trigger has ReportBatchItemFailures, as in ../template.yaml.
+export const handler = (event: SQSEvent, context: Context) =>
+  inbox.consume(event, context, { "order.placed.v1": addOrder }, { reportBatchItemFailures: true });

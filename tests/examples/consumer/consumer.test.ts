@@ -43,7 +43,10 @@ function record(sqsId: string, body: string, messageId = randomUUID() as string,
     messageId: sqsId,
     body,
     attributes: group ? { MessageGroupId: group } : {},
-    messageAttributes: { message_id: { stringValue: messageId, dataType: "String" } },
+    messageAttributes: {
+      message_id: { stringValue: messageId, dataType: "String" },
+      message_type: { stringValue: "order.placed.v1", dataType: "String" },
+    },
     eventSource: "aws:sqs",
     eventSourceARN: `arn:aws:sqs:us-east-1:000000000000:${name}`,
   } as unknown as SQSRecord;
@@ -89,6 +92,13 @@ test("without a message_id a message fails alone", async () => {
   const nameless = { ...record("1", ORDER), messageAttributes: {} };
   assert.deepEqual(await reported(nameless, record("2", ORDER)), ["1"]);
   assert.equal(await nOrders(), 1);
+});
+
+test("a message of an unknown type fails", async () => {
+  const cancellation = record("1", ORDER);
+  cancellation.messageAttributes.message_type = { stringValue: "order.cancelled.v1", dataType: "String" };
+  assert.deepEqual(await reported(cancellation), ["1"]);
+  assert.equal(await nOrders(), 0);
 });
 
 test("on a FIFO queue a failure holds its group and no other", async () => {

@@ -11,6 +11,8 @@ export interface Counts {
   handled: number;
   /** Duplicates, which were skipped. */
   copies: number;
+  /** Messages of an ignored type, if there were any. */
+  ignored?: number;
   failed: number;
   /** An earlier message of their group failed, time ran out, or the database was unavailable. */
   notTried: number;
@@ -84,8 +86,8 @@ export async function runBatch<Item extends object>({ records, groupOf }: Batch<
   for (const record of records) {
     const group = groupOf(record);
     const outcome: Outcome = hasEnded || heldGroups.has(group) ? { count: "notTried" } : await attempt(record);
-    counts[outcome.count]++;
-    if (outcome.count === "handled" || outcome.count === "copies") continue;
+    counts[outcome.count] = (counts[outcome.count] ?? 0) + 1;
+    if (outcome.count !== "failed" && outcome.count !== "notTried") continue;
 
     unfinished.push(record);
     if (outcome.count === "failed") firstFailure ??= outcome.failure;

@@ -8,7 +8,7 @@ import { transact } from "../transaction/begin.js";
 import { scopeOf } from "../transaction/lookup.js";
 import type { Scope } from "../transaction/scope.js";
 import type { Library } from "../transaction/traits.js";
-import { lowerTimeouts, type TimeLeft, within } from "./time-limit.js";
+import { asLimits, type TimeLeft, within } from "./time-limit.js";
 
 /** A step examines about 3,500 rows. */
 const MESSAGES_PER_STEP = 100;
@@ -41,7 +41,7 @@ export class Cleaner<Tx> {
       if ((await query(STATEMENTS.isolation_level)) !== "read committed") {
         await scope.track(this.library.query(scope.tx as Tx, STATEMENTS.read_committed, []));
       }
-      await lowerTimeouts(query, this.schema, LIMITS_MS);
+      await query(render(STATEMENTS.limit_time, this.schema), asLimits(LIMITS_MS));
       await query(render(STATEMENTS.purge_inbox, this.schema));
     }).catch((error) => {
       throw translate(error, this.schema);

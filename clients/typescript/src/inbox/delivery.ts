@@ -1,24 +1,23 @@
 // One message in a transaction of its own.
 //
-//   BEGIN -> check the server -> receive -> true:  handler -> check -> COMMIT
-//                                           false: COMMIT, with nothing written
+//   BEGIN -> receive -> true:  handler -> check -> COMMIT
+//                       false: COMMIT, with nothing written
 
 import { types } from "node:util";
-import { isSocketBroken, translate } from "../database-errors.js";
+import { isSocketBroken, sqlState } from "../database-errors.js";
 import { OutboxError } from "../errors.js";
 import { STATEMENTS } from "../generated/statements.js";
-import { queryText } from "../result.js";
 import { inboxRow, type Statement } from "../statements.js";
 import { transact } from "../transaction/begin.js";
 import { call } from "../transaction/call.js";
 import { endHandler } from "../transaction/confirm.js";
 import { HandlerRules } from "../transaction/handler-rules.js";
-import { isDeepMock, scopeOf, scopesAround } from "../transaction/lookup.js";
+import { isDeepMock, scopeOf, scopesOn } from "../transaction/lookup.js";
 import { inSavepoint } from "../transaction/savepoint.js";
 import type { Scope } from "../transaction/scope.js";
 import type { Library } from "../transaction/traits.js";
-import { isDisconnected, OutOfTimeError, ReadOnlyError } from "./failure.js";
-import { asTimeout, lowerTimeouts, type TimeLeft, within } from "./time-limit.js";
+import { isDisconnected, OutOfTimeError, READ_ONLY, ReadOnlyError } from "./failure.js";
+import { asLimits, asTimeout, type TimeLeft, within } from "./time-limit.js";
 
 /** After a failover, all connections of a pool are stale. The libraries' pools have ten by default. */
 const MOST_RECONNECTS = 10;
@@ -31,7 +30,8 @@ interface Plan<Tx, Options> {
   library: Library<Tx, Options>;
   schema: string;
   options: Options | undefined;
-  receive: Statement;
+  /** Binds the statement that records the message, with these time limits. */
+  receive(limits?: string[]): Statement;
   timeLeft: TimeLeft;
   /** An earlier message of its batch has reached the database, so no connection is stale from waiting. */
   wasConnected: boolean;
@@ -42,12 +42,11 @@ type Work<Tx> = (tx: Tx) => unknown;
 /** The transaction of `withRollback`, if the caller is in one. */
 export function testScope<Tx>(library: Library<Tx>): Scope | undefined {
   const scope = openScope(library);
-  const handler = scope?.transaction.rules?.scope;
-  return scope?.isInTest && !(handler && scope.isWithin(handler)) ? scope : undefined;
+  return scope?.isInTest ? scope : undefined;
 }
 
 function openScope<Tx>(library: Library<Tx>): Scope | undefined {
-  const around = scopesAround().findLast((scope) => scope.live && scope.transaction.library.db === library.db);
+  const around = scopesOn(library).findLast((scope) => scope.live);
   return (around ?? scopeOf(library.db))?.live;
 }
 
@@ -58,6 +57,11 @@ function refuseOuterTransaction<Tx>(library: Library<Tx>): void {
     "the inbox must begin the outermost transaction, but one is open: call it outside your transaction, or in withRollback for a test. " +
       "To handle messages in parallel, use a pool",
   );
+}
+
+/** Another connection of the pool may work. */
+function isStale(error: unknown): boolean {
+  return isDisconnected(error) || isSocketBroken(error);
 }
 
 export class Delivery<Tx, Options> {
@@ -76,13 +80,14 @@ export class Delivery<Tx, Options> {
 
   /** Whether the next messages would fail for the same reason. */
   endsBatch(error: unknown): boolean {
-    return !this.#scope || this.#isOutOfTime || this.#scope.transaction.hasLostConnection || isDisconnected(error);
+    if (!this.#scope || this.#isOutOfTime || this.#scope.transaction.hasLostConnection) return true;
+    return this.hasCalledHandler ? isDisconnected(error) : isStale(error);
   }
 
   async run(handler: Work<Tx>): Promise<Result> {
     const { library, timeLeft } = this.#plan;
     const test = testScope(library);
-    const running = test ? inSavepoint(library, test, (tx) => this.#receiveAndHandle(tx, handler)) : this.#commit(handler);
+    const running = test ? inSavepoint(library, test, (tx) => this.#handleInTest(tx, handler)) : this.#commit(handler);
     try {
       return await within(timeLeft(), running);
     } catch (error) {
@@ -104,8 +109,9 @@ export class Delivery<Tx, Options> {
       try {
         return await this.#transact(handler);
       } catch (error) {
-        const isStale = this.isConnecting && (isDisconnected(error) || isSocketBroken(error));
-        if (!isStale || this.#isOutOfTime || library.traits?.onlyConnection || reconnects === MOST_RECONNECTS) throw error;
+        if (this.#isOutOfTime) throw error;
+        if (this.#scope && !isStale(error)) this.isConnecting = false; // Postgres has refused this message's row.
+        if (!this.isConnecting || !isStale(error) || library.traits?.onlyConnection || reconnects === MOST_RECONNECTS) throw error;
       }
     }
   }
@@ -113,11 +119,9 @@ export class Delivery<Tx, Options> {
   async #transact(handler: Work<Tx>): Promise<Result> {
     const { library, options, timeLeft } = this.#plan;
     const limit = timeLeft() === Infinity ? undefined : library.traits?.timeLimit?.(asTimeout(timeLeft() + ROLLBACK_MS));
-    const work = async (tx: Tx) => {
-      await this.#checkServer(scopeOf(tx) as Scope);
-      return this.#receiveAndHandle(tx, handler);
-    };
+    const work = async (tx: Tx) => ((await this.#receive(tx)) ? this.#handle(tx, handler) : "duplicate");
 
+    this.#scope = undefined;
     this.#foundReadOnly = false;
     const result = await transact(library, "package", work, limit ? ({ ...limit, ...options } as Options) : options).catch((error) => {
       throw this.#foundReadOnly ? new ReadOnlyError() : error; // The library only knows that its connection has ended.
@@ -126,33 +130,44 @@ export class Delivery<Tx, Options> {
     throw new OutboxError("the commit is unconfirmed: the client's transaction must return its callback's result, and pass on its errors");
   }
 
-  /** The server gets the deadline too. Otherwise an abandoned statement would keep the inbox row locked for every further delivery. */
-  async #checkServer(scope: Scope): Promise<void> {
-    const { library, schema, timeLeft } = this.#plan;
-    const query = (sql: string, values?: string[]) => scope.track(queryText(library, scope.tx as Tx, sql, values));
-
-    // A duplicate that waits for a lock must leave time for the other messages.
-    const left = timeLeft();
-    const limits = { statement: left + ROLLBACK_MS / 2, lock: left / 2, pause: left + ROLLBACK_MS };
-    const readOnly = await (left === Infinity ? query(STATEMENTS.read_only) : lowerTimeouts(query, schema, limits)).catch((error) => {
-      throw translate(error, schema);
-    });
-    if (readOnly !== "on") return;
-
-    this.#foundReadOnly = true;
-    if (!library.traits?.onlyConnection) await query(STATEMENTS.disconnect);
-    throw new ReadOnlyError();
+  /** Time limits would last for the rest of the test. */
+  async #handleInTest(tx: Tx, handler: Work<Tx>): Promise<Result> {
+    return (await this.#record(tx)) ? this.#handle(tx, handler) : "duplicate";
   }
 
-  async #receiveAndHandle(tx: Tx, handler: Work<Tx>): Promise<Result> {
+  /** The server gets the deadline too. Otherwise an abandoned statement would keep the inbox row locked for every further delivery. */
+  async #receive(tx: Tx): Promise<boolean> {
+    const left = this.#plan.timeLeft();
+    // A duplicate that waits for a lock must leave time for the other messages.
+    const limits = left === Infinity ? undefined : asLimits({ statement: left + ROLLBACK_MS / 2, lock: left / 2, pause: left + ROLLBACK_MS });
+    return this.#record(tx, limits).catch(async (error) => {
+      if (sqlState(error) === READ_ONLY) await this.#leaveReadOnlyServer(scopeOf(tx) as Scope);
+      throw error;
+    });
+  }
+
+  /** After a failover, the pool would keep its connection to the old writer. */
+  async #leaveReadOnlyServer(scope: Scope): Promise<void> {
+    const { library } = this.#plan;
+    this.#foundReadOnly = true;
+    if (library.traits?.onlyConnection) return;
+    for (const sql of [STATEMENTS.start_over, STATEMENTS.disconnect]) await scope.track(library.query(scope.tx as Tx, sql, []));
+  }
+
+  /** Returns false for a duplicate. */
+  async #record(tx: Tx, limits?: string[]): Promise<boolean> {
     const { library, schema, receive } = this.#plan;
     if (this.#isOutOfTime) throw new OutOfTimeError();
-    const scope = scopeOf(tx) as Scope;
-    this.#scope = scope;
+    this.#scope = scopeOf(tx);
+    const answer = await call(library, schema, tx, async (run) => run(receive(limits)));
     this.isConnecting = false;
-    if ((await call(library, schema, tx, async (run) => run(receive))) === "false") return "duplicate";
+    return answer === "true";
+  }
 
-    scope.transaction.rules = new HandlerRules(scope, inboxRow(schema, receive));
+  async #handle(tx: Tx, handler: Work<Tx>): Promise<Result> {
+    const { library, schema, receive } = this.#plan;
+    const scope = this.#scope as Scope;
+    scope.transaction.rules = new HandlerRules(scope, inboxRow(schema, receive()));
     // This takes the place of the first check. More follow only if the handler has left work running.
     const usualCheck = scope.check;
     scope.check = () => {

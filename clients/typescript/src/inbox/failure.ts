@@ -8,12 +8,14 @@ export class OutOfTimeError extends OutboxError {
   readonly code = "out_of_time";
 
   constructor() {
-    super("the message was not handled before the function's deadline: raise the timeout or lower the batch size");
+    super("the message was not handled in time: raise the function's timeout or timeoutMs, or lower the batch size");
   }
 }
 
+export const READ_ONLY = "25006";
+
 export class ReadOnlyError extends OutboxError {
-  readonly code = "25006";
+  readonly code = READ_ONLY;
 
   constructor() {
     super("the database is read-only: connect to the writer");

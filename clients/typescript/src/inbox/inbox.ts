@@ -1,6 +1,7 @@
 import { asObject, asString } from "../consumer/json.js";
 import { type ReadOptions, type ReceivedMessage, readMessage } from "../consumer/read.js";
-import { isBusEvent } from "../consumer/transport.js";
+import { isBusEvent, unwrapRecord } from "../consumer/transport.js";
+import { refuseUnknownOptions } from "../options.js";
 import type { Outbox } from "../outbox.js";
 import { receiveFor } from "../statements.js";
 import { inTraceOf } from "../trace.js";
@@ -9,10 +10,8 @@ import { type Batch, BatchFailedError, type BatchResponse, batchOfQueue, batchOf
 import { Cleaner } from "./cleaner.js";
 import { Delivery, type Result, testScope } from "./delivery.js";
 import { type Cause, describe, describeWithText, isFromAws, summarize } from "./failure.js";
+import { type Choose, chooser, type Handlers } from "./handlers.js";
 import { countDown, type TimeLeft, within } from "./time-limit.js";
-
-/** Writes a message's effect through `tx`. It returns to commit, and throws to roll back. */
-export type Handler<Tx> = (tx: Tx, message: ReceivedMessage) => PromiseLike<unknown>;
 
 /** Lambda's context. Without one, there is no deadline. */
 type Context = { getRemainingTimeInMillis(): number } | undefined;
@@ -33,13 +32,13 @@ const FLUSH_MS = 2000;
 /** A larger number is probably in seconds or milliseconds, and may overflow a timestamp. */
 const MOST_DAYS = 36_500;
 
-type Attempt = Outcome & ({ result: Result } | { error: unknown });
+type Attempt = Outcome & ({ result: Result | "ignored" } | { error: unknown });
+
+const IGNORED: Attempt = { result: "ignored", count: "ignored" };
 
 /** What the attempts of one call share. */
 interface Session {
   wasConnected: boolean;
-  /** The trigger's setting without which Lambda deletes an unfinished message. The log names it, because the inbox can't check it. */
-  needs?: string | undefined;
 }
 
 /** Makes each message take effect once. Create one for each consumer, at startup. Its login needs the role `outbox_consumer`. */
@@ -53,10 +52,9 @@ export class Inbox<Tx, Options = never> {
   // biome-ignore lint/suspicious/noExplicitAny: The types of the outbox's events don't matter here.
   constructor(outbox: Outbox<Tx, Options, any>, consumer: string, options: InboxOptions<Options> = {}) {
     const { keepDays = 70, marginMs = 2000 } = options;
-    const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
     if (typeof outbox?.enqueue !== "function") throw new TypeError("the first argument must be the outbox that createOutbox returned");
     if (typeof consumer !== "string" || consumer === "") throw new TypeError('the inbox needs a consumer name, such as "billing"');
-    if (unknown !== undefined) throw new TypeError(`the option ${unknown} is unknown; allowed: ${OPTIONS.join(", ")}`);
+    refuseUnknownOptions(options, OPTIONS);
     if (keepDays !== null && !(Number.isFinite(keepDays) && keepDays > 0 && keepDays <= MOST_DAYS)) {
       throw new RangeError(`keepDays must be a number above 0 and up to ${MOST_DAYS}, or null to keep the rows forever`);
     }
@@ -71,13 +69,19 @@ export class Inbox<Tx, Options = never> {
   }
 
   /**
-   * Handles one record, or a result of `readMessage`. It resolves only if the handler's work is committed, now or earlier, so
-   * acknowledge the message then. Otherwise it logs the failure and rejects.
+   * Handles one record, or a result of `readMessage`. It resolves only if the handler's work is committed, now or earlier, or if the
+   * type is ignored. So acknowledge the message then. Otherwise it logs the failure and rejects.
+   *
+   * After `timeoutMs`, it rolls the handler back and rejects. Without that option, there is no limit.
    */
-  async handle(record: object, handler: Handler<Tx>): Promise<"handled" | "duplicate"> {
-    requireFunction(handler);
-    const timeLeft = countDown(Infinity);
-    const attempt = await this.#attempt(record, handler, timeLeft);
+  async handle(record: object, handlers: Handlers<Tx>, options: { timeoutMs?: number | undefined } = {}): Promise<Result | "ignored"> {
+    const choose = chooser(handlers);
+    refuseUnknownOptions(options, ["timeoutMs"]);
+    const { timeoutMs = Infinity } = options;
+    if (!(typeof timeoutMs === "number" && timeoutMs > 0)) throw new RangeError("timeoutMs must be a number above 0");
+
+    const timeLeft = countDown(timeoutMs);
+    const attempt = await this.#attempt(record, choose, timeLeft);
     if ("error" in attempt) throw attempt.error;
 
     if (attempt.result === "handled") await this.#clean(1, timeLeft);
@@ -85,13 +89,25 @@ export class Inbox<Tx, Options = never> {
   }
 
   /**
-   * Handles Lambda's SQS event, one record after the other. Return the result to Lambda. It lists the failed records, the rest of
-   * their FIFO groups, and the rest of the batch once time has run out or the database is gone.
+   * Handles Lambda's SQS event, one record after the other. The unfinished records are the failed ones, the rest of their FIFO groups,
+   * and the rest of the batch once time has run out or the database is gone. If there are any, it throws `BatchFailedError`.
    *
-   * **The trigger needs `ReportBatchItemFailures`, or Lambda deletes those records.** `consumeEvents` is safe without that setting.
+   * Set `reportBatchItemFailures` only if the trigger has `ReportBatchItemFailures`. The result then lists those records instead, and
+   * you must return it to Lambda.
    */
-  async consume(event: { Records: object[] }, context: Context, handler: Handler<Tx>): Promise<BatchResponse> {
-    const { unfinished } = await this.#consume(batchOfQueue(event), context, handler, "ReportBatchItemFailures");
+  async consume(
+    event: { Records: object[] },
+    context: Context,
+    handlers: Handlers<Tx>,
+    options: { reportBatchItemFailures?: boolean | undefined } = {},
+  ): Promise<BatchResponse> {
+    refuseUnknownOptions(options, ["reportBatchItemFailures"]);
+    const { reportBatchItemFailures = false } = options;
+    // The text "false" of an environment variable would count as true.
+    if (typeof reportBatchItemFailures !== "boolean") throw new TypeError("reportBatchItemFailures must be true or false");
+
+    const { counts, unfinished, firstFailure } = await this.#consume(batchOfQueue(event), context, handlers);
+    if (unfinished.length > 0 && !reportBatchItemFailures) throw new BatchFailedError(counts, firstFailure);
     return { batchItemFailures: unfinished.map(({ messageId }) => ({ itemIdentifier: messageId })) };
   }
 
@@ -100,21 +116,21 @@ export class Inbox<Tx, Options = never> {
    * then comes again, and the inbox skips the finished messages. A queue's batch follows the rules of `consume`. A bus's events, one or
    * an array, stop at the first failure.
    */
-  async consumeEvents(event: object, context: Context, handler: Handler<Tx>): Promise<Counts> {
-    const { counts, unfinished, firstFailure } = await this.#consume(batchOfQueueOrBus(event), context, handler);
+  async consumeEvents(event: object, context: Context, handlers: Handlers<Tx>): Promise<Counts> {
+    const { counts, unfinished, firstFailure } = await this.#consume(batchOfQueueOrBus(event), context, handlers);
     if (unfinished.length > 0) throw new BatchFailedError(counts, firstFailure);
     return counts;
   }
 
-  async #consume<Item extends object>(batch: Batch<Item>, context: Context, handler: Handler<Tx>, needs?: string) {
-    requireFunction(handler);
+  async #consume<Item extends object>(batch: Batch<Item>, context: Context, handlers: Handlers<Tx>) {
+    const choose = chooser(handlers);
     const { marginMs } = this.#options;
     const timeLeft = countDown((context?.getRemainingTimeInMillis?.() ?? Infinity) - marginMs);
-    if (timeLeft() <= 0) this.#log("warn", "no time for any message: raise the function's timeout, or lower marginMs", { needs });
+    if (timeLeft() <= 0) this.#log("warn", "no time for any message: raise the function's timeout, or lower marginMs");
 
-    const session = { wasConnected: false, needs };
+    const session = { wasConnected: false };
     const result = await runBatch(batch, async (record) =>
-      timeLeft() > 0 ? this.#attempt(record, handler, timeLeft, session) : { count: "notTried" },
+      timeLeft() > 0 ? this.#attempt(record, choose, timeLeft, session) : { count: "notTried" },
     );
     const { notTried, ...counts } = result.counts;
     this.#log("info", "batch consumed", { received: batch.records.length, ...counts, not_tried: notTried });
@@ -124,18 +140,23 @@ export class Inbox<Tx, Options = never> {
     return result;
   }
 
-  async #attempt(record: object, handler: Handler<Tx>, timeLeft: TimeLeft, session: Session = { wasConnected: false }): Promise<Attempt> {
+  async #attempt(record: object, choose: Choose<Tx>, timeLeft: TimeLeft, session: Session = { wasConnected: false }): Promise<Attempt> {
     let delivery: Delivery<Tx, Options> | undefined;
     let messageId: string | undefined;
     try {
+      // The body of an ignored message may be in a bucket that this consumer can't read.
+      if (!isRead(record) && !choose(unwrapRecord(asObject(record) ?? {}).attributes.message_type)) return IGNORED;
       // A fetch from S3 that hangs gets half of the time, so that its neighbours don't follow it to the dead-letter queue.
       const message = isRead(record) ? record : await within(timeLeft() / 2, readMessage(record, this.#options));
       messageId = message.messageId;
+      const handler = choose(message.messageType);
+      if (!handler) return IGNORED;
+
       const started = new Delivery({
         library: this.#outbox.adapter,
         schema: this.#outbox.schema,
         options: this.#options.transaction,
-        receive: receiveFor(this.#consumer, message.inboxId, this.#options.keepDays),
+        receive: (limits) => receiveFor(this.#consumer, message.inboxId, this.#options.keepDays, limits),
         timeLeft,
         wasConnected: session.wasConnected,
       });
@@ -147,8 +168,7 @@ export class Inbox<Tx, Options = never> {
     } catch (error) {
       const cause = causeOf(error, delivery);
       const ids = identify(record);
-      const fields = { ...cause, ...ids, needs: session.needs };
-      this.#log("error", delivery?.isConnecting ? "no connection to the database" : "message failed", fields);
+      this.#log("error", delivery?.isConnecting ? "no connection to the database" : "message failed", { ...cause, ...ids });
       await this.#callOnError(error, record, timeLeft);
 
       const failure = summarize(error, cause, ids["messaging.message.id"] ?? messageId);
@@ -180,10 +200,6 @@ export class Inbox<Tx, Options = never> {
       // A broken logger must not change a message's outcome.
     }
   }
-}
-
-function requireFunction(handler: unknown): void {
-  if (typeof handler !== "function") throw new TypeError("the last argument must be the handler, such as async (tx, message) => ...");
 }
 
 /** Without a delivery, the record could not be read. */

@@ -1,15 +1,10 @@
-// The time that is left of a Lambda invocation. Outside Lambda it never runs out.
+// The time that is left of a Lambda invocation, or of the timeout of `handle`.
 
-import { STATEMENTS } from "../generated/statements.js";
-import { render } from "../schema-name.js";
 import { deadline, LONGEST_MS, until } from "../timer.js";
 import { OutOfTimeError } from "./failure.js";
 
 /** Returns milliseconds, or `Infinity`. */
 export type TimeLeft = () => number;
-
-/** Runs a statement that returns one text. */
-type Query = (sql: string, values?: string[]) => Promise<string>;
 
 export function countDown(ms: number): TimeLeft {
   const end = performance.now() + ms;
@@ -30,8 +25,7 @@ export function asTimeout(ms: number): number {
   return Math.min(Math.max(Math.ceil(ms), 1), LONGEST_MS);
 }
 
-/** Gives Postgres these limits in milliseconds, unless the application's are lower. Returns "on" if the server is read-only. */
-export function lowerTimeouts(query: Query, schema: string, limits: { statement: number; lock: number; pause: number }) {
-  const values = [limits.statement, limits.lock, limits.pause].map((ms) => String(asTimeout(ms)));
-  return query(render(STATEMENTS.limit_time, schema), values);
+/** The arguments of `outbox.limit_time`, from milliseconds. */
+export function asLimits({ statement, lock, pause }: { statement: number; lock: number; pause: number }): string[] {
+  return [statement, lock, pause].map((ms) => String(asTimeout(ms)));
 }

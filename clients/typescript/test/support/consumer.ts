@@ -8,6 +8,9 @@ import type { Connect } from "./libraries.js";
 
 export const recordOf = (payload: unknown = {}, messageId?: string) => sqsRecord({ messageType: "t", payload, messageId });
 
+/** The options of `consume` for a trigger that reports single failures. */
+export const REPORTING = { reportBatchItemFailures: true };
+
 export const contextWith = (remainingMs: number) => ({ getRemainingTimeInMillis: () => remainingMs });
 
 export function recordingLogger() {

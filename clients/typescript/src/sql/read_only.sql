@@ -1,2 +1,0 @@
--- Returns 'on' if the server takes no writes, as the old writer after a failover.
-SELECT current_setting('transaction_read_only') AS result
