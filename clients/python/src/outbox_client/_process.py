@@ -80,11 +80,6 @@ def call_in_child(action: Callable[[], None]) -> None:
     os.waitpid(child, 0)
 
 
-def call_before_fork(action: Callable[[], None]) -> None:
-    if hasattr(os, "register_at_fork"):  # Windows has no fork.
-        os.register_at_fork(before=action)
-
-
 def call_before_exit(action: Callable[[], None]) -> None:
     """The workers of RQ, Celery and multiprocessing end with `os._exit`. It has no hook, so this wraps it."""
     atexit.register(action)

@@ -30,7 +30,7 @@ class Sender:
     def __init__(self, url: str, sqs: Any) -> None:
         self._url = url
         self._given_sqs = sqs
-        self._has_warned_of_name = False
+        self.warn_once = functools.cache(log.warning)
         self._rounds_by_process: dict[int, Rounds] = {}
         _install_process_hooks()
         if _process.is_on_lambda():
@@ -58,12 +58,6 @@ class Sender:
         elif _process.may_stop_without_notice() and not rounds.queue.is_failing:  # An outage must not slow every commit.
             _flush_before_exit()
 
-    def warn_of_invalid_name(self) -> None:
-        """Warns once, and without the name, which could be any text."""
-        if not self._has_warned_of_name:
-            self._has_warned_of_name = True
-            log.warning("could not wake the relay, so messages wait for its timer: %s", NAME_RULE)
-
     def _rounds(self) -> Rounds:
         """A forked child must not use its parent's thread, lock or sockets. The process id also shows forks that skip Python's hooks."""
         known, process_id = self._rounds_by_process, os.getpid()
@@ -82,8 +76,8 @@ class Waker:
         return Waker(self.sender, None if name is None else f'{{"source":"{name}"}}')
 
     def wake(self) -> None:
-        if self.body is None:
-            self.sender.warn_of_invalid_name()
+        if self.body is None:  # The warning leaves the name out, because it could be any text.
+            self.sender.warn_once("could not wake the relay, so messages wait for its timer: %s", NAME_RULE)
         else:
             self.sender.ask(self.body)
 
@@ -101,7 +95,8 @@ def _default_sender(url: str) -> Sender:
 @functools.cache
 def _install_process_hooks() -> None:
     """Runs once, and only in a process that has a wake queue."""
-    _process.call_before_fork(flush)  # A child would inherit the locks that a request holds, in OpenSSL for example.
+    if hasattr(os, "register_at_fork"):  # Windows has no fork.
+        os.register_at_fork(before=flush)  # A child would inherit the locks that a request holds, in OpenSSL for example.
     _process.call_before_exit(_flush_before_exit)
 
 

@@ -31,28 +31,29 @@ class WakeQueue:
     def send(self, bodies: list[str]) -> None:
         n_failures = 0
         for start in range(0, len(bodies), _MAX_BATCH):
-            try:
-                self._send_batch(bodies[start : start + _MAX_BATCH])
-            except Exception as error:
-                self._report(error)
+            if failure := self._send_batch(bodies[start : start + _MAX_BATCH]):
+                self._report(failure)
                 n_failures += 1
                 if n_failures == _MAX_FAILURES:
                     return
         if n_failures == 0:
             self._last_failure = None
 
-    def _send_batch(self, bodies: list[str]) -> None:
-        self.build_client()
-        if len(bodies) == 1:
-            self._sqs.send_message(QueueUrl=self._url, MessageBody=bodies[0])
-            return
-        entries = [{"Id": str(index), "MessageBody": body} for index, body in enumerate(bodies)]
-        if failed := self._sqs.send_message_batch(QueueUrl=self._url, Entries=entries).get("Failed"):
-            raise _EntryRefused(failed[0]["Code"])
+    def _send_batch(self, bodies: list[str]) -> str | None:
+        """Returns what went wrong, if anything."""
+        try:
+            self.build_client()
+            if len(bodies) == 1:
+                self._sqs.send_message(QueueUrl=self._url, MessageBody=bodies[0])
+                return None
+            entries = [{"Id": str(index), "MessageBody": body} for index, body in enumerate(bodies)]
+            failed = self._sqs.send_message_batch(QueueUrl=self._url, Entries=entries).get("Failed")
+            return str(failed[0]["Code"]) if failed else None
+        except Exception as error:
+            return _describe(error)
 
-    def _report(self, error: Exception) -> None:
+    def _report(self, failure: str) -> None:
         """Logs an outage once, and not for every commit."""
-        failure = _describe(error)
         if failure != self._last_failure:
             name = re.split("[/@]", self._url.partition("?")[0].rstrip("/"))[-1]  # The rest of a URL can hold credentials.
             log.warning(
@@ -63,16 +64,10 @@ class WakeQueue:
         self._last_failure = failure
 
 
-class _EntryRefused(Exception):
-    """SQS refused a part of a batch. The text is its error code."""
-
-
 def _describe(error: Exception) -> str:
     """Leaves out the error's text, which can quote credentials."""
     if isinstance(error, ImportError):
         return "boto3 is not installed"
-    if isinstance(error, _EntryRefused):
-        return str(error)
     response = getattr(error, "response", None)
     code = response.get("Error", {}).get("Code") if isinstance(response, dict) else None
     return str(code or type(error).__name__)

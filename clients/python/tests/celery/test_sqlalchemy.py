@@ -108,6 +108,14 @@ def test_a_task_after_a_commit_is_sent_when_nothing_more_has_changed(library: An
     assert counts() == {"outbox": 0, "direct": 1}
 
 
+@only_sessions
+def test_the_assertions_accept_a_task_after_a_commit(library: Any) -> None:
+    library.execute(WRITE)
+    end(library, "commit")
+    library.helper("assert_enqueued", correlation_id=note.delay().id)
+    end(library, "rollback")
+
+
 def test_a_change_that_was_rolled_back_with_its_savepoint_does_not_count(library: Any, counts: Counts) -> None:
     note.delay()
     with suppress(Undo), library.savepoint():

@@ -13,7 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession, c
 
 from outbox_client import MessageRefused
 from outbox_client.celery import tasks_in, use_sqlalchemy
-from outbox_client.testing import aio, enqueued
+from outbox_client.testing import enqueued
 
 from .models import Order
 from .tasks import note
@@ -77,14 +77,6 @@ async def test_the_committed_tasks_are_kept_in_order(async_engine: AsyncEngine, 
                     committed += await work(transaction, 0)
     assert committed
     assert [message.correlation_id for message in enqueued(owner)] == committed
-
-
-async def test_the_assertions_see_a_waiting_task(async_engine: AsyncEngine) -> None:
-    async with AsyncSession(async_engine) as session:
-        with tasks_in(session):
-            note.delay()
-        await aio.assert_enqueued(session, message_type="note")
-        await session.rollback()
 
 
 async def test_the_data_cannot_commit_without_a_task_that_postgres_refuses(async_engine: AsyncEngine) -> None:

@@ -5,52 +5,25 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections.abc import Callable, Generator
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, contextmanager, suppress
+from contextlib import AsyncExitStack, contextmanager, suppress
 from functools import cache
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
-from .._coroutines import resolved
 from .._errors import NotCommitted, NotInTransaction, is_aborted
 from .._frames import callers
 from .._scopes import SHARED, Scope, Stack, current_caller
 from .._wake import Waker, log
-from .base import Adapter
+
+if TYPE_CHECKING:
+    from .driver import Driver
 
 ABORTED = "Postgres rolled this block back, because a statement in it failed; to go on after an error, put that statement in a nested block"
 _ENDED_INSIDE = "code in this block ended its transaction; leave the commit and the rollback to the block"
 _OUT_OF_ORDER = "a block ended while another task or thread had a nested block open, so both were rolled back"
 
 
-class BlockDriver(Adapter):
-    """What a block needs from its driver."""
-
-    stack: Stack
-
-    def new_block(self) -> Block:
-        """A block for `outbox.transaction()`."""
-        return Block(self, is_exclusive=not _is_opened_by_framework())
-
-    def own_block(self, block: Block, options: dict[str, Any]) -> Any:
-        """Returns the driver's transaction or savepoint as a context manager, and sets `block.commits`."""
-        raise NotImplementedError
-
-    def locked(self) -> AbstractAsyncContextManager[Any]:
-        """Keeps a block from beginning or ending between a call's check and its statement."""
-        raise NotImplementedError
-
-    async def disconnect(self) -> None:
-        await resolved(self.connection.close())
-
-    async def settle(self) -> None:
-        """Waits for statements that the application has sent ahead, and raises their errors."""
-
-    async def query(self, name: str, arguments: dict[str, Any], pattern: str) -> str:
-        """Runs one of the package's statements, whose only value must match the pattern."""
-        raise NotImplementedError
-
-
 class Block(Scope):
-    def __init__(self, driver: BlockDriver, *, is_exclusive: bool) -> None:
+    def __init__(self, driver: Driver, *, is_exclusive: bool) -> None:
         super().__init__(is_exclusive=is_exclusive)
         self.commits = False  # A savepoint doesn't.
         self.is_dry_run = False
@@ -178,7 +151,7 @@ def innermost_block(stack: Stack) -> Block | None:
     return cast(Block | None, stack.top)  # A driver's connection has no other scopes.
 
 
-def _is_opened_by_framework() -> bool:
+def is_opened_by_framework() -> bool:
     """Recognises a block in a FastAPI dependency or a pytest fixture. It is meant for code that may run in another thread."""
     for module, function, frame in callers():
         package = module.partition(".")[0]

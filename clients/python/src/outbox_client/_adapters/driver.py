@@ -5,22 +5,40 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager, context
 from typing import Any
 
 from .._calls import Call, checked_text
-from .._coroutines import run_now, uninterrupted
+from .._coroutines import resolved, run_now, uninterrupted
 from .._errors import NotInTransaction
 from .._scopes import ENDED, current_caller, stack_of
 from .._statements import statement
 from .._wake import Waker
-from .base import AsyncAdapter, SyncAdapter, T
-from .block import Block, BlockDriver, innermost_block, wake_after
+from .base import Adapter, AsyncAdapter, SyncAdapter, T
+from .block import Block, innermost_block, is_opened_by_framework, wake_after
 
 
-class Driver(BlockDriver):
+class Driver(Adapter):
     def __init__(self, connection: Any) -> None:
         self.connection = connection
         self.stack = stack_of(connection)
 
     def how_to_begin(self) -> str:
         return "put both the change and this call in one outbox.transaction(connection)"
+
+    def new_block(self) -> Block:
+        """A block for `outbox.transaction()`."""
+        return Block(self, is_exclusive=not is_opened_by_framework())
+
+    def own_block(self, block: Block, options: dict[str, Any]) -> Any:
+        """Returns the driver's transaction or savepoint as a context manager, and sets `block.commits`."""
+        raise NotImplementedError
+
+    def locked(self) -> AbstractAsyncContextManager[Any]:
+        """Keeps a block from beginning or ending between a call's check and its statement."""
+        return self.stack.task_lock
+
+    async def disconnect(self) -> None:
+        await resolved(self.connection.close())
+
+    async def settle(self) -> None:
+        """Waits for statements that the application has sent ahead, and raises their errors."""
 
     async def fetch(self, sql: str, values: list[Any]) -> object:
         """Runs the statement, and returns its only value."""
@@ -34,6 +52,7 @@ class Driver(BlockDriver):
         return bool(self.connection.closed)
 
     async def query(self, name: str, arguments: dict[str, Any], pattern: str) -> str:
+        """Runs one of the package's statements, whose only value must match the pattern."""
         return checked_text(await self.fetch(*statement(name, arguments, "", self.style)), pattern)
 
     def may_commit_alone(self) -> bool:
@@ -111,6 +130,3 @@ class AsyncDriver(Driver, AsyncAdapter):
                 raise
         else:
             await uninterrupted(block.end(None))
-
-    def locked(self) -> AbstractAsyncContextManager[Any]:
-        return self.stack.task_lock

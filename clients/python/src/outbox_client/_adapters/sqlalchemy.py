@@ -83,7 +83,8 @@ class SqlAlchemy(SyncAdapter):
         check()  # Other tasks may have run during the flush.
         with self.translating_errors(call):
             result = call.result(self._fetch(*statement(call.name, arguments, schema, self.style), _kind_of(call)))
-        if (session := session_of(self._given)) is not None and session in latest and latest[session].follows_commit:
+        session = session_of(self._given)
+        if session is not None and _kind_of(call) == "change" and session in latest and latest[session].follows_commit:
             latest[session].ids_after_commit.update((schema, id) for id in call.enqueued_ids(result))
             watch_close(session, self._handled)
         if call.needs_transaction:

@@ -9,13 +9,13 @@ The listeners serve four purposes:
 """
 
 import threading
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
-from functools import cache
+from functools import cache, partial
 from typing import Any, cast
-from weakref import WeakKeyDictionary, WeakSet
+from weakref import WeakKeyDictionary
 
-from sqlalchemy import Connection, Dialect, Engine, event
+from sqlalchemy import Connection, Engine, event
 from sqlalchemy.orm.session import Session, SessionTransaction, SessionTransactionOrigin
 
 from .._errors import NotCommitted, NotInTransaction
@@ -40,7 +40,6 @@ from .sqlalchemy_transactions import (
 )
 
 _waking: WeakKeyDictionary[object, Level] = WeakKeyDictionary()  # The transaction of each pooled connection that owes a wake
-_wrapped_dialects: WeakSet[Dialect] = WeakSet()
 
 
 @cache
@@ -66,23 +65,17 @@ def wake_after_commit(connection: Connection, waker: Waker) -> None:
     level = level_of(connection)
     level.wakers.add(waker)
     _waking[connection.connection] = cast(Level, level.root())
-    if connection.dialect not in _wrapped_dialects:
-        _wrap_commit(connection.dialect)
-        _wrapped_dialects.add(connection.dialect)
+    if getattr(connection.dialect.do_commit, "func", None) is not _commit_and_wake:
+        vars(connection.dialect)["do_commit"] = partial(_commit_and_wake, connection.dialect.do_commit)
 
 
-def _wrap_commit(dialect: Any) -> None:
+def _commit_and_wake(commit: Callable[[Any], None], pooled_connection: Any) -> None:
     """No event follows the real COMMIT. A connection's fires before it, and a session's also fires inside an outer transaction."""
-    commit = dialect.do_commit
-
-    def do_commit(pooled_connection: Any) -> None:
-        owing = _waking.pop(pooled_connection, None)
-        wakers = owing.wakers if owing and owing.state != "undone" and not has_failed(pooled_connection.driver_connection) else ()
-        commit(pooled_connection)
-        for waker in wakers:
-            waker.wake()
-
-    dialect.do_commit = do_commit
+    owing = _waking.pop(pooled_connection, None)
+    wakers = owing.wakers if owing and owing.state != "undone" and not has_failed(pooled_connection.driver_connection) else ()
+    commit(pooled_connection)
+    for waker in wakers:
+        waker.wake()
 
 
 def _session_began(session: Session, transaction: SessionTransaction) -> None:

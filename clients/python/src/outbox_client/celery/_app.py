@@ -1,10 +1,10 @@
 """Wraps an app's `send_task`, through which every task and canvas passes, and chooses between the outbox and the broker."""
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cache, partial
 from importlib import import_module
 from typing import Any, Protocol
 from weakref import WeakKeyDictionary
@@ -16,7 +16,7 @@ from .._errors import NotInTransaction, SetupError
 from .._frames import callers, is_called_from
 from .._wake import log
 from ._canvas import signatures_behind
-from ._other_apps import through_set_up_app
+from ._other_apps import warn_if_not_set_up
 from ._task import Join, cannot_join
 from ._worker import is_sent_by_worker
 
@@ -46,15 +46,10 @@ class _Setup:
     database: Database
     is_opt_in: bool
     is_strict: bool
-    warnings: set[str] = field(default_factory=set)
+    warn_once: Callable[[str], None] = field(default_factory=lambda: cache(log.warning))
 
     def covers(self, task: object) -> bool:
         return bool(getattr(task, "use_outbox", not self.is_opt_in))
-
-    def warn_once(self, text: str) -> None:
-        if text not in self.warnings:
-            self.warnings.add(text)
-            log.warning("%s", text)
 
 
 @dataclass
@@ -66,6 +61,8 @@ class _Choice:
 _choice: ContextVar[_Choice | None] = ContextVar("outbox_client.celery.choice", default=None)
 _setups: WeakKeyDictionary[Celery, _Setup] = WeakKeyDictionary()
 _copies: WeakKeyDictionary[Celery, str] = WeakKeyDictionary()  # Each unpickled app, and the module that set up its original
+
+signals.before_task_publish.connect(warn_if_not_set_up)
 
 
 @contextmanager
@@ -95,7 +92,6 @@ def install(app: Celery, database: Database, *, is_opt_in: bool | None, is_stric
     signals.task_prerun.connect(_before_task)
 
 
-@through_set_up_app()
 def _send_task(app: Celery, earlier_wrapper: Any, /, *args: Any, **options: Any) -> Any:
     method = type(app).send_task  # Looked up now, because tracing libraries and tests patch the class.
     send = earlier_wrapper or (method.__get__(app, type(app)) if hasattr(method, "__get__") else method)
