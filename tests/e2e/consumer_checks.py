@@ -28,7 +28,8 @@ def check_readmes_consumer(emulator: Emulator, program: str) -> None:
         execute(database, "CREATE TABLE invoice (order_id int CONSTRAINT fault CHECK (order_id <> 2), amount int)")
         queue = sqs.create_queue(QueueName=NAME, Attributes={"VisibilityTimeout": "30"})["QueueUrl"]
         for order in ORDERS:
-            attributes = {"message_id": {"DataType": "String", "StringValue": str(uuid4())}}
+            values = {"message_id": str(uuid4()), "message_type": "order.placed.v1"}
+            attributes = {name: {"DataType": "String", "StringValue": value} for name, value in values.items()}
             sqs.send_message(QueueUrl=queue, MessageBody=json.dumps({"id": order, "amount": 30}), MessageAttributes=attributes)
         trigger = create_function_on(emulator, queue, database.environment()["OUTBOX_DATABASE_URL"])
         try:

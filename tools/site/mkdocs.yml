@@ -99,6 +99,8 @@ nav:
       - Delay and cancel: guides/scheduled.md
       - Messages that expire: guides/expiry.md
       - Large messages: guides/large-messages.md
+      - Change an event's schema: guides/schema-changes.md
+      - Add a dead-letter queue: guides/dead-letter-queue.md
       - EventBridge: guides/event-buses.md
       - Check receivers: guides/receivers.md
       - Enqueue a file: guides/enqueue-file.md

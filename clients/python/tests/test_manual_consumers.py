@@ -20,7 +20,7 @@ GUIDE = page("guides/consumers.md")
 FIRST_EXAMPLES = {
     "README": README,
     "consumers": GUIDE.partition("\n## ")[0],
-    "python": page("libraries/python.md").partition("## Consume")[2].partition("\n### ")[0],
+    "python": page("libraries/python.md").partition("## Consume")[2].partition("\n### ")[0].replace("order.paid", "order.placed"),
 }
 ORDERS = list(range(1, 11))
 REFUSE_ORDER_2 = "ALTER TABLE invoice ADD CONSTRAINT fault CHECK (order_id <> 2)"
@@ -120,6 +120,14 @@ def test_a_first_example_keeps_a_failing_message_after_a_change_to_consume(
     trigger = Trigger(handler, records(), reports_failures)
     billing.connection.execute(REFUSE_ORDER_2)
     billing.deliver_during_fault(trigger)
+
+
+@pytest.mark.parametrize("example", FIRST_EXAMPLES)
+def test_a_first_example_keeps_a_message_of_another_type(example: str, billing: Billing, load: Load) -> None:
+    trigger = Trigger(load(FIRST_EXAMPLES[example])["handler"], records([1]))
+    trigger.queue[0]["messageAttributes"]["message_type"]["stringValue"] = "order.placed.v2"
+    trigger.deliver()
+    assert (billing.invoices(), waiting(trigger)) == ([], [1])
 
 
 @with_any_trigger

@@ -25,4 +25,4 @@ inbox = Inbox(connect, "revenue")
 
 def handler(event, context):
     # The template's trigger has ReportBatchItemFailures.
-    return inbox.consume(event, context, add_order, report_batch_item_failures=True)
+    return inbox.consume(event, context, {"order.placed.v1": add_order}, report_batch_item_failures=True)

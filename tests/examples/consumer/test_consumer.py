@@ -64,6 +64,11 @@ class ConsumerTest(unittest.TestCase):
         self.assertIn("no_message_id", logs.output[0])
         self.assertEqual(self.n_orders(), 1)
 
+    def test_another_type_fails(self):
+        other = sqs_record(Message("orders", "order.cancelled.v1", ORDER)) | {"messageId": "1"}
+        self.assertEqual(reported(other, record("2", ORDER)), ["1"])
+        self.assertEqual(self.n_orders(), 1)
+
     def test_on_a_fifo_queue_a_failure_holds_its_group_and_no_other(self):
         bodies = [("1", ORDER, "a"), ("2", BROKEN, "a"), ("3", ORDER, "b"), ("4", ORDER, "a"), ("5", ORDER, "b")]
         batch = [record(sqs_id, body, group=group) for sqs_id, body, group in bodies]

@@ -1,4 +1,4 @@
-"""Pastes the consumers' guide's commands for a dead-letter queue, also where the first try goes wrong."""
+"""Pastes the manual's commands for a dead-letter queue, also where the first try goes wrong."""
 
 import json
 import unittest
@@ -6,8 +6,7 @@ import unittest
 from follow import ROOT, Reader
 from page import Step, steps
 
-SECTION = (ROOT / "docs/guides/consumers.md").read_text("utf-8").partition("\n## The dead-letter queue\n")[2].partition("\n## ")[0]
-GIVEN, ADD_DLQ, ADD_ALARM = steps(SECTION)
+GIVEN, ADD_DLQ, ADD_ALARM = steps((ROOT / "docs/guides/dead-letter-queue.md").read_text("utf-8"))
 QUEUES = "arn:aws:sqs:eu-west-1:111122223333"
 TOPICS = "arn:aws:sns:eu-west-1:111122223333"
 

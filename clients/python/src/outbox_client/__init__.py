@@ -6,6 +6,7 @@ from ._errors import MessageIdConflict, MessageRefused, NotCommitted, NotInTrans
 from ._inbox import AsyncInbox, Inbox
 from ._inbox.batch import BatchFailed, BatchResponse, Counts
 from ._inbox.delivery import HandleOutcome
+from ._inbox.router import ignore
 from ._message import Message, message_id_for
 from ._outbox import AsyncOutbox, Outbox
 from ._schema import SCHEMA_VERSION, install_sql, roles_sql, upgrade_sql
@@ -34,6 +35,7 @@ __all__ = [
     "UnreadableMessage",
     "flush",
     "flush_after",
+    "ignore",
     "install_sql",
     "message_id_for",
     "read_events",

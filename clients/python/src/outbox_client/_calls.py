@@ -120,7 +120,7 @@ def receive(consumer: str, message: ReceivedMessage | UUID | str) -> Call[bool]:
     return Call("receive", arguments, lambda text: text == "true", "true|false", role="outbox_consumer")
 
 
-def receive_for(consumer: str, message: ReceivedMessage, keep: timedelta | None) -> Call[str]:
+def receive_for(consumer: str, message: ReceivedMessage | UUID, keep: timedelta | None) -> Call[str]:
     """Returns the database's id, or nothing for a duplicate."""
     interval = None if keep is None else f"{keep.days} days {keep.seconds} seconds {keep.microseconds} microseconds"
     arguments = _inbox_row(consumer, message) | {"keep": interval}

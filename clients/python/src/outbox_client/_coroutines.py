@@ -4,6 +4,9 @@ import asyncio
 import inspect
 import sys
 from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
+from contextvars import copy_context
+from threading import Thread
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -41,6 +44,20 @@ async def uninterrupted(steps: Coroutine[Any, Any, T]) -> T:
         deadline.cancel()
         raise cancellation from (None if task.cancelled() else task.exception())
     return task.result()
+
+
+def in_thread(function: Callable[..., T], *arguments: object) -> Future[T]:
+    """Runs it in a copy of the caller's context. Unlike an executor's thread, a hung one doesn't keep the process from ending."""
+    future: Future[T] = Future()
+
+    def run() -> None:
+        try:
+            future.set_result(function(*arguments))
+        except BaseException as error:
+            future.set_exception(error)
+
+    Thread(target=copy_context().run, args=[run], name="outbox-inbox", daemon=True).start()
+    return future
 
 
 def returns_coroutine(function: F) -> F:

@@ -80,15 +80,18 @@ def import_boto3() -> None:
         import boto3  # noqa: F401
 
 
+def region_of(queue_url: str) -> str | None:
+    found = _REGION.search(queue_url)
+    return (found[1] or found[2]) if found else None
+
+
 def _sqs_client(url: str) -> Any:
     import boto3
     from botocore.config import Config
 
-    found = _REGION.search(url)
-    region = (found[1] or found[2]) if found else None
     # One retry, because a thawed Lambda function may find its connection closed.
     config = Config(connect_timeout=1, read_timeout=1, retries={"total_max_attempts": 2})
-    sqs = boto3.Session().client("sqs", region_name=region, config=config)
+    sqs = boto3.Session().client("sqs", region_name=region_of(url), config=config)
     sqs.meta.events.register("before-sign.sqs", _remove_trace_header)
     return sqs
 

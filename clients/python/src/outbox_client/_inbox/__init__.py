@@ -14,8 +14,10 @@ from .batch import BatchResponse, Counts, LambdaContext
 from .consumer import KEEP, MARGIN, Consumer, OnError
 from .database import Database, is_from
 from .delivery import HandleOutcome
-from .handler import Handler
 from .pools import driver_database
+from .router import H, Handlers, Router
+from .worker import work, work_async
+from .worker.supervisor import TIMEOUT, Stop, Worker
 
 if TYPE_CHECKING:
     import typing_extensions
@@ -23,7 +25,8 @@ if TYPE_CHECKING:
     Tx = typing_extensions.TypeVar("Tx", default=Any)  # With a default, `inbox = Inbox(...)` needs no annotation.
 else:
     Tx = TypeVar("Tx")
-H = TypeVar("H", bound=Handler)
+
+_AsyncHandler = Callable[[Tx, ReceivedMessage], Awaitable[object]]
 
 
 class _Base:
@@ -56,31 +59,48 @@ class SyncCalls(Generic[H]):
 
     _consumer: Consumer
 
-    def handle(self, record: object, handler: H) -> HandleOutcome:
-        """Returns only if the handler's work is committed, now or earlier. Otherwise it logs the cause and raises.
+    def handle(self, record: object, handler: Handlers[H], *, timeout: timedelta | None = None) -> HandleOutcome:
+        """Returns only if the handler's work is committed, now or earlier, or the type is ignored. Otherwise it logs the cause and raises.
 
-        `record` is what `read_message` takes or returns.
+        `record` is what `read_message` takes or returns. After `timeout`, the work is rolled back.
         """
-        return run_now(self._consumer.handle(record, handler))
+        return run_now(self._consumer.handle(record, Router(handler), timeout))
 
     def consume(
-        self, event: object, context: LambdaContext | None, handler: H, *, report_batch_item_failures: bool = False
+        self, event: object, context: LambdaContext | None, handler: Handlers[H], *, report_batch_item_failures: bool = False
     ) -> BatchResponse:
         """Handles Lambda's SQS event. If a message is unfinished, it raises BatchFailed, which must end the function.
 
         If the trigger has `ReportBatchItemFailures`, say so. The result then lists the unfinished records, and you must return it.
         """
-        return run_now(self._consumer.consume(event, context, handler, report_batch_item_failures))
+        return run_now(self._consumer.consume(event, context, Router(handler), report_batch_item_failures))
 
-    def consume_events(self, event: object, context: LambdaContext | None, handler: H) -> Counts:
+    def consume_events(self, event: object, context: LambdaContext | None, handler: Handlers[H]) -> Counts:
         """Handles Lambda's event from a queue or a bus. If a message is unfinished, it raises BatchFailed, which must end the function."""
-        return run_now(self._consumer.consume_events(event, context, handler))
+        return run_now(self._consumer.consume_events(event, context, Router(handler)))
+
+    def work(
+        self,
+        queue_url: str,
+        handler: Handlers[H],
+        *,
+        concurrency: int = 4,
+        timeout: timedelta = TIMEOUT,
+        sqs: Any = None,
+        stop: Stop | None = None,
+    ) -> None:
+        """Polls an SQS queue and handles its messages, until SIGTERM arrives or the event `stop` is set. `sqs` is a boto3 client.
+
+        Each handler runs in a thread. If one outlives `timeout`, this finishes the others and raises, which must end the process.
+        """
+        work(Worker(self._consumer, queue_url, Router(handler), concurrency, timeout, sqs, stop))
 
 
 class Inbox(_Base, SyncCalls[Callable[[Tx, ReceivedMessage], object]], Generic[Tx]):
     """The inbox for psycopg 3, psycopg2 and SQLAlchemy. Create it once. It serves all threads.
 
     A handler takes `(connection, message)`, and must do all its work on that connection or session before it returns.
+    Each call takes one handler for all message types, or a mapping from types to handlers. Its key "*" stands for all other types.
     """
 
     _is_async = False
@@ -95,18 +115,18 @@ class AsyncInbox(_Base, Generic[Tx]):
 
     _is_async = True
 
-    async def handle(self, record: object, handler: Callable[[Tx, ReceivedMessage], Awaitable[object]]) -> HandleOutcome:
-        """Returns only if the handler's work is committed, now or earlier. Otherwise it logs the cause and raises.
+    async def handle(self, record: object, handler: Handlers[_AsyncHandler[Tx]], *, timeout: timedelta | None = None) -> HandleOutcome:
+        """Returns only if the handler's work is committed, now or earlier, or the type is ignored. Otherwise it logs the cause and raises.
 
-        `record` is what `read_message` takes or returns.
+        `record` is what `read_message` takes or returns. After `timeout`, the work is rolled back.
         """
-        return await self._consumer.handle(record, handler)
+        return await self._consumer.handle(record, Router(handler), timeout)
 
     async def consume(
         self,
         event: object,
         context: LambdaContext | None,
-        handler: Callable[[Tx, ReceivedMessage], Awaitable[object]],
+        handler: Handlers[_AsyncHandler[Tx]],
         *,
         report_batch_item_failures: bool = False,
     ) -> BatchResponse:
@@ -114,13 +134,27 @@ class AsyncInbox(_Base, Generic[Tx]):
 
         If the trigger has `ReportBatchItemFailures`, say so. The result then lists the unfinished records, and you must return it.
         """
-        return await self._consumer.consume(event, context, handler, report_batch_item_failures)
+        return await self._consumer.consume(event, context, Router(handler), report_batch_item_failures)
 
-    async def consume_events(
-        self, event: object, context: LambdaContext | None, handler: Callable[[Tx, ReceivedMessage], Awaitable[object]]
-    ) -> Counts:
+    async def consume_events(self, event: object, context: LambdaContext | None, handler: Handlers[_AsyncHandler[Tx]]) -> Counts:
         """Handles Lambda's event from a queue or a bus. If a message is unfinished, it raises BatchFailed, which must end the function."""
-        return await self._consumer.consume_events(event, context, handler)
+        return await self._consumer.consume_events(event, context, Router(handler))
+
+    async def work(
+        self,
+        queue_url: str,
+        handler: Handlers[_AsyncHandler[Tx]],
+        *,
+        concurrency: int = 4,
+        timeout: timedelta = TIMEOUT,
+        sqs: Any = None,
+        stop: Stop | None = None,
+    ) -> None:
+        """Polls an SQS queue and handles its messages, until SIGTERM arrives or the event `stop` is set. `sqs` is a boto3 client.
+
+        A handler is cancelled after `timeout`. Cancelling this call stops it as SIGTERM does.
+        """
+        await work_async(Worker(self._consumer, queue_url, Router(handler), concurrency, timeout, sqs, stop))
 
     async def close(self) -> None:
         """Closes the idle connections that your function has opened. A pool or an engine stays open."""

@@ -38,6 +38,11 @@ class Counts(dict[str, int]):
         return self["copies"]
 
     @property
+    def ignored(self) -> int:
+        """Messages of an ignored type. The dict has this key only if there were any."""
+        return self.get("ignored", 0)
+
+    @property
     def failed(self) -> int:
         return self["failed"]
 

@@ -9,6 +9,7 @@ from datetime import timedelta
 from functools import partial
 from random import SystemRandom
 from typing import Any
+from uuid import uuid4
 
 from .. import _calls
 from .._adapters import watch_other_connections
@@ -18,9 +19,9 @@ from .._wake import flush
 from . import logs
 from .batch import BatchResponse, Counts, Item, LambdaContext, items_of_queue, items_of_queue_or_bus, require_finished
 from .database import Database, is_from
-from .deadline import Deadline
+from .deadline import Deadline, seconds_of
 from .delivery import Delivery, HandleOutcome
-from .handler import Handler
+from .router import Router, ignore
 from .trace import in_trace_of
 
 KEEP = timedelta(days=70)
@@ -60,26 +61,29 @@ class Consumer:
         self._has_handled = False
         self._n_cleanings_due = 0
 
-    async def handle(self, record: object, handler: Handler) -> HandleOutcome:
-        deadline = Deadline(None)
-        outcome = await self._deliver(Delivery(self.database, deadline), record, handler)
-        await self._clean_if_due(deadline)
+    async def handle(self, record: object, router: Router, timeout: timedelta | None) -> HandleOutcome:
+        deadline = Deadline(None if timeout is None else seconds_of(timeout), self.margin.total_seconds() / 3)
+        outcome = await self.deliver(Delivery(self.database, deadline), record, router)
+        await self.clean_if_due(deadline)
         return outcome
 
-    async def consume(self, event: object, context: LambdaContext | None, handler: Handler, reports_failures: bool) -> BatchResponse:
+    async def probe(self, deadline: Deadline) -> None:
+        await self._within(deadline, Delivery(self.database, deadline).probe(_calls.receive_for(self.name, uuid4(), self.keep)))
+
+    async def consume(self, event: object, context: LambdaContext | None, router: Router, reports_failures: bool) -> BatchResponse:
         items = items_of_queue(event)
-        counts = await self._run_batch(items, context, handler)
+        counts = await self._run_batch(items, context, router)
         if reports_failures is not True:  # A function can't see its trigger, and a text such as "false" must not count.
             require_finished(items, counts)
         return {"batchItemFailures": [{"itemIdentifier": item.record["messageId"]} for item in items if not item.is_done]}
 
-    async def consume_events(self, event: object, context: LambdaContext | None, handler: Handler) -> Counts:
+    async def consume_events(self, event: object, context: LambdaContext | None, router: Router) -> Counts:
         items = items_of_queue_or_bus(event)
-        counts = await self._run_batch(items, context, handler)
+        counts = await self._run_batch(items, context, router)
         require_finished(items, counts)
         return counts
 
-    async def _run_batch(self, items: list[Item], context: LambdaContext | None, handler: Handler) -> Counts:
+    async def _run_batch(self, items: list[Item], context: LambdaContext | None, router: Router) -> Counts:
         deadline, counts, held_groups = self._deadline_of(context), Counts(), set()
         for item in items:
             if deadline.has_passed():
@@ -90,7 +94,7 @@ class Consumer:
             # As in Rust, a connection that fails in the middle of a batch ends that batch.
             delivery = Delivery(self.database, deadline, may_reconnect=not (counts.handled or counts.copies))
             try:
-                outcome = await self._deliver(delivery, item.record, handler)
+                outcome = await self.deliver(delivery, item.record, router)
             except Exception as error:
                 if delivery.stage == "connecting":
                     break
@@ -101,12 +105,13 @@ class Consumer:
                 if delivery.has_lost_connection:
                     break
             else:
-                counts["handled" if outcome == "handled" else "copies"] += 1
+                count = "copies" if outcome == "duplicate" else outcome
+                counts[count] = counts.get(count, 0) + 1
                 item.is_done = True
 
         counts["not_tried"] = len(items) - sum(counts.values())
         logs.write(logging.INFO, "batch consumed", {"consumer": self.name, "received": len(items), **counts})
-        await self._clean_if_due(deadline)  # Last, so that it takes no message's time.
+        await self.clean_if_due(deadline)  # Last, so that it takes no message's time.
         await self._flush_wakes(deadline)
         return counts
 
@@ -117,9 +122,13 @@ class Consumer:
         margin = self.margin.total_seconds()
         return Deadline(context.get_remaining_time_in_millis() / 1000 - margin, margin / 3)
 
-    async def _deliver(self, delivery: Delivery, record: object, handler: Handler) -> HandleOutcome:
+    async def deliver(self, delivery: Delivery, record: object, router: Router) -> HandleOutcome:
         try:
+            if not isinstance(record, ReceivedMessage) and router.ignores_unread(record):
+                return "ignored"
             message = await self._read(record, delivery.deadline)
+            if (handler := router.handler_for(message.message_type)) is ignore:
+                return "ignored"
             delivery.message_id = str(message.message_id)
             receive = _calls.receive_for(self.name, message, self.keep)
             with in_trace_of(message, record, self.name):
@@ -156,7 +165,7 @@ class Consumer:
         except Exception as failure:
             logs.write(logging.WARNING, "on_error failed", {"consumer": self.name} | logs.of_error(failure))
 
-    async def _clean_if_due(self, deadline: Deadline) -> None:
+    async def clean_if_due(self, deadline: Deadline) -> None:
         deadline = deadline.at_most(_CLEANING_SECONDS)
         try:
             while self._n_cleanings_due > 0 and not deadline.has_passed():

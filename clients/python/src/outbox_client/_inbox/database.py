@@ -1,7 +1,8 @@
 """What an inbox needs from a database library. The methods are async, and a sync library's just never suspend."""
 
+import sys
 from collections.abc import Awaitable, Callable, Generator
-from contextlib import AbstractAsyncContextManager, contextmanager
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
 from .._calls import Call, T
@@ -61,6 +62,14 @@ class Database:
 
     async def close(self) -> None:
         """Closes the connections that the inbox owns."""
+
+    def message_scope(self) -> AbstractContextManager[object]:
+        """Encloses each message of a worker. Its threads must not share the caller's Flask app context, with its `g` and its session."""
+        flask = sys.modules.get("flask")
+        return flask.current_app.app_context() if flask and flask.has_app_context() else nullcontext()
+
+    def end_thread(self) -> None:
+        """Closes the connections that belong to a worker's thread."""
 
     def require_kind(self, *, is_async: bool) -> None:
         if is_async != self.is_async:

@@ -1,33 +1,48 @@
-"""The time that is left for a batch."""
+"""The time that is left for a batch or a message."""
 
 import asyncio
 import time
 from collections.abc import Callable, Coroutine
 from concurrent import futures
-from contextvars import copy_context
+from datetime import timedelta
 from typing import Any, TypeVar
 
+from .._coroutines import in_thread
 from .._errors import NotCommitted
 
 T = TypeVar("T")
 
 
 class OutOfTime(NotCommitted):
-    def __init__(self, text: str = "the message was not finished before the deadline; raise the timeout or lower the batch size") -> None:
+    def __init__(
+        self, text: str = "the message was not finished before the deadline; raise the timeout, or lower Lambda's batch size"
+    ) -> None:
         super().__init__(text)
+
+
+def seconds_of(timeout: timedelta) -> float:
+    if not isinstance(timeout, timedelta) or timeout <= timedelta(0):
+        raise ValueError("timeout must be a positive timedelta")
+    return timeout.total_seconds()
 
 
 class Deadline:
     def __init__(self, seconds: float | None, grace_seconds: float = 0) -> None:
         """None is no deadline. After it, a cancelled handler has `grace_seconds` to roll back."""
-        self._at = None if seconds is None else time.monotonic() + seconds
-        self.grace_seconds = grace_seconds
+        self._seconds, self.grace_seconds = seconds, grace_seconds
+        self.restart()
+
+    def restart(self) -> None:
+        self._at = None if self._seconds is None else time.monotonic() + self._seconds
 
     def seconds_left(self) -> float | None:
         return None if self._at is None else max(self._at - time.monotonic(), 0)
 
     def has_passed(self) -> bool:
         return self.seconds_left() == 0
+
+    def is_overdue(self, by_seconds: float) -> bool:
+        return self._at is not None and time.monotonic() > self._at + by_seconds
 
     def check(self) -> None:
         if self.has_passed():
@@ -48,6 +63,10 @@ class Deadline:
         task = asyncio.create_task(steps)
         try:
             await asyncio.wait([task], timeout=self.seconds_left())
+            while not (task.done() or self.has_passed()):  # It was restarted.
+                await asyncio.wait([task], timeout=self.seconds_left())
+            if task.cancelled():  # The caller is not, and must go on with its other messages.
+                raise NotCommitted("the handler raised CancelledError, as it does when it awaits a cancelled task")
             if task.done():
                 return task.result()
         finally:
@@ -60,10 +79,7 @@ class Deadline:
         """Stops waiting for a blocking function at the deadline. The function itself goes on."""
         if self._at is None:
             return function()
-        executor = futures.ThreadPoolExecutor(1)
-        context = copy_context()
-        future = executor.submit(lambda: context.run(function))
-        executor.shutdown(wait=False)
+        future = in_thread(function)
         if not futures.wait([future], self.seconds_left()).done:
             raise OutOfTime
         return future.result()

@@ -22,17 +22,24 @@ from .database import ENDED, Checkout, Database
 from .deadline import Deadline
 from .handler import Handler, call_handler
 
-HandleOutcome = Literal["handled", "duplicate"]
+HandleOutcome = Literal["handled", "duplicate", "ignored"]
 
 # The server has become a replica, has ended the session, or is shutting down.
 _STATES_OF_LOST_CONNECTION = ("25006", "25P03", "25P04", "57P", "08")
+# Another delivery of the same message holds its row, or has just committed it.
+_STATES_OF_CONFLICT = ("55P03", "57014", "40001", "40P01")
 _MOST_MILLISECONDS = 2**31 - 1
+
+
+class _Undo(Exception):
+    pass
 
 
 class Delivery:
     """After a failure, its fields say how far it got."""
 
-    def __init__(self, database: Database, deadline: Deadline, *, may_reconnect: bool = True) -> None:
+    def __init__(self, database: Database, deadline: Deadline, *, may_reconnect: bool = True, starts_when_connected: bool = False) -> None:
+        """With `starts_when_connected`, a wait for the pool takes none of the handler's time."""
         self.deadline = deadline
         self.stage: Literal["reading", "connecting", "recording", "handling"] = "reading"
         self.message_id: str | None = None
@@ -40,6 +47,11 @@ class Delivery:
         self.is_in_test = False
         self._database = database
         self._may_reconnect = may_reconnect
+        self._starts_when_connected = starts_when_connected
+
+    def is_outage(self, error: Exception) -> bool:
+        """Whether any other message would have failed too."""
+        return self.stage == "connecting" or (self.stage == "recording" and sqlstate_of(error) not in _STATES_OF_CONFLICT)
 
     async def handle(self, receive: Call[str], message: ReceivedMessage, handler: Handler) -> HandleOutcome:
         """A connection may have died while it was idle. That shows before the handler runs, so it is safe to try the next one."""
@@ -51,6 +63,13 @@ class Delivery:
                 if self.stage != "recording" or not self.has_lost_connection or retries_left == 0 or self.deadline.has_passed():
                     raise
                 retries_left = self._database.n_idle() if retries_left is None else retries_left - 1
+
+    async def probe(self, receive: Call[str]) -> None:
+        """Raises unless a message could be recorded now."""
+        with suppress(_Undo):
+            async with self._connection() as (checkout, _), checkout.transaction():
+                await checkout.run(replace(receive, arguments=receive.make_arguments() | self._limits(checkout)))
+                raise _Undo
 
     async def clean(self) -> None:
         async with self._connection() as (checkout, _), checkout.transaction():
@@ -95,6 +114,8 @@ class Delivery:
     async def _connection(self) -> AsyncGenerator[tuple[Checkout, Handling]]:
         self.stage, self.has_lost_connection = "connecting", False
         checkout = await self._database.check_out(self.deadline.seconds_left())
+        if self._starts_when_connected:
+            self.deadline.restart()
         self.stage, handling = "recording", Handling(checkout.connection)
         token = being_handled.set(handling)  # From the start, because a handler may call a second inbox, which commits once too.
         try:

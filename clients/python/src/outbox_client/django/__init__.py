@@ -11,6 +11,7 @@ from django.db import DEFAULT_DB_ALIAS, connections
 
 from .._calls import CancelOutcome, RescheduleOutcome
 from .._consumer import ReceivedMessage
+from .._inbox.router import ignore
 from .._message import Message, Options
 from ._inbox import Inbox
 from ._settings import configured_outbox
@@ -18,7 +19,7 @@ from ._settings import configured_outbox
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-__all__ = ["Inbox", "cancel", "enqueue", "enqueue_many", "receive", "reschedule"]
+__all__ = ["Inbox", "cancel", "enqueue", "enqueue_many", "ignore", "receive", "reschedule"]
 
 
 def enqueue(destination: str, message_type: str, payload: object, *, using: str = DEFAULT_DB_ALIAS, **options: Unpack[Options]) -> int:

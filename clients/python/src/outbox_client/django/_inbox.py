@@ -1,8 +1,8 @@
 """The inbox on one of Django's databases."""
 
 import sys
-from collections.abc import AsyncGenerator, Callable
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, Callable, Generator
+from contextlib import asynccontextmanager, contextmanager, suppress
 from datetime import timedelta
 from typing import Any
 
@@ -51,6 +51,25 @@ class _Alias(Database):
         """After a failed rollback, Django takes the pool's next connection at once. So the pool doesn't count that one as available."""
         pool = getattr(connections[self._using], "pool", None)
         return int(pool.get_stats()["pool_size"]) if pool else 0
+
+    @contextmanager
+    def message_scope(self) -> Generator[None]:
+        self._close_old_connections()
+        try:
+            yield
+        finally:
+            self._close_old_connections()
+
+    def end_thread(self) -> None:
+        with suppress(Error):
+            connections.close_all()
+
+    def _close_old_connections(self) -> None:
+        """As around a request. But the inbox's own connection stays open unless it is a pool's, because the inbox reconnects by itself."""
+        for connection in connections.all(initialized_only=True):
+            if connection.alias != self._using or getattr(connection, "pool", None):
+                with suppress(Error):
+                    connection.close_if_unusable_or_obsolete()
 
 
 class _DjangoCheckout(Checkout):

@@ -1,0 +1,60 @@
+"""The worker's requests to SQS."""
+
+from collections.abc import Sequence
+from typing import Any, Literal
+
+from ..._errors import SetupError
+from ..._wake_queue import region_of
+
+Action = Literal["extend", "delete", "release"]
+
+MOST_ENTRIES = 10  # The limit of SQS
+_WAIT_SECONDS = 5  # A stop waits for the poll, because an abandoned one could still take messages. Docker waits 10 seconds.
+_LEAST_VISIBILITY = 2  # An extension needs some time.
+_PASSING = ("Throttl", "Limit", "Timeout", "RequestExpired", "Receipt", "NotInflight")  # In the codes of client errors that pass
+
+
+class Queue:
+    visibility: int  # In seconds
+
+    def __init__(self, url: str, sqs: Any, concurrency: int) -> None:
+        self._url = url
+        self._sqs = sqs or _new_client(url, concurrency)
+        # SQS counts a delivery for each message of a batch. So a bad one would take the rest of its group to the dead-letter queue.
+        self.batch_size = 1 if url.rstrip("/").endswith(".fifo") else MOST_ENTRIES
+
+    def read_visibility(self) -> None:
+        attributes = self._sqs.get_queue_attributes(QueueUrl=self._url, AttributeNames=["VisibilityTimeout"])["Attributes"]
+        self.visibility = max(int(attributes["VisibilityTimeout"]), _LEAST_VISIBILITY)
+
+    def receive(self) -> list[dict[str, Any]]:
+        options = {"MaxNumberOfMessages": self.batch_size, "WaitTimeSeconds": _WAIT_SECONDS, "VisibilityTimeout": self.visibility}
+        reply = self._sqs.receive_message(QueueUrl=self._url, MessageAttributeNames=["All"], AttributeNames=["All"], **options)
+        return list(reply.get("Messages", []))
+
+    def apply(self, action: Action, records: Sequence[dict[str, Any]]) -> dict[int, str]:
+        """Returns the error code of each record that failed, by its position."""
+        seconds = {} if action == "delete" else {"VisibilityTimeout": self.visibility if action == "extend" else 0}
+        entries = [{"Id": str(index), "ReceiptHandle": record["ReceiptHandle"], **seconds} for index, record in enumerate(records)]
+        call = self._sqs.delete_message_batch if action == "delete" else self._sqs.change_message_visibility_batch
+        return {int(it["Id"]): it["Code"] for it in call(QueueUrl=self._url, Entries=entries).get("Failed", [])}
+
+
+def is_lasting(error: BaseException) -> bool:
+    """Whether the queue is missing, the access is denied, or the request is wrong."""
+    reply = getattr(error, "response", None)
+    if not isinstance(reply, dict):
+        return type(error).__name__ in ("NoCredentialsError", "ParamValidationError")
+    code = reply.get("Error", {}).get("Code") or ""
+    return reply.get("ResponseMetadata", {}).get("HTTPStatusCode") in (400, 403, 404) and not any(it in code for it in _PASSING)
+
+
+def _new_client(url: str, concurrency: int) -> Any:
+    try:
+        import boto3
+        from botocore.config import Config
+    except ImportError:
+        raise SetupError("the worker needs boto3, so install the package with its extra: outbox-relay-client[worker]") from None
+    limits = {"connect_timeout": 3, "read_timeout": _WAIT_SECONDS + 5, "max_pool_connections": 3 * concurrency + 10}
+    # One retry, for a connection that was closed while it was idle. The worker makes the others.
+    return boto3.Session().client("sqs", region_name=region_of(url), config=Config(retries={"total_max_attempts": 2}, **limits))
