@@ -44,3 +44,16 @@ test("a resume names the pause that it ends, and a pause names the one that it f
     "billing|dana\norders|bob",
   );
 });
+
+test("a retry leaves a pause alone that began after the page was loaded", async (t) => {
+  const shop = outbox(t);
+  shop.sql(`SELECT outbox.enqueue('orders', 't', '{}');
+    INSERT INTO outbox.destination (name, failed_requests, last_error_code, breaker_opened_at, probe_at)
+    VALUES ('orders', 5, 'NonExistentQueue', now(), now() + interval '1 hour')`);
+  const ada = await visit(t, await shop.operatorUi().link(), 390);
+  await ada.presses("Retry orders");
+  shop.sql("UPDATE outbox.destination SET paused_at = now(), paused_by = 'bob', pause_reason = 'restoring the ledger'");
+  await ada.confirms("Retry", "queue created");
+  await ada.sees(/It is still paused by bob .*: restoring the ledger/);
+  assert.equal(shop.sql("SELECT paused_by FROM outbox.destination WHERE paused_at IS NOT NULL"), "bob");
+});

@@ -162,7 +162,7 @@ def a_paused_outbox(stack: WakeStack) -> Planted:
     stack.functions.invoke(FunctionName=admin, Payload=json.dumps({"command": "pause", "reason": "planted"}))
     with a_disabled_wake_source(stack):
         yield
-    stack.functions.invoke(FunctionName=admin, Payload=json.dumps({"command": "resume", "reason": "repaired"}))
+    stack.functions.invoke(FunctionName=admin, Payload=json.dumps({"command": "resume", "reason": "repaired", "yes": True}))
 
 
 @contextmanager

@@ -241,12 +241,14 @@ pub(crate) enum Verb {
     ///
     /// Takes effect at the next claim. Producers can still enqueue. If it was already paused, the
     /// command says by whom, since when and why, and exits 1. Leave that pause to its owner.
+    ///
+    /// If no relay, message or setting has that name, it pauses too, but exits 1 without --yes.
     Pause(PauseArgs),
     /// End a pause, close a breaker, unblock a group or accept a target
     ///
-    /// Without --mine, it ends a pause whoever made it, and then says whose it was. `outbox status`
-    /// shows that beforehand. Ending the pause of all destinations does not end pauses of single
-    /// ones, or the other way round. Exits 1 if there was nothing to resume.
+    /// If the pause is another operator's, it says whose, and asks for confirmation unless you pass
+    /// --yes. Ending the pause of all destinations does not end pauses of single ones, or the other
+    /// way round. Exits 1 if nothing was resumed.
     Resume(ResumeArgs),
     /// Make the producers of a group take turns, so that no id changes
     ///
@@ -364,6 +366,9 @@ pub(crate) struct PauseArgs {
     /// repeat it until none fails. A source that is added later is not paused.
     #[arg(long)]
     pub(crate) all_sources: bool,
+    /// Exit 0 even if no relay, message or setting has that name yet
+    #[arg(long)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) who: Who,
 }
@@ -394,9 +399,6 @@ pub(crate) struct ResumeArgs {
     // clap ignores `requires` if the required option conflicts with one that is given.
     #[arg(long, requires = "all_sources", conflicts_with_all = ["message_group", "mine"])]
     pub(crate) dry_run: bool,
-    /// With --all-sources, don't ask for confirmation
-    #[arg(long)]
-    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) who: Who,
 }

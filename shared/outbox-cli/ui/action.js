@@ -59,6 +59,11 @@ function Action({ verb, what, selected, isLarge, destination }) {
   const [preview, setPreview] = useState(/** @type {Outcome | undefined} */ (undefined));
   const known = useKnownDestinations();
   const warned = useRef("");
+  const isAboutPause = (command === "pause" || command === "resume") && !selected.group;
+  // A resume ends only the pause that the dialog shows, and a retry ends none.
+  const shownPause = useStatus()?.pauses.find((pause) => pause.destination === (destination ?? "*"));
+  const pauseToEnd = verb === "Resume" && isAboutPause ? shownPause?.since : undefined;
+  const limits = { paused_since: pauseToEnd, keep_pause: (command === "resume" && isAboutPause && !pauseToEnd) || undefined };
 
   /** @type {DialogProps["onConfirm"]} */
   async function confirm({ rate, ...terms }, { isOpen, begin }) {
@@ -75,21 +80,22 @@ function Action({ verb, what, selected, isLarge, destination }) {
     const ids = command === "redrive" && !selected.pending ? await deadIds(asCounted, preview?.counted) : [];
     if (!isOpen()) return { text: "Cancelled. Nothing changed." };
     begin();
-    const outcome = await send(command, { ...asCounted, counted: preview?.counted, ...terms, rate: rate && Number(rate) }, UNANSWERED);
+    const request = { ...asCounted, counted: preview?.counted, ...terms, ...limits, rate: rate && Number(rate) };
+    const outcome = await send(command, request, UNANSWERED);
     const { redriven: nRedriven, skipped, already_there, pause } = outcome;
     const redrive = nRedriven && ids.length ? { ids, nRedriven, nLeftDead: (skipped ?? 0) + (already_there ?? 0) } : undefined;
     // The pause may be newer than the status that the dialog showed.
-    const details = pause && html`<p>${command === "pause" ? "It was already paused" : "This ended the pause"} ${whose(pause)}</p>`;
+    const stays = command === "pause" ? "It was already paused" : "It is still paused";
+    const details = pause && html`<p>${outcome.resumed ? "This ended the pause" : stays} ${whose(pause)}</p>`;
     return {
       text: describe(verb, what, outcome, preview?.matched),
       details,
       redrive,
-      tone: pause && command === "pause" ? "warn" : "info",
+      tone: pause && !outcome.resumed ? "warn" : "info",
     };
   }
 
   const hasDryRun = isCounted && (command === "redrive" || command === "discard");
-  const isAboutPause = (command === "pause" || command === "resume") && !selected.group;
   const others = known.filter(({ name }) => name !== selected.destination);
   const canIncludeTried = selected.pending && verb !== "Send now";
   const triedLabel = "Include messages that were already attempted, and may have arrived";
@@ -101,7 +107,7 @@ function Action({ verb, what, selected, isLarge, destination }) {
   return html`
     <${Dialog} title="${verb} ${what}" effect=${effect} verb=${verb} isDestructive=${verb === "Discard"}
       isReady=${hasDryRun ? Boolean(preview?.matched) : verb !== "Discard"} onConfirm=${confirm}>
-      ${isAboutPause && html`<${Pauses} command=${command} destination=${destination} />`}
+      ${isAboutPause && html`<${Pauses} verb=${verb} destination=${destination} />`}
       ${verb === "Re-route" && html`<${DestinationField} label="New destination" name="to" known=${others} required />`}
       ${reasonField({ autofocus: isAboutPause })}
       ${command === "redrive" && !selected.pending && selected.ids?.length !== 1 && rateField("Messages a second, per destination (can't be changed later)", "no limit")}
@@ -113,8 +119,8 @@ function Action({ verb, what, selected, isLarge, destination }) {
 }
 
 /** Says whose pause a pause would find, or a resume would end, and which pauses stay.
- * @param {{command: string, destination?: string}} props */
-function Pauses({ command, destination = "*" }) {
+ * @param {{verb: Button, destination?: string}} props */
+function Pauses({ verb, destination = "*" }) {
   const pauses = useStatus()?.pauses ?? [];
   const own = pauses.find((pause) => pause.destination === destination);
   const others = pauses.filter((pause) => pause !== own && [destination, pause.destination].includes("*"));
@@ -123,7 +129,7 @@ function Pauses({ command, destination = "*" }) {
   const note = (heading, pause) => html`<p class="box warn" role="note"><b>${heading}.</b> Paused ${whose(pause)}</p>`;
   /** @param {ActivePause} pause */
   const stays = (pause) => note(`The pause of ${pause.destination === "*" ? "all destinations" : visible(pause.destination)} stays`, pause);
-  return [own && note(command === "pause" ? "There is a pause already" : "This ends a pause", own), shown.map(stays), more];
+  return [own && note(verb === "Resume" ? "This ends a pause" : "There is a pause already", own), shown.map(stays), more];
 }
 
 /** @param {ActivePause} pause */

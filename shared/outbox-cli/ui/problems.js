@@ -79,7 +79,7 @@ function actionFor({ code, destination: name, message_id: id }, status, here) {
   if (code === "replay_unfinished") return open("Continue or cancel", link("replays", {}));
   if (code === "paused") return buttons(["Resume"], destination ?? "all destinations", { destination });
   if (!destination) return null;
-  // A resume would end its own pause too, and nothing is tried during a pause of all.
+  // Nothing is tried during a pause.
   const isPaused = status.pauses.some((pause) => [destination, "*"].includes(pause.destination));
   return code === "breaker_open" && !isPaused && buttons(["Retry"], destination, { destination });
 }

@@ -244,6 +244,7 @@ type PastAction = {
 type Paused = {
   paused: boolean;
   pause?: ActivePause | null;
+  is_unknown?: boolean;
   note?: string | null;
 };
 

@@ -2,12 +2,15 @@
 
 use outbox::Target;
 use outbox_advice::Command;
-use outbox_store::{ALL_DESTINATIONS, ActivePause, Store};
+use outbox_store::{ALL_DESTINATIONS, ActivePause, Store, WhichPause};
 use serde::{Deserialize, Serialize};
 
 use crate::advice::ASK_BEFORE_RESUMING;
 use crate::failure::VerbError;
 use crate::json::is_default;
+
+const NEEDS_YES: &str = "that pause is not yours, so ask its owner first. To end it anyway, pass \
+    --yes, or \"yes\": true in an event";
 
 /// Which destination to pause, and why.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +56,18 @@ pub struct Resume {
     #[serde(default, skip_serializing_if = "is_default")]
     #[cfg_attr(feature = "args", arg(long, conflicts_with = "message_group"))]
     pub mine: bool,
+    /// Don't ask for confirmation, so also end another operator's pause
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[cfg_attr(feature = "args", arg(long))]
+    pub yes: bool,
+    /// The `since` of the pause that the operator has seen and confirmed. Any other pause stays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "args", arg(skip))]
+    pub paused_since: Option<String>,
+    /// Whether to close only the circuit breaker, and to change nothing during a pause.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[cfg_attr(feature = "args", arg(skip))]
+    pub keep_pause: bool,
     /// Reason to record in outbox.audit
     #[serde(default)]
     #[cfg_attr(
@@ -77,6 +92,9 @@ pub struct Paused {
     /// The pause that was there already.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause: Option<ActivePause>,
+    /// Whether no relay or message has that destination, so that its name may be a typo.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_unknown: bool,
     /// A warning, for example that no message has that destination.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
@@ -86,9 +104,9 @@ pub struct Paused {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Resumed {
-    /// False if there was nothing to resume, or if `mine` has left a pause alone.
+    /// False if there was nothing to resume, or if it has left a pause alone.
     pub resumed: bool,
-    /// The pause that has ended, or that `mine` has left alone.
+    /// The pause that has ended, or that it has left alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause: Option<ActivePause>,
     /// The target that the destination kept before it accepted the new one.
@@ -111,16 +129,12 @@ impl Pause {
         let destination = name(self.destination.as_deref());
         let paused = store.pause(destination, actor, &self.reason).await?;
         let pause = if paused { None } else { pause_of(destination, &pauses(store).await) };
-        let note = match self.destination.as_deref() {
-            None | Some(ALL_DESTINATIONS) => None,
-            // The pause stands, because the first message may be yet to come. A failed lookup only
-            // loses the note.
-            Some(name) => match store.knows_destination(name).await {
-                Ok(false) => Some(unknown(name, paused)),
-                Ok(true) | Err(_) => None,
-            },
-        };
-        Ok(Paused { paused, pause, note })
+        // The pause stands, because the first message may be yet to come. A failed lookup only
+        // loses the warning.
+        let is_unknown = destination != ALL_DESTINATIONS
+            && matches!(store.knows_destination(destination).await, Ok(false));
+        let note = is_unknown.then(|| unknown(destination, paused));
+        Ok(Paused { paused, pause, is_unknown, note })
     }
 }
 
@@ -165,21 +179,33 @@ impl Resume {
             let (resumed, note) = (former_target.is_some(), self.still_paused(&before));
             return Ok(Resumed { resumed, pause: None, former_target, note });
         }
-        let resumed = match &self.message_group {
-            Some(group) => store.resume_group(destination, group, actor, reason).await?,
-            None if self.mine => store.resume_own(destination, actor, reason).await?,
-            None => store.resume(destination, actor, reason).await?,
-        };
-        let pause = if resumed {
-            pause_of(destination, &before).filter(|_| self.message_group.is_none())
-        } else if self.mine {
-            // Somebody may have paused since the first read. If this read fails, the reply must
-            // not say that there was nothing to resume.
-            pause_of(destination, &store.with_guards().destination_states().await?.pauses)
-        } else {
-            None
-        };
-        Ok(Resumed { resumed, pause, former_target: None, note: self.still_paused(&before) })
+        let note = self.still_paused(&before);
+        if let Some(group) = &self.message_group {
+            let resumed = store.resume_group(destination, group, actor, reason).await?;
+            return Ok(Resumed { resumed, pause: None, former_target: None, note });
+        }
+
+        if store.resume_only(self.which_pause(), destination, actor, reason).await? {
+            let pause = pause_of(destination, &before);
+            return Ok(Resumed { resumed: true, pause, former_target: None, note });
+        }
+        // Somebody may have paused since the first read. If this read fails, the reply must not say
+        // that there was nothing to resume.
+        let pause = pause_of(destination, &store.with_guards().destination_states().await?.pauses);
+        let needs_yes = pause.is_some() && self.which_pause() == WhichPause::Own;
+        let note = if needs_yes { Some(NEEDS_YES.to_owned()) } else { note };
+        Ok(Resumed { resumed: false, pause, former_target: None, note })
+    }
+
+    /// Of several options, the one that ends the fewest pauses counts.
+    fn which_pause(&self) -> WhichPause<'_> {
+        match &self.paused_since {
+            _ if self.keep_pause => WhichPause::None,
+            _ if self.mine => WhichPause::Mine,
+            Some(since) => WhichPause::Since(since),
+            None if self.yes => WhichPause::Any,
+            None => WhichPause::Own,
+        }
     }
 
     /// The target to accept, if there is one.
@@ -236,7 +262,7 @@ fn pause_of(destination: &str, pauses: &[ActivePause]) -> Option<ActivePause> {
 
 /// A pause that was there already is not this operator's to undo.
 fn unknown(name: &str, is_new: bool) -> String {
-    let text = format!("no message has the destination {name}");
+    let text = format!("no relay or message has the destination {name}");
     let undo = Command::new("resume").arg(name).because("misspelt");
     if is_new { format!("{text}. If that is a typo, undo the pause: {undo}") } else { text }
 }
@@ -270,9 +296,8 @@ mod tests {
             Resume {
                 destination: destination.map(str::to_owned),
                 message_group: Some(group.to_owned()),
-                target: None,
-                mine: false,
                 reason: reason.to_owned(),
+                ..Resume::default()
             }
             .check()
         };

@@ -84,7 +84,7 @@ pub use operator::messages::show::{
 };
 pub use operator::messages::tail::{Followed, Seen};
 pub use operator::messages::type_counts::{TypeCount, TypeCounts};
-pub use operator::pause::ALL_DESTINATIONS;
+pub use operator::pause::{ALL_DESTINATIONS, WhichPause};
 pub use operator::purge::archived::{ArchivedRow, PurgeableMessage};
 pub use operator::purge::delete::{BEFORE_FIRST_ID, PurgeWindow, PurgeableCount, PurgedWindow};
 pub use operator::status::backlog::Backlog;

@@ -114,7 +114,7 @@ def test_reset_clears_what_an_earlier_test_left(outbox_relay_config: Relay, sqs:
     enqueue()
     enqueue("-misspelt")
     relay.run("pause", "--reason", "test")
-    relay.run("pause", "idle", "--reason", "test")
+    relay.run("pause", "idle", "--reason", "test", "--operator", "dana", "--yes")
     with psycopg.connect(DATABASE_URL) as db:
         db.execute("SELECT outbox.enqueue('later', 'order.placed', '{}', available_at => now() + interval '1 hour')")
         db.execute("INSERT INTO outbox.destination (name) VALUES ('orders') ON CONFLICT DO NOTHING")

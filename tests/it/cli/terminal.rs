@@ -77,6 +77,26 @@ async fn an_age_does_not_move_while_the_operator_reads_the_count() {
     }
 }
 
+#[tokio::test]
+async fn a_yes_ends_the_pause_that_was_shown_and_a_newer_one_gets_its_own_question() {
+    let db = Database::fresh().await;
+    db.store().pause("orders", "dana", "ledger").await.unwrap();
+    // The confirmed resume waits for this transaction, which replaces the pause.
+    let eve = db.connect().await;
+    let replace = "BEGIN; UPDATE outbox.destination SET paused_at = now(), paused_by = 'eve'";
+    eve.batch_execute(replace).await.unwrap();
+    let resume = command(&db.url(), &["resume", "orders", "--reason", "r"]);
+    let asking = Process::start(on_a_terminal(&resume));
+    db.lock_waits(1).await;
+    eve.batch_execute("COMMIT").await.unwrap();
+
+    let ended = asking.ended().await;
+    for text in ["paused by dana ", "paused by eve ", "this ended the pause by eve "] {
+        assert!(ended.output.contains(text), "{}", ended.output);
+    }
+    assert_eq!((ended.code, ended.output.matches("End it?").count()), (Some(0), 2));
+}
+
 /// Nobody is asked then, so a change could take a message that has arrived since the count.
 #[tokio::test]
 async fn a_count_of_zero_starts_no_change_and_still_reports_skipped_messages() {

@@ -306,7 +306,7 @@ async fn the_admin_function_runs_operator_commands_and_can_do_nothing_else() {
         assert_eq!(answer[field], value, "{answer}");
     }
     for command in ["pause", "resume"] {
-        let command = json!({ "command": command, "destination": "orders", "reason": "r" });
+        let command = json!({ "command": command, "destination": "orders", "reason": "r", "operator": "ada" });
         admin.invoke(&command, MINUTE).await.unwrap();
     }
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.audit").await, 4);

@@ -245,7 +245,10 @@ async fn pause_and_resume(queue_url: &str) -> usize {
         .env("AWS_ENDPOINT_URL", Queue::endpoint_url());
     let admin = Function::start(command).await;
     for verb in ["pause", "resume", "resume"] {
-        admin.invoke(&json!({ "command": verb, "reason": "repair" }), MINUTE).await.unwrap();
+        admin
+            .invoke(&json!({ "command": verb, "reason": "repair", "operator": "ada" }), MINUTE)
+            .await
+            .unwrap();
     }
     metric_lines(&admin).await.iter().filter(|line| line["outbox.wake.failed"] == 1).count()
 }

@@ -108,7 +108,7 @@ async fn after_a_freeze_the_admin_function_uses_new_connections_for_secrets_and_
         admin.invoke(json!({ "command": "migrate" })).await;
         for command in ["pause", "resume"] {
             admin
-                .invoke(json!({ "command": command, "destination": "orders", "reason": "a test" }))
+                .invoke(json!({ "command": command, "destination": "orders", "reason": "a test", "operator": "ada" }))
                 .await;
         }
         assert!(!wakes.bodies().await.is_empty());
@@ -124,7 +124,7 @@ async fn a_wake_tries_no_old_connection_even_after_a_short_freeze() {
     let admin = Scene::new("admin", &db, &Queue::endpoint_url(), &settings).await;
     db.pending(1).await;
     for command in ["pause", "resume", "pause", "resume"] {
-        let event = json!({ "command": command, "destination": "orders", "reason": "a test" });
+        let event = json!({ "command": command, "destination": "orders", "reason": "a test", "operator": "ada" });
         admin.invoke(event).await;
         admin.freeze(0, Loss::Silence);
     }

@@ -97,7 +97,7 @@ class Relay:
             if backlog["dead"]:
                 self.run(*discard)
         for name in {stopped["destination"] for stopped in status["pauses"] + status["breakers"]}:
-            self.run("resume", reason, "--", name)
+            self.run("resume", reason, "--yes", "--", name)
         if status["destinations"] and (left := [backlog["destination"] for backlog in self._status()["destinations"]]):
             raise RelayError(f"messages remain for {', '.join(left)}; is another relay using this database?")
 

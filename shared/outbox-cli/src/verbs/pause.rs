@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use indicatif::ProgressBar;
 use outbox_advice::Command;
-use outbox_ops::{Failure, Paused, Request, Resumed, whose_pause};
+use outbox_ops::{Failure, Paused, Request, Resume, Resumed, whose_pause};
 use outbox_store::ActivePause;
 
 use crate::all_sources::steering::Steering;
@@ -16,13 +16,14 @@ use crate::backend::Backend;
 use crate::context::actor;
 use crate::exit::Exit;
 use crate::output::{Output, plain};
+use crate::prompt::{ask, can_ask};
 
 pub(crate) async fn pause(
     args: args::PauseArgs,
     via: Option<&str>,
     output: Output,
 ) -> Result<Exit, Failure> {
-    let args::PauseArgs { request: mut pause, destination_flag, all_sources, who } = args;
+    let args::PauseArgs { request: mut pause, destination_flag, all_sources, yes, who } = args;
     pause.destination = pause.destination.or(destination_flag);
     pause.check().map_err(|error| Failure::usage(error.to_string()))?;
 
@@ -33,7 +34,7 @@ pub(crate) async fn pause(
         if let (Backend::Database { context, .. }, Some(name)) = (backend, &pause.destination)
             && context.settings.relay.destinations.get(name).is_some()
         {
-            reply.note = None;
+            (reply.is_unknown, reply.note) = (false, None);
         }
         Ok::<_, Failure>(reply)
     };
@@ -41,7 +42,9 @@ pub(crate) async fn pause(
     let what = what(pause.destination.as_deref());
     if all_sources {
         let all = Steering::open(via).await?.each(send).await;
-        return all.show(output, Some(totals(&all, &what)));
+        let totals = totals(&all, &what);
+        let all = all.expecting_any(|it| yes || !it.is_unknown, "no source knows that destination");
+        return all.show(output, Some(totals));
     }
 
     let reply = send(&Backend::open(via).await?).await?;
@@ -51,7 +54,7 @@ pub(crate) async fn pause(
         None => format!("{what}: already paused; see {}", Command::new("status")),
     };
     output.show(&reply, || with_note(text, reply.note.as_deref()))?;
-    Ok(if reply.paused { Exit::Ok } else { Exit::Problem })
+    Ok(if reply.paused && (yes || !reply.is_unknown) { Exit::Ok } else { Exit::Problem })
 }
 
 impl Judged for Paused {}
@@ -61,7 +64,7 @@ fn totals(all: &Summary<Paused>, what: &str) -> String {
     lines.extend(all.line_where("already paused", |it| !it.paused));
     let earlier = all.named_results().filter_map(|(source, it)| Some((source, it.pause.as_ref()?)));
     lines.extend(by_owner(earlier));
-    if all.results().all(|it| it.note.is_some()) {
+    if all.results().next().is_some() && all.results().all(|it| it.is_unknown) {
         lines.push("no message has that destination yet, so check its spelling".to_owned());
     }
     if !all.ok {
@@ -90,8 +93,22 @@ pub(crate) async fn resume(
     }
 
     let backend = Backend::open(via).await?;
-    let reply: Resumed =
-        backend.send_as(Request::Resume(resume.clone()), who, &ProgressBar::hidden()).await?;
+    let send = async |resume: Resume| -> Result<Resumed, Failure> {
+        backend.send_as(Request::Resume(resume), who, &ProgressBar::hidden()).await
+    };
+    let mut reply = send(resume.clone()).await?;
+    // If the pause is replaced while the question is open, the new one stays and is shown next.
+    while let (false, Some(other)) = (reply.resumed, &reply.pause)
+        && !resume.mine
+        && !resume.yes
+        && can_ask()
+    {
+        if !ask(&format!("{what}: paused {}\nThat pause is not yours. End it?", whose(other)))? {
+            return Err(Failure::problem("nothing was resumed"));
+        }
+        reply = send(Resume { paused_since: Some(other.since.clone()), ..resume.clone() }).await?;
+    }
+
     let text = match &reply.pause {
         _ if resume.target.is_some() => match &reply.former_target {
             Some(former) => format!("accepted the target of {what}, in place of {}", plain(former)),
@@ -100,6 +117,7 @@ pub(crate) async fn resume(
         Some(ended) if reply.resumed => {
             format!("resumed {what}\nthis ended the pause {}", whose(ended))
         }
+        Some(other) if !resume.mine => format!("{what}: still paused {}", whose(other)),
         Some(other) => format!(
             "{what}: still paused {}\n--mine ends only a pause by {} with the reason \"{}\"",
             whose(other),

@@ -10,6 +10,21 @@ use crate::store::Store;
 /// The name that stands for all destinations.
 pub const ALL_DESTINATIONS: &str = "*";
 
+/// The pause that a resume may end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WhichPause<'a> {
+    /// Whoever made it.
+    Any,
+    /// One that this operator made.
+    Own,
+    /// One that this operator made with the same reason.
+    Mine,
+    /// The one that began at this time, as [`ActivePause`](crate::ActivePause) has it.
+    Since(&'a str),
+    /// None, so the resume only closes a breaker.
+    None,
+}
+
 impl Store {
     /// Leaves a destination out of all further claims. Producers can still enqueue, and messages
     /// that are already claimed are sent. Returns `false` if it was already paused, and keeps the
@@ -35,18 +50,26 @@ impl Store {
         actor: &str,
         reason: &str,
     ) -> Result<bool, Error> {
-        self.guarded(sql!("resume.sql", destination, actor, reason, false)).await
+        self.resume_only(WhichPause::Any, destination, actor, reason).await
     }
 
-    /// Like [`Store::resume`], but it changes nothing and returns `false` if the destination has a
-    /// pause of another operator, or with another reason.
-    pub async fn resume_own(
+    /// Like [`Store::resume`], but it changes nothing and returns `false` if the destination has
+    /// any other pause.
+    pub async fn resume_only(
         &self,
+        pause: WhichPause<'_>,
         destination: &str,
         actor: &str,
         reason: &str,
     ) -> Result<bool, Error> {
-        self.guarded(sql!("resume.sql", destination, actor, reason, true)).await
+        let (which, since) = match pause {
+            WhichPause::Any => ("any", None),
+            WhichPause::Own => ("own", None),
+            WhichPause::Mine => ("mine", None),
+            WhichPause::Since(since) => ("none", Some(since)),
+            WhichPause::None => ("none", None),
+        };
+        self.guarded(sql!("resume.sql", destination, actor, reason, which, since)).await
     }
 
     /// Makes a destination keep this target. Returns the one that it kept before, or `None` if

@@ -3,8 +3,9 @@
 --   $1 text     destination; * for the pause of all, which leaves those of single destinations
 --   $2 text     actor
 --   $3 text     reason
---   $4 boolean  whether to change nothing if it has a pause of another operator, or with another reason
--- Returns changed: false if it was neither, or such a pause stays.
+--   $4 text     which pause it may end: any, own (the actor's), mine (the actor's, with this reason) or none
+--   $5 text     also the pause that began at this time, as destination_states shows it; or NULL
+-- Returns changed: false if it was neither paused nor open, or if another pause stays. Then the breaker stays open too.
 -- The admin function appends its own name and a request id to the operator's name, so the comparison leaves those out. An event
 -- without an operator leaves only the function's name, and owns no pause.
 WITH resumed AS (
@@ -20,12 +21,14 @@ WITH resumed AS (
         probe_token = NULL
     WHERE state.name = $1
       AND (state.paused_at IS NOT NULL OR state.breaker_opened_at IS NOT NULL)
-      AND (NOT $4::boolean OR state.paused_at IS NULL OR (
-          SELECT state.pause_reason = $3
-                 AND regexp_replace(state.paused_by, suffix, '') = regexp_replace($2, suffix, '')
-                 AND $2 NOT LIKE 'admin function, request %'
-          FROM (VALUES ('( via admin function)?, request [^ ]*$')) AS of_function (suffix)
-      ))
+      AND (state.paused_at IS NULL
+           OR $4::text = 'any'
+           OR (to_json(state.paused_at AT TIME ZONE 'UTC') #>> '{}') || 'Z' = $5::text
+           OR ($4 = 'own' OR $4 = 'mine' AND state.pause_reason = $3) AND (
+               SELECT regexp_replace(state.paused_by, suffix, '') = regexp_replace($2, suffix, '')
+                      AND $2 NOT LIKE 'admin function, request %'
+               FROM (VALUES ('( via admin function)?, request [^ ]*$')) AS of_function (suffix)
+           ))
     RETURNING state.name
 ),
 audited AS (

@@ -333,7 +333,7 @@
     Query {
         name: "resume",
         sql: include_str!("../operator/resume.sql"),
-        params: &[Type::TEXT, Type::TEXT, Type::TEXT, Type::BOOL],
+        params: &[Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT, Type::TEXT],
         columns: &["changed"],
     },
     Query {

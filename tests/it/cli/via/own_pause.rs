@@ -1,10 +1,10 @@
-//! `resume --mine`, directly and through the admin function.
+//! Whose pause a `resume` ends, directly and through the admin function.
 
 use std::time::Duration;
 
 use outbox_tests::LambdaAnswer::Run;
 use outbox_tests::{Database, Ended, ScriptedLambda};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{admin, laptop, run};
 
@@ -51,7 +51,53 @@ async fn a_pause_ends_only_for_the_same_operator_and_reason_by_either_route() {
 }
 
 #[tokio::test]
-async fn without_a_pause_it_closes_the_breaker_and_then_has_nothing_to_resume() {
+async fn a_plain_resume_needs_a_yes_only_for_the_pause_of_another_operator() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_admin").await;
+    let (_function, lambda) = admin(&url, &[], &[Run]).await;
+    for route in ["", "--via shop-admin "] {
+        for (name, user, options, ends) in [
+            (" orders", "bob", "", false),
+            ("", "bob", "", false),
+            (" orders", "ada", " --operator eve", false),
+            (" orders", "bob", " --mine --yes", false),
+            (" orders", "bob", " --yes", true),
+            (" orders", "ada", "", true),
+        ] {
+            db.run(&format!("DELETE FROM outbox.destination; {OPEN_BREAKER}")).await;
+            as_user("ada", &url, &lambda, &format!("{route}pause{name} --reason fix")).await;
+            let args = format!("{route}resume{name} --reason done{options}");
+            let ended = as_user(user, &url, &lambda, &args).await;
+            assert_eq!(ended.code, Some(i32::from(!ends)), "{args}: {}", ended.output);
+            assert!(ended.stdout.contains(" by ada@laptop "), "{args}: {}", ended.output);
+            assert_eq!([db.value::<bool>(IS_PAUSED).await, db.value(IS_OPEN).await], [!ends; 2]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_event_ends_only_the_pause_that_it_confirms_and_a_retry_ends_none() {
+    let db = Database::fresh().await;
+    let (function, _lambda) = admin(&db.url_as("outbox_admin").await, &[], &[Run]).await;
+    let send = async |command: &str, mut event: Value| {
+        (event["command"], event["reason"]) = (command.into(), "fix".into());
+        function.invoke(&event, Duration::from_mins(1)).await.unwrap()
+    };
+    send("pause", json!({"operator": "ada"})).await;
+    let refused = send("resume", json!({"operator": "bob"})).await;
+    assert!(refused["note"].as_str().unwrap().contains(r#""yes": true"#), "{refused}");
+    let seen = json!({"operator": "bob", "paused_since": refused["pause"]["since"]});
+    assert_eq!(send("resume", seen.clone()).await["resumed"], true);
+
+    send("pause", json!({"operator": "ada"})).await;
+    for event in [seen, json!({"operator": "ada", "keep_pause": true})] {
+        assert_eq!(send("resume", event).await["resumed"], false);
+    }
+    assert_eq!(send("resume", json!({"yes": true})).await["resumed"], true);
+}
+
+#[tokio::test]
+async fn without_a_pause_mine_closes_the_breaker_and_then_has_nothing_to_resume() {
     let db = Database::fresh().await;
     let lambda = ScriptedLambda::start(Run);
     db.run(OPEN_BREAKER).await;
@@ -90,6 +136,7 @@ async fn an_event_without_an_operator_owns_no_pause() {
     for event in [
         json!({"command": "pause", "reason": "fix"}),
         json!({"command": "resume", "reason": "fix", "mine": true}),
+        json!({"command": "resume", "reason": "fix"}),
     ] {
         function.invoke(&event, Duration::from_mins(1)).await.unwrap();
     }
@@ -97,7 +144,7 @@ async fn an_event_without_an_operator_owns_no_pause() {
 }
 
 #[tokio::test]
-async fn it_is_refused_with_a_group_or_all_sources() {
+async fn mine_is_refused_with_a_group_or_all_sources() {
     let lambda = ScriptedLambda::start(Run);
     for other in ["--group g", "--all-sources --yes", "--dry-run"] {
         let args = format!("--via shop-admin resume orders --mine --reason r {other}");

@@ -34,7 +34,7 @@ async fn a_restored_copy_sends_nothing_that_was_discarded_erased_or_paused_since
     let bad = "--destination orders --type order.placed.v2 --reason bad";
     let (_original, copy, shell) = after_a_backup(&format!(
         "outbox discard --pending --tried {bad} --save bad.ndjson && outbox discard {bad} &&
-         outbox pause emails --reason theirs"
+         outbox pause emails --reason theirs --yes"
     ))
     .await;
     let [pause, prepare, count, discard, resume] = blocks(PAGE, "Switching to a new database");

@@ -53,23 +53,29 @@ async fn a_pause_of_a_destination_without_messages_is_shown_but_is_not_a_problem
 }
 
 #[tokio::test]
-async fn pausing_an_unknown_destination_succeeds_with_a_warning() {
+async fn an_unknown_destination_is_paused_but_the_command_exits_1_without_yes() {
     let db = Database::fresh().await;
     let ids = db.insert(2, "CASE WHEN i = 1 THEN 'sent' ELSE 'orders' END", "NULL").await;
     db.run(&format!("UPDATE outbox.message SET dispatched_at = now() WHERE id = {}", ids[0])).await;
     let (paused, code) = answer(&db, &["pause", "ordres", "--reason", "repair"]).await;
-    assert_eq!((&paused["paused"], code), (&json!(true), Some(0)));
+    assert_eq!(
+        (&paused["paused"], &paused["is_unknown"], code),
+        (&json!(true), &json!(true), Some(1))
+    );
+    assert_eq!(status(&db).await.0["pauses"][0]["destination"], "ordres");
+    assert_eq!(answer(&db, &["pause", "later", "--reason", "repair", "--yes"]).await.1, Some(0));
     let note = paused["note"].as_str().unwrap();
     assert!(note.contains("ordres") && note.contains("outbox resume ordres"), "{note}");
     for known in ["orders", "sent"] {
-        let (paused, _) = answer(&db, &["pause", known, "--reason", "repair"]).await;
-        assert_eq!(paused, json!({ "paused": true }), "{known}");
+        let paused = answer(&db, &["pause", known, "--reason", "repair"]).await;
+        assert_eq!(paused, (json!({ "paused": true }), Some(0)), "{known}");
     }
 
     let mut command = command(&db.url(), &["pause", "fax", "--reason", "repair"]);
     command.env("OUTBOX_DESTINATIONS", r#"{"fax": "arn:aws:sqs:us-east-1:000000000000:fax"}"#);
     let ended = Process::start(command).ended().await;
     assert_eq!(ended.stdout, "paused destination fax\n", "no warning for a configured name");
+    assert_eq!(ended.code, Some(0));
 }
 
 #[tokio::test]
@@ -101,7 +107,7 @@ async fn a_second_pause_and_a_resume_say_whose_pause_it_is_as_plain_text() {
     let pause_by_ada = "UPDATE outbox.destination
         SET paused_at = '2026-01-02 03:04:05.678Z', paused_by = E'ada\\x1b[2J', pause_reason = E'ledger\\nresumed'";
     for (name, what) in [(&["orders"][..], "destination orders"), (&[], "all destinations")] {
-        let args = |verb| [&[verb], name, &["--reason", "mine"]].concat();
+        let args = |verb| [&[verb], name, &["--reason", "mine", "--yes"]].concat();
         db.run("DELETE FROM outbox.destination").await;
         answer(&db, &args("pause")).await;
         db.run(pause_by_ada).await;

@@ -94,7 +94,8 @@ async fn the_limit_on_requests_holds_for_the_whole_process(scene: &Scene) {
 check!(runs_succeed_during_a_pause_and_send_the_messages_that_are_not_paused);
 async fn runs_succeed_during_a_pause_and_send_the_messages_that_are_not_paused(scene: &Scene) {
     let operate = async |verb: &str| {
-        let ended = outbox(&scene.db.url(), &[verb, "orders", "--reason", "new target"]).await;
+        let ended =
+            outbox(&scene.db.url(), &[verb, "orders", "--reason", "new target", "--yes"]).await;
         assert_eq!(ended.code, Some(0), "{}", ended.output);
     };
     operate("pause").await;

@@ -94,7 +94,7 @@ async fn going_back_before_the_import_ends_the_migrations_pause() {
 async fn a_colleagues_pause_outlasts_the_switch_and_the_way_back() {
     let db = Database::fresh().await;
     let shell = shell(&db).await;
-    shell.follow("outbox pause orders --reason theirs").await;
+    shell.follow("outbox pause orders --reason theirs --yes").await;
     switch(&db, &shell).await;
     let [.., resume, _, _, _] = blocks::<11>(PAGE, "Steps");
     for block in [resume].into_iter().chain(blocks::<3>(PAGE, "Going back")) {

@@ -6,7 +6,7 @@ use outbox_ops::{Failure, Request, Resume, Resumed, Status, StatusOptions};
 use outbox_store::{ALL_DESTINATIONS, ActivePause};
 use serde::Serialize;
 
-use super::by_owner;
+use super::{by_owner, whose};
 use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Summary};
 use crate::args;
@@ -34,7 +34,7 @@ pub(super) async fn run(
     output: Output,
 ) -> Result<Exit, Failure> {
     let resume = &args.request;
-    if !args.dry_run && !args.yes && !can_ask() {
+    if !args.dry_run && !resume.yes && !can_ask() {
         return Err(Failure::usage("not a terminal: pass --yes to confirm the resume"));
     }
 
@@ -50,7 +50,7 @@ pub(super) async fn run(
         return show(previews, "dry run: would resume");
     }
 
-    if !args.yes && previews.results().any(|it| it.resumed) {
+    if !resume.yes && previews.results().any(|it| it.resumed) {
         let text = previews.text(Some(totals(&previews, "would resume", what, resume)));
         if !ask(&format!("{text}\nResume them?"))? {
             return Err(Failure::problem("nothing was resumed"));
@@ -61,9 +61,14 @@ pub(super) async fn run(
         if !preview.resumed {
             return Ok(preview.clone());
         }
-        let request = Request::Resume(resume.clone());
+        // A yes at the prompt covers only the pause that was listed.
+        let listed = preview.pause.as_ref().filter(|_| !resume.yes);
+        let paused_since = listed.map(|it| it.since.clone());
+        let request = Request::Resume(Resume { paused_since, ..resume.clone() });
         let reply: Resumed = backend.send_as(request, &args.who, &ProgressBar::hidden()).await?;
-        // Somebody may have replaced the pause since the preview.
+        if let (false, Some(newer)) = (reply.resumed, &reply.pause) {
+            return Err(Failure::problem(format!("a newer pause stays, {}", whose(newer))));
+        }
         let pause = reply.pause.or_else(|| preview.pause.clone());
         Ok(SourceResume { resumed: reply.resumed, pause, ..*preview })
     };

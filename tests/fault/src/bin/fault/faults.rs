@@ -200,7 +200,7 @@ async fn pause(world: &World, rng: &mut Rng) {
     let name = world.destinations[rng.usize(..world.destinations.len())].name;
     let (of, from) = (world.outboxes.any(rng), now());
     let reason = ["--reason", "a fault campaign"];
-    if outbox(world, &of, "operator", &[&["pause", name], &reason[..]].concat()).await {
+    if outbox(world, &of, "operator", &[&["pause", name, "--yes"], &reason[..]].concat()).await {
         tokio::time::sleep(Duration::from_millis(rng.u64(200..2000))).await;
         resume(world, &of, name).await;
         world.log.fault("paused", name, from, now());

@@ -197,7 +197,7 @@ async fn a_move_keeps_a_suspension_and_a_colleagues_pause() {
     let [suspend, resume] = blocks(PAGE, "Suspend");
     tenants
         .shell
-        .follow(&format!("{suspend}; outbox --source apex pause emails --reason theirs"))
+        .follow(&format!("{suspend}; outbox --source apex pause emails --reason theirs --yes"))
         .await;
     tenants.paste(&blocks::<4>(PAGE, "Move")).await;
     tenants.relay("apex").await;
