@@ -6,6 +6,7 @@ use tokio::process::Command;
 mod advice;
 mod batches;
 mod errors;
+mod kept_target;
 mod own_pause;
 mod parity;
 mod read_only;
