@@ -64,7 +64,6 @@ Groups:
       Setting: OUTBOX_DATABASE_NAME
       Replace: { "name, if no URL is set": that holds the outbox }
       MinLength: 1
-      Terraform: { Default: '"postgres"' }
     Schema:
       Setting: OUTBOX_SCHEMA
       MinLength: 1
@@ -409,16 +408,28 @@ Groups:
             Message: purge_schedule must be a schedule expression, such as rate(1 hour).
     RetentionHours:
       Setting: OUTBOX_RETENTION_HOURS
+      # Not a Number, which cannot be left empty.
+      Type: String
+      Add: From 0 to 87600. If empty, 168, or the outbox's recorded retention if that is longer.
+      Default: ""
+      AllowedPattern: "^(0*([0-9]{1,4}|[1-7][0-9]{4}|8[0-6][0-9]{3}|87[0-5][0-9]{2}|87600))?$"
+      Cdk: { Type: number }
+      Terraform:
+        Type: number
+        SkipLimits: true
+        Validations:
+          - Condition: 'var.retention_hours == null ? true : var.retention_hours >= 0 && var.retention_hours <= 87600 && var.retention_hours % 1 == 0'
+            Message: retention_hours must be a whole number from 0 to 87600.
     PurgeBatchSize:
       Setting: OUTBOX_PURGE_BATCH_SIZE
     ArchiveLocation:
       Setting: OUTBOX_ARCHIVE
-      Add: Give s3://BUCKET[/PREFIX] without a trailing slash. If empty, nothing is archived.
+      Add: Give s3://BUCKET[/PREFIX] without a trailing slash. If empty, nothing is archived, and the purge fails if the outbox has an archive on record.
       Default: ""
       # The setting also allows an asterisk, which would be a wildcard in the role's policy.
-      AllowedPattern: "^(s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[A-Za-z0-9!_.=-]+)*)?$"
+      AllowedPattern: "^(off|s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[A-Za-z0-9!_.=-]+)*)?$"
       Terraform:
-        PatternInWords: s3://BUCKET or s3://BUCKET/PREFIX, without wildcards or a trailing slash
+        PatternInWords: off, s3://BUCKET or s3://BUCKET/PREFIX, without wildcards or a trailing slash
     ArchiveKmsKeyArn:
       Type: String
       Description: Customer managed key of the archive bucket, if any.
@@ -516,9 +527,10 @@ Groups:
       AllowedValues: ["on", "off"]
     AlarmTopicArn:
       Type: String
-      Description: SNS topic for alarms. If empty, they only show in CloudWatch.
-      Default: ""
-      Terraform: { ArnOf: sns }
+      Description: SNS topic for alarms. With the word none instead, they notify nobody and only show in CloudWatch.
+      AllowedPattern: "^(none|arn:[a-z-]+:sns:.+|[{][{]resolve:.+)$"
+      Terraform:
+        PatternInWords: a topic's ARN (arn:aws:sns:...), or none
     OldestDueLimitSeconds:
       Type: Number
       Description: Alarm when a due message has waited longer than this.

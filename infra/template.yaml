@@ -395,11 +395,10 @@ Parameters:
     Description: When the purge runs.
     Default: rate(1 hour)
   RetentionHours:
-    Type: Number
-    Description: How long sent messages are kept.
-    Default: 168
-    MinValue: 0
-    MaxValue: 87600
+    Type: String
+    Description: How long sent messages are kept. From 0 to 87600. If empty, 168, or the outbox's recorded retention if that is longer.
+    Default: ""
+    AllowedPattern: "^(0*([0-9]{1,4}|[1-7][0-9]{4}|8[0-6][0-9]{3}|87[0-5][0-9]{2}|87600))?$"
   PurgeBatchSize:
     Type: Number
     Description: Maximum messages deleted per statement.
@@ -408,9 +407,9 @@ Parameters:
     MaxValue: 100000
   ArchiveLocation:
     Type: String
-    Description: Archive messages here before deleting them. Give s3://BUCKET[/PREFIX] without a trailing slash. If empty, nothing is archived.
+    Description: Archive messages here before deleting them. To stop archiving, set it to off. Give s3://BUCKET[/PREFIX] without a trailing slash. If empty, nothing is archived, and the purge fails if the outbox has an archive on record.
     Default: ""
-    AllowedPattern: "^(s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[A-Za-z0-9!_.=-]+)*)?$"
+    AllowedPattern: "^(off|s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[A-Za-z0-9!_.=-]+)*)?$"
   ArchiveKmsKeyArn:
     Type: String
     Description: Customer managed key of the archive bucket, if any.
@@ -478,8 +477,8 @@ Parameters:
     AllowedValues: ["on", "off"]
   AlarmTopicArn:
     Type: String
-    Description: SNS topic for alarms. If empty, they only show in CloudWatch.
-    Default: ""
+    Description: SNS topic for alarms. With the word none instead, they notify nobody and only show in CloudWatch.
+    AllowedPattern: "^(none|arn:[a-z-]+:sns:.+|[{][{]resolve:.+)$"
   OldestDueLimitSeconds:
     Type: Number
     Description: Alarm when a due message has waited longer than this.
@@ -650,13 +649,13 @@ Conditions:
   ChecksBusesWithKeys: !And [!Condition ChecksBuses, !Condition HasDestinationKeys]
   HasClaimCheck: !Not [!Equals [!Ref ClaimCheckLocation, ""]]
   HasClaimCheckKey: !And [!Condition HasClaimCheck, !Not [!Equals [!Ref ClaimCheckKmsKeyArn, ""]]]
-  HasArchive: !Not [!Equals [!Ref ArchiveLocation, ""]]
+  HasArchive: !Not [!Or [!Equals [!Ref ArchiveLocation, ""], !Equals [!Ref ArchiveLocation, "off"]]]
   HasArchiveKey: !And [!Condition HasArchive, !Not [!Equals [!Ref ArchiveKmsKeyArn, ""]]]
   FansOut: !Not [!Equals [!Ref FanoutThreshold, 0]]
   HasReservedConcurrency: !Not [!Equals [!Ref ReservedConcurrency, ""]]
   RunsAlone: !Equals [!Ref ReservedConcurrency, "1"]
   HasBoundary: !Not [!Equals [!Ref PermissionsBoundaryArn, ""]]
-  HasAlarmTopic: !Not [!Equals [!Ref AlarmTopicArn, ""]]
+  HasAlarmTopic: !Not [!Equals [!Ref AlarmTopicArn, none]]
   RunsEveryMinute: !Equals [!Ref Schedule, rate(1 minute)]
   NotifiesOfMissingData: !And [!Condition HasAlarmTopic, !Condition RunsEveryMinute]
   DoorbellIsOff: !Equals [!Ref Doorbell, "false"]

@@ -10,6 +10,7 @@ from .plan import Plan
 from .targets import attributes_of
 
 WAIT_MINUTES = 10
+NO_TOPIC = "none"
 
 
 def look_up(plan: Plan, address: str | None) -> None:
@@ -19,7 +20,10 @@ def look_up(plan: Plan, address: str | None) -> None:
 
 def check_topic(plan: Plan, address: str | None) -> bool:
     """Returns whether it lacks a subscriber."""
-    if not plan["AlarmTopicArn"]:
+    if plan["AlarmTopicArn"] == NO_TOPIC and not address:
+        plan.facts.append(("Alarms", "to nobody, which outbox verify reports as a problem"))
+        return False
+    if plan["AlarmTopicArn"] in ("", NO_TOPIC):
         if not address and "AlarmTopic" not in plan.setup.resources:
             plan.stop("The alarms would notify nobody", "Pass --alarm-email ADDRESS, or --parameter-overrides AlarmTopicArn=...")
             return False

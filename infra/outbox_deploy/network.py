@@ -10,6 +10,7 @@ from .database import Database
 from .destinations import GRANTS, target_arns
 from .paths import Paths
 from .plan import Plan, overrides
+from .template import has_archive
 from .vpc import HTTPS, MIN_FREE_ADDRESSES, ZONES, Peer, Vpc, describe, ids, one_per_zone
 
 
@@ -153,7 +154,7 @@ def services(values: dict[str, str], home: str) -> list[tuple[str, str]]:
         needed.add(("eventsv2" if ":event-busv2/" in arn else service, home if "*" in region else region))
     optional = {
         "sqs": values["WakeUp"] == "true",
-        "s3": values["ArchiveLocation"] or values["ClaimCheckLocation"],
+        "s3": has_archive(values) or values["ClaimCheckLocation"],
         "lambda": int(values["FanoutThreshold"]),
         "secretsmanager": values["SourceSecretPrefix"],
     }

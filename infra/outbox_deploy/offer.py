@@ -4,6 +4,7 @@ from . import price, terminal
 from .cost_model import MB_OF_A_CPU, MEASURED_IN, USUAL_RATE, StackModel
 from .named_setups import MB_FOR_LARGE_MESSAGES, SETUPS, TIMING, name_of, needed_mb, switch
 from .plan import Plan
+from .template import has_archive
 
 
 def parameters_for(plan: Plan, name: str) -> dict[str, str]:
@@ -102,7 +103,7 @@ def check_memory(plan: Plan, name: str | None, asked_for: str | None) -> None:
 
 
 def check_purge_memory(plan: Plan, mb: int) -> None:
-    if plan["ArchiveLocation"] and mb < MB_OF_A_CPU:
+    if has_archive(plan.values) and mb < MB_OF_A_CPU:
         plan.notes.append(
             f"The purge has only {mb} MB to compress the archive, so it may fall behind. "
             f"For a whole CPU, add --parameter-overrides PurgeMemorySize={MB_OF_A_CPU}"

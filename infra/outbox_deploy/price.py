@@ -6,6 +6,7 @@ from .common import Json
 from .cost_model import HOUR, MONTH, PRICES, USUAL_RATE, StackModel, interval
 from .plan import Plan
 from .providers import is_supabase
+from .template import has_archive
 
 
 def show(plan: Plan) -> None:
@@ -56,7 +57,7 @@ def left_out(plan: Plan) -> list[str]:
         "stored logs and code": True,
         "NAT, endpoints and secrets that you already have": plan["SubnetIds"],
         "the visits to each source": plan["Sources"],
-        "messages in S3": plan["ArchiveLocation"] or plan["ClaimCheckLocation"],
+        "messages in S3": has_archive(plan.values) or plan["ClaimCheckLocation"],
         "KMS requests": any(value for name, value in plan.values.items() if "KmsKey" in name),
         "X-Ray": plan["TracingMode"] == "Active",
     }

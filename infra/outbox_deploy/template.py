@@ -34,6 +34,9 @@ def migration_parameters() -> set[str]:
 def value_problem(name: str, value: str) -> str | None:
     """Says what CloudFormation would require of this value."""
     rules = expanded()["Parameters"].get(name, {})
+    # A parameter without a default is left to the look-ups.
+    if not value and "Default" not in rules:
+        return None
     allowed = [str(item) for item in rules.get("AllowedValues", [])]
     if allowed and value not in allowed:
         return f"one of {', '.join(allowed)}"
@@ -45,12 +48,16 @@ def value_problem(name: str, value: str) -> str | None:
         return f"a value that matches {rules['AllowedPattern']}\n{name}: {rules['Description']}"
     if len(value) > rules.get("MaxLength", len(value)):
         return f"at most {rules['MaxLength']} characters long"
-    # A parameter without a default is left to the look-ups.
-    if not value and rules.get("MinLength") and "Default" in rules:
+    if not value and rules.get("MinLength"):
         return "a text that is not empty"
     if (name.endswith("Arns") or name == "Layers") and not all(item.startswith("arn:") or item == "*" for item in split(value)):
         return "a list of ARNs with commas"
     return None
+
+
+def has_archive(values: dict[str, str]) -> bool:
+    """The template's condition HasArchive."""
+    return values["ArchiveLocation"] not in ("", "off")
 
 
 def is_release(template: str) -> bool:

@@ -11,7 +11,8 @@ from .plan import Plan
 
 
 def verify(plan: Plan, outbox: str | None, address: str | None) -> None:
-    problems = of_alarms(plan, address) if address or plan.concerns("AlarmTopicArn") else []
+    checks_topic = plan["AlarmTopicArn"] != alarms.NO_TOPIC and (address or plan.concerns("AlarmTopicArn"))
+    problems = of_alarms(plan, address) if checks_topic else []
     skipped = ""
     if plan.keeps_code and plan["RelayEnabled"] == "false":
         skipped = "the relay is off. No message goes out until you set RelayEnabled=true"

@@ -36,6 +36,9 @@ def deploy(arguments: argparse.Namespace, for_sam: list[str]) -> None:
     parameters = read_overrides([architecture, settings.pop("parameter_overrides", []), read_words(arguments.parameter_overrides)])
     if unfilled := [name for name, value in (settings | parameters).items() if PLACEHOLDER in str(value)]:
         raise Error(f"replace {PLACEHOLDER} in {path}: {', '.join(unfilled)}")
+    # CloudFormation would refuse it too, but only after the build. A value that is left out may be the live stack's.
+    if parameters.get("AlarmTopicArn") == "":
+        raise Error(f"set AlarmTopicArn in {path} to an SNS topic, or to none if the alarms should notify nobody")
     check_parameters(parameters, defaults, settings.get("stack_name", ""))
     parameters |= grants(parameters, settings.get("region"))
     check_settings(defaults | parameters, settings.get("stack_name", ""), settings.get("region", "us-east-1"))

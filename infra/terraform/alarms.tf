@@ -1,7 +1,7 @@
 # One alarm per symptom. docs/operations.md says what to do about each.
 
 locals {
-  alarm_actions = compact([var.alarm_topic_arn])
+  alarm_actions = var.alarm_topic_arn == "none" ? [] : [var.alarm_topic_arn]
 
   # As in the template, an hourly timer overrides the default period: 180, or the 300 that a live stack may have kept.
   given_period_seconds = coalesce(var.alarm_period_seconds, 180)

@@ -1,10 +1,14 @@
+locals {
+  has_archive = coalesce(var.archive_location, "off") != "off"
+}
+
 module "purge" {
   source = "./modules/function"
 
   name            = "purge"
   description     = "Deletes dispatched messages past their retention.${local.migration_note}"
   zip             = var.zips.purge
-  memory_size     = var.purge_memory_size != 0 ? var.purge_memory_size : var.archive_location == null ? 128 : 1769
+  memory_size     = var.purge_memory_size != 0 ? var.purge_memory_size : local.has_archive ? 1769 : 128
   timeout_seconds = 900
   settings        = local.function_settings
 
@@ -19,12 +23,12 @@ module "purge" {
     {
       Sid      = "WriteArchive"
       Action   = "s3:PutObject"
-      Resource = var.archive_location == null ? [] : ["arn:${local.partition}:s3:::${trimprefix(var.archive_location, "s3://")}/*"]
+      Resource = local.has_archive ? ["arn:${local.partition}:s3:::${trimprefix(var.archive_location, "s3://")}/*"] : []
     },
     {
       Sid       = "EncryptForArchive"
       Action    = ["kms:GenerateDataKey", "kms:Decrypt"] # With an S3 Bucket Key, a write needs both.
-      Resource  = var.archive_location == null ? [] : compact([var.archive_kms_key_arn])
+      Resource  = local.has_archive ? compact([var.archive_kms_key_arn]) : []
       Condition = local.only_through_s3
     },
   ])

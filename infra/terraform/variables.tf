@@ -1,6 +1,6 @@
 # Generated: edit infra/parameters.yaml, then run make docs.
 #
-# A first plan needs zips, database_host, destinations and, for a VPC, subnet_ids.
+# A first plan needs zips, database_host, database_name, destinations, alarm_topic_arn and, for a VPC, subnet_ids.
 # Apart from zips and tags, these are the SAM template's parameters in snake case.
 
 variable "zips" {
@@ -107,7 +107,6 @@ variable "database_port" {
 variable "database_name" {
   description = "Database that holds the outbox."
   type        = string
-  default     = "postgres"
   nullable    = false
 
   validation {
@@ -1131,13 +1130,12 @@ variable "purge_schedule" {
 }
 
 variable "retention_hours" {
-  description = "How long sent messages are kept."
+  description = "How long sent messages are kept. From 0 to 87600. If unset, 168, or the outbox's recorded retention if that is longer."
   type        = number
-  default     = 168
-  nullable    = false
+  default     = null
 
   validation {
-    condition     = var.retention_hours >= 0 && var.retention_hours <= 87600 && var.retention_hours % 1 == 0
+    condition     = var.retention_hours == null ? true : var.retention_hours >= 0 && var.retention_hours <= 87600 && var.retention_hours % 1 == 0
     error_message = "retention_hours must be a whole number from 0 to 87600."
   }
 }
@@ -1155,13 +1153,13 @@ variable "purge_batch_size" {
 }
 
 variable "archive_location" {
-  description = "Archive messages here before deleting them. Give s3://BUCKET[/PREFIX] without a trailing slash. If unset, nothing is archived."
+  description = "Archive messages here before deleting them. To stop archiving, set it to off. Give s3://BUCKET[/PREFIX] without a trailing slash. If unset, nothing is archived, and the purge fails if the outbox has an archive on record."
   type        = string
   default     = null
 
   validation {
-    condition     = var.archive_location == null || can(regex("^s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[A-Za-z0-9!_.=-]+)*$", var.archive_location))
-    error_message = "archive_location must be s3://BUCKET or s3://BUCKET/PREFIX, without wildcards or a trailing slash."
+    condition     = var.archive_location == null || can(regex("^(off|s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/[A-Za-z0-9!_.=-]+)*)$", var.archive_location))
+    error_message = "archive_location must be off, s3://BUCKET or s3://BUCKET/PREFIX, without wildcards or a trailing slash."
   }
 }
 
@@ -1322,13 +1320,13 @@ variable "dashboard" {
 }
 
 variable "alarm_topic_arn" {
-  description = "SNS topic for alarms. If unset, they only show in CloudWatch."
+  description = "SNS topic for alarms. With the word none instead, they notify nobody and only show in CloudWatch."
   type        = string
-  default     = null
+  nullable    = false
 
   validation {
-    condition     = var.alarm_topic_arn == null || can(regex("^arn:[a-z-]+:sns:", var.alarm_topic_arn))
-    error_message = "alarm_topic_arn must be an ARN (arn:aws:sns:...)."
+    condition     = can(regex("^(none|arn:[a-z-]+:sns:.+|[{][{]resolve:.+)$", var.alarm_topic_arn))
+    error_message = "alarm_topic_arn must be a topic's ARN (arn:aws:sns:...), or none."
   }
 }
 

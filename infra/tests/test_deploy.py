@@ -33,6 +33,7 @@ test ! -e "$1.fails"
 
 def filled(destinations: object, extra: str = "") -> str:
     config = re.sub(r"'''.*'''", lambda _: f"'''{json.dumps(destinations, indent=1)}'''", EXAMPLE, flags=re.DOTALL)
+    config = config.replace('AlarmTopicArn = "CHANGE-ME"', 'AlarmTopicArn = "none"')
     return config.replace('region = "CHANGE-ME"', 'region = "eu-west-1"').replace("CHANGE-ME", "given") + extra
 
 
@@ -53,7 +54,7 @@ class Deploy(unittest.TestCase):
     def test_the_first_run_creates_a_config_with_eight_parameters_to_fill_in(self) -> None:
         self.assert_refused("created")
         self.assertEqual(len(tomllib.loads(self.config.read_text())["default"]["deploy"]["parameters"]["parameter_overrides"]), 8)
-        self.assert_refused("region, SubnetIds, SecurityGroupIds, DatabaseHost, DatabaseName, DatabaseResourceId, Destinations")
+        self.assert_refused("region, SubnetIds, SecurityGroupIds, DatabaseHost, DatabaseName, DatabaseResourceId, Destinations, AlarmTopicArn")
 
     def test_a_yaml_config_is_not_hidden_by_a_new_file(self) -> None:
         (self.folder / "samconfig.yaml").touch()
@@ -230,6 +231,7 @@ class Deploy(unittest.TestCase):
             ("[[default.deploy.parameters]]", "default.deploy.parameters must be a table"),
             (filled({"a": QUEUE}, "BackoffBaseMs = 600000"), "BackoffMaxMs to at least BackoffBaseMs (600000)"),
             (filled({"a": QUEUE}).replace('DatabaseHost = "given"', 'DatabaseHost = "db:5432"'), "DatabaseHost must be one host"),
+            (filled({"a": QUEUE}).replace('AlarmTopicArn = "none"', 'AlarmTopicArn = ""'), "or to none"),
             (filled([QUEUE]), "at least one name"),
             (filled({"a": QUEUE}).replace('"a"', "a"), "not valid JSON"),
             (filled({"a": QUEUE}, "Wakeup = true"), "Did you mean WakeUp?"),

@@ -289,6 +289,14 @@ class Deploying(Case):
         with patch("outbox_deploy.alarms.time", monotonic=lambda: 0, sleep=lambda _: setattr(self.aws, "confirms", True)):
             self.deploys(FOUR, typed="")
 
+    def test_a_stack_has_no_alarm_topic_only_with_the_word_none(self) -> None:
+        without_address = AGREED.replace("--alarm-email ops@example.com", "")
+        self.stops(f"{without_address} {SET} AlarmTopicArn=", "would notify nobody")
+        self.assertIn("to nobody", self.deploys(f"{without_address} {SET} AlarmTopicArn=none"))
+        self.has(AlarmTopicArn="none")
+        self.deploys()
+        self.has(AlarmTopicArn=arn("sns", "AlarmTopic"))
+
     def test_an_expired_subscription_is_requested_again(self) -> None:
         self.deploys()
         [subscription] = self.aws.call("sns", "ListSubscriptions")["Subscriptions"]

@@ -17,6 +17,12 @@ THROUGH = f"{AGREED} {SET} DatabaseHost={PROXY}"
 
 
 class Routes(Case):
+    def test_an_archive_that_is_off_needs_no_route_to_s3(self) -> None:
+        self.aws.remove_nat()
+        self.deploys(f"{AGREED} {SET} ArchiveLocation=off")
+        self.assertNotIn("S3Endpoint", self.prerequisites())
+        self.has(ArchiveLocation="off", RetentionHours="")
+
     def test_an_isolated_vpc_gets_endpoints_at_their_price_in_a_valid_template(self) -> None:
         self.aws.remove_nat()
         self.stops(f"{FOUR} --yes", "no route to sqs", "no route to secretsmanager", "$29.20  VPC endpoints", "--change-network")

@@ -100,7 +100,7 @@ class PurgeMemory(Case):
 
     def test_it_follows_the_archive_in_every_setup(self) -> None:
         for name in SETUPS:
-            for archive, mb in (("", 128), ("s3://archive", 1769)):
+            for archive, mb in (("", 128), ("off", 128), ("s3://archive", 1769)):
                 self.assertNotIn("PurgeMemorySize", self.deploys(f"{AGREED} --setup {name} {SET} ArchiveLocation={archive}"))
                 self.assertEqual(StackModel(self.parameters()).purge_mb, mb)
 

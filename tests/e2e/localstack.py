@@ -40,6 +40,7 @@ def parameters():
         "SecurityGroupIds": "sg-0123456789abcdef0",
         "DatabaseHost": "db.example.com",
         "DatabaseName": "shop",
+        "AlarmTopicArn": "none",
         "DatabaseResourceId": "db-ABCDEFGHIJKLMNOP",
         "Destinations": '{"events": "arn:aws:sns:us-east-1:000000000000:events"}',
         "QueueArns": "arn:aws:sqs:us-east-1:000000000000:orders",

@@ -18,6 +18,7 @@ QUEUE = f"arn:aws:sqs:{REGION}:000000000000:orders"
 PARAMETERS = {
     "DatabaseHost": "127.0.0.1",
     "DatabaseName": "shop",
+    "AlarmTopicArn": "none",
     "DatabaseResourceId": "db-ABC",
     "Destinations": f'{{"orders": "{QUEUE}"}}',
     "QueueArns": QUEUE,

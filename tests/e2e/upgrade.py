@@ -1,6 +1,7 @@
 """make e2e UPGRADE=1: a stack with the last release's template, script and functions is upgraded while producers run."""
 
 import json
+import re
 import shutil
 import sys
 from pathlib import Path
@@ -71,7 +72,7 @@ def fill_in_config(shop: Shop, release: ReleaseFolder) -> None:
     for value in (REGION, *shop.subnets, group, HOST, NAME, RESOURCE_ID, shop.queue_arn):
         text = text.replace("CHANGE-ME", value, 1)
     for name, value in [("MigrationSecretArn", shop.master_secret), ("AlarmTopicArn", alarm_topic(shop.emulator, "shop"))]:
-        text = text.replace(f'{name} = ""', f'{name} = "{value}"')
+        text = re.sub(f'(?m)^{name} = ".*"', f'{name} = "{value}"', text)
     # Only deploy --database looks up a queue's size limit.
     shop.sqs.set_queue_attributes(QueueUrl=shop.queue, Attributes={"MaximumMessageSize": "1048576"})
     more = {

@@ -57,6 +57,7 @@ class WakeStack:
             "Destinations": json.dumps({DESTINATION: arn}),
             "QueueArns": arn,
             "Architecture": build.architecture,
+            "AlarmTopicArn": "none",
         }
         self.stack.create(packaged(s3, bucket, build.zips), parameters | overrides, bucket)
         self.outputs = self.stack.outputs()

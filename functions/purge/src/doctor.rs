@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use outbox_archive::{Archive, Object};
-use outbox_ops::{Diagnosis, Doctor, Finding, Severity, VerbError, purger};
+use outbox_ops::purger::{PurgeKind, PurgeTerms};
+use outbox_ops::{Diagnosis, Doctor, Finding, Severity, VerbError};
 use outbox_runtime::{Settings, describe};
 use outbox_store::{Login, Store};
 
@@ -25,12 +26,13 @@ pub(crate) async fn examine(
         }
         Err(error) => vec![Finding::problem("database", error.to_string())],
     };
+    if findings.iter().all(|it| it.severity != Severity::Problem) {
+        // With sources, these settings have the source's folder already.
+        let terms = Box::pin(PurgeTerms::find(&settings.purge, PurgeKind::Deployed, store, None));
+        findings.extend(terms.await.err().map(|it| Finding::problem("settings", it.to_string())));
+    }
     if let Some(archive) = archive {
         findings.push(Box::pin(write_to(archive)).await);
-    }
-    let has_problem = findings.iter().any(|it| it.severity == Severity::Problem);
-    if !settings.purge.is_archive_given && !has_problem {
-        findings.extend(Box::pin(purger::note_of_wait(store)).await);
     }
     findings.into()
 }

@@ -61,6 +61,8 @@ const EXAMPLES: Record<string, string> = {
   vpcId: 'vpc-0123456789abcdef0',
   claimCheckLocation: 's3://my-bucket/outbox',
   archiveLocation: 's3://my-archive/outbox',
+  retentionHours: '168',
+  alarmTopicArn: `arn:aws:sns:${ACCOUNT}:alarms`,
   concurrency: '16',
   reservedConcurrency: '2',
   sources: 'SELECT slug AS name, slug AS schema FROM tenant',

@@ -275,10 +275,7 @@ export interface OutboxRelayProps {
    * @default rate(1 hour)
    */
   readonly purgeSchedule?: string;
-  /**
-   * How long sent messages are kept. Allowed: 0 to 87600.
-   * @default 168
-   */
+  /** How long sent messages are kept. From 0 to 87600. If unset, 168, or the outbox's recorded retention if that is longer. */
   readonly retentionHours?: number;
   /**
    * Maximum messages deleted per statement. Allowed: 1 to 100000.
@@ -286,8 +283,8 @@ export interface OutboxRelayProps {
    */
   readonly purgeBatchSize?: number;
   /**
-   * Archive messages here before deleting them. Give s3://BUCKET[/PREFIX] without a trailing slash. If unset, nothing is
-   * archived.
+   * Archive messages here before deleting them. To stop archiving, set it to off. Give s3://BUCKET[/PREFIX] without a
+   * trailing slash. If unset, nothing is archived, and the purge fails if the outbox has an archive on record.
    */
   readonly archiveLocation?: string;
   /** Customer managed key of the archive bucket, if any. */
@@ -352,8 +349,8 @@ export interface OutboxRelayProps {
    * @default true
    */
   readonly dashboard?: boolean;
-  /** SNS topic for alarms. If unset, they only show in CloudWatch. */
-  readonly alarmTopicArn?: string;
+  /** SNS topic for alarms. With the word none instead, they notify nobody and only show in CloudWatch. */
+  readonly alarmTopicArn: string;
   /**
    * Alarm when a due message has waited longer than this. Allowed: 1 or more.
    * @default 300

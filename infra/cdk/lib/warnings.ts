@@ -40,7 +40,7 @@ function neededServices(values: Values): string[] {
     sns: has('TopicArns'),
     events: has('EventBusArns'),
     secretsmanager: values.DatabaseAuth === 'secret' || has('MigrationSecretArn'),
-    s3: has('ClaimCheckLocation') || has('ArchiveLocation'),
+    s3: has('ClaimCheckLocation') || (has('ArchiveLocation') && values.ArchiveLocation !== 'off'),
     lambda: values.FanoutThreshold !== '0',
   };
   return Object.entries(isNeeded).flatMap(([service, needed]) => (needed ? [service] : []));

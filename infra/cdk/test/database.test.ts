@@ -32,7 +32,7 @@ function cluster(iamAuthentication?: boolean): rds.DatabaseCluster {
 
 /** Synthesizes a relay for the database. That fails if resources or stacks depend on each other in a circle. */
 function deployed(database: Database, props: Partial<OutboxRelayDatabaseProps> = {}, stack = Stack.of(database)) {
-  new OutboxRelay(stack, 'Outbox', { code: LEAST.code, destinations: LEAST.destinations, databaseName: 'shop', database, ...props });
+  new OutboxRelay(stack, 'Outbox', { code: LEAST.code, destinations: LEAST.destinations, databaseName: 'shop', alarmTopicArn: 'none', database, ...props });
   const template = Assertions.fromStack(stack).toJSON() as Template;
   const resources = Object.fromEntries(Object.entries(template.Resources).map(([id, resource]) => [withoutHash(id), resource]));
   const of = (id: string) => new Resolver(template, {}, withoutHash).resolve(resources[`Outbox${id}`].Properties) as Record<string, Value>;

@@ -18,7 +18,7 @@ import { Resolver, type Template, type Value } from './support/resolve';
 
 const ACCOUNT = 'eu-west-1:123456789012';
 const SECRETS = `arn:aws:secretsmanager:${ACCOUNT}:secret`;
-const BASE = { code: LEAST.code, destinations: LEAST.destinations, databaseName: 'shop' };
+const BASE = { code: LEAST.code, destinations: LEAST.destinations, databaseName: 'shop', alarmTopicArn: 'none' };
 
 // The CDK's own validation of templates is slow, and warns of the placeholders of its own look-ups.
 process.env.CDK_VALIDATION = 'false';

@@ -34,7 +34,7 @@ test('cdk-nag finds nothing with a database of the app, whose port is a token', 
   const stack = new Stack(new App(), 'shop');
   const vpc = new Vpc(stack, 'Vpc');
   const database = new DatabaseInstance(stack, 'Db', { engine: DatabaseInstanceEngine.POSTGRES, vpc, iamAuthentication: true });
-  const props = { code: LEAST.code, destinations: LEAST.destinations, databaseName: 'shop', database, migrateInDeploy: true };
+  const props = { code: LEAST.code, destinations: LEAST.destinations, databaseName: 'shop', alarmTopicArn: 'none', database, migrateInDeploy: true };
   assert.deepEqual(findings(new OutboxRelay(stack, 'Outbox', props)), NONE);
 });
 

@@ -45,6 +45,10 @@ const REFUSED: [prop: string, value: unknown, named?: string][] = [
   ['scheduleState', 'OFF'],
   ['linger', 'on'],
   ['retentionHours', -1],
+  ['retentionHours', 87_601],
+  ['alarmTopicArn', undefined],
+  ['alarmTopicArn', ''],
+  ['alarmTopicArn', 'alarms'],
   ['claimCheckLocation', 's3://my-bucket/*'],
   ['archiveLocation', 's3://my-archive/'],
   ['architecture', 'x86-64'],
@@ -72,7 +76,7 @@ test('an example of an error is one that is allowed', () => {
   for (const [name, parameter] of Object.entries(PARAMETERS)) {
     const prop = name.charAt(0).toLowerCase() + name.slice(1);
     if (ofAnotherType.includes(prop) || prop.endsWith('UserArns') || prop === 'destinationsFile') continue;
-    const isNumber = typeof parameter.Default === 'number' || ['concurrency', 'reservedConcurrency'].includes(prop);
+    const isNumber = typeof parameter.Default === 'number' || ['concurrency', 'reservedConcurrency', 'retentionHours'].includes(prop);
     const example = exampleOf(prop);
     const value = isNumber ? Number(example) : wordsOfBoolean(parameter) ? example === 'true' : example;
     assert.doesNotThrow(() => stackOf({ ...LEAST, [prop]: value, relaySecretArn: 'a', adminSecretArn: 'b' }), prop);

@@ -29,11 +29,27 @@ test('an update of a stack of the last release replaces or deletes nothing', () 
 });
 
 // SAM keeps the value of each parameter that a deploy doesn't name. A new default therefore never reaches an older stack.
-test('no default has changed since the last release', () => {
+test('no default has changed since the last release, except those that the tests below cover', () => {
   const now = defaults(today);
   for (const [name, before] of Object.entries(defaults(released))) {
+    if (['RetentionHours', 'AlarmTopicArn'].includes(name)) continue;
     assert.equal(now[name], before, `an upgraded stack keeps ${name}=${before}: make the template handle both values`);
   }
+});
+
+test('a stack keeps its retention of 168 hours, and a new one passes none', () => {
+  const hours = (given: Record<string, string>) => {
+    const environment = property('PurgeFunction', 'Environment', LEAST, given);
+    return (environment as { Variables: Record<string, string> }).Variables.OUTBOX_RETENTION_HOURS;
+  };
+  assert.match('168', new RegExp(included.Parameters.RetentionHours.AllowedPattern));
+  assert.deepEqual([hours({ RetentionHours: '168' }), hours({})], ['168', '']);
+});
+
+test('a stack that kept an empty alarm topic is refused until it names a topic or none', () => {
+  const isAccepted = (value: string) => new RegExp(included.Parameters.AlarmTopicArn.AllowedPattern).test(value);
+  assert.equal(defaults(today).AlarmTopicArn, undefined);
+  assert.deepEqual(['', 'none', 'arn:aws:sns:eu-west-1:123456789012:alarms'].map(isAccepted), [false, true, true]);
 });
 
 test('a stack that kept the alarm period of 300 seconds gets the same hourly setup as a new one', () => {
@@ -60,7 +76,7 @@ test('a stack that kept the concurrency of 16 keeps that limit, and a new one le
 test("the purge's default memory follows the archive, and a stored number stays", () => {
   const mb = (given: Record<string, string>) => Number(property('PurgeFunction', 'MemorySize', LEAST, given));
   const archive = { ArchiveLocation: 's3://archive' };
-  assert.deepEqual([mb({}), mb(archive)], [128, 1769]);
+  assert.deepEqual([mb({}), mb({ ArchiveLocation: 'off' }), mb(archive)], [128, 128, 1769]);
   assert.deepEqual([mb({ PurgeMemorySize: '1769' }), mb({ ...archive, PurgeMemorySize: '128' })], [1769, 128]);
 
   const pattern = new RegExp(included.Parameters.PurgeMemorySize.AllowedPattern);

@@ -19,8 +19,10 @@ mock_provider "aws" {
 }
 
 variables {
-  database_host = "db.example.com"
-  destinations  = { orders = { target = "arn:aws:sqs:eu-west-1:123456789012:orders" } }
+  database_host   = "db.example.com"
+  database_name   = "shop"
+  alarm_topic_arn = "none"
+  destinations    = { orders = { target = "arn:aws:sqs:eu-west-1:123456789012:orders" } }
 
   zips = {
     relay = { s3_bucket = "code", s3_key = "relay-x86_64.zip" }
@@ -29,7 +31,7 @@ variables {
   }
 }
 
-run "host_destinations_and_zips_are_enough" {
+run "the_required_variables_are_enough" {
   command         = plan
   expect_failures = [check.database_sign_in] # Only a warning outside tests.
 

@@ -89,9 +89,8 @@ impl Failure {
     /// Which group its code belongs to.
     pub fn kind(&self) -> FailureKind {
         match self.code.as_str() {
-            "usage" | SOURCE_NEEDED | "settings" | "ca_file" | "database_pooled" => {
-                FailureKind::Usage
-            }
+            "usage" | SOURCE_NEEDED | "settings" | "purge_settings" | "ca_file"
+            | "database_pooled" => FailureKind::Usage,
             "unreachable" => FailureKind::Unreachable,
             code if self.is_transient || code.starts_with("database_") => FailureKind::Unreachable,
             _ => FailureKind::Problem,

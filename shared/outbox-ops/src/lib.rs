@@ -107,7 +107,7 @@ pub use outbox_store::{KnownDestination, KnownDestinations};
 pub use pause::{Pause, Paused, Resume, Resumed, whose_pause};
 pub use protocol::{Effect, Reply, Request};
 #[cfg(feature = "purge")]
-pub use purge::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeReport};
+pub use purge::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeRefusal, PurgeReport};
 #[cfg(feature = "receivers")]
 pub use receivers::{ReceiverAnswer, ReceiverCheck, WireAttribute, WireForm, WireMessage};
 pub use replay::{

@@ -414,6 +414,12 @@ pub const RUN_FAILURES: &[Row] = &[
         advice: PURGE_BEHIND_ADVICE,
     },
     Row {
+        codes: PURGE_SETTINGS,
+        meaning: "the purge deleted nothing, because it lacks a setting that earlier purges had, or its archive would expire with large bodies",
+        advice: "set what the purge's error names. To stop archiving, set ArchiveLocation or OUTBOX_ARCHIVE to off \
+                 (docs/operating/archive.md#unset-values)",
+    },
+    Row {
         codes: "empty_catalogue",
         meaning: "OUTBOX_SOURCES lists no valid source",
         advice: "run its query with the same login. Row security may hide the rows",
@@ -512,6 +518,9 @@ pub(crate) fn advice_for_run(code: &str) -> Option<String> {
     let of_run = RUN_FAILURES.iter().find(|row| row.codes.split(' ').any(|listed| listed == code));
     of_run.or_else(|| row_of(code)).map(Row::advice_in_scope)
 }
+
+/// The error code of a purge whose settings could lose messages.
+pub const PURGE_SETTINGS: &str = "purge_settings";
 
 /// The error code of a purge that keeps running out of time.
 pub const PURGE_BEHIND: &str = "purge_behind";

@@ -6,6 +6,8 @@
 //!
 //! A message is deleted only after S3 has acknowledged the object that holds it. No transaction is
 //! open in between, so a crash there only leaves an extra copy in the archive.
+//!
+//! It leaves the ids alone that an unfinished replay has yet to read.
 
 mod batch_size;
 pub(crate) mod deployed;
@@ -26,7 +28,7 @@ use serde::Serialize;
 use crate::meaning::PURGE_BEHIND;
 use deployed::Deployed;
 use pass::Pass;
-pub use report::{PurgeError, PurgeFailure, PurgeReport};
+pub use report::{PurgeError, PurgeFailure, PurgeRefusal, PurgeReport};
 use run::PurgeRun;
 
 /// What to purge, and how.
@@ -65,10 +67,15 @@ struct StoredPurgeReport<'a> {
     report: &'a PurgeReport,
     #[serde(skip_serializing_if = "Option::is_none")]
     archive: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    retention_seconds: Option<u64>,
     deployed: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     unfinished_runs: Option<i64>,
 }
+
+/// The retention of a deployed purge until its run has chosen one.
+pub(crate) const NOT_CHOSEN: Duration = Duration::MAX;
 
 /// A deployed purge stops this much earlier, so that a run that uses up its time is still recorded.
 const TIME_TO_RECORD: Duration = Duration::from_secs(1);
@@ -103,11 +110,12 @@ impl Purge<'_> {
         self.run_as(None, &mut Pass::new(None), limits, |_| false, |_| (), progress).await
     }
 
-    /// Continues the pass. A deployed purge first records its settings. `waits_for` selects the
-    /// errors to retry at the start, where a refused login must not be mistaken for an outage.
+    /// Continues the pass. A deployed purge first chooses its retention and records its settings.
+    /// `waits_for` selects the errors to retry at the start, where a refused login must not be
+    /// mistaken for an outage.
     pub(crate) async fn run_as(
         &self,
-        deployed: Option<&Deployed>,
+        deployed: Option<Deployed<'_>>,
         pass: &mut Pass,
         limits: TimeLimits,
         waits_for: impl Fn(&outbox_store::Error) -> bool,
@@ -120,12 +128,10 @@ impl Purge<'_> {
         let mut run = PurgeRun::new(self, pass, TimeLimits { end_by, ..limits });
         let end = Box::pin(run.until_drained(deployed, waits_for, on_retry, progress)).await;
         let report = PurgeReport { duration_ms: milliseconds(run.started.elapsed()), ..run.report };
+        let retention = Some(run.retention).filter(|it| *it != NOT_CHOSEN);
         pass.n_purged_in_last_turn = report.purged;
 
-        // The row of a purge that waits would hide the other purge's failure, and delay its next run.
-        if pass.wait_left.is_none() {
-            self.record(&report, pass, end.as_ref().err(), deployed.is_some(), limits).await;
-        }
+        self.record(&report, retention, pass, end.as_ref().err(), deployed.is_some(), limits).await;
         match end {
             Ok(()) => Ok(report),
             Err(failure) => Err(PurgeError { report, failure }),
@@ -170,6 +176,7 @@ impl Purge<'_> {
     async fn record(
         &self,
         report: &PurgeReport,
+        retention: Option<Duration>,
         pass: &Pass,
         failure: Option<&PurgeFailure>,
         deployed: bool,
@@ -183,12 +190,24 @@ impl Purge<'_> {
 
         let unfinished_runs = pass.n_unfinished().filter(|_| failure.is_none());
         let archive = self.archive.map(|archive| archive.location().to_string());
+        let (retention, archive) = match failure {
+            // The outbox would remember a refused archive as one of its places.
+            Some(PurgeFailure::Refused(refusal)) => (refusal.retention, None),
+            _ => (retention, archive),
+        };
+        let retention_seconds = retention.map(|it| it.as_secs());
         let run = EndedRun {
             function: Function::Purge,
             run_by: self.run_by,
             duration: Duration::from_millis(report.duration_ms),
             error_code,
-            report: &StoredPurgeReport { report, archive, deployed, unfinished_runs },
+            report: &StoredPurgeReport {
+                report,
+                archive,
+                retention_seconds,
+                deployed,
+                unfinished_runs,
+            },
         };
 
         if let Err(error) = limits.in_time(self.store.record_run(&run, &BTreeMap::new())).await {

@@ -1,6 +1,7 @@
 //! Drives the purge, for the function, the service and the command. Sources take turns, so that a
 //! large one can't use up the time.
 
+mod large_bodies;
 mod purged;
 mod terms;
 
@@ -17,12 +18,11 @@ use outbox_store::{Error, Store, TimeLimits};
 use tokio::sync::OnceCell;
 
 use crate::purge::deployed::Deployed;
-pub use crate::purge::deployed::note_of_wait;
 use crate::purge::pass::Pass;
-use crate::purge::{Purge, PurgeFailure, PurgeReport};
+use crate::purge::{NOT_CHOSEN, Purge, PurgeFailure, PurgeReport};
 use purged::add;
 pub use purged::{Purged, has_more};
-pub use terms::PurgeTerms;
+pub use terms::{PurgeKind, PurgeTerms};
 
 /// A turn begins no batch after `TURN`, and has `MARGIN` to finish it.
 const TURN: Duration = Duration::from_secs(10);
@@ -53,7 +53,7 @@ pub struct Purger<'a> {
 /// Who starts a purge.
 #[derive(Clone, Copy)]
 pub enum Start<'a> {
-    /// The function or the service. It uses the defaults, and records its settings in each outbox.
+    /// The function or the service. It records its settings in each outbox.
     Deployed {
         /// It fails once this many runs in a row have run out of time in the same outbox.
         behind_after: u32,
@@ -128,9 +128,7 @@ impl Purger<'_> {
         visits.driver.run(&visits, Some(connections)).await;
 
         let n_invalid = self.catalogue.last().broken.len();
-        let ended = Purged { n_invalid, took: started.elapsed(), ..visits.ended.take() };
-        ended.log_waits();
-        ended
+        Purged { n_invalid, took: started.elapsed(), ..visits.ended.take() }
     }
 
     /// Logs the first failures and the sum. The lines name the archive, because a missing setting
@@ -217,27 +215,31 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
         let Purger { settings, run_by, start, .. } = *self.purger;
         let explain = |error: Error| outbox.database.failure(&error, ROLE);
         let source = (!outbox.is_single()).then(|| outbox.name());
-        let deployed = matches!(start, Start::Deployed { .. }).then(|| Deployed {
-            retention_seconds: settings.retention.as_secs(),
-            archive: settings.archive.as_ref().map(ToString::to_string),
-            source: source.map(str::to_owned),
-            is_archive_given: settings.is_archive_given,
-        });
+        let describe =
+            |failure: &PurgeFailure| failure.to_failure(|it| outbox.database.failure(it, ROLE));
+        let deployed =
+            matches!(start, Start::Deployed { .. }).then_some(Deployed { settings, source });
         if visit.cause == VisitCause::Sweep && !(self.is_due)(store).await.map_err(explain)? {
             // A restart may have changed the settings.
-            if let Some(deployed) = &deployed {
+            if let Some(deployed) = deployed {
                 store.adopt().await.map_err(explain)?;
-                if let Some(left) = deployed.record_or_wait(store).await.map_err(explain)? {
-                    self.ended.borrow_mut().waits.insert(outbox.name().to_owned(), left);
-                }
+                deployed.record_terms(store).await.map_err(|it| describe(&it))?;
             }
             return Ok(VisitOutcome::DONE);
         }
 
         let (terms, behind_after) = match start {
-            Start::Deployed { behind_after } => (PurgeTerms::of(settings), Some(behind_after)),
+            // The run chooses, because it retries during an outage, and records a refusal.
+            Start::Deployed { behind_after } => {
+                let archive = settings.archive.clone();
+                (
+                    PurgeTerms { retention: NOT_CHOSEN, archive, replays: Vec::new() },
+                    Some(behind_after),
+                )
+            }
             Start::ByHand { .. } => {
-                (PurgeTerms::by_hand(settings, store, source, explain).await?, None)
+                let terms = PurgeTerms::find(settings, PurgeKind::ByHand, store, source).await;
+                (terms.map_err(|it| describe(&it))?, None)
             }
         };
         let archive = match terms.folder(source) {
@@ -264,25 +266,17 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
                 && !error.is_read_only()
                 && outbox.database.failure(error, ROLE).is_transient
         };
-        let describe = |failure: &PurgeFailure| match failure {
-            PurgeFailure::Store(error) => outbox.database.failure(error, ROLE),
-            PurgeFailure::Archive(error) => Failure::new(error.code(), error.to_string()),
-        };
         let on_retry = |failure: &PurgeFailure| {
             if let Start::ByHand { on_retry, .. } = start {
                 on_retry(source, &describe(failure));
             }
         };
-        let run = purge.run_as(deployed.as_ref(), &mut pass, limits, waits_for, on_retry, count);
+        let run = purge.run_as(deployed, &mut pass, limits, waits_for, on_retry, count);
         let result = Box::pin(run).await;
         let report = *result.as_ref().unwrap_or_else(|error| &error.report);
         count(&report);
 
         let mut ended = self.ended.borrow_mut();
-        if let (Some(left), Ok(_)) = (pass.wait_left, &result) {
-            ended.waits.insert(outbox.name().to_owned(), left);
-            return Ok(VisitOutcome::DONE);
-        }
         let sum = add(ended.report(outbox.name()), report);
         ended.reports.insert(outbox.name().to_owned(), sum);
         ended.terms.insert(outbox.name().to_owned(), terms);

@@ -9,7 +9,6 @@ mod counted;
 pub(crate) mod inbox;
 pub(crate) mod problem;
 pub(crate) mod producers;
-pub(crate) mod purge_wait;
 mod refusals;
 mod relay_settings;
 mod unfinished;
@@ -124,7 +123,6 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Ver
     let bookmark = BookmarkTrouble::find(store).await;
     let mut status = Status::new(gather(store, bookmark, options).await?, options);
     status.notes.extend(relay_settings::note(store).await?);
-    status.notes.extend(purge_wait::note(store).await?);
     Ok(Status { inbox: InboxSize::find(store).await?, ..status })
 }
 

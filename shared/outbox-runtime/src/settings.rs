@@ -104,16 +104,16 @@ impl Program {
 /// Settings of the purge.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PurgeSettings {
-    /// How long a dispatched message is kept.
-    pub retention: Duration,
+    /// How long a dispatched message is kept. With `None`, the outbox's earlier purges decide.
+    pub retention: Option<Duration>,
     /// Most messages of one statement.
     pub batch_size: u32,
     /// Where messages are archived before they are deleted; `None` only deletes them.
     pub archive: Option<S3Location>,
-    /// False if `retention` is only the default.
-    pub is_retention_given: bool,
     /// Whether `archive` is set to a place or to `off`.
     pub is_archive_given: bool,
+    /// Where this program's own destinations store large bodies. No archive may be there.
+    pub large_bodies: Vec<S3Location>,
 }
 
 /// What is logged, and how.
@@ -150,11 +150,14 @@ impl Settings {
         V: Into<OsString>,
     {
         let mut reader = Reader::new(vars);
+        let database = Database::read(&mut reader, program);
+        let schema = schema(&mut reader);
+        let relay = RelaySettings::read(&mut reader, program);
         let settings = Self {
-            database: Database::read(&mut reader, program),
-            schema: schema(&mut reader),
-            relay: RelaySettings::read(&mut reader, program),
-            purge: purge(&mut reader),
+            database,
+            schema,
+            purge: purge(&mut reader, &relay),
+            relay,
             logs: logs(&mut reader),
             metrics_namespace: metrics_namespace(&mut reader),
         };
@@ -185,13 +188,15 @@ fn schema(reader: &mut Reader) -> String {
     schema
 }
 
-fn purge(reader: &mut Reader) -> PurgeSettings {
+fn purge(reader: &mut Reader, relay: &RelaySettings) -> PurgeSettings {
+    let claim_checks = relay.destinations.iter().filter_map(|it| it.claim_check.as_ref());
+    let hours = reader.whole_if_given(&table::RETENTION);
     PurgeSettings {
-        retention: Duration::from_hours(reader.whole(&table::RETENTION).into()),
+        retention: hours.map(|hours| Duration::from_hours(hours.into())),
         batch_size: reader.whole(&table::PURGE_BATCH_SIZE),
         archive: archive(reader),
-        is_retention_given: reader.text(&table::RETENTION).is_some(),
         is_archive_given: reader.text(&table::ARCHIVE).is_some(),
+        large_bodies: claim_checks.map(|it| it.location.clone()).collect(),
     }
 }
 

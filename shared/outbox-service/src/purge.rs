@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use outbox_advice::Failure;
-use outbox_ops::meaning::PURGE_BEHIND;
+use outbox_ops::meaning::{PURGE_BEHIND, PURGE_SETTINGS};
 use outbox_ops::purger::{Purger, Start, has_more, log_failure};
 use outbox_runtime::Settings;
 use outbox_runtime::aws_access::sign_in;
@@ -152,7 +152,9 @@ impl Replica {
         let gap = if has_failed && is_start {
             Duration::ZERO // The restart may have brought the fix.
         } else if last.run_by != self.name {
-            EVERY + self.grace
+            // This replica may have the setting that the other lacks.
+            let was_refused = last.error_code.as_deref() == Some(PURGE_SETTINGS);
+            if was_refused { Duration::ZERO } else { EVERY + self.grace }
         } else if !has_failed && has_more(last.report["drained"] == true, purged) {
             Duration::ZERO
         } else {
@@ -206,6 +208,14 @@ mod tests {
     fn a_purge_that_is_behind_continues_at_once() {
         let behind = LastRun { error_code: Some(PURGE_BEHIND.into()), ..last("me", 0, false, 5) };
         assert_eq!(minutes_after(&behind, false), 0);
+    }
+
+    #[test]
+    fn a_purge_that_was_refused_for_its_settings_does_not_delay_another_replica() {
+        let refused =
+            |by| LastRun { error_code: Some(PURGE_SETTINGS.into()), ..last(by, 5, false, 0) };
+        assert_eq!(minutes_after(&refused("other"), false), 0);
+        assert_eq!(minutes_after(&refused("me"), false), 55);
     }
 
     #[test]

@@ -87,6 +87,7 @@ pub use operator::messages::type_counts::{TypeCount, TypeCounts};
 pub use operator::pause::{ALL_DESTINATIONS, WhichPause};
 pub use operator::purge::archived::{ArchivedRow, PurgeableMessage};
 pub use operator::purge::delete::{BEFORE_FIRST_ID, PurgeWindow, PurgeableCount, PurgedWindow};
+pub use operator::purge::replays::UnreadByReplays;
 pub use operator::status::backlog::Backlog;
 pub use operator::status::known::{KnownDestination, KnownDestinations};
 pub use operator::status::overview::{

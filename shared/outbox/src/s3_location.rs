@@ -74,6 +74,11 @@ impl S3Location {
         Self { bucket: self.bucket.clone(), prefix: self.key(name) }
     }
 
+    /// Whether the other place is this one, or a folder inside it.
+    pub fn contains(&self, other: &Self) -> bool {
+        self.bucket == other.bucket && other.key("").starts_with(&self.key(""))
+    }
+
     /// The key of an object of that name under the prefix.
     pub fn key(&self, name: &str) -> String {
         if self.prefix.is_empty() { name.to_owned() } else { format!("{}/{name}", self.prefix) }

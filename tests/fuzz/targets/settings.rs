@@ -167,7 +167,7 @@ fn assert_within_ranges(settings: &Settings, program: Program) {
         ("OUTBOX_LINGER_SECONDS", policy.linger.as_secs().into()),
         ("OUTBOX_POLL_MS", policy.poll.as_millis()),
         ("OUTBOX_DEADLINE_MARGIN_MS", policy.deadline_margin.as_millis()),
-        ("OUTBOX_RETENTION_HOURS", (purge.retention.as_secs() / 3_600).into()),
+        ("OUTBOX_RETENTION_HOURS", (purge.retention.unwrap_or_default().as_secs() / 3_600).into()),
         ("OUTBOX_PURGE_BATCH_SIZE", purge.batch_size.into()),
     ];
     for (name, number) in numbers {

@@ -101,6 +101,11 @@ fn s3() -> aws_sdk_s3::Client {
     aws_sdk_s3::Client::from_conf(config.build())
 }
 
+/// Where the large bodies go. It is beside the archive, which a purge would refuse among them.
+fn place_in(bucket: &Bucket) -> String {
+    format!("s3://{}/bodies", bucket.name())
+}
+
 /// Sends a large message of `ada` and one of `bob`, whose bodies go to that bucket.
 async fn send_large(db: &Database, bodies: &Bucket, queue: &Queue) {
     db.run(&format!(
@@ -111,7 +116,8 @@ async fn send_large(db: &Database, bodies: &Bucket, queue: &Queue) {
 }
 
 async fn send(db: &Database, bodies: &Bucket, queue: &Queue) {
-    let orders = json!({"target": queue.url(), "claim_check": bodies.archive_url(), "claim_check_above": 2048});
+    let orders =
+        json!({"target": queue.url(), "claim_check": place_in(bodies), "claim_check_above": 2048});
     let mut relay = command(&db.url_as("outbox_relay").await, &["relay", "--until-drained"]);
     relay.env("OUTBOX_DESTINATIONS", json!({ "orders": orders }).to_string());
     relay.env("AWS_ENDPOINT_URL", Queue::endpoint_url());
@@ -131,7 +137,7 @@ async fn the_copies_in_s3_are_found_without_a_setting_and_erased() {
     };
 
     let named = run(&db, "erase --yes --reason request --group ada --skip-s3").await;
-    for place in [archive.archive_url(), bodies.archive_url()] {
+    for place in [archive.archive_url(), place_in(&bodies)] {
         assert!(named.stdout.contains(&place), "{}", named.output);
     }
     assert_eq!((named.code, n_bodies().await), (Some(1), 4));

@@ -1,8 +1,10 @@
-//! Which retention and archive a manual `outbox purge` uses.
+//! Which retention and archive a purge uses. This file has the tests of a manual `outbox purge`.
 //!
 //! A *source* is one of many outboxes that a relay serves.
 
-mod waiting;
+mod large_bodies;
+mod replays;
+mod unset;
 
 use std::time::Duration;
 
@@ -10,10 +12,11 @@ use outbox_tests::endpoint::Answer;
 use outbox_tests::{
     Bucket, Database, Ended, Function, Process, Queue, ScriptedS3, eventually, program,
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::sentence;
+use super::service::Service;
 use super::sources::expect_exit;
 use crate::function::sources::tenants;
 
@@ -27,9 +30,29 @@ async fn set_up(name: &str, db: &Database, settings: &[(&str, &str)]) -> Command
     command
 }
 
-async fn run_deployed_purge(db: &Database, settings: &[(&str, &str)]) {
+async fn invoke(db: &Database, settings: &[(&str, &str)], event: Value) -> Result<Value, Value> {
     let purge = Function::start(set_up("purge", db, settings).await).await;
-    purge.invoke(&json!({}), Duration::from_mins(2)).await.unwrap();
+    purge.invoke(&event, Duration::from_mins(2)).await
+}
+
+async fn run_deployed_purge(db: &Database, settings: &[(&str, &str)]) {
+    invoke(db, settings, json!({})).await.unwrap();
+}
+
+/// The message of a deployed purge that must be refused.
+async fn refusal(db: &Database, settings: &[(&str, &str)]) -> String {
+    let error = invoke(db, settings, json!({})).await.unwrap_err();
+    assert_eq!(error["errorType"], "purge_settings", "{error}");
+    error["errorMessage"].as_str().unwrap().to_owned()
+}
+
+/// A service whose relay is off.
+async fn start_service(db: &Database, settings: &[(&str, &str)]) -> Service {
+    let orders = r#"{"orders": "arn:aws:sqs:us-east-1:000000000000:o"}"#;
+    let mut service = set_up("outbox", db, &[("OUTBOX_DESTINATIONS", orders)]).await;
+    service.env("OUTBOX_PURGE_DATABASE_URL", db.url_as("outbox_admin").await);
+    service.env("OUTBOX_ENABLED", "false").envs(settings.iter().copied());
+    Service::start(service).await
 }
 
 async fn run_cli(db: &Database, args: &str, settings: &[(&str, &str)], code: i32) -> Ended {
@@ -84,7 +107,7 @@ async fn a_manual_purge_is_refused_while_the_deployed_settings_are_unknown() {
     assert!(sentence(&run_cli(&db, "purge", &[(HOURS, "0")], 2).await).contains(ARCHIVE));
     assert_eq!(left(&db, "outbox").await, "100 30 2");
 
-    run_deployed_purge(&db, &[]).await;
+    run_deployed_purge(&db, &[(HOURS, "168")]).await;
     assert_eq!(left(&db, "outbox").await, "2");
     assert!(run_cli(&db, "purge", &[], 0).await.stdout.contains("168 h"));
 }

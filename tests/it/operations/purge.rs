@@ -198,7 +198,7 @@ async fn a_purge_a_claim_and_a_mark_do_not_wait_for_one_another() {
     let purging = db.connect().await;
     statement::prepare(&purging, "purge").await;
     purging.batch_execute("BEGIN").await.unwrap();
-    let from_the_first = format!("{}, 0, 10", WEEK.as_millis());
+    let from_the_first = format!("{}, 0, 10, '{{}}'", WEEK.as_millis());
     assert_eq!(
         statement::execute(&purging, "purge", &from_the_first).await[0].get::<_, i64>("n_deleted"),
         1

@@ -36,6 +36,7 @@ export const LEAST: OutboxRelayProps = {
   databaseResourceId: 'cluster-ABCDEFGHIJ',
   destinations: { orders: QUEUE },
   queueArns: [QUEUE],
+  alarmTopicArn: 'none',
 };
 
 const { databaseResourceId: _id, ...WITHOUT_IAM } = LEAST;
@@ -163,6 +164,7 @@ const FEATURES: Record<string, OutboxRelayProps> = {
     purgeMemorySize: 128,
     purgeSchedule: 'rate(6 hours)',
   },
+  'an archive that is off, with its former key': { ...LEAST, archiveLocation: 'off', archiveKmsKeyArn: key('archive') },
   'a key without an archive': { ...LEAST, archiveKmsKeyArn: key('archive') },
   'boundary and alarm topic': {
     ...LEAST,

@@ -37,6 +37,7 @@ module "outbox" {
   }
 
   check_receivers = true
+  alarm_topic_arn = var.alarm_topic_arn
 
   zips = {
     for name in ["relay", "purge", "admin"] :

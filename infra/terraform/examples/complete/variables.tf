@@ -1,3 +1,8 @@
+variable "alarm_topic_arn" {
+  description = "SNS topic that notifies whoever is on call."
+  type        = string
+}
+
 variable "cluster_identifier" {
   description = "Aurora cluster with IAM authentication enabled."
   type        = string

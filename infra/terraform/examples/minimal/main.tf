@@ -1,10 +1,12 @@
-# The four inputs of a first plan, and a setup. The plan warns that signing in also needs database_resource_id.
+# The inputs of a first plan, and a setup. The plan warns that signing in also needs database_resource_id.
 
 module "outbox" {
   source = "../.."
 
-  subnet_ids    = ["subnet-0123456789abcdef0", "subnet-0123456789abcdef1"]
-  database_host = "shop.cluster-abc.eu-west-1.rds.amazonaws.com"
+  subnet_ids      = ["subnet-0123456789abcdef0", "subnet-0123456789abcdef1"]
+  database_host   = "shop.cluster-abc.eu-west-1.rds.amazonaws.com"
+  database_name   = "shop"
+  alarm_topic_arn = "arn:aws:sns:eu-west-1:123456789012:alarms"
 
   destinations = {
     orders = { target = "arn:aws:sqs:eu-west-1:123456789012:orders" }

@@ -45,7 +45,7 @@ export function apply(sets: Attributes[]): Applied {
     resource: { terraform_data: { late: { input: late } } },
     module: {
       case: { source: './module', count: sets.length, ...variables },
-      complete: { source: './module/examples/complete', ...example, zip_bucket: 'code', zip_prefix: 'new' },
+      complete: { source: './module/examples/complete', ...example, zip_bucket: 'code', zip_prefix: 'new', alarm_topic_arn: 'none' },
       released: { source: './released/examples/complete', ...example, zip_bucket: 'code', zip_prefix: 'old' },
       minimal: { source: './module/examples/minimal', count: 0 }, // Only validated.
     },

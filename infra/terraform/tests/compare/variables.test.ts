@@ -16,7 +16,13 @@ const SECRET = 'arn:aws:secretsmanager:eu-west-1:123456789012:secret:login';
 const ZIPS = { relay: { path: 'r.zip' }, purge: { path: 'p.zip' }, admin: { path: 'a.zip' } };
 const orders = (options: Attributes) => ({ destinations: { orders: { target: QUEUE, ...options } } });
 const QUERY = 'SELECT slug AS name FROM tenant';
-const LEAST = { subnet_ids: ['subnet-1'], database_host: 'db', zips: ZIPS, ...orders({}) };
+const LEAST = { subnet_ids: ['subnet-1'], database_host: 'db', database_name: 'shop', alarm_topic_arn: 'none', zips: ZIPS, ...orders({}) };
+
+/** Samples for the numbers that the template checks with a pattern. */
+const NUMBERS: Record<string, string[]> = {
+  PurgeMemorySize: ['0', '127', '128', '128.5', '10240', '10241'],
+  RetentionHours: ['-1', '0', '1.5', '87600', '87601'],
+};
 
 const RULES: Record<string, Trial[]> = {
   FunctionsNeedASecurityGroup: [[{}]], // The module looks the VPC up.
@@ -57,12 +63,22 @@ const RULES: Record<string, Trial[]> = {
 const { template } = translate([]);
 const parameters = Object.entries(template.Parameters ?? {});
 
-test('the module is valid, and a first plan needs only subnets or none, a host, destinations and zips', () => {
+test('the module is valid, and a first plan needs only the required variables', () => {
   const workspace = new Workspace();
   workspace.copy('.');
   workspace.run('init');
   workspace.run('validate');
   assert.match(workspace.run('test'), /Success! [1-9]/);
+});
+
+test('a plan without the name of the database or an alarm topic is refused', () => {
+  for (const name of ['database_name', 'alarm_topic_arn']) {
+    const workspace = new Workspace();
+    workspace.copy('variables.tf');
+    workspace.write('terraform.tfvars.json', JSON.stringify({ ...LEAST, [name]: undefined }));
+    assert.throws(() => workspace.run('plan', '-input=false'), new RegExp(`input variable "${name}" is not set`));
+  }
+  plan([[{ alarm_topic_arn: '' }, 'alarm_topic_arn']]);
 });
 
 test("each variable has its parameter's limits", () => {
@@ -168,8 +184,8 @@ function samples(parameter: string, limits: Attributes): [Value, boolean][] {
     for (const value of [...AllowedValues, 999]) found.push([value, value !== 999]);
   }
   if (typeof AllowedPattern === 'string') {
-    const numbers = parameter === 'PurgeMemorySize' ? ['0', '127', '128', '128.5', '10240', '10241'] : ['0', '1', '1.5', '256', '257'];
-    const values = /(Concurrency|MemorySize)$/.test(parameter) ? numbers : ['off', 'prx-1', 's3://abc/*', 's3://abc/'];
+    const numbers = NUMBERS[parameter] ?? ['0', '1', '1.5', '256', '257'];
+    const values = /(Concurrency|MemorySize|Hours)$/.test(parameter) ? numbers : ['off', 'prx-1', 's3://abc/*', 's3://abc/'];
     for (const value of values) found.push([value, new RegExp(AllowedPattern).test(value)]);
   }
   return found;

@@ -12,7 +12,7 @@ from deployment import FUNCTIONS, Stack
 from e2e import check_failure_queue, check_logs, invoke, report, shown_if_it_fails, temporary_folder
 from emulator import REGION, Emulator
 from messages import Destinations, all_dispatched, enqueue
-from postgres import HOST, Postgres, secret_string
+from postgres import HOST, NAME, Postgres, secret_string
 from steps import eventually, expect, step
 
 MODULE = Path(__file__).resolve().parents[2]
@@ -51,6 +51,8 @@ def inputs(emulator: Emulator, database: Postgres, destinations: Destinations, z
         "subnet_ids": [subnet["SubnetId"] for subnet in emulator.client("ec2").describe_subnets()["Subnets"]],
         "database_host": HOST,
         "database_port": database.port,
+        "database_name": NAME,
+        "alarm_topic_arn": "none",
         "database_ca_file": str(database.ca_file),
         "database_auth": "secret",
         "relay_secret_arn": secret("outbox_relay"),

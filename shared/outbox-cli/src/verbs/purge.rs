@@ -5,7 +5,7 @@ mod used;
 use std::cell::{Cell, RefCell};
 use std::time::Instant;
 
-use outbox_ops::purger::{PurgeTerms, Purged, Purger, Start};
+use outbox_ops::purger::{PurgeKind, PurgeTerms, Purged, Purger, Start};
 use outbox_ops::{Failure, Purge, PurgePreview, PurgeReport, add_lock};
 use outbox_runtime::Program;
 use outbox_runtime::aws_access::sign_in;
@@ -106,7 +106,9 @@ async fn preview(context: Context, output: Output) -> Result<Exit, Failure> {
         };
         let explain = |error| context.store_failure(&error);
         let count = async {
-            let terms = PurgeTerms::by_hand(settings, store, backend.source(), explain).await?;
+            let terms =
+                PurgeTerms::find(settings, PurgeKind::ByHand, store, backend.source()).await;
+            let terms = terms.map_err(|it| it.to_failure(|error| context.store_failure(error)))?;
             let (retention, batch_size) = (terms.retention, settings.batch_size);
             let purge = Purge { store, retention, batch_size, archive: None, run_by: "" };
             Ok((purge.preview().await.map_err(explain)?, terms))
@@ -159,6 +161,7 @@ fn text(report: &PurgeReport, used: &UsedTerms) -> String {
         lines.push(format!("nothing was archived, because {}", used.why_no_archive));
     }
     lines.extend(used.followed.map(str::to_owned));
+    lines.extend(used.kept.clone());
     if !report.drained {
         lines.push(NOT_DRAINED.to_owned());
     }
@@ -183,5 +186,6 @@ fn preview_text(preview: &PurgePreview, used: &UsedTerms) -> String {
         None => format!("would archive nothing, because {}", used.why_no_archive),
     });
     parts.extend(used.followed.map(str::to_owned));
+    parts.extend(used.kept.clone());
     parts.join("\n")
 }

@@ -60,17 +60,11 @@ async fn verify(name: &str) -> Result<VerifyReport, Failure> {
     let mut progress = progress_line().with_message("looking for the stack");
     let stack = Stack::find(name).await?;
     progress.set_message("each function checks its own access");
-    let functions::CheckedFunctions {
-        mut findings,
-        passed,
-        has_outbox,
-        has_sources,
-        lacks_sqs,
-        mut purge_waits,
-    } = match chosen() {
-        Some(_) => Box::pin(functions::check_source(&stack, &stack.admin)).await?,
-        None => Box::pin(functions::check(&stack)).await,
-    };
+    let functions::CheckedFunctions { mut findings, passed, has_outbox, has_sources, lacks_sqs } =
+        match chosen() {
+            Some(_) => Box::pin(functions::check_source(&stack, &stack.admin)).await?,
+            None => Box::pin(functions::check(&stack)).await,
+        };
     let wakes = stack.check_wake_source().await;
     let is_woken = wakes.as_ref().is_some_and(|it| it.severity == Severity::Ok);
     let parts = alarms::StackParts {
@@ -87,7 +81,6 @@ async fn verify(name: &str) -> Result<VerifyReport, Failure> {
                 findings.push(all.finding());
                 probe_latency_ms = all.slowest_probe_ms();
                 healthiest = all.healthiest().map(|source| function.on_source(Some(source)));
-                purge_waits = all.purge_waits();
                 sources = Some(all);
             }
             Err(failure) => findings.push(Finding::problem("admin function", failure.message)),
@@ -111,7 +104,7 @@ async fn verify(name: &str) -> Result<VerifyReport, Failure> {
             Err(failure) => findings.push(Finding::problem("schedules", failure.message)),
         }
     }
-    findings.extend(schedules::judge(&stack, runs, purge_waits));
+    findings.extend(schedules::judge(&stack, runs));
     progress.set_message("checking the alarms");
     findings.extend(alarms::check(&stack, parts, runs.and_then(|runs| runs.first_seconds)).await);
     findings.push(stack.check_failure_queue().await);

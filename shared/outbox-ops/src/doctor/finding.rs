@@ -13,8 +13,6 @@ pub mod subjects {
     pub const WAKE_QUEUE: &str = "wake queue";
     /// The relay can't reach the queue of `outbox verify`.
     pub const PROBE_QUEUE: &str = "probe queue";
-    /// The purge waits for one with an archive, and records no run meanwhile.
-    pub const PURGE_WAIT: &str = "waiting";
 }
 
 /// How much a finding matters.

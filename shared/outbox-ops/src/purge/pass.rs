@@ -3,8 +3,6 @@
 //! The purge is *behind* if several scheduled passes in a row run out of time. A pass that reaches
 //! the end has kept up, even if it skipped locked rows.
 
-use std::time::Duration;
-
 use outbox_store::statement::sql;
 use outbox_store::{BEFORE_FIRST_ID, Error, Store};
 
@@ -19,8 +17,6 @@ pub(crate) struct Pass {
     pub(super) left_some: bool,
     pub(super) n_purged_in_last_turn: u64,
     pub(crate) has_reached_end: bool,
-    /// Set if the last turn deleted nothing, because it waits for a purge with an archive.
-    pub(crate) wait_left: Option<Duration>,
     /// This many unfinished passes in a row mean that the purge is behind. `None` without a
     /// schedule.
     behind_after: Option<i64>,
@@ -36,7 +32,6 @@ impl Pass {
             left_some: false,
             n_purged_in_last_turn: 0,
             has_reached_end: false,
-            wait_left: None,
             behind_after: behind_after.map(i64::from),
             n_unfinished_before: None,
         }

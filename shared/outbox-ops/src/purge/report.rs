@@ -1,7 +1,12 @@
 //! What a purge did, however it ended.
 
+use std::time::Duration;
+
+use outbox_advice::Failure;
 use outbox_store::{Error, TimeLimits};
 use serde::Serialize;
+
+use crate::meaning::PURGE_SETTINGS;
 
 /// What a purge did.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -38,13 +43,35 @@ pub enum PurgeFailure {
     /// An upload to the archive failed, so none of that object's messages was deleted.
     #[error(transparent)]
     Archive(#[from] outbox_archive::Error),
+    /// Its settings could lose messages, so it deleted nothing.
+    #[error(transparent)]
+    Refused(#[from] PurgeRefusal),
+}
+
+/// Why a purge's settings don't suit an outbox.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct PurgeRefusal {
+    /// What is wrong, and what to set.
+    pub(crate) message: String,
+    /// The retention that it would have used, if that is known.
+    pub(crate) retention: Option<Duration>,
 }
 
 impl PurgeFailure {
+    /// The failure as a program reports it. `explain` words those of the database.
+    pub fn to_failure(&self, explain: impl Fn(&Error) -> Failure) -> Failure {
+        match self {
+            Self::Store(error) => explain(error),
+            _ => Failure::new(self.code(), self.to_string()),
+        }
+    }
+
     pub(super) fn code(&self) -> &str {
         match self {
             Self::Store(error) => error.code(),
             Self::Archive(error) => error.code(),
+            Self::Refused(_) => PURGE_SETTINGS,
         }
     }
 
@@ -53,6 +80,7 @@ impl PurgeFailure {
         let is_timeout = match self {
             Self::Store(error) => matches!(error, Error::Timeout(_)),
             Self::Archive(error) => error.is_timeout(),
+            Self::Refused(_) => false,
         };
         is_timeout && limits.time_left().is_zero()
     }

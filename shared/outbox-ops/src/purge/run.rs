@@ -30,6 +30,8 @@ const OBJECT_BYTES: u32 = 16 << 20;
 /// One run, with what it has done so far.
 pub(super) struct PurgeRun<'a> {
     purge: &'a Purge<'a>,
+    /// A deployed purge chooses it at its start.
+    pub(super) retention: Duration,
     limits: TimeLimits,
     pub(super) started: Instant,
     batch_size: PurgeBatchSize,
@@ -60,6 +62,7 @@ impl<'a> PurgeRun<'a> {
     pub(super) fn new(purge: &'a Purge<'a>, pass: &'a mut Pass, limits: TimeLimits) -> Self {
         Self {
             purge,
+            retention: purge.retention,
             limits,
             started: Instant::now(),
             batch_size: PurgeBatchSize::up_to(purge.batch_size),
@@ -77,21 +80,17 @@ impl<'a> PurgeRun<'a> {
     /// that it `waits_for`.
     pub(super) async fn until_drained(
         &mut self,
-        deployed: Option<&Deployed>,
+        deployed: Option<Deployed<'_>>,
         waits_for: impl Fn(&Error) -> bool,
         on_retry: impl Fn(&PurgeFailure),
         progress: impl Fn(&PurgeReport),
     ) -> Result<(), PurgeFailure> {
         let mut retries = PurgeRetries::within(self.limits);
-        while let Err(error) = self.start(deployed).await {
-            if !waits_for(&error) {
-                return Err(retries.cause_of(error.into()));
+        while let Err(failure) = self.start(deployed).await {
+            if !matches!(&failure, PurgeFailure::Store(error) if waits_for(error)) {
+                return Err(retries.cause_of(failure));
             }
-            retries.wait_after(error.into(), &on_retry).await?;
-        }
-
-        if self.pass.wait_left.is_some() {
-            return Ok(());
+            retries.wait_after(failure, &on_retry).await?;
         }
 
         retries.reset();
@@ -125,14 +124,14 @@ impl<'a> PurgeRun<'a> {
     }
 
     /// Checks the database, and records the purge's settings there.
-    async fn start(&mut self, deployed: Option<&Deployed>) -> Result<(), Error> {
+    async fn start(&mut self, deployed: Option<Deployed<'_>>) -> Result<(), PurgeFailure> {
         self.limits.in_time(self.purge.store.adopt()).await?;
         // A read-only database would otherwise be retried for two minutes, and the final error would
         // name no cause.
         self.limits.in_time(self.purge.store.check_takes_writes()).await?;
         if let Some(deployed) = deployed {
-            let recorded = deployed.record_or_wait(self.purge.store);
-            self.pass.wait_left = self.limits.in_time(recorded).await?;
+            let recorded = async { Ok(Box::pin(deployed.record_terms(self.purge.store)).await) };
+            self.retention = self.limits.in_time(recorded).await??;
             self.limits.in_time(self.pass.look_up_earlier(self.purge.store)).await?;
         } else if let Some(archive) = self.purge.archive {
             // This confirms the archive even if there is nothing to purge.
@@ -211,7 +210,7 @@ impl<'a> PurgeRun<'a> {
     /// The age of a message whose retention ended when this run began. Under steady traffic more
     /// messages expire during every step, so a run that searched for those too would never end.
     fn expired_at_start(&self) -> Duration {
-        self.purge.retention.saturating_add(self.started.elapsed())
+        self.retention.saturating_add(self.started.elapsed())
     }
 
     async fn find(&self) -> Result<PurgeWindow, Error> {
@@ -266,10 +265,9 @@ impl<'a> PurgeRun<'a> {
     }
 
     async fn delete_archived(&mut self) -> Result<(), Error> {
-        let Purge { store, retention, .. } = *self.purge;
         let n_rows = self.archived.len().min(self.batch_size.get() as usize);
         let began = Instant::now();
-        let deleted = store.purge_archived(retention, &self.archived[..n_rows]);
+        let deleted = self.purge.store.purge_archived(self.retention, &self.archived[..n_rows]);
         let n_deleted = self.limits.in_time(deleted).await?;
         self.batch_size.took(began.elapsed());
         self.archived.drain(..n_rows);

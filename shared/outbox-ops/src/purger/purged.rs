@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use outbox_advice::Failure;
-use outbox_sources::{MOST_NAMED, UNNAMED, about_source};
+use outbox_sources::UNNAMED;
 
 use super::PurgeTerms;
 use crate::meaning::{PURGE_BEHIND, PURGE_BEHIND_ADVICE};
 use crate::purge::PurgeReport;
 use crate::purge::pass::Pass;
-use crate::status::purge_wait;
 
 /// What a purge did.
 #[derive(Debug, Default)]
@@ -25,8 +24,6 @@ pub struct Purged {
     pub n_unvisited: usize,
     /// Sources that are defined wrongly. They have their own alarm, and fail no purge.
     pub(super) n_invalid: usize,
-    /// The time left, for each outbox in which it waits for a purge with an archive.
-    pub(super) waits: BTreeMap<String, Duration>,
     pub(super) took: Duration,
     pub(super) passes: BTreeMap<String, Pass>,
 }
@@ -39,25 +36,12 @@ impl Purged {
 
     /// The sum. It is drained only if every outbox is.
     pub fn sum(&self) -> PurgeReport {
-        let n_left_out = self.n_unvisited + self.n_invalid + self.waits.len();
+        let n_left_out = self.n_unvisited + self.n_invalid;
         let has_reached_all = n_left_out == 0 && self.failures.is_empty();
         PurgeReport {
             drained: has_reached_all && self.reports.values().all(|it| it.drained),
             duration_ms: u64::try_from(self.took.as_millis()).unwrap_or(u64::MAX),
             ..self.reports.values().copied().fold(PurgeReport::default(), add)
-        }
-    }
-
-    /// Logs the first outboxes in which it waits.
-    pub(super) fn log_waits(&self) {
-        for (name, left) in self.waits.iter().take(MOST_NAMED) {
-            about_source(name, || {
-                tracing::warn!(
-                    hours_left = left.as_secs().div_ceil(3_600),
-                    advice = purge_wait::ADVICE,
-                    "purge waits, because it has no archive setting and the outbox has an archive"
-                );
-            });
         }
     }
 

@@ -1,17 +1,29 @@
-//! The retention and the archive for one outbox. A purge by hand never guesses either, and never
-//! follows a copied record into S3.
+//! The retention and the archive for one outbox. `Precedent::choose` decides them for every purge.
+//!
+//! An unset value never keeps less than the outbox's record says. A purge by hand follows that
+//! record, but never guesses, and never follows a copied record into S3. A deployed purge keeps
+//! messages for at least seven days, and uses no archive but its own.
 
 use std::time::Duration;
 
 use macro_rules_attribute::derive;
 use outbox::S3Location;
-use outbox_advice::Failure;
-use outbox_runtime::settings;
+use outbox_runtime::settings::PurgeSettings;
 use outbox_store::statement::{FromRow, sql};
 use outbox_store::{Error, Identity, Store};
 use serde::Deserialize;
 
+use super::large_bodies;
 use crate::purge::deployed::Record;
+use crate::purge::{PurgeFailure, PurgeRefusal};
+
+/// The shortest retention of a deployed purge that is given none.
+const WEEK: Duration = Duration::from_hours(7 * 24);
+
+const SET_RETENTION: &str = "Set OUTBOX_RETENTION_HOURS, such as 168 for seven days";
+const SET_ARCHIVE: &str = "Set OUTBOX_ARCHIVE to s3://BUCKET/PREFIX, or to off to keep no copy";
+const LACKS_SELECT: &str =
+    "this login lacks SELECT on the table run, which shows what earlier purges did";
 
 /// What a purge keeps of one outbox.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +32,17 @@ pub struct PurgeTerms {
     pub retention: Duration,
     /// Where it goes then, without the source's folder.
     pub archive: Option<S3Location>,
+    /// The unfinished replays whose messages stay too. Only [`PurgeTerms::find`] lists them.
+    pub replays: Vec<i64>,
+}
+
+/// Whether a purge makes the outbox's record, or follows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PurgeKind {
+    /// The function or the service.
+    Deployed,
+    /// `outbox purge`
+    ByHand,
 }
 
 /// What the runs of earlier purges reveal about their settings.
@@ -27,130 +50,203 @@ pub struct PurgeTerms {
 struct PurgeHistory {
     has_archived: bool,
     is_older_release: bool,
+    has_unrecorded: bool,
+    /// The retention of the last purge that left no record, if its report has one.
+    unrecorded_seconds: Option<i64>,
+}
+
+/// What an outbox knows about its earlier purges.
+struct Precedent<'a> {
+    identity: &'a Identity,
+    record: Option<Record>,
+    /// `None` if the login may not read the runs, or they make no difference.
+    history: Option<PurgeHistory>,
 }
 
 impl PurgeTerms {
-    /// These settings, with their defaults.
-    pub fn of(settings: &settings::PurgeSettings) -> Self {
-        Self { retention: settings.retention, archive: settings.archive.clone() }
-    }
-
-    /// The given settings, and the deployed purge's for those that are not given. It writes
-    /// nothing.
+    /// The given settings, and the outbox's own for those that are not given. It writes nothing.
     ///
     /// # Errors
-    /// If a setting is neither given nor known. The failure says what to set.
-    pub async fn by_hand(
-        given: &settings::PurgeSettings,
+    /// [`PurgeFailure::Refused`] if a setting is neither given nor known, or if the archive would
+    /// expire with large bodies. It says what to set.
+    pub async fn find(
+        given: &PurgeSettings,
+        kind: PurgeKind,
         store: &Store,
         source: Option<&str>,
-        explain: impl Fn(Error) -> Failure,
-    ) -> Result<Self, Failure> {
-        if given.is_retention_given && given.is_archive_given {
-            return Ok(Self::of(given));
+    ) -> Result<Self, PurgeFailure> {
+        let terms = Self::find_for(&store.identity().await?, given, kind, store, source).await?;
+        Ok(Self { replays: store.unread_by_replays().await?.replays, ..terms })
+    }
+
+    /// Like [`PurgeTerms::find`], for a caller that has read the outbox's identity.
+    pub(crate) async fn find_for(
+        identity: &Identity,
+        given: &PurgeSettings,
+        kind: PurgeKind,
+        store: &Store,
+        source: Option<&str>,
+    ) -> Result<Self, PurgeFailure> {
+        let mut precedent = Precedent::new(identity, None);
+        let is_all_given = given.retention.is_some() && given.is_archive_given;
+        if !is_all_given && (kind == PurgeKind::ByHand || precedent.record.is_none()) {
+            precedent.history = history(store).await?;
         }
-        let identity = store.identity().await.map_err(&explain)?;
-        let history = match store.query(sql!("purge_history.sql")).await {
-            // A login with only the purge's rights may not read the runs.
-            Err(error) if error.code() == "42501" => None,
-            history => Some(history.map_err(&explain)?),
-        };
-        Self::choose(given, &identity, history, source)
+        let terms = precedent.choose(given, kind, source)?;
+
+        if let Some(archive) = terms.folder(source) {
+            let places = large_bodies::places(given, store, identity).await?;
+            let refuse = |message| PurgeRefusal { message, retention: Some(terms.retention) };
+            large_bodies::check_apart(&archive, &places).map_err(refuse)?;
+        }
+        Ok(terms)
     }
 
     /// Where that source's messages go.
     pub fn folder(&self, source: Option<&str>) -> Option<S3Location> {
         self.archive.as_ref().map(|it| source.map_or_else(|| it.clone(), |name| it.folder(name)))
     }
+}
+
+async fn history(store: &Store) -> Result<Option<PurgeHistory>, Error> {
+    match store.query(sql!("purge_history.sql")).await {
+        // A login with only the purge's rights may not read the runs, but learns if there are none.
+        Err(error) if error.code() == "42501" => {
+            let was_purged: bool = store.query(sql!("was_purged.sql")).await?;
+            Ok((!was_purged).then(PurgeHistory::default))
+        }
+        history => history.map(Some),
+    }
+}
+
+impl<'a> Precedent<'a> {
+    fn new(identity: &'a Identity, history: Option<PurgeHistory>) -> Self {
+        let record = identity.purge.as_ref().and_then(|it| Record::deserialize(it).ok());
+        Self { identity, record, history }
+    }
 
     fn choose(
-        given: &settings::PurgeSettings,
-        identity: &Identity,
-        history: Option<PurgeHistory>,
+        &self,
+        given: &PurgeSettings,
+        kind: PurgeKind,
         source: Option<&str>,
-    ) -> Result<Self, Failure> {
-        let record = identity.purge.as_ref().and_then(|it| Record::deserialize(it).ok());
-        let why_unknown = match &record {
-            Some(it) if it.outbox != identity.id => {
-                "this outbox is a copy, and no deployed purge has recorded its settings in it yet"
+    ) -> Result<PurgeTerms, PurgeRefusal> {
+        let retention = given.retention.map_or_else(|| self.retention(kind), Ok);
+        let archive = if given.is_archive_given {
+            Ok(given.archive.clone())
+        } else {
+            self.archive(kind, source)
+        };
+        let (retention, archive) = match (retention, archive) {
+            (Ok(retention), Ok(archive)) => {
+                return Ok(PurgeTerms { retention, archive, replays: Vec::new() });
             }
-            _ if history.is_none() => {
-                "this login lacks SELECT on the table run, which shows what earlier purges did"
-            }
-            _ if history.is_some_and(|it| it.is_older_release) => {
-                "an older release has purged this outbox, and did not record its settings"
-            }
-            None => "no deployed purge has recorded its settings in this outbox",
-            Some(record) if !given.is_archive_given && !is_confirmed(record, identity) => {
-                return Err(Failure::usage(ask_about_archive(record)));
-            }
-            Some(record) => return Self::following(given, record, source),
+            other => other,
         };
 
-        let may_have_archived = history.is_none_or(|it| it.has_archived)
-            || !(identity.archives.is_empty() && identity.unsure_archives.is_empty())
-            || record.is_some_and(|it| it.settings.archive.is_some());
-        if given.is_retention_given && (given.is_archive_given || !may_have_archived) {
-            return Ok(Self::of(given));
-        }
-
-        let mut sentences = vec![format!("the purge won't guess what to keep: {why_unknown}")];
-        if !given.is_retention_given {
+        let mut reasons = Vec::from_iter(retention.clone().err());
+        reasons.extend(archive.clone().err());
+        reasons.dedup();
+        let mut sentences =
+            vec![format!("the purge won't guess what to keep: {}", reasons.join(", and "))];
+        if retention.is_err() {
             sentences.push(SET_RETENTION.to_owned());
         }
+        // Somebody who must set the retention should decide about the archive too.
         if !given.is_archive_given {
             sentences.push(SET_ARCHIVE.to_owned());
-            sentences.extend(earlier_archives(identity, source));
+            sentences.extend(self.earlier_archives(source));
         }
-        Err(Failure::usage(sentences.join(". ")))
+        if kind == PurgeKind::Deployed {
+            sentences
+                .push("A stack has the parameters RetentionHours and ArchiveLocation".to_owned());
+        }
+        Err(PurgeRefusal { message: sentences.join(". "), retention: retention.ok() })
     }
 
-    fn following(
-        given: &settings::PurgeSettings,
-        Record { settings: deployed, .. }: &Record,
-        source: Option<&str>,
-    ) -> Result<Self, Failure> {
-        let mut terms = Self::of(given);
-        if !given.is_retention_given {
-            terms.retention = Duration::from_secs(deployed.retention_seconds);
+    /// The retention of a purge that is given none, or why that is unknown.
+    fn retention(&self, kind: PurgeKind) -> Result<Duration, String> {
+        if kind == PurgeKind::ByHand {
+            return Ok(Duration::from_secs(self.record_to_follow()?.retention_seconds));
         }
-        if !given.is_archive_given {
-            let invalid =
-                |_| Failure::usage(format!("the recorded archive is invalid. {SET_ARCHIVE}"));
-            let archive = deployed.archive.as_deref().map(S3Location::parse);
-            terms.archive = archive.transpose().map_err(invalid)?;
-            // A source keeps its folder if the operator connects to it directly.
-            if source.is_none() {
-                terms.archive = terms.folder(deployed.source.as_deref());
+        let seconds = match (&self.record, self.history) {
+            // A copy's record counts too, because a restore may replace its original.
+            (Some(record), _) => record.retention_seconds,
+            (None, None) => return Err(LACKS_SELECT.to_owned()),
+            (None, Some(PurgeHistory { has_unrecorded: false, .. })) => 0,
+            (None, Some(PurgeHistory { unrecorded_seconds, .. })) => unrecorded_seconds
+                .ok_or("the last purge by hand did not report its retention")?
+                .unsigned_abs(),
+        };
+        Ok(WEEK.max(Duration::from_secs(seconds)))
+    }
+
+    /// The archive of a purge that has no such setting, or why that is unknown.
+    fn archive(&self, kind: PurgeKind, source: Option<&str>) -> Result<Option<S3Location>, String> {
+        let why_unknown = match (kind, &self.record) {
+            (PurgeKind::ByHand, _) => match self.record_to_follow() {
+                Ok(record) => return self.recorded_archive(record, source),
+                Err(why) => why,
+            },
+            (PurgeKind::Deployed, Some(Record { archive: None, .. })) => return Ok(None),
+            (PurgeKind::Deployed, None) if self.history.is_none() => LACKS_SELECT.to_owned(),
+            (PurgeKind::Deployed, _) => {
+                "it has no archive setting, but this outbox was archived".to_owned()
             }
-        }
-        Ok(terms)
+        };
+        if self.may_have_archived() { Err(why_unknown) } else { Ok(None) }
     }
-}
 
-/// Whether the recorded archive, if there is one, was used from this very database.
-fn is_confirmed(record: &Record, identity: &Identity) -> bool {
-    record.settings.folder().is_none_or(|it| identity.confirmed.archives.contains(&it.to_string()))
-}
+    /// The record, if a purge by hand can rely on it.
+    fn record_to_follow(&self) -> Result<&Record, String> {
+        let why_not = match (&self.record, self.history) {
+            (Some(record), _) if record.outbox != self.identity.id => {
+                "this outbox is a copy, and no deployed purge has recorded its settings in it yet"
+            }
+            (_, None) => LACKS_SELECT,
+            (_, Some(PurgeHistory { is_older_release: true, .. })) => {
+                "an older release has purged this outbox, and did not record its settings"
+            }
+            (None, _) => "no deployed purge has recorded its settings in this outbox",
+            (Some(record), _) => return Ok(record),
+        };
+        Err(why_not.to_owned())
+    }
 
-fn ask_about_archive(record: &Record) -> String {
-    let archive = record.settings.archive.as_deref().unwrap_or_default();
-    format!(
-        "the recorded archive {archive} may be another database's: no purge has used it since this \
-         database was started, restored or copied. If it is this database's, set OUTBOX_ARCHIVE={archive}. \
-         In a copy, set OUTBOX_ARCHIVE to the copy's own archive, or to off"
-    )
-}
+    fn recorded_archive(
+        &self,
+        record: &Record,
+        source: Option<&str>,
+    ) -> Result<Option<S3Location>, String> {
+        let Some(address) = &record.archive else { return Ok(None) };
+        let (Ok(archive), Some(folder)) = (S3Location::parse(address), record.folder()) else {
+            return Err("the recorded archive is invalid".to_owned());
+        };
+        if !self.identity.confirmed.archives.contains(&folder.to_string()) {
+            return Err(format!(
+                "the recorded archive {address} may be another database's, because no purge has used \
+                 it since this database was started, restored or copied. If it is this database's, set \
+                 OUTBOX_ARCHIVE={address}. A copy needs its own"
+            ));
+        }
+        // A source keeps its folder if the operator connects to it directly.
+        Ok(Some(if source.is_none() { folder } else { archive }))
+    }
 
-const SET_RETENTION: &str = "Set OUTBOX_RETENTION_HOURS, such as 168 for seven days";
-const SET_ARCHIVE: &str = "Set OUTBOX_ARCHIVE to s3://BUCKET/PREFIX, or to off to keep no copy";
+    fn may_have_archived(&self) -> bool {
+        let Identity { archives, unsure_archives, .. } = self.identity;
+        self.history.is_none_or(|it| it.has_archived)
+            || !(archives.is_empty() && unsure_archives.is_empty())
+            || self.record.as_ref().is_some_and(|it| it.archive.is_some())
+    }
 
-/// Names the confirmed ones as the setting takes them, without the source's folder.
-fn earlier_archives(identity: &Identity, source: Option<&str>) -> Option<String> {
-    let folder = source.map(|name| format!("/{name}")).unwrap_or_default();
-    let archives: Vec<_> =
-        identity.confirmed.archives.iter().filter_map(|it| it.strip_suffix(&folder)).collect();
-    (!archives.is_empty()).then(|| format!("Earlier purges used {}", archives.join(" and ")))
+    /// Names the confirmed ones as the setting takes them, without the source's folder.
+    fn earlier_archives(&self, source: Option<&str>) -> Option<String> {
+        let folder = source.map(|name| format!("/{name}")).unwrap_or_default();
+        let confirmed = self.identity.confirmed.archives.iter();
+        let archives: Vec<_> = confirmed.filter_map(|it| it.strip_suffix(&folder)).collect();
+        (!archives.is_empty()).then(|| format!("Earlier purges used {}", archives.join(" and ")))
+    }
 }
 
 #[cfg(test)]
@@ -158,38 +254,55 @@ mod tests {
     use serde_json::json;
     use uuid::Uuid;
 
+    use super::PurgeKind::{ByHand, Deployed};
     use super::*;
 
-    fn given(hours: Option<u64>, archive: Option<&str>) -> settings::PurgeSettings {
-        settings::PurgeSettings {
-            retention: Duration::from_hours(hours.unwrap_or(168)),
+    fn given(hours: Option<u64>, archive: Option<&str>) -> PurgeSettings {
+        PurgeSettings {
+            retention: hours.map(Duration::from_hours),
             batch_size: 1,
             archive: archive.and_then(|it| S3Location::parse(it).ok()),
-            is_retention_given: hours.is_some(),
             is_archive_given: archive.is_some(),
+            large_bodies: Vec::new(),
         }
     }
 
-    fn recorded() -> Identity {
+    fn with_record(hours: u64, archive: Option<&str>) -> Identity {
         let id = Uuid::from_u128(1);
-        let record = json!({"outbox": id, "retention_seconds": 7_200, "archive": "s3://old", "source": "acme"});
+        let record = json!({"outbox": id, "retention_seconds": hours * 3_600, "archive": archive, "source": "acme"});
         let mut identity = Identity { id, purge: Some(record), ..Identity::default() };
-        identity.confirmed.archives.push("s3://old/acme".to_owned());
+        identity.confirmed.archives.extend(archive.map(|it| format!("{it}/acme")));
         identity
     }
 
+    fn recorded() -> Identity {
+        with_record(2, Some("s3://old"))
+    }
+
+    fn copy_of(original: Identity) -> Identity {
+        Identity { id: Uuid::from_u128(2), ..original }
+    }
+
+    fn by_hand_for(hours: Option<i64>) -> PurgeHistory {
+        let unrecorded_seconds = hours.map(|hours| hours * 3_600);
+        PurgeHistory { has_unrecorded: true, unrecorded_seconds, ..PurgeHistory::default() }
+    }
+
     #[test]
-    fn a_purge_requires_the_archive_setting_if_the_recorded_archive_is_unconfirmed() {
+    fn a_purge_by_hand_requires_the_archive_setting_if_the_recorded_archive_is_unconfirmed() {
         let mut copy = recorded();
         copy.confirmed.archives = vec!["s3://staging/acme".to_owned()];
-        let choose = |given| PurgeTerms::choose(&given, &copy, Some(PurgeHistory::default()), None);
+        let precedent = Precedent::new(&copy, Some(PurgeHistory::default()));
+        let choose = |given| precedent.choose(&given, ByHand, None);
         let said = choose(given(Some(0), None)).unwrap_err().message;
         assert!(said.contains("OUTBOX_ARCHIVE=s3://old."), "{said}");
         assert_eq!(choose(given(None, Some("off"))).unwrap().retention, Duration::from_hours(2));
     }
 
     #[test]
-    fn omitted_settings_default_to_those_of_the_deployed_purge() {
+    fn a_purge_by_hand_takes_omitted_settings_from_the_deployed_purge() {
+        let identity = recorded();
+        let precedent = Precedent::new(&identity, Some(by_hand_for(Some(9))));
         for (given, source, hours, folder) in [
             (given(None, None), Some("acme"), 2, Some("s3://old/acme")),
             (given(None, None), Some("renamed"), 2, Some("s3://old/renamed")),
@@ -198,31 +311,72 @@ mod tests {
             (given(None, Some("s3://new")), None, 2, Some("s3://new")),
             (given(None, Some("off")), Some("acme"), 2, None),
         ] {
-            let terms =
-                PurgeTerms::choose(&given, &recorded(), Some(PurgeHistory::default()), source)
-                    .unwrap();
+            let terms = precedent.choose(&given, ByHand, source).unwrap();
             assert_eq!(terms.retention, Duration::from_hours(hours));
             assert_eq!(terms.folder(source).map(|it| it.to_string()).as_deref(), folder);
         }
     }
 
     #[test]
-    fn a_purge_requires_explicit_settings_if_the_recorded_ones_are_missing_or_stale() {
+    fn a_purge_by_hand_requires_explicit_settings_if_the_recorded_ones_are_missing_or_stale() {
         let none = PurgeHistory::default();
         for (identity, history) in [
-            (Identity { id: Uuid::from_u128(2), ..recorded() }, Some(none)),
+            (copy_of(recorded()), Some(none)),
             (recorded(), Some(PurgeHistory { is_older_release: true, ..none })),
             (recorded(), None),
             (Identity::default(), None),
             (Identity::default(), Some(PurgeHistory { has_archived: true, ..none })),
             (Identity { archives: vec!["s3://old".to_owned()], ..Identity::default() }, Some(none)),
         ] {
+            let precedent = Precedent::new(&identity, history);
             for (hours, archive) in [(None, None), (Some(0), None), (None, Some("off"))] {
-                let refusal = PurgeTerms::choose(&given(hours, archive), &identity, history, None);
-                let said = refusal.unwrap_err().message;
+                let said =
+                    precedent.choose(&given(hours, archive), ByHand, None).unwrap_err().message;
                 assert_eq!(said.contains("OUTBOX_RETENTION_HOURS"), hours.is_none(), "{said}");
                 assert_eq!(said.contains("OUTBOX_ARCHIVE"), archive.is_none(), "{said}");
             }
+        }
+    }
+
+    #[test]
+    fn a_deployed_purge_without_a_retention_takes_the_longer_of_seven_days_and_the_known_one() {
+        let none = Some(PurgeHistory::default());
+        for (identity, history, hours) in [
+            (Identity::default(), none, Some(168)),
+            (with_record(2, None), none, Some(168)),
+            (with_record(2_160, None), None, Some(2_160)),
+            (copy_of(with_record(2_160, None)), none, Some(2_160)),
+            (with_record(200, None), Some(by_hand_for(Some(9_000))), Some(200)),
+            (Identity::default(), Some(by_hand_for(Some(9_000))), Some(9_000)),
+            (Identity::default(), Some(by_hand_for(Some(0))), Some(168)),
+            (Identity::default(), Some(by_hand_for(None)), None),
+            (Identity::default(), None, None),
+        ] {
+            let precedent = Precedent::new(&identity, history);
+            let choose = |hours| precedent.choose(&given(hours, Some("off")), Deployed, None);
+            let chosen = choose(None).ok().map(|it| it.retention);
+            assert_eq!(chosen, hours.map(Duration::from_hours), "{identity:?} {history:?}");
+            assert_eq!(choose(Some(1)).unwrap().retention, Duration::from_hours(1));
+        }
+    }
+
+    #[test]
+    fn a_deployed_purge_without_an_archive_setting_is_refused_where_one_was_used() {
+        let none = PurgeHistory::default();
+        let used = |identity| Identity { archives: vec!["s3://old".to_owned()], ..identity };
+        for (identity, history, is_refused) in [
+            (Identity::default(), none, false),
+            (used(with_record(2, None)), PurgeHistory { has_archived: true, ..none }, false),
+            (recorded(), none, true),
+            (copy_of(recorded()), none, true),
+            (used(Identity::default()), none, true),
+            (Identity::default(), PurgeHistory { has_archived: true, ..none }, true),
+        ] {
+            let precedent = Precedent::new(&identity, Some(history));
+            let choose = |archive| precedent.choose(&given(None, archive), Deployed, None);
+            let names_off = choose(None).err().map(|it| it.message.contains("or to off"));
+            assert_eq!(names_off, is_refused.then_some(true), "{identity:?} {history:?}");
+            assert_eq!(choose(Some("off")).unwrap().archive, None);
         }
     }
 }

@@ -109,6 +109,11 @@ impl StoredReplay {
         store.guarded(sql!("replays.sql", id, request, most)).await
     }
 
+    /// Whether it reads the table, and not the archive.
+    pub(crate) fn reads_table(&self) -> bool {
+        self.plan["selection"]["archive"].is_null()
+    }
+
     pub(super) fn plan(&self) -> Result<ReplayPlan, VerbError> {
         ReplayPlan::deserialize(&self.plan).map_err(|_| {
             VerbError::Usage(format!("replay {} has a plan that this release can't read", self.id))

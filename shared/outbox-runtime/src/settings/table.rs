@@ -236,7 +236,8 @@ pub(super) const STACK_CREATED_AT: Setting =
 pub(super) const RETENTION: Setting = Setting::whole("OUTBOX_RETENTION_HOURS", 0..=87_600)
     .about("How long sent messages are kept.")
     .unit("hours")
-    .default("168");
+    .default_is("168, or the outbox's recorded retention if that is longer")
+    .example("168");
 
 pub(super) const PURGE_BATCH_SIZE: Setting = Setting::whole("OUTBOX_PURGE_BATCH_SIZE", 1..=100_000)
     .about("Maximum messages deleted per statement.")
@@ -245,7 +246,7 @@ pub(super) const PURGE_BATCH_SIZE: Setting = Setting::whole("OUTBOX_PURGE_BATCH_
 
 pub(super) const ARCHIVE: Setting =
     Setting::text("OUTBOX_ARCHIVE", "s3://BUCKET or s3://BUCKET/PREFIX, or off")
-        .about("Archive messages here before deleting them.")
+        .about("Archive messages here before deleting them. To stop archiving, set it to off.")
         .example("s3://my-archive/outbox");
 
 pub(super) const PURGE_DATABASE_URL: Setting = Setting::text(

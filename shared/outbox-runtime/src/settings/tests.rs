@@ -2,7 +2,6 @@
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
-use std::time::Duration;
 
 use tracing::level_filters::LevelFilter;
 
@@ -37,14 +36,14 @@ fn an_unset_setting_has_its_documented_default() {
     assert_eq!(settings.schema, "outbox");
     assert_eq!(settings.relay.policy, outbox::RunPolicy::default());
     assert!(settings.relay.enabled);
-    let week = PurgeSettings {
-        retention: Duration::from_hours(168),
+    let unset = PurgeSettings {
+        retention: None,
         batch_size: 2_000,
         archive: None,
-        is_retention_given: false,
         is_archive_given: false,
+        large_bodies: Vec::new(),
     };
-    assert_eq!(settings.purge, week);
+    assert_eq!(settings.purge, unset);
     assert_eq!(settings.logs, Logs { level: LevelFilter::INFO, format: LogFormat::Json });
 }
 

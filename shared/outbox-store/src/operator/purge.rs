@@ -2,3 +2,4 @@
 
 pub(crate) mod archived;
 pub(crate) mod delete;
+pub(crate) mod replays;

@@ -303,32 +303,38 @@
     Query {
         name: "purge",
         sql: include_str!("../operator/purge/purge.sql"),
-        params: &[Type::INT8, Type::INT8, Type::INT8],
+        params: &[Type::INT8, Type::INT8, Type::INT8, Type::TEXT],
         columns: &["n_deleted", "n_left", "last_id"],
     },
     Query {
         name: "purge_archived",
         sql: include_str!("../operator/purge/purge_archived.sql"),
-        params: &[Type::INT8, Type::INT8_ARRAY, Type::TEXT_ARRAY],
+        params: &[Type::INT8, Type::INT8_ARRAY, Type::TEXT_ARRAY, Type::TEXT],
         columns: &["id"],
     },
     Query {
         name: "purge_preview",
         sql: include_str!("../operator/purge/purge_preview.sql"),
-        params: &[Type::INT8, Type::INT8, Type::INT8],
+        params: &[Type::INT8, Type::INT8, Type::INT8, Type::TEXT],
         columns: &["destination", "n_messages", "oldest_at"],
     },
     Query {
         name: "purge_window",
         sql: include_str!("../operator/purge/purge_window.sql"),
-        params: &[Type::INT8, Type::INT8, Type::INT8],
+        params: &[Type::INT8, Type::INT8, Type::INT8, Type::TEXT],
         columns: &["first_id", "last_id", "is_last"],
     },
     Query {
         name: "purgeable",
         sql: include_str!("../operator/purge/purgeable.sql"),
-        params: &[Type::INT8, Type::INT8, Type::INT8, Type::INT8, Type::INT8],
+        params: &[Type::INT8, Type::INT8, Type::INT8, Type::INT8, Type::INT8, Type::TEXT],
         columns: &["id", "message_id", "destination", "message_group", "message_type", "content_type", "correlation_id", "traceparent", "tracestate", "headers", "payload", "created_at", "dispatched_at", "broker_message_id", "attempts", "replay_id", "enqueued_as", "is_erased", "dispatched_on", "row_version"],
+    },
+    Query {
+        name: "unread_by_replays",
+        sql: include_str!("../operator/purge/unread_by_replays.sql"),
+        params: &[],
+        columns: &["replays", "ids"],
     },
     Query {
         name: "resume",

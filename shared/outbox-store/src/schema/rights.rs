@@ -47,6 +47,7 @@ const PURGE: &[Right] = &[
     ("SELECT", "message", ""),
     ("UPDATE", "message", "locked_until"),
     ("DELETE", "message", ""),
+    ("SELECT", "replay", ""),
     ("EXECUTE", "record_run", ""),
     ("SELECT", "identity_history", ""),
     ("EXECUTE", "record_identity", ""),

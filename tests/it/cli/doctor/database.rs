@@ -94,8 +94,9 @@ async fn the_privileges_listed_for_purge_are_sufficient_and_all_necessary() {
             SCHEMA_VERSION + i32::from(left_out.is_some_and(|n| rights[n].1 == "serves_since"));
         db.run(&format!("CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN {version}")).await;
         // The first run of a deployed purge with an archive needs the most privileges.
-        db.run("DELETE FROM outbox.identity; DELETE FROM outbox.place; DELETE FROM outbox.message")
-            .await;
+        for table in ["identity", "place", "run", "message"] {
+            db.run(&format!("DELETE FROM outbox.{table}")).await;
+        }
         crate::operations::archive::old(&db, 3).await;
         let mut purge = program("purge");
         purge

@@ -7,7 +7,7 @@ use outbox_tests::{Bucket, Database, Function, Process, Queue, program};
 use serde_json::json;
 
 use super::denying::reply_denying;
-use super::{SECRET, n_versions_with, send, send_large};
+use super::{SECRET, n_versions_with, place_in, send, send_large};
 use crate::cli::replay::archive::purge;
 use crate::cli::replay::{operator, reply, run};
 use crate::schema::upgrade::{dump, run_psql};
@@ -57,8 +57,10 @@ async fn a_copy_purges_and_erases_without_changing_the_originals_bucket() {
 
         for args in [ERASE.to_owned(), format!("{ERASE} --other-outboxes")] {
             let left = reply(&copy, &args, 1).await["in_s3"]["left"].to_string();
-            for option in ["--archive", "--bodies"] {
-                assert!(left.contains(&format!("{option} {}", bucket.archive_url())), "{left}");
+            for (option, place) in
+                [("archive", bucket.archive_url()), ("bodies", place_in(&bucket))]
+            {
+                assert!(left.contains(&format!("--{option} {place}")), "{left}");
             }
         }
         assert_eq!(n_versions_with(&own_bucket, SECRET).await, 0);
@@ -73,7 +75,7 @@ async fn a_restored_database_erases_in_s3_once_the_operator_names_the_locations(
     reply(&restore, "erase --yes --reason request --group nobody", 0).await;
     reply(&restore, &format!("{ERASE} --archive {place}"), 1).await;
     assert_eq!(n_versions_with(&bucket, SECRET).await, 1);
-    reply(&restore, &format!("{ERASE} --bodies {place}"), 0).await;
+    reply(&restore, &format!("{ERASE} --bodies {}", place_in(&bucket)), 0).await;
     assert_eq!(n_versions_with(&bucket, SECRET).await, 0);
     reply(&restore, "erase --yes --reason request --group bob", 1).await;
 }
@@ -96,7 +98,7 @@ async fn erase_reaches_the_archive_from_a_restored_database_once_a_manual_purge_
     let (db, bucket) = production().await;
     let restore = restored(&db).await;
     purge(&restore, &bucket).await;
-    reply(&restore, &format!("{ERASE} --bodies {}", bucket.archive_url()), 0).await;
+    reply(&restore, &format!("{ERASE} --bodies {}", place_in(&bucket)), 0).await;
     assert_eq!(n_versions_with(&bucket, SECRET).await, 0);
 }
 
@@ -105,7 +107,7 @@ async fn s3_locations_missing_from_the_backup_are_taken_from_the_operators_setti
     let (db, bucket) = production().await;
     let (restore, queue) = tokio::join!(restored(&db), Queue::standard());
     restore.run("DELETE FROM outbox.place").await;
-    let orders = json!({"target": queue.url(), "claim_check": bucket.archive_url()});
+    let orders = json!({"target": queue.url(), "claim_check": place_in(&bucket)});
     let mut erase = operator(&restore, ERASE).await;
     erase.env("OUTBOX_DESTINATIONS", json!({ "orders": orders }).to_string());
     erase.env("OUTBOX_ARCHIVE", bucket.archive_url());
@@ -122,7 +124,7 @@ async fn s3_locations_missing_from_the_backup_are_taken_from_the_operators_setti
 async fn a_copy_does_not_inherit_an_s3_location_from_the_originals_unfinished_erasure() {
     let (db, bucket) = production().await;
     db.run("DELETE FROM outbox.place").await;
-    let typed = format!("{ERASE} --bodies {}", bucket.archive_url());
+    let typed = format!("{ERASE} --bodies {}", place_in(&bucket));
     reply_denying(|line| line.starts_with("DELETE"), &db, &typed, 1).await;
     let copy = restored(&db).await;
     for _ in 0..2 {

@@ -9,7 +9,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::denying::{reply_denying, reply_refusing};
-use super::{SECRET, customers, n_versions_with, s3, send_large};
+use super::{SECRET, customers, n_versions_with, place_in, s3, send_large};
 use crate::cli::replay::archive::purge;
 use crate::cli::replay::{operator, reply};
 use crate::database::statement;
@@ -180,7 +180,8 @@ async fn objects_of_another_outbox_are_erased_only_on_request() {
     let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
     archived(&bucket).await;
     reply(&db, &format!("{ERASE} --other-outboxes"), 1).await;
-    let erase = format!("{ERASE} --archive {0} --bodies {0}", bucket.archive_url());
+    let erase =
+        format!("{ERASE} --archive {} --bodies {}", bucket.archive_url(), place_in(&bucket));
     assert_eq!(reply(&db, &erase, 1).await["in_s3"]["n_left"], 2);
     assert_eq!(n_versions_with(&bucket, SECRET).await, 2);
     reply(&db, &format!("{erase} --other-outboxes"), 0).await;

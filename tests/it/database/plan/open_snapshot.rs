@@ -96,7 +96,7 @@ async fn marks_do_not_scan_purged_rows_when_the_statistics_show_a_small_table() 
         ("mark_retry", format!("{claim}, {number}, {flag}, {text}, {text}")),
         ("mark_dead", format!("{claim}, {text}, {text}, {text}, {flag}")),
         ("release", claim),
-        ("purge_archived", format!("0, {ids}, {text}")),
+        ("purge_archived", format!("0, {ids}, {text}, '{{}}'")),
     ];
     for ((name, _), pages) in marks.iter().zip(pages(&db, &marks).await) {
         assert!(pages < 100, "{name}: {pages} pages");

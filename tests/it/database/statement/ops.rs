@@ -167,22 +167,28 @@ pub(super) const ALL: &[Query] = &[
         columns: &[],
     },
     Query {
-        name: "mark_waiting",
-        sql: include_str!("../../../../shared/outbox-ops/src/purge/mark_waiting.sql"),
-        params: &[],
-        columns: &[],
-    },
-    Query {
         name: "unfinished_runs",
         sql: include_str!("../../../../shared/outbox-ops/src/purge/unfinished_runs.sql"),
         params: &[],
         columns: &["n_runs"],
     },
     Query {
+        name: "claim_checks",
+        sql: include_str!("../../../../shared/outbox-ops/src/purger/claim_checks.sql"),
+        params: &[],
+        columns: &["claim_check"],
+    },
+    Query {
         name: "purge_history",
         sql: include_str!("../../../../shared/outbox-ops/src/purger/purge_history.sql"),
         params: &[],
-        columns: &["has_archived", "is_older_release"],
+        columns: &["has_archived", "is_older_release", "has_unrecorded", "unrecorded_seconds"],
+    },
+    Query {
+        name: "was_purged",
+        sql: include_str!("../../../../shared/outbox-ops/src/purger/was_purged.sql"),
+        params: &[],
+        columns: &["was_purged"],
     },
     Query {
         name: "as_claimed",
@@ -243,12 +249,6 @@ pub(super) const ALL: &[Query] = &[
         sql: include_str!("../../../../shared/outbox-ops/src/status/inbox_size.sql"),
         params: &[],
         columns: &["rows", "bytes"],
-    },
-    Query {
-        name: "purge_wait",
-        sql: include_str!("../../../../shared/outbox-ops/src/status/purge_wait.sql"),
-        params: &[],
-        columns: &["archive", "waited_seconds"],
     },
     Query {
         name: "refusals",

@@ -125,7 +125,7 @@ fn each_function_gets_exactly_the_settings_that_it_reads() {
 
 /// The numbers below 10,000 that a parameter's pattern allows.
 fn numbers_matching(pattern: &str) -> Vec<u32> {
-    let args = ["-c", r#"seq 0 9999 | grep -E "$0""#, pattern];
+    let args = ["-c", r#"seq 0 99999 | grep -E "$0""#, pattern];
     let output = std::process::Command::new("sh").args(args).output().unwrap();
     String::from_utf8(output.stdout).unwrap().lines().map(|it| it.parse().unwrap()).collect()
 }

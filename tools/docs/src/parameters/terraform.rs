@@ -7,7 +7,7 @@ use super::text::{alternatives, indent, snake_case, spell_mentions};
 use super::{Limit, Parameter, Parameters, SOURCE};
 
 const HEAD: &str =
-    "# A first plan needs zips, database_host, destinations and, for a VPC, subnet_ids.
+    "# A first plan needs zips, database_host, database_name, destinations, alarm_topic_arn and, for a VPC, subnet_ids.
 # Apart from zips and tags, these are the SAM template's parameters in snake case.";
 
 pub(crate) fn variables(parameters: &Parameters) -> anyhow::Result<String> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use outbox_advice::Command;
 use outbox_ops::purger::PurgeTerms;
 use outbox_runtime::settings;
 
@@ -12,6 +13,8 @@ pub(super) struct UsedTerms {
     pub(super) why_no_archive: &'static str,
     /// Says which settings came from the deployed purge.
     pub(super) followed: Option<&'static str>,
+    /// Says that messages stay for a replay.
+    pub(super) kept: Option<String>,
 }
 
 impl UsedTerms {
@@ -20,7 +23,8 @@ impl UsedTerms {
         terms: impl IntoIterator<Item = &'a PurgeTerms>,
         source: Option<&str>,
     ) -> Self {
-        let (hours, folders): (BTreeSet<_>, BTreeSet<_>) = (terms.into_iter())
+        let terms = Vec::from_iter(terms);
+        let (hours, folders): (BTreeSet<_>, BTreeSet<_>) = (terms.iter())
             .map(|it| (it.retention.as_secs() / 3_600, it.folder(source).map(|it| it.to_string())))
             .unzip();
         let age = match hours.first().zip(hours.last()) {
@@ -33,7 +37,7 @@ impl UsedTerms {
         let archives: Vec<_> = folders.into_iter().flatten().collect();
         let archive = (!archives.is_empty()).then(|| archives.join(" and ") + but);
 
-        let follows_retention = !given.is_retention_given && !hours.is_empty();
+        let follows_retention = given.retention.is_none() && !hours.is_empty();
         let followed = match (follows_retention, !given.is_archive_given && archive.is_some()) {
             (true, true) => Some("the retention and the archive are those of the deployed purge"),
             (true, false) => Some("the retention is that of the deployed purge"),
@@ -46,6 +50,11 @@ impl UsedTerms {
             (false, true) => "OUTBOX_ARCHIVE is off",
             (false, false) => "OUTBOX_ARCHIVE is not set",
         };
-        Self { age, archive, why_no_archive, followed }
+
+        let kept = terms.iter().any(|it| !it.replays.is_empty()).then(|| {
+            let status = Command::new("status");
+            format!("messages that an unfinished replay has yet to read are kept; see {status}")
+        });
+        Self { age, archive, why_no_archive, followed, kept }
     }
 }

@@ -19,7 +19,6 @@ type FunctionDiagnosis = Result<Diagnosis, String>;
 const WAIT_FOR_CONCURRENCY: Duration = Duration::from_secs(65);
 
 #[derive(Default)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(super) struct CheckedFunctions {
     /// Problems and notes, and a summary for each function without a problem.
     pub(super) findings: Vec<Finding>,
@@ -30,8 +29,6 @@ pub(super) struct CheckedFunctions {
     pub(super) has_sources: bool,
     /// Whether the relay can't connect to SQS. A probe would only fail, and might ring an alarm.
     pub(super) lacks_sqs: bool,
-    /// Whether the purge waits for one with an archive.
-    pub(super) purge_waits: bool,
 }
 
 /// With many outboxes, the functions check only the list of sources.
@@ -129,10 +126,8 @@ impl CheckedFunctions {
         let has_outbox = matches!(&admin, Some(Ok(it)) if it.findings.iter().all(is_harmless));
         let lacks_sqs =
             relay.iter().flat_map(|it| &it.findings).any(|it| it.subject == subjects::PROBE_QUEUE);
-        let purge_waits =
-            purge.iter().flat_map(|it| &it.findings).any(|it| it.subject == subjects::PURGE_WAIT);
 
-        let mut checked = Self { has_outbox, lacks_sqs, purge_waits, ..Self::default() };
+        let mut checked = Self { has_outbox, lacks_sqs, ..Self::default() };
         for (function, diagnosis) in
             [("admin", admin), ("relay", Some(relay)), ("purge", Some(purge))]
         {

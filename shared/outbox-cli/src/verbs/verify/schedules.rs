@@ -49,10 +49,9 @@ async fn lingers(stack: &Stack) -> bool {
 }
 
 /// Without `runs`, it checks only that they are enabled.
-pub(super) fn judge(stack: &Stack, runs: Option<TimerRuns>, purge_waits: bool) -> [Finding; 2] {
-    [("relay", &stack.relay_schedule), ("purge", &stack.purge_schedule)].map(
-        |(function, schedule)| judge_schedule(&stack.name, function, schedule, runs, purge_waits),
-    )
+pub(super) fn judge(stack: &Stack, runs: Option<TimerRuns>) -> [Finding; 2] {
+    [("relay", &stack.relay_schedule), ("purge", &stack.purge_schedule)]
+        .map(|(function, schedule)| judge_schedule(&stack.name, function, schedule, runs))
 }
 
 fn judge_schedule(
@@ -60,7 +59,6 @@ fn judge_schedule(
     function: &str,
     schedule: &Described<StackSchedule>,
     runs: Option<TimerRuns>,
-    purge_waits: bool,
 ) -> Finding {
     let (subject, name) = (format!("{function} schedule"), format!("{stack_name}-{function}"));
     let schedule = match schedule {
@@ -79,10 +77,6 @@ fn judge_schedule(
     };
 
     let is_relay = function == "relay";
-    if purge_waits && !is_relay {
-        let advice = "it is enabled, but not proven: the purge records no run while it waits";
-        return Finding::note(subject, advice);
-    }
     let last_seconds = if is_relay { runs.relay_seconds } else { runs.purge_seconds };
     // Only the relay's next run was waited for.
     let working_seconds = if is_relay && schedule.fires_every_minute() {
@@ -158,26 +152,6 @@ mod tests {
             let finding =
                 judge_runs(String::new(), "shop-relay", &schedule, last_seconds, working_seconds);
             assert_eq!(finding.severity, severity, "{}", finding.advice);
-        }
-    }
-
-    #[test]
-    fn a_waiting_purge_excuses_only_its_own_enabled_schedule() {
-        let runs = TimerRuns { first_seconds: Some(90_000.0), ..TimerRuns::default() };
-        for (function, is_enabled, purge_waits, severity) in [
-            ("purge", true, true, Note),
-            ("purge", true, false, Problem),
-            ("purge", false, true, Problem),
-            ("relay", true, true, Problem),
-        ] {
-            let schedule = Described::Ok(Some(StackSchedule {
-                is_enabled,
-                expression: "rate(1 hour)".to_owned(),
-                window_seconds: 0.0,
-                changed_seconds_ago: 90_000.0,
-            }));
-            let finding = judge_schedule("shop", function, &schedule, Some(runs), purge_waits);
-            assert_eq!(finding.severity, severity, "{function}: {}", finding.advice);
         }
     }
 }

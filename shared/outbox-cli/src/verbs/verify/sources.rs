@@ -20,8 +20,6 @@ pub(super) struct Verified {
     source: String,
     #[serde(skip)]
     has_outbox: bool,
-    #[serde(skip)]
-    purge_waits: bool,
 }
 
 pub(super) async fn verify_all(
@@ -31,22 +29,15 @@ pub(super) async fn verify_all(
 ) -> Result<Summary<Verified>, Failure> {
     let verify = async |admin: &Backend| {
         let source = admin.source().unwrap_or_default();
-        let functions::CheckedFunctions {
-            mut findings, has_outbox, lacks_sqs, purge_waits, ..
-        } = Box::pin(functions::check_source(stack, admin)).await?;
+        let functions::CheckedFunctions { mut findings, has_outbox, lacks_sqs, .. } =
+            Box::pin(functions::check_source(stack, admin)).await?;
         let mut probe_latency_ms = None;
         if has_outbox && !lacks_sqs {
             let (finding, latency_ms) = Box::pin(probe::send(stack, admin, is_woken)).await;
             probe_latency_ms = latency_ms;
             findings.push(finding);
         }
-        Ok(Verified {
-            probe_latency_ms,
-            findings,
-            source: source.to_owned(),
-            has_outbox,
-            purge_waits,
-        })
+        Ok(Verified { probe_latency_ms, findings, source: source.to_owned(), has_outbox })
     };
     Ok(Summary::of(Box::pin(sources.each(verify)).await?).expecting_sources())
 }
@@ -55,12 +46,6 @@ impl Summary<Verified> {
     /// The source whose recorded runs show whether the schedules fire. The healthy ones come last.
     pub(super) fn healthiest(&self) -> Option<&str> {
         self.results().filter(|it| it.has_outbox).last().map(|it| it.source.as_str())
-    }
-
-    /// Whether the purge waits in the healthiest source.
-    pub(super) fn purge_waits(&self) -> bool {
-        let healthiest = self.healthiest();
-        self.results().any(|it| it.purge_waits && Some(it.source.as_str()) == healthiest)
     }
 
     pub(super) fn slowest_probe_ms(&self) -> Option<i64> {

@@ -6,7 +6,7 @@ use outbox_store::LastRun;
 use super::waiting::Waiting;
 use super::{Facts, exceeds};
 use crate::advice::drain;
-use crate::meaning::{PURGE_BEHIND, PURGE_BEHIND_ADVICE, advice_for_run};
+use crate::meaning::{PURGE_BEHIND, PURGE_BEHIND_ADVICE, PURGE_SETTINGS, advice_for_run};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
@@ -92,10 +92,11 @@ pub(super) fn purge_failed(facts: &Facts) -> Option<Problem> {
     }
 
     let text = format!("the purge's last run, {age} ago, failed with {code}");
-    let next = format!(
-        "check the purge's log, or run it with a direct connection: {}",
-        Command::new("purge")
-    );
+    // A purge by hand has other settings, so it would not show what is wrong with these.
+    let next = advice_for_run(code).filter(|_| code == PURGE_SETTINGS).unwrap_or_else(|| {
+        let purge = Command::new("purge");
+        format!("check the purge's log, or run it with a direct connection: {purge}")
+    });
     Some(Problem::new(Warning, Code::PurgeFailed, "Purge's last run failed", text).advise(next))
 }
 

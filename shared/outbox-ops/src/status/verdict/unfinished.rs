@@ -34,8 +34,10 @@ fn replay(replay: &StoredReplay) -> Problem {
         return Problem::note(CODE, text).advise(format!("if its command has stopped: {go_on}"));
     }
     let age = age_in_words(*idle_seconds);
-    let text =
-        format!("replay {id} by {actor} was interrupted {age} ago, after copying {n_messages}");
+    let kept = if replay.reads_table() { ". The purge keeps what it has yet to read" } else { "" };
+    let text = format!(
+        "replay {id} by {actor} was interrupted {age} ago, after copying {n_messages}{kept}"
+    );
     let cancel = Command::new("replay").option("cancel", id).because("no longer needed");
     Problem::new(Warning, CODE, "A replay stopped half-way", text)
         .advise(format!("end it with `{cancel}`, or finish it: {go_on}"))

@@ -35,7 +35,7 @@ impl Store {
         let claim_groups = [lease, params![names, names, quotas, 1_i64, false]].concat();
         let claim_groups = (include_str!("../../relay/claim_groups.sql"), &claim_groups[..]);
         let backlog = sql!("../status/backlog.sql");
-        let purge = sql!("../purge/purge.sql", 1_i64, 0_i64, 1_i64);
+        let purge = sql!("../purge/purge.sql", 1_i64, 0_i64, 1_i64, "{}");
 
         Ok(match role {
             Login::Relay => vec![

@@ -100,8 +100,17 @@ impl Store {
     ) -> Result<Vec<PurgeableMessage>, Error> {
         let retention_ms = milliseconds(retention);
         let [n_rows, max_messages, max_bytes] = [n_rows, max_messages, max_bytes].map(i64::from);
-        self.guarded(sql!("purgeable.sql", retention_ms, from, n_rows, max_messages, max_bytes))
-            .await
+        let kept = self.unread_by_replays().await?.ids;
+        self.guarded(sql!(
+            "purgeable.sql",
+            retention_ms,
+            from,
+            n_rows,
+            max_messages,
+            max_bytes,
+            kept
+        ))
+        .await
     }
 
     /// Deletes archived rows in one transaction, and returns how many. It skips rows that are
@@ -122,8 +131,9 @@ impl Store {
         let retention_ms = milliseconds(retention);
         let ids: Vec<i64> = rows.iter().map(|row| row.id).collect();
         let versions: Vec<&str> = rows.iter().map(|row| row.row_version.as_str()).collect();
+        let kept = self.unread_by_replays().await?.ids;
         let deleted: Vec<i64> =
-            self.guarded(sql!("purge_archived.sql", retention_ms, ids, versions)).await?;
+            self.guarded(sql!("purge_archived.sql", retention_ms, ids, versions, kept)).await?;
         Ok(deleted.len() as u64)
     }
 }

@@ -68,7 +68,9 @@ impl Store {
         after: i64,
         n_rows: u32,
     ) -> Result<PurgedWindow, Error> {
-        self.guarded(sql!("purge.sql", milliseconds(retention), after, i64::from(n_rows))).await
+        let kept = self.unread_by_replays().await?.ids;
+        self.guarded(sql!("purge.sql", milliseconds(retention), after, i64::from(n_rows), kept))
+            .await
     }
 
     /// Searches the next `n_rows` rows after the id `after` for the first one that a purge would
@@ -79,8 +81,15 @@ impl Store {
         after: i64,
         n_rows: u32,
     ) -> Result<PurgeWindow, Error> {
-        self.guarded(sql!("purge_window.sql", milliseconds(retention), after, i64::from(n_rows)))
-            .await
+        let kept = self.unread_by_replays().await?.ids;
+        self.guarded(sql!(
+            "purge_window.sql",
+            milliseconds(retention),
+            after,
+            i64::from(n_rows),
+            kept
+        ))
+        .await
     }
 
     /// Counts the messages that a purge would delete, by destination, from after the id `after` up
@@ -91,7 +100,8 @@ impl Store {
         after: i64,
         last_id: i64,
     ) -> Result<Vec<PurgeableCount>, Error> {
-        self.guarded(sql!("purge_preview.sql", milliseconds(retention), after, last_id)).await
+        let kept = self.unread_by_replays().await?.ids;
+        self.guarded(sql!("purge_preview.sql", milliseconds(retention), after, last_id, kept)).await
     }
 }
 

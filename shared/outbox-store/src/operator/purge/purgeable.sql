@@ -5,6 +5,7 @@
 --   $3 bigint  most rows to read
 --   $4 bigint  most rows to return
 --   $5 bigint  most bytes of text to return; the first row comes in any case
+--   $6 text    ids to keep, from unread_by_replays
 -- Returns the messages, the day in UTC on which they were dispatched, and the version of each row for purge_archived.
 -- Uses message_pkey. Walks it on purpose, from $2 on and no further than $3 says. Locks no row. Called again while nothing has changed, it returns the same rows.
 SELECT
@@ -49,6 +50,7 @@ FROM (
             LIMIT $3::bigint
         ) AS m
         WHERE m.dispatched_at < now() - $1::bigint * interval '1 millisecond'
+          AND NOT m.id <@ (SELECT $6::text::int8multirange)
         ORDER BY m.id
         LIMIT $4::bigint
     ) AS sized

@@ -1,0 +1,23 @@
+//! The messages that a purge leaves for unfinished replays.
+
+use macro_rules_attribute::derive;
+
+use crate::error::Error;
+use crate::statement::{FromRow, sql};
+use crate::store::Store;
+
+/// What unfinished replays have yet to read from the table.
+#[derive(Clone, Debug, FromRow!)]
+pub struct UnreadByReplays {
+    /// The replays' ids.
+    pub replays: Vec<i64>,
+    /// The messages' ids, as the purge's statements take them.
+    pub(super) ids: String,
+}
+
+impl Store {
+    /// Each statement of a purge reads this anew, because a replay may start at any time.
+    pub async fn unread_by_replays(&self) -> Result<UnreadByReplays, Error> {
+        self.guarded(sql!("unread_by_replays.sql")).await
+    }
+}

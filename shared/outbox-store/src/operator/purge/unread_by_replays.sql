@@ -1,0 +1,9 @@
+-- outbox.unread_by_replays
+-- Find the message ids that unfinished replays from the table have yet to read, whatever their filters.
+-- Returns replays, and ids as the text of an int8multirange.
+-- The table has one row for each replay. Plans that 0.7.0 to 0.11.0 have saved may call the last id end_id.
+SELECT coalesce(array_agg(r.id ORDER BY r.id), '{}') AS replays,
+       coalesce(range_agg(int8range(r.position, planned.last_id, '(]')), '{}')::text AS ids
+FROM outbox.replay AS r
+CROSS JOIN LATERAL (SELECT coalesce(r.plan ->> 'last_id', r.plan ->> 'end_id')::bigint AS last_id) AS planned
+WHERE r.ended_at IS NULL AND r.plan #>> '{selection,archive}' IS NULL AND r.position < planned.last_id
