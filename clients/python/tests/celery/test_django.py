@@ -161,10 +161,19 @@ def test_async_code_inside_atomic_needs_sync_to_async(app: Celery, database: Dja
         finally:
             await sync_to_async(block.__exit__)(None, None, None)
 
+    @sync_to_async(thread_sensitive=False)
+    def save() -> None:
+        with closing(connections[database.alias]), database.transaction():
+            pass
+
+    async def send_after_a_threads_block() -> None:
+        await save()
+        await send()
+
     with pytest.raises(NotInTransaction, match="sync_to_async"):
         async_to_sync(send_in_own_block)()
     with database.transaction():
-        for run in (async_to_sync(send), lambda: asyncio.run(send())):
+        for run in (async_to_sync(send), lambda: asyncio.run(send()), async_to_sync(send_after_a_threads_block)):
             with pytest.raises(NotInTransaction, match="sync_to_async"):
                 run()
         async_to_sync(sync_to_async(app.send_task))("note")

@@ -17,8 +17,8 @@ from ..django._settings import configured_outbox
 from ._task import FAILED, Join, cannot_join, join_connection
 
 # Django hides a thread's connections from the async code that the thread calls, but that code inherits this variable.
-# For each alias, it has the connection on which the caller last began a transaction, and a token for that transaction.
-_begun: ContextVar[dict[str, tuple[BaseDatabaseWrapper, object]]] = ContextVar("outbox_client.celery.begun")
+# It has each connection on which the caller has begun a transaction, and a token for that transaction.
+_begun: ContextVar[dict[BaseDatabaseWrapper, object]] = ContextVar("outbox_client.celery.begun")
 _latest_tokens: WeakKeyDictionary[BaseDatabaseWrapper, object] = WeakKeyDictionary()
 
 
@@ -39,7 +39,7 @@ class DjangoDatabase:
                 raise cannot_join(f"the open transaction is on the database {connection.alias!r}, but use_django names {self._alias!r}")
             if not connection.in_atomic_block and not _has_autocommit(connection):
                 raise cannot_join(f"the database {connection.alias!r} has autocommit off, so the call needs transaction.atomic() around it")
-        if any(is_in_own_atomic(it) and _latest_tokens[it] is token for it, token in _begun.get({}).values()) and not _is_in_commit_hook():
+        if _callers_blocks() and not _is_in_commit_hook():
             raise cannot_join("async code can't join the atomic block around it, so use: await sync_to_async(task.delay)()")
         return None
 
@@ -67,11 +67,15 @@ def _follow_atomic() -> None:
     def noting_enter(block: transaction.Atomic) -> None:
         connection = transaction.get_connection(block.using)
         if not is_in_own_atomic(connection):
-            token = _latest_tokens[connection] = object()
-            _begun.set(_begun.get({}) | {connection.alias: (connection, token)})
+            _latest_tokens[connection] = object()
+            _begun.set(_callers_blocks() | {connection: _latest_tokens[connection]})
         enter(block)
 
     transaction.Atomic.__enter__ = noting_enter  # type: ignore[method-assign]
+
+
+def _callers_blocks() -> dict[BaseDatabaseWrapper, object]:
+    return {it: token for it, token in _begun.get({}).items() if is_in_own_atomic(it) and _latest_tokens[it] is token}
 
 
 def _is_in_commit_hook() -> bool:
