@@ -127,13 +127,16 @@ def test_a_router_that_separates_a_message_from_its_change_is_refused(
         (["cancel", "change elsewhere"], True),
         (["message", "undone change here", "change elsewhere"], True),
         (["message", "change here", "change elsewhere"], False),
+        (["message", "clock here", "change elsewhere"], True),
         (["message", "function here", "change elsewhere"], False),
+        (["message", "keyword elsewhere"], False),
         (["message", "read elsewhere"], False),
         (["message", "undone change elsewhere"], False),
         (["undone message", "change elsewhere"], False),
         (["assertion", "change elsewhere"], False),
     ],
 )
+@pytest.mark.usefixtures("orders")
 def test_a_commit_is_refused_only_if_the_messages_connection_has_no_change(
     engine: Engine, owner: Any, steps: list[str], is_refused: bool
 ) -> None:
@@ -144,7 +147,9 @@ def test_a_commit_is_refused_only_if_the_messages_connection_has_no_change(
         "cancel": lambda: Outbox().cancel(session, 0),
         "assertion": lambda: assert_not_enqueued(session),
         "change here": lambda: session.execute(text("CREATE TEMPORARY TABLE change () ON COMMIT DROP")),
-        "function here": lambda: session.execute(text("SELECT now()")),
+        "clock here": lambda: session.execute(text("SELECT now()")),
+        "function here": lambda: session.execute(text("SELECT celery_write(1)")),
+        "keyword elsewhere": lambda: session.execute(text("WITH a AS (SELECT 'delete') SELECT * FROM a"), bind_arguments={"bind": other}),
         "change elsewhere": lambda: session.add(Sale(number=1)),
         "read elsewhere": lambda: session.get(Sale, 1),
     }

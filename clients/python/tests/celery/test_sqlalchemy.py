@@ -8,6 +8,8 @@ from typing import Any
 import pytest
 from celery import Celery, Task, beat, chain, group
 from celery.app.trace import build_tracer
+from celery.bin.base import CLIContext
+from celery.bin.call import call
 from celery.result import GroupResult
 from sqlalchemy import Engine, create_engine, event, select, text
 from sqlalchemy.exc import DBAPIError, IntegrityError
@@ -24,6 +26,7 @@ from .models import Order
 from .tasks import do_nothing, make_app, note
 
 WRITE = "INSERT INTO celery_order DEFAULT VALUES"
+READ_WITH_KEYWORDS = """WITH a AS (SELECT 'order.delete' AS "update") SELECT a.update FROM a"""
 SESSIONS = ["sqlalchemy_session", "sqlalchemy_async_session"]
 
 pytestmark = pytest.mark.usefixtures("orders")
@@ -95,7 +98,9 @@ def test_a_task_before_or_after_a_change_needs_its_commit(library: Any, counts: 
     assert counts() == {"outbox": 3 if how == "commit" else 0, "direct": 0}
 
 
-@pytest.mark.parametrize("query", [None, "SELECT 1", "SELECT now()", "SELECT FROM celery_order FOR UPDATE", "SELECT 1 / 0"])
+@pytest.mark.parametrize(
+    "query", [None, "SELECT 1", "SELECT now()", "SELECT FROM celery_order FOR UPDATE", "SELECT 1 / 0", READ_WITH_KEYWORDS]
+)
 def test_a_task_after_a_commit_is_sent_when_nothing_more_has_changed(library: Any, counts: Counts, query: str | None) -> None:
     library.execute(WRITE)
     end(library, "commit")
@@ -142,15 +147,15 @@ def test_closing_drops_the_task_of_a_query_that_wrote(library: Any, counts: Coun
 
 
 @only_sessions
-@pytest.mark.parametrize("is_new", [True, False])
-def test_closing_drops_the_task_whose_id_was_never_flushed(library: Any, counts: Counts, is_new: bool) -> None:
+@pytest.mark.parametrize(("is_new", "how"), [(True, "close"), (False, "close"), (True, "invalidate")])
+def test_closing_drops_the_task_whose_id_was_never_flushed(library: Any, counts: Counts, is_new: bool, how: str) -> None:
     library.connection.add(order := Order())
     end(library, "commit")
     wait(library.connection.refresh(order))
     number = len(note.delay().id)
     library.connection.add(order := Order() if is_new else order)
     order.part_of = number
-    end(library, "close")
+    end(library, how)
     assert counts() == {"outbox": 0, "direct": 0}
 
 
@@ -254,12 +259,13 @@ def test_the_commit_wakes_the_relay(library: Any, queue: Queue) -> None:
 
 
 @pytest.mark.usefixtures("sessions")
-def test_beat_and_eager_mode_need_no_block(app: Celery, counts: Counts) -> None:
+def test_beat_celery_call_and_eager_mode_need_no_block(app: Celery, counts: Counts) -> None:
     task = app.task(name="chosen", shared=False, use_outbox=True)(do_nothing)
     beat.Scheduler(app, lazy=True).apply_async(beat.ScheduleEntry("nightly", task.name, schedule=60, app=app))
+    call.main([task.name], obj=CLIContext(app, no_color=True, workdir=None), standalone_mode=False)
     app.conf.task_always_eager = True
     assert task.delay().successful()
-    assert counts() == {"outbox": 0, "direct": 1}
+    assert counts() == {"outbox": 0, "direct": 2}
 
 
 @pytest.mark.parametrize("has_block", [True, False])

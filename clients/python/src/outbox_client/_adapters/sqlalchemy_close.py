@@ -27,7 +27,7 @@ def watch_close(session: Session, handled: BaseException | None) -> None:
     """
     asyncio_extension = sys.modules.get("sqlalchemy.ext.asyncio")
     given = (asyncio_extension and asyncio_extension.async_session(session)) or session
-    for name in ("close", "reset"):
+    for name in ("close", "reset", "invalidate"):
         if method := getattr(given, name, None):  # SQLAlchemy has reset() since 2.0.22.
             own = method.args[0] if getattr(method, "func", None) is _close else method
             setattr(given, name, partial(_close, own, session, handled))
@@ -54,15 +54,16 @@ def is_rolling_back() -> bool:
     return is_called_from("sqlalchemy", "rollback")
 
 
-def is_unchanged(level: Level, connection: Connection | None = None) -> bool:
-    """Whether closing discards nothing but tasks. Only Postgres knows whether a query has written, so pass a connection to ask it."""
-    if level.kinds() & {*CHANGES, "message"}:
-        return False
-    if connection is None:
-        return True
+def is_unchanged(level: Level) -> bool:
+    """Whether closing discards nothing but tasks, as far as the statements show."""
+    return not level.kinds() & {*CHANGES, "message"}
+
+
+def has_written(connection: Connection) -> bool:
+    """Only Postgres knows whether a query has written."""
     try:
         with closing(connection.connection.cursor()) as cursor:
             cursor.execute(statement("written_tables", {}, "", "percent")[0])
-            return not cursor.fetchall()
+            return bool(cursor.fetchall())
     except Exception:  # The transaction has failed, or the connection is lost.
-        return "function" not in level.kinds()
+        return "function" in latest[connection].kinds()

@@ -24,7 +24,7 @@ from .._scopes import current_caller, stack_of
 from .._wake import Waker
 from .base import has_failed
 from .sqlalchemy_binds import WHAT_TO_PASS
-from .sqlalchemy_close import is_rolling_back, is_unchanged, refuse_lost_messages
+from .sqlalchemy_close import has_written, is_rolling_back, is_unchanged, refuse_lost_messages
 from .sqlalchemy_transactions import (
     CHANGES,
     KIND_OPTION,
@@ -184,8 +184,9 @@ def _connection_commits(connection: Connection, _xid: object = None, is_prepared
 def _refuse_separate_commits(transaction: Transaction) -> None:
     """A session has flushed when its first connection commits, so only then are all its changes known."""
     with_message = {engine for engine, kind in transaction.work if kind in ("message", "task")}
-    may_have_change = {engine for engine, kind in transaction.work if kind in (*CHANGES, "function")}
-    if transaction.kinds() & CHANGES and not with_message <= may_have_change:
+    changed = {engine for engine, kind in transaction.work if kind in CHANGES}
+    apart = [it for it in transaction.connections if changed and it.engine in with_message - changed and top_of(it)]
+    if not all((it.engine, "function") in transaction.work and has_written(it) for it in apart):
         raise NotCommitted(f"the session has its change on one connection, and its message or task on another, so {WHAT_TO_PASS}")
 
 
@@ -204,7 +205,7 @@ def _connection_rolls_back(connection: Connection, *_: object) -> None:
     with _rolling_back_on_error(connection):
         ended = _end(connection, is_kept=False)
         tasks = ended.written_tasks + ended.waiting_tasks if ended else []
-        if ended and tasks and not is_rolling_back() and is_unchanged(ended, connection):
+        if ended and tasks and not is_rolling_back() and is_unchanged(ended) and not has_written(connection):
             _send_after_session(connection, tasks)
 
 

@@ -27,7 +27,7 @@ _KINDS = {
     "change": r"(INSERT|UPDATE|DELETE|MERGE)\b|WITH\b.*[()]\s*(INSERT|UPDATE|DELETE|MERGE)\s",
     "lock": r".*\sFOR (NO KEY |KEY )?(UPDATE|SHARE)\b",
     "function": r"SELECT\s+(\*\s+FROM\s+)?(?!set_config|pg_)[\w.\"]+\((?!.*\sFROM\s)",
-    "read": r"(SELECT|VALUES|TABLE|SHOW|SET|SAVEPOINT|RELEASE|ROLLBACK|(WITH|EXPLAIN)(?!.*\b(INSERT|UPDATE|DELETE|MERGE)\b))\b",
+    "read": r"(SELECT|VALUES|TABLE|SHOW|SET|SAVEPOINT|RELEASE|ROLLBACK|(WITH|EXPLAIN)(?!.*[\s()/](INSERT|UPDATE|DELETE|MERGE)\b))\b",
 }
 _KIND = re.compile("|".join(f"(?P<{kind}>{pattern})" for kind, pattern in _KINDS.items()), re.IGNORECASE | re.DOTALL)
 _PREAMBLE = re.compile(r"\A(\s|\(|--[^\n]*|/\*.*?\*/)+", re.DOTALL)  # Comments, and the parentheses of a UNION

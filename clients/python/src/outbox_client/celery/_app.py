@@ -132,7 +132,7 @@ def _transaction_for(database: Database, choice: _Choice | None) -> Join | None:
     try:
         return database.find()
     except NotInTransaction:
-        if is_called_from("celery.beat"):  # A schedule has no data to wait for.
+        if is_called_from("celery.beat") or is_called_from("celery.bin.call"):  # They have no data to wait for.
             return None
         raise
 
