@@ -7,7 +7,7 @@ Parameters:
   DatabaseUrlSecretArn:
     Type: String
     AllowedPattern: "^arn:[a-z-]+:secretsmanager:.+$"
-    Description: A secret whose text is the URL of the consumer's database. The deploy copies it into the function's DATABASE_URL.
+    Description: The whole ARN of a secret whose text is the URL of the consumer's database. It must use the default key of Secrets Manager.
   AlarmTopicArn:
     Type: String
     AllowedPattern: "^arn:[a-z-]+:sns:.+$"
@@ -20,7 +20,7 @@ Parameters:
   SubnetIds:
     Type: CommaDelimitedList
     Default: ""
-    Description: Subnets with a route to the database. Leave it empty for a public database.
+    Description: Subnets that reach the database, and Secrets Manager through a NAT gateway or a VPC endpoint. Leave it empty for a public database.
   SecurityGroupIds:
     Type: CommaDelimitedList
     Default: ""
@@ -41,10 +41,10 @@ Resources:
     Type: AWS::Serverless::Function
     # checkov:skip=CKV_AWS_115: The trigger limits the concurrency.
     # checkov:skip=CKV_AWS_116: The queue keeps what fails, and nothing invokes the function asynchronously.
-    # checkov:skip=CKV_AWS_173: Lambda encrypts the environment with its own key.
+    # checkov:skip=CKV_AWS_173: Nothing in the environment is a secret.
     Properties:
       CodeUri: package
-      Handler: consumer.handler
+      Handler: main.handler
       Runtime: python3.13
       Architectures: [arm64]
       MemorySize: 256
@@ -54,8 +54,7 @@ Resources:
       LoggingConfig: { LogGroup: !Ref LogGroup, LogFormat: JSON, ApplicationLogLevel: INFO }
       Environment:
         Variables:
-          # After a new password, add its version to the parameter, as in ARN:SecretString:::VERSION_ID. Otherwise no deploy reads it again.
-          DATABASE_URL: !Sub "{{resolve:secretsmanager:${DatabaseUrlSecretArn}}}"
+          DATABASE_URL_SECRET_ARN: !Ref DatabaseUrlSecretArn
       Events:
         Queue:
           Type: SQS
@@ -94,6 +93,10 @@ Resources:
                 Effect: Allow
                 Action: [logs:CreateLogStream, logs:PutLogEvents]
                 Resource: !GetAtt LogGroup.Arn
+              - Sid: ReadDatabaseUrl
+                Effect: Allow
+                Action: secretsmanager:GetSecretValue
+                Resource: !Ref DatabaseUrlSecretArn
               - Sid: ReceiveFromQueue
                 Effect: Allow
                 Action: [sqs:ReceiveMessage, sqs:DeleteMessage, sqs:GetQueueAttributes]
