@@ -73,7 +73,7 @@ def test_a_message_that_has_lost_its_type_is_never_ignored(library: Library) -> 
 @only("psycopg")
 def test_handlers_that_would_drop_messages_by_mistake_are_refused(library: Library) -> None:
     handlers: object
-    for handlers in ({}, {V1: None}, {None: print}, [print], {"order.*": print, "*": ignore}):
+    for handlers in ({}, {V1: None}, {None: print}, [print], *({it: print, "*": ignore} for it in ("order.*", "order.*.v1", "*.v1"))):
         with pytest.raises((TypeError, ValueError), match="message type"):
             library.inbox().consume_events({"Records": []}, None, handlers)
     with pytest.raises(SetupError, match="without a call or a decorator"):

@@ -337,6 +337,27 @@ def test_a_wrong_setup_raises(name: str, library: Library, new_queue: NewQueue, 
             wait(library.inbox().work(queue.url, handler, sqs=Watched(sqs, **{call: [refusal(403, "AccessDenied")] * 9})))
 
 
+@only("psycopg_function")
+def test_a_mistake_in_the_program_is_no_outage(library: Library, new_queue: NewQueue) -> None:
+    queue, settings = new_queue(), dict[str, Any]()
+    with pytest.raises(KeyError, match="DATABASE_URL"):
+        Inbox(lambda: settings["DATABASE_URL"], "billing").work(queue.url, print)
+    with pytest.raises(AttributeError, match="get_queue_attributes"):
+        library.inbox().work(queue.url, print, sqs=boto3.resource("sqs", endpoint_url=os.environ["AWS_ENDPOINT_URL"]))
+
+
+@only("psycopg_function")
+def test_a_fifo_queues_url_may_end_in_a_line_break(library: Library, new_queue: NewQueue, sqs: Any) -> None:
+    def handler(*_: object) -> None:
+        counts.append(queue.counts())
+        stop.set()
+
+    queue, counts, stop = new_queue(is_fifo=True), list[tuple[int, int]](), threading.Event()
+    queue.send("first", "second")
+    library.inbox().work(f"{queue.url}\n", handler, sqs=sqs, stop=stop)
+    assert counts == [(1, 1)]
+
+
 @only(*BOTH_KINDS)
 def test_it_fetches_large_bodies_and_cleans_the_inbox(library: Library, new_queue: NewQueue, owner: Any, effects: Effects) -> None:
     s3, bucket, queue = (

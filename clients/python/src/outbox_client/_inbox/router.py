@@ -26,7 +26,7 @@ class Router:
         self._by_type = dict(handlers) if isinstance(handlers, Mapping) else {_OTHERS: handlers}
         if not self._by_type or not all(isinstance(type, str) and callable(it) for type, it in self._by_type.items()):
             raise TypeError('pass a function, or a mapping from message types to functions, such as {"order.placed.v1": bill}')
-        if any(type.endswith(_OTHERS) and type != _OTHERS for type in self._by_type):
+        if any(_OTHERS in type and type != _OTHERS for type in self._by_type):
             raise ValueError('a message type is not a pattern, so list each one; only "*" alone stands for all others')
 
     def handler_for(self, message_type: str | None) -> Handler:

@@ -21,7 +21,7 @@ class Queue:
         self._url = url
         self._sqs = sqs or _new_client(url, concurrency)
         # SQS counts a delivery for each message of a batch. So a bad one would take the rest of its group to the dead-letter queue.
-        self.batch_size = 1 if url.rstrip("/").endswith(".fifo") else MOST_ENTRIES
+        self.batch_size = 1 if ".fifo" in url else MOST_ENTRIES
 
     def read_visibility(self) -> None:
         attributes = self._sqs.get_queue_attributes(QueueUrl=self._url, AttributeNames=["VisibilityTimeout"])["Attributes"]

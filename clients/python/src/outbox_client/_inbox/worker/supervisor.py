@@ -35,6 +35,7 @@ TICK_SECONDS = 0.1
 _GRACE_SECONDS = 2  # After the deadline, for Postgres' own timeouts and for a rollback
 _MOST_TRIES = 3  # For a handler that loses its connection, and for a request during a stop
 _MOST_TRIES_TO_DELETE = 20  # About 80 seconds
+_MISTAKES = (SetupError, AttributeError, ImportError, KeyError, NameError, TypeError)  # At the start, no wait mends these.
 _HUNG = "a handler is still running after its timeout; let this error end the process, which frees its thread and its locks"
 
 
@@ -130,7 +131,7 @@ class Worker:
                     check()
                     break
                 except Exception as error:
-                    if isinstance(error, SetupError) or is_lasting(error):
+                    if isinstance(error, _MISTAKES) or is_lasting(error):
                         raise
                     self._log(logging.ERROR, event, error)
                     n_failures += 1
