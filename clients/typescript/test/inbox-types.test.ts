@@ -45,6 +45,12 @@ test("an ignored type writes no inbox row, so a later release handles its replay
   assert.equal(await inbox.handle(recordOf("v3"), { v2: ignore, "*": nothing }), "handled");
 });
 
+test("a handler that returns ignore fails, because its inbox row would hide the replay", async (t) => {
+  const { inbox } = await database.consumer(t, pg);
+  await assert.rejects(inbox.handle(recordOf("v2"), async () => ignore), /the handler returned ignore/);
+  assert.equal(await inboxRows(), 0);
+});
+
 test("an ignored message's body is not fetched from S3", async (t) => {
   const { inbox } = await database.consumer(t, pg);
   const record = recordOf("large");
@@ -89,7 +95,8 @@ test("malformed handlers are refused before any message is tried", async (t) => 
     "*" = ignore;
     async placed() {}
   }
-  for (const handlers of [{}, null, ignore, [nothing], new Billing(), { placed: undefined, "*": ignore }, { placed: "ignore" }, { "order.*": nothing }]) {
+  const patterns = ["order.*", "order.*.v1", "*.placed"].map((pattern) => ({ [pattern]: nothing, "*": ignore }));
+  for (const handlers of [{}, null, ignore, [nothing], new Billing(), { placed: undefined, "*": ignore }, { placed: "ignore" }, ...patterns]) {
     await assert.rejects(inbox.handle(recordOf("placed"), handlers as never), TypeError);
     await assert.rejects(inbox.consumeEvents({ Records: [] }, undefined, handlers as never), TypeError);
   }

@@ -17,6 +17,7 @@ import { inSavepoint } from "../transaction/savepoint.js";
 import type { Scope } from "../transaction/scope.js";
 import type { Library } from "../transaction/traits.js";
 import { isDisconnected, OutOfTimeError, READ_ONLY, ReadOnlyError } from "./failure.js";
+import { ignore } from "./handlers.js";
 import { asLimits, asTimeout, type TimeLeft, within } from "./time-limit.js";
 
 /** After a failover, all connections of a pool are stale. The libraries' pools have ten by default. */
@@ -179,6 +180,7 @@ export class Delivery<Tx, Options> {
     this.hasCalledHandler = true;
     const returned = await handler(tx);
     if (types.isGeneratorObject(returned)) throw new OutboxError("the handler is a generator, so it never ran: pass an async function");
+    if (returned === ignore) throw new OutboxError('the handler returned ignore: map the type to it, as in { "cart.viewed": ignore }');
     // A mock's result or knex's `tx` can be a function too, but both are proxies.
     if (typeof returned === "function" && !types.isProxy(returned)) {
       throw new OutboxError("the handler returned a function instead of calling it");

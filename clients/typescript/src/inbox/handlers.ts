@@ -30,7 +30,7 @@ export function chooser<Tx>(handlers: Handlers<Tx>): Choose<Tx> {
     if (typeof type !== "string" || !(typeof entry === "function" || isIgnore(entry))) {
       throw new TypeError(`the entry for ${JSON.stringify(type)} must map a message type to a function or to ignore`);
     }
-    if (type !== OTHERS && type.endsWith(OTHERS)) throw new TypeError('a message type is no pattern, so list each one: only "*" stands for all others');
+    if (type !== OTHERS && type.includes(OTHERS)) throw new TypeError('a message type is no pattern, so list each one: only "*" stands for all others');
   }
 
   return (messageType) => {
