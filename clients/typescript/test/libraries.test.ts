@@ -293,6 +293,25 @@ for (const event of ["unhandledRejection", "uncaughtException"]) {
     assert.equal(output, "MessageRefusedError 1\n");
     await assertNotEnqueued(forPg(database.owner), { messageType: "half" });
   });
+
+  test(`a nested transaction that fails without an await fails the message, in a process that survives an ${event}`, async () => {
+    const program = `
+      import { Inbox } from "outbox-relay-client";
+      import { createOutbox } from "outbox-relay-client/pg";
+      import { sqsRecord } from "outbox-relay-client/testing";
+      import pg from "pg";
+      process.on("${event}", () => {});
+      const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, allowExitOnIdle: true });
+      const outbox = createOutbox(pool, { logger: { warn() {}, error() {} } });
+      const decline = () => outbox.transaction(() => Promise.reject(new Error("declined")));
+      const forget = async () => void decline();
+      const record = sqsRecord({ messageType: "t", payload: {} });
+      for (const handler of [forget, () => outbox.transaction(forget), () => decline().catch(() => {})]) {
+        console.log(await new Inbox(outbox, "billing").handle(record, handler).catch((error) => error.message));
+      }`;
+    const output = await run("node", ["--input-type=module", "--eval", program], { env: { DATABASE_URL: database.ownerUrl } });
+    assert.equal(output, "declined\ndeclined\nhandled\n");
+  });
 }
 
 const hasNote = async (text: string) => (await database.owner.query("SELECT FROM note WHERE text = $1", [text])).rows.length > 0;

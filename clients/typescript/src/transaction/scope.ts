@@ -172,9 +172,14 @@ export class Scope {
 
   /** Notes one of the outbox's calls, which has just started. */
   track<T>(call: Promise<T>): Promise<T> {
-    call.catch((error) => this.live && this.transaction.cleanUps.push(watchUnhandled(error, () => this.fail(error))));
+    this.#failIfUnhandled(call);
     this.noteStatement(call);
     return new Call(call, this.#calls);
+  }
+
+  /** If nobody handles its error, the application doesn't know that a part of its work is missing. */
+  #failIfUnhandled(part: Promise<unknown>): void {
+    part.catch((error) => this.live && this.transaction.cleanUps.push(watchUnhandled(error, () => this.fail(error))));
   }
 
   /** Runs the scope's work. Afterwards none of its statements or savepoints is running, so the library can commit or roll back. */
@@ -261,6 +266,7 @@ export class Scope {
   nest<T>(run: (savepoint: Scope) => PromiseLike<T>): Promise<T> {
     this.transaction.uses++;
     const result = this.#runSavepoint(this.savepoints, run);
+    this.#failIfUnhandled(result);
     const ended = Promise.allSettled([result]).then(() => {
       if (this.savepoints === ended) this.savepoints = undefined;
     });
