@@ -17,6 +17,8 @@ fn way_back() -> [String; 4] {
 async fn messages_of_a_misspelt_destination_arrive_before_those_of_the_fixed_producer() {
     let [pause, move_dead, move_waiting, resume] = steps(MISSPELT);
     let mut untidy = Untidy::new("ordres").await;
+    // Only the relay knows the right name, because no message has it yet.
+    untidy.relay().await;
     untidy.shell.follow(&pause).await;
     untidy.enqueue("v1 after the fix", "v1-busy").await;
     untidy.relay().await;
