@@ -45,8 +45,6 @@ pub struct Store {
     pub(crate) begin_query: Option<&'static str>,
     /// `None` without sources.
     pub(crate) source: Option<Arc<dyn ListedSource>>,
-    /// Set for `outbox migrate`, which confirms that two sources have swapped their outboxes.
-    pub(crate) confirms_swap: bool,
     /// See [`Store::last_adopted`].
     pub(crate) adopted: Arc<Mutex<Option<(SystemTime, Observation)>>>,
     /// The destinations whose groups are unordered. See [`Store::for_destinations`].
@@ -79,7 +77,6 @@ impl Store {
             owns_pool: false,
             begin_query: None,
             source: None,
-            confirms_swap: false,
             adopted: Arc::default(),
             unordered: Arc::default(),
             own_targets: Arc::default(),

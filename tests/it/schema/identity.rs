@@ -143,7 +143,7 @@ async fn migrate_reports_a_new_name_of_one_source_but_not_its_first_name() {
 
 /// Each outbox keeps its own history.
 #[tokio::test]
-async fn two_sources_that_swap_names_are_refused_until_migrate_runs() {
+async fn two_sources_that_swap_names_are_refused_until_they_are_renamed_through_a_spare_name() {
     let (fleet, acme) = Fleet::with_acme().await;
     add_tenant(&fleet.db, "globex").await;
     let relay = fleet.function("relay", "outbox_relay").await;
@@ -152,13 +152,21 @@ async fn two_sources_that_swap_names_are_refused_until_migrate_runs() {
     fleet.list(&[("acme", &fleet.db, "globex"), ("globex", &fleet.db, "acme")]).await;
     enqueue(&fleet.db, "acme", 1).await;
     assert!(relay.invoke(&json!({}), MINUTE).await.is_err());
-    for args in ["status", "migrate --check"] {
-        let output = fleet.outbox(&format!("{args} --source acme"), 1).await;
-        assert!(output.contains("new name with `outbox --source acme migrate`"), "{output}");
+    for args in ["migrate", "migrate --source acme", "migrate --check", "status --source acme"] {
+        let output = fleet.outbox(args, 1).await;
+        assert!(output.contains("through a spare name") && !output.contains("renamed"), "{output}");
     }
+    assert!(relay.invoke(&json!({}), MINUTE).await.is_err());
     assert_eq!(n_unsent(&fleet.db, "acme").await, 1);
-    let output = fleet.outbox("migrate", 0).await;
-    for change in ["of acme now belongs to globex", "of globex now belongs to acme"] {
+
+    // Each step has the names for the schemas `acme` and `globex`.
+    for (first, second, change) in [
+        ("spare", "globex", "of acme now belongs to spare"),
+        ("spare", "acme", "of globex now belongs to acme"),
+        ("globex", "acme", "of spare now belongs to globex"),
+    ] {
+        fleet.list(&[(first, &fleet.db, "acme"), (second, &fleet.db, "globex")]).await;
+        let output = fleet.outbox("migrate", 0).await;
         assert!(output.contains(change), "{output}");
     }
     assert!(!fleet.outbox("migrate", 0).await.contains("renamed"));

@@ -118,15 +118,17 @@ impl Store {
         let Some(source) = source else { return Ok(None) };
         let is_home = seen.home.as_ref().is_some_and(|home| home.is_same_table(&seen.here));
         match source.admit(seen).await {
-            Ok(Admitted::IfSwapIsConfirmed) if is_home && !self.confirms_swap => {
+            Ok(Admitted::UnlessSwapped) if is_home => {
                 let (name, former) = (source.name(), seen.source.as_deref().unwrap_or_default());
                 let problem = format!(
                     "the source {name} leads to the outbox of {former}, and {former} to another \
-                     source's. Correct OUTBOX_SOURCES, or confirm the new name with `outbox migrate`"
+                     source's. Correct OUTBOX_SOURCES. To swap names on purpose, rename one source \
+                     at a time, through a spare name"
                 );
                 Err(Error::WrongSource(Refused { problem, is_transient: false }))
             }
-            Ok(Admitted::IfSwapIsConfirmed) => Ok(Some(Admitted::Unrivalled)),
+            // A table that has moved gets an id of its own under its new name.
+            Ok(Admitted::UnlessSwapped) => Ok(Some(Admitted::Unrivalled)),
             Ok(admitted) => Ok(Some(admitted)),
             Err(refused) => Err(Error::WrongSource(refused)),
         }

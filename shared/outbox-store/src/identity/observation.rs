@@ -60,9 +60,9 @@ pub enum Admitted {
     AsDefault,
     /// The recorded source has another outbox with the same id.
     AsCopy,
-    /// The recorded source leads to an outbox that is not its own either. That is often a mistake
-    /// in the list.
-    IfSwapIsConfirmed,
+    /// The recorded source leads to an outbox that is not its own either. If the table is where it
+    /// was, rows of the list are swapped.
+    UnlessSwapped,
     /// No other source has this outbox or its id.
     Unrivalled,
 }

@@ -62,7 +62,7 @@ impl Store {
         if age.is_some_and(|age| age < RELY_FOR) { Ok(()) } else { self.adopt().await }
     }
 
-    /// Like [`Store::adopt`], but it confirms a swap, and returns any change of the outbox's name.
+    /// Like [`Store::adopt`], but it returns any change of the outbox's name.
     /// A logical subscriber is only checked, because it gets its identity from its publisher.
     pub async fn adopt_after_migration(&self, is_dry_run: bool) -> Result<Option<Renamed>, Error> {
         let is_subscriber: bool = self.query(sql!("is_subscriber.sql")).await?;
@@ -70,10 +70,9 @@ impl Store {
             return self.check_version().await.map(|()| None);
         }
 
-        let store = Self { confirms_swap: true, ..self.clone() };
-        let (before, _) = Box::pin(store.check()).await?;
-        store.adopt().await?;
-        let name = store.last_adopted().and_then(|(_, after)| after.source);
+        let (before, _) = Box::pin(self.check()).await?;
+        self.adopt().await?;
+        let name = self.last_adopted().and_then(|(_, after)| after.source);
         // An outbox without an id is new, and its first name changes nothing.
         if before.id.is_none() || name == before.source {
             return Ok(None);
