@@ -84,15 +84,15 @@ Groups:
         PatternInWords: one to four ids that start with db-, cluster- or prx-, separated by commas without spaces
     RelayDatabaseUser:
       Type: String
-      Description: For iam, the relay's login. It needs the roles outbox_relay and rds_iam.
+      Description: For iam, the relay's login. Give each stack on a server its own. It needs outbox_relay, rds_iam and USAGE on the schema.
       Default: outbox_relay_login
     AdminDatabaseUser:
       Type: String
-      Description: For iam, the purge and admin login. It needs the roles outbox_admin and rds_iam.
+      Description: For iam, the purge and admin login. Give each stack on a server its own. It needs outbox_admin, rds_iam and USAGE on the schema.
       Default: outbox_admin_login
     RelaySecretArn:
       Type: String
-      Description: For secret, the relay's secret. Its login needs the role outbox_relay.
+      Description: For secret, the relay's secret. Its login needs outbox_relay, and USAGE on the schema.
       Default: ""
       Terraform:
         ArnOf: secretsmanager
@@ -101,7 +101,7 @@ Groups:
             Message: database_auth "secret" needs relay_secret_arn.
     AdminSecretArn:
       Type: String
-      Description: For secret, the purge and admin secret. Its login needs the role outbox_admin.
+      Description: For secret, the purge and admin secret. Its login needs outbox_admin, and USAGE on the schema.
       Default: ""
       Terraform:
         ArnOf: secretsmanager

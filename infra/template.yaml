@@ -152,7 +152,7 @@ Parameters:
     MinLength: 1
   Schema:
     Type: String
-    Description: Schema of the outbox. Outboxes on one server share their roles; separate them with REVOKE USAGE ON SCHEMA.
+    Description: Schema of the outbox.
     Default: outbox
     MinLength: 1
     MaxLength: 63
@@ -168,19 +168,19 @@ Parameters:
     AllowedPattern: "^((db|cluster|prx)-[A-Za-z0-9]+(,(db|cluster|prx)-[A-Za-z0-9]+){0,3})?$"
   RelayDatabaseUser:
     Type: String
-    Description: For iam, the relay's login. It needs the roles outbox_relay and rds_iam.
+    Description: For iam, the relay's login. Give each stack on a server its own. It needs outbox_relay, rds_iam and USAGE on the schema.
     Default: outbox_relay_login
   AdminDatabaseUser:
     Type: String
-    Description: For iam, the purge and admin login. It needs the roles outbox_admin and rds_iam.
+    Description: For iam, the purge and admin login. Give each stack on a server its own. It needs outbox_admin, rds_iam and USAGE on the schema.
     Default: outbox_admin_login
   RelaySecretArn:
     Type: String
-    Description: For secret, the relay's secret. Its login needs the role outbox_relay.
+    Description: For secret, the relay's secret. Its login needs outbox_relay, and USAGE on the schema.
     Default: ""
   AdminSecretArn:
     Type: String
-    Description: For secret, the purge and admin secret. Its login needs the role outbox_admin.
+    Description: For secret, the purge and admin secret. Its login needs outbox_admin, and USAGE on the schema.
     Default: ""
   SecretKmsKeyArn:
     Type: String
@@ -237,11 +237,11 @@ Parameters:
     AllowedValues: ["true", "false"]
   ProducerDatabaseUsers:
     Type: CommaDelimitedList
-    Description: Existing logins of your applications. migrate grants them outbox_producer.
+    Description: Existing logins of your applications. migrate grants them outbox_producer, and USAGE on the schema.
     Default: ""
   ConsumerDatabaseUsers:
     Type: CommaDelimitedList
-    Description: Existing logins of your consumers. migrate grants them outbox_consumer.
+    Description: Existing logins of your consumers. migrate grants them outbox_consumer, and USAGE on the schema.
     Default: ""
 
   Destinations:

@@ -8,6 +8,8 @@
 --   DATABASE_app        has outbox_producer and outbox_consumer, and writes the application's tables
 --   DATABASE_relay      has outbox_relay
 --   DATABASE_operator   has outbox_admin
+--
+-- The schema `outbox` admits the last three.
 DO $lived_in$
 DECLARE
     database CONSTANT text := current_database();
@@ -63,6 +65,7 @@ EXECUTE format('ALTER DEFAULT PRIVILEGES GRANT SELECT ON SEQUENCES TO %I', backu
 
 -- The application shares the outbox's schema. Row security shows its tables only to its own login.
 CREATE SCHEMA outbox;
+EXECUTE format('GRANT USAGE ON SCHEMA outbox TO %I, %I, %I', app, database || '_relay', database || '_operator');
 CREATE TABLE outbox.orders (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, customer text NOT NULL);
 INSERT INTO outbox.orders (customer) VALUES ('ada'), ('bob');
 CREATE VIEW outbox.customers AS SELECT DISTINCT customer FROM outbox.orders;

@@ -26,7 +26,7 @@ Parameters:
   DatabaseUser:
     Type: String
     Default: consumer_login
-    Description: Role that signs in by IAM. It is a member of outbox_consumer and rds_iam, and may write the consumer's tables.
+    Description: Role that signs in by IAM. It is a member of outbox_consumer and rds_iam, has USAGE on the outbox's schema, and may write the consumer's tables.
   DatabaseResourceId:
     Type: String
     AllowedPattern: "^(db|cluster|prx)-[A-Za-z0-9]+(,(db|cluster|prx)-[A-Za-z0-9]+){0,3}$"

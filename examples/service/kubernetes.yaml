@@ -1,6 +1,6 @@
 # Run `outbox migrate` first. Then create the secret outbox-relay with two keys:
-#   OUTBOX_DATABASE_URL        a login with the role outbox_relay
-#   OUTBOX_PURGE_DATABASE_URL  a login with the role outbox_admin. Without it, nothing is ever deleted.
+#   OUTBOX_DATABASE_URL        a login with the role outbox_relay, and USAGE on the schema
+#   OUTBOX_PURGE_DATABASE_URL  a login with the role outbox_admin, and USAGE too. Without it, nothing is ever deleted.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

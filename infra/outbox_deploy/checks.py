@@ -60,7 +60,7 @@ def run(plan: Plan, arguments: argparse.Namespace, outbox: str | None) -> None:
     check_template(plan)
     check_settings(plan, outbox)
     if not plan["ProducerDatabaseUsers"] and not plan.stack.is_live:
-        plan.notes.append("This deploy lets no login enqueue. Pass --producer LOGIN, or grant outbox_producer yourself")
+        plan.notes.append("This deploy lets no login enqueue. Pass --producer LOGIN, or grant it outbox_producer and USAGE on the schema")
 
 
 def identify_database(plan: Plan, given: str | Url) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from botocore.exceptions import BotoCoreError, NoCredentialsError
 
-from . import checks, clone, hidden_values, keep_code, offer, origins, outdated, precedence, programs, setup, summary, targets
+from . import checks, clone, hidden_values, keep_code, logins, offer, origins, outdated, precedence, programs, setup, summary, targets
 from .aws import Aws
 from .common import HERE, Error, read_text
 from .config import read_words
@@ -228,6 +228,7 @@ def start(arguments: argparse.Namespace, saved: Saved, template: str) -> Plan:
 def settle_parameters(plan: Plan, arguments: argparse.Namespace) -> None:
     """Applies the setup, and makes the checks that need no look-up."""
     precedence.turn_migration_on(plan)
+    logins.name_after_stack(plan)
     # Sources has its own checks, with better advice than its pattern.
     for parameter, value in plan.parameters.items():
         if parameter != "Sources" and plan.concerns(parameter) and (expected := value_problem(parameter, value)):

@@ -1,6 +1,7 @@
-"""The secrets of the functions' logins and of the migration."""
+"""The names and secrets of the functions' logins, and the secret of the migration."""
 
 from contextlib import suppress
+from hashlib import sha256
 from secrets import token_hex
 
 from . import setup
@@ -8,9 +9,29 @@ from .aws import Missing
 from .plan import Plan, overrides
 from .targets import customer_key
 
+# A login's name has at most 63 bytes, and its longest ending is like `_relay_a1b2c3`.
+MAX_STEM = 50
+
+
+def name_after_stack(plan: Plan) -> None:
+    """Two stacks with the same logins could use each other's outboxes. An existing stack keeps its names."""
+    for role in () if plan.stack.is_live else ("Relay", "Admin"):
+        login = f"{stem(plan.stack.name)}_{role.lower()}_login"
+        if login != plan.defaults[f"{role}DatabaseUser"]:
+            plan.fill(f"{role}DatabaseUser", login)
+
+
+def stem(stack: str) -> str:
+    """It needs no quotes in SQL, and differs for each stack. Postgres reserves the names that start with `pg_`."""
+    name = stack.lower().replace("-", "_")
+    if f"{name}_".startswith("pg_"):
+        name = f"outbox_{name}"
+    return name if len(name) <= MAX_STEM else f"{name[: MAX_STEM - 9]}_{sha256(stack.encode()).hexdigest()[:8]}"
+
 
 def look_up(plan: Plan) -> None:
-    plan.facts.append(("Sign-in", f"IAM, on {plan['DatabaseResourceId']}" if plan["DatabaseAuth"] == "iam" else "passwords in secrets"))
+    with_iam = f"IAM, on {plan['DatabaseResourceId']}, as {plan['RelayDatabaseUser']} and {plan['AdminDatabaseUser']}"
+    plan.facts.append(("Sign-in", with_iam if plan["DatabaseAuth"] == "iam" else "passwords in secrets"))
     for role in ("Relay", "Admin") if plan["DatabaseAuth"] == "secret" else ():
         if plan[f"{role}SecretArn"]:
             check_secret(plan, f"{role}SecretArn")
@@ -22,7 +43,7 @@ def look_up(plan: Plan) -> None:
 
 def generate_secret(plan: Plan, role: str) -> None:
     """The login gets a new name, because the migration never changes the password of one that exists."""
-    login = f"outbox_{role.lower()}_{token_hex(3)}"
+    login = f"{stem(plan.stack.name)}_{role.lower()}_{token_hex(3)}"
     secret = setup.secret(login + plan.login_suffix)
     sample = plan.aws.arn("secretsmanager", f"secret:{role}Secret-123456789012-123456")
     plan.provide(f"{role}SecretArn", f"{role}Secret", secret, f"a secret with a password for the new login {login}", sample)

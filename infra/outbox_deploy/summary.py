@@ -92,8 +92,9 @@ def migration(plan: Plan) -> list[str]:
 
     schema = "each source's schema" if plan["Sources"] else f"the schema {plan['Schema']}"
     is_first = plan.changes("MigrateInDeploy", "MigrationSecretArn", *PLACE)
+    where = " in new outboxes. In an existing one, grant it USAGE on the schema yourself" if plan["Sources"] else ""
     grants = [
-        f"let {login} {right}"
+        f"let {login} {right}{where}"
         for name, right in (("ProducerDatabaseUsers", "enqueue"), ("ConsumerDatabaseUsers", "use the inbox"))
         for login in split(plan[name])
         if is_first or login not in split(plan.deployed[name])

@@ -116,7 +116,7 @@ variable "database_name" {
 }
 
 variable "schema" {
-  description = "Schema of the outbox. Outboxes on one server share their roles; separate them with REVOKE USAGE ON SCHEMA."
+  description = "Schema of the outbox."
   type        = string
   default     = "outbox"
   nullable    = false
@@ -151,21 +151,21 @@ variable "database_resource_id" {
 }
 
 variable "relay_database_user" {
-  description = "For iam, the relay's login. It needs the roles outbox_relay and rds_iam."
+  description = "For iam, the relay's login. Give each stack on a server its own. It needs outbox_relay, rds_iam and USAGE on the schema."
   type        = string
   default     = "outbox_relay_login"
   nullable    = false
 }
 
 variable "admin_database_user" {
-  description = "For iam, the purge and admin login. It needs the roles outbox_admin and rds_iam."
+  description = "For iam, the purge and admin login. Give each stack on a server its own. It needs outbox_admin, rds_iam and USAGE on the schema."
   type        = string
   default     = "outbox_admin_login"
   nullable    = false
 }
 
 variable "relay_secret_arn" {
-  description = "For secret, the relay's secret. Its login needs the role outbox_relay."
+  description = "For secret, the relay's secret. Its login needs outbox_relay, and USAGE on the schema."
   type        = string
   default     = null
 
@@ -181,7 +181,7 @@ variable "relay_secret_arn" {
 }
 
 variable "admin_secret_arn" {
-  description = "For secret, the purge and admin secret. Its login needs the role outbox_admin."
+  description = "For secret, the purge and admin secret. Its login needs outbox_admin, and USAGE on the schema."
   type        = string
   default     = null
 
@@ -316,14 +316,14 @@ variable "migration_session_pooler" {
 }
 
 variable "producer_database_users" {
-  description = "Existing logins of your applications. migrate grants them outbox_producer."
+  description = "Existing logins of your applications. migrate grants them outbox_producer, and USAGE on the schema."
   type        = list(string)
   default     = []
   nullable    = false
 }
 
 variable "consumer_database_users" {
-  description = "Existing logins of your consumers. migrate grants them outbox_consumer."
+  description = "Existing logins of your consumers. migrate grants them outbox_consumer, and USAGE on the schema."
   type        = list(string)
   default     = []
   nullable    = false

@@ -428,6 +428,28 @@ class Saving(Case):
         self.has(QueueArns=arn("sqs", "invoices"), ProducerDatabaseUsers="shop,web", ConsumerDatabaseUsers="billing")
         self.assertTrue(json.loads(self.parameters()["Destinations"])["orders"]["fair"])
 
+    def test_a_new_stacks_logins_are_named_after_it(self) -> None:
+        long = "a-stack-whose-name-is-far-too-long-for-a-login-number"
+        for name in ("Shop-prod", "pg-shop", f"{long}-1", f"{long}-2"):
+            self.config.unlink(missing_ok=True)
+            self.deploys(f"{AGREED} --stack-name {name}")
+        logins = [
+            parameter["ParameterValue"]
+            for stack in self.aws.stacks.values()
+            for parameter in stack["Parameters"]
+            if parameter["ParameterKey"] in ("RelayDatabaseUser", "AdminDatabaseUser")
+        ]
+        self.assertEqual(len({login[:63] for login in logins}), 8)
+        self.assertLessEqual({"shop_prod_relay_login", "shop_prod_admin_login", "outbox_pg_shop_relay_login"}, set(logins))
+        self.assertTrue(all(re.fullmatch(r"[a-z0-9_]{1,63}", login) for login in logins), logins)
+
+    def test_an_existing_stack_keeps_its_logins_and_a_given_name_wins(self) -> None:
+        self.deploys(f"{AGREED} --stack-name shop {SET} RelayDatabaseUser=outbox_relay_login AdminDatabaseUser=operator")
+        self.config.unlink()
+        self.deploys(f"{AGREED} --stack-name shop {SET} PollMs=50")
+        parameters = {one["ParameterKey"]: one["ParameterValue"] for one in self.aws.stacks["shop"]["Parameters"]}
+        self.assertEqual((parameters["RelayDatabaseUser"], parameters["AdminDatabaseUser"]), ("outbox_relay_login", "operator"))
+
     def test_a_second_database_needs_its_own_stack_and_environment(self) -> None:
         self.aws.add_instance("other-db", "db-OTHER")
         self.deploys()

@@ -2,7 +2,8 @@
 --
 -- Each role is granted every function that it needs, because default privileges may close functions to PUBLIC.
 
-GRANT USAGE ON SCHEMA outbox TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
+-- The roles belong to the whole server, so they never get USAGE. A role says what a login may do, and USAGE says in which outbox.
+GRANT USAGE ON SCHEMA outbox TO pg_database_owner;
 
 REVOKE EXECUTE ON FUNCTION
     outbox.enqueue(text, text, text, text, uuid, jsonb, timestamptz, text, text, text, text),

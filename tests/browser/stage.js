@@ -32,7 +32,7 @@ export function outbox(t) {
     ui: (...options) => start(t, "outbox", ["ui", "--port", "0", "--operator", "ada", ...options], { ...env, OUTBOX_LOG_LEVEL: "debug" }),
     /** A console whose login has only the role outbox_admin. */
     operatorUi() {
-      psql(url, `CREATE ROLE ${name} LOGIN PASSWORD 'operator' IN ROLE outbox_admin`);
+      psql(url, `CREATE ROLE ${name} LOGIN PASSWORD 'operator' IN ROLE outbox_admin; GRANT USAGE ON SCHEMA outbox TO ${name}`);
       t.after(() => psql(DATABASE_URL, `DROP ROLE ${name}`));
       const login = Object.assign(new URL(url), { username: name, password: "operator" }).href;
       return start(t, "outbox", ["ui", "--port", "0", "--operator", "ada"], { ...env, OUTBOX_DATABASE_URL: login });

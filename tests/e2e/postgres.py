@@ -115,12 +115,13 @@ class Postgres:
             raise Failure(f"outbox migrate failed: {done.stdout}{done.stderr}")
 
     def login(self, role):
-        """A login in that role and no other, as a secret."""
+        """A login in that role and no other, as a secret. The outbox admits it, and so do later ones."""
         user, password = f"{role}_login", secrets.token_hex(16)
         connection = self.connect()
         connection.autocommit = True
         # Both are words of our own: a utility statement takes no parameters.
         connection.cursor().execute(f"CREATE ROLE {user} LOGIN PASSWORD '{password}' IN ROLE {role}")
+        connection.cursor().execute(f"GRANT USAGE ON SCHEMA outbox TO {user}; ALTER DEFAULT PRIVILEGES GRANT USAGE ON SCHEMAS TO {user}")
         connection.close()
         return {"username": user, "password": password}
 

@@ -21,6 +21,7 @@ def check_sources(emulator: Emulator, build: Build) -> None:
         login = json.dumps({"username": "own_login", "password": "own"})
         own, foreign = (secrets.create_secret(Name=f"shop/{role}/a", SecretString=login)["ARN"] for role in ("relay", "admin"))
         queues = {"acme": add_tenant(stack, build, "acme", ""), "globex": add_tenant(stack, build, "globex", own)}
+        stack.sql("GRANT USAGE ON SCHEMA globex TO own_login")
         stack.sql(f"INSERT INTO public.tenant VALUES ('greedy', '{foreign}')")
 
         start = stack.attributes(queues["acme"], ["QueueArn"])["QueueArn"].removesuffix("acme")

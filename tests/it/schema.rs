@@ -1,5 +1,6 @@
 //! Installing, upgrading, copying and repairing the schema.
 
+mod admission;
 mod copied_database;
 mod dba_pages;
 mod existing_database;

@@ -31,6 +31,25 @@ pub async fn committed<T>(
     Ok(result)
 }
 
+/// Admits the group `test_logins` to every outbox of a database, and to later ones, as the manual
+/// does for tenants. The group belongs to the server, so a login also reaches a test's other
+/// databases.
+const ADMIT_TEST_LOGINS: &str = "DO $$
+    DECLARE
+        outbox regnamespace;
+    BEGIN
+        BEGIN
+            CREATE ROLE test_logins;
+        EXCEPTION WHEN duplicate_object OR unique_violation THEN
+            NULL;
+        END;
+        ALTER DEFAULT PRIVILEGES GRANT USAGE ON SCHEMAS TO test_logins;
+        FOR outbox IN SELECT pronamespace FROM pg_proc WHERE proname = 'schema_version'
+                      AND NOT has_schema_privilege('test_logins', pronamespace, 'USAGE') LOOP
+            EXECUTE format('GRANT USAGE ON SCHEMA %s TO test_logins', outbox);
+        END LOOP;
+    END $$";
+
 /// A fresh database with an empty outbox, dropped at the end.
 pub struct Database {
     name: String,
@@ -38,6 +57,8 @@ pub struct Database {
     /// The logins to drop at the end. Roles belong to the cluster, so they would outlive the
     /// database.
     logins: Mutex<Vec<String>>,
+    /// Whether only its own logins may connect.
+    is_closed: bool,
     /// A superuser's connection, for setup and assertions.
     pub client: Client,
 }
@@ -53,6 +74,15 @@ impl Database {
     /// A database without an outbox.
     pub async fn empty() -> Self {
         Self::with("").await
+    }
+
+    /// A database without an outbox, to which only its own logins may connect. An upgrade in any
+    /// other would admit the logins of the tests that run beside it, which then can't be dropped.
+    pub async fn closed() -> Self {
+        let mut db = Self::empty().await;
+        db.run(&format!("REVOKE CONNECT ON DATABASE {} FROM PUBLIC", db.name)).await;
+        db.is_closed = true;
+        db
     }
 
     /// A database without an outbox, as `tests/lived_in.sql` sets it up. [`Self::url_of`] gives its
@@ -77,7 +107,7 @@ impl Database {
         admin.batch_execute(&create).await.unwrap();
         let server = server();
         let client = connect(server.clone().dbname(&name)).await;
-        Self { name, server, logins: Mutex::default(), client }
+        Self { name, server, logins: Mutex::default(), is_closed: false, client }
     }
 
     /// Copies this database by using it as a template. A template must have no session, so `client`
@@ -101,13 +131,38 @@ impl Database {
         url.into()
     }
 
-    /// Creates a temporary login that is a member of `role`, and returns its URL.
+    /// Returns the URL of a new [`Self::login_as`].
     pub async fn url_as(&self, role: &str) -> String {
+        self.url_with(&self.login_as(role).await)
+    }
+
+    /// Creates a temporary login that is a member of `role`, and returns its name. If that is one
+    /// of the outbox's roles, the database's outboxes admit the login.
+    pub async fn login_as(&self, role: &str) -> String {
+        if !role.contains("outbox_") {
+            return self.stranger_as(role).await;
+        }
+        self.admit_test_logins().await;
+        self.stranger_as(&format!("{role}, test_logins")).await
+    }
+
+    /// Creates a temporary login that is a member of `role`, but that no outbox admits. Returns its
+    /// name.
+    pub async fn stranger_as(&self, role: &str) -> String {
         let login = format!("login_{}", uuid::Uuid::new_v4().simple());
         let sql = format!("CREATE ROLE {login} LOGIN PASSWORD '{CHEAP_SECRET}' IN ROLE {role}");
-        self.client.batch_execute(&sql).await.unwrap();
+        self.run(&sql).await;
         self.logins.lock().unwrap_or_else(PoisonError::into_inner).push(login.clone());
-        self.url_with(&login)
+        if self.is_closed {
+            self.run(&format!("GRANT CONNECT ON DATABASE {} TO {login}", self.name)).await;
+        }
+        login
+    }
+
+    /// Admits every [`Self::login_as`], also to an outbox that another login has installed or that
+    /// was restored without its grants.
+    pub async fn admit_test_logins(&self) {
+        self.run(ADMIT_TEST_LOGINS).await;
     }
 
     /// The name of a login of [`Self::lived_in`]: `owner`, `backup`, `app`, `relay` or `operator`.
@@ -120,7 +175,8 @@ impl Database {
         self.url_with(&self.login_of(job))
     }
 
-    fn url_with(&self, login: &str) -> String {
+    /// The URL for one of its logins.
+    pub fn url_with(&self, login: &str) -> String {
         let mut url = url::Url::parse(&self.url()).unwrap();
         url.set_username(login).unwrap();
         url.set_password(Some("secret")).unwrap();
@@ -413,6 +469,7 @@ static TEMPLATE: LazyLock<String> = LazyLock::new(|| {
         migration.sql.hash(&mut hasher);
     }
     outbox_store::install_sql(&Schema::default()).hash(&mut hasher);
+    ADMIT_TEST_LOGINS.hash(&mut hasher);
     format!("template_{:016x}", hasher.finish())
 });
 
@@ -427,6 +484,7 @@ async fn template(admin: &Client) -> &'static str {
         admin.batch_execute(&format!("CREATE DATABASE {name}")).await.unwrap();
         let mut inside = connect(server().dbname(name)).await;
         outbox_store::migrate(&mut inside, &Schema::default()).await.unwrap();
+        inside.batch_execute(ADMIT_TEST_LOGINS).await.unwrap();
         drop(inside);
         // This comes last, so that a half-built database is never used as the template.
         admin.batch_execute(&format!("ALTER DATABASE {name} IS_TEMPLATE true")).await.unwrap();

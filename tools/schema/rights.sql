@@ -1,8 +1,6 @@
 -- Prints what each role may do in a new install, as Rust. Run by `make schema`.
 WITH objects (step, name, column_name, position, acl) AS (
-    SELECT 0, '', NULL, 0, nspacl FROM pg_namespace WHERE nspname = 'outbox'
-    UNION ALL
-    SELECT 1, relname, NULL, 0, relacl FROM pg_class WHERE relnamespace = 'outbox'::regnamespace
+    SELECT 1, relname, NULL::name, 0, relacl FROM pg_class WHERE relnamespace = 'outbox'::regnamespace
     UNION ALL
     SELECT 1, relname, attname, attnum, attacl
     FROM pg_class AS c JOIN pg_attribute ON attrelid = c.oid

@@ -44,14 +44,17 @@ def empty_database() -> Generator[str]:
 
 
 @contextmanager
-def login(url: str, *roles: str) -> Generator[str]:
+def login(url: str, *roles: str, is_admitted: bool = True) -> Generator[str]:
     name, password, parts = scratch_name(), secrets.token_hex(16), urlsplit(url)
     execute(SERVER_URL, f"CREATE ROLE {name} LOGIN PASSWORD '{password}'")
     try:
         for role in roles:
             execute(SERVER_URL, f"GRANT {role} TO {name}")
+        if roles and is_admitted:
+            execute(url, f"GRANT USAGE ON SCHEMA outbox TO {name}")
         yield parts._replace(netloc=f"{name}:{password}@{parts.netloc.rpartition('@')[2]}").geturl()
     finally:
+        execute(url, f"DROP OWNED BY {name}")
         execute(SERVER_URL, f"DROP ROLE {name}")
 
 

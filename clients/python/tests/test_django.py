@@ -181,6 +181,12 @@ def test_djangos_checks_accept_a_producer_or_a_consumer(owner_url: str) -> None:
             assert problems(client) == []
 
 
+def test_djangos_checks_name_both_grants_for_a_login_that_is_not_admitted(owner_url: str) -> None:
+    with servers.login(owner_url, "outbox_producer", is_admitted=False) as url, closing(DjangoClient(url, False)) as client:
+        (warning,) = checks.run_checks(databases=[client.alias])
+        assert warning.hint == "GRANT outbox_producer TO your_login; GRANT USAGE ON SCHEMA outbox TO your_login"
+
+
 def test_djangos_default_connection_may_be_passed_as_it_is_imported(owner_url: str, owner: Any) -> None:
     with closing(DjangoClient(owner_url, False)) as client, client.transaction():
         Outbox().enqueue(ConnectionProxy(connections, client.alias), "orders", "t", {})

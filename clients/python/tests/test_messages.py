@@ -10,10 +10,11 @@ from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
+import psycopg
 import pydantic
 import pytest
 
-from outbox_client import Message, MessageRefused, Outbox, SetupError, UnreadableMessage, message_id_for
+from outbox_client import Message, MessageRefused, Outbox, SetupError, UnreadableMessage, install_sql, message_id_for
 from outbox_client.testing import assert_enqueued
 
 from . import servers
@@ -127,6 +128,20 @@ def test_a_login_without_the_role_is_told_the_grant(owner_url: str) -> None:
             client.call("enqueue", "orders", "t", {})
         with pytest.raises(SetupError, match="GRANT outbox_consumer"), client.transaction():
             client.call("receive", "billing", UUID(int=1))
+
+
+def test_a_login_that_the_outbox_does_not_admit_is_told_both_grants(empty_url: str) -> None:
+    servers.execute(empty_url, install_sql(schema="The shop"))
+    shop = Outbox(schema="The shop")
+    with servers.login(empty_url, "outbox_producer", is_admitted=False) as url, psycopg.connect(url, autocommit=True) as connection:
+        with pytest.raises(SetupError) as refused, connection.transaction():
+            shop.enqueue(connection, "orders", "t", {})
+        grants = str(refused.value).partition("the login needs: ")[2]
+        assert grants == 'GRANT outbox_producer TO your_login; GRANT USAGE ON SCHEMA "The shop" TO your_login'
+
+        servers.execute(empty_url, grants.replace("your_login", connection.info.user))
+        with connection.transaction():
+            assert shop.enqueue(connection, "orders", "t", {}) == 1
 
 
 @each_case("message_ids")

@@ -41,7 +41,11 @@ export function translate(error: unknown, schema: string): unknown {
     );
   }
   if (code === "42501") {
-    return new SetupError("this login lacks a right on the outbox: GRANT outbox_producer to enqueue, or outbox_consumer to receive");
+    const name = /^[a-z_][a-z0-9_]*$/.test(schema) ? schema : `"${schema.replaceAll('"', '""')}"`;
+    return new SetupError(
+      "this login lacks a right on the outbox. It needs GRANT outbox_producer TO your_login to enqueue, or " +
+        `GRANT outbox_consumer TO your_login to receive. For both, it also needs GRANT USAGE ON SCHEMA ${name} TO your_login`,
+    );
   }
   return error;
 }

@@ -131,7 +131,7 @@ test("a login without the right gets a SetupError", async () => {
     await tx.query("SET LOCAL ROLE outbox_consumer");
     await outbox.enqueue(tx, messageOf());
   });
-  await assert.rejects(failing, { name: "SetupError", message: /GRANT outbox_producer/ });
+  await assert.rejects(failing, { name: "SetupError", message: /GRANT outbox_producer.*GRANT USAGE ON SCHEMA outbox TO/ });
 });
 
 test("the active OpenTelemetry span travels, unless the message names another", async (t) => {

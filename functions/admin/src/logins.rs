@@ -1,15 +1,27 @@
-//! The logins that `migrate` sets up. It creates those of the functions, and only grants roles to
-//! those of applications.
+//! The logins that `migrate` sets up. It creates those of the functions, but not those of
+//! applications. Each gets its role, and is admitted to the outbox.
 
+use outbox_advice::name_in_sql;
 use outbox_runtime::HashedLogin;
 use outbox_runtime::settings::Migration;
 use outbox_store::{
-    Access, AccessStep, Client, Error, IfMissing, Login, LoginStep, ensure_access, ensure_login,
-    who_may_grant,
+    Access, AccessStep, Client, Error, IfMissing, Login, LoginStep, Schema, ensure_access,
+    ensure_login, who_may_grant,
 };
 
 /// Neon's answer to a hash. It has no SQLSTATE of its own.
 const REFUSES_HASHES: &str = "only supports being given plaintext passwords";
+
+/// Which logins get `USAGE` on the outbox's schema.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Admit {
+    /// For a single outbox, and a source's new one.
+    All,
+    /// For a source's existing outbox, which may be closed to an application on purpose.
+    Functions,
+    /// The outbox is not ready, so it can't be checked whose it is.
+    Nobody,
+}
 
 pub(crate) struct Logins<'a> {
     migration: &'a Migration,
@@ -29,29 +41,44 @@ impl<'a> Logins<'a> {
     pub(crate) async fn set_up(
         &self,
         client: &Client,
+        schema: &Schema,
+        admit: Admit,
         dry_run: bool,
     ) -> Result<(Vec<String>, Vec<String>), Error> {
         let mut statements = Vec::new();
         let mut problems = Vec::new();
         for wanted in self.all() {
+            let is_admitted =
+                admit == Admit::All || (admit == Admit::Functions && !wanted.is_application());
+            let admission = is_admitted.then_some(schema);
             match wanted.ensure(client, dry_run).await {
                 Ok(LoginStep::Run(sql)) => statements.push(sql),
                 Ok(LoginStep::Missing) => {
-                    problems.push(missing(wanted.name, wanted.role));
+                    problems.push(wanted.missing(admission));
                     continue;
                 }
                 Ok(_) => {}
                 Err(error) if error.is_forbidden() => {
                     problems.push(wanted.by_hand(client).await?.ok_or(error)?);
-                    continue;
+                    // A source's outbox admits an application now or never.
+                    if !wanted.is_application() {
+                        continue;
+                    }
                 }
                 Err(error) => return Err(error),
             }
 
-            match wanted.let_connect(client, dry_run).await? {
-                AccessStep::Nothing => {}
-                AccessStep::Run(sql) => statements.push(sql),
-                AccessStep::Refused(advice) => problems.push(advice),
+            // A database may be closed to an application on purpose, as another tenant's is.
+            let connects = (!wanted.is_application()).then_some(Access::LoginConnects(wanted.name));
+            let uses = admission.map(|schema| Access::LoginUses(wanted.name, schema));
+            for access in connects.into_iter().chain(uses) {
+                match grant(client, access, dry_run).await? {
+                    AccessStep::Nothing => {}
+                    // A check meets a login with two roles twice.
+                    AccessStep::Run(sql) if statements.contains(&sql) => {}
+                    AccessStep::Run(sql) => statements.push(sql),
+                    AccessStep::Refused(advice) => problems.push(advice),
+                }
             }
         }
 
@@ -103,19 +130,8 @@ impl<'a> WantedLogin<'a> {
         }
     }
 
-    /// An application's login is left alone, because a database may be closed to it on purpose, as
-    /// another tenant's is.
-    async fn let_connect(&self, client: &Client, dry_run: bool) -> Result<AccessStep, Error> {
-        if matches!(self.role, Login::Producer | Login::Consumer) {
-            return Ok(AccessStep::Nothing);
-        }
-        let ensure = || ensure_access(client, Access::LoginConnects(self.name), dry_run);
-        match ensure().await {
-            // "tuple concurrently updated": another source of this database has just changed its
-            // rights.
-            Err(error) if error.code() == "XX000" => ensure().await,
-            step => step,
-        }
+    fn is_application(&self) -> bool {
+        matches!(self.role, Login::Producer | Login::Consumer)
     }
 
     /// The SQL that the migration may not run, and who may.
@@ -129,16 +145,33 @@ impl<'a> WantedLogin<'a> {
             self.name
         )))
     }
+
+    /// It names the admission, because a later migration of a source won't give that.
+    fn missing(&self, admission: Option<&Schema>) -> String {
+        let name = self.name;
+        let list = match self.role {
+            Login::Producer => "ProducerDatabaseUsers (OUTBOX_MIGRATION_PRODUCERS)",
+            Login::Consumer => "ConsumerDatabaseUsers (OUTBOX_MIGRATION_CONSUMERS)",
+            _ => {
+                return format!(
+                    "cannot create the login {name}, because the server has no role rds_iam. Turn \
+                     on IAM database authentication, or use DatabaseAuth=secret"
+                );
+            }
+        };
+        let admit = admission.map(|schema| {
+            let schema = name_in_sql(schema.name());
+            format!(". With Sources, then run: GRANT USAGE ON SCHEMA {schema} TO the_login")
+        });
+        let admit = admit.unwrap_or_default();
+        format!("the login {name} does not exist. Create it, or correct {list}{admit}")
+    }
 }
 
-fn missing(name: &str, role: Login) -> String {
-    let unknown = |list| format!("the login {name} does not exist. Create it, or correct {list}");
-    match role {
-        Login::Producer => unknown("ProducerDatabaseUsers (OUTBOX_MIGRATION_PRODUCERS)"),
-        Login::Consumer => unknown("ConsumerDatabaseUsers (OUTBOX_MIGRATION_CONSUMERS)"),
-        _ => format!(
-            "cannot create the login {name}, because the server has no role rds_iam. Turn on IAM \
-             database authentication, or use DatabaseAuth=secret"
-        ),
+async fn grant(client: &Client, access: Access<'_>, dry_run: bool) -> Result<AccessStep, Error> {
+    match ensure_access(client, access, dry_run).await {
+        // "tuple concurrently updated": another migration has just changed the same rights.
+        Err(error) if error.code() == "XX000" => ensure_access(client, access, dry_run).await,
+        step => step,
     }
 }

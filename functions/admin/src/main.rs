@@ -23,7 +23,7 @@ use outbox_ops::{
     Diagnosis, Doctor, Event, Failure, Finding, ReceiverCheck, Reply, Request, Show, VerbError,
 };
 use outbox_runtime::settings::{Migration, wake_queue};
-use outbox_runtime::{Database, FunctionMetrics, Invocation, Program, Settings, logs};
+use outbox_runtime::{FunctionMetrics, Invocation, Program, Settings, logs};
 use outbox_sources::{Connections, Outbox, wake};
 use outbox_store::{Login, Schema, Store, TimeLimits};
 use outbox_wake::WakeQueue;
@@ -106,7 +106,7 @@ impl AdminHandler {
     async fn answer(&self, event: LambdaEvent<Event>) -> Result<Reply, Failure> {
         let run = self.metrics.start();
         let Event { request, operator, source, is_via, is_deploy, .. } = event.payload;
-        let request = request.map_err(|error| self.failure(&error, &self.settings.database))?;
+        let request = request.map_err(|error| self.failure(&error, None))?;
 
         // Lambda sets this to the ARN that IAM has authorized.
         let invoked = &event.context.invoked_function_arn;
@@ -139,7 +139,7 @@ impl AdminHandler {
             }
             (None, None, _) => {
                 let answered = self.run(&call, &self.store).await;
-                answered.map_err(|error| self.failure(&error, &self.settings.database))?
+                answered.map_err(|error| self.failure(&error, None))?
             }
             (None, Some(_), _) => return Err(Failure::no_sources()).inspect_err(log::failed),
             (Some(sources), _, &Request::Sources { for_migrate, for_doctor }) => {
@@ -173,7 +173,7 @@ impl AdminHandler {
         let slot = connections.enter(outbox).await.inspect_err(log::failed)?;
         let answered = self.run(call, &slot.store).await;
         slot.close().await;
-        answered.map_err(|error| self.failure(&error, &outbox.database))
+        answered.map_err(|error| self.failure(&error, Some(outbox)))
     }
 
     /// Runs a request, and does its parts that need AWS.
@@ -243,8 +243,10 @@ impl AdminHandler {
 
     /// Logs the error and explains it. It points to `migrate` if the login or the schema may be
     /// missing.
-    fn failure(&self, error: &VerbError, database: &Database) -> Failure {
-        let mut failure = error.explain(database, Some("outbox_admin"));
+    fn failure(&self, error: &VerbError, source: Option<&Outbox>) -> Failure {
+        let (database, schema) =
+            source.map_or((&self.settings.database, &self.schema), |it| (&it.database, &it.schema));
+        let mut failure = error.explain(database, Some("outbox_admin"), schema);
         if let VerbError::TooMuch(_) = error {
             tracing::warn!(error = failure.message, "command timed out");
         } else {

@@ -8,16 +8,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use outbox_advice::{Command, FailureKind};
-use outbox_ops::{Failure, Migrate, MigrateReport, Migrated};
+use outbox_ops::{Failure, Migrate, MigrateReport, Migrated, admission};
 use outbox_runtime::settings::{Migration, SourceRole};
 use outbox_runtime::{Connectors, Database, describe};
 use outbox_sources::Outbox;
 use outbox_store::{
-    Access, Client, ListedSource, Login, Schema, TimeLimits, become_owner, end_session_when_idle,
-    ensure_access, is_schema_newer,
+    Access, Client, ListedSource, Login, Renamed, Schema, TimeLimits, become_owner,
+    end_session_when_idle, ensure_access, is_schema_newer,
 };
 
-use crate::logins::Logins;
+use crate::logins::{Admit, Logins};
 use crate::{log, owner};
 
 const OUT_OF_TIME: &str = "migrate reached the function's time limit. Finished migrations are \
@@ -94,6 +94,7 @@ impl MigrationJob<'_> {
             result = %report.schema,
             logins = report.logins.join("; "),
             problems = report.problems.join("; "),
+            access = report.access.as_ref().map(admission::in_words),
             "migrate finished"
         );
         Ok(report)
@@ -105,9 +106,12 @@ impl MigrationJob<'_> {
         let is_check = mode == Mode::Check;
         // The secrets come first, because the session ends when it is idle.
         let wanted = self.with_retries(mode, async || Ok(Logins::fetch(migration).await?)).await?;
-        let connect = async || owner::connect(database, is_check).await;
-        let (mut client, to_connect) = self.with_retries(mode, connect).await?;
-        end_session_when_idle(&client).await.map_err(failure)?;
+        let connect = async || {
+            let (client, granted) = owner::connect(database, is_check).await?;
+            end_session_when_idle(&client).await.map_err(failure)?;
+            Ok((client, granted))
+        };
+        let (mut client, to_connect) = self.with_retries(mode, &connect).await?;
         let step = ensure_access(&client, Access::CreateSchema(self.schema), is_check).await;
         let to_create = owner::require(step.map_err(failure)?)?;
 
@@ -115,24 +119,45 @@ impl MigrationJob<'_> {
             Ok(migrated) => migrated,
             Err(error) => return Err(owner::explain(&client, database, self.schema, &error).await),
         };
-        let (for_logins, mut problems) = wanted.set_up(&client, is_check).await.map_err(failure)?;
-        let logins: Vec<_> = to_connect.into_iter().chain(to_create).chain(for_logins).collect();
-        drop(client);
 
         let mut renamed = None;
-        if is_schema_ready && self.listed.is_some() {
-            let pool = Connectors::default().pool(&migration.database)?;
-            let store = pool.store(self.schema.clone()).for_source(self.listed.cloned());
-            // Only a person may confirm that two sources have swapped their outboxes.
-            let adopted = store.adopt_after_migration(mode != Mode::Migrate).await;
-            pool.close().await;
-            renamed = adopted.map_err(failure)?;
+        let admit = if self.listed.is_none() || schema.is_install() {
+            Admit::All
+        } else if is_schema_ready {
+            // A swapped row must not admit this source's logins to another's outbox. The check can
+            // take longer than an idle session lasts.
+            drop(client);
+            renamed = self.adopt(migration, mode).await?;
+            (client, _) = self.with_retries(mode, &connect).await?;
+            Admit::Functions
+        } else {
+            Admit::Nobody
+        };
+        let set_up = wanted.set_up(&client, self.schema, admit, is_check).await;
+        let (for_logins, mut problems) = set_up.map_err(failure)?;
+        let logins: Vec<_> = to_connect.into_iter().chain(to_create).chain(for_logins).collect();
+        let access = schema.access_to_report(&client, self.schema, !logins.is_empty()).await;
+        let access = access.map_err(failure)?;
+        drop(client);
+
+        if is_schema_ready && self.listed.is_some() && schema.is_install() {
+            renamed = self.adopt(migration, mode).await?;
         }
         if is_schema_ready && problems.is_empty() && !is_check {
             problems = self.try_logins(migration, mode).await?;
         }
         let ready = is_schema_ready && problems.is_empty() && (!is_check || logins.is_empty());
-        Ok(MigrateReport { ready, schema, logins, problems, renamed })
+        Ok(MigrateReport { ready, schema, logins, problems, renamed, access })
+    }
+
+    /// Fails if the outbox is another source's. A deploy only checks, because nobody would read a
+    /// new name in its reply.
+    async fn adopt(self, migration: &Migration, mode: Mode) -> Result<Option<Renamed>, Failure> {
+        let pool = Connectors::default().pool(&migration.database)?;
+        let store = pool.store(self.schema.clone()).for_source(self.listed.cloned());
+        let adopted = store.adopt_after_migration(mode != Mode::Migrate).await;
+        pool.close().await;
+        adopted.map_err(|error| describe(&migration.database, &error).into())
     }
 
     /// If another role owns the schema, a master migrates as that role. A source is left out,
@@ -190,7 +215,7 @@ impl MigrationJob<'_> {
                     Mode::Deploy => pool.store(self.schema.clone()).check_version().await,
                     _ => pool.open().await,
                 };
-                tried.map_err(|error| database.failure(&error, Some(role.group())))
+                tried.map_err(|error| database.failure(&error, Some(role.group()), self.schema))
             };
 
             if let Err(Failure { message, .. }) = self.with_retries(mode, trial).await {

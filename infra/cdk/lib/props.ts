@@ -37,7 +37,7 @@ export interface OutboxRelayProps {
   /** Database that holds the outbox. */
   readonly databaseName: string;
   /**
-   * Schema of the outbox. Outboxes on one server share their roles; separate them with REVOKE USAGE ON SCHEMA.
+   * Schema of the outbox.
    * @default outbox
    */
   readonly schema?: string;
@@ -53,18 +53,19 @@ export interface OutboxRelayProps {
    */
   readonly databaseResourceId?: string;
   /**
-   * For iam, the relay's login. It needs the roles outbox_relay and rds_iam.
+   * For iam, the relay's login. Give each stack on a server its own. It needs outbox_relay, rds_iam and USAGE on the schema.
    * @default outbox_relay_login
    */
   readonly relayDatabaseUser?: string;
   /**
-   * For iam, the purge and admin login. It needs the roles outbox_admin and rds_iam.
+   * For iam, the purge and admin login. Give each stack on a server its own. It needs outbox_admin, rds_iam and USAGE on the
+   * schema.
    * @default outbox_admin_login
    */
   readonly adminDatabaseUser?: string;
-  /** For secret, the relay's secret. Its login needs the role outbox_relay. */
+  /** For secret, the relay's secret. Its login needs outbox_relay, and USAGE on the schema. */
   readonly relaySecretArn?: string;
-  /** For secret, the purge and admin secret. Its login needs the role outbox_admin. */
+  /** For secret, the purge and admin secret. Its login needs outbox_admin, and USAGE on the schema. */
   readonly adminSecretArn?: string;
   /** Customer managed key of the secrets, if any. */
   readonly secretKmsKeyArn?: string;
@@ -117,9 +118,9 @@ export interface OutboxRelayProps {
    * @default false
    */
   readonly migrationSessionPooler?: boolean;
-  /** Existing logins of your applications. migrate grants them outbox_producer. */
+  /** Existing logins of your applications. migrate grants them outbox_producer, and USAGE on the schema. */
   readonly producerDatabaseUsers?: string[];
-  /** Existing logins of your consumers. migrate grants them outbox_consumer. */
+  /** Existing logins of your consumers. migrate grants them outbox_consumer, and USAGE on the schema. */
   readonly consumerDatabaseUsers?: string[];
 
   // --- Destinations ------------------------------------------------------------------------------

@@ -120,12 +120,12 @@ impl Context {
 
     /// What a failed command means to the user.
     pub(crate) fn failure(&self, error: impl Into<VerbError>) -> Failure {
-        error.into().explain(&self.settings.database, self.role)
+        error.into().explain(&self.settings.database, self.role, &self.schema)
     }
 
     /// What a failed statement means to the user.
     pub(crate) fn store_failure(&self, error: &outbox_store::Error) -> Failure {
-        self.settings.database.failure(error, self.role)
+        self.settings.database.failure(error, self.role, &self.schema)
     }
 }
 

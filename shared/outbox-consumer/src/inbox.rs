@@ -46,7 +46,8 @@ pub struct Inbox {
 impl Inbox {
     /// The inbox of the consumer with this name, in the schema `outbox`. Each name handles a
     /// message once. So use one name for each effect, and share it among all processes that must
-    /// not repeat that effect. The pool's role needs `outbox_consumer`. It doesn't connect yet.
+    /// not repeat that effect. The pool's login needs `outbox_consumer`, and `USAGE` on the schema.
+    /// It doesn't connect yet.
     ///
     /// Make the pool with this crate's [`deadpool_postgres`]. A pool of another version won't fit.
     ///

@@ -122,7 +122,7 @@ impl Doctor {
         let role = known.unwrap_or(default);
 
         let version = store.check_version().await;
-        // After a restore without privileges, the login may not even read the version.
+        // A login that isn't admitted may not even read the version.
         let is_closed = version.as_ref().is_err_and(outbox_store::Error::is_forbidden);
         // The check reads a view. If that is gone, the differences say so.
         let lacks_view = version.as_ref().is_err_and(|error| error.code() == "42P01");
@@ -140,14 +140,14 @@ impl Doctor {
         if version.is_some() || is_closed {
             let lacking = store.lacking(role).await?;
             let repairs = store.repairs().await?;
-            let has_lost = repairs.rights.iter().any(|repair| repair.of == role.group());
             // It may be meant only to read, so the rights that it lacks are no problem.
             let has_no_role = known.is_none() && role != Login::Relay && !lacking.is_empty();
             findings.push(if has_no_role {
                 login::without_role(&examination.role)
             } else {
-                login::judge(&examination.role, role, &lacking, has_lost)
+                login::judge(&examination.role, role, &lacking, schema)
             });
+            findings.push(login::admitted(&store.admission().await?));
             findings.extend(server::judge_copy(&repairs, role));
             // Missing rights are reported above, and would make the rest fail.
             if lacking.is_empty() {

@@ -33,6 +33,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 
+pub mod admission;
 mod advice;
 mod age;
 #[cfg(feature = "args")]

@@ -436,8 +436,8 @@ pub const RUN_FAILURES: &[Row] = &[
     },
     Row {
         codes: "42501",
-        meaning: "the login lacks a role, a privilege or a row security policy",
-        advice: "run outbox doctor, which prints the GRANT or the policy",
+        meaning: "the login lacks its role, USAGE on the schema, a privilege or a row security policy",
+        advice: "run outbox doctor with that login, which prints the GRANT or the policy",
     },
     Row {
         codes: "42P01 42883",

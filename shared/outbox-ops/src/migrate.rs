@@ -5,7 +5,7 @@ use std::fmt;
 
 use outbox_advice::Command;
 use outbox_store::{
-    Client, Error, Renamed, Repairs, SCHEMA_VERSION, Schema, UpToDate, bring_up_to_date,
+    Admission, Client, Error, Renamed, Repairs, SCHEMA_VERSION, Schema, UpToDate, bring_up_to_date,
     lacking_in, pending_migrations,
 };
 use serde::{Deserialize, Serialize};
@@ -72,6 +72,9 @@ pub struct MigrateReport {
     /// Set if the outbox now belongs to another source than before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub renamed: Option<Renamed>,
+    /// See [`Migrated::access_to_report`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<Admission>,
 }
 
 impl Migrate {
@@ -106,6 +109,27 @@ fn unrepaired(repairs: &Repairs) -> Vec<String> {
 }
 
 impl Migrated {
+    /// Whether the outbox is new: this call has installed it, or a check has found none.
+    pub fn is_install(&self) -> bool {
+        let (Self::Checked { pending: names, .. } | Self::Done { applied: names, .. }) = self;
+        i32::try_from(names.len()) == Ok(SCHEMA_VERSION)
+    }
+
+    /// Who is admitted, if the operator must see that: after an install, an upgrade, a restore
+    /// without grants or a change of logins, and while the whole server is admitted.
+    pub async fn access_to_report(
+        &self,
+        client: &Client,
+        schema: &Schema,
+        has_changed_logins: bool,
+    ) -> Result<Option<Admission>, Error> {
+        let Self::Done { finished, repaired, .. } = self else { return Ok(None) };
+        let is_restored = repaired.iter().any(|sql| sql.starts_with("GRANT USAGE"));
+        let has_changed = *finished || self.is_install() || is_restored || has_changed_logins;
+        let admission = Admission::read(client, schema).await?;
+        Ok((has_changed || !admission.shared().is_empty()).then_some(admission))
+    }
+
     /// Whether nothing is pending or broken. A subscriber that waits for its publisher has done all
     /// it can, and fails only a check.
     pub fn is_ready(&self) -> bool {
@@ -132,7 +156,7 @@ impl fmt::Display for Migrated {
                 list("cannot repair:", unrepaired);
             }
             Self::Done { applied, repaired, unfinished, unrepaired, extra_grantees, .. } => {
-                if i32::try_from(applied.len()) == Ok(SCHEMA_VERSION) {
+                if self.is_install() {
                     list("installed the outbox, schema version", &[SCHEMA_VERSION.to_string()]);
                 } else {
                     list("applied", applied);

@@ -213,10 +213,11 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
         store: &Store,
     ) -> Result<VisitOutcome, Failure> {
         let Purger { settings, run_by, start, .. } = *self.purger;
-        let explain = |error: Error| outbox.database.failure(&error, ROLE);
+        let explain = |error: Error| outbox.database.failure(&error, ROLE, &outbox.schema);
         let source = (!outbox.is_single()).then(|| outbox.name());
-        let describe =
-            |failure: &PurgeFailure| failure.to_failure(|it| outbox.database.failure(it, ROLE));
+        let describe = |failure: &PurgeFailure| {
+            failure.to_failure(|it| outbox.database.failure(it, ROLE, &outbox.schema))
+        };
         let deployed =
             matches!(start, Start::Deployed { .. }).then_some(Deployed { settings, source });
         if visit.cause == VisitCause::Sweep && !(self.is_due)(store).await.map_err(explain)? {
@@ -264,7 +265,7 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> PurgeVisits<'_,
         let waits_for = |error: &Error| {
             deployed.is_some()
                 && !error.is_read_only()
-                && outbox.database.failure(error, ROLE).is_transient
+                && outbox.database.failure(error, ROLE, &outbox.schema).is_transient
         };
         let on_retry = |failure: &PurgeFailure| {
             if let Start::ByHand { on_retry, .. } = start {

@@ -1,14 +1,6 @@
 //! Ages, counts and names, as findings and advice write them.
 
-/// A schema's name for suggested SQL. Without quotes, `Acme` would mean the schema `acme`.
-pub(crate) fn schema_in_sql(name: &str) -> String {
-    let is_letter = |it: char| it.is_ascii_lowercase() || it == '_';
-    if name.starts_with(is_letter) && name.chars().all(|it| is_letter(it) || it.is_ascii_digit()) {
-        name.to_owned()
-    } else {
-        format!("\"{}\"", name.replace('"', "\"\""))
-    }
-}
+pub(crate) use outbox_advice::name_in_sql as schema_in_sql;
 
 /// A destination's name, in quotes if it starts or ends with a space, which nobody would see.
 pub fn name_in_words(name: &str) -> String {

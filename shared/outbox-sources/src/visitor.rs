@@ -419,7 +419,9 @@ impl VisitReport {
         FinishedRun { report, error, is_recorded, .. }: FinishedRun,
     ) -> Self {
         let outcome = match (&error, &report.own_fault) {
-            (Some(error), _) => VisitOutcome::Failed(run_failure(&outbox.database, error)),
+            (Some(error), _) => {
+                VisitOutcome::Failed(run_failure(&outbox.database, &outbox.schema, error))
+            }
             (None, Some(fault)) => {
                 VisitOutcome::Failed(Failure::new(&fault.code, fault.detail.clone()))
             }
@@ -444,8 +446,8 @@ impl VisitReport {
 }
 
 /// What a failed run means to the user.
-pub fn run_failure(database: &Database, error: &Error) -> Failure {
-    let failure = database.failure(error.store(), ROLE);
+pub fn run_failure(database: &Database, schema: &outbox_store::Schema, error: &Error) -> Failure {
+    let failure = database.failure(error.store(), ROLE, schema);
     match error {
         Error::Claim(_) => failure,
         Error::Mark { n_messages, .. } => {
@@ -463,7 +465,7 @@ pub fn rows_hidden(report: &FullReport) -> Option<Failure> {
 }
 
 fn failed(outbox: &Outbox, error: &outbox_store::Error) -> VisitOutcome {
-    VisitOutcome::Failed(outbox.database.failure(error, ROLE))
+    VisitOutcome::Failed(outbox.database.failure(error, ROLE, &outbox.schema))
 }
 
 fn last_seen(store: &Store) -> Option<Observation> {

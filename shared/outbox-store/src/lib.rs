@@ -110,6 +110,7 @@ pub use relay::run::{EndedRun, Function, LastRun, LastRuns};
 pub use relay::targets::RefusedTarget;
 pub use relay::unfinished::Outlook;
 pub use relay::wake::NextWake;
+pub use schema::admission::Admission;
 pub use schema::catalog::{Cure, Difference};
 pub use schema::hidden::HiddenRows;
 pub use schema::migrate::{UpToDate, bring_up_to_date, lacking_in, migrate, pending_migrations};
@@ -121,7 +122,7 @@ pub use schema::set_up::access::{
     Access, AccessStep, become_owner, ensure_access, missing_access, who_may_grant,
 };
 pub use schema::set_up::obstacles::{
-    obstacle_to_grant, obstacles_to_new_logins, obstacles_to_schema,
+    obstacle_to_admit, obstacle_to_grant, obstacles_to_new_logins, obstacles_to_schema,
 };
 pub use schema::set_up::{
     IfMissing, LoginStep, end_session_when_idle, ensure_login, is_schema_newer, stop_with_client,

@@ -1,5 +1,6 @@
 //! Installing, upgrading, checking and repairing the schema, and its roles.
 
+pub(crate) mod admission;
 pub(crate) mod catalog;
 pub(crate) mod hidden;
 mod installed;

@@ -17,6 +17,7 @@ make_database() {
     owner --file schema.sql
     OUTBOX_DATABASE_URL=$owner_url "$target/debug/outbox" migrate >/dev/null
     owner --command "CREATE ROLE $database LOGIN PASSWORD '$password' IN ROLE outbox_producer" \
+        --command "GRANT USAGE ON SCHEMA outbox TO $database" \
         --command "GRANT SELECT, INSERT, UPDATE ON shop_order TO $database"
 }
 

@@ -175,8 +175,7 @@ async fn equal_ids_of_two_sources_are_not_duplicates_and_plain_sql_derives_the_s
         .split_once("\nSELECT outbox.receive($1,")
         .unwrap();
     let sql = format!("SELECT outbox.receive($1,{}", from_statement.split_once(';').unwrap().0);
-    let client = db.connect().await;
-    client.batch_execute("SET ROLE outbox_consumer").await.unwrap();
+    let client = crate::database::roles::connect_as(&db, "outbox_consumer").await;
     for case in cases {
         let (source, id) = (case["source"].as_str(), case["message_id"].as_str());
         let row = client.query_one(&sql, &[&"test", &source, &id]).await.unwrap();

@@ -13,6 +13,7 @@ use super::{MINUTE, PASSWORD, relay, with_password};
 use crate::database::pooler::PgBouncer;
 use crate::schema::upgrade::at_version;
 
+mod admission;
 mod deploy;
 mod logins;
 mod master;
@@ -96,7 +97,7 @@ async fn one_migrate_takes_an_empty_database_to_its_first_message() {
     let check = json!({ "command": "migrate", "check": true, "operator": "ada" });
     let planned = admin.invoke(&check, MINUTE).await.unwrap();
     assert_eq!(planned["ready"], false);
-    assert_eq!(planned["logins"].as_array().unwrap().len(), 3, "{planned}");
+    assert_eq!(planned["logins"].as_array().unwrap().len(), 6, "{planned}");
 
     let done = migrate(&admin).await.unwrap();
     // This server refuses tokens, like RDS with IAM authentication off. `logins.rs` has one that
@@ -105,6 +106,8 @@ async fn one_migrate_takes_an_empty_database_to_its_first_message() {
     assert_eq!(done["problems"].as_array().unwrap().len(), 1, "{done}");
     assert!(done["problems"][0].to_string().contains("Turn on IAM authentication"), "{done}");
     assert_eq!((&done["applied"], &done["logins"]), (&planned["pending"], &planned["logins"]));
+    let admitted = json!([format!("\"{relay_user}\""), admin_user, shop]);
+    assert_eq!(done["access"], json!({ "schema": "outbox", "admitted": admitted }));
     let nothing =
         json!({ "ready": true, "pending": [], "missing": [], "logins": [], "problems": [] });
     assert_eq!(admin.invoke(&check, MINUTE).await.unwrap(), nothing);
@@ -120,10 +123,12 @@ async fn one_migrate_takes_an_empty_database_to_its_first_message() {
     let endpoint = Endpoint::start();
     let report = relay(&url, &endpoint, &[]).await.invoke(&json!({}), MINUTE).await.unwrap();
     assert_eq!(report["dispatched"], 1);
-    db.run(&format!("DROP ROLE \"{relay_user}\", {admin_user}")).await;
+    let both = format!("\"{relay_user}\", {admin_user}");
+    // It fails if another test's upgrade has admitted these two.
+    _ = db.client.batch_execute(&format!("DROP OWNED BY {both}; DROP ROLE {both}")).await;
 
     db.run("BEGIN; ALTER ROLE rds_iam RENAME TO not_on_rds").await;
-    let step = ensure_login(&db.client, &admin_user, Login::Admin, IfMissing::CreateForIam, false)
+    let step = ensure_login(&db.client, "nonesuch", Login::Admin, IfMissing::CreateForIam, false)
         .await
         .unwrap();
     db.run("ROLLBACK").await;

@@ -269,13 +269,15 @@ async fn enqueue_and_redrive_work_without_the_privilege_to_call_the_doorbells_fu
         db.run(&format!("REVOKE EXECUTE ON FUNCTION {function} FROM PUBLIC")).await;
         let listener = open(&db.url()).await.unwrap();
         assert!(listener.arm().await.unwrap());
-        db.run(&format!("SET ROLE outbox_producer; {ENQUEUE}; RESET ROLE")).await;
+        let (producer, admin) =
+            (db.login_as("outbox_producer").await, db.login_as("outbox_admin").await);
+        db.run(&format!("SET ROLE {producer}; {ENQUEUE}; RESET ROLE")).await;
         db.run("UPDATE outbox.message SET dead_at = now(), dead_reason = 'rejected'").await;
-        db.run(
-            "BEGIN; SET LOCAL ROLE outbox_admin;
+        db.run(&format!(
+            "BEGIN; SET LOCAL ROLE {admin};
              UPDATE outbox.message SET dead_at = NULL, dead_reason = NULL;
              ROLLBACK",
-        )
+        ))
         .await;
         let of_relay = open(&db.url_as("outbox_relay").await).await;
         assert_eq!(of_relay.is_some(), may_relay_listen, "{function}");

@@ -43,7 +43,8 @@ async fn the_security_definer_trigger_enqueues_for_a_login_without_an_outbox_rol
     let recipe: String = blocks.filter(|block| block.contains("announce_order")).collect();
     // A producer may not read the payload, as the page's example does.
     let recipe: Vec<_> = recipe.lines().filter(|line| !line.starts_with("SELECT")).collect();
-    db.run(&format!("SET ROLE outbox_producer; {}; RESET ROLE", recipe.join("\n"))).await;
+    let producer = db.login_as("outbox_producer").await;
+    db.run(&format!("SET ROLE {producer}; {}; RESET ROLE", recipe.join("\n"))).await;
 
     db.run("SET ROLE pg_monitor; INSERT INTO orders (id) VALUES (45); RESET ROLE").await;
     assert_eq!(db.count("pending").await, 2);
@@ -53,11 +54,8 @@ async fn the_security_definer_trigger_enqueues_for_a_login_without_an_outbox_rol
 async fn an_operator_changes_sent_as_and_first_due_at_without_an_audit_row() {
     let db = Database::fresh().await;
     db.pending(1).await;
-    db.run(
-        "SET ROLE outbox_admin;
-         UPDATE outbox.message SET sent_as = gen_random_uuid(), first_due_at = now()",
-    )
-    .await;
+    db.run(&format!("SET ROLE {}", db.login_as("outbox_admin").await)).await;
+    db.run("UPDATE outbox.message SET sent_as = gen_random_uuid(), first_due_at = now()").await;
     assert_eq!(db.value::<i64>("SELECT count(sent_as) FROM outbox.message").await, 1);
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.audit").await, 0);
 }

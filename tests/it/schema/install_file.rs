@@ -111,7 +111,7 @@ pub(crate) async fn dump(db: &Database) -> String {
     let (mut grants, definitions): (Vec<_>, Vec<_>) = dump
         .lines()
         .filter(|line| !line.is_empty() && !line.starts_with("--") && !line.starts_with('\\'))
-        .filter(|line| !is_column_stamp(line))
+        .filter(|line| !is_column_stamp(line) && !admits_a_test(line))
         .partition(|line| line.starts_with("GRANT "));
     grants.sort_unstable();
     [definitions, grants]
@@ -120,6 +120,10 @@ pub(crate) async fn dump(db: &Database) -> String {
         .map(with_sorted_options)
         .collect::<Vec<_>>()
         .join("\n")
+}
+
+fn admits_a_test(line: &str) -> bool {
+    line.ends_with(" TO test_logins;") || line.starts_with("GRANT USAGE ON SCHEMA outbox TO login_")
 }
 
 /// Postgres 19 gives each column an option that depends on when the column was made.

@@ -105,10 +105,10 @@ async fn after_a_schema_rename_every_function_fails_until_the_install_runs_again
         }
     }
 
-    db.run("REVOKE USAGE ON SCHEMA sandbox FROM outbox_consumer").await;
+    db.run("REVOKE USAGE ON SCHEMA sandbox FROM pg_database_owner").await;
     db.run(&install_sql(&sandbox())).await;
     assert_eq!(db.value::<String>("SELECT payload FROM sandbox.message").await, "kept");
-    let is_open = "SELECT has_schema_privilege('outbox_consumer', 'sandbox', 'USAGE')";
+    let is_open = "SELECT has_schema_privilege('pg_database_owner', 'sandbox', 'USAGE')";
     assert!(!db.value::<bool>(is_open).await);
     assert_all_work(&db.client, "sandbox", &calls).await;
     assert_names_only_itself(&db).await;

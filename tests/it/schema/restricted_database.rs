@@ -139,19 +139,16 @@ async fn a_replica_session_can_enqueue_and_its_rows_are_still_validated() {
 async fn switching_roles_before_the_commit_does_not_change_whether_an_audit_row_is_required() {
     let db = Database::fresh().await;
     db.pending(1).await;
-    let client = connect_as(&db, "outbox_admin").await;
+    let (client, admin) = (connect_as(&db, "pg_monitor").await, db.login_as("outbox_admin").await);
     let name: String = client.query_one("SELECT current_user::text", &[]).await.unwrap().get(0);
-    db.run(&format!(
-        "REVOKE outbox_admin FROM {name}; ALTER ROLE {name} NOINHERIT; GRANT outbox_admin TO {name}"
-    ))
-    .await;
+    db.run(&format!("ALTER ROLE {name} NOINHERIT; GRANT {admin} TO {name}")).await;
     let change = "UPDATE outbox.message SET available_at = now()";
     let audit = "INSERT INTO outbox.audit (actor, action, n_messages, reason) VALUES ('ada', 'postpone', 1, 'r')";
-    refused(&client, &format!("BEGIN; SET ROLE outbox_admin; {change}; RESET ROLE; COMMIT")).await;
-    let audited = format!("BEGIN; SET ROLE outbox_admin; {change}; {audit}; RESET ROLE; COMMIT");
+    refused(&client, &format!("BEGIN; SET ROLE {admin}; {change}; RESET ROLE; COMMIT")).await;
+    let audited = format!("BEGIN; SET ROLE {admin}; {change}; {audit}; RESET ROLE; COMMIT");
     client.batch_execute(&audited).await.unwrap();
     // The owner needs no audit row, even if it becomes an operator before the commit.
-    db.run(&format!("BEGIN; {change}; SET LOCAL ROLE outbox_admin; COMMIT")).await;
+    db.run(&format!("BEGIN; {change}; SET LOCAL ROLE {admin}; COMMIT")).await;
 }
 
 #[tokio::test]

@@ -68,7 +68,7 @@ fn the_psql_script_names_every_migration_after_version_8() {
 
 /// An empty outbox of that schema version.
 pub(crate) async fn at_version(version: usize) -> Database {
-    let db = Database::empty().await;
+    let db = Database::closed().await;
     for migration in &migrations(&Schema::default())[..version] {
         db.run(&migration.sql).await;
     }

@@ -2,6 +2,8 @@
 
 from typing import Any
 
+from ._schema import both_grants
+
 RECEIVED_AGAIN = "the inbox has already recorded this message, so remove `receive` from its handler"
 
 
@@ -64,7 +66,7 @@ def is_aborted(error: BaseException) -> bool:
     return sqlstate_of(error) == "25P02"
 
 
-def raise_as_ours(error: BaseException, role: str, how_to_install: str) -> None:
+def raise_as_ours(error: BaseException, role: str, schema: str, how_to_install: str) -> None:
     """Raises this package's error for a database error, if there is one. `role` is the one that the statement needs.
 
     The original is hidden, because its details and SQLAlchemy's list of parameters can quote the payload.
@@ -82,7 +84,7 @@ def raise_as_ours(error: BaseException, role: str, how_to_install: str) -> None:
         renamed = "If it was renamed or copied, run `outbox migrate`"
         raise SetupError(f"the outbox's schema is missing or too old, so {how_to_install} ({text}). {renamed}") from None
     if sqlstate == "42501":
-        raise SetupError(f"{text}; the login needs: GRANT {role} TO your_login") from None
+        raise SetupError(f"{text}; the login needs: {both_grants(role, schema)}") from None
 
 
 def database_error_in(error: BaseException | None) -> Any:

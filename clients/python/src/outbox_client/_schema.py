@@ -27,6 +27,12 @@ def quoted(schema: str) -> str:
     return '"' + schema.replace('"', '""') + '"'
 
 
+def both_grants(role: str, schema: str) -> str:
+    """The role says what a login may do, and USAGE on the schema says in which outbox."""
+    name = schema if re.fullmatch(r"[a-z_][a-z0-9_]*", schema) else quoted(schema)
+    return f"GRANT {role} TO your_login; GRANT USAGE ON SCHEMA {name} TO your_login"
+
+
 def render(sql: str, schema: str) -> str:
     """Puts the schema's quoted name in place of `outbox`."""
     return _SCHEMA_IN_SQL.sub(lambda _: quoted(schema), sql)

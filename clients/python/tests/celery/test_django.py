@@ -132,7 +132,7 @@ def test_without_a_usable_outbox_a_task_raises_as_a_message_does(app: Celery, em
         assert_refused(owner, "run the migrations")
         servers.execute(empty_url, install_sql())
         with servers.login(empty_url) as url, closing(DjangoClient(url, False)) as stranger:
-            assert_refused(stranger, "GRANT")
+            assert_refused(stranger, "GRANT outbox_producer TO your_login; GRANT USAGE ON SCHEMA outbox")
         servers.execute(empty_url, "ALTER SCHEMA outbox RENAME TO other")
         with owner.configured(schema="other"):
             assert_refused(owner, "renamed")

@@ -41,7 +41,7 @@ interface Session {
   wasConnected: boolean;
 }
 
-/** Makes each message take effect once. Create one for each consumer, at startup. Its login needs the role `outbox_consumer`. */
+/** Makes each message take effect once. Create one for each consumer, at startup. Its login needs `outbox_consumer` and `USAGE`. */
 export class Inbox<Tx, Options = never> {
   readonly #outbox: Pick<Outbox<Tx, Options>, "adapter" | "schema" | "logger" | "flush">;
   readonly #consumer: string;

@@ -22,7 +22,7 @@ export async function createDatabase({ isEmpty = false } = {}) {
       CREATE TABLE cart (id text PRIMARY KEY, version integer NOT NULL DEFAULT 0, details jsonb);
       CREATE TABLE line (text text PRIMARY KEY, cart_id text NOT NULL REFERENCES cart);
       GRANT SELECT, INSERT, UPDATE ON cart, line TO ${name}`);
-    await owner.query(`GRANT outbox_producer, outbox_consumer TO ${name}`);
+    await owner.query(`GRANT outbox_producer, outbox_consumer TO ${name}; GRANT USAGE ON SCHEMA outbox TO ${name}`);
   }
   url.username = name;
   url.password = password;

@@ -163,7 +163,7 @@ async fn remove(context: &Context, bench: &mut Bench) -> Result<(), Failure> {
 fn failure(context: &Context, load: &BenchLoad, ended: &BenchError) -> Failure {
     match ended {
         BenchError::Store(error) => context.store_failure(error),
-        BenchError::Relay(error) => run_failure(&context.settings.database, error),
+        BenchError::Relay(error) => run_failure(&context.settings.database, &context.schema, error),
         BenchError::Stopped => Failure::problem("stopped by a signal, so there are no results"),
         BenchError::Incomplete { dispatched, what } => Failure::problem(format!(
             "{what} dispatched only {dispatched} of {} messages, so there are no results",

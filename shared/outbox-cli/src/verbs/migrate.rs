@@ -4,14 +4,15 @@ mod files;
 mod for_deploy;
 mod print;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish};
 use outbox_advice::Command;
-use outbox_ops::{Failure, MigrateReport, Migrated, Request, add_lock};
+use outbox_ops::{Failure, MigrateReport, Migrated, Request, add_lock, admission};
 use outbox_runtime::connect_directly;
 use outbox_runtime::settings::SourceRole;
-use outbox_store::{Renamed, stop_with_client};
+use outbox_store::{Admission, Renamed, stop_with_client};
 use serde::Serialize;
 
 use crate::all_sources::summary::{Judged, Rank, Summary, Trouble, sources_in_words};
@@ -38,6 +39,8 @@ struct Printed {
     problems: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     renamed: Option<Renamed>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    access: Option<Admission>,
 }
 
 pub(crate) async fn run(
@@ -101,8 +104,22 @@ async fn migrate_all(
     let n_changed = all.results().filter(|it| it.has_changed()).count();
     let mut totals: Vec<_> = all.results().filter_map(Printed::new_name).collect();
     totals.extend(all.line_where(EXTRA_GRANTS, Printed::has_extra_grants));
+    totals.extend(access_lines(&all));
     totals.push(format!("migrated {}", sources_in_words(n_changed)));
     all.show(output, (!command.check).then(|| totals.join("\n")))
+}
+
+/// One line for the sources that admit the same logins.
+fn access_lines(all: &Summary<Printed>) -> Vec<String> {
+    let lists: BTreeSet<_> = all.results().filter_map(Printed::admitted).collect();
+    let line = |list: &[String]| {
+        let who = match list {
+            [] => "only the owners are admitted (others need USAGE on the schema)".to_owned(),
+            list => format!("the owners and {} are admitted", plain(&list.join(", "))),
+        };
+        all.line_where(&format!("access: {who}"), |it| it.admitted() == Some(list))
+    };
+    lists.into_iter().filter_map(line).collect()
 }
 
 async fn migrate(command: outbox_ops::Migrate, context: Context) -> Result<MigrateReport, Failure> {
@@ -114,6 +131,8 @@ async fn migrate(command: outbox_ops::Migrate, context: Context) -> Result<Migra
         Err(failure) if command.check => return Err(add_lock(&context.store()?, failure).await),
         migrated => migrated?,
     };
+    let access = schema.access_to_report(&client, &context.schema, false).await;
+    let access = access.map_err(|error| context.failure(error))?;
     drop(client);
     let mut renamed = None;
     if schema.is_ready() && context.listed.is_some() {
@@ -126,12 +145,15 @@ async fn migrate(command: outbox_ops::Migrate, context: Context) -> Result<Migra
         logins: Vec::new(),
         problems: Vec::new(),
         renamed,
+        access,
     })
 }
 
 impl From<MigrateReport> for Printed {
-    fn from(MigrateReport { ready, schema, logins, problems, renamed }: MigrateReport) -> Self {
-        Self { is_ready: ready, schema, logins, problems, renamed }
+    fn from(
+        MigrateReport { ready, schema, logins, problems, renamed, access }: MigrateReport,
+    ) -> Self {
+        Self { is_ready: ready, schema, logins, problems, renamed, access }
     }
 }
 
@@ -142,7 +164,13 @@ impl Printed {
         lines.extend(self.logins.iter().map(|sql| format!("logins: {label} {sql}")));
         lines.extend(self.problems.iter().map(|problem| format!("logins: {problem}")));
         lines.extend(self.new_name());
+        let access = self.access.as_ref().map(admission::in_words);
+        lines.extend(access.map(|text| format!("access: {}", plain(&text))));
         lines
+    }
+
+    fn admitted(&self) -> Option<&[String]> {
+        Some(&self.access.as_ref()?.admitted)
     }
 
     /// A mistake in the list of sources looks the same, so the operator must see every such change.

@@ -1,6 +1,7 @@
 //! Judges settings, users' triggers and rights, which can do harm even though every statement
 //! works.
 
+use outbox_advice::both_grants;
 use outbox_store::{Fact, Login};
 use serde::Deserialize;
 
@@ -101,9 +102,9 @@ fn finding(fact: &Fact, schema: &str, role: Login) -> Option<Finding> {
             "login",
             format!(
                 "{name} has {value} rights, far more than the {} needs. Create a separate \
-                 login and run `GRANT {} TO that_login`",
+                 login and run `{}`",
                 role.as_str(),
-                role.group()
+                both_grants(role.group(), schema, "that_login")
             ),
         )),
         Aspect::Age => value.parse().map_or_else(|_| Some(unjudged(fact)), |n| age(name, n)),

@@ -1,6 +1,7 @@
 //! Turns errors into the [`Failure`] that a program reports.
 
 use outbox_advice::{Failure, how_to_get_role};
+use outbox_store::Schema;
 
 use crate::connect::describe::{Cause, describe};
 use crate::connect::error::Error;
@@ -12,12 +13,17 @@ const ADD_POLICY: &str =
 impl Database {
     /// Explains a failed statement or connection. `role` has the rights for the work; `None` if
     /// only the schema's owner has.
-    pub fn failure(&self, error: &outbox_store::Error, role: Option<&str>) -> Failure {
+    pub fn failure(
+        &self,
+        error: &outbox_store::Error,
+        role: Option<&str>,
+        schema: &Schema,
+    ) -> Failure {
         let failure = Failure::from(describe(self, error));
         match role {
             _ if !error.is_forbidden() => failure,
             _ if error.lacks_policy() => failure.and(ADD_POLICY),
-            Some(role) => failure.and(&how_to_get_role(role)),
+            Some(role) => failure.and(&how_to_get_role(role, schema.name())),
             None => failure.and("run this as the schema's owner, with CREATE on the database"),
         }
     }

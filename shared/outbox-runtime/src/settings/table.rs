@@ -37,7 +37,7 @@ pub(super) const DATABASE_NAME: Setting =
 pub(super) const DATABASE_USER: Setting =
     Setting::text("OUTBOX_DATABASE_USER", "the name of a role")
         .about("Database login, if no URL is set.")
-        .example("outbox_relay");
+        .example("shop_relay_login");
 
 pub(super) const DATABASE_AUTH: Setting =
     Setting::one_of("OUTBOX_DATABASE_AUTH", &["password", "iam", "secret"])
@@ -96,7 +96,7 @@ pub(super) const SESSION_POOLER: Setting = Setting::one_of("OUTBOX_SESSION_POOLE
     .default("false");
 
 pub(super) const SCHEMA: Setting = Setting::text("OUTBOX_SCHEMA", "1 to 63 bytes")
-    .about("Schema of the outbox. Outboxes on one server share their roles; separate them with REVOKE USAGE ON SCHEMA.")
+    .about("Schema of the outbox.")
     .default("outbox");
 
 pub(super) const DESTINATIONS: Setting = Setting::text(
@@ -253,7 +253,7 @@ pub(super) const PURGE_DATABASE_URL: Setting = Setting::text(
     "OUTBOX_PURGE_DATABASE_URL",
     "postgres://USER:PASSWORD@HOST:PORT/NAME, without the password for iam",
 )
-.about("Makes outbox relay purge every hour with this login, which needs the role outbox_admin.")
+.about("Makes outbox relay purge every hour with this login, which needs the role outbox_admin and USAGE on the schema.")
 .example("postgres://outbox_purge:PASSWORD@db.example.com:5432/shop")
 .secret();
 
@@ -289,12 +289,12 @@ pub(super) const MIGRATION_RELAY_USER: Setting =
 
 pub(super) const MIGRATION_PRODUCERS: Setting =
     Setting::text("OUTBOX_MIGRATION_PRODUCERS", "names of 1 to 63 bytes, separated by commas")
-        .about("Existing logins of your applications. migrate grants them outbox_producer.")
+        .about("Existing logins of your applications. migrate grants them outbox_producer, and USAGE on the schema.")
         .example("shop,billing");
 
 pub(super) const MIGRATION_CONSUMERS: Setting =
     Setting::text("OUTBOX_MIGRATION_CONSUMERS", "names of 1 to 63 bytes, separated by commas")
-        .about("Existing logins of your consumers. migrate grants them outbox_consumer.")
+        .about("Existing logins of your consumers. migrate grants them outbox_consumer, and USAGE on the schema.")
         .example("warehouse,mailer");
 
 /// No code reads it. But the stacks of 0.11.0 set it, and an unknown setting stops a function.

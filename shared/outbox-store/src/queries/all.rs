@@ -655,6 +655,12 @@
         columns: &["destination", "fresh_from", "scheduled_from", "since_from", "groups", "unlisted_from"],
     },
     Query {
+        name: "admission",
+        sql: include_str!("../schema/admission.sql"),
+        params: &[Type::TEXT],
+        columns: &["grantee"],
+    },
+    Query {
         name: "catalog",
         sql: include_str!("../schema/catalog.sql"),
         params: &[Type::TEXT],

@@ -3,14 +3,14 @@
 --   $1 text    name of the outbox's schema
 --   $2 text[]  role of each right
 --   $3 text[]  privileges
---   $4 text[]  table, view or function of each; of USAGE the empty text
+--   $4 text[]  table, view or function of each
 --   $5 text[]  columns of each, with commas between; the empty text for all
 --   $6 text[]  functions that not everybody may call
 --   $7 boolean whether to judge the login in place of the roles
 -- Returns what is missing: the role; the right as a GRANT has it before TO; the statement that mends it; and whether the login
 -- is a member of the role. Objects that do not exist are left out: the version of the outbox shows that.
--- Where members of these roles were given USAGE themselves, the schema is kept apart from other outboxes, and the roles do not need it.
--- Where the roles have no column grant on the messages, a restore has dropped all grants, and such a USAGE means nothing.
+-- A login also needs USAGE on the schema. The roles never get it, because the whole server shares them.
+-- Where the roles have no column grant on the messages, a restore has dropped all grants.
 WITH place AS (
     SELECT n.oid, n.nspname,
            NOT EXISTS (SELECT FROM pg_catalog.pg_class AS c
@@ -18,12 +18,7 @@ WITH place AS (
                        CROSS JOIN aclexplode(col.attacl) AS a
                        WHERE c.relnamespace = n.oid AND c.relname = 'message'
                          AND col.attname = 'available_at' -- A migration after the restore grants its new columns.
-                         AND a.grantee::regrole::text = ANY ($2::text[])) AS is_restored,
-           EXISTS (SELECT FROM aclexplode(n.nspacl) AS a
-                   JOIN pg_catalog.pg_roles AS r ON r.rolname = ANY ($2::text[])
-                   WHERE a.privilege_type = 'USAGE' AND a.grantee <> n.nspowner
-                     AND a.grantee::regrole::text <> ALL ($2)
-                     AND pg_has_role(a.grantee, r.oid, 'MEMBER')) AS is_apart
+                         AND a.grantee::regrole::text = ANY ($2::text[])) AS is_restored
     FROM pg_catalog.pg_namespace AS n
     WHERE n.nspname = $1::text
 ), functions AS (
@@ -34,8 +29,7 @@ WITH place AS (
     FROM place
     JOIN pg_catalog.pg_proc AS f ON f.pronamespace = place.oid
 ), wanted AS (
-    SELECT w.*, r.oid AS role_oid, judged.oid AS judged_oid, place.oid AS schema_oid, place.nspname,
-           place.is_apart AND NOT place.is_restored AS is_apart
+    SELECT w.*, r.oid AS role_oid, judged.oid AS judged_oid, place.oid AS schema_oid, place.nspname
     FROM place
     CROSS JOIN unnest($2::text[], $3::text[], $4::text[], $5::text[]) WITH ORDINALITY
         AS w (role_name, privilege, object, columns, number)
@@ -45,8 +39,11 @@ WITH place AS (
     -- What depends on is_restored is granted first, in case the repair is interrupted.
     SELECT 0 AS number, w.role_name, w.role_oid, format('USAGE ON SCHEMA %I', w.nspname) AS grant_text
     FROM wanted AS w
-    WHERE w.privilege = 'USAGE' AND ($7 OR NOT w.is_apart)
-      AND has_schema_privilege(w.judged_oid, w.schema_oid, 'USAGE') IS NOT TRUE
+    WHERE $7 AND w.number = 1 AND NOT has_schema_privilege(w.schema_oid, 'USAGE')
+    UNION ALL
+    SELECT 0, 'pg_database_owner', 'pg_database_owner'::regrole::oid, format('USAGE ON SCHEMA %I', place.nspname)
+    FROM place
+    WHERE place.is_restored AND NOT $7 AND NOT has_schema_privilege('pg_database_owner', place.oid, 'USAGE')
     UNION ALL
     -- Producers could receive, unless the function has the comment that a new install gives it.
     SELECT 0, 'outbox_producer', to_regrole('outbox_producer')::oid,
@@ -67,7 +64,7 @@ WITH place AS (
     SELECT w.number, w.role_name, w.role_oid, format('%s ON %I.%I', w.privilege, w.nspname, w.object)
     FROM wanted AS w
     JOIN pg_catalog.pg_class AS c ON c.relnamespace = w.schema_oid AND c.relname = w.object
-    WHERE w.privilege NOT IN ('USAGE', 'EXECUTE') AND w.columns = ''
+    WHERE w.privilege <> 'EXECUTE' AND w.columns = ''
       AND has_table_privilege(w.judged_oid, c.oid, w.privilege) IS NOT TRUE
     UNION ALL
     SELECT w.number, w.role_name, w.role_oid,
@@ -75,7 +72,7 @@ WITH place AS (
     FROM wanted AS w
     JOIN pg_catalog.pg_class AS c ON c.relnamespace = w.schema_oid AND c.relname = w.object
     JOIN pg_catalog.pg_attribute AS a ON a.attrelid = c.oid AND a.attname = ANY (string_to_array(w.columns, ', '))
-    WHERE w.privilege NOT IN ('USAGE', 'EXECUTE') AND w.columns <> ''
+    WHERE w.privilege <> 'EXECUTE' AND w.columns <> ''
       AND has_column_privilege(w.judged_oid, c.oid, a.attnum, w.privilege) IS NOT TRUE
     GROUP BY w.number, w.role_name, w.role_oid, w.privilege, w.nspname, w.object
 )

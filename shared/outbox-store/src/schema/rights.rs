@@ -2,7 +2,7 @@
 //!
 //! `sql/schema/grants.sql` decides, and `make schema` saves the result in `rights/granted.rs`.
 //! `outbox doctor` and `outbox status` compare the database with that, and `outbox migrate` grants
-//! what is missing (`repair.rs`).
+//! what is missing (`repair.rs`). In which outbox a login may use its role is in `admission.rs`.
 
 #[rustfmt::skip]
 mod granted;
@@ -38,7 +38,6 @@ pub type Right = (&'static str, &'static str, &'static str);
 /// The part of the admin's rights that a purge uses. Locking a row before deleting it needs UPDATE
 /// on some column.
 const PURGE: &[Right] = &[
-    ("USAGE", "", ""),
     ("EXECUTE", "schema_version", ""),
     ("EXECUTE", "serves_since", ""),
     ("EXECUTE", "check_schema", ""),
@@ -72,7 +71,7 @@ pub(crate) fn is_open_to_everybody(privilege: &str, object: &str) -> bool {
 }
 
 impl Login {
-    /// The rights that such a login needs.
+    /// The rights that such a login needs, besides `USAGE` on the schema.
     pub const fn rights(self) -> &'static [Right] {
         match self {
             Self::Relay => granted::RELAY,
@@ -113,6 +112,13 @@ pub struct Lacking {
     pub right: String,
     /// Whether the login is a member of the role that should have it.
     pub is_member: bool,
+}
+
+impl Lacking {
+    /// Whether the outbox doesn't admit the login. No role cures that.
+    pub fn is_admission(&self) -> bool {
+        self.right.starts_with("USAGE ON SCHEMA ")
+    }
 }
 
 pub(crate) const LACKING: &str = include_str!("lacking.sql");

@@ -52,6 +52,7 @@ class Restart(unittest.TestCase):
         self.outbox("migrate")
         self.sql((EXAMPLES / "schema.sql").read_text())
         self.sql("CREATE ROLE consumer LOGIN IN ROLE outbox_consumer; GRANT SELECT, INSERT, UPDATE ON revenue TO consumer")
+        self.sql("GRANT USAGE ON SCHEMA outbox TO consumer")
         self.url = self.postgres.url("consumer")
 
         # Each order is sent twice, as by a relay that crashed before its marks.

@@ -13,12 +13,15 @@ const PURGE: &str = "SELECT outbox.purge_inbox()";
 #[tokio::test]
 async fn a_consumer_can_purge_only_rows_that_their_writer_let_expire() {
     let (db, _) = set_up().await;
-    db.run(
-        "SET ROLE outbox_consumer;
+    let producer = db.login_as("outbox_producer").await;
+    let (consumer, admin) =
+        (db.login_as("outbox_consumer").await, db.login_as("outbox_admin").await);
+    db.run(&format!(
+        "SET ROLE {consumer};
          SELECT outbox.receive('plain', id), outbox.receive_for('never', id, NULL),
                 outbox.receive_for('later', id, '1 hour'), outbox.receive_for('gone', id, '1 us')
          FROM CAST(md5('a') AS uuid) AS id",
-    )
+    ))
     .await;
     let again = "SELECT bool_or(outbox.receive_for(name, md5('a')::uuid, '1 us'))
                  FROM unnest('{plain, never, later, gone}'::text[]) AS name";
@@ -32,11 +35,11 @@ async fn a_consumer_can_purge_only_rows_that_their_writer_let_expire() {
             "SELECT outbox.receive_for('c', gen_random_uuid(), '0')",
             SqlState::INVALID_PARAMETER_VALUE,
         ),
-        ("SET ROLE outbox_producer; SELECT outbox.purge_inbox()", SqlState::INSUFFICIENT_PRIVILEGE),
+        (&format!("SET ROLE {producer}; {PURGE}"), SqlState::INSUFFICIENT_PRIVILEGE),
     ] {
         assert_eq!(db.client.batch_execute(sql).await.unwrap_err().code(), Some(&code), "{sql}");
     }
-    db.run("SET ROLE outbox_admin").await;
+    db.run(&format!("SET ROLE {admin}")).await;
     let left = "SELECT string_agg(consumer, ' ' ORDER BY consumer) FROM outbox.inbox";
     assert_eq!(db.value::<String>(left).await, "later never plain");
 }

@@ -14,8 +14,9 @@ async fn receive_raises_only_for_the_row_that_its_transaction_guards() {
         |name: &str, id: &str| format!("SELECT outbox.receive('{name}', md5('{id}')::uuid)");
     let receive_for = "SELECT outbox.receive_for('it''s', md5('a')::uuid, NULL, guard => true)";
 
+    let consumer = db.login_as("outbox_consumer").await;
     for prepare in ["", "REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC"] {
-        db.run(&format!("BEGIN; {prepare}; SET LOCAL ROLE outbox_consumer")).await;
+        db.run(&format!("BEGIN; {prepare}; SET LOCAL ROLE {consumer}")).await;
         assert!(db.value::<bool>(receive_for).await);
 
         for other in [receive("it''s", "b"), receive("mail", "a")] {

@@ -76,12 +76,12 @@ async fn the_privileges_listed_for_purge_are_sufficient_and_all_necessary() {
     for left_out in (0..rights.len()).map(Some).chain([None]) {
         let url = db.url_as("pg_read_all_settings").await;
         let login = Url::parse(&url).unwrap().username().to_owned();
+        db.run(&format!("GRANT USAGE ON SCHEMA outbox TO {login}")).await;
         for (n, (privilege, object, columns)) in rights.iter().enumerate() {
             if Some(n) == left_out {
                 continue;
             }
             let on = match *privilege {
-                "USAGE" => "SCHEMA outbox".to_owned(),
                 "EXECUTE" => format!("FUNCTION outbox.{object}"),
                 _ => format!("TABLE outbox.{object}"),
             };

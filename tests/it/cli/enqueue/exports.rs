@@ -131,12 +131,13 @@ async fn an_imported_created_at_does_not_change_when_a_message_is_due() {
 async fn backdate_ignores_the_messages_of_other_transactions_and_infinite_times() {
     let db = Database::fresh().await;
     db.pending(1).await;
+    db.run(&format!("SET ROLE {}", db.login_as("outbox_producer").await)).await;
     db.run(
         "BEGIN;
-         SET LOCAL ROLE outbox_producer;
          SELECT outbox.enqueue('orders', 't', 'p') FROM generate_series(2, 4);
          SELECT outbox.backdate('{1, 2, 3, 4}', '{2020-01-01, infinity, -infinity, 2020-01-01}');
-         COMMIT",
+         COMMIT;
+         RESET ROLE",
     )
     .await;
     let changed = "SELECT array_agg(id) FROM outbox.message WHERE available_at IS NOT NULL";

@@ -55,15 +55,12 @@ async fn a_listed_outbox_is_not_noted_until_it_leaves_the_list() {
 async fn nothing_is_said_if_the_outbox_of_the_settings_cannot_be_read() {
     let db = tenants(&["acme"]).await;
     db.pending(1).await;
-    db.run("REVOKE USAGE ON SCHEMA outbox FROM PUBLIC, outbox_admin").await;
+    let admin = db.url_as("outbox_admin").await;
+    db.run("REVOKE USAGE ON SCHEMA outbox FROM test_logins").await;
     let mut missing = Url::parse(&db.url()).unwrap();
     let sources = json!([{"name": "acme", "database": missing.path()[1..], "schema": "acme"}]);
     missing.set_path("/missing");
-    for (url, schema) in [
-        (db.url_as("outbox_admin").await, "outbox"),
-        (missing.into(), "outbox"),
-        (db.url(), "missing"),
-    ] {
+    for (url, schema) in [(admin, "outbox"), (missing.into(), "outbox"), (db.url(), "missing")] {
         let mut doctor = operator(&db, DOCTOR);
         doctor.env("OUTBOX_SOURCES", sources.to_string());
         doctor.env("OUTBOX_DATABASE_URL", url).env("OUTBOX_SCHEMA", schema);

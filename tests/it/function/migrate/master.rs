@@ -131,6 +131,26 @@ async fn the_check_before_a_deploy_suggests_a_fix_exactly_if_the_migration_would
     }
 }
 
+/// The master owns the database, so it can read the outbox, but a superuser owns that.
+#[tokio::test]
+async fn the_check_before_a_deploy_finds_that_the_master_may_not_admit_logins() {
+    let rds = with_master().await;
+    let roles = "outbox_producer, outbox_relay, outbox_admin";
+    let install = outbox_store::install_sql(&outbox_store::Schema::default());
+    let set_up =
+        format!("ALTER DATABASE shop OWNER TO master; GRANT {roles} TO master WITH ADMIN OPTION");
+    run_in_shop(&rds, &format!("{install}; {set_up}")).await;
+    let url = rds.url_as("master");
+    let (function, _secrets) = function(&url).await;
+    assert_refused(deploy(&function).await, "not_ready", "GRANT USAGE ON SCHEMA outbox TO relay");
+
+    let found = obstacles(&url, "The shop").await;
+    assert_eq!(found.len(), 2, "{found:#?}");
+    run_in_shop(&rds, found[0].rsplit_once("run: ").unwrap().1).await;
+    assert_eq!(obstacles(&url, "The shop").await, [""; 0]);
+    deploy(&function).await.unwrap();
+}
+
 #[tokio::test]
 async fn doctor_reports_healthy_after_a_deploy_into_a_database_with_an_existing_application() {
     let rds = with_master().await;

@@ -133,6 +133,7 @@ async fn erase_in_a_copy_skips_the_originals_archive_only_while_the_original_is_
 async fn rows_copied_into_a_migrated_outbox_bring_their_identity_along() {
     let (fleet, acme) = Fleet::with_acme().await;
     let target = Database::empty().await;
+    target.admit_test_logins().await;
     fleet.list(&[("acme", &target, "acme")]).await;
     fleet.outbox("migrate", 0).await;
     past(&target, "acme").await.assert_has_nothing_of(&acme);

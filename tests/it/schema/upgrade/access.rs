@@ -116,7 +116,7 @@ async fn keeps_access(version: i32) {
 }
 
 async fn outbox_with_messages(version: i32, random: &mut Rng) -> Database {
-    let db = Database::empty().await;
+    let db = Database::closed().await;
     if random.bool() {
         db.run("ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC").await;
     }

@@ -134,7 +134,7 @@ async fn logins_with_direct_grants_can_do_what_they_could_before() {
 
 #[tokio::test]
 async fn a_schema_whose_name_needs_quotes_is_upgraded() {
-    let (db, schema) = (Database::empty().await, Schema::new("My-Schema").unwrap());
+    let (db, schema) = (Database::closed().await, Schema::new("My-Schema").unwrap());
     let renamed = |sql: &str| sql.replace("outbox.", "\"My-Schema\".");
     for migration in &migrations(&schema)[..8] {
         db.run(&migration.sql).await;

@@ -45,7 +45,7 @@ async fn a_renamed_sequence_stops_the_upgrade_with_the_statement_that_fixes_it()
 /// Without `outbox migrate`, whose repairs would hide a mistake in the migration.
 #[tokio::test]
 async fn new_objects_belong_to_the_owner_and_get_no_default_privileges() {
-    let db = Database::empty().await;
+    let db = Database::closed().await;
     let mut logins = Vec::new();
     for _ in 0..3 {
         let url = db.url_as("pg_read_all_stats").await;

@@ -161,7 +161,7 @@ async fn with_a_bookmark() -> Database {
 
 /// An analyzed outbox of version 19, and the URL of its owner, which is not a superuser.
 async fn analyzed_with_an_owner() -> (Database, String) {
-    let db = Database::empty().await;
+    let db = Database::closed().await;
     let url = db.url_as("pg_read_all_stats").await;
     let owner = Url::parse(&url).unwrap().username().to_owned();
     let database: String = db.value("SELECT current_database()::text").await;

@@ -17,7 +17,8 @@ async fn the_upgrade_neither_reads_nor_rewrites_the_inbox_and_its_rows_never_exp
     let before: String = db.value(footprint).await;
     db.run(&upgrade_sql(&Schema::default(), 22, SCHEMA_VERSION)).await;
     assert_eq!(db.value::<String>(footprint).await, before);
-    db.run("COMMIT; SET ROLE outbox_consumer").await;
+    db.run("COMMIT").await;
+    db.run(&format!("SET ROLE {}", db.login_as("outbox_consumer").await)).await;
 
     assert_eq!(db.value::<i32>("SELECT outbox.purge_inbox()").await, 0);
     assert!(!db.value::<bool>(RECEIVE).await);
@@ -58,7 +59,8 @@ async fn a_role_with_grants_of_its_own_can_use_the_new_functions_and_column() {
     .await;
     Tool::Psql.upgrade(&db).await.unwrap();
 
-    db.run("SET ROLE outbox_relay; SELECT * FROM outbox.inbox").await;
+    let relay = db.login_as("outbox_relay").await;
+    db.run(&format!("SET ROLE {relay}; SELECT * FROM outbox.inbox")).await;
     db.run("SELECT outbox.receive_for('c', gen_random_uuid(), '1 us')").await;
     assert_eq!(db.value::<i32>("SELECT outbox.purge_inbox()").await, 1);
 }

@@ -1,7 +1,7 @@
 //! Upgrading from schema version 24. It drops the *old views* `message_with_payload` and `payload`,
 //! unless the application uses them.
 
-use outbox_store::{Repairs, SCHEMA_VERSION, Schema, lacking_in, upgrade_sql};
+use outbox_store::{Login, Repairs, SCHEMA_VERSION, Schema, lacking_in, upgrade_sql};
 use outbox_tests::Database;
 
 use super::{ALL_TOOLS, ENQUEUE, Tool, at_version};
@@ -191,6 +191,34 @@ async fn the_upgrade_keeps_options_of_views_and_functions_and_lets_readers_of_id
             "SELECT has_column_privilege('pg_monitor', 'outbox.{name}', 'enqueued_as', 'SELECT')"
         );
         assert_eq!(db.value::<bool>(&sql).await, may_read, "{name}");
+    }
+}
+
+/// Each login gets the rights of a role as direct grants, and has no role.
+#[tokio::test]
+async fn a_relay_and_an_operator_with_direct_grants_get_the_functions_for_kept_targets() {
+    let db = with_a_message().await;
+    let relay = db.stranger_as("pg_monitor").await;
+    let operator = db.stranger_as("pg_monitor").await;
+    let grants = dump(&db).await;
+    for (role, login) in [("outbox_relay", &relay), ("outbox_admin", &operator)] {
+        let of_role = grants.lines().filter_map(|line| line.strip_suffix(&format!(" TO {role};")));
+        db.run(&of_role.map(|grant| format!("{grant} TO {login};")).collect::<Vec<_>>().concat())
+            .await;
+    }
+    Tool::Psql.upgrade(&db).await.unwrap();
+
+    for (login, role, expected) in [
+        (&relay, Login::Relay, &["keep_targets"][..]),
+        (&operator, Login::Admin, &["is_same_target", "target_account"]),
+    ] {
+        let callable = format!(
+            "SELECT ARRAY(SELECT proname::text FROM pg_proc
+                          WHERE proname IN ('keep_targets', 'target_account', 'is_same_target')
+                            AND has_function_privilege('{login}', oid, 'EXECUTE') ORDER BY 1)"
+        );
+        assert_eq!(db.value::<Vec<String>>(&callable).await, expected);
+        assert_eq!(db.store_as(&db.url_with(login)).lacking(role).await.unwrap(), []);
     }
 }
 

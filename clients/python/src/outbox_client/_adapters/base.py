@@ -44,12 +44,12 @@ class Adapter:
             raise NotInTransaction(f"call the outbox in the transaction that changes your data: {self.how_to_begin()}")
 
     @contextmanager
-    def translating_errors(self, call: Call[T]) -> Generator[None]:
+    def translating_errors(self, call: Call[T], schema: str) -> Generator[None]:
         """Put it around the call's own statement only, so that the application's errors stay as they are."""
         try:
             yield
         except Exception as error:
-            raise_as_ours(error, call.role, self.how_to_install())
+            raise_as_ours(error, call.role, schema, self.how_to_install())
             raise
 
 

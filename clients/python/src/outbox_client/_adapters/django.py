@@ -57,7 +57,7 @@ class Django(SyncAdapter):
     def run(self, call: Call[T], schema: str, waker: Waker | None = None) -> T:
         arguments = call.make_arguments()
         self.require_transaction(call)
-        with self.translating_errors(call):
+        with self.translating_errors(call, schema):
             result = call.result(self._fetch(*statement(call.name, arguments, schema, self.style)))
         blocks = self.connection.atomic_blocks
         if blocks and is_from_test(blocks[-1]):

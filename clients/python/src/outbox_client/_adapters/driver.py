@@ -64,7 +64,7 @@ class Driver(Adapter):
         async with self.locked():
             await self.settle()
             if not call.needs_transaction:
-                with self.translating_errors(call):
+                with self.translating_errors(call, schema):
                     return call.result(await self.fetch(*statement(call.name, arguments, schema, self.style)))
             check()
             self.require_transaction(call)
@@ -84,7 +84,7 @@ class Driver(Adapter):
         elif self.may_commit_alone():
             expected = await self.query("transaction_id", {}, r"\d+")
         arguments = arguments | {"transaction_id": expected}
-        with self.translating_errors(call):
+        with self.translating_errors(call, schema):
             value = await self.fetch(*statement(call.name, arguments, schema, self.style, is_guarded=True))
         if value == "ended":
             raise NotInTransaction(ENDED)

@@ -81,7 +81,7 @@ class SqlAlchemy(SyncAdapter):
         if may_flush:
             flush(self._given)  # A generator of messages may have changed more rows.
         check()  # Other tasks may have run during the flush.
-        with self.translating_errors(call):
+        with self.translating_errors(call, schema):
             result = call.result(self._fetch(*statement(call.name, arguments, schema, self.style), _kind_of(call)))
         session = session_of(self._given)
         if session is not None and _kind_of(call) == "change" and session in latest and latest[session].follows_commit:

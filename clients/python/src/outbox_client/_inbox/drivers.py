@@ -43,7 +43,7 @@ class DriverCheckout(Checkout):
         await step(block.end(None))
 
     async def run(self, call: Call[T]) -> T:
-        with self._driver.translating_errors(call):
+        with self._driver.translating_errors(call, self.schema):
             sql, values = statement(call.name, call.make_arguments(), self.schema, self._driver.style)
             return call.result(await self._driver.fetch(self._take_prefix() + sql, values))
 

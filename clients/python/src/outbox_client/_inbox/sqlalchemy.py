@@ -86,7 +86,7 @@ class _SessionCheckout(Checkout):
 
     async def run(self, call: Call[T]) -> T:
         sql, values = statement(call.name, call.make_arguments(), self.schema, style_of(self.connection))
-        with Adapter(self.connection).translating_errors(call):
+        with Adapter(self.connection).translating_errors(call, self.schema):
             return call.result(await self._call(lambda: self.connection.exec_driver_sql(sql, tuple(values)).scalar()))
 
     async def execute(self, sql: str) -> None:

@@ -13,7 +13,7 @@ from django.db import connections, router
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from .._errors import SetupError
-from .._schema import SCHEMA_VERSION, schema_name
+from .._schema import SCHEMA_VERSION, both_grants, schema_name
 from .._source import NAME_RULE, source_name
 from . import _database, _settings
 
@@ -90,7 +90,8 @@ def _problem_of(connection: BaseDatabaseWrapper) -> Warning | None:
     where = f"the database {connection.alias!r}"
     access = _database.access(connection)
     if access == "stranger":
-        return Warning(f"The login may not use the outbox in {where}.", hint="GRANT outbox_producer TO your_login", id=f"{_APP}.W001")
+        grants = both_grants("outbox_producer", _database.schema(connection.alias))
+        return Warning(f"The login may not use the outbox in {where}.", hint=grants, id=f"{_APP}.W001")
     try:
         is_behind = access == "missing" or _database.version(connection) < SCHEMA_VERSION
     except SetupError as error:

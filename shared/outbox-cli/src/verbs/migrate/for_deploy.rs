@@ -7,8 +7,8 @@ use outbox_ops::{Failure, Migrated};
 use outbox_runtime::connect_directly;
 use outbox_runtime::settings::SourceRole;
 use outbox_store::{
-    Client, Error, Login, Schema, is_schema_newer, obstacle_to_grant, obstacles_to_new_logins,
-    obstacles_to_schema,
+    Client, Error, Login, Schema, is_schema_newer, obstacle_to_admit, obstacle_to_grant,
+    obstacles_to_new_logins, obstacles_to_schema,
 };
 use serde_json::json;
 
@@ -39,11 +39,12 @@ async fn obstacles(
         _ => obstacles_to_schema(client, schema).await?,
     };
     if args.new_logins {
-        found.extend(obstacles_to_new_logins(client).await?);
+        found.extend(obstacles_to_new_logins(client, schema).await?);
     }
     for (names, role) in [(&args.producer, Login::Producer), (&args.consumer, Login::Consumer)] {
         for name in names {
             found.extend(obstacle_to_grant(client, name, role).await?);
+            found.extend(obstacle_to_admit(client, name, schema).await?);
         }
     }
     Ok(found)

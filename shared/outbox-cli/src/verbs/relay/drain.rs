@@ -79,7 +79,10 @@ pub(crate) async fn drain(
         add(&mut sum, &report);
         if let Some(error) = &error {
             store.finish_cancels(TIME_TO_CANCEL).await;
-            return Err(with_totals(run_failure(&context.settings.database, error), &sum));
+            return Err(with_totals(
+                run_failure(&context.settings.database, &context.schema, error),
+                &sum,
+            ));
         }
         if let Some(fault) = &report.own_fault {
             return Err(with_totals(own_fault(fault).await, &sum));

@@ -194,7 +194,7 @@ fn bad_port() -> CredentialsError {
 fn not_a_login(problem: &str) -> CredentialsError {
     CredentialsError::permanent(format!(
         "the secret has the wrong format: {problem}; store JSON such as {{\"username\": \
-         \"outbox_relay\", \"password\": \"...\"}}"
+         \"shop_relay\", \"password\": \"...\"}}"
     ))
 }
 

@@ -65,7 +65,7 @@ CROSS JOIN LATERAL (
 CROSS JOIN aclexplode(acl.items) AS a
 LEFT JOIN pg_catalog.pg_roles AS r ON r.oid = a.grantee
 WHERE a.grantee NOT IN (o.owner, place.owner)
-  -- USAGE alone opens nothing, and it is how two outboxes on one server are kept apart.
+  -- USAGE alone opens nothing, and admission.sql lists it.
   AND NOT (o.kind = 'SCHEMA' AND a.privilege_type = 'USAGE')
   -- An upgraded outbox lets its producers receive. Only a new install has this comment.
   AND NOT (r.rolname IS NOT DISTINCT FROM 'outbox_producer'

@@ -1,7 +1,6 @@
 //! Written by `make schema` from `sql/schema/grants.sql`.
 
 pub(super) const ADMIN: &[super::Right] = &[
-    ("USAGE", "", ""),
     ("SELECT", "message", ""),
     ("DELETE", "message", ""),
     ("UPDATE", "message", "message_id, available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until, claim_token, claimed_by, dead_at, dead_reason, holds_group, first_due_at, sent_as"),
@@ -67,7 +66,6 @@ pub(super) const ADMIN: &[super::Right] = &[
 ];
 
 pub(super) const CONSUMER: &[super::Right] = &[
-    ("USAGE", "", ""),
     ("SELECT", "identity_state", ""),
     ("INSERT", "inbox", ""),
     ("EXECUTE", "check_schema", ""),
@@ -85,7 +83,6 @@ pub(super) const CONSUMER: &[super::Right] = &[
 ];
 
 pub(super) const PRODUCER: &[super::Right] = &[
-    ("USAGE", "", ""),
     ("SELECT", "message", "id, message_id, destination, enqueued_as"),
     ("INSERT", "message", "message_id, destination, message_group, message_type, content_type, correlation_id, traceparent, tracestate, headers, payload, available_at"),
     ("SELECT", "identity_state", ""),
@@ -131,7 +128,6 @@ pub(super) const PRODUCER: &[super::Right] = &[
 ];
 
 pub(super) const RELAY: &[super::Right] = &[
-    ("USAGE", "", ""),
     ("SELECT", "message", ""),
     ("UPDATE", "message", "available_at, first_failed_at, last_error_code, last_error, attempts, lost_claims, locked_until, claim_token, claimed_by, dispatched_at, broker_message_id, dead_at, dead_reason, holds_group, first_due_at"),
     ("SELECT", "backlog", ""),

@@ -1,5 +1,5 @@
-//! Rights on the database, for a login that migrates but is no superuser, such as the master of
-//! RDS.
+//! Rights on the database and the schema, for a login that migrates but is no superuser, such as
+//! the master of RDS.
 
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Row};
@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::schema::name::Schema;
 use crate::schema::script::roles_sql;
 
-/// A right on a database that a migration needs.
+/// A right that a migration needs or gives.
 #[derive(Clone, Copy, Debug)]
 pub enum Access<'a> {
     /// This session may create that schema, unless it exists.
@@ -17,6 +17,8 @@ pub enum Access<'a> {
     LoginConnects(&'a str),
     /// This session's login may connect to that database.
     ConnectTo(&'a str),
+    /// That login may use the outbox in that schema.
+    LoginUses(&'a str, &'a Schema),
 }
 
 /// What it took to get an [`Access`].
@@ -36,7 +38,7 @@ pub async fn ensure_access(
     access: Access<'_>,
     dry_run: bool,
 ) -> Result<AccessStep, Error> {
-    let Some(facts) = database_right(client, access).await? else {
+    let Some(facts) = missing_right(client, access).await? else {
         return Ok(AccessStep::Nothing);
     };
     if dry_run {
@@ -50,39 +52,46 @@ pub async fn ensure_access(
     }
 }
 
-/// The row of `database_right.sql`, if the right is missing.
-pub(super) async fn database_right(
+/// The row of `database_right.sql` or `schema_right.sql`, if the right is missing.
+pub(super) async fn missing_right(
     client: &Client,
     access: Access<'_>,
 ) -> Result<Option<Row>, Error> {
-    let (right, login, database) = match access {
-        Access::CreateSchema(schema) if exists(client, schema).await? => return Ok(None),
-        Access::CreateSchema(_) => ("CREATE", None, None),
-        Access::LoginConnects(login) => ("CONNECT", Some(login), None),
-        Access::ConnectTo(database) => ("CONNECT", None, Some(database)),
+    let on_database = async |right: &str, login: Option<&str>, database: Option<&str>| {
+        client.query_one(include_str!("database_right.sql"), &[&right, &login, &database]).await
     };
-    let sql = include_str!("database_right.sql");
-    let facts = client.query_one(sql, &[&right, &login, &database]).await?;
+    let facts = match access {
+        Access::CreateSchema(schema) if exists(client, schema).await? => return Ok(None),
+        Access::CreateSchema(_) => on_database("CREATE", None, None).await?,
+        Access::LoginConnects(login) => on_database("CONNECT", Some(login), None).await?,
+        Access::ConnectTo(database) => on_database("CONNECT", None, Some(database)).await?,
+        Access::LoginUses(login, schema) => {
+            client.query_one(include_str!("schema_right.sql"), &[&login, &schema.name()]).await?
+        }
+    };
     Ok(Some(facts).filter(|facts| !facts.get::<_, bool>("has_right")))
 }
 
 fn grant(facts: &Row) -> String {
-    let [right, login, database]: [&str; 3] =
-        ["right", "login", "database"].map(|it| facts.get(it));
-    format!("GRANT {right} ON DATABASE {database} TO {login}")
+    grant_to(facts, facts.get("login"))
+}
+
+pub(super) fn grant_to(facts: &Row, login: &str) -> String {
+    let [right, kind, object]: [&str; 3] = ["right", "kind", "object"].map(|it| facts.get(it));
+    format!("GRANT {right} ON {} {object} TO {login}", kind.to_uppercase())
 }
 
 pub(super) fn refusal(facts: &Row) -> String {
-    let [right, login, database, owner]: [&str; 4] =
-        ["right", "login", "database", "owner"].map(|it| facts.get(it));
+    let [right, login, kind, object, owner]: [&str; 5] =
+        ["right", "login", "kind", "object", "owner"].map(|it| facts.get(it));
     format!(
-        "the login {login} lacks {right} on the database {database}, and the migration may not \
-         grant it. As the database's owner {owner}, run: {}",
+        "the login {login} lacks {right} on the {kind} {object}, and the migration may not grant \
+         it. As the {kind}'s owner {owner}, run: {}",
         grant(facts)
     )
 }
 
-/// Without the right to grant, `GRANT` only warns. So it then runs as the database's owner. A
+/// Without the right to grant, `GRANT` only warns. So it then runs as the object's owner. A
 /// master may join the roles that it has created, and leaves again in the same transaction. No
 /// other session ever sees it as a member.
 fn with_right_to_grant(grant: &str, facts: &Row) -> String {

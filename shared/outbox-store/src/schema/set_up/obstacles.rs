@@ -2,7 +2,7 @@
 
 use tokio_postgres::{Client, Row};
 
-use super::access::{Access, database_right, missing_access, refusal, who_may_grant};
+use super::access::{Access, grant_to, missing_access, missing_right, refusal, who_may_grant};
 use super::{IfMissing, LoginStep, ensure_login};
 use crate::error::Error;
 use crate::schema::name::Schema;
@@ -14,9 +14,7 @@ const NEW_LOGIN: &str = "public";
 /// What would stop this session from installing or upgrading the schema, each with its cure.
 pub async fn obstacles_to_schema(client: &Client, schema: &Schema) -> Result<Vec<String>, Error> {
     let mut obstacles = Vec::new();
-    if let Some(facts) = database_right(client, Access::CreateSchema(schema)).await?
-        && !may_grant_right(client, &facts).await?
-    {
+    if let Some(facts) = ungrantable(client, Access::CreateSchema(schema)).await? {
         obstacles.push(refusal(&facts));
     }
     let facts = client.query_one(include_str!("owner.sql"), &[&schema.name()]).await?;
@@ -31,7 +29,10 @@ pub async fn obstacles_to_schema(client: &Client, schema: &Schema) -> Result<Vec
 }
 
 /// What would stop this session from creating the functions' logins.
-pub async fn obstacles_to_new_logins(client: &Client) -> Result<Vec<String>, Error> {
+pub async fn obstacles_to_new_logins(
+    client: &Client,
+    schema: &Schema,
+) -> Result<Vec<String>, Error> {
     let mut obstacles = Vec::new();
     for role in [Login::Relay, Login::Admin].map(Login::group) {
         let facts = role_right(client, role).await?;
@@ -49,17 +50,30 @@ pub async fn obstacles_to_new_logins(client: &Client) -> Result<Vec<String>, Err
         }
     }
 
-    if let Some(facts) = database_right(client, Access::LoginConnects(NEW_LOGIN)).await?
-        && !may_grant_right(client, &facts).await?
-    {
-        let [login, database, owner]: [&str; 3] =
-            ["session_login", "database", "owner"].map(|it| facts.get(it));
-        obstacles.push(format!(
-            "the login {login} may not let new logins connect. As the database's owner {owner}, \
-             run: GRANT CONNECT ON DATABASE {database} TO {login} WITH GRANT OPTION"
-        ));
+    for (access, what) in [
+        (Access::LoginConnects(NEW_LOGIN), "connect"),
+        (Access::LoginUses(NEW_LOGIN, schema), "use the outbox"),
+    ] {
+        if let Some(facts) = ungrantable(client, access).await? {
+            let [login, kind, owner]: [&str; 3] =
+                ["session_login", "kind", "owner"].map(|it| facts.get(it));
+            obstacles.push(format!(
+                "the login {login} may not let new logins {what}. As the {kind}'s owner {owner}, \
+                 run: {} WITH GRANT OPTION",
+                grant_to(&facts, login)
+            ));
+        }
     }
     Ok(obstacles)
+}
+
+/// What would stop this session from admitting an application's login to the outbox.
+pub async fn obstacle_to_admit(
+    client: &Client,
+    name: &str,
+    schema: &Schema,
+) -> Result<Option<String>, Error> {
+    Ok(ungrantable(client, Access::LoginUses(name, schema)).await?.as_ref().map(refusal))
 }
 
 /// What would stop this session from giving an application's login its role.
@@ -89,9 +103,11 @@ fn lacks_createrole(login: &str, wanted: &str) -> String {
     )
 }
 
-/// `facts` are those of `database_right.sql`.
-async fn may_grant_right(client: &Client, facts: &Row) -> Result<bool, Error> {
-    Ok(facts.get("may_grant") || may_act_as_owner(client, facts).await?)
+/// The facts of a right that is missing, and that this session can't grant.
+async fn ungrantable(client: &Client, access: Access<'_>) -> Result<Option<Row>, Error> {
+    let Some(facts) = missing_right(client, access).await? else { return Ok(None) };
+    let may_grant = facts.get("may_grant") || may_act_as_owner(client, &facts).await?;
+    Ok((!may_grant).then_some(facts))
 }
 
 async fn may_act_as_owner(client: &Client, facts: &Row) -> Result<bool, Error> {

@@ -57,7 +57,6 @@ pub(crate) async fn run(stop_load: CancellationToken) -> anyhow::Result<Value> {
     let cluster = Cluster::start(&[MAIN]).await?;
     let mut client = cluster.superuser().await?;
     outbox_store::migrate(&mut client, &Schema::default()).await?;
-    client.batch_execute("CREATE ROLE relay LOGIN IN ROLE outbox_relay").await?;
     let trials = Trials { cluster, client, endpoint: Endpoint::start() };
     let (mut relay, mut counts) = (trials.start_relay(), Value::Null);
     for (number, kind) in Kind::ALL.into_iter().cycle().enumerate() {

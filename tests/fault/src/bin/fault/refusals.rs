@@ -33,7 +33,6 @@ struct Trials<'a> {
 pub(crate) async fn run(world: Arc<World>) -> anyhow::Result<()> {
     let (cluster, endpoint) = (Cluster::start(&[MAIN]).await?, Endpoint::start());
     let mut client = cluster.superuser().await?;
-    client.batch_execute("CREATE ROLE relay LOGIN IN ROLE outbox_relay").await?;
     for schema in OUTBOXES {
         outbox_store::migrate(&mut client, &Schema::new(schema)?).await?;
     }

@@ -112,7 +112,7 @@ pub(crate) async fn keep_running(world: Arc<World>, slot: Arc<Slot>) {
     while !world.shutdown.is_cancelled() {
         let number = slot.n_started.fetch_add(1, Ordering::Relaxed);
         let login = format!("relay_{}_{number}", slot.number);
-        let role = format!("CREATE ROLE {login} LOGIN IN ROLE outbox_relay");
+        let role = format!("CREATE ROLE {login} LOGIN IN ROLE relays");
         if world.cluster.run(&role).await.is_err() {
             continue;
         }

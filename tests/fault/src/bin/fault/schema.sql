@@ -1,6 +1,8 @@
 -- What a campaign adds to a database with an outbox: the producers' business tables, and a journal of all that is done to
 -- the table of messages, for the checker.
 CREATE SCHEMA fault;
+-- Every outbox that is installed here admits the campaign's logins.
+ALTER DEFAULT PRIVILEGES GRANT USAGE ON SCHEMAS TO relays, producer, operator, purge;
 
 CREATE TABLE fault.booking (transaction bigint PRIMARY KEY);
 CREATE TABLE fault.aggregate (name text PRIMARY KEY, sequence bigint NOT NULL DEFAULT 0) WITH (fillfactor = 50);

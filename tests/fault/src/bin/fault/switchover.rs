@@ -69,7 +69,6 @@ struct Trials<'a> {
 pub(crate) async fn run(world: Arc<World>) -> anyhow::Result<()> {
     let first = Cluster::start(&[MAIN]).await?;
     let mut client = first.superuser().await?;
-    client.batch_execute("CREATE ROLE relay LOGIN IN ROLE outbox_relay").await?;
     for schema in OUTBOXES {
         outbox_store::migrate(&mut client, &Schema::new(schema)?).await?;
     }

@@ -1,5 +1,4 @@
 -- What the trials of damage.rs do to their outbox.
-CREATE ROLE relay LOGIN IN ROLE outbox_relay;
 
 -- Enqueues messages of every kind. They are spread over three groups with that prefix.
 CREATE PROCEDURE fault.enqueue(prefix text)
