@@ -10,7 +10,7 @@ from pathlib import Path
 
 from botocore.exceptions import BotoCoreError, NoCredentialsError
 
-from . import checks, clone, hidden_values, keep_code, logins, offer, origins, outdated, precedence, programs, setup, summary, targets
+from . import checks, clone, hidden_values, keep_code, logins, offer, origins, outdated, precedence, programs, setup, summary, targets, url
 from .aws import Aws
 from .common import HERE, Error, read_text
 from .config import read_words
@@ -24,6 +24,10 @@ from .stack import BEFORE_MIGRATION, UNFINISHED, Stack
 from .template import is_release, template_defaults, value_problem
 from .terminal import agrees, section
 from .verification import verify
+
+LOGINS = ("RelayDatabaseUser", "AdminDatabaseUser", "ProducerDatabaseUsers", "ConsumerDatabaseUsers")
+# Plans and errors show these parameters.
+NAMES = ("DatabaseHost", "MigrationDatabaseHost", "DatabaseName", "Schema", *LOGINS)
 
 BUILD = "Build the functions with cargo-lambda, before anything changes. On two cores, the first build can take half an hour"
 
@@ -47,6 +51,10 @@ class Deployment:
         self.template = read_text(HERE / "template.yaml")
         self.is_clone = not is_release(self.template)
         given = self.saved.parameters | read_words(arguments.parameter_overrides)
+        names = {name: given.get(name, "") for name in NAMES}
+        names |= {"--producer": " ".join(arguments.producer), "--consumer": " ".join(arguments.consumer)}
+        if refused := [name for name, value in names.items() if url.NOT_A_NAME.search(value)]:
+            raise Error(f"{refused[0]} looks like a URL, JSON or KEY=VALUE, and may hold a password. Give only the name")
         self.architecture = (template_defaults(self.template) | given)["Architecture"]
 
     def run(self) -> None:

@@ -15,8 +15,8 @@ HAS_PASSWORD = (
     "leave the password out of the URL, because other users and your shell's history can see arguments. "
     "The command asks for it, or reads OUTBOX_DATABASE_PASSWORD"
 )
-# A name of this form may hold a password, and the plan would print it.
-NOT_A_NAME = re.compile(r"[{=]|://|:.*@")
+# A name of this form may hold a password, and the plan would print it. The programs have the same rule.
+NOT_A_NAME = re.compile(r"=|://|\{.*:|:.*@", re.DOTALL)
 FORM = "write the URL as postgres://OWNER@HOST:PORT/DATABASE"
 # Ignoring one of these would connect to another place, or in another way, than the URL asks for.
 REFUSED_OPTIONS = ("host", "hostaddr", "port", "dbname", "user", "service", "sslcert", "sslkey")

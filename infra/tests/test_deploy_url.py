@@ -249,6 +249,16 @@ class Urls(Case):
                 self.stops(words, "leave the password out")
                 self.assertNotIn("s3cret", self.run_command(words)[1])
 
+    def test_a_secret_in_the_place_of_a_name_is_refused_and_not_shown(self) -> None:
+        for words in ("""--producer '{"user":"app","pw":"s3cret"}'""", "--parameter-overrides Schema=app:s3cret@db"):
+            with self.subTest(words):
+                self.stops(f"--database postgres://owner@{NEON}/shop {REST} {words}", "may hold a password")
+                self.assertNotIn("s3cret", self.run_command(f"--database postgres://owner@{NEON}/shop {REST} {words}")[1])
+
+    def test_pgport_needs_a_port_in_the_url(self) -> None:
+        with patch.dict(os.environ, PGPORT="5433"):
+            self.stops(f"--database postgres://owner@{NEON}/shop {REST}", "PGPORT names another")
+
     def test_a_failed_trial_creates_nothing(self) -> None:
         Path(f"{self.outbox}.refuses").write_text("outbox: Tenant or user not found")
         self.stops(f"{ON_SUPABASE} {self.with_ca}", "A trial from this machine failed: Tenant or user not found", "isn't paused")

@@ -48,7 +48,9 @@ pub(crate) async fn lifecycle(
     claim_check: &ClaimCheck,
 ) -> Result<Lifecycle, Failure> {
     let bucket = claim_check.location.bucket();
-    let read = objects.lifecycle(bucket, &claim_check.location.key(""), ASK_TIMEOUT).await;
+    let read = objects
+        .lifecycle(bucket, &claim_check.location.key(""), claim_check.above, ASK_TIMEOUT)
+        .await;
     read.map_err(|error| failure(&RequestError::from(error).into_failure(), bucket))
 }
 

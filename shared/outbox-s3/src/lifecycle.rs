@@ -31,7 +31,8 @@ pub enum Kept {
 }
 
 impl Objects {
-    /// Reads the bucket's rules for the bodies under that prefix.
+    /// Reads the bucket's rules for the bodies under that prefix. They belong to messages of more than
+    /// `above` bytes.
     ///
     /// # Errors
     /// [`LifecycleError`], even for a role that may write, because this needs another permission.
@@ -39,6 +40,7 @@ impl Objects {
         &self,
         bucket: &str,
         prefix: &str,
+        above: usize,
         time: Duration,
     ) -> Result<Lifecycle, LifecycleError> {
         let ask = self.client.get_bucket_lifecycle_configuration().bucket(bucket).customize();
@@ -46,7 +48,7 @@ impl Objects {
             Err(error) if error.code() == Some("NoSuchLifecycleConfiguration") => Vec::new(),
             answer => answer?.rules.unwrap_or_default(),
         };
-        let mut lifecycle = Lifecycle::of(&rules, prefix);
+        let mut lifecycle = Lifecycle::of(&rules, prefix, above);
         if lifecycle.kept == Some(Kept::OldVersions) && !self.may_keep_versions(bucket, time).await
         {
             lifecycle.kept = None;
@@ -57,8 +59,8 @@ impl Objects {
 
 impl Lifecycle {
     /// Assumes that the bucket has versioning.
-    fn of(rules: &[LifecycleRule], prefix: &str) -> Self {
-        let reaching = |least| rules.iter().filter(move |rule| reach(rule, prefix) >= least);
+    fn of(rules: &[LifecycleRule], prefix: &str, above: usize) -> Self {
+        let reaching = |least| rules.iter().filter(move |rule| reach(rule, prefix, above) >= least);
         let expires = |rule: &LifecycleRule| {
             rule.expiration().is_some_and(|it| it.days.is_some() || it.date.is_some())
         };
@@ -107,7 +109,7 @@ enum Reach {
 }
 
 /// A body has no tags, and its name begins with a UUID.
-fn reach(rule: &LifecycleRule, prefix: &str) -> Reach {
+fn reach(rule: &LifecycleRule, prefix: &str, above: usize) -> Reach {
     let filter = rule.filter();
     let both = filter.and_then(|filter| filter.and());
     let has_tags =
@@ -120,11 +122,19 @@ fn reach(rule: &LifecycleRule, prefix: &str) -> Reach {
     let own = rule.prefix();
     let start = both.and_then(|it| it.prefix()).or(filter.and_then(|it| it.prefix())).or(own);
     let start = start.unwrap_or_default();
-    let sizes = [
-        filter.map(|it| (it.object_size_greater_than, it.object_size_less_than)),
-        both.map(|it| (it.object_size_greater_than, it.object_size_less_than)),
-    ];
-    let has_size = sizes.into_iter().flatten().any(|(above, below)| above.max(below) > Some(0));
+    // A message's size includes its attributes, so a body may be somewhat smaller.
+    let smallest = i64::try_from(above / 2).unwrap_or(i64::MAX);
+    let from = both
+        .and_then(|it| it.object_size_greater_than)
+        .or(filter.and_then(|it| it.object_size_greater_than));
+    let below = both
+        .and_then(|it| it.object_size_less_than)
+        .or(filter.and_then(|it| it.object_size_less_than));
+    let below = below.filter(|size| *size > 0);
+    if below.is_some_and(|size| size <= smallest) {
+        return Reach::None;
+    }
+    let has_size = below.is_some() || from > Some(smallest);
     let may_begin_uuid = |text: &str| text.bytes().all(|it| it.is_ascii_hexdigit() || it == b'-');
     match (prefix.starts_with(start), has_size) {
         (true, false) => Reach::All,
@@ -155,7 +165,7 @@ mod tests {
 
     fn of(rules: &[LifecycleRuleBuilder]) -> Lifecycle {
         let rules = rules.iter().map(|rule| rule.clone().build().expect("it has a status"));
-        Lifecycle::of(&rules.collect::<Vec<_>>(), "outbox/")
+        Lifecycle::of(&rules.collect::<Vec<_>>(), "outbox/", 262_144)
     }
 
     #[test]
@@ -170,6 +180,8 @@ mod tests {
             (after(1, under("out")), 1),
             (after(1, under("outbox/0")), 1),
             (after(1, large), 1),
+            (after(1, LifecycleRuleFilter::builder().object_size_less_than(1_000_000)), 1),
+            (after(1, LifecycleRuleFilter::builder().object_size_less_than(1_024)), 60),
             (moves(TransitionStorageClass::Glacier), 1),
             (moves(TransitionStorageClass::GlacierIr), 60),
             (after(1, under("outbox/logs/")), 60),

@@ -80,7 +80,7 @@ pub(super) async fn not_invoked(
         (Some(400), _) => Failure::usage(format!("cannot invoke {name}: {cause}")),
         (Some(401..500), _) => Failure::unreachable(format!("cannot invoke {name}: {cause}")),
         (Some(502), Some(code)) if could_not_start(code) => {
-            return Failure::unreachable(format!("cannot invoke {name}: {cause}"));
+            Failure::unreachable(format!("cannot invoke {name}: {cause}"))
         }
         _ => in_doubt(Failure::unreachable(format!("no reply from {name}: {cause}")), effect),
     };

@@ -128,11 +128,11 @@ pub(super) fn for_no_tls(database: &Database) -> &'static str {
     // If a secret names the host, there is none here.
     let mut servers = database.parameters.servers().peekable();
     if servers.peek().is_some() && servers.all(|server| server.is_socket()) {
-        "the server does not offer TLS on a socket; set OUTBOX_DATABASE_SSLMODE=disable and no CA \
-         file, or connect by TCP"
+        "the server does not offer TLS on a socket; connect by TCP, or set OUTBOX_DATABASE_SSLMODE=disable \
+         without a CA file or TLS options in the URL"
     } else {
         "the server does not offer TLS; enable it there, or set OUTBOX_DATABASE_SSLMODE=disable \
-         if you trust the network"
+         and remove any TLS options from the URL, if you trust the network"
     }
 }
 

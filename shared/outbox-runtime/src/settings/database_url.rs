@@ -181,14 +181,14 @@ fn check_no_password_in_names(given: &GivenConnection) -> Result<(), String> {
         return Err("has a URL as the database's name (use that URL alone)".to_owned());
     }
     let ca_file = given.ca_file.as_ref().map(|path| path.display().to_string());
-    let has_any = |text: &str, signs: &[&str]| {
-        signs.iter().any(|sign| text.to_ascii_lowercase().contains(sign))
-    };
     // Free text needs a separator too, because `-c app.password=...` is a valid setting.
-    let mut texts = [&options.application_name, &options.startup].into_iter().flatten();
-    if hosts.iter().chain(database).chain(user).any(|name| may_hold_secret(name))
-        || ca_file.is_some_and(|path| has_any(&path, &["password=", "passwd=", "pass=", "pwd="]))
-        || texts.any(|text| has_any(text, &["?password=", "&password=", ";password="]))
+    let has_password = |text: &String| {
+        ["?password=", "&password=", ";password="]
+            .iter()
+            .any(|it| text.to_ascii_lowercase().contains(it))
+    };
+    if hosts.iter().chain(database).chain(user).chain(&ca_file).any(|name| may_hold_secret(name))
+        || options.application_name.iter().chain(&options.startup).any(has_password)
     {
         return Err("has an option or a password inside another value (write ? before the first \
                     option, and & before each other)"

@@ -242,9 +242,9 @@ impl Fields {
 
     fn identifier(&mut self, field: &str) -> Result<Option<String>, String> {
         match self.take(field)? {
-            Some(name) if !is_identifier(&name) => {
-                Err(format!("{field} is not a name of at most 63 bytes, without {{, = or ://"))
-            }
+            Some(name) if !is_identifier(&name) => Err(format!(
+                "{field} is not a name of at most 63 bytes, or looks like a URL, JSON or KEY=VALUE"
+            )),
             name => Ok(name),
         }
     }

@@ -327,8 +327,9 @@ pub(super) const METRICS_NAMESPACE: Setting = Setting::text(
 .about("CloudWatch namespace of the metrics, or off to disable them.")
 .default("Outbox");
 
-/// The settings that name a host, a database, a schema or logins.
-pub(super) const NAMES: [&Setting; 8] = [
+/// The settings that name a host, a database, a schema, logins or a file.
+pub(super) const NAMES: [&Setting; 9] = [
+    &DATABASE_CA_FILE,
     &DATABASE_HOST,
     &DATABASE_NAME,
     &DATABASE_USER,

@@ -11,10 +11,9 @@ pub(super) fn is_identifier(name: &str) -> bool {
 /// Whether a name looks like JSON, `KEY=VALUE`, a URL or `USER:PASSWORD@HOST`. Our errors and the
 /// server's log show names, so such a one is refused wherever it comes from.
 pub(crate) fn may_hold_secret(name: &str) -> bool {
-    name.contains(['{', '='])
-        || name
-            .split_once(':')
-            .is_some_and(|(_, rest)| rest.starts_with("//") || rest.contains('@'))
+    let follows =
+        |first, second| name.split_once(first).is_some_and(|(_, rest)| rest.contains(second));
+    name.contains('=') || name.contains("://") || follows('{', ':') || follows(':', '@')
 }
 
 /// A value without surrounding spaces, line ends and quotes. `docker --env-file` keeps quotes,

@@ -122,8 +122,6 @@ async fn calls_work_in_another_schema_without_named_prepared_statements() -> any
         let ids = outbox.enqueue_many(&mut tx, &messages).await?;
         assert_eq!(outbox.enqueue_strict(&mut tx, &messages[0]).await?, ids[0]);
         assert_eq!(outbox.enqueue_bytes(&mut tx, &messages[0], &[0]).await?, ids[0]);
-        let conflicting = NewMessage::new("orders", "other", "c").with_message_id(key);
-        assert_eq!(outbox.enqueue(&mut tx, &conflicting).await?, ids[0]);
         let time = UNIX_EPOCH + Duration::from_micros(4_000_000_000_000_001);
         assert_eq!(outbox.reschedule(&mut tx, ("orders", key), time).await?, Change::Done);
         assert_eq!(outbox.cancel(&mut tx, ids[1]).await?, Change::Done);

@@ -67,8 +67,9 @@ fn scripts(schema: &Schema, from: Option<i32>) -> Vec<MigrationScript> {
 
 /// Only the schema's name matters here, so a database need not be given.
 fn schema() -> Result<Schema, Failure> {
-    let any_database = ("DATABASE_URL".into(), "postgres://nobody@localhost:1/nothing".into());
-    let variables = iter::once(any_database).chain(std::env::vars_os());
+    let any_database = ("DATABASE_URL".into(), "postgres://nobody@localhost/nothing".into());
+    let variables =
+        iter::once(any_database).chain(std::env::vars_os().filter(|(name, _)| name != "PGPORT"));
     let settings = Settings::from_vars(Program::CommandLine, variables)?;
     Schema::new(settings.schema).map_err(|error| Failure::usage(error.to_string()))
 }
