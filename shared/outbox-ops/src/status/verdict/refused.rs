@@ -11,6 +11,8 @@ use crate::status::problem::ProblemSeverity::{Critical, Warning};
 use crate::status::refusals::Refusal;
 use crate::words::{age_in_words, name_in_words};
 
+const EMULATORS_ACCOUNT: &str = "000000000000";
+
 pub(super) fn problems(facts: &Facts) -> impl Iterator<Item = Problem> {
     facts.refusals.iter().filter(|it| is_problem(it, facts)).map(|refusal| {
         let name = &refusal.refused.destination;
@@ -27,9 +29,14 @@ pub(super) fn problems(facts: &Facts) -> impl Iterator<Item = Problem> {
 pub(super) fn notes(facts: &Facts) -> impl Iterator<Item = Problem> {
     facts.refusals.iter().filter(|it| !is_problem(it, facts)).map(|refusal| {
         let text = format!("{}. Another relay has served it since", text(refusal));
-        Problem::note(Code::TargetRefused, text)
-            .about(&refusal.refused.destination)
-            .advise(if_target_refused(&refusal.refused))
+        // No working destination should move to an emulator, so no command offers that.
+        let advice = if refusal.refused.target.contains(EMULATORS_ACCOUNT) {
+            "that relay sends to an emulator, so stop it, or give it a database of its own"
+                .to_owned()
+        } else {
+            if_target_refused(&refusal.refused)
+        };
+        Problem::note(Code::TargetRefused, text).about(&refusal.refused.destination).advise(advice)
     })
 }
 
