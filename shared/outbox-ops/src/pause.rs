@@ -217,7 +217,16 @@ impl Resume {
             ));
         }
         let target = Target::parse(&given.replace("{source}", source.unwrap_or_default()));
-        target.map(Some).map_err(|error| VerbError::Usage(error.to_string()))
+        let target = target.map_err(|error| VerbError::Usage(error.to_string()))?;
+        // A target without an account counts as an emulator's, and would turn the check off.
+        let address = target.address();
+        let is_account =
+            |part: &str| part.len() == 12 && part.bytes().all(|it| it.is_ascii_digit());
+        let is_on_aws = given.starts_with("arn:") || address.contains(".amazonaws.");
+        if is_on_aws && !address.split([':', '/']).any(is_account) {
+            return Err(VerbError::Usage("the target's account must have 12 digits".to_owned()));
+        }
+        Ok(Some(target))
     }
 
     /// Lists the other pauses that still hold these messages back. Each needs a resume of its own.

@@ -206,6 +206,7 @@ async fn only_a_resume_that_names_the_target_accepts_it_and_that_ends_no_pause()
         (&["orders", "--target", PRODUCTION], 1),
         (&["--target", OTHER_ACCOUNT], 2),
         (&["orders", "--target", "orders"], 2),
+        (&["orders", "--target", "arn:aws:sqs:eu-west-1:44445555666:orders"], 2),
         (&["orders", "--target", "arn:aws:sns:eu-west-1:444455556666:{source}"], 2),
     ] {
         assert_eq!(resume(&db, args).await.code, Some(code), "{args:?}");
