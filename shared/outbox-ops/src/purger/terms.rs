@@ -96,7 +96,7 @@ impl PurgeTerms {
 
         if let Some(archive) = terms.folder(source) {
             let places = large_bodies::places(given, store, identity).await?;
-            let refuse = |message| PurgeRefusal { message, retention: Some(terms.retention) };
+            let refuse = |message| PurgeRefusal { message, retention: precedent.kept_retention() };
             large_bodies::check_apart(&archive, &places).map_err(refuse)?;
         }
         Ok(terms)
@@ -161,7 +161,12 @@ impl<'a> Precedent<'a> {
             sentences
                 .push("A stack has the parameters RetentionHours and ArchiveLocation".to_owned());
         }
-        Err(PurgeRefusal { message: sentences.join(". "), retention: retention.ok() })
+        Err(PurgeRefusal { message: sentences.join(". "), retention: self.kept_retention() })
+    }
+
+    /// What a refused run reports, for later purges to follow. It never applied its own value.
+    fn kept_retention(&self) -> Option<Duration> {
+        self.retention(PurgeKind::Deployed).ok()
     }
 
     /// The retention of a purge that is given none, or why that is unknown.
@@ -358,6 +363,15 @@ mod tests {
             assert_eq!(chosen, hours.map(Duration::from_hours), "{identity:?} {history:?}");
             assert_eq!(choose(Some(1)).unwrap().retention, Duration::from_hours(1));
         }
+    }
+
+    #[test]
+    fn a_refused_purge_reports_the_known_retention_and_not_its_own() {
+        let history = PurgeHistory { has_archived: true, ..by_hand_for(Some(2_160)) };
+        let identity = Identity::default();
+        let chosen =
+            Precedent::new(&identity, Some(history)).choose(&given(Some(24), None), Deployed, None);
+        assert_eq!(chosen.unwrap_err().retention, Some(Duration::from_hours(2_160)));
     }
 
     #[test]

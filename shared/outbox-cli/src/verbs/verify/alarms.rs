@@ -142,8 +142,10 @@ fn judge(
         findings.push(Finding::note(SUBJECT, advice));
     }
     if !alarms.is_empty() && alarms.iter().all(|it| it.alarm_actions().is_empty()) {
-        let advice = "they notify nobody. Deploy with an SNS topic in AlarmTopicArn";
-        findings.push(Finding::problem(SUBJECT, advice));
+        // A deploy requires a topic, so somebody has chosen this.
+        let advice =
+            "they notify nobody, as with AlarmTopicArn=none. Deploy with an SNS topic there";
+        findings.push(Finding::note(SUBJECT, advice));
     } else if let Some(names) = names(&|it| it.alarm_actions().is_empty()) {
         findings.push(Finding::problem(
             SUBJECT,
