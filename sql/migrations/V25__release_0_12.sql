@@ -729,9 +729,11 @@ BEGIN
     IF TG_TABLE_SCHEMA <> (parse_ident('outbox.message'))[1] THEN
         EXECUTE format('SELECT %I.check_schema()', TG_TABLE_SCHEMA);
     END IF;
+    -- Relays record ordered_groups only hourly, so it may be left from one with another target. Each poll updates kept_target.
     SELECT state.commit_order INTO takes_turns
     FROM outbox.destination AS state
-    WHERE state.name = NEW.destination AND (state.commit_order OR NOT state.ordered_groups);
+    WHERE state.name = NEW.destination
+      AND (state.commit_order OR NOT (state.ordered_groups OR coalesce(state.kept_target LIKE '%.fifo', false)));
 
     -- A subscription's rows are in order already. So are a replay's copies, and producers must not wait for those.
     -- enqueued_by makes the commit check the row (overtaken.sql). An id that the statement gave stays, as in a restore.

@@ -103,7 +103,7 @@ BEGIN
     RETURN encode(hash, 'hex')::uuid;
 END
 $function$;
-COMMENT ON FUNCTION outbox.message_id_for IS 'A message id for the event of this type about this key, such as an order''s id. The same arguments always give the same id.';
+COMMENT ON FUNCTION outbox.message_id_for IS 'A message id for the event of this type about this key. The key must name that one event. The same arguments always give the same id.';
 
 CREATE OR REPLACE FUNCTION outbox.ids_of(message_id uuid) RETURNS SETOF bigint
 LANGUAGE sql STABLE ROWS 1

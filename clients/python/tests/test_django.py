@@ -147,6 +147,8 @@ def test_lazy_text_and_durations_are_written_as_django_writes_them(owner_url: st
 
 
 def test_django_upgrades_an_outbox_that_it_did_not_install(project: DjangoClient, empty_url: str) -> None:
+    # The upgrade would admit every login that may connect, and other tests could then not drop theirs.
+    servers.execute(empty_url, "DO $$ BEGIN EXECUTE format('REVOKE CONNECT ON DATABASE %I FROM PUBLIC', current_database()); END $$")
     for version in range(1, 16):
         (file,) = (servers.CHECKOUT / "sql/migrations").glob(f"V{version}__*.sql")
         servers.execute(empty_url, file.read_text("utf-8"))

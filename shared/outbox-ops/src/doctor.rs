@@ -167,7 +167,7 @@ impl Doctor {
                     allowed_bytes = or_finding(store.allowed_bytes().await, &mut findings)?;
                 }
             }
-            if matches!(role, Login::Relay | Login::Admin) && !has_no_role {
+            if matches!(role, Login::Relay | Login::Admin) && !has_no_role && !is_closed {
                 backlog =
                     or_finding(store.limited_backlog().await, &mut findings)?.unwrap_or_default();
                 // A login that may not read this has its finding above.

@@ -171,7 +171,7 @@ impl Candidate {
             Ok(Some(Observation { source: Some(owner), .. }))
                 if owner != rival && outbox.source.is_some() =>
             {
-                Ok(Admitted::UnlessSwapped)
+                Ok(Admitted::Swapped)
             }
             Ok(_) => Ok(Admitted::Unrivalled),
             Err(failure) => unknown(failure),

@@ -125,6 +125,21 @@ async fn nothing_moves_in_a_destination_whose_groups_have_no_order() {
     }
 }
 
+/// As after a single run of an old replica, whose target was a standard queue.
+#[tokio::test]
+async fn a_fifo_target_keeps_its_order_whatever_another_relay_has_recorded() {
+    for (queue, expected) in [("orders", "a b"), ("orders.fifo", "b a1")] {
+        let db = Database::fresh().await;
+        db.run(&format!(
+            "INSERT INTO outbox.destination (name, ordered_groups) VALUES ('orders', false);
+             SELECT outbox.keep_targets('{{orders}}', '{{https://sqs.eu-west-1.amazonaws.com/111122223333/{queue}}}')"
+        ))
+        .await;
+        overtake(&db).await;
+        assert_eq!(order(&db).await, expected);
+    }
+}
+
 /// Alembic can run several revisions in one transaction.
 #[tokio::test]
 async fn a_migrations_lock_lets_it_alter_the_table_after_an_enqueue_in_its_transaction() {

@@ -116,9 +116,8 @@ impl Store {
     async fn admit_new_source(&self, seen: &Observation) -> Result<Option<Admitted>, Error> {
         let source = self.source.as_ref().filter(|it| Some(it.name()) != seen.source.as_deref());
         let Some(source) = source else { return Ok(None) };
-        let is_home = seen.home.as_ref().is_some_and(|home| home.is_same_table(&seen.here));
         match source.admit(seen).await {
-            Ok(Admitted::UnlessSwapped) if is_home => {
+            Ok(Admitted::Swapped) => {
                 let (name, former) = (source.name(), seen.source.as_deref().unwrap_or_default());
                 let problem = format!(
                     "the source {name} leads to the outbox of {former}, and {former} to another \
@@ -127,8 +126,6 @@ impl Store {
                 );
                 Err(Error::WrongSource(Refused { problem, is_transient: false }))
             }
-            // A table that has moved gets an id of its own under its new name.
-            Ok(Admitted::UnlessSwapped) => Ok(Some(Admitted::Unrivalled)),
             Ok(admitted) => Ok(Some(admitted)),
             Err(refused) => Err(Error::WrongSource(refused)),
         }

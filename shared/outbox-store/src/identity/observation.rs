@@ -53,16 +53,15 @@ pub trait ListedSource: Send + Sync {
     fn id_of<'a>(&'a self, other: &'a str) -> BoxFuture<'a, Option<Uuid>>;
 }
 
-/// Why a source may have an outbox.
+/// Whether a source may have an outbox, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admitted {
     /// It is the source `default`, and the outbox was a single one until now.
     AsDefault,
     /// The recorded source has another outbox with the same id.
     AsCopy,
-    /// The recorded source leads to an outbox that is not its own either. If the table is where it
-    /// was, rows of the list are swapped.
-    UnlessSwapped,
+    /// It may not: the recorded source leads to an outbox that is not its own either.
+    Swapped,
     /// No other source has this outbox or its id.
     Unrivalled,
 }

@@ -30,6 +30,21 @@ async fn a_clone_with_all_names_replaced_inherits_no_s3_location_or_running_repl
     }
 }
 
+#[tokio::test]
+async fn two_sources_that_are_swapped_during_a_move_are_refused() {
+    let (fleet, _) = Fleet::with_acme().await;
+    crate::function::sources::add_tenant(&fleet.db, "globex").await;
+    fleet.outbox("migrate", 0).await;
+    let moved = Database::empty().await;
+    restore(&moved, &dump(&fleet.db, &["--schema", "acme", "--schema", "globex"]).await).await;
+    fleet.list(&[("acme", &moved, "globex"), ("globex", &moved, "acme")]).await;
+    let output = fleet.outbox("migrate", 1).await;
+    assert!(output.contains("through a spare name") && !output.contains("renamed"), "{output}");
+
+    fleet.list(&[("acme", &moved, "acme"), ("globex", &moved, "globex")]).await;
+    fleet.outbox("migrate", 0).await;
+}
+
 /// The *reader* is `Store::identity`, called on a store that belongs to no source.
 #[tokio::test]
 async fn a_schema_copied_within_a_database_is_detected_by_a_reader_with_no_sources_set() {
