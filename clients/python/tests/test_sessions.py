@@ -187,7 +187,7 @@ def api(owner_url: str) -> Iterator[FastAPI]:
     api, dependency = FastAPI(), names["SessionDep"]
 
     @api.post("/{ending}", status_code=201)
-    def sell(ending: str, given: dependency) -> None:  # type: ignore[valid-type]
+    def sell(ending: str, given: dependency) -> None:  # type: ignore[valid-type]  # ty: ignore[invalid-type-form]
         session: Any = given
         session.execute(text(WRITE))
         session.rollback()

@@ -82,16 +82,16 @@ class MockSqs(ThreadingHTTPServer):
                     self.is_empty.set()
             return {"Successful": [{"Id": it.get("Id")} for it in entries], "Failed": []}
 
-    def handle_error(self, *_: object) -> None:
+    def handle_error(self, request: object, client_address: object) -> None:
         """A worker is killed in the middle of its polls."""
 
 
 class _Request(BaseHTTPRequestHandler):
-    server: MockSqs
     protocol_version, disable_nagle_algorithm = "HTTP/1.1", True
 
     def do_POST(self) -> None:
         request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        assert isinstance(self.server, MockSqs)
         reply = self.server.answer(self.headers["X-Amz-Target"].partition(".")[2], request)
         time.sleep(request["WaitTimeSeconds"] if reply == {"Messages": []} else LATENCY_SECONDS)
         body = json.dumps(reply).encode()
