@@ -539,7 +539,7 @@ $function$;
 COMMENT ON FUNCTION outbox.known_id IS 'Part of outbox.enqueue: the id that the first enqueue of this message id returned. It raises OB002 if the type differs.';
 -- end sql/schema/insert.sql
 
--- begin sql/schema/enqueue.sql enqueue enqueue_strict
+-- begin sql/schema/enqueue.sql enqueue enqueue_strict message_id_for
 CREATE OR REPLACE FUNCTION outbox.enqueue(
     destination text, message_type text, payload text, message_group text DEFAULT NULL, message_id uuid DEFAULT NULL,
     headers jsonb DEFAULT NULL, available_at timestamptz DEFAULT NULL, correlation_id text DEFAULT NULL, traceparent text DEFAULT NULL,
@@ -621,6 +621,24 @@ END
 $function$;
 COMMENT ON FUNCTION outbox.enqueue_strict(text, text, bytea, text, uuid, jsonb, timestamptz, text, text, text, text) IS
     'Another name for outbox.enqueue with a payload of bytes.';
+CREATE OR REPLACE FUNCTION outbox.message_id_for(message_type text, key anycompatiblenonarray) RETURNS uuid
+LANGUAGE plpgsql STABLE SET timezone = 'UTC'
+AS $function$
+DECLARE
+    -- As for a message group, a JSON string loses its quotes, and a char(n) its padding.
+    key_text CONSTANT text := CASE WHEN rtrim(to_jsonb(key) #>> '{}') = key::text THEN key::text ELSE to_jsonb(key) #>> '{}' END;
+    hash     bytea := substr(sha256(convert_to(message_type || E'\n' || key_text, 'UTF8')), 1, 16);
+BEGIN
+    IF hash IS NULL THEN -- For a NULL, enqueue would draw a random id, and a retry would add the message again.
+        RAISE invalid_parameter_value USING MESSAGE = 'no message id: the type or the key is NULL',
+            HINT = $$For example message_id_for('order.placed.v1', 42)$$;
+    END IF;
+    hash := set_byte(hash, 6, (get_byte(hash, 6) & 15) | 128);
+    hash := set_byte(hash, 8, (get_byte(hash, 8) & 63) | 128);
+    RETURN encode(hash, 'hex')::uuid;
+END
+$function$;
+COMMENT ON FUNCTION outbox.message_id_for IS 'A message id for the event of this type about this key. The key must name that one event. The same arguments always give the same id.';
 -- end sql/schema/enqueue.sql
 
 -- begin sql/schema/enqueue_many.sql enqueue_many

@@ -96,8 +96,10 @@ impl PurgeTerms {
 
         if let Some(archive) = terms.folder(source) {
             let places = large_bodies::places(given, store, identity).await?;
-            let refuse = |message| PurgeRefusal { message, retention: precedent.kept_retention() };
-            large_bodies::check_apart(&archive, &places).map_err(refuse)?;
+            if let Err(message) = large_bodies::check_apart(&archive, &places) {
+                precedent.history = history(store).await?;
+                return Err(PurgeRefusal { message, retention: precedent.kept_retention() }.into());
+            }
         }
         Ok(terms)
     }
