@@ -90,7 +90,7 @@ def _problem_of(connection: BaseDatabaseWrapper) -> Warning | None:
     where = f"the database {connection.alias!r}"
     access = _database.access(connection)
     if access == "stranger":
-        grants = both_grants("outbox_producer", _database.schema(connection.alias))
+        grants = both_grants("outbox_producer", _settings.schema(connection.alias))
         return Warning(f"The login may not use the outbox in {where}.", hint=grants, id=f"{_APP}.W001")
     try:
         is_behind = access == "missing" or _database.version(connection) < SCHEMA_VERSION
