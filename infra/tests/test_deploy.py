@@ -197,7 +197,8 @@ class Deploy(unittest.TestCase):
             self.assertLessEqual(as_sam_reads(overrides).items(), self.deployed("--config-env", "prod").items())
 
     def test_every_parameter_of_the_template_is_accepted(self) -> None:
-        given = dict.fromkeys(json.loads((INFRA / "cdk/template.json").read_text())["Parameters"], "") | {"Architecture": "arm64"}
+        given = dict.fromkeys(json.loads((INFRA / "cdk/template.json").read_text())["Parameters"], "")
+        given |= {"Architecture": "arm64", "AlarmTopicArn": "none"}
         self.config.write_text(filled({}))
         self.assertEqual(self.deployed("--parameter-overrides", *(f"{name}={value}" for name, value in given.items())), given)
 

@@ -55,7 +55,7 @@ class Edits(Team):
     def test_a_url_in_place_of_the_host_is_not_shown(self) -> None:
         self.config.write_text(self.config.read_text().replace(HOST, f"postgres://shop:hunter2@{HOST}/shop"))
         output = self.run_command(AGAIN)[1]
-        self.assertIn("DatabaseHost must be", output)
+        self.assertIn("DatabaseHost looks like a URL", output)
         self.assertNotIn("hunter2", output)
 
     def test_an_edit_during_the_deploy_is_kept(self) -> None:
