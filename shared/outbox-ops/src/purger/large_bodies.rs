@@ -31,7 +31,7 @@ pub(super) fn check_apart(archive: &S3Location, places: &[S3Location]) -> Result
         None => Ok(()),
         Some(place) => Err(format!(
             "the archive {archive} would expire with the large bodies in {place}, which is a \
-             destination's present or former claim_check. Set OUTBOX_ARCHIVE to a prefix outside it, and copy any \
+             destination's latest claim_check. Set OUTBOX_ARCHIVE to a prefix outside it, and copy any \
              earlier archive there"
         )),
     }

@@ -61,6 +61,16 @@ async fn without_a_record_the_last_purge_by_hand_counts_and_with_one_it_does_not
 }
 
 #[tokio::test]
+async fn a_purge_by_hand_that_failed_does_not_shorten_the_retention() {
+    let db = Database::fresh().await;
+    run_cli(&db, "purge", &[(HOURS, "2160")], 0).await;
+    fill(&db, "outbox").await;
+    run_cli(&db, "purge", &[(HOURS, "24"), (ARCHIVE, "s3://no-such-bucket/sent")], 1).await;
+    run_deployed_purge(&db, &[(ARCHIVE, "off")]).await;
+    assert_eq!(left(&db, "outbox").await, "30 2");
+}
+
+#[tokio::test]
 async fn the_settings_of_a_purge_by_hand_outlast_its_run_while_the_deployed_purge_is_refused() {
     let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
     run_cli(&db, "purge", &[(HOURS, "2160"), (ARCHIVE, &bucket.archive_url())], 0).await;
