@@ -28,6 +28,7 @@ def check_sources(emulator: Emulator, build: Build) -> None:
         targets = {"Destinations": json.dumps({DESTINATION: start + "{source}"}), "QueueArns": start + "*"}
         alarms = {"AlarmTopicArn": alarm_topic(emulator, "tenants")}
         stack.deploy(build, {"Sources": QUERY, "SourceSecretPrefix": "shop"} | targets | alarms)
+        stack.sql("GRANT USAGE ON SCHEMA acme, globex TO outbox_relay_login, outbox_admin_login")  # They are newer than these outboxes.
         for name in [*queues, "greedy"]:
             stack.sqs.send_message(QueueUrl=stack.wake_queue, MessageBody=json.dumps({"source": name}))
 
