@@ -1,7 +1,7 @@
 //! Runs random tenant lifecycle steps with the real program. After each step, every table and every
 //! object version must match a model.
 //!
-//! All tenants use the same groups, correlation ids and message ids. `LIVES_SEED=7` repeats a run.
+//! All tenants use the same groups, correlation ids and message ids. `LIVES_SEED` varies the steps.
 
 mod changes;
 mod checks;
@@ -12,6 +12,9 @@ mod world;
 use fastrand::Rng;
 
 use self::world::World;
+
+/// With this seed, a new tenant also takes the place of one that has moved to another database.
+const SEED: u64 = 16_586_290_948_391_564_773;
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
@@ -82,8 +85,7 @@ const CASES: [&str; 9] = [
 #[tokio::test]
 #[expect(clippy::print_stdout, reason = "a failure shows its seed and its steps")]
 async fn tenants_stay_isolated_and_erased_text_is_gone_everywhere() {
-    let seed =
-        std::env::var("LIVES_SEED").map_or_else(|_| fastrand::u64(..), |it| it.parse().unwrap());
+    let seed = std::env::var("LIVES_SEED").map_or(SEED, |it| it.parse().unwrap());
     println!("LIVES_SEED={seed}");
     let mut rng = Rng::with_seed(seed);
     let mut deck: Vec<_> = DECK.iter().flat_map(|&(step, n)| vec![step; n]).collect();

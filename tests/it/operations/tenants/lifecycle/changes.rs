@@ -73,6 +73,8 @@ impl World {
         self.tenants[tenant].database = self.keep(new);
         self.tenants[tenant].model.was_restored = true;
         self.traffic(tenant).await;
+        // The dump had its own grants, but a later schema in this database has none.
+        self.database_of(tenant).admit_test_logins().await;
     }
 
     /// Pauses the tenant until another step needs its messages sent.
