@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::numbers::{median, two_digits};
 use crate::rounds::Rounds;
 use crate::spread::Spread;
 use crate::table::Table;
@@ -72,18 +73,6 @@ impl Results {
     }
 }
 
-/// Returns NaN if there are no values.
-pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> f64 {
-    let mut values: Vec<f64> = values.into_iter().collect();
-    values.sort_unstable_by(f64::total_cmp);
-    let middle = values.len() / 2;
-    match values.len() {
-        0 => f64::NAN,
-        n if n % 2 == 1 => values[middle],
-        _ => f64::midpoint(values[middle - 1], values[middle]),
-    }
-}
-
 /// The median of the pairwise ratios. Each pair was measured together, so changes in the machine's
 /// speed cancel out.
 pub(crate) fn median_ratio<T>(over: &[T], under: &[T], figure: impl Fn(&T) -> f64) -> f64 {
@@ -124,29 +113,6 @@ fn round(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }
 
-/// Formats a whole number with thousands separators.
-pub(crate) fn count(value: f64) -> String {
-    let digits = format!("{value:.0}");
-    let mut text = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index) % 3 == 0 {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
-/// Formats a measured figure with two significant digits, because the third differs between runs.
-pub(crate) fn two_digits(value: f64) -> String {
-    let rounded: f64 = format!("{value:.1e}").parse().unwrap_or(value);
-    match rounded.abs() {
-        10.0.. => count(rounded),
-        1.0.. => format!("{rounded:.1}"),
-        _ => rounded.to_string(),
-    }
-}
-
 /// A ratio as a change in whole percent.
 pub(crate) fn change(ratio: f64) -> String {
     match ((ratio - 1.0) * 100.0).round() as i64 {
@@ -165,29 +131,10 @@ mod tests {
     }
 
     #[test]
-    fn the_median_is_the_middle_value_or_the_mean_of_the_middle_two() {
-        assert!((median([3.0, 1.0, 2.0]) - 2.0).abs() < f64::EPSILON);
-        assert!((median([4.0, 1.0, 2.0, 3.0]) - 2.5).abs() < f64::EPSILON);
-    }
-
-    #[test]
     fn a_percentile_is_the_nearest_sample_without_interpolation() {
         let times: Vec<Duration> = (1..=100).map(Duration::from_millis).collect();
         assert!((percentile_ms(&times, 50.0) - 51.0).abs() < f64::EPSILON);
         assert!((percentile_ms(&times, 99.0) - 99.0).abs() < f64::EPSILON);
         assert!(percentile_ms(&[], 50.0).abs() < f64::EPSILON);
-    }
-
-    #[test]
-    fn a_measured_figure_has_two_significant_digits() {
-        let figures = [13_404.0, 834.0, 99.6, 9.96, 4.94, 5.0, 0.264, 0.0];
-        let expected = ["13,000", "830", "100", "10", "4.9", "5.0", "0.26", "0"];
-        assert_eq!(figures.map(two_digits), expected);
-    }
-
-    #[test]
-    fn a_count_has_thousands_separators() {
-        assert_eq!(count(1_234_567.4), "1,234,567");
-        assert_eq!(count(999.0), "999");
     }
 }

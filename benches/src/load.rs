@@ -35,7 +35,7 @@ impl Groups {
     pub(crate) fn label(self) -> String {
         match self {
             Self::None => "none".to_owned(),
-            Self::InTurn(n_groups) => crate::figures::count(n_groups as f64),
+            Self::InTurn(n_groups) => crate::numbers::count(n_groups as f64),
             Self::Each => "one for each message".to_owned(),
         }
     }

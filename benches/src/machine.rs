@@ -8,7 +8,7 @@ use std::time::Instant;
 use anyhow::Context;
 
 use crate::cluster::Cluster;
-use crate::figures::{median, two_digits};
+use crate::numbers::{median, two_digits};
 
 /// The size of a page of Postgres's write-ahead log.
 const PAGE_BYTES: usize = 8_192;

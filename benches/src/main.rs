@@ -18,6 +18,7 @@ mod figures;
 mod link;
 mod load;
 mod machine;
+mod numbers;
 mod part;
 mod parts;
 mod peers;

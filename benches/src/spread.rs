@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::figures::{median, two_digits};
+use crate::numbers::{median, two_digits};
 
 #[derive(Clone, Copy)]
 pub(crate) struct Spread {

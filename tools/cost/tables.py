@@ -13,7 +13,7 @@ ENDPOINT_ZONES, SECRETS = 4, 3
 
 # Assumed for a visit to an idle source, which opens one connection.
 WAIT_OF_A_VISIT, CPU_OF_A_VISIT = 0.05, 0.0025
-# Of shared/outbox-function/src/limits.rs and shared/outbox-sources.
+# Of functions/relay/src/limits.rs and shared/outbox-sources.
 SOURCES_OF_A_SLICE, SECONDS_OF_A_SLICE, IDLE_VISITS_AT_ONCE = 1_000, 20, 4
 
 

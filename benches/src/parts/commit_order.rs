@@ -4,8 +4,9 @@ use tokio_postgres::Client;
 
 use super::Bench;
 use super::enqueue::{INSERT_ORDER, TABLES};
-use crate::figures::{Results, change, median, median_ratio, two_digits};
+use crate::figures::{Results, change, median_ratio};
 use crate::load::{self, DESTINATION};
+use crate::numbers::{median, two_digits};
 use crate::pgbench::{self, Script};
 
 const PRODUCERS: u32 = 16;

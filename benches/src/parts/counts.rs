@@ -8,8 +8,9 @@ use super::Bench;
 use super::storage::DISK_BYTES;
 use crate::cluster::{Cluster, number, wal_bytes};
 use crate::endpoint::{Endpoint, LIKE_SQS};
-use crate::figures::{Results, count, two_digits};
+use crate::figures::Results;
 use crate::load::{self, Groups};
+use crate::numbers::{count, two_digits};
 use crate::programs::Programs;
 
 /// Vacuum's work would count as the relay's.

@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 
 use super::{Bench, earlier};
 use crate::cluster::{Cluster, NO_CHECKPOINTS};
-use crate::figures::{Results, median, median_ratio, two_digits};
+use crate::figures::{Results, median_ratio};
 use crate::load;
+use crate::numbers::{median, two_digits};
 use crate::pgbench::{self, Script};
 use crate::spread::Spread;
 

@@ -12,8 +12,9 @@ use tokio_postgres::Client;
 
 use super::Bench;
 use crate::endpoint::Endpoint;
-use crate::figures::{Latency, Results, count, median, two_digits};
+use crate::figures::{Latency, Results};
 use crate::load::{self, Groups};
+use crate::numbers::{count, median, two_digits};
 use crate::programs::Programs;
 use crate::rounds::Rounds;
 use crate::traffic::Producers;

@@ -7,8 +7,9 @@ use futures_util::future::try_join_all;
 use self::drain::drain;
 use super::Bench;
 use crate::cluster::{Cluster, NO_CHECKPOINTS, number, wal_bytes};
-use crate::figures::{Results, count, two_digits};
+use crate::figures::Results;
 use crate::load;
+use crate::numbers::{count, two_digits};
 
 /// The last size is 1 MiB minus room for the attributes.
 const PAYLOAD_BYTES: [u64; 8] = [100, 300, 700, 1_200, 1_900, 5_000, 65_536, 1_048_000];

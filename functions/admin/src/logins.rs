@@ -1,8 +1,8 @@
 //! The logins that `migrate` sets up. It creates those of the functions, but not those of
 //! applications. Each gets its role, and is admitted to the outbox.
 
-use outbox_advice::name_in_sql;
 use outbox_runtime::HashedLogin;
+use outbox_runtime::advice::name_in_sql;
 use outbox_runtime::settings::Migration;
 use outbox_store::{
     Access, AccessStep, Client, Error, IfMissing, Login, LoginStep, Schema, ensure_access,

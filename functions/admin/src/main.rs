@@ -17,11 +17,11 @@ use std::time::{Duration, Instant};
 
 use lambda_runtime::{Context, Diagnostic, LambdaEvent, service_fn};
 use outbox::Destinations;
-use outbox_advice::scope;
 use outbox_ops::via::{Envelope, READ_ONLY, TIME_LIMIT, check_alias};
 use outbox_ops::{
     Diagnosis, Doctor, Event, Failure, Finding, ReceiverCheck, Reply, Request, Show, VerbError,
 };
+use outbox_runtime::advice::scope;
 use outbox_runtime::settings::{Migration, wake_queue};
 use outbox_runtime::{FunctionMetrics, Invocation, Program, Settings, logs};
 use outbox_sources::{Connections, Outbox, wake};

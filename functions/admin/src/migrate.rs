@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use outbox_advice::{Command, FailureKind};
 use outbox_ops::{Failure, Migrate, MigrateReport, Migrated, admission};
+use outbox_runtime::advice::{Command, FailureKind};
 use outbox_runtime::settings::{Migration, SourceRole};
 use outbox_runtime::{Connectors, Database, describe};
 use outbox_sources::Outbox;

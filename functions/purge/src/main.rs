@@ -7,9 +7,9 @@ mod doctor;
 mod event;
 
 use lambda_runtime::{Diagnostic, LambdaEvent, service_fn};
-use outbox_advice::{Failure, scope};
 use outbox_ops::purger::{self, Purger, Start};
 use outbox_ops::{Reply, catalogue};
+use outbox_runtime::advice::{Failure, scope};
 use outbox_runtime::settings::{SourceRole, Sources};
 use outbox_runtime::{
     FunctionMetrics, Invocation, Program, Settings, aws_config, claimed_by, logs, new_stack,

@@ -1,21 +1,49 @@
-//! The relay function: a timer or the wake queue invokes it. The crate `outbox-function` does the
-//! work.
+//! The relay function: a timer or the wake queue invokes it. It maps the scheduler of
+//! `outbox-sources` to Lambda's invocations and to the wake queue.
+//!
+//! ```text
+//! event.rs          reads an invocation's event
+//! function.rs       an invocation from start to end: its result and its metrics (metrics.rs)
+//! visits.rs         the visits of one invocation
+//! bodies.rs         the messages of the wake queue
+//!   rules.rs        which of them need a visit
+//! wake_sender.rs    sends them
+//! extra_relays.rs   starts more relays for a single outbox's backlog
+//! limits.rs         the numbers for sweeps and wakes
+//! probe.rs          the destination of outbox verify
+//! doctor.rs         the checks of outbox doctor, with the relay's own login
+//! ```
+//!
+//! Lambda deletes a wake if the invocation succeeds. If the next wake can't be sent, `rules.rs`
+//! decides whether the invocation fails. A source that failed gets a new wake.
 //!
 //! The runtime catches a panic, which fails only its own invocation. The messages of that run then
 //! wait for their lease to end.
 
+mod bodies;
 mod doctor;
+mod event;
+mod extra_relays;
+mod function;
+mod limits;
+mod metrics;
+mod probe;
+mod rules;
+mod visits;
+mod wake_sender;
 
 use std::sync::Arc;
 
 use lambda_runtime::{Diagnostic, LambdaEvent, service_fn};
-use outbox_advice::scope;
-use outbox_function::{RelayEvent, RelayFunction};
 use outbox_ops::{Reply, catalogue};
+use outbox_runtime::advice::scope;
 use outbox_runtime::{Invocation, Program, Settings, Traces, logs};
 use outbox_store::Store;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
+
+use crate::event::RelayEvent;
+use crate::function::RelayFunction;
 
 #[cfg(target_os = "linux")]
 #[global_allocator]

@@ -3,8 +3,8 @@
 
 use std::sync::OnceLock;
 
-pub(crate) use outbox_advice::scope::chosen_source as chosen;
-use outbox_advice::{Failure, scope};
+pub(crate) use outbox_runtime::advice::scope::chosen_source as chosen;
+use outbox_runtime::advice::{Failure, scope};
 use outbox_runtime::settings::{SourceEntry, Sources, chosen_source};
 
 use crate::args::{MigrateArgs, Verb};

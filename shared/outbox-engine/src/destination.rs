@@ -10,13 +10,6 @@ mod groups;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use outbox::{Backoff, ClaimToken, Destination, Entry, Failure, Mark, Outcome, RunPolicy, decide};
-use outbox_store::{Breaker, DueDestination, GroupQuota, Quota, Wanted};
-use tokio::time::Instant;
-
-use crate::logs;
-use crate::room::{Amount, Room};
-
 pub(crate) use batch::Batch;
 use breaker::{
     OwnFailures, RequestLimit, Trial, Verdict, is_aws_fault_of_entry, is_refusal_of_request,
@@ -25,6 +18,12 @@ pub(crate) use breaker::{RequestKind, RunBreaker};
 pub(crate) use bucket::{BucketHealth, UploadPermit};
 pub(crate) use expiry::{Expiry, ExpiryTimes};
 pub(crate) use groups::{BusyGroups, Groups, LostClaimsRange, NOT_SUSPECT, busy_groups};
+use outbox::{Backoff, ClaimToken, Destination, Entry, Failure, Mark, Outcome, RunPolicy, decide};
+use outbox_store::{Breaker, DueDestination, GroupQuota, Quota, Wanted};
+use tokio::time::Instant;
+
+use crate::logs;
+use crate::room::{Amount, Room};
 
 /// An older request limit says nothing about what the destination takes now.
 const REQUEST_LIMIT_HOLDS: Duration = Duration::from_mins(1);
@@ -189,12 +188,17 @@ impl DestinationState {
         }
     }
 
+    /// What each batch of the queue holds.
+    pub(crate) fn held(&self) -> impl Iterator<Item = Amount> {
+        self.queue.iter().map(Batch::held)
+    }
+
     /// Whether the queue has room for another claim. Two batches that wait for requests are enough
     /// to keep those in use. The queue takes none while the destination may be hanging.
     fn takes_batch(&self, room: Room) -> bool {
         !self.breaker.awaits_verdict()
             && self.queue.iter().filter(|batch| batch.is_in_first_pass()).count() < 2
-            && room.admits(&self.queue)
+            && room.admits(self.held(), self.queue.iter().map(Batch::sendable))
     }
 
     /// Asks a claim for up to `n_messages` of this destination. If it has messages both with and
@@ -223,7 +227,7 @@ impl DestinationState {
         let n_groups = self.groups.n_free() + self.n_busy_groups_queued();
         let n_per_request =
             if self.settings.batches_groups() { self.settings.target.max_entries() } else { 1 };
-        let depth = room.group_depth(&self.queue, n_groups, n_per_request);
+        let depth = room.group_depth(self.held(), n_groups, n_per_request);
         wanted.groups.extend(self.groups.quotas(&due.destination, n_grouped, depth));
         if n_messages > n_grouped {
             wanted.ungrouped.push(self.quota(due, n_messages - n_grouped, self.cursor));

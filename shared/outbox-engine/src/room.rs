@@ -16,8 +16,6 @@ use std::ops::{Add, Sub};
 
 use outbox::{Entry, RunPolicy};
 
-use crate::destination::Batch;
-
 /// The room's size in batches. A single destination can fill about half of it.
 const N_BATCHES: u64 = 16;
 
@@ -54,8 +52,8 @@ impl Room {
     }
 
     /// The room that is left after a destination's queue.
-    pub(crate) fn minus_queue(self, queue: &[Batch]) -> Self {
-        Self { free: self.free - self.count(queue, Batch::held), ..self }
+    pub(crate) fn minus_queue(self, held: impl Iterator<Item = Amount>) -> Self {
+        Self { free: self.free - self.count(held), ..self }
     }
 
     pub(crate) fn is_full(self) -> bool {
@@ -72,31 +70,41 @@ impl Room {
         self.free.n_bytes.div_ceil(2)
     }
 
-    /// Whether the destination with this queue may claim anything.
-    pub(crate) fn admits(self, queue: &[Batch]) -> bool {
-        self.admits_ahead(queue) || self.count(queue, Batch::sendable).fits_in(self.free)
+    /// Whether a destination may claim anything, if its batches hold so much and can send so much at
+    /// once.
+    pub(crate) fn admits(
+        self,
+        held: impl Iterator<Item = Amount>,
+        sendable: impl Iterator<Item = Amount>,
+    ) -> bool {
+        self.admits_ahead(held) || self.count(sendable).fits_in(self.free)
     }
 
-    fn admits_ahead(self, queue: &[Batch]) -> bool {
-        self.count(queue, Batch::held).fits_in(self.free)
+    fn admits_ahead(self, held: impl Iterator<Item = Amount>) -> bool {
+        self.count(held).fits_in(self.free)
     }
 
     /// The most messages to claim of one of that destination's `n_groups` busy groups, if a request
     /// carries `n_per_request` messages of a group.
-    pub(crate) fn group_depth(self, queue: &[Batch], n_groups: usize, n_per_request: usize) -> u32 {
-        if !self.admits_ahead(queue) {
+    pub(crate) fn group_depth(
+        self,
+        held: impl Iterator<Item = Amount>,
+        n_groups: usize,
+        n_per_request: usize,
+    ) -> u32 {
+        if !self.admits_ahead(held) {
             return 1;
         }
         let quota = (self.batch_size as usize).div_ceil(n_groups.max(1));
         u32::try_from(quota.max(MIN_REQUESTS_AHEAD * n_per_request)).unwrap_or(u32::MAX)
     }
 
-    /// Adds up that part of a queue's batches. A claim takes its first message whatever its size.
+    /// Adds up a queue's batches. A claim takes its first message whatever its size.
     /// Such a batch counts only as one full claim, so that one huge message can't stop all others.
-    fn count(self, queue: &[Batch], part: fn(&Batch) -> Amount) -> Amount {
+    fn count(self, batches: impl Iterator<Item = Amount>) -> Amount {
         let capped =
             |amount: Amount| Amount { n_bytes: amount.n_bytes.min(self.claim_bytes), ..amount };
-        queue.iter().map(part).map(capped).sum()
+        batches.map(capped).sum()
     }
 }
 

@@ -14,6 +14,7 @@ use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::FuturesUnordered;
 use indexmap::IndexMap;
+use open_claim::{FreedGroups, MARK_WITHIN, OpenClaim};
 use outbox::{ClaimToken, Entry, Failure, Mark, Message, Outcome};
 use outbox_publish::{Publish, watch_retries};
 use outbox_store::Claim;
@@ -33,8 +34,6 @@ use crate::report::FullReport;
 use crate::room::Room;
 use crate::store::RelayStore;
 use crate::table_check::CheckOutcome;
-
-use open_claim::{FreedGroups, MARK_WITHIN, OpenClaim};
 
 /// A run stops claiming while this many times `batch_size` marks are unwritten. A crash would send
 /// those messages again.
@@ -138,8 +137,7 @@ impl<'a, P: Publish, S: RelayStore> Sender<'a, P, S> {
 
     /// The room that the queues leave for the next claim.
     pub(crate) fn room(&self) -> Room {
-        let queues =
-            self.rotation.iter().map(|&index| self.destinations.all[index].queue.as_slice());
+        let queues = self.rotation.iter().map(|&index| self.destinations.all[index].held());
         queues.fold(Room::new(&self.context.policy), Room::minus_queue)
     }
 

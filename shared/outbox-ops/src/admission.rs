@@ -1,6 +1,6 @@
 //! Who is admitted to an outbox, in words: for `outbox migrate` and `doctor`.
 
-use outbox_advice::name_in_sql;
+use outbox_runtime::advice::name_in_sql;
 use outbox_store::Admission;
 
 /// Names everyone who is admitted, and the statement that changes the list.

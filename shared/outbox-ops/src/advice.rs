@@ -6,10 +6,10 @@
 //! Advice gives a command that changes something only if that command is the whole procedure. If it
 //! is safe only after another step, such as a pause, the advice names the runbook's section instead.
 
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 use outbox_store::{RefusedTarget, State};
 
-use crate::meaning::{can_be_redriven, class_of};
+use crate::meaning::{can_be_redriven, class_of, if_misspelt};
 
 /// The code of messages that outlived their destination's `max_age`.
 pub const EXPIRED: &str = "expired";
@@ -18,29 +18,6 @@ pub const EXPIRED: &str = "expired";
 pub const MAY_BE_AWS_ID: &str = "if the id comes from a consumer's log, it may be AWS's own, such \
     as SQS's MessageId. Use the message_id that the message carries \
     (docs/reference/received-messages.md#find-the-message-id)";
-
-/// The relay can't tell an outage from a message that AWS always fails, and AWS's health page may
-/// lag. So this proposes no command, and the runbook explains how to find out.
-macro_rules! if_aws_fails {
-    () => {
-        "wait, and check the AWS health page. If it lasts although AWS is healthy, see \
-         docs/operations.md#aws-always-fails-a-message"
-    };
-}
-pub(crate) use if_aws_fails;
-
-/// Fixing the producer first would let its messages overtake the misspelt ones. No command that moves
-/// them can undo that.
-macro_rules! if_misspelt {
-    ($before:literal) => {
-        concat!(
-            $before,
-            ". If the name is misspelt, pause the right destination before you fix the producer \
-             (docs/operations.md#no-relay-has-the-destination)"
-        )
-    };
-}
-pub(crate) use if_misspelt;
 
 /// For messages whose destination a relay doesn't have.
 pub const IF_DESTINATION_UNKNOWN: &str = if_misspelt!("add it to OUTBOX_DESTINATIONS");

@@ -1,7 +1,7 @@
 //! Whether the bookmark hides messages, for `status` and `doctor`. Status counts from the bookmark
 //! on, so only the table can show that.
 
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 use outbox_store::{Store, TableCheck};
 
 use crate::advice::drain;

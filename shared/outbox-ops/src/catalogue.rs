@@ -4,14 +4,14 @@ mod unlisted;
 
 use std::collections::HashMap;
 
-use outbox_advice::Failure;
 use outbox_runtime::Settings;
+use outbox_runtime::advice::Failure;
 use outbox_sources::{Catalogue, Listing, of_source};
 use outbox_store::Store;
+pub use unlisted::unlisted_outbox;
 
 use crate::doctor::{Diagnosis, Finding};
 use crate::sources::{SourceName, SourceNames};
-pub use unlisted::unlisted_outbox;
 
 /// With this, 20,000 wrong entries still fit into Lambda's reply.
 const MOST_PROBLEM_BYTES: usize = 180;

@@ -1,8 +1,8 @@
 //! Turns errors into a [`Failure`] that says what to do. That needs the settings, so that it can
 //! name the database.
 
-use outbox_advice::Failure;
 use outbox_runtime::Database;
+use outbox_runtime::advice::Failure;
 use outbox_store::{Interrupted, Schema};
 
 use crate::failure::VerbError;

@@ -3,7 +3,7 @@
 //! A verb returns a [`VerbError`], which still holds the driver's error. `explain.rs` turns that
 //! into the [`Failure`] that the command line, the console and the admin function pass on.
 
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use outbox_store::{Interrupted, Progress};
 use uuid::Uuid;
 

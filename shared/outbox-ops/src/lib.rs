@@ -66,6 +66,7 @@ pub mod purger;
 mod receivers;
 mod repairs;
 mod replay;
+mod reply;
 mod selection;
 mod sources;
 mod status;
@@ -103,10 +104,10 @@ pub use messages::show::{
 pub use messages::tail::TAIL_LIMIT;
 pub use migrate::{Migrate, MigrateReport, Migrated};
 pub use moment::{Moment, read_time};
-pub use outbox_advice::{Failure, FailureKind, for_a_shell};
+pub use outbox_runtime::advice::{Failure, FailureKind, for_a_shell};
 pub use outbox_store::{KnownDestination, KnownDestinations};
 pub use pause::{Pause, Paused, Resume, Resumed, whose_pause};
-pub use protocol::{Effect, Reply, Request};
+pub use protocol::{Effect, Request};
 #[cfg(feature = "purge")]
 pub use purge::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeRefusal, PurgeReport};
 #[cfg(feature = "receivers")]
@@ -115,6 +116,7 @@ pub use replay::{
     ArchivedBatch, ArchivedLine, CancelReplay, ContinueReplay, Replay, ReplayIds, ReplayPreview,
     ReplaySelection, ReplayState, Replayed, Replays,
 };
+pub use reply::Reply;
 pub use selection::MessageSelection;
 pub use sources::{SourceName, SourceNames};
 pub use status::activity::{ActivityOptions, ActivityPoint, ActivityReport, ActivityRun};

@@ -2,7 +2,7 @@
 //! names the lock. One that blocks only writes is a problem of `status`.
 
 use macro_rules_attribute::derive;
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use outbox_store::statement::{FromRow, Row, sql};
 use outbox_store::{Error, Store};
 

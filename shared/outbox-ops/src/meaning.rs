@@ -4,9 +4,30 @@
 //! This table only explains. The relay decides by `CODES` of `outbox-publish`, which the admin
 //! function cannot use without linking the SDKs. `make docs` fails if the two disagree.
 
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 
-use crate::advice::{if_aws_fails, if_misspelt};
+/// The relay can't tell an outage from a message that AWS always fails, and AWS's health page may
+/// lag. So this proposes no command, and the runbook explains how to find out.
+macro_rules! if_aws_fails {
+    () => {
+        "wait, and check the AWS health page. If it lasts although AWS is healthy, see \
+         docs/operations.md#aws-always-fails-a-message"
+    };
+}
+pub(crate) use if_aws_fails;
+
+/// Fixing the producer first would let its messages overtake the misspelt ones. No command that moves
+/// them can undo that.
+macro_rules! if_misspelt {
+    ($before:literal) => {
+        concat!(
+            $before,
+            ". If the name is misspelt, pause the right destination before you fix the producer \
+             (docs/operations.md#no-relay-has-the-destination)"
+        )
+    };
+}
+pub(crate) use if_misspelt;
 
 /// Codes that the relay handles in the same way.
 #[derive(Debug)]
@@ -549,7 +570,7 @@ mod tests {
     #[test]
     fn every_suggested_command_names_the_source() {
         for row in patterns().map(|(_, row)| row).chain(RUN_FAILURES) {
-            let advice = outbox_advice::scope::about_source("a", || row.advice_in_scope());
+            let advice = outbox_runtime::advice::scope::about_source("a", || row.advice_in_scope());
             assert_eq!(advice, row.advice.replace("outbox ", "outbox --source a "));
         }
     }

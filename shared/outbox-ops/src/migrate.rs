@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 use outbox_store::{
     Admission, Client, Error, Renamed, Repairs, SCHEMA_VERSION, Schema, UpToDate, bring_up_to_date,
     lacking_in, pending_migrations,

@@ -1,7 +1,7 @@
 //! Pause and resume: relays claim nothing for a paused destination.
 
 use outbox::Target;
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 use outbox_store::{ALL_DESTINATIONS, ActivePause, Store, WhichPause};
 use serde::{Deserialize, Serialize};
 

@@ -1,12 +1,11 @@
-//! The one request and the one reply between the command line, the console and the admin function.
+//! The one request between the command line, the console and the admin function.
 //!
 //! A new verb is a variant of [`Request`] and an arm in `Request::run_verb`. Scripts rely on the JSON
-//! of both: fields may be added, but never renamed or removed.
+//! of requests and replies: fields may be added, but never renamed or removed.
 
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use outbox_store::{Followed, Progress, Store, TimeLimits};
 use serde::{Deserialize, Serialize};
-use serde_json::value::{RawValue, to_raw_value};
 
 use crate::audit;
 use crate::commit_order::CommitOrder;
@@ -23,6 +22,7 @@ use crate::messages::{dead, tail};
 use crate::migrate::Migrate;
 use crate::pause::{Pause, Resume};
 use crate::replay::{CancelReplay, ContinueReplay, Replay, Replays};
+use crate::reply::Reply;
 use crate::status::activity::ActivityOptions;
 use crate::status::{StatusOptions, status};
 use crate::verify::{Probe, TimerRuns};
@@ -129,17 +129,6 @@ pub enum Effect {
     Changes,
     /// It may change the schema, which can take minutes.
     Migrates,
-}
-
-/// The answer to a request, as JSON. Each variant of [`Request`] names the type to
-/// [`read`](Reply::read) it as.
-#[derive(Debug, Serialize)]
-#[serde(transparent)]
-pub struct Reply {
-    json: Box<RawValue>,
-    /// Whether the request may have made messages ready to send.
-    #[serde(skip)]
-    pub needs_wake: bool,
 }
 
 impl Request {
@@ -289,45 +278,6 @@ impl Request {
         };
         operation.progress = Some(progress.clone());
         Some(action)
-    }
-}
-
-impl Reply {
-    /// A reply that needs no wake.
-    pub fn new(reply: &impl Serialize) -> Self {
-        to_raw_value(reply).expect("a reply has string keys").into()
-    }
-
-    pub(crate) fn wake_if(self, needs_wake: bool) -> Self {
-        Self { needs_wake, ..self }
-    }
-
-    /// The reply as JSON text.
-    pub fn json(&self) -> &str {
-        self.json.get()
-    }
-
-    /// Reads the reply as its type.
-    ///
-    /// # Errors
-    /// If it has another form, which an admin function of another release may send.
-    pub fn read<'a, T: Deserialize<'a>>(&'a self) -> serde_json::Result<T> {
-        serde_json::from_str(self.json())
-    }
-
-    /// The progress in the reply to a step, if work is left. See [`Request::step_from`].
-    pub fn progress(&self) -> serde_json::Result<Option<Progress>> {
-        #[derive(Deserialize)]
-        struct StepReply {
-            progress: Option<Progress>,
-        }
-        Ok(self.read::<StepReply>()?.progress)
-    }
-}
-
-impl From<Box<RawValue>> for Reply {
-    fn from(json: Box<RawValue>) -> Self {
-        Self { json, needs_wake: false }
     }
 }
 

@@ -8,21 +8,21 @@ mod terms;
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
-use outbox_advice::Failure;
 use outbox_archive::Archive;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::aws_access::sign_in;
 use outbox_runtime::{SdkConfig, settings};
 use outbox_sources::scheduler::{Limits, Visit, VisitCause, VisitOutcome};
 use outbox_sources::{Catalogue, Driver, Host, MOST_NAMED, Outbox, about_source};
 use outbox_store::{Error, Store, TimeLimits};
+use purged::add;
+pub use purged::{Purged, has_more};
+pub use terms::{PurgeKind, PurgeTerms};
 use tokio::sync::OnceCell;
 
 use crate::purge::deployed::Deployed;
 use crate::purge::pass::Pass;
 use crate::purge::{NOT_CHOSEN, Purge, PurgeFailure, PurgeReport};
-use purged::add;
-pub use purged::{Purged, has_more};
-pub use terms::{PurgeKind, PurgeTerms};
 
 /// A turn begins no batch after `TURN`, and has `MARGIN` to finish it.
 const TURN: Duration = Duration::from_secs(10);

@@ -19,21 +19,21 @@ mod selection;
 mod state;
 mod step;
 
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 use outbox_store::statement::sql;
 use outbox_store::{Criteria, State, Store};
+pub use preview::ReplayPreview;
+use selection::ReplayPlan;
+pub use selection::{ReplayIds, ReplaySelection};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+pub(crate) use state::{INTERRUPTED_AFTER_SECONDS, StoredReplay};
+pub use state::{ReplayState, Replayed, Replays};
+pub use step::{ArchivedBatch, ArchivedLine, ContinueReplay};
 
 use crate::failure::VerbError;
 use crate::limits::MAX_RATE;
 use crate::selection::MessageSelection;
-pub use preview::ReplayPreview;
-use selection::ReplayPlan;
-pub use selection::{ReplayIds, ReplaySelection};
-pub(crate) use state::{INTERRUPTED_AFTER_SECONDS, StoredReplay};
-pub use state::{ReplayState, Replayed, Replays};
-pub use step::{ArchivedBatch, ArchivedLine, ContinueReplay};
 
 /// Messages a second. It is low, because consumers get their live messages from the same queue.
 const DEFAULT_REPLAY_RATE: u32 = 100;

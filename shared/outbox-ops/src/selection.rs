@@ -2,7 +2,7 @@
 //!
 //! The store's `selection.sql` says what it matches. Each verb adds its own states and safeguards.
 
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 use outbox_store::{Criteria, State, Store};
 use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 

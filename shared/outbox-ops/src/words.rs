@@ -1,6 +1,6 @@
 //! Ages, counts and names, as findings and advice write them.
 
-pub(crate) use outbox_advice::name_in_sql as schema_in_sql;
+pub(crate) use outbox_runtime::advice::name_in_sql as schema_in_sql;
 
 /// A destination's name, in quotes if it starts or ends with a space, which nobody would see.
 pub fn name_in_words(name: &str) -> String {

@@ -4,9 +4,9 @@
 use aws_config::SdkConfig;
 use aws_types::service_config::ServiceConfigKey;
 use outbox::{Destinations, Failure as SendFailure};
-use outbox_advice::Failure;
 use outbox_store::PROBE_DESTINATION;
 
+use crate::advice::Failure;
 use crate::connect::aws::{self, aws_config};
 
 /// Loads the region, endpoints and credentials, and checks that they exist. `in_need` names what

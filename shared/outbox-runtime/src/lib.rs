@@ -3,7 +3,7 @@
 //! **This crate is internal, and any release may change it.** Other programs use `outbox-lambda`.
 //!
 //! `settings` reads the environment, `connect` reaches the database and AWS, and `telemetry` has
-//! logs, metrics and traces.
+//! logs, metrics and traces. `advice` has our failures, and the commands that we suggest.
 //!
 //! Nothing here prints a password or a connection URL, at any log level: not in a message, not in
 //! an error's text or source, not in a `Debug` form.
@@ -24,6 +24,7 @@
 //! telemetry/metrics/selection.rs  which metrics a lean setup writes
 //! ```
 
+pub mod advice;
 pub mod aws_access;
 mod connect;
 mod file;

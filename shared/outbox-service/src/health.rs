@@ -12,12 +12,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use outbox_sources::scheduler::Name;
-
-use crate::limits::STUCK_AFTER;
 pub(crate) use writable::Evidence;
 use writable::Writable;
+
+use crate::limits::STUCK_AFTER;
 
 /// For connecting, and again for the answer.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,6 +1,6 @@
 //! Work that must not wait for the relay.
 
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use tokio::runtime::Builder;
 
 /// Runs it on a thread of its own, which ends with the process.

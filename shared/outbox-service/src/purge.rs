@@ -9,12 +9,11 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use outbox_advice::Failure;
 use outbox_ops::meaning::{PURGE_BEHIND, PURGE_SETTINGS};
 use outbox_ops::purger::{Purger, Start, has_more, log_failure};
-use outbox_runtime::Settings;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::aws_access::sign_in;
-use outbox_runtime::settings;
+use outbox_runtime::{Settings, settings};
 use outbox_sources::{Catalogue, UNNAMED};
 use outbox_store::{LastRun, Store, TimeLimits};
 

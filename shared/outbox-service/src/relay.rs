@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use outbox::{Destination, Destinations, RunPolicy};
-use outbox_advice::Failure;
 use outbox_engine::RunProgress;
 use outbox_runtime::SdkConfig;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::aws_access::own_fault;
 use outbox_runtime::settings::wake_queue;
 use outbox_sources::scheduler::{

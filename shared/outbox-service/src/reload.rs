@@ -9,13 +9,13 @@ use std::thread;
 use std::time::Duration;
 
 use outbox::Destinations;
-use outbox_advice::Failure;
 use outbox_runtime::SdkConfig;
+use outbox_runtime::advice::Failure;
+use outbox_runtime::aws_access::{check_region, needing_region};
 use outbox_runtime::settings::read_text;
 use tokio::sync::watch;
 
 use crate::metrics::PrometheusMetrics;
-use outbox_runtime::aws_access::{check_region, needing_region};
 
 const READ_EVERY: Duration = Duration::from_secs(1);
 

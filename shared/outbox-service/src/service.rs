@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use outbox_advice::Failure;
 use outbox_runtime::Settings;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::aws_access::sign_in_for;
 use outbox_runtime::settings::{self, SourceEntry, SourceRole, Sources};
 use outbox_sources::Catalogue;

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::settings::{SourceEntry, SourceRole, Sources};
 use outbox_runtime::{Database, Settings, logs};
 use outbox_store::{ListedSource, Schema, Store};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use futures_util::future;
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::{ClosablePool, Connectors, Database, describe};
 use outbox_store::Store;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

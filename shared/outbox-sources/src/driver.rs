@@ -6,7 +6,7 @@ use std::time::UNIX_EPOCH;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::logs;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
-use outbox_advice::Failure;
 use outbox_runtime::Database;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::settings::{SourceEntry, SourceRole};
 use outbox_store::{ListedSource, Schema, Store};
 use serde_json::Value;

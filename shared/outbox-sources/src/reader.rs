@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::settings::{SourceList, SourceRole, Sources};
 use outbox_runtime::{ClosablePool, Database, describe};
 use outbox_store::ListedSource;

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use futures_util::future::BoxFuture;
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::settings::{SourceList, Sources};
 use outbox_runtime::{Database, describe};
 use outbox_store::{Admitted, ListedSource, LiveTable, Observation, Refused, Schema};

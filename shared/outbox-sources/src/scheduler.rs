@@ -27,12 +27,11 @@ mod types;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
-use outbox_advice::Failure;
-
 pub use health::SourceHealth;
 pub use limits::{Limits, WakeRetries};
 use limits::{POSTPONE_FACTOR, SLOW_FAILURE};
 use outages::Outages;
+use outbox_runtime::advice::Failure;
 use queue::{Lane, Queue, QueuedVisit};
 use turns::Turns;
 pub use types::{

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::{ClosablePool, Connectors, Database};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, Instant};
 
-use outbox_advice::Failure;
 use outbox_engine::FullReport;
+use outbox_runtime::advice::Failure;
 use outbox_store::DueDestination;
 
 use crate::listing::{Listing, MOST_NAMED, UNNAMED};

@@ -4,15 +4,14 @@
 //! outbox gets a whole run.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use outbox::{Destination, Destinations, RunPolicy};
-use outbox_advice::Failure;
 use outbox_engine::{Error, FinishedRun, FullReport, ROWS_HIDDEN, Relay, RunProgress, RunReport};
 use outbox_publish::Publish;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::aws_access::settings_digest;
 use outbox_runtime::settings::run_interval;
 use outbox_runtime::{Database, SdkConfig, describe};

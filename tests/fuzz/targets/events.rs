@@ -1,9 +1,8 @@
 //! Parsing the functions' events and the lines of `outbox enqueue`. Deserializing an event never
 //! fails, so users get our error message and not the Lambda runtime's.
 
-#[path = "../../../shared/outbox-function/src/event.rs"]
+#[path = "../../../functions/relay/src/event.rs"]
 #[allow(dead_code, unreachable_pub, reason = "a file of the relay function")]
-#[expect(unreachable_pub, reason = "it is public in its own crate")]
 mod event;
 #[path = "../../../functions/purge/src/event.rs"]
 #[allow(dead_code, unreachable_pub, reason = "a file of the purge function")]

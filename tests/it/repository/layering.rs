@@ -6,9 +6,7 @@ use std::path::Path;
 use serde_json::Value;
 
 /// The crates without a stable API.
-const INTERNAL: [&str; 8] = [
-    "outbox-advice",
-    "outbox-function",
+const INTERNAL: [&str; 6] = [
     "outbox-service",
     "outbox-runtime",
     "outbox-ops",
@@ -34,7 +32,7 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("aws-sdk-sns", &["outbox-publish", "outbox-receivers"]),
     ("aws-sdk-secretsmanager", &["outbox-runtime"]),
     ("aws-sigv4", &["outbox-runtime"]),
-    ("aws-sdk-lambda", &["outbox-function", "outbox-cli"]),
+    ("aws-sdk-lambda", &["relay", "outbox-cli"]),
     ("aws-sdk-s3", &["outbox-s3"]),
     ("outbox-s3", &["outbox-archive", "outbox-publish"]),
     ("lambda_runtime", &["relay", "purge", "admin"]),
@@ -48,15 +46,7 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("outbox-archive", &["outbox-ops", "outbox-cli", "purge"]),
     (
         "outbox-publish",
-        &[
-            "outbox-engine",
-            "outbox-function",
-            "outbox-service",
-            "relay",
-            "outbox-ops",
-            "outbox-sources",
-            "outbox-cli",
-        ],
+        &["outbox-engine", "outbox-service", "relay", "outbox-ops", "outbox-sources", "outbox-cli"],
     ),
     // outbox-lambda is the users' way to the runtime. Our own programs go there directly.
     ("outbox-lambda", &[]),
@@ -66,7 +56,6 @@ const ONLY_IN: &[(&str, &[&str])] = &[
         &[
             "outbox-ops",
             "outbox-sources",
-            "outbox-function",
             "outbox-service",
             "outbox-cli",
             "outbox-lambda",
@@ -75,26 +64,8 @@ const ONLY_IN: &[(&str, &[&str])] = &[
             "admin",
         ],
     ),
-    (
-        "outbox-advice",
-        &[
-            "outbox-runtime",
-            "outbox-sources",
-            "outbox-ops",
-            "outbox-function",
-            "outbox-service",
-            "outbox-cli",
-            "relay",
-            "purge",
-            "admin",
-        ],
-    ),
-    (
-        "outbox-sources",
-        &["outbox-ops", "outbox-function", "outbox-service", "outbox-cli", "purge", "admin"],
-    ),
+    ("outbox-sources", &["outbox-ops", "relay", "outbox-service", "outbox-cli", "purge", "admin"]),
     ("outbox-receivers", &["outbox-ops", "outbox-cli"]),
-    ("outbox-function", &["relay"]),
     ("outbox-service", &["outbox-cli"]),
     // Scheduling doesn't depend on the operator's verbs.
     ("outbox-ops", &["outbox-service", "outbox-cli", "relay", "purge", "admin"]),

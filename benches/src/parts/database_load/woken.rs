@@ -9,7 +9,8 @@ use tokio_postgres::Client;
 
 use super::cpu;
 use crate::endpoint::{Endpoint, LIKE_SQS};
-use crate::figures::{Results, two_digits};
+use crate::figures::Results;
+use crate::numbers::two_digits;
 use crate::parts::{Bench, earlier};
 use crate::programs::Programs;
 use crate::{load, wake};

@@ -7,7 +7,7 @@ use outbox_store::{Schema, install_sql};
 
 use super::{DATABASE, INSERT_ORDER, Message};
 use crate::cluster::{Cluster, number};
-use crate::figures::median;
+use crate::numbers::median;
 
 /// Postgres keeps a statement's plan only after its first five calls.
 const CALLS_TO_AN_OUTBOX: usize = 8;

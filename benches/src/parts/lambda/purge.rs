@@ -9,8 +9,9 @@ use outbox_tests::{Function, ScriptedS3};
 use serde_json::json;
 
 use super::stack::{Tls, cpu_share};
-use crate::figures::{Results, count, two_digits};
+use crate::figures::Results;
 use crate::link::Link;
+use crate::numbers::{count, two_digits};
 use crate::parts::Bench;
 use crate::parts::enqueue::webhook;
 use crate::process::{cpu_seconds_of, main_thread_cpu_seconds};

@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::stack::{Instance, Mode, Run, Stack, Woken, cpu_share};
-use crate::figures::median;
 use crate::machine::CpuTicks;
+use crate::numbers::median;
 use crate::rounds::Round;
 
 pub(super) type Figures = Vec<(String, f64)>;

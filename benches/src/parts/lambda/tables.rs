@@ -2,8 +2,8 @@
 //! tools/cost/cost.py reads both tables, and finds the figures by their labels.
 
 use super::SIZES_MB;
-use crate::figures::{count, two_digits};
 use crate::link::ROUND_TRIP;
+use crate::numbers::{count, two_digits};
 use crate::spread::Spread;
 use crate::table::Table;
 

@@ -6,9 +6,9 @@ use std::iter;
 
 use aws_sdk_lambda::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_lambda::operation::invoke::InvokeError;
-use outbox_advice::Command;
 use outbox_ops::via::READ_ONLY;
 use outbox_ops::{Effect, Failure};
+use outbox_runtime::advice::Command;
 use outbox_runtime::{SdkConfig, sign_in};
 use serde_json::Value;
 

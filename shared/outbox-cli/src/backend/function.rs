@@ -13,10 +13,11 @@ use aws_sdk_lambda::primitives::Blob;
 use aws_sdk_lambda::{Client, Config};
 use aws_smithy_http_client::pool::{self, ConnectionPool, DriverSpawner, Partition, PartitionId};
 use aws_smithy_http_client::proxy::ProxyConfig;
-use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
-use outbox_advice::scope;
+use aws_smithy_http_client::tls::Provider;
+use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
 use outbox_ops::via::{Envelope, READ_ONLY, TIME_LIMIT, check_alias};
 use outbox_ops::{Effect, Event, Failure, Reply, Request};
+use outbox_runtime::advice::scope;
 use outbox_runtime::{SdkConfig, aws_config_in, sign_in};
 use serde_json::Value;
 

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use outbox_advice::Command;
 use outbox_ops::{
     ArchivedBatch, ArchivedLine, ContinueReplay, Effect, Failure, MessageSelection, Moment, Replay,
     ReplayPreview, ReplaySelection, Replayed, Request,
 };
+use outbox_runtime::advice::Command;
 use outbox_store::{BEFORE_FIRST_ID, Identity};
 use tokio::time::{sleep, timeout};
 

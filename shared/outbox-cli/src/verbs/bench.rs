@@ -20,12 +20,16 @@ mod statements;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use outbox_advice::Command;
+use load::{BenchLoad, size};
 use outbox_ops::Failure;
+use outbox_runtime::advice::Command;
 use outbox_runtime::connect_directly;
 use outbox_runtime::settings::SourceRole;
 use outbox_sources::run_failure;
 use outbox_store::{Bench, BenchServer, LeftOver, Store};
+use progress::BenchProgress;
+use report::BenchReport;
+use rounds::{BenchError, BenchSetup};
 
 use crate::args;
 use crate::context::Context;
@@ -33,11 +37,6 @@ use crate::exit::Exit;
 use crate::output::Output;
 use crate::prompt::{ask, can_ask};
 use crate::signals::stop_at_signal;
-
-use load::{BenchLoad, size};
-use progress::BenchProgress;
-use report::BenchReport;
-use rounds::{BenchError, BenchSetup};
 
 /// The time limit for dropping the schema, which first waits for any abandoned statement.
 const REMOVE_WITHIN: Duration = Duration::from_mins(1);

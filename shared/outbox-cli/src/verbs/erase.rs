@@ -1,7 +1,7 @@
 //! `outbox erase`: count, ask, erase, and say what is left.
 
-use outbox_advice::Command;
 use outbox_ops::{Erase, Erased, ErasedInS3, Failure};
+use outbox_runtime::advice::Command;
 
 use crate::args;
 use crate::backend::Backend;

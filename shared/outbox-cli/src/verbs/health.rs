@@ -1,6 +1,6 @@
 //! `outbox health`
 
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use serde_json::json;
 
 use crate::args;

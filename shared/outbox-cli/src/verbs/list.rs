@@ -1,10 +1,10 @@
 //! `outbox list`
 
-use outbox_advice::Command;
 use outbox_ops::{
     Excerpt, Failure, Item, List, MAY_BE_AWS_ID, MessageSelection, Page, PayloadText, Request,
     age_in_words,
 };
+use outbox_runtime::advice::Command;
 use uuid::Uuid;
 
 use crate::args::Form;

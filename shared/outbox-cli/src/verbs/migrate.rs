@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish};
-use outbox_advice::Command;
 use outbox_ops::{Failure, MigrateReport, Migrated, Request, add_lock, admission};
+use outbox_runtime::advice::Command;
 use outbox_runtime::connect_directly;
 use outbox_runtime::settings::SourceRole;
 use outbox_store::{Admission, Renamed, stop_with_client};

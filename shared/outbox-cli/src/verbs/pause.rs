@@ -5,8 +5,8 @@ mod resume_all;
 use std::collections::BTreeMap;
 
 use indicatif::ProgressBar;
-use outbox_advice::Command;
 use outbox_ops::{Failure, Paused, Request, Resume, Resumed, whose_pause};
+use outbox_runtime::advice::Command;
 use outbox_store::ActivePause;
 
 use crate::all_sources::steering::Steering;

@@ -2,8 +2,8 @@
 
 mod drain;
 
-use outbox_advice::Failure;
 use outbox_runtime::Program;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::settings::SourceRole;
 use outbox_service::Service;
 use tracing::level_filters::LevelFilter;

@@ -1,10 +1,10 @@
 //! `outbox replay`: count, ask, send, and report.
 
-use outbox_advice::Command;
 use outbox_ops::{
     CancelReplay, Failure, MAY_BE_AWS_ID, Replay, ReplayPreview, ReplaySelection, ReplayState,
     Replayed, Replays, Request, age_in_words,
 };
+use outbox_runtime::advice::Command;
 
 use crate::args;
 use crate::backend::Backend;

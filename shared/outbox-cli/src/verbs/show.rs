@@ -4,10 +4,10 @@ mod wire;
 
 use std::io::{self, ErrorKind, Write};
 
-use outbox_advice::Command;
 use outbox_ops::{
     Failure, PastAction, ReplayCopy, Request, Show, Shown, ShownMessage, WireMessage,
 };
+use outbox_runtime::advice::Command;
 use serde::Serialize;
 
 use crate::args::{self, Which};

@@ -5,8 +5,9 @@ mod follow;
 use std::io::{self, ErrorKind, Write};
 use std::time::Duration;
 
-use outbox_advice::Command;
+use follow::{Following, TailEvent};
 use outbox_ops::{Failure, Request, TAIL_LIMIT, check_destination};
+use outbox_runtime::advice::Command;
 use outbox_store::Seen;
 
 use crate::args::{Form, TailArgs, TailStatus};
@@ -16,8 +17,6 @@ use crate::exit::{self, Exit};
 use crate::output::{Output, plain};
 use crate::signals::stop_at_signal;
 use crate::wake::warn;
-
-use follow::{Following, TailEvent};
 
 /// Longest wait between two tries while the database is away.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);

@@ -12,9 +12,10 @@ mod schedules;
 mod sources;
 mod stack;
 
-use outbox_advice::scope;
 use outbox_ops::{Failure, Finding, Severity};
+use outbox_runtime::advice::scope;
 use serde::Serialize;
+use stack::Stack;
 
 use crate::all_sources::AllSources;
 use crate::all_sources::summary::Summary;
@@ -25,7 +26,6 @@ use crate::output::{Output, width};
 use crate::prompt::progress_line;
 use crate::source::chosen;
 use crate::verbs::doctor;
-use stack::Stack;
 
 /// It has names and addresses, but no payload or secret.
 #[derive(Serialize)]

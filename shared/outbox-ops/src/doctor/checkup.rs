@@ -1,7 +1,7 @@
 //! Judges settings, users' triggers and rights, which can do harm even though every statement
 //! works.
 
-use outbox_advice::both_grants;
+use outbox_runtime::advice::both_grants;
 use outbox_store::{Fact, Login};
 use serde::Deserialize;
 

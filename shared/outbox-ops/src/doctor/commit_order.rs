@@ -21,7 +21,7 @@ pub(super) fn suggest(destinations: &outbox::Destinations, ordered: &[String]) -
                 "off for {name}, which has a FIFO target. Concurrent transactions can publish a \
                  group's messages against the order of their commits. Unless your application \
                  locks each group itself, run `{}`",
-                outbox_advice::Command::new("commit-order")
+                outbox_runtime::advice::Command::new("commit-order")
                     .arg("on")
                     .arg(name)
                     .because("order matters")

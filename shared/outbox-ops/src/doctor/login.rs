@@ -1,6 +1,6 @@
 //! Judges the login's role and the rights that it lacks, and lists who is admitted.
 
-use outbox_advice::{both_grants, migrate_as_owner, name_in_sql};
+use outbox_runtime::advice::{both_grants, migrate_as_owner, name_in_sql};
 use outbox_store::{Admission, Lacking, Login};
 
 use super::finding::Finding;

@@ -1,6 +1,6 @@
 //! Reports frequent statements that don't use their indexes.
 
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 use outbox_store::Plan;
 
 use super::finding::Finding;

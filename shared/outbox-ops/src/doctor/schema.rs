@@ -1,6 +1,6 @@
 //! Reports how the schema differs from a new install, and what its row security hides.
 
-use outbox_advice::migrate_as_owner;
+use outbox_runtime::advice::migrate_as_owner;
 use outbox_store::{Cure, Difference, HiddenRows, Login};
 
 use super::finding::Finding;

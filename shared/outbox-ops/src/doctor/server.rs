@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use outbox_advice::migrate_as_owner;
+use outbox_runtime::advice::migrate_as_owner;
 use outbox_store::{Error, Examination, Login, Repairs, SCHEMA_VERSION};
 
 use super::finding::Finding;

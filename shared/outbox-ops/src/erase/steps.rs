@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::time::Instant;
 
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 use outbox_store::statement::{FromRow, Row, sql};
 use outbox_store::{BEFORE_FIRST_ID, Error, HiddenRows, Identity, PlacesInS3, Store};
 use serde_json::json;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use outbox_store::{Error, TimeLimits};
 use serde::Serialize;
 

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use outbox::{AttributeType, Defect, Destination, Detail, Wire};
-use outbox_advice::Command;
 use outbox_receivers::{Answer, Audience, Miss, Place, Receiver, Reception, Verdict};
+use outbox_runtime::advice::Command;
 
 use super::sample::Sample;
 use super::unreadable;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use outbox_advice::{Command, for_a_shell};
+use outbox_runtime::advice::{Command, for_a_shell};
 use outbox_store::{Criteria, Identity, Listing, State, Store};
 use serde::{Deserialize, Serialize};
 use serde_with::{As, DisplayFromStr};

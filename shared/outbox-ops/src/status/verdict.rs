@@ -19,7 +19,8 @@ mod waiting;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use outbox_advice::Command;
+pub use destinations::unknown_destination;
+use outbox_runtime::advice::Command;
 use outbox_store::{
     ActivePause, DatabaseStatus, DestinationStatus, HiddenRows, KnownDestination, LastRuns,
     NotSentReason, OpenBreaker, Repairs,
@@ -33,7 +34,6 @@ use super::unfinished::Unfinished;
 use super::waits::Wait;
 use crate::bookmark::BookmarkTrouble;
 use crate::locks::TableLock;
-pub use destinations::unknown_destination;
 
 /// A due message is usually sent within seconds. A wait of minutes means that no relay runs, or
 /// that the target refuses it.

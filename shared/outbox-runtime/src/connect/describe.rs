@@ -3,8 +3,7 @@
 
 use std::fmt;
 
-use outbox_advice::Command;
-
+use crate::advice::Command;
 use crate::connect::error::Error;
 use crate::connect::explain::explain;
 use crate::settings::Database;

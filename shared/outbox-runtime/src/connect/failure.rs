@@ -1,8 +1,8 @@
 //! Turns errors into the [`Failure`] that a program reports.
 
-use outbox_advice::{Failure, how_to_get_role};
 use outbox_store::Schema;
 
+use crate::advice::{Failure, how_to_get_role};
 use crate::connect::describe::{Cause, describe};
 use crate::connect::error::Error;
 use crate::settings::{Database, SettingsError};
@@ -60,9 +60,8 @@ impl From<Error> for Failure {
 
 #[cfg(test)]
 mod tests {
-    use outbox_advice::FailureKind;
-
     use super::*;
+    use crate::advice::FailureKind;
 
     #[test]
     fn an_unreachable_database_reports_its_server() {

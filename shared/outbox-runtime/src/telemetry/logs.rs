@@ -10,19 +10,20 @@ use std::any::Any;
 use std::io;
 use std::panic::{self, PanicHookInfo};
 
-pub use outbox_advice::scope::{about_source, of_source};
+use line::{JsonLine, Sentence, TextLine};
 use tracing::level_filters::LevelFilter;
 use tracing::{Metadata, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::{FilterExt, Targets, filter_fn};
-use tracing_subscriber::fmt::{self, MakeWriter, format::JsonFields};
+use tracing_subscriber::fmt::format::JsonFields;
+use tracing_subscriber::fmt::{self, MakeWriter};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
+pub use crate::advice::scope::{about_source, of_source};
 use crate::settings::{LogFormat, Logs};
 use crate::telemetry::layer::{DynLayer, OWN};
 use crate::telemetry::traces::Traces;
-use line::{JsonLine, Sentence, TextLine};
 
 /// Where logs go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

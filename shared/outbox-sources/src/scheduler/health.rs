@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 
 use super::types::{Name, Time};
 

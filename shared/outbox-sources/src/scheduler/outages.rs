@@ -4,7 +4,7 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 
 use super::limits::{DATABASES_TO_BE_DOWN, OUTAGE, SLOW_FAILURE};
 use super::types::{Address, Name, Time, VisitCause};

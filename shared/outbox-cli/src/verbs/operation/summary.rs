@@ -1,7 +1,7 @@
 //! What a redrive, a discard or their dry run prints, and its exit code.
 
-use outbox_advice::Command;
 use outbox_ops::{Action, Discarded, Failure, MAY_BE_AWS_ID, Operation, Preview, Redriven};
+use outbox_runtime::advice::Command;
 use outbox_store::{Change, State, Takes};
 use serde::Serialize;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use outbox_advice::Command;
 use outbox_ops::purger::PurgeTerms;
+use outbox_runtime::advice::Command;
 use outbox_runtime::settings;
 
 pub(super) struct UsedTerms {

@@ -15,8 +15,9 @@ use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use outbox_advice::{Command, Failure};
 use outbox_engine::{FinishedRun, FullReport, Relay, RunReport};
+use outbox_runtime::advice::{Command, Failure};
+use outbox_runtime::aws_access::{own_fault, settings_digest, sign_in_for};
 use outbox_service::CountingPublisher;
 use outbox_sources::{TIME_TO_CANCEL, run_failure};
 use outbox_store::{NotSent, NotSentReason as Reason, Store};
@@ -26,7 +27,6 @@ use tokio_util::sync::CancellationToken;
 use crate::context::{Context, process_name};
 use crate::exit::Exit;
 use crate::output::{Output, hanging, messages, plain, width};
-use outbox_runtime::aws_access::{own_fault, settings_digest, sign_in_for};
 
 /// Between two runs.
 const PAUSE: Duration = Duration::from_millis(500);

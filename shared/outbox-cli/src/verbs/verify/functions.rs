@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use aws_sdk_lambda::operation::invoke::InvokeError;
 use aws_sdk_lambda::primitives::Blob;
-use outbox_advice::scope;
 use outbox_ops::{Diagnosis, Doctor, Failure, Finding, ReceiverCheck, Request, Severity, subjects};
 use outbox_publish::stack::aws_failure;
+use outbox_runtime::advice::scope;
 use serde_json::{Value, json};
 
 use super::stack::Stack;

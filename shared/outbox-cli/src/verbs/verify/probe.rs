@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use outbox_advice::Command;
 use outbox_ops::{Finding, MessageSelection, Operation, Probe, Request, Show, Shown};
+use outbox_runtime::advice::Command;
 use serde_json::json;
 
 use super::functions::invoke;

@@ -4,7 +4,7 @@ use outbox::Destinations;
 use outbox_store::Backlog;
 
 use crate::Finding;
-use crate::advice::if_misspelt;
+use crate::meaning::if_misspelt;
 use crate::words::{messages_in_words, messages_wait_in_words};
 
 /// Counting may have stopped from this many messages on (`destination_status.sql`).
@@ -44,10 +44,10 @@ fn at_least(count: u64) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use crate::Severity::{Note, Problem};
     use outbox::{Destination, Target};
 
     use super::*;
+    use crate::Severity::{Note, Problem};
 
     #[test]
     fn messages_for_an_unknown_destination_are_a_problem_and_dead_ones_a_note() {

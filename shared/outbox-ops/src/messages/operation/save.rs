@@ -18,7 +18,7 @@ use uuid::Uuid;
 use super::Operation;
 use crate::failure::VerbError;
 use crate::messages::action::Action;
-use crate::protocol::Reply;
+use crate::reply::Reply;
 
 /// Each search reads the whole selection, so there must be few. This many ids fit Lambda's reply.
 const IDS_PER_SEARCH: i64 = 100_000;

@@ -1,6 +1,6 @@
 //! Describes what a message waits for, and suggests the next commands.
 
-use outbox_advice::{Command, for_a_shell};
+use outbox_runtime::advice::{Command, for_a_shell};
 use outbox_store::{BreakerOf, GroupHead, Message, PauseOf, State};
 
 use crate::advice::{

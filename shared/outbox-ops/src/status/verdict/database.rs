@@ -1,6 +1,6 @@
 //! Problems of the database itself.
 
-use outbox_advice::migrate_as_owner;
+use outbox_runtime::advice::migrate_as_owner;
 use outbox_store::{DatabaseStatus, HiddenRows, Login, SCHEMA_VERSION};
 
 use super::{Facts, exceeds};

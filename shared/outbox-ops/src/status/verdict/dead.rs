@@ -1,7 +1,7 @@
 //! Dead messages. Those of a destination are one problem, together with the groups that they hold.
 //! Expired ones are another.
 
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 use outbox_store::{Backlog, DeadCount, DestinationStatus, NotSentReason};
 
 use super::Facts;

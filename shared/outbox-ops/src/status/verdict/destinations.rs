@@ -4,8 +4,8 @@ use outbox_store::{ALL_DESTINATIONS, ActivePause, Backlog, DestinationStatus, Op
 
 use super::waiting::Waiting;
 use super::{Facts, exceeds, failures, refused};
-use crate::advice::{ASK_BEFORE_RESUMING, IF_DESTINATION_UNKNOWN, if_aws_fails, retry_now, show};
-use crate::meaning::{class_of, is_lasting, is_like, meaning};
+use crate::advice::{ASK_BEFORE_RESUMING, IF_DESTINATION_UNKNOWN, retry_now, show};
+use crate::meaning::{class_of, if_aws_fails, is_lasting, is_like, meaning};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};

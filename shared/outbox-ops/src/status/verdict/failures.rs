@@ -5,8 +5,8 @@ use outbox_store::DestinationStatus;
 
 use super::Facts;
 use super::waiting::{Waiting, first_of};
-use crate::advice::{if_aws_fails, show};
-use crate::meaning::{is_lasting, is_like, meaning};
+use crate::advice::show;
+use crate::meaning::{if_aws_fails, is_lasting, is_like, meaning};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};

@@ -1,6 +1,6 @@
 //! Problems of a relay or a purge that fails or does not run.
 
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 use outbox_store::LastRun;
 
 use super::waiting::Waiting;

@@ -1,6 +1,6 @@
 //! Replays, erasures, redrives and discards that have not reached their end.
 
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 use serde_json::Value;
 
 use crate::moment::time;

@@ -7,7 +7,7 @@
 use outbox_store::{Backlog, LastRun};
 
 use super::{Facts, exceeds, refused};
-use crate::advice::if_misspelt;
+use crate::meaning::if_misspelt;
 use crate::status::code::Code;
 use crate::status::counted::Counted;
 use crate::status::problem::Problem;

@@ -3,7 +3,6 @@
 
 use std::fmt;
 
-use outbox_advice::scope;
 use serde_json::{Value, json};
 use tracing::field::Field;
 use tracing::{Event, Subscriber};
@@ -11,6 +10,7 @@ use tracing_subscriber::fmt::format::{Format, FormatFields, Json, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent};
 use tracing_subscriber::registry::LookupSpan;
 
+use crate::advice::scope;
 use crate::invocation;
 
 /// A flat object with `timestamp`, `level`, `message`, `target` and the event's fields. During an

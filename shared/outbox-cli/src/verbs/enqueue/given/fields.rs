@@ -1,7 +1,7 @@
 //! The fields of one message. Those that only an export has are checked or skipped.
 
 use outbox::{NewMessage, json_problem};
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, Error, IgnoredAny, IntoDeserializer, MapAccess};
 use serde_json::Value;

@@ -1,7 +1,7 @@
 //! What is left in words: how much, where, why, and what to do about it.
 
-use outbox_advice::Command;
 use outbox_ops::{ASK_BEFORE_RESUMING, IF_DESTINATION_UNKNOWN, age_in_words};
+use outbox_runtime::advice::Command;
 use outbox_store::{NotSent, NotSentReason as Reason, RefusedTarget};
 
 use crate::output::{messages, width, wrapped};

@@ -1,7 +1,7 @@
 //! Advice for requests that a target refused or did not answer.
 
 use outbox::{Destination, Failure, FailureClass, Target};
-use outbox_advice::Command;
+use outbox_runtime::advice::Command;
 
 use super::kind;
 use crate::Severity;

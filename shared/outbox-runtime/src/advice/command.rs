@@ -4,8 +4,8 @@
 
 use std::fmt::{self, Display};
 
-use crate::scope;
-use crate::shell::for_a_shell;
+use crate::advice::scope;
+use crate::advice::shell::for_a_shell;
 
 /// A call of the program `outbox`. Its text has the `--via` and `--source` of the [`scope`] in
 /// which it is formatted.

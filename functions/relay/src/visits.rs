@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use outbox::RunPolicy;
-use outbox_advice::Failure;
 use outbox_publish::AwsPublisher;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::describe;
 use outbox_sources::scheduler::{Name, Visit, VisitCause, VisitOutcome, WakeOutcome, WakeRequest};
 use outbox_sources::{

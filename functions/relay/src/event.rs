@@ -9,18 +9,18 @@ use serde_json::Value;
 /// An invocation's event. Unknown events count as the timer's, and `outbox.helper` starts an extra
 /// relay.
 #[derive(Clone, Debug)]
-pub struct RelayEvent {
+pub(crate) struct RelayEvent {
     pub(crate) is_extra_relay: bool,
     /// `{"command": "doctor"}` asks for checks instead of a run.
-    pub is_doctor: bool,
+    pub(crate) is_doctor: bool,
     /// The messages of an event from SQS. Any other event has none.
     pub(crate) wakes: Vec<Wake>,
     /// Their bodies, in the same order. With sources, they say more (`bodies.rs`).
     pub(crate) bodies: Vec<String>,
     /// The source that the event of a doctor or an extra relay names.
-    pub source: Option<String>,
+    pub(crate) source: Option<String>,
     /// The admin function that the commands in a doctor's advice go through.
-    pub suggest_via: Option<String>,
+    pub(crate) suggest_via: Option<String>,
     /// The highest delivery count among the messages, including this delivery.
     pub(crate) n_deliveries: u32,
 }

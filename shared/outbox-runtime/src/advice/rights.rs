@@ -1,6 +1,6 @@
 //! Advice for a login that lacks a right.
 
-use crate::command::Command;
+use crate::advice::command::Command;
 
 /// The command that repairs a schema and its grants, and who may run it.
 pub fn migrate_as_owner() -> String {

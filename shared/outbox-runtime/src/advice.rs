@@ -1,6 +1,4 @@
 //! What our programs tell an operator: a [`Failure`], and the [`Command`] to run next.
-//!
-//! **This crate is internal, and any release may change it.**
 
 mod command;
 mod failure;

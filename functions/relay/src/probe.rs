@@ -1,7 +1,7 @@
 //! The destination of the probes that `outbox verify` enqueues.
 
 use outbox::{Destination, Destinations, Target};
-use outbox_advice::Failure;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::settings::probe_queue;
 use outbox_store::PROBE_DESTINATION;
 

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use outbox_advice::Failure;
 use outbox_engine::{FullReport, RunProgress};
 use outbox_publish::AwsPublisher;
+use outbox_runtime::advice::Failure;
 use outbox_runtime::settings::{self, SourceRole, Sources, wake_queue};
 use outbox_runtime::{FunctionMetrics, Program, SdkConfig, Settings, claimed_by, new_stack};
 use outbox_sources::scheduler::{Limits, Name, WakeRetries};
@@ -33,7 +33,7 @@ use crate::wake_sender::{WakeSender, now_ms};
 use crate::{probe, rules};
 
 /// The relay function, for as long as its instance lives.
-pub struct RelayFunction {
+pub(crate) struct RelayFunction {
     instance: Instance,
     is_enabled: bool,
     /// The names of the configured destinations.
@@ -49,7 +49,7 @@ pub struct RelayFunction {
 
 /// What an invocation returns to Lambda.
 #[derive(Serialize)]
-pub struct Report {
+pub(crate) struct Report {
     #[serde(flatten)]
     sum: FullReport,
     #[serde(flatten)]
@@ -68,7 +68,7 @@ struct SourcesReport {
 
 impl RelayFunction {
     /// It connects to nothing, so a database that is down fails invocations and never the start.
-    pub fn new(
+    pub(crate) fn new(
         settings: &Settings,
         aws: &SdkConfig,
         stop: CancellationToken,
@@ -127,12 +127,16 @@ impl RelayFunction {
     }
 
     /// The outboxes that it serves.
-    pub fn catalogue(&self) -> &Catalogue {
+    pub(crate) fn catalogue(&self) -> &Catalogue {
         &self.instance.catalogue
     }
 
     /// Serves one invocation. If it fails, that is logged already.
-    pub async fn invoke(&self, event: &RelayEvent, deadline: Instant) -> Result<Report, Failure> {
+    pub(crate) async fn invoke(
+        &self,
+        event: &RelayEvent,
+        deadline: Instant,
+    ) -> Result<Report, Failure> {
         let started_ms = now_ms();
         let is_single = self.catalogue().is_single();
         let trigger = self.trigger(event);
