@@ -515,7 +515,8 @@ COMMENT ON VIEW outbox.message_status IS 'Where each message is: pending, claime
 
 CREATE OR REPLACE VIEW outbox.dead_letter AS
 SELECT id, message_id, destination, message_type, message_group, attempts, created_at, first_failed_at, dead_at, dead_reason,
-       last_error_code, last_error, correlation_id, traceparent, headers, content_type, payload, holds_group, enqueued_as
+       last_error_code, last_error, correlation_id, traceparent, headers, content_type, payload, holds_group, enqueued_as,
+       octet_length(payload) AS payload_bytes
 FROM outbox.message
 WHERE dead_at IS NOT NULL;
 COMMENT ON VIEW outbox.dead_letter IS 'Dead messages with all their context, waiting for a person; those with holds_group keep the rest of their group waiting.';

@@ -453,7 +453,8 @@ FROM outbox.message;
 COMMENT ON VIEW outbox.message_status IS 'Where each message is: pending, claimed, dispatched or dead.';
 CREATE OR REPLACE VIEW outbox.dead_letter AS
 SELECT id, message_id, destination, message_type, message_group, attempts, created_at, first_failed_at, dead_at, dead_reason,
-       last_error_code, last_error, correlation_id, traceparent, headers, content_type, payload, holds_group, enqueued_as
+       last_error_code, last_error, correlation_id, traceparent, headers, content_type, payload, holds_group, enqueued_as,
+       octet_length(payload) AS payload_bytes
 FROM outbox.message
 WHERE dead_at IS NOT NULL;
 COMMENT ON VIEW outbox.dead_letter IS 'Dead messages with all their context, waiting for a person; those with holds_group keep the rest of their group waiting.';
@@ -1246,7 +1247,7 @@ LOOP
     EXECUTE statement;
 END LOOP;
 
--- A login with direct grants can still read a message's id, repeat an enqueue, relay and resume. Each now needs one more privilege.
+-- A login with direct grants can still read a message's id or a whole dead letter, repeat an enqueue, relay and resume. Each now needs one more privilege.
 GRANT SELECT (enqueued_as) ON outbox.message TO outbox_producer;
 GRANT EXECUTE ON FUNCTION outbox.known_id TO outbox_producer;
 FOR statement IN
@@ -1255,6 +1256,10 @@ FOR statement IN
         SELECT format('SELECT (enqueued_as) ON %s', attrelid::regclass), attacl, 'SELECT'
         FROM pg_catalog.pg_attribute
         WHERE attrelid IN ('outbox.message'::regclass, 'outbox.message_status'::regclass, 'outbox.dead_letter'::regclass) AND attname = 'id'
+        UNION ALL
+        SELECT 'SELECT (payload_bytes) ON outbox.dead_letter', attacl, 'SELECT'
+        FROM pg_catalog.pg_attribute
+        WHERE attrelid = 'outbox.dead_letter'::regclass AND attname = 'payload'
         UNION ALL
         SELECT 'EXECUTE ON FUNCTION outbox.known_id', coalesce(proacl, acldefault('f', proowner)), 'EXECUTE'
         FROM pg_catalog.pg_proc

@@ -379,7 +379,6 @@ async fn the_dead_letter_view_shows_the_message_and_its_error_and_omits_only_the
         "lost_claims",
         "message_id_generated",
         "padding",
-        "payload_bytes",
         "replay_id",
         "sent_as",
         "tracestate",

@@ -176,7 +176,9 @@ async fn the_upgrade_keeps_options_of_views_and_functions_and_lets_readers_of_id
     db.run(
         "ALTER VIEW outbox.dead_letter SET (security_barrier);
          ALTER FUNCTION outbox.enqueue_many SET search_path = pg_catalog, pg_temp;
-         GRANT SELECT (id) ON outbox.message, outbox.message_status TO pg_monitor",
+         GRANT SELECT (id) ON outbox.message, outbox.message_status TO pg_monitor;
+         GRANT SELECT (payload) ON outbox.dead_letter TO pg_monitor;
+         CREATE VIEW public.mine AS SELECT * FROM outbox.dead_letter",
     )
     .await;
     Tool::Psql.upgrade(&db).await.unwrap();
@@ -192,6 +194,9 @@ async fn the_upgrade_keeps_options_of_views_and_functions_and_lets_readers_of_id
         );
         assert_eq!(db.value::<bool>(&sql).await, may_read, "{name}");
     }
+    let reads_size = "SELECT has_column_privilege('pg_monitor', 'outbox.dead_letter', 'payload_bytes', 'SELECT')";
+    assert!(db.value::<bool>(reads_size).await);
+    db.run("TABLE public.mine").await;
 }
 
 /// Each login gets the rights of a role as direct grants, and has no role.
