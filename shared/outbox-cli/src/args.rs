@@ -298,7 +298,7 @@ pub(crate) struct EnqueueArgs {
     /// Start at this line, to continue after an error or an interruption
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u64).range(1..))]
     pub(crate) from_line: u64,
-    /// Don't check whether psql has doubled the file's backslashes
+    /// Accept backslashes that payload_bytes shows to be doubled
     #[arg(long)]
     pub(crate) keep_backslashes: bool,
 }

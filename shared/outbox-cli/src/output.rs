@@ -7,6 +7,8 @@ use comfy_table::{CellAlignment, ContentArrangement, LineStyle, Table, TableStyl
 use outbox_ops::Failure;
 use serde::Serialize;
 use terminal_size::Width;
+use textwrap::Options;
+use textwrap::WordSplitter::NoHyphenation;
 
 use crate::args::Form;
 use crate::wake::warn;
@@ -108,23 +110,9 @@ pub(crate) fn width() -> usize {
 
 /// Wraps the text between words to that width, and escapes control characters.
 pub(crate) fn wrapped(text: &str, width: usize) -> Vec<String> {
-    let text = plain(text);
-    if text.chars().count() <= width {
-        return vec![text];
-    }
-    let mut lines = vec![String::new()];
-    for word in text.split_whitespace() {
-        let line = lines.last_mut().expect("there is a line");
-        if line.is_empty() {
-            line.push_str(word);
-        } else if line.chars().count() + 1 + word.chars().count() <= width {
-            line.push(' ');
-            line.push_str(word);
-        } else {
-            lines.push(word.to_owned());
-        }
-    }
-    lines
+    // An id, an ARN or an option must stay in one piece, so that it can be copied.
+    let options = Options::new(width).word_splitter(NoHyphenation).break_words(false);
+    textwrap::wrap(&plain(text), options).into_iter().map(String::from).collect()
 }
 
 /// Wraps the text after `beginning`, and indents the further lines to match.
@@ -159,6 +147,7 @@ mod tests {
     fn a_long_sentence_is_broken_between_words() {
         assert_eq!(wrapped("one two three", 7), ["one two", "three"]);
         assert_eq!(wrapped("incomprehensibilities", 7), ["incomprehensibilities"]);
+        assert_eq!(wrapped("use --from-line 7", 11), ["use", "--from-line", "7"]);
         assert_eq!(wrapped("", 7), [""]);
         assert_eq!(hanging("note ", "one two three", 12), "note one two\n     three");
         assert_eq!(hanging("note ", "one two three", usize::MAX), "note one two three");

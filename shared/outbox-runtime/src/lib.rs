@@ -45,7 +45,7 @@ pub use connect::error::Error;
 pub use connect::explain::explain;
 pub use connect::hashed_login::HashedLogin;
 pub use connect::relay_pool::relay_store;
-pub use file::{Text, plain_text};
+pub use file::plain_text;
 pub use invocation::{AnyEvent, Invocation, claimed_by, deadline};
 pub use settings::{Database, Program, Settings, SettingsError};
 pub use telemetry::logs;

@@ -9,6 +9,7 @@ use tokio::process::Child;
 
 use super::command;
 
+mod encodings;
 mod exports;
 mod interrupted;
 mod pipes;
@@ -32,7 +33,7 @@ fn start(database_url: &str, input: Stdio, args: &[&str]) -> Child {
 }
 
 /// Puts the text in a file. With a pipe, timing would decide where transactions end.
-fn file_of(text: &str) -> Stdio {
+fn file_of(text: &(impl AsRef<[u8]> + ?Sized)) -> Stdio {
     let path = std::env::temp_dir().join(format!("outbox-{}.ndjson", uuid::Uuid::new_v4()));
     std::fs::write(&path, text).unwrap();
     let file = std::fs::File::open(&path).unwrap();

@@ -7,9 +7,8 @@ mod chunks;
 mod cursor;
 mod feed;
 mod given;
-mod psql;
 mod reader;
-pub(crate) mod source;
+mod source;
 mod transaction;
 
 use std::time::{Duration, Instant};

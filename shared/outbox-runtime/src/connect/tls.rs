@@ -59,7 +59,8 @@ fn read_roots(path: &Path) -> Result<RootCertStore, Error> {
         add(&mut roots, &file).map_err(refuse)?;
     }
     if roots.is_empty() {
-        Err(refuse("the file contains no certificate".to_owned()))
+        let forms = "in DER, or in PEM as UTF-8 or UTF-16 with a byte order mark";
+        Err(refuse(format!("the file contains no certificate {forms}")))
     } else {
         Ok(roots)
     }

@@ -95,8 +95,9 @@ fn destinations(reader: &mut Reader, program: Program) -> Destinations {
 
 /// Reads a file of destinations, in any encoding that [`crate::plain_text`] knows.
 pub fn read_text(path: &Path) -> io::Result<String> {
-    let text = String::from_utf8(file::read(path)?);
-    text.map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "it is not UTF-8"))
+    let problem = "it is not UTF-8, nor UTF-16 with a byte order mark";
+    let text = String::from_utf8(file::read(path)?).ok().filter(|text| !text.contains('\0'));
+    text.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, problem))
 }
 
 /// Where `docker --env-file` keeps double quotes, it keeps the backslashes inside them too.

@@ -79,28 +79,25 @@ async fn an_export_mangled_by_psql_is_refused_with_a_psql_command_that_works() {
     let to = Database::fresh().await;
     let rows = "SELECT row_to_json(m) FROM outbox.dead_letter AS m ORDER BY id";
     let array = "SELECT json_agg(m) FROM outbox.message AS m";
-    let built = "SELECT json_build_object('destination', 'd', 'message_type', 't', 'payload', payload) \
-                 FROM outbox.message WHERE id = 1";
     let columns = "SELECT * FROM outbox.dead_letter";
     let copy = |query: &str, format: &str| format!("\\copy ({query}) TO STDOUT {format}");
-    for (options, command, cause) in [
-        ("-X", copy(rows, ""), "doubled"),
-        ("-X", copy(&format!("{rows} DESC"), ""), "doubled"),
-        ("-X", copy(array, ""), "doubled"),
-        ("-X", copy(built, ""), "doubled"),
-        ("-X", copy(rows, "CSV"), "quoted as CSV"),
-        ("-X", copy(rows, "CSV HEADER"), "column heading"),
-        ("-X", copy(columns, ""), "text format"),
-        ("-X", copy(columns, "CSV"), "CSV columns"),
-        ("-X", copy(columns, "CSV HEADER"), "CSV columns"),
-        ("-X", rows.to_owned(), "column heading"),
-        ("-XA", rows.to_owned(), "column heading"),
-        ("-Xx", rows.to_owned(), "table"),
-        ("-X", columns.to_owned(), "table"),
-        ("-Xt", array.to_owned(), "table"),
+    for (options, command) in [
+        ("-X", copy(&format!("{rows} LIMIT 1"), "")),
+        ("-X", copy(&format!("{rows} DESC"), "")),
+        ("-X", copy(array, "")),
+        ("-X", copy(rows, "CSV")),
+        ("-X", copy(rows, "CSV HEADER")),
+        ("-X", copy(columns, "")),
+        ("-X", copy(columns, "CSV")),
+        ("-X", copy(columns, "CSV HEADER")),
+        ("-X", rows.to_owned()),
+        ("-XA", rows.to_owned()),
+        ("-Xx", rows.to_owned()),
+        ("-X", columns.to_owned()),
+        ("-Xt", array.to_owned()),
     ] {
         let (code, output) = enqueue(&to.url(), &psql(&from, options, &command).await, &[]).await;
-        assert!(code == Some(1) && output.contains(cause), "{options} {command}: {output}");
+        assert!(code == Some(1) && output.contains("\\copy"), "{options} {command}: {output}");
         assert!(output.contains("psql -XAtc"), "{output}");
     }
     assert_eq!(to.count("pending").await, 0);

@@ -35,7 +35,7 @@ async fn complete_lines_are_committed_while_the_next_is_unfinished() {
     for encode in encodings {
         let db = Database::fresh().await;
         let mut child = start(&db.url(), Stdio::piped(), &[]);
-        let text = lines(1..=3);
+        let text = format!("\u{feff}{}", lines(1..=3));
         let (first, rest) = text.split_at(text.len() - 9);
         write(&mut child, encode(first)).await;
         committed(&db, 2).await;

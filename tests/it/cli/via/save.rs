@@ -14,6 +14,7 @@ use super::{MARK_ALL_DEAD, admin, laptop, run};
 use crate::cli::{command, sentence};
 
 mod interrupted;
+mod round_trip;
 
 const WAITING: &str = "--pending --tried --destination orders";
 
@@ -58,11 +59,12 @@ impl Drop for Folder {
     }
 }
 
-/// What psql exports.
+/// What psql exports, with the present size of each payload.
 async fn export(db: &Database, condition: &str) -> String {
     db.value(&format!(
-        "SELECT string_agg(row_to_json(m)::text || E'\\n', '' ORDER BY id)
-         FROM outbox.message AS m WHERE {condition}"
+        "SELECT string_agg(row_to_json(jsonb_populate_record(m, size))::text || E'\\n', '' ORDER BY id)
+         FROM outbox.message AS m, jsonb_build_object('payload_bytes', octet_length(payload)) AS size
+         WHERE {condition}"
     ))
     .await
 }

@@ -87,7 +87,7 @@ impl<R: BufRead> Chunks<R> {
         let n_bytes = self.reader.bytes_read();
         self.line.n_bytes += n_bytes - mem::replace(&mut self.n_counted, n_bytes);
         self.line.messages.push((line, written));
-        self.line.warnings.extend(self.reader.take_warnings());
+        self.line.warnings.extend(self.reader.take_warning());
         chunk
     }
 

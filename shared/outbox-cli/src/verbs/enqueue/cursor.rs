@@ -1,45 +1,51 @@
-//! Reads a file of messages byte by byte, and tracks the position.
+//! Reads a file of messages, and tracks the position.
 
-use std::io::{self, BufRead, ErrorKind};
+use std::io::{self, BufRead, BufReader, ErrorKind, Read};
+
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::Deserializer;
 
 /// An input that turns every kind of line end into a line feed. Each object and each gap between
 /// objects has a size limit.
 pub(super) struct Cursor<R> {
     input: R,
+    /// Text from the input. What is before `start` has been taken.
+    buffer: Vec<u8>,
+    start: usize,
     /// The current line, from 1.
     pub(super) line: u64,
-    /// Bytes of it that were read.
+    /// Bytes of it that were taken.
     pub(super) column: usize,
-    /// All bytes that were read.
+    /// All bytes that were taken.
     pub(super) n_bytes: u64,
     /// The last of them.
     pub(super) last: Option<u8>,
-    /// Most bytes of the current stretch, and how many of them are left.
+    /// Most bytes of the current stretch, and where it began.
     limit: u64,
-    n_left: u64,
-    is_after_return: bool,
-    n_buffered: usize,
+    begun_at: u64,
 }
 
 impl<R: BufRead> Cursor<R> {
     pub(super) fn new(input: R, limit: u64) -> Self {
+        let buffer = Vec::new();
         Self {
             input,
+            buffer,
+            start: 0,
             line: 1,
             column: 0,
             n_bytes: 0,
             last: None,
             limit,
-            n_left: limit,
-            is_after_return: false,
-            n_buffered: 0,
+            begun_at: 0,
         }
     }
 
     /// Begins a new stretch with this limit in bytes.
     pub(super) fn begin(&mut self, limit: u64) {
         self.limit = limit;
-        self.n_left = limit;
+        self.begun_at = self.n_bytes;
     }
 
     /// The number of the last line that was begun.
@@ -47,52 +53,106 @@ impl<R: BufRead> Cursor<R> {
         if self.column == 0 { self.line - 1 } else { self.line }
     }
 
-    /// The next byte, without consuming it.
+    /// The next byte, without taking it.
     pub(super) fn peek(&mut self) -> io::Result<Option<u8>> {
         loop {
-            let buffer = self.input.fill_buf();
-            self.n_buffered = buffer.as_ref().map_or(0, |buffer| buffer.len());
-            match buffer {
-                Ok([]) => return Ok(None),
-                Ok([b'\n', ..]) if self.is_after_return => {
-                    self.input.consume(1);
-                    self.is_after_return = false;
-                }
-                Ok([b'\r', ..]) => return Ok(Some(b'\n')),
-                Ok([byte, ..]) => return Ok(Some(*byte)),
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
+            match self.ahead(0)?.first().copied() {
+                Some(b'\n') if self.last == Some(b'\r') => self.take(1),
+                Some(b'\r') => return Ok(Some(b'\n')),
+                byte => return Ok(byte),
             }
         }
     }
 
-    /// The buffered bytes, without waiting for more.
-    pub(super) fn buffered(&mut self) -> &[u8] {
-        if self.n_buffered == 0 { &[] } else { self.input.fill_buf().unwrap_or_default() }
-    }
-
     /// Takes the next byte.
     pub(super) fn next(&mut self) -> io::Result<Option<u8>> {
-        let Some(byte) = self.peek()? else { return Ok(None) };
-        if self.n_left == 0 {
+        Ok(self.peek()?.inspect(|_| self.take(1)))
+    }
+
+    /// Takes the next JSON value. After an error in the JSON, the cursor stands behind the byte
+    /// that is wrong.
+    pub(super) fn value<T: DeserializeOwned>(&mut self) -> io::Result<serde_json::Result<T>> {
+        let mut parsed = self.parse();
+        if parsed.is_err() {
+            // The value may go on beyond the buffer. Parsing a stream is slower, but it reads only
+            // as far as the value goes, and so never waits for a pipe's next message.
+            let stream = BufReader::new(Ahead { cursor: self, offset: 0 });
+            match IgnoredAny::deserialize(&mut Deserializer::from_reader(stream)) {
+                Err(error) if error.is_io() => return Err(error.into()),
+                _ => parsed = self.parse(),
+            }
+        }
+        self.take(match &parsed {
+            Ok((_, n_bytes)) => *n_bytes,
+            Err(error) => {
+                let lines = self.buffer[self.start..].split_inclusive(|&byte| byte == b'\n');
+                let before: usize =
+                    lines.take(error.line().saturating_sub(1)).map(<[u8]>::len).sum();
+                before + error.column()
+            }
+        });
+        Ok(parsed.map(|(value, _)| value))
+    }
+
+    /// The first value in the buffer, and its length.
+    fn parse<T: DeserializeOwned>(&self) -> serde_json::Result<(T, usize)> {
+        let mut values = Deserializer::from_slice(&self.buffer[self.start..]).into_iter();
+        let value = values.next().expect("the caller has seen the value's first byte")?;
+        Ok((value, values.byte_offset()))
+    }
+
+    /// The text that begins `offset` bytes after the cursor. It is empty at the end of the input.
+    fn ahead(&mut self, offset: usize) -> io::Result<&[u8]> {
+        if self.n_bytes + offset as u64 - self.begun_at > self.limit {
             let problem = format!(
                 "the object or whitespace that starts here is longer than {} MiB",
                 self.limit >> 20
             );
             return Err(io::Error::new(ErrorKind::InvalidData, problem));
         }
-        self.is_after_return = self.input.fill_buf()?.first() == Some(&b'\r');
-        self.input.consume(1);
-        self.n_buffered -= 1;
-        self.n_left -= 1;
-        self.n_bytes += 1;
-        self.last = Some(byte);
-        if byte == b'\n' {
-            self.line += 1;
-            self.column = 0;
-        } else {
-            self.column += 1;
+        while self.start + offset == self.buffer.len() {
+            let more = match self.input.fill_buf() {
+                Ok([]) => break,
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                more => more?,
+            };
+            let n_more = more.len();
+            self.buffer.drain(..std::mem::take(&mut self.start));
+            self.buffer.extend_from_slice(more);
+            self.input.consume(n_more);
         }
-        Ok(Some(byte))
+        Ok(&self.buffer[self.start + offset..])
+    }
+
+    fn take(&mut self, n_bytes: usize) {
+        let text = &self.buffer[self.start..][..n_bytes];
+        self.start += n_bytes;
+        self.n_bytes += n_bytes as u64;
+        if !text.contains(&b'\n') && !text.contains(&b'\r') {
+            self.column += n_bytes;
+            self.last = text.last().copied().or(self.last);
+            return;
+        }
+        for &byte in text {
+            match (self.last.replace(byte), byte) {
+                (Some(b'\r'), b'\n') => {}
+                (_, b'\r' | b'\n') => (self.line, self.column) = (self.line + 1, 0),
+                _ => self.column += 1,
+            }
+        }
+    }
+}
+
+/// The text after the cursor. What is read from it stays in the cursor's buffer.
+struct Ahead<'a, R> {
+    cursor: &'a mut Cursor<R>,
+    offset: usize,
+}
+
+impl<R: BufRead> Read for Ahead<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let n_bytes = self.cursor.ahead(self.offset)?.read(buffer)?;
+        self.offset += n_bytes;
+        Ok(n_bytes)
     }
 }

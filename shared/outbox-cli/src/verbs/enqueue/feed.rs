@@ -1,8 +1,6 @@
 //! Reads the input in its own thread, so that no transaction and no signal waits for a slow pipe.
 
-use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Seek, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{env, mem, thread};
@@ -11,7 +9,6 @@ use indicatif::{ProgressBar, ProgressStyle};
 use outbox_ops::Failure;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
-use uuid::Uuid;
 
 use super::chunks::{Chunk, Chunks, lock};
 use super::reader::{BadLine, FileReader};
@@ -130,7 +127,8 @@ fn spool(
         refuse(format!("cannot keep this long line in {}: {error}", env::temp_dir().display()))
     };
 
-    let mut file = BufWriter::new(nameless_file().map_err(failed)?);
+    // The file has no name, so no payload stays behind however the program ends.
+    let mut file = BufWriter::new(tempfile::tempfile().map_err(failed)?);
     let mut n_bytes = 0;
     loop {
         n_bytes += chunk.n_bytes;
@@ -147,14 +145,6 @@ fn spool(
     file.flush().and_then(|()| file.rewind()).map_err(failed)?;
     let chunks = serde_json::Deserializer::from_reader(BufReader::new(file.into_parts().0));
     Ok(chunks.into_iter().map(move |chunk| chunk.map_err(|error| failed(error.into()))))
-}
-
-/// It is deleted at once, so no payload stays behind however the program ends.
-fn nameless_file() -> io::Result<File> {
-    let path = env::temp_dir().join(format!("outbox-enqueue-{}", Uuid::new_v4()));
-    let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
-    fs::remove_file(path)?;
-    Ok(file)
 }
 
 impl From<BadLine> for Failure {

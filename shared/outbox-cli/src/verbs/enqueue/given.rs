@@ -1,7 +1,6 @@
 //! An object of a file: a message as `outbox.enqueue` takes it, a row of a view or an archive, or
 //! an answer of `outbox show` with several.
 
-mod budget;
 mod fields;
 
 use std::fmt;
@@ -12,18 +11,17 @@ use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Visito
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
-use super::psql::Clues;
-
-pub(super) use budget::Budget;
 use fields::ProducerFields;
 
 /// The limit for an object's list `messages`, which is held in memory.
 const MAX_LISTED: usize = 100_000;
 
 /// The messages of one object.
+#[derive(Default)]
 pub(super) struct ParsedObject {
     pub(super) messages: Vec<FileMessage>,
-    pub(super) clues: Clues,
+    /// Whether a `payload_bytes` proves that.
+    pub(super) has_doubled_backslashes: bool,
 }
 
 /// A message as it is written.
@@ -36,20 +34,18 @@ pub(super) struct FileMessage {
     pub(super) created_at: Option<String>,
 }
 
-/// Parses one object.
-#[derive(Clone, Copy)]
-pub(super) struct ObjectSeed<'a> {
-    budget: &'a Budget,
-    is_listed: bool,
-}
-
-impl<'a> ObjectSeed<'a> {
-    pub(super) fn new(budget: &'a Budget) -> Self {
-        Self { budget, is_listed: false }
+impl<'de> Deserialize<'de> for ParsedObject {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        ObjectSeed { is_listed: false }.deserialize(deserializer)
     }
 }
 
-impl<'de> DeserializeSeed<'de> for ObjectSeed<'_> {
+/// Parses one object.
+struct ObjectSeed {
+    is_listed: bool,
+}
+
+impl<'de> DeserializeSeed<'de> for ObjectSeed {
     type Value = ParsedObject;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<ParsedObject, D::Error> {
@@ -57,7 +53,7 @@ impl<'de> DeserializeSeed<'de> for ObjectSeed<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for ObjectSeed<'_> {
+impl<'de> Visitor<'de> for ObjectSeed {
     type Value = ParsedObject;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -65,22 +61,22 @@ impl<'de> Visitor<'de> for ObjectSeed<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<ParsedObject, A::Error> {
-        let mut fields = ProducerFields::of(map, self.budget);
+        let mut fields = ProducerFields::of(map);
         if fields.advance()? != Some("messages") || self.is_listed {
             let message = NewMessage::deserialize(MapAccessDeserializer::new(&mut fields))?;
             return Ok(fields.into_given(message));
         }
         let mut map = fields.into_map();
-        let given = map.next_value_seed(ListSeed(Self { is_listed: true, ..self }))?;
+        let given = map.next_value_seed(ListSeed)?;
         while map.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
         Ok(given)
     }
 }
 
 /// Parses the list `messages` of `outbox show`.
-struct ListSeed<'a>(ObjectSeed<'a>);
+struct ListSeed;
 
-impl<'de> DeserializeSeed<'de> for ListSeed<'_> {
+impl<'de> DeserializeSeed<'de> for ListSeed {
     type Value = ParsedObject;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<ParsedObject, D::Error> {
@@ -88,7 +84,7 @@ impl<'de> DeserializeSeed<'de> for ListSeed<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for ListSeed<'_> {
+impl<'de> Visitor<'de> for ListSeed {
     type Value = ParsedObject;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -96,17 +92,17 @@ impl<'de> Visitor<'de> for ListSeed<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<ParsedObject, A::Error> {
-        let (mut messages, mut clues) = (Vec::new(), Clues::default());
-        while let Some(given) = list.next_element_seed(self.0)? {
-            messages.extend(given.messages);
-            clues.stated_size = clues.stated_size.max(given.clues.stated_size);
-            if messages.len() > MAX_LISTED {
+        let mut all = ParsedObject::default();
+        while let Some(given) = list.next_element_seed(ObjectSeed { is_listed: true })? {
+            all.messages.extend(given.messages);
+            all.has_doubled_backslashes |= given.has_doubled_backslashes;
+            if all.messages.len() > MAX_LISTED {
                 return Err(A::Error::custom(format!(
                     "messages has more than {MAX_LISTED} entries; write one message per line"
                 )));
             }
         }
-        Ok(ParsedObject { messages, clues })
+        Ok(all)
     }
 }
 

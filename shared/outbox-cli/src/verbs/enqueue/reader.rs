@@ -2,22 +2,27 @@
 //!
 //! One object a line, several, or one over many lines; beside each other or in an array.
 
-use std::io::{self, BufRead, Read};
+use std::io::{self, BufRead, ErrorKind};
 use std::vec;
 
 use outbox::json_problem;
 use outbox_ops::read_time;
-use serde::de::DeserializeSeed;
 
 use super::cursor::Cursor;
-use super::given::{Budget, FileMessage, ObjectSeed, ParsedObject};
-use super::psql::{self, Backslashes, Clues, PsqlEvidence, StatedSize};
+use super::given::{FileMessage, ParsedObject};
 
 /// Longest object. The largest payload has 16 MiB, and quotes and line ends in it are escaped.
 const MAX_OBJECT_BYTES: u64 = 64 << 20;
 
 /// Most blanks between two objects.
 const MAX_GAP_BYTES: u64 = 1 << 20;
+
+const FORMAT: &str = "a file holds JSON objects in UTF-8, or in UTF-16 with a byte order mark, and \
+    only gzip is unpacked. CSV, a table or the output of psql's \\copy won't do";
+
+/// The export that leaves JSON as it is.
+const EXPORT: &str =
+    "export JSON with psql -XAtc 'SELECT row_to_json(m) FROM (YOUR QUERY) AS m' > FILE";
 
 /// A line that holds no message, and why.
 #[derive(Debug, PartialEq, Eq)]
@@ -45,11 +50,9 @@ pub(super) struct FileReader<R> {
     object: (u64, vec::IntoIter<FileMessage>),
     /// Whether the user has turned off the check for doubled backslashes.
     keep_backslashes: bool,
-    /// Whether the user or the file has ruled out that COPY doubled the backslashes.
-    is_plain_json: bool,
-    /// The first warning of each kind, with its line.
-    warnings: Vec<(u64, &'static str)>,
-    n_warnings_taken: usize,
+    /// The first line whose `created_at` was ignored, and whether the user has been warned.
+    bad_time_line: Option<u64>,
+    has_warned: bool,
 }
 
 /// Where the next byte stands, which tells what may come.
@@ -77,9 +80,8 @@ impl<R: BufRead> FileReader<R> {
             is_in_gap: false,
             object: (0, Vec::new().into_iter()),
             keep_backslashes,
-            is_plain_json: keep_backslashes,
-            warnings: Vec::new(),
-            n_warnings_taken: 0,
+            bad_time_line: None,
+            has_warned: false,
         }
     }
 
@@ -91,10 +93,14 @@ impl<R: BufRead> FileReader<R> {
         self.cursor.lines_read()
     }
 
-    /// The warnings since the last call.
-    pub(super) fn take_warnings(&mut self) -> impl Iterator<Item = String> {
-        let taken = std::mem::replace(&mut self.n_warnings_taken, self.warnings.len());
-        self.warnings[taken..].iter().map(|(line, warning)| format!("line {line}: {warning}"))
+    /// Returns the warning only once.
+    pub(super) fn take_warning(&mut self) -> Option<String> {
+        let line = self.bad_time_line.filter(|_| !self.has_warned)?;
+        self.has_warned = true;
+        Some(format!(
+            "line {line}: created_at is not a time like 2026-12-24T18:00:00Z, so it is ignored, \
+             here and in any later line like it"
+        ))
     }
 
     pub(super) fn next(&mut self) -> Result<FileItem, BadLine> {
@@ -114,15 +120,13 @@ impl<R: BufRead> FileReader<R> {
     }
 
     fn skip_lines(&mut self) -> Result<(), BadLine> {
-        let mut backslashes = Backslashes::default();
         while self.cursor.line < self.from_line {
             match self.cursor.next().map_err(|error| self.unread(&error))? {
                 Some(b'\n') => self.cursor.begin(MAX_OBJECT_BYTES),
-                Some(byte) => backslashes.see(byte),
+                Some(_) => {}
                 None => break,
             }
         }
-        self.is_plain_json |= backslashes.evidence == PsqlEvidence::NotDoubled;
         Ok(())
     }
 
@@ -158,13 +162,10 @@ impl<R: BufRead> FileReader<R> {
                         "unexpected comma between objects: remove it, or put them in an array",
                     ));
                 }
-                (_, nesting) => {
-                    if byte != b'{' {
-                        self.refuse_other_format()?;
-                    }
-                    if nesting == Object {
-                        return Err(self.bad("a comma is missing between objects of an array"));
-                    }
+                (b'{', Object) => {
+                    return Err(self.bad("a comma is missing between objects of an array"));
+                }
+                _ => {
                     self.is_in_gap = false;
                     return Ok(None);
                 }
@@ -172,111 +173,53 @@ impl<R: BufRead> FileReader<R> {
 
             self.cursor.next().map_err(|error| self.unread(&error))?;
             if byte == b'\n' {
-                // COPY would have escaped a line break in an array.
-                self.is_plain_json |= matches!(self.nesting, ArrayStart | Object | Comma);
                 return Ok(Some(FileItem::LineEnd));
             }
         }
     }
 
-    fn refuse_other_format(&mut self) -> Result<(), BadLine> {
-        let is_first_line = self.cursor.line == 1 && self.nesting == Nesting::Outside;
-        let format = psql::other_format(self.cursor.buffered(), is_first_line);
-        format.map_or(Ok(()), |problem| Err(self.bad(&problem)))
-    }
-
-    /// Reads one object. The parser takes byte after byte, so that it names the first that is
-    /// wrong.
     fn read_object(&mut self) -> Result<Vec<FileMessage>, BadLine> {
         self.cursor.begin(MAX_OBJECT_BYTES);
-        let (line, column) = (self.cursor.line, self.cursor.column);
-        let budget = Budget::default();
-        let mut seen = SeenText::default();
-        let text = ObjectText { cursor: &mut self.cursor, budget: &budget, seen: &mut seen };
-        let mut parser = serde_json::Deserializer::from_reader(text);
-        let given = ObjectSeed::new(&budget).deserialize(&mut parser);
-        let ParsedObject { messages, clues } =
-            given.map_err(|error| self.explain(&error, &seen, line, column))?;
+        let line = self.cursor.line;
+        let is_object = self.cursor.peek().map_err(|error| self.unread(&error))? == Some(b'{');
+        let parsed = self.cursor.value().map_err(|error| self.unread(&error))?;
+        let ParsedObject { messages, has_doubled_backslashes } =
+            parsed.map_err(|error| self.explain(&error, line, is_object))?;
+        if has_doubled_backslashes && !self.keep_backslashes {
+            let problem = format!(
+                "payload_bytes shows that the payload's backslashes were doubled, as by psql's \
+                 \\copy; {EXPORT}. If the payload is right, pass --keep-backslashes"
+            );
+            return Err(BadLine { line, problem });
+        }
         if self.nesting != Nesting::Outside && self.nesting != Nesting::Unknown {
             self.nesting = Nesting::Object;
         }
-        self.check_backslashes(line, &seen, &clues)?;
         Ok(messages)
     }
 
-    /// Says why the object that begins at this line and column is no message.
-    fn explain(
-        &self,
-        error: &serde_json::Error,
-        seen: &SeenText,
-        line: u64,
-        column: usize,
-    ) -> BadLine {
-        if error.is_io() {
-            return BadLine { line, problem: unreadable(error) };
-        }
-
-        let evidence = seen.backslashes.evidence;
-        let is_doubled = evidence == PsqlEvidence::PairBeforeQuote
-            || (evidence < PsqlEvidence::NotDoubled && self.cursor.last == Some(b'\\'));
-        if is_doubled && error.is_syntax() && self.cursor.line == line && !self.is_plain_json {
-            return BadLine { line, problem: psql::doubled() };
-        }
-
+    /// Says why the value that begins in this line is no message.
+    fn explain(&self, error: &serde_json::Error, line: u64, is_object: bool) -> BadLine {
         let mut problem = json_problem(error, self.cursor.last);
-        if seen.start.first() != Some(&b'{') {
-            problem += "; a message is a JSON object: {\"destination\": \"orders\", ...}";
-        } else if problem.contains("unicode code point") {
-            problem = String::from("a character that is not UTF-8; save the file as UTF-8");
-        }
-
-        if error.line() == 0 {
-            return BadLine { line, problem };
-        }
-        if error.is_eof() {
+        if error.is_eof() && is_object {
             let problem = format!("{problem}: the object that begins here is cut off");
             return BadLine { line, problem };
         }
-        if error.line() == 1 {
-            let column = column + error.column();
-            return BadLine { line, problem: format!("{problem} (column {column})") };
-        }
-
-        // The beginning may be what is wrong: a line that was cut off goes on in the next.
-        let column = error.column();
-        let problem =
-            format!("{problem} (column {column} of an object that begins in line {line})");
-        BadLine { line: line + error.line() as u64 - 1, problem }
-    }
-
-    /// Refuses a valid object whose backslashes COPY has probably doubled, and warns if nothing
-    /// rules that out.
-    fn check_backslashes(
-        &mut self,
-        line: u64,
-        seen: &SeenText,
-        clues: &Clues,
-    ) -> Result<(), BadLine> {
-        if clues.stated_size == StatedSize::FitsIfUnescaped && !self.keep_backslashes {
-            return Err(BadLine { line, problem: psql::doubled_by_size() });
-        }
-
-        let evidence = seen.backslashes.evidence;
-        self.is_plain_json |= evidence > PsqlEvidence::Ambiguous
-            || self.cursor.line > line
-            || clues.stated_size == StatedSize::FitsAsWritten;
-        if self.is_plain_json || evidence == PsqlEvidence::None {
-            return Ok(());
-        }
-
-        if Backslashes::rule_out_copy(self.cursor.buffered()) {
-            self.is_plain_json = true;
-        } else if clues.point_to_postgres(&seen.start) {
-            return Err(BadLine { line, problem: psql::perhaps_doubled() });
+        let advice = if problem.contains("unicode code point") {
+            problem = String::from("a character that is not UTF-8");
+            "; save the file as UTF-8".to_owned()
+        } else if error.is_syntax() || !is_object {
+            format!("; {FORMAT}: {EXPORT}")
         } else {
-            self.warn(line, psql::DOUBLED_WARNING);
-        }
-        Ok(())
+            String::new()
+        };
+        // The beginning may be what is wrong: a line that was cut off goes on in the next.
+        let object = if self.cursor.line == line {
+            String::new()
+        } else {
+            format!(" of an object that begins in line {line}")
+        };
+        self.bad(&format!("{problem} (column {}{object}){advice}", self.cursor.column))
     }
 
     /// Rewrites times in UTC, because the database would read them by its own time zone and date
@@ -287,9 +230,7 @@ impl<R: BufRead> FileReader<R> {
         if let Some(created_at) = written.created_at.take() {
             written.created_at = in_utc(&created_at);
             if written.created_at.is_none() {
-                let warning = "created_at is not a time like 2026-12-24T18:00:00Z, so it is \
-                               ignored, here and in any later line like it";
-                self.warn(line, warning);
+                self.bad_time_line.get_or_insert(line);
             }
         }
         if let Some(available_at) = &mut written.message.available_at
@@ -303,61 +244,21 @@ impl<R: BufRead> FileReader<R> {
         Ok(())
     }
 
-    fn warn(&mut self, line: u64, warning: &'static str) {
-        if self.warnings.iter().all(|(_, earlier)| *earlier != warning) {
-            self.warnings.push((line, warning));
-        }
-    }
-
     fn bad(&self, problem: &str) -> BadLine {
         BadLine { line: self.cursor.line, problem: problem.to_owned() }
     }
 
     fn unread(&self, error: &io::Error) -> BadLine {
-        self.bad(&unreadable(error))
-    }
-}
-
-fn unreadable(error: &impl std::error::Error) -> String {
-    let error = error.to_string();
-    let error = error.split_once(" at line ").map_or(&*error, |(error, _)| error);
-    // gzip has its checksum at the end, after the damaged text.
-    let consequence = if error.contains("corrupt") {
-        "; the file is damaged, so earlier lines may be wrong too (check files with gzip -t first)"
-    } else if error.contains("incomplete deflate") || error.contains("unexpected end of file") {
-        "; the gzipped file is cut off"
-    } else {
-        ""
-    };
-    format!("cannot be read: {error}{consequence}")
-}
-
-/// What an object's text shows, apart from its meaning.
-#[derive(Default)]
-struct SeenText {
-    /// Its first bytes.
-    start: Vec<u8>,
-    backslashes: Backslashes,
-}
-
-/// Hands out single bytes, so that the parser takes nothing after the object.
-struct ObjectText<'a, R> {
-    cursor: &'a mut Cursor<R>,
-    budget: &'a Budget,
-    seen: &'a mut SeenText,
-}
-
-impl<R: BufRead> Read for ObjectText<'_, R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let Some(place) = buffer.first_mut() else { return Ok(0) };
-        let Some(byte) = self.cursor.next()? else { return Ok(0) };
-        self.budget.count(byte)?;
-        self.seen.backslashes.see(byte);
-        if self.seen.start.len() < 32 {
-            self.seen.start.push(byte);
-        }
-        *place = byte;
-        Ok(1)
+        let consequence = match error.kind() {
+            // gzip has its checksum at the end, after the damaged text.
+            ErrorKind::InvalidInput => {
+                "; the file is damaged, so earlier lines may be wrong too (check files with gzip \
+                 -t first)"
+            }
+            ErrorKind::UnexpectedEof => "; the gzipped file is cut off",
+            _ => "",
+        };
+        self.bad(&format!("cannot be read: {error}{consequence}"))
     }
 }
 

@@ -9,13 +9,14 @@ use indicatif::ProgressBar;
 use outbox_ops::{Discarded, Failure, Operation, Request, RowVersion, RowsToSave, Save, SaveStep};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tempfile::TempPath;
 use uuid::Uuid;
 
 use crate::args::{Form, Who};
 use crate::backend::Backend;
 use crate::output::{Output, messages, plain, print};
 use crate::signals::{check_interruption, unless_interrupted};
-use file::{OwnFile, PartialFile};
+use file::PartialFile;
 
 /// How many messages one request reads, unless their payloads are large.
 const IDS_PER_READ: usize = 2_000;
@@ -81,7 +82,7 @@ impl SavingDiscard<'_> {
         let mut batches = saved.chunks(BATCH_SIZE).peekable();
         check_interruption().map_err(nothing_discarded)?;
         // From here on, even a batch that fails may have been committed.
-        file.is_kept = true;
+        file.disable_cleanup(true);
         while let Some(batch) = batches.next() {
             let next_id = batches.peek().map(|next| next[0].id);
             let deleted = self.delete(operation, batch, next_id).await;
@@ -93,16 +94,17 @@ impl SavingDiscard<'_> {
             }
         }
 
-        file.is_kept = n_deleted > 0;
+        let is_kept = n_deleted > 0;
+        file.disable_cleanup(is_kept);
         Ok(SavedAndDiscarded {
             discard: Discarded { discarded: n_deleted, skipped, operation, progress: None },
-            saved: if file.is_kept { saved.len() as u64 } else { 0 },
-            file: file.is_kept.then(|| self.path.to_string_lossy().into_owned()),
+            saved: if is_kept { saved.len() as u64 } else { 0 },
+            file: is_kept.then(|| self.path.to_string_lossy().into_owned()),
         })
     }
 
     /// Returns the synced file, and the messages that are in it.
-    async fn write_file(&self, bar: &ProgressBar) -> Result<(OwnFile, Vec<RowVersion>), Failure> {
+    async fn write_file(&self, bar: &ProgressBar) -> Result<(TempPath, Vec<RowVersion>), Failure> {
         let mut file = PartialFile::create(self.path)?;
         let mut saved = Vec::new();
         let mut after = i64::MIN;

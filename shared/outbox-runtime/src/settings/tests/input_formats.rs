@@ -141,6 +141,12 @@ fn a_destinations_file_may_have_a_bom_or_be_utf_16_but_comments_are_refused() {
         let settings = Settings::from_vars(Program::Relay, vars).unwrap();
         assert!(settings.relay.destinations.get("orders").is_some());
     }
+    for saved in [utf16(&text), b"\xef\xbb\xbf{\"Z\xfcrich\": 1}".to_vec()] {
+        std::fs::write(&path, saved).unwrap();
+        let vars = [REQUIRED[0], ("OUTBOX_DESTINATIONS_FILE", path.to_str().unwrap())];
+        let error = Settings::from_vars(Program::Relay, vars).unwrap_err().to_string();
+        assert!(error.contains("it is not UTF-8"), "{error}");
+    }
     std::fs::write(&path, text.replace('}', "} // the only one")).unwrap();
     let vars = [REQUIRED[0], ("OUTBOX_DESTINATIONS_FILE", path.to_str().unwrap())];
     let error = Settings::from_vars(Program::Relay, vars).unwrap_err().to_string();

@@ -87,7 +87,7 @@ fn a_syntax_error_between_objects_is_reported() {
         (format!("[{GOOD},]"), "trailing comma"),
         (format!("[{GOOD} {GOOD}]"), "a comma is missing"),
         (format!("[{GOOD}"), "cut off"),
-        (format!("{GOOD} \\."), "end marker"),
+        (format!("{GOOD} \\."), "psql -XAtc"),
         (format!("# messages\n{GOOD}"), "JSON has no comments"),
         (format!("\"{GOOD}"), "an object with destination"),
     ] {
@@ -186,16 +186,10 @@ fn large_messages_go_in_smaller_chunks() {
 }
 
 #[test]
-fn an_endless_field_is_refused_by_name() {
-    for (start, filler, named) in [
-        (r#"{"destination":""#, b'x', "destination is longer than 4 MiB"),
-        (r#"{"headers":{"a":"#, b'[', "headers is longer than 4 MiB"),
-        (r#"{"payload":""#, b'x', "payload has more than 16 MiB"),
-        (r#"{"last_error":""#, b'x', "last_error is longer than 4 MiB"),
-        (r#"{"id":"#, b'7', "id is longer than 4 MiB"),
-        (r#"{""#, b'x', "a key is longer than 4 MiB"),
-        (GOOD, b'\n', "longer than 1 MiB"),
-    ] {
+fn an_endless_object_or_gap_is_refused() {
+    for (start, filler, named) in
+        [(r#"{"payload":""#, b'x', "longer than 64 MiB"), (GOOD, b'\n', "longer than 1 MiB")]
+    {
         let input = io::BufReader::new(start.as_bytes().chain(io::repeat(filler)));
         let BadLine { problem, .. } = of(input).find_map(Result::err).unwrap();
         assert!(problem.contains(named), "{problem}");
@@ -203,9 +197,28 @@ fn an_endless_field_is_refused_by_name() {
 }
 
 #[test]
-fn an_oversized_key_payload_or_list_is_refused_without_being_quoted() {
+fn messages_and_errors_do_not_depend_on_how_the_input_arrives() {
+    let object =
+        "{\"destination\":\"d\",\r\n\"message_type\":\"t\",\r\"payload\":[-1.5e3, \"ü\\u00fc\"]}";
+    let good = format!("{object}\r\n{object}{GOOD}\r\n");
+    for n_bytes in 1..=good.len() {
+        let read = |text: &str| of(io::BufReader::with_capacity(n_bytes, text.as_bytes())).next();
+        let messages = read(&good).unwrap().unwrap().messages;
+        let found: Vec<_> = messages.iter().map(|(n, it)| (*n, &*it.message.payload)).collect();
+        let payload = r#"[-1.5e3,"ü\u00fc"]"#;
+        assert_eq!(found, [(1, payload), (4, payload), (6, "p")], "{n_bytes}");
+
+        let bad = read(&format!("{good}{}", object.replace("e3", "e3 x"))).unwrap().unwrap_err();
+        let place = "(column 19 of an object that begins in line 7)";
+        assert!(bad.line == 9 && bad.problem.contains(place), "{bad:?}");
+    }
+}
+
+#[test]
+fn an_oversized_key_field_or_list_is_refused_without_being_quoted() {
     for (text, named) in [
         (format!(r#"{{"{}":1}}"#, "k".repeat(257)), "longer than 256 bytes"),
+        (format!(r#"{{"last_error":"{}"}}"#, "e".repeat(4 << 20)), "last_error is longer than 4"),
         (format!(r#"{{"payload":"{}"}}"#, "p".repeat((16 << 20) + 1)), "more than 16 MiB"),
         (format!(r#"{{"messages":[{}]}}"#, vec![GOOD; 100_001].join(",")), "100000 entries"),
     ] {
@@ -223,41 +236,16 @@ fn a_complete_line_is_available_while_the_next_line_is_still_incomplete() {
     assert_eq!((lines.messages.len(), lines.lines_read), (1, 1));
 }
 
-/// `COPY` doubles every backslash. The line is accepted with `--keep-backslashes`, or if another
-/// line shows that `COPY` didn't write the file.
 #[test]
-fn a_line_that_looks_like_a_postgres_export_with_doubled_backslashes_is_refused() {
+fn backslashes_are_read_as_json_says_without_a_warning() {
     for line in [
-        r#"{"destination" : "d", "message_type" : "t", "payload" : "a\\nb"}"#,
-        r#"{"payload": "a\\nb", "destination": "d", "message_type": "t"}"#,
-        r#"{"destination":"d","message_type":"t","payload":{"a": "\\\\"}}"#,
-        r#"{"destination":"d","message_type":"t","payload":"a\\tb","created_at":"2026-01-01T00:00:00+00:00"}"#,
+        r#"{"destination" : "d", "message_type" : "t", "payload" : "C:\\temp"}"#,
+        r#"{"payload": "C:\\temp", "destination": "d", "message_type": "t"}"#,
+        r#"{"destination":"d","message_type":"t","payload":"C:\\temp","payload_bytes":7}"#,
+        r#"{"destination":"d","message_type":"t","payload":"C:\\temp","payload_bytes":2}"#,
     ] {
-        assert!(bad_line(line).1.contains("--keep-backslashes"), "{line}");
-        let mut kept = Chunks::new(FileReader::new(line.as_bytes(), 1, true), Arc::default());
-        assert!(kept.next().unwrap().is_ok());
-        // COPY never writes a single backslash before a quote.
-        let plain = GOOD.replace(":\"p\"", r#":"\"p\"""#);
-        for text in [format!("{plain}\n{line}"), format!("{line}\n{plain}")] {
-            assert_eq!(transactions(chunks(&text)), [[1, 2]]);
-        }
-    }
-}
-
-/// These lines don't look like a Postgres export, so they are accepted.
-#[test]
-fn other_lines_whose_backslashes_may_have_been_doubled_get_one_warning() {
-    for (payload, n_warnings) in [
-        (r#""C:\\temp""#, 1),
-        (r#""C:\\Users""#, 0),
-        (r#""a\\n\n""#, 0),
-        (r#""C:\\temp","payload_bytes":7"#, 0),
-        (r#""C:\\temp","created_at":"2026-01-01T00:00:00Z""#, 1),
-        (r#""C:\\temp","payload_bytes":99"#, 1),
-    ] {
-        let line = format!(r#"{{"destination":"d","message_type":"t","payload":{payload}}}"#);
-        let chunk = chunks(&format!("{line}\n{line}")).pop().unwrap().unwrap();
-        assert_eq!(chunk.warnings.len(), n_warnings, "{payload}");
+        let Chunk { messages, warnings, .. } = chunks(line).pop().unwrap().unwrap();
+        assert_eq!((&*messages[0].1.message.payload, warnings.len()), (r"C:\temp", 0), "{line}");
     }
 }
 

@@ -8,9 +8,13 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use super::budget::{Budget, Limit};
 use super::{FileMessage, ParsedObject};
-use crate::verbs::enqueue::psql::{Clues, StatedSize};
+
+/// The highest limit that a destination can have.
+const MAX_PAYLOAD_BYTES: usize = 16 << 20;
+
+/// For the text of any other field. Headers may have 1 MiB, and escapes make them longer.
+const MAX_FIELD_BYTES: usize = 4 << 20;
 
 /// An error quotes an unknown key, so keys must be short.
 const MAX_KEY_BYTES: usize = 256;
@@ -55,12 +59,10 @@ const IGNORED_FIELDS: &[&str] = &[
 ];
 
 /// Passes on the fields that a producer sets. All rules about them are those of [`NewMessage`].
-pub(super) struct ProducerFields<'a, A> {
+pub(super) struct ProducerFields<A> {
     map: A,
-    budget: &'a Budget,
     /// The name of the next field.
     name: Option<String>,
-    last_name: String,
     /// Whether it has a field that only exports have.
     is_of_row: bool,
     has_payload: bool,
@@ -70,16 +72,13 @@ pub(super) struct ProducerFields<'a, A> {
     payload_bytes: Option<usize>,
     /// The message id that a replayed row was published with.
     sent_as: Option<Uuid>,
-    clues: Clues,
 }
 
-impl<'de, 'a, A: MapAccess<'de>> ProducerFields<'a, A> {
-    pub(super) fn of(map: A, budget: &'a Budget) -> Self {
+impl<'de, A: MapAccess<'de>> ProducerFields<A> {
+    pub(super) fn of(map: A) -> Self {
         Self {
             map,
-            budget,
             name: None,
-            last_name: String::new(),
             is_of_row: false,
             has_payload: false,
             headers: None,
@@ -87,7 +86,6 @@ impl<'de, 'a, A: MapAccess<'de>> ProducerFields<'a, A> {
             created_at: None,
             payload_bytes: None,
             sent_as: None,
-            clues: Clues { has_jsonb_order: true, ..Clues::default() },
         }
     }
 
@@ -96,11 +94,12 @@ impl<'de, 'a, A: MapAccess<'de>> ProducerFields<'a, A> {
     }
 
     pub(super) fn into_given(self, mut message: NewMessage) -> ParsedObject {
-        let Self { headers, created_at, mut clues, .. } = self;
+        let Self { headers, created_at, payload_bytes, .. } = self;
         message.message_id = self.sent_as.or(message.message_id);
-        clues.stated_size = StatedSize::of(&message.payload, self.payload_bytes);
-        clues.has_time_with_offset = created_at.as_ref().is_some_and(|time| !time.ends_with('Z'));
-        ParsedObject { messages: vec![FileMessage { message, headers, created_at }], clues }
+        ParsedObject {
+            has_doubled_backslashes: payload_bytes.is_some_and(|n| is_doubled(&message.payload, n)),
+            messages: vec![FileMessage { message, headers, created_at }],
+        }
     }
 
     /// Goes on to the next field of a [`NewMessage`], unless one is at hand. Returns its name.
@@ -115,7 +114,7 @@ impl<'de, 'a, A: MapAccess<'de>> ProducerFields<'a, A> {
                     // An export has the row's number here. Anything else was meant to identify the
                     // message.
                     let id = self.raw(&name)?;
-                    if !is_number(&id) && id.get() != "null" {
+                    if !is_number(id) && id.get() != "null" {
                         return Err(A::Error::custom(
                             "the key id cannot be set, because the database assigns it; put your own UUID in message_id",
                         ));
@@ -136,7 +135,7 @@ impl<'de, 'a, A: MapAccess<'de>> ProducerFields<'a, A> {
                 }
                 "sent_as" => self.sent_as = self.value(&name)?,
                 _ if IGNORED_FIELDS.contains(&name.as_str()) => {
-                    self.bounded(&name, Limit::Field, A::next_value::<IgnoredAny>)?;
+                    self.raw(&name)?;
                     self.is_of_row = true;
                 }
                 _ => self.name = Some(name),
@@ -146,52 +145,42 @@ impl<'de, 'a, A: MapAccess<'de>> ProducerFields<'a, A> {
     }
 
     fn next_name(&mut self) -> Result<Option<String>, A::Error> {
-        let Some(name) = self.bounded("a key", Limit::Field, A::next_key::<String>)? else {
-            return Ok(None);
-        };
-        if name.len() > MAX_KEY_BYTES {
+        let name = self.map.next_key::<String>()?;
+        if name.as_ref().is_some_and(|name| name.len() > MAX_KEY_BYTES) {
             return Err(A::Error::custom(format!("a key is longer than {MAX_KEY_BYTES} bytes")));
         }
-        self.clues.has_jsonb_order &= (self.last_name.len(), &self.last_name) < (name.len(), &name);
-        self.last_name.clone_from(&name);
-        Ok(Some(name))
+        Ok(name)
     }
 
-    fn raw(&mut self, name: &str) -> Result<Box<RawValue>, A::Error> {
-        self.bounded(name, Limit::Field, A::next_value)
+    fn raw(&mut self, name: &str) -> Result<&'de RawValue, A::Error> {
+        let raw: &RawValue = self.map.next_value()?;
+        if raw.get().len() > MAX_FIELD_BYTES {
+            let mib = MAX_FIELD_BYTES >> 20;
+            return Err(A::Error::custom(format!("{name} is longer than {mib} MiB")));
+        }
+        Ok(raw)
     }
 
     fn value<T: for<'t> Deserialize<'t>>(&mut self, name: &str) -> Result<T, A::Error> {
         serde_json::from_str(self.raw(name)?.get()).map_err(|error| wrong(name, &error))
     }
 
-    fn bounded<T>(
-        &mut self,
-        name: &str,
-        limit: Limit,
-        read: impl FnOnce(&mut A) -> Result<T, A::Error>,
-    ) -> Result<T, A::Error> {
-        let read = self.budget.within(limit, || read(&mut self.map));
-        read.unwrap_or_else(|| Err(too_long(name, limit)))
-    }
-
     /// A payload is a text. One that is given as JSON becomes its text, digit for digit.
     fn payload(&mut self) -> Result<String, A::Error> {
-        let raw: Box<RawValue> = self.bounded("payload", Limit::Payload, A::next_value)?;
-        let payload = match raw.get() {
+        let payload = match self.map.next_value::<&RawValue>()?.get() {
             "null" => {
                 Err(A::Error::custom("the payload is null; give a string or another JSON value"))?
             }
             text if text.starts_with('"') => {
                 serde_json::from_str(text).map_err(|error| wrong::<A::Error>("payload", &error))?
             }
-            json => {
-                self.clues.has_spaced_payload = json.contains("\": ");
-                without_blanks(json)
-            }
+            json => without_blanks(json),
         };
-        if payload.len() > Limit::Payload.n_bytes() {
-            return Err(too_long("payload", Limit::Payload));
+        if payload.len() > MAX_PAYLOAD_BYTES {
+            return Err(A::Error::custom(format!(
+                "the payload has more than {} MiB, which no destination allows",
+                MAX_PAYLOAD_BYTES >> 20
+            )));
         }
         Ok(payload)
     }
@@ -219,7 +208,7 @@ impl<'de, 'a, A: MapAccess<'de>> ProducerFields<'a, A> {
     }
 }
 
-impl<'de, A: MapAccess<'de>> MapAccess<'de> for ProducerFields<'_, A> {
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for ProducerFields<A> {
     type Error = A::Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(
@@ -243,28 +232,24 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for ProducerFields<'_, A> {
         let raw = self.raw(&name)?;
         let no_headers = || Value::Object(serde_json::Map::new());
         let value = match name.as_str() {
-            "message_group" | "correlation_id" if is_number(&raw) => {
+            "message_group" | "correlation_id" if is_number(raw) => {
                 seed.deserialize(Value::from(raw.get()))
             }
             "headers" if raw.get() == "null" => seed.deserialize(no_headers()),
             "headers" if raw.get().starts_with('{') => {
-                self.headers = Some(raw);
+                self.headers = Some(raw.to_owned());
                 seed.deserialize(no_headers())
             }
-            _ => seed.deserialize(&mut serde_json::Deserializer::from_reader(raw.get().as_bytes())),
+            _ => seed.deserialize(&mut serde_json::Deserializer::from_str(raw.get())),
         };
         value.map_err(|error| wrong(&name, &error))
     }
 }
 
-fn too_long<E: Error>(name: &str, limit: Limit) -> E {
-    let mib = limit.n_bytes() >> 20;
-    E::custom(match limit {
-        Limit::Payload => {
-            format!("the payload has more than {mib} MiB, which no destination allows")
-        }
-        Limit::Field => format!("{name} is longer than {mib} MiB"),
-    })
+/// Whether the payload has its stated size only if its backslashes are read as escapes once more.
+fn is_doubled(payload: &str, n_stated: usize) -> bool {
+    let unescaped = || serde_json::from_str::<String>(&format!("\"{payload}\""));
+    payload.len() > n_stated && unescaped().is_ok_and(|payload| payload.len() == n_stated)
 }
 
 fn wrong<E: Error>(name: &str, error: &serde_json::Error) -> E {

@@ -3,8 +3,7 @@ use uuid::Uuid;
 use super::*;
 
 fn written(text: &str) -> Result<Vec<FileMessage>, String> {
-    let mut parser = serde_json::Deserializer::from_str(text);
-    let given = ObjectSeed::new(&Budget::default()).deserialize(&mut parser);
+    let given = serde_json::from_str::<ParsedObject>(text);
     given.map(|given| given.messages).map_err(|error| error.to_string())
 }
 

@@ -21,7 +21,9 @@ WITH taken AS MATERIALIZED (
 SELECT id, version,
        -- The second lookup keeps the server from reading the payloads that don't fit.
        CASE WHEN sum(n_bytes) OVER (ORDER BY id) - n_bytes < $5::bigint
-           THEN (SELECT row_to_json(m)::text FROM outbox.message AS m WHERE m.id = taken.id)
+           -- A corrected payload still has its first size in payload_bytes, which `outbox enqueue` could take for damage.
+           THEN (SELECT row_to_json(jsonb_populate_record(m, jsonb_build_object('payload_bytes', octet_length(m.payload))))::text
+                 FROM outbox.message AS m WHERE m.id = taken.id)
        END AS line
 FROM taken
 ORDER BY id
