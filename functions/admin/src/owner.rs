@@ -26,8 +26,7 @@ pub(crate) async fn connect(
         Ok(client) => return Ok((client, None)),
         Err(error) => error,
     };
-    let is_closed = matches!(&error, Error::SignIn { problem, .. }
-        if problem.contains(&format!("SQLSTATE {FORBIDDEN}")));
+    let is_closed = matches!(&error, Error::SignIn { sqlstate: Some(it), .. } if it == FORBIDDEN);
     let Some(name) = database.name().filter(|_| is_closed) else {
         return Err(connection_failure(error));
     };

@@ -208,6 +208,13 @@ type MessageSelection = {
   dead_before?: string;
 };
 
+type NextStep = {
+  doctor?: string | null;
+  words: string;
+  command?: string | null;
+  command_for_any?: string | null;
+};
+
 type OpenBreaker = {
   destination: string;
   since: string;
@@ -279,6 +286,7 @@ type Problem = {
   text: string;
   symptoms?: Array<string>;
   next?: string | null;
+  next_step?: NextStep | null;
   destination?: string | null;
   message_id?: number | null;
   message_group?: string | null;

@@ -7,7 +7,7 @@
 //! is safe only after another step, such as a pause, the advice names the runbook's section instead.
 
 use outbox_runtime::advice::Command;
-use outbox_store::{RefusedTarget, State};
+use outbox_store::State;
 
 use crate::meaning::{can_be_redriven, class_of, if_misspelt};
 
@@ -89,19 +89,6 @@ pub(crate) fn send_now(id: i64, status: State) -> Command {
     Command::new("redrive").arg(id).option("status", status.as_str()).because("send it now")
 }
 
-/// What to do about a relay whose target was refused.
-pub(crate) fn if_target_refused(
-    RefusedTarget { destination, target, .. }: &RefusedTarget,
-) -> String {
-    let accept = Command::new("resume").arg(destination).option("target", target);
-    format!(
-        "if that relay is on the wrong database, stop it. In a copy of another database, first discard \
-         the waiting messages (docs/operating/restore.md#a-clone-for-staging). To send them to the \
-         new target: {}",
-        accept.because("new target")
-    )
-}
-
 pub(crate) fn show(id: i64) -> Command {
     Command::new("show").arg(id)
 }
@@ -114,55 +101,6 @@ pub(crate) fn drain() -> Command {
 /// source.
 pub(crate) fn from_store(text: &str) -> String {
     Command::new("migrate").fill_in_backticks(text)
-}
-
-/// The advice with placeholders for its destination and group, so that similar problems can share
-/// it.
-pub fn advice_for_any(next: &str) -> String {
-    let mut words = Vec::new();
-    let mut rest = next;
-    while !rest.is_empty() {
-        let placeholder = match words[..] {
-            [.., "--destination"] => Some("DESTINATION"),
-            [.., "outbox", "resume"] | [.., "outbox", "--source", _, "resume"]
-                if !rest.starts_with("--") =>
-            {
-                Some("DESTINATION")
-            }
-            [.., "--group"] => Some("GROUP"),
-            [.., "--target"] => Some("TARGET"),
-            _ => None,
-        };
-
-        let joined = ["--destination", "--group"]
-            .into_iter()
-            .find_map(|option| Some((option, rest.strip_prefix(option)?.strip_prefix('=')?)));
-        let (word, after) = match (placeholder, joined) {
-            (Some(placeholder), _) => (placeholder, after_shell_word(rest)),
-            (None, Some(joined)) => joined,
-            (None, None) => rest.split_once(' ').unwrap_or((rest, "")),
-        };
-
-        words.push(word);
-        rest = after;
-    }
-    words.join(" ")
-}
-
-/// What follows the first word, which a [`Command`] wrote.
-fn after_shell_word(text: &str) -> &str {
-    let escapes_in_quotes = text.starts_with("$'");
-    let mut is_quoted = false;
-    let mut characters = text.chars();
-    while let Some(character) = characters.next() {
-        match character {
-            '\\' if escapes_in_quotes || !is_quoted => _ = characters.next(),
-            '\'' => is_quoted = !is_quoted,
-            ' ' if !is_quoted => break,
-            _ => {}
-        }
-    }
-    characters.as_str()
 }
 
 #[cfg(test)]
@@ -185,18 +123,5 @@ mod tests {
         ] {
             assert_eq!(DeadCure::of(Some(code)), cure, "{code}");
         }
-    }
-
-    #[test]
-    fn generic_advice_replaces_destination_and_group_names_with_placeholders() {
-        for name in ["g7", "customer 7", "o'hara --group x", "-x", "a\\", "it's \u{1b}\\", ""] {
-            assert_eq!(
-                advice_for_any(&format!("it's held: {}", resume_group("orders", name))),
-                "it's held: outbox resume DESTINATION --group GROUP --reason \"not needed first\"",
-                "{name}"
-            );
-        }
-        let of_all = "outbox resume --reason \"pause is over\"";
-        assert_eq!(advice_for_any(of_all), of_all);
     }
 }

@@ -5,6 +5,7 @@ use outbox_runtime::advice::Command;
 use outbox_store::{Store, TableCheck};
 
 use crate::advice::drain;
+use crate::next_step::NextStep;
 use crate::words::messages_in_words;
 
 /// The SQLSTATE class of a value that Postgres can't read.
@@ -54,23 +55,23 @@ impl BookmarkTrouble {
         }
     }
 
-    pub(crate) fn cure(&self, schema: &str) -> String {
+    pub(crate) fn cure(&self, schema: &str) -> NextStep {
         match self {
-            Self::Hides { .. } | Self::Unreadable => format!(
-                "a running relay usually repairs this within five minutes. To repair it now, run \
-                 `DELETE FROM {schema}.relay_bookmark` as the schema's owner, or: {}",
-                drain()
-            ),
-            Self::CheckTimedOut => format!(
-                "end any old transaction, because it slows the check. For exact counts (slow): \
-                 SELECT * FROM {schema}.backlog"
-            ),
-            Self::CheckFailed(_) => {
-                format!(
-                    "try again. If the error stays, check the login's rights, and repair the schema: {}",
-                    Command::new("migrate")
-                )
+            Self::Hides { .. } | Self::Unreadable => {
+                let words = format!(
+                    "a running relay usually repairs this within five minutes. To repair it now, \
+                     run `DELETE FROM {schema}.relay_bookmark` as the schema's owner, or"
+                );
+                NextStep::new(words, drain())
             }
+            Self::CheckTimedOut => NextStep::new(
+                "end any old transaction, because it slows the check. For exact counts (slow)",
+                format!("SELECT * FROM {schema}.backlog"),
+            ),
+            Self::CheckFailed(_) => NextStep::new(
+                "try again. If the error stays, check the login's rights, and repair the schema",
+                Command::new("migrate"),
+            ),
         }
     }
 }

@@ -56,6 +56,7 @@ pub mod meaning;
 mod messages;
 mod migrate;
 mod moment;
+mod next_step;
 mod pause;
 mod protocol;
 #[cfg(feature = "purge")]
@@ -75,9 +76,7 @@ pub mod via;
 mod walk;
 mod words;
 
-pub use advice::{
-    ASK_BEFORE_RESUMING, EXPIRED, IF_DESTINATION_UNKNOWN, MAY_BE_AWS_ID, advice_for_any,
-};
+pub use advice::{ASK_BEFORE_RESUMING, EXPIRED, IF_DESTINATION_UNKNOWN, MAY_BE_AWS_ID};
 pub use age::Age;
 #[cfg(feature = "args")]
 pub use args::state_listing;
@@ -104,6 +103,7 @@ pub use messages::show::{
 pub use messages::tail::TAIL_LIMIT;
 pub use migrate::{Migrate, MigrateReport, Migrated};
 pub use moment::{Moment, read_time};
+pub use next_step::NextStep;
 pub use outbox_runtime::advice::{Failure, FailureKind, for_a_shell};
 pub use outbox_store::{KnownDestination, KnownDestinations};
 pub use pause::{Pause, Paused, Resume, Resumed, whose_pause};

@@ -6,6 +6,8 @@
 
 use outbox_runtime::advice::Command;
 
+use crate::next_step::NextStep;
+
 /// The relay can't tell an outage from a message that AWS always fails, and AWS's health page may
 /// lag. So this proposes no command, and the runbook explains how to find out.
 macro_rules! if_aws_fails {
@@ -49,16 +51,24 @@ pub struct Row {
     pub codes: &'static str,
     /// What happened.
     pub meaning: &'static str,
-    /// What the operator should do.
-    pub advice: &'static str,
+    /// What the operator should do, after `outbox doctor` for the rows of [`DOCTOR_FIRST`].
+    advice: &'static str,
 }
 
+/// A code of each row whose advice begins with running `outbox doctor`.
+const DOCTOR_FIRST: [&str; 2] = ["ResourceNotFound", "S3.*"];
+
 impl Row {
-    /// The advice, with commands that name the current source. A test checks that no row suggests
-    /// another verb.
-    fn advice_in_scope(&self) -> String {
+    /// What the operator should do, with commands that name the current source. A test checks that
+    /// no row suggests another verb.
+    pub fn next_step(&self) -> NextStep {
         let commands = ["doctor", "migrate", "replay"].map(Command::new);
-        commands.iter().fold(self.advice.to_owned(), |advice, command| command.fill_in(&advice))
+        let words = commands.iter().fold(self.advice.to_owned(), |text, it| it.fill_in(&text));
+        let needs_doctor = self.codes.split(' ').any(|code| DOCTOR_FIRST.contains(&code));
+        NextStep {
+            doctor: needs_doctor.then(|| Command::new("doctor").to_string()),
+            ..words.into()
+        }
     }
 }
 
@@ -240,7 +250,7 @@ pub const CLASSES: &[Class] = &[
                 codes: "EndpointDisabled InvalidAccountId InvalidAddress NonExistentQueue NotFound PlatformApplicationDisabled \
                         QueueDeletedRecently QueueDoesNotExist ResourceNotFound UnsupportedOperation http_404",
                 meaning: "the queue, topic or bus does not exist, or is of the wrong kind",
-                advice: "run outbox doctor. Fix its name, region or account in OUTBOX_DESTINATIONS, or create it. A \
+                advice: "Fix its name, region or account in OUTBOX_DESTINATIONS, or create it. A \
                          deleted queue's name is free after 60 seconds. If it was deleted, messages that were sent but not yet \
                          read are lost. Send them again with outbox replay, by destination and --sent-since. Purged ones need the archive",
             },
@@ -319,7 +329,7 @@ pub const CLASSES: &[Class] = &[
         rows: &[Row {
             codes: "S3.AccessDenied S3.NoSuchBucket S3.PermanentRedirect S3.SlowDown S3.*",
             meaning: "the large body could not be uploaded to S3",
-            advice: "run outbox doctor. Check the claim_check bucket, its region and policy, and the route to S3. \
+            advice: "Check the claim_check bucket, its region and policy, and the route to S3. \
                          Grant s3:PutObject, kms:GenerateDataKey and kms:Decrypt (template: ClaimCheckLocation, \
                          ClaimCheckKmsKeyArn). If the bucket was deleted, unread messages have lost their bodies. Send \
                          them again with outbox replay, by destination and --sent-since",
@@ -505,13 +515,14 @@ pub(crate) fn is_too_large(code: &str) -> bool {
 
 /// What a message's code means, and what to do. The longest matching pattern wins.
 pub(crate) fn meaning(code: &str) -> (&'static str, String) {
-    match row_of(code) {
-        Some(row) => (row.meaning, row.advice_in_scope()),
-        None => (
-            "the relay does not know this code and treats the failure as temporary",
-            "read the error text. Redrive the message if it is dead".to_owned(),
-        ),
-    }
+    let unknown = "the relay does not know this code and treats the failure as temporary";
+    (row_of(code).map_or(unknown, |row| row.meaning), fix_for(code).to_string())
+}
+
+/// The advice of [`meaning`], in its parts.
+pub(crate) fn fix_for(code: &str) -> NextStep {
+    let unknown = || "read the error text. Redrive the message if it is dead".into();
+    row_of(code).map_or_else(unknown, Row::next_step)
 }
 
 fn row_of(code: &str) -> Option<&'static Row> {
@@ -535,9 +546,9 @@ pub(crate) fn class_of(code: &str) -> Option<&'static str> {
 }
 
 /// What to do about a run that failed with this code.
-pub(crate) fn advice_for_run(code: &str) -> Option<String> {
+pub(crate) fn advice_for_run(code: &str) -> Option<NextStep> {
     let of_run = RUN_FAILURES.iter().find(|row| row.codes.split(' ').any(|listed| listed == code));
-    of_run.or_else(|| row_of(code)).map(Row::advice_in_scope)
+    of_run.or_else(|| row_of(code)).map(Row::next_step)
 }
 
 /// The error code of a purge whose settings could lose messages.
@@ -563,15 +574,19 @@ mod tests {
     fn every_listed_code_gets_its_own_row() {
         for (pattern, row) in patterns() {
             let code = pattern.replace('*', "Other");
-            assert_eq!(meaning(&code), (row.meaning, row.advice.to_owned()), "{code}");
+            assert_eq!(meaning(&code), (row.meaning, row.next_step().to_string()), "{code}");
         }
     }
 
     #[test]
     fn every_suggested_command_names_the_source() {
         for row in patterns().map(|(_, row)| row).chain(RUN_FAILURES) {
-            let advice = outbox_runtime::advice::scope::about_source("a", || row.advice_in_scope());
-            assert_eq!(advice, row.advice.replace("outbox ", "outbox --source a "));
+            let advice =
+                outbox_runtime::advice::scope::about_source("a", || row.next_step().to_string());
+            assert_eq!(
+                advice,
+                row.next_step().to_string().replace("outbox ", "outbox --source a ")
+            );
         }
     }
 
@@ -590,7 +605,7 @@ mod tests {
 
     #[test]
     fn the_advice_for_a_full_disk_names_the_cause_and_the_runbook() {
-        let advice = advice_for_run("53100").unwrap();
+        let advice = advice_for_run("53100").unwrap().words;
         assert!(advice.contains("disk is full") && advice.contains("docs/operations.md#"));
     }
 

@@ -54,4 +54,3 @@ impl From<Box<RawValue>> for Reply {
         Self { json, needs_wake: false }
     }
 }
-

@@ -306,8 +306,9 @@ mod tests {
         let unknown = vec!["unknown-1".to_owned(), "unknown-2".to_owned()];
         let facts = Facts { destinations, unknown, ..healthy() };
         let status = Status::new(facts, StatusOptions::default());
-        let advice = status.problems.iter().filter_map(|of| of.next.as_deref());
-        let shared: Vec<_> = advice.map(crate::advice_for_any).collect();
+        let steps = status.problems.iter().filter_map(|of| of.next_step.clone());
+        let shared: Vec<_> = steps.map(|step| step.for_any().to_string()).collect();
+        assert!(shared[2].contains("--destination DESTINATION --code timeout"), "{shared:?}");
         assert_eq!(shared[0], shared[1]);
         assert_eq!(shared[2], shared[3]);
         assert_ne!(shared[3], shared[4]);

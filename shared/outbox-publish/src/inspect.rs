@@ -74,9 +74,8 @@ fn keeping(attributes: &HashMap<String, String>) -> Keeping {
 
 /// The queue's ARN in a redrive policy's JSON, or the whole policy if it has none.
 fn dead_letter_queue(policy: &str) -> String {
-    let value = policy.split("\"deadLetterTargetArn\"").nth(1);
-    let arn = value.and_then(|value| value.split('"').nth(1));
-    arn.unwrap_or(policy).to_owned()
+    let parsed: serde_json::Value = serde_json::from_str(policy).unwrap_or_default();
+    parsed["deadLetterTargetArn"].as_str().unwrap_or(policy).to_owned()
 }
 
 pub(crate) async fn topic(

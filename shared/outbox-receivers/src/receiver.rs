@@ -25,6 +25,8 @@ pub struct Receiver {
     pub is_fifo: bool,
     /// How a Custom Event Bus delivers to it.
     pub delivery: Option<Delivery>,
+    /// A rule's name at AWS. It is empty for other receivers.
+    pub(crate) rule_name: String,
     /// A message must match all of these.
     pub(crate) filters: Vec<ReceiverFilter>,
 }

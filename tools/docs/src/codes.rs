@@ -56,8 +56,13 @@ fn check_classes() -> anyhow::Result<()> {
 }
 
 fn codes(rows: &[Row]) -> String {
-    let cells =
-        |row: &Row| [code_list(row.codes.split(' ')), sentence(row.meaning), sentence(row.advice)];
+    let cells = |row: &Row| {
+        [
+            code_list(row.codes.split(' ')),
+            sentence(row.meaning),
+            sentence(&row.next_step().to_string()),
+        ]
+    };
     table(["Code", "Meaning", "Action"], rows.iter().map(cells))
 }
 

@@ -5,6 +5,7 @@
 
 use super::Finding;
 use crate::meaning::is_lasting;
+use crate::next_step::NextStep;
 use crate::status::Status;
 use crate::status::code::Code;
 use crate::status::problem::{Problem, ProblemSeverity};
@@ -41,8 +42,8 @@ fn finding(problem: &Problem, status: &Status) -> Option<Finding> {
         | Code::ProducersBlocked => false,
         _ => return None,
     };
-    let Problem { title, text, next, .. } = problem;
-    let next = next.as_deref()?.trim_start_matches("run outbox doctor. ");
+    let Problem { title, text, next_step, .. } = problem;
+    let next = NextStep { doctor: None, ..next_step.clone()? };
     let advice = format!("{}: {text}. What to do: {next}", title.as_deref()?);
     Some(if is_problem {
         Finding::problem(SUBJECT, advice)

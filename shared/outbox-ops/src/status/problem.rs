@@ -5,6 +5,7 @@ use std::fmt::Display;
 use serde::{Deserialize, Serialize};
 
 use super::code::Code;
+use crate::next_step::NextStep;
 
 /// A problem, or a note.
 #[serde_with::apply(Option => #[serde(default, skip_serializing_if = "Option::is_none")])]
@@ -24,6 +25,8 @@ pub struct Problem {
     pub symptoms: Vec<String>,
     /// What to do next. A command, of a shell or of SQL, comes last.
     pub next: Option<String>,
+    /// The parts of `next`.
+    pub next_step: Option<NextStep>,
     /// Set if the problem concerns one destination.
     pub destination: Option<String>,
     /// Row id of the message to look at first.
@@ -59,8 +62,9 @@ impl Problem {
         Self { code: code.to_string(), text: text.into(), ..Self::default() }
     }
 
-    pub(super) fn advise(self, next: impl Display) -> Self {
-        Self { next: Some(next.to_string()), ..self }
+    pub(super) fn advise(self, step: impl Into<NextStep>) -> Self {
+        let step = step.into();
+        Self { next: Some(step.to_string()), next_step: Some(step), ..self }
     }
 
     pub(super) fn about(self, destination: &str) -> Self {

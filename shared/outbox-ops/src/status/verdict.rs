@@ -34,6 +34,7 @@ use super::unfinished::Unfinished;
 use super::waits::Wait;
 use crate::bookmark::BookmarkTrouble;
 use crate::locks::TableLock;
+use crate::next_step::NextStep;
 
 /// A due message is usually sent within seconds. A wait of minutes means that no relay runs, or
 /// that the target refuses it.
@@ -158,7 +159,7 @@ fn what_is_cut(facts: &Facts) -> Vec<Problem> {
     if facts.last_runs.relay.as_ref().is_some_and(unknown::names_ten) {
         let text = "there may be more unknown destinations, because a run records only ten";
         let doctor = Command::new("doctor").option("as", "relay");
-        let next = format!("list them all, with the relay's settings: {doctor}");
+        let next = NextStep::new("list them all, with the relay's settings", doctor);
         notes.push(Problem::note(more_unknown, text).advise(next));
     }
 
@@ -166,9 +167,8 @@ fn what_is_cut(facts: &Facts) -> Vec<Problem> {
     let open = facts.breakers.iter().map(|breaker| &breaker.destination);
     if paused.chain(open).collect::<BTreeSet<_>>().len() >= MOST_STATES {
         let text = format!("only the first {MOST_STATES} pauses and open breakers are listed");
-        notes.push(
-            Problem::note(more_states, text).advise(format!("SELECT * FROM {schema}.destination")),
-        );
+        let next = NextStep::run(format!("SELECT * FROM {schema}.destination"));
+        notes.push(Problem::note(more_states, text).advise(next));
     }
 
     if facts.destinations.iter().any(|of| of.is_bounded) {

@@ -17,9 +17,6 @@ use crate::verdict::{Inactive, Miss, Place, Verdict};
 /// After this many calls of `TestEventPattern`, our own matcher answers alone.
 const MAX_TESTS: usize = 100;
 
-/// What a receiver's name has before the rule's.
-const LABEL: &str = "rule ";
-
 /// AWS adds rules with these prefixes for an archive and for schema discovery. They match every
 /// event, but are no consumers.
 const HOUSEKEEPING: [&str; 2] = ["Events-Archive-", "Schemas-"];
@@ -93,7 +90,7 @@ impl Rules {
             (Some(false), _) => return Verdict::Misses(Vec::new()),
             (None, own) => own,
         };
-        match self.has_targets(rule.name.trim_start_matches(LABEL)).await {
+        match self.has_targets(&rule.rule_name).await {
             Ok(true) => verdict,
             Ok(false) => Verdict::Inactive(Inactive::NoTargets),
             Err(reason) => {
@@ -146,7 +143,8 @@ fn receiver(rule: &Rule) -> Option<Receiver> {
         return None;
     }
     Some(Receiver {
-        name: format!("{LABEL}{name}"),
+        name: format!("rule {name}"),
+        rule_name: name.to_owned(),
         inactive: (rule.state == Some(RuleState::Disabled)).then_some(Inactive::Disabled),
         filters: vec![ReceiverFilter::new(Place::Event, rule.event_pattern()?)],
         ..Receiver::default()

@@ -21,6 +21,8 @@ pub enum Error {
     /// No answer, or the connection was lost: host, port, network, or the server is down.
     #[error("cannot reach the database {database}: {problem}")]
     Unreachable {
+        /// Host and port, unless only a secret names them.
+        server: Option<String>,
         /// Host, port, database and role.
         database: String,
         /// What happened, and what to check.
@@ -59,6 +61,8 @@ pub enum Error {
     /// The server refuses this role, password or database.
     #[error("cannot log in to the database {database}: {problem}")]
     SignIn {
+        /// The SQLSTATE, if the server gave one.
+        sqlstate: Option<String>,
         /// Host, port, database and role.
         database: String,
         /// What happened, with its SQLSTATE, and what to check.

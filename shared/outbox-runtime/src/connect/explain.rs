@@ -96,12 +96,13 @@ fn of_driver(database: &Database, error: &tokio_postgres::Error) -> Option<Error
         Reason::NoTls => tls(database, advice::for_no_tls(database).to_owned()),
         Reason::NoPassword => sign_in(
             database,
+            None,
             "the server requires a password; set OUTBOX_DATABASE_PASSWORD (PGPASSWORD and .pgpass \
              are not read)"
                 .to_owned(),
         ),
         Reason::NoChannelBinding => {
-            sign_in(database, advice::for_channel_binding(database).to_owned())
+            sign_in(database, None, advice::for_channel_binding(database).to_owned())
         }
         Reason::NoReader => unreachable(
             database,
@@ -120,14 +121,16 @@ fn of_answer(database: &Database, meaning: Answer, answer: &DbError) -> Option<E
         Answer::WrongPassword | Answer::LoginRefused => {
             let blames_password = meaning == Answer::WrongPassword;
             let advice = advice::for_sign_in(database, answer.message(), blames_password);
-            sign_in(database, format!("{said}; {advice}"))
+            sign_in(database, Some(answer), format!("{said}; {advice}"))
         }
         Answer::NoSuchDatabase => {
-            sign_in(database, format!("{said}; check the name of the database"))
+            sign_in(database, Some(answer), format!("{said}; check the name of the database"))
         }
-        Answer::NoConnectPrivilege => {
-            sign_in(database, format!("{said}; grant CONNECT on the database to the role"))
-        }
+        Answer::NoConnectPrivilege => sign_in(
+            database,
+            Some(answer),
+            format!("{said}; grant CONNECT on the database to the role"),
+        ),
         Answer::LoginLimit | Answer::SharedLimit => {
             busy(database, format!("{said}; run fewer functions at once, or raise max_connections"))
         }
@@ -152,7 +155,8 @@ fn chain<'a>(
 }
 
 fn unreachable(database: &Database, problem: String) -> Error {
-    Error::Unreachable { database: database.to_string(), problem }
+    let server = Some(database.server()).filter(|server| !server.is_empty());
+    Error::Unreachable { server, database: database.to_string(), problem }
 }
 
 fn tls(database: &Database, problem: String) -> Error {
@@ -163,8 +167,9 @@ fn credentials(database: &Database, problem: String, is_transient: bool) -> Erro
     Error::Credentials { database: database.to_string(), problem, is_transient }
 }
 
-fn sign_in(database: &Database, problem: String) -> Error {
-    Error::SignIn { database: database.to_string(), problem }
+fn sign_in(database: &Database, answer: Option<&DbError>, problem: String) -> Error {
+    let sqlstate = answer.map(|answer| answer.code().code().to_owned());
+    Error::SignIn { sqlstate, database: database.to_string(), problem }
 }
 
 fn busy(database: &Database, problem: String) -> Error {

@@ -47,7 +47,7 @@ impl From<SettingsError> for Failure {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let server = match &error {
-            Error::Unreachable { database, .. } => database.split('/').next().map(str::to_owned),
+            Error::Unreachable { server, .. } => server.clone(),
             _ => None,
         };
         Self {
@@ -65,8 +65,9 @@ mod tests {
 
     #[test]
     fn an_unreachable_database_reports_its_server() {
-        let database = "db:5432/shop as relay".to_owned();
-        let cause = Cause::Connection(Error::Unreachable { database, problem: String::new() });
+        let (server, database) = (Some("db:5432".to_owned()), "db:5432/shop as relay".to_owned());
+        let cause =
+            Cause::Connection(Error::Unreachable { server, database, problem: String::new() });
         assert_eq!(Failure::from(cause).server.as_deref(), Some("db:5432"));
     }
 
@@ -76,9 +77,15 @@ mod tests {
         let no_secret =
             Error::Credentials { database: text(), problem: text(), is_transient: false };
         for (error, kind) in [
-            (Error::Unreachable { database: text(), problem: text() }, FailureKind::Unreachable),
+            (
+                Error::Unreachable { server: None, database: text(), problem: text() },
+                FailureKind::Unreachable,
+            ),
             (Error::Busy { database: text(), problem: text() }, FailureKind::Unreachable),
-            (Error::SignIn { database: text(), problem: text() }, FailureKind::Unreachable),
+            (
+                Error::SignIn { sqlstate: None, database: text(), problem: text() },
+                FailureKind::Unreachable,
+            ),
             (Error::Tls { database: text(), problem: text() }, FailureKind::Unreachable),
             (no_secret, FailureKind::Unreachable),
             (Error::Pooled { database: text() }, FailureKind::Usage),

@@ -1,7 +1,7 @@
 //! The top of the status screen: each cause in the order of its rank, with its symptoms and advice
 //! beneath.
 
-use outbox_ops::{Problem, ProblemSeverity, Status, advice_for_any};
+use outbox_ops::{NextStep, Problem, ProblemSeverity, Status};
 
 use super::screen::{WIDTH, held_by_pause};
 use crate::colour::{Colour, DIM, GREEN, RED, YELLOW};
@@ -25,7 +25,7 @@ pub(super) fn text(status: &Status, colour: Colour) -> String {
     for note in &status.notes {
         let text = wrapped(&note.text, WIDTH - 6).join("\n  ");
         lines.push(format!("{} {text}", colour.paint(YELLOW, "note:")));
-        lines.extend(note.next.as_deref().into_iter().flat_map(advice));
+        lines.extend(next_step(note).into_iter().flat_map(advice));
     }
     lines.extend(held_by_pause(status));
     lines.join("\n").trim_end().to_owned()
@@ -49,7 +49,7 @@ fn grouped<'a, K: PartialEq>(
 /// One cause and the destinations that have it. Advice that they share is given once.
 fn cause(alike: &[&Problem], colour: Colour) -> Vec<String> {
     let mut lines = Vec::from_iter(heading(alike[0], colour));
-    let shared_advice = |problem: &Problem| problem.next.as_deref().map(advice_for_any);
+    let shared_advice = |problem: &Problem| next_step(problem).map(NextStep::for_any);
     for sharing in grouped(alike.iter().copied().take(MOST_ALIKE), shared_advice) {
         for problem in &sharing {
             lines.push(hanging("- ", &problem.text, WIDTH));
@@ -58,8 +58,8 @@ fn cause(alike: &[&Problem], colour: Colour) -> Vec<String> {
             }
         }
         let next =
-            if sharing.len() == 1 { sharing[0].next.clone() } else { shared_advice(sharing[0]) };
-        lines.extend(next.as_deref().into_iter().flat_map(advice));
+            if sharing.len() == 1 { next_step(sharing[0]) } else { shared_advice(sharing[0]) };
+        lines.extend(next.into_iter().flat_map(advice));
     }
     if alike.len() > MOST_ALIKE {
         let (n_more, code) = (alike.len() - MOST_ALIKE, &alike[0].code);
@@ -79,19 +79,22 @@ fn heading(problem: &Problem, colour: Colour) -> Option<String> {
     Some(format!("\n{}", colour.paint(style.bold(), &heading)))
 }
 
+/// Advice without its parts may end with a command, so all of it counts as one.
+fn next_step(problem: &Problem) -> Option<NextStep> {
+    problem.next_step.clone().or_else(|| problem.next.as_ref().map(NextStep::run))
+}
+
 /// Wraps advice, but never its command, so that it can be copied.
-fn advice(next: &str) -> Vec<String> {
-    let starts = ["outbox ", "SELECT ", "VACUUM ", "GRANT "];
-    let colon = starts.iter().filter_map(|start| next.find(&format!(": {start}"))).min();
-    let lines = match colon {
-        _ if starts.iter().any(|start| next.starts_with(start)) => vec![plain(next)],
-        Some(colon) if next.chars().count() > WIDTH - 4 => {
-            let (advice, command) = next.split_at(colon + 1);
-            let mut lines = wrapped(advice, WIDTH - 4);
-            lines.push(plain(&format!(" {command}")));
+fn advice(mut step: NextStep) -> Vec<String> {
+    let whole = step.to_string();
+    let lines = match step.command.take() {
+        Some(command) if step.words.is_empty() => vec![plain(&command)],
+        Some(command) if whole.chars().count() > WIDTH - 4 => {
+            let mut lines = wrapped(&format!("{step}:"), WIDTH - 4);
+            lines.push(plain(&format!("  {command}")));
             lines
         }
-        _ => wrapped(next, WIDTH - 4),
+        _ => wrapped(&whole, WIDTH - 4),
     };
     lines.iter().map(|line| format!("    {line}")).collect()
 }

@@ -1,10 +1,13 @@
 //! Problems of the database itself.
 
+use std::fmt::Display;
+
 use outbox_runtime::advice::migrate_as_owner;
 use outbox_store::{DatabaseStatus, HiddenRows, Login, SCHEMA_VERSION};
 
 use super::{Facts, exceeds};
 use crate::bookmark::BookmarkTrouble;
+use crate::next_step::NextStep;
 use crate::repairs::{hidden_rows, lost_ids, lost_rights};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
@@ -26,7 +29,7 @@ pub(super) fn problems(facts: &Facts) -> Vec<Problem> {
     let database = &facts.database;
     let ids = lost_ids(&facts.repairs).map(|(lost, statements)| {
         Problem::new(Critical, Code::IdsBehind, "Ids are behind after a copy", lost)
-            .advise(format!("{}; or {statements}", migrate_as_owner()))
+            .advise(NextStep::run(format!("{}; or {statements}", migrate_as_owner())))
     });
     let stopping = stops_relays(facts);
     let rights = rights_missing(facts).filter(|rights| Some(rights) != stopping.as_ref());
@@ -59,7 +62,7 @@ fn rights_missing(facts: &Facts) -> Option<Problem> {
     let lost = lost_rights(&facts.repairs)?;
     Some(
         Problem::new(Critical, Code::RightsMissing, "Roles have lost rights", lost)
-            .advise(migrate_as_owner()),
+            .advise(NextStep::run(migrate_as_owner())),
     )
 }
 
@@ -107,12 +110,8 @@ fn open_transaction(database: &DatabaseStatus) -> Option<Problem> {
             "a transaction has been open for {age} ({application}, {state}), which keeps vacuum \
              from removing old rows"
         );
-        Problem::new(Warning, Code::OldTransaction, "Old transaction blocks vacuum", text).advise(
-            format!(
-                "end it in that application. If its work may be lost, roll it back: SELECT \
-                 pg_terminate_backend({pid})"
-            ),
-        )
+        Problem::new(Warning, Code::OldTransaction, "Old transaction blocks vacuum", text)
+            .advise(end_session(pid))
     })
 }
 
@@ -125,6 +124,11 @@ fn prepared_transaction(database: &DatabaseStatus) -> Option<Problem> {
         let title = "Prepared transaction blocks vacuum";
         Problem::new(Warning, Code::OldPreparedTransaction, title, text).advise(end_prepared(name))
     })
+}
+
+pub(super) fn end_session(pid: impl Display) -> NextStep {
+    let words = "end it in that application. If its work may be lost, roll it back";
+    NextStep::new(words, format!("SELECT pg_terminate_backend({pid})"))
 }
 
 pub(super) fn end_prepared(name: &str) -> String {
@@ -140,9 +144,9 @@ fn replication_slot(database: &DatabaseStatus) -> Option<Problem> {
         let text =
             format!("the unused replication slot {name} holds back vacuum by {n} transactions");
         Problem::new(Warning, Code::UnusedSlot, "Unused replication slot blocks vacuum", text)
-            .advise(format!(
-                "start its consumer. If nothing will read the slot again, drop it: SELECT \
-                 pg_drop_replication_slot('{name}')"
+            .advise(NextStep::new(
+                "start its consumer. If nothing will read the slot again, drop it",
+                format!("SELECT pg_drop_replication_slot('{name}')"),
             ))
     })
 }
@@ -156,10 +160,14 @@ pub(super) fn notes(Facts { database, owner, schema, .. }: &Facts) -> Vec<Proble
             "the schema's owner can't see {hidden_sessions} {sessions}, so status may miss a long \
              transaction"
         );
-        let next = owner.as_ref().map(|owner| {
-            format!("as a database administrator: GRANT pg_read_all_stats TO {owner}")
+        let note = Problem::note("hidden_sessions", text);
+        notes.push(match owner {
+            Some(owner) => note.advise(NextStep::new(
+                "as a database administrator",
+                format!("GRANT pg_read_all_stats TO {owner}"),
+            )),
+            None => note,
         });
-        notes.push(Problem { next, ..Problem::note("hidden_sessions", text) });
     }
 
     if storage.dead_rows > DEAD_ROWS_LIMIT.max(storage.live_rows) {
@@ -169,7 +177,10 @@ pub(super) fn notes(Facts { database, owner, schema, .. }: &Facts) -> Vec<Proble
                 "dead_row_versions",
                 format!("vacuum is falling behind: {n_dead} dead row versions"),
             )
-            .advise(format!("end any old transactions, then: VACUUM {schema}.message")),
+            .advise(NextStep::new(
+                "end any old transactions, then",
+                format!("VACUUM {schema}.message"),
+            )),
         );
     }
 

@@ -11,6 +11,7 @@ use crate::advice::{
     CAUSE_FIXED, DeadCure, EXPIRED, IF_DESTINATION_UNKNOWN, discard_reason, resume_group, show,
 };
 use crate::meaning::{correct, is_too_large, meaning};
+use crate::next_step::{NextStep, destination};
 use crate::status::code::Code;
 use crate::status::counted::latest_first;
 use crate::status::problem::Problem;
@@ -70,37 +71,36 @@ fn dead(of: &DestinationStatus, n_dead: i64, counts: &[&DeadCount], facts: &Fact
     Problem { message_id: id.filter(|_| n_dead == 1), ..problem }
 }
 
-fn advice(of: &DestinationStatus, code: Option<&str>, id: Option<i64>) -> String {
-    let name = &of.backlog.destination;
-    let those = |verb, code| with_code(verb, name, code);
+fn advice(of: &DestinationStatus, code: Option<&str>, id: Option<i64>) -> NextStep {
+    let name = destination(&of.backlog.destination);
+    let those = |words: &str, verb, code, reason| {
+        NextStep::about(words, [name], |[name]| with_code(verb, name, code).because(reason))
+    };
 
     match (DeadCure::of(code), code, id) {
         (DeadCure::Redrive, Some(code), _) => {
-            format!(
-                "once the target works again: {}",
-                those("redrive", code).because("target works again")
-            )
+            those("once the target works again", "redrive", code, "target works again")
         }
-        (DeadCure::AddDestination, Some(code), _) => format!(
-            "{IF_DESTINATION_UNKNOWN}. If you have added it: {}",
-            those("redrive", code).because(CAUSE_FIXED)
-        ),
+        (DeadCure::AddDestination, Some(code), _) => {
+            let words = format!("{IF_DESTINATION_UNKNOWN}. If you have added it");
+            those(&words, "redrive", code, CAUSE_FIXED)
+        }
         (DeadCure::Discard, Some(code), _) => {
-            those("discard", code).because(discard_reason(Some(code))).to_string()
+            those("", "discard", code, discard_reason(Some(code)))
         }
-        (DeadCure::Correct, Some(code), _) => format!(
-            "{}, then: {}",
-            correct!("a redrive alone would fail again. Fix the producer,", "the messages"),
-            those("redrive", code).because(CAUSE_FIXED)
-        ),
+        (DeadCure::Correct, Some(code), _) => {
+            let fix =
+                correct!("a redrive alone would fail again. Fix the producer,", "the messages");
+            those(&format!("{fix}, then"), "redrive", code, CAUSE_FIXED)
+        }
         (_, Some(code), Some(id)) if is_too_large(code) => {
             let (cause, cure) = meaning(code);
-            format!("{cause}; {cure}. To see the first one: {}", show(id))
+            NextStep::new(format!("{cause}; {cure}. To see the first one"), show(id))
         }
-        (_, _, Some(id)) => format!("see what to fix before a redrive: {}", show(id)),
-        (_, _, None) => {
-            Command::new("list").option("status", "dead").option("destination", name).to_string()
-        }
+        (_, _, Some(id)) => NextStep::new("see what to fix before a redrive", show(id)),
+        (_, _, None) => NextStep::about("", [name], |[name]| {
+            Command::new("list").option("status", "dead").option("destination", name)
+        }),
     }
 }
 
@@ -148,27 +148,35 @@ fn holding(dead: Problem, of: &DestinationStatus, facts: &Facts) -> Problem {
         problem.symptoms.push(oldest(wait.oldest_seconds));
         problem.message_id = Some(wait.id);
         problem.message_group = Some(group.clone());
-        problem.next = Some(release(wait, group, n_groups));
+        problem = problem.advise(release(wait, group, n_groups));
     }
     problem
 }
 
 /// How to release the held groups. `wait` has the dead message that holds `group`.
-fn release(wait: &Wait, group: &str, n_groups: i64) -> String {
-    let (name, show) = (&wait.destination, show(wait.id));
+fn release(wait: &Wait, group: &str, n_groups: i64) -> NextStep {
+    let (name, show) = (destination(&wait.destination), show(wait.id));
     let redrivable =
         wait.error_code.as_deref().filter(|code| DeadCure::of(Some(code)) != DeadCure::Discard);
     match redrivable {
-        Some(code) if n_groups > 1 => format!(
-            "for what to fix, and how a group can continue without its dead message, see `{show}`. \
-             After the fix, redrive all messages with that error, and their groups follow: {}",
-            with_code("redrive", name, code).because(CAUSE_FIXED)
-        ),
-        _ => format!(
-            "correct or redrive the dead message (see `{show}`). If consumers don't need it \
-             first, let its group continue without it: {}",
-            resume_group(name, group)
-        ),
+        Some(code) if n_groups > 1 => {
+            let words = format!(
+                "for what to fix, and how a group can continue without its dead message, see \
+                 `{show}`. After the fix, redrive all messages with that error, and their groups follow"
+            );
+            NextStep::about(words, [name], |[name]| {
+                with_code("redrive", name, code).because(CAUSE_FIXED)
+            })
+        }
+        _ => {
+            let words = format!(
+                "correct or redrive the dead message (see `{show}`). If consumers don't need it \
+                 first, let its group continue without it"
+            );
+            NextStep::about(words, [name, (group, "GROUP")], |[name, group]| {
+                resume_group(name, group)
+            })
+        }
     }
 }
 
@@ -189,9 +197,9 @@ fn expired(of: &DestinationStatus, n_expired: i64, facts: &Facts) -> Problem {
     } else {
         "first find what delayed them: a pause, an outage, a blocked group or a stopped relay"
     };
-    let discard = advice(of, Some(EXPIRED), None);
+    let words = format!("{cause}. If nobody needs the expired messages");
     Problem::new(severity, Code::Expired, "Messages expired", text)
         .about(name)
         .showing([format!("{} expired", at_least(n_expired, are_codes_cut(of)))])
-        .advise(format!("{cause}. If nobody needs the expired messages: {discard}"))
+        .advise(NextStep { words, ..advice(of, Some(EXPIRED), None) })
 }

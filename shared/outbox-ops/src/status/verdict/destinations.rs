@@ -5,7 +5,8 @@ use outbox_store::{ALL_DESTINATIONS, ActivePause, Backlog, DestinationStatus, Op
 use super::waiting::Waiting;
 use super::{Facts, exceeds, failures, refused};
 use crate::advice::{ASK_BEFORE_RESUMING, IF_DESTINATION_UNKNOWN, retry_now, show};
-use crate::meaning::{class_of, if_aws_fails, is_lasting, is_like, meaning};
+use crate::meaning::{class_of, fix_for, if_aws_fails, is_lasting, is_like};
+use crate::next_step::{NextStep, destination};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
@@ -118,28 +119,27 @@ fn breaker_open(name: &str, code: Option<&str>, details: &str, facts: &Facts) ->
             if is_lasting(code)
                 || matches!(class_of(code), Some("DestinationFault" | "Throttled")) =>
         {
-            meaning(code).1
+            fix_for(code)
         }
-        Some(code) if is_like(code, "InternalError") => if_aws_fails!().to_owned(),
-        _ => "check the target and the network".to_owned(),
+        Some(code) if is_like(code, "InternalError") => if_aws_fails!().into(),
+        _ => "check the target and the network".into(),
     };
     let failed_id = code.and_then(|code| facts.failures.get(name)?.get(code));
     let see_error = failed_id.map(|&id| format!("`{}` has the error's own text. ", show(id)));
-    let retry = if has_pause(name, facts) {
-        "The relay tries again after the pause".to_owned()
+    let words = format!("{}. {}", fix.words, see_error.unwrap_or_default());
+    let next = if has_pause(name, facts) {
+        NextStep::from(words + "The relay tries again after the pause")
     } else {
-        format!(
-            "The breaker closes once a message is accepted (docs/operations.md#breaker-open). To \
-             retry now: {}",
-            retry_now(name)
-        )
+        let closes = "The breaker closes once a message is accepted \
+            (docs/operations.md#breaker-open). To retry now";
+        NextStep::about(words + closes, [destination(name)], |[name]| retry_now(name))
     };
     let text = format!("breaker open for {name}{details}{}", failures::its_target(name, facts));
     Problem::new(severity, Code::BreakerOpen, title, text)
         .about(name)
         .showing(symptoms)
         .showing(code.and_then(failures::possible_loss))
-        .advise(format!("{fix}. {}{retry}", see_error.unwrap_or_default()))
+        .advise(NextStep { doctor: fix.doctor, ..next })
 }
 
 /// `in 12 s`, or `right now`.

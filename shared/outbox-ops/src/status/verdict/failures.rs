@@ -6,7 +6,8 @@ use outbox_store::DestinationStatus;
 use super::Facts;
 use super::waiting::{Waiting, first_of};
 use crate::advice::show;
-use crate::meaning::{if_aws_fails, is_lasting, is_like, meaning};
+use crate::meaning::{fix_for, if_aws_fails, is_lasting, is_like};
+use crate::next_step::NextStep;
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
@@ -72,22 +73,20 @@ pub(super) fn failing(
 
     let problem = match code.filter(|code| is_lasting(code)) {
         Some(code) => {
-            Problem::new(Critical, Code::Retrying, title, text + &its_target(name, facts)).advise(format!(
-                "{}. Once the cause is fixed, the waiting messages go out at their next attempt, and this \
-                 problem ends. To see the error: {}",
-                meaning(code).1,
-                show(id)
-            ))
+            let NextStep { doctor, words, .. } = fix_for(code);
+            let words = format!(
+                "{words}. Once the cause is fixed, the waiting messages go out at their next \
+                 attempt, and this problem ends. To see the error"
+            );
+            Problem::new(Critical, Code::Retrying, title, text + &its_target(name, facts))
+                .advise(NextStep { doctor, ..NextStep::new(words, show(id)) })
         }
         None if code.is_some_and(|code| is_like(code, "InternalError")) => {
-            Problem::new(Warning, Code::Retrying, title, text).advise(format!(
-                "{}. To see the error: {}",
-                if_aws_fails!(),
-                show(id)
-            ))
+            Problem::new(Warning, Code::Retrying, title, text)
+                .advise(NextStep::new(concat!(if_aws_fails!(), ". To see the error"), show(id)))
         }
         None => Problem::new(Warning, Code::Retrying, title, text)
-            .advise(format!("see the error and its fix: {}", show(id))),
+            .advise(NextStep::new("see the error and its fix", show(id))),
     };
     Problem { message_id: Some(id), ..problem.about(name) }
 }
@@ -108,7 +107,7 @@ pub(super) fn note(facts: &Facts) -> Option<Problem> {
         .collect();
     let text =
         format!("messages have failed, and will be tried again: {}", first_of(&named, MOST_NOTED));
-    Some(Problem::note(Code::Retrying, text).advise(show(first_id)))
+    Some(Problem::note(Code::Retrying, text).advise(NextStep::run(show(first_id))))
 }
 
 /// Each destination and code, with the first message. An open breaker or a missing setting is the

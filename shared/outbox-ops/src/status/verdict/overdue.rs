@@ -7,11 +7,12 @@ use outbox_store::NotSentReason::{BehindDead, BehindScheduled, Claimed, Due, Ret
 use outbox_store::{DatabaseStatus, DestinationStatus, State};
 
 use super::destinations::{is_stopped, may_be_overdue, when};
-use super::runs::{self, send_now};
+use super::runs::{self, or_send_now};
 use super::waiting::Waiting;
 use super::{Facts, database, exceeds, failures};
 use crate::advice::{self, show};
 use crate::meaning::class_of;
+use crate::next_step::NextStep;
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
@@ -132,9 +133,9 @@ fn behind_scheduled(of: &DestinationStatus, wait: &Wait, facts: &Facts) -> Probl
     )
     .about(name)
     .showing(Waiting::among(of, &[wait], facts).symptoms())
-    .advise(format!(
+    .advise(NextStep::new(
         "if a redrive with --rate has set that time, wait. Otherwise give scheduled messages a group \
-         of their own. If this message may go out early: {}",
+         of their own. If this message may go out early",
         advice::send_now(*id, State::Scheduled)
     ));
     pointing_at(wait, problem)
@@ -164,25 +165,23 @@ fn due_too_long(
         Some(Wait { reason: Claimed, id, .. }) => (
             "Claimed, but not sent yet",
             "a relay has claimed it",
-            format!("see which relay, and when its lease ends: {}", show(*id)),
+            NextStep::new("see which relay, and when its lease ends", show(*id)),
         ),
         _ if is_behind => (
             "Relay is behind",
             "the relay's last run ended with messages left",
-            format!(
+            or_send_now(
                 "raise a function's MemorySize, which buys CPU. Otherwise raise OUTBOX_CONCURRENCY, \
-                 add a relay, or {}",
-                send_now()
+                 add a relay",
             ),
         ),
         _ => (
             "Messages are overdue",
             "no relay has sent it",
-            format!(
-                "{}. Otherwise check that a running relay has this destination, or {}",
-                may_be_locked(&facts.database),
-                send_now()
-            ),
+            or_send_now(&format!(
+                "{}. Otherwise check that a running relay has this destination",
+                may_be_locked(&facts.database)
+            )),
         ),
     };
 
@@ -220,5 +219,8 @@ fn too_many(of: &DestinationStatus, schema: &str) -> Problem {
     Problem::new(Warning, Code::TooManyDue, "Backlog is too large to scan", text)
         .about(name)
         .showing(Waiting::at(of).symptoms())
-        .advise(format!("for exact figures (slow): SELECT * FROM {schema}.backlog"))
+        .advise(NextStep::new(
+            "for exact figures (slow)",
+            format!("SELECT * FROM {schema}.backlog"),
+        ))
 }

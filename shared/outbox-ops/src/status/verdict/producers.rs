@@ -1,8 +1,9 @@
 //! Problems of producers, which no waiting message shows.
 
-use super::database::end_prepared;
+use super::database::{end_prepared, end_session};
 use super::{Facts, exceeds};
 use crate::locks::{Blocker, TableLock};
+use crate::next_step::NextStep;
 use crate::repairs::cached_ids;
 use crate::status::code::Code;
 use crate::status::problem::Problem;
@@ -79,19 +80,18 @@ fn blocks_producers(lock: &TableLock) -> bool {
 }
 
 /// Names the transaction, and says how to end it.
-fn who_and_cure(blocker: &Blocker) -> (String, String) {
+fn who_and_cure(blocker: &Blocker) -> (String, NextStep) {
     match blocker {
-        Blocker::Prepared(name) => (format!("the prepared transaction {name}"), end_prepared(name)),
+        Blocker::Prepared(name) => {
+            (format!("the prepared transaction {name}"), end_prepared(name).into())
+        }
         Blocker::Session { pid, login, application_name } => (
             format!(
                 "the transaction of pid {pid} ({}, login {})",
                 application_name.as_deref().unwrap_or("an unnamed application"),
                 login.as_deref().unwrap_or("unknown")
             ),
-            format!(
-                "end it in that application. If its work may be lost, roll it back: SELECT \
-                 pg_terminate_backend({pid})"
-            ),
+            end_session(pid),
         ),
     }
 }

@@ -1,10 +1,11 @@
 //! A refused relay is a problem if no other relay serves the destination, and otherwise a note.
 
+use outbox_runtime::advice::Command;
 use outbox_store::RefusedTarget;
 
 use super::Facts;
 use super::waiting::Waiting;
-use crate::advice::if_target_refused;
+use crate::next_step::{NextStep, destination};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
@@ -31,12 +32,21 @@ pub(super) fn notes(facts: &Facts) -> impl Iterator<Item = Problem> {
         let text = format!("{}. Another relay has served it since", text(refusal));
         // No working destination should move to an emulator, so no command offers that.
         let advice = if refusal.refused.target.contains(EMULATORS_ACCOUNT) {
-            "that relay sends to an emulator, so stop it, or give it a database of its own"
-                .to_owned()
+            "that relay sends to an emulator, so stop it, or give it a database of its own".into()
         } else {
             if_target_refused(&refusal.refused)
         };
         Problem::note(Code::TargetRefused, text).about(&refusal.refused.destination).advise(advice)
+    })
+}
+
+fn if_target_refused(refused: &RefusedTarget) -> NextStep {
+    let words = "if that relay is on the wrong database, stop it. In a copy of another database, \
+        first discard the waiting messages (docs/operating/restore.md#a-clone-for-staging). To send \
+        them to the new target";
+    let values = [destination(&refused.destination), (refused.target.as_str(), "TARGET")];
+    NextStep::about(words, values, |[name, target]| {
+        Command::new("resume").arg(name).option("target", target).because("new target")
     })
 }
 

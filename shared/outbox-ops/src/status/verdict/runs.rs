@@ -7,6 +7,7 @@ use super::waiting::Waiting;
 use super::{Facts, exceeds};
 use crate::advice::drain;
 use crate::meaning::{PURGE_BEHIND, PURGE_BEHIND_ADVICE, PURGE_SETTINGS, advice_for_run};
+use crate::next_step::NextStep;
 use crate::status::code::Code;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
@@ -20,8 +21,8 @@ const RELAY_LIMIT_SECONDS: f64 = 600.0;
 /// A purge runs each hour, or each day.
 const PURGE_LIMIT_SECONDS: f64 = 2.0 * 86_400.0;
 
-pub(super) fn send_now() -> String {
-    format!("send the backlog now, with the relay's settings: {}", drain())
+pub(super) fn or_send_now(words: &str) -> NextStep {
+    NextStep::new(format!("{words}, or send the backlog now, with the relay's settings"), drain())
 }
 
 /// The problem of a relay that does not run, or whose last run failed. `has_overdue` is whether a
@@ -29,7 +30,7 @@ pub(super) fn send_now() -> String {
 pub(super) fn relay_is_down(facts: &Facts, has_overdue: bool) -> Option<Problem> {
     let not_running = |text: String| {
         Problem::new(Critical, Code::RelayNotRunning, "No relay is running", text)
-            .advise(format!("check the relay's schedule and logs, or {}", send_now()))
+            .advise(or_send_now("check the relay's schedule and logs"))
     };
 
     let Some(last) = &facts.last_runs.relay else {
@@ -50,8 +51,8 @@ pub(super) fn relay_is_down(facts: &Facts, has_overdue: bool) -> Option<Problem>
 
     let code = last.error_code.as_ref()?;
     let text = format!("the relay's last run, {age} ago, failed with {code}");
-    let next = advice_for_run(code);
-    let next = next.as_deref().unwrap_or("search the relay's log for \"run failed\"");
+    let next =
+        advice_for_run(code).unwrap_or_else(|| "search the relay's log for \"run failed\"".into());
     Some(Problem::new(Critical, Code::RelayFailed, "Relay's last run failed", text).advise(next))
 }
 
@@ -66,7 +67,7 @@ pub(super) fn waiting_for_run(last: &LastRun, waiting: &Waiting<'_>) -> Problem 
     let text = format!("the relay last ran {age} ago{timer}{}", waiting.sentence());
     Problem::new(Warning, Code::WaitingForRun, "Waiting for the relay's next run", text)
         .showing(waiting.symptoms())
-        .advise(format!("check {check}, or {}", send_now()))
+        .advise(or_send_now(&format!("check {check}")))
 }
 
 pub(super) fn connections_not_renewed(facts: &Facts) -> Option<Problem> {
@@ -94,8 +95,10 @@ pub(super) fn purge_failed(facts: &Facts) -> Option<Problem> {
     let text = format!("the purge's last run, {age} ago, failed with {code}");
     // A purge by hand has other settings, so it would not show what is wrong with these.
     let next = advice_for_run(code).filter(|_| code == PURGE_SETTINGS).unwrap_or_else(|| {
-        let purge = Command::new("purge");
-        format!("check the purge's log, or run it with a direct connection: {purge}")
+        NextStep::new(
+            "check the purge's log, or run it with a direct connection",
+            Command::new("purge"),
+        )
     });
     Some(Problem::new(Warning, Code::PurgeFailed, "Purge's last run failed", text).advise(next))
 }

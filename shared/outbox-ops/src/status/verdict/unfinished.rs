@@ -4,6 +4,7 @@ use outbox_runtime::advice::Command;
 use serde_json::Value;
 
 use crate::moment::time;
+use crate::next_step::{self, NextStep};
 use crate::replay::{INTERRUPTED_AFTER_SECONDS, StoredReplay};
 use crate::status::code::Code;
 use crate::status::problem::Problem;
@@ -31,7 +32,8 @@ fn replay(replay: &StoredReplay) -> Problem {
     if *idle_seconds <= INTERRUPTED_AFTER_SECONDS {
         let text =
             format!("replay {id} by {actor} is unfinished, and has copied {n_messages} so far");
-        return Problem::note(CODE, text).advise(format!("if its command has stopped: {go_on}"));
+        return Problem::note(CODE, text)
+            .advise(NextStep::new("if its command has stopped", go_on));
     }
     let age = age_in_words(*idle_seconds);
     let kept = if replay.reads_table() { ". The purge keeps what it has yet to read" } else { "" };
@@ -40,7 +42,7 @@ fn replay(replay: &StoredReplay) -> Problem {
     );
     let cancel = Command::new("replay").option("cancel", id).because("no longer needed");
     Problem::new(Warning, CODE, "A replay stopped half-way", text)
-        .advise(format!("end it with `{cancel}`, or finish it: {go_on}"))
+        .advise(NextStep::new(format!("end it with `{cancel}`, or finish it"), go_on))
 }
 
 /// The audit has only a digest of the group or correlation id, so the operator has to fill it in.
@@ -48,10 +50,15 @@ fn erasure(erasure: &UnfinishedErasure) -> Problem {
     const CODE: Code = Code::ErasureUnfinished;
     let UnfinishedErasure { id, is_group, destination, actor, reason, idle_seconds } = erasure;
     let (option, value) = if *is_group { ("group", "GROUP") } else { ("correlation-id", "ID") };
-    let mut erase = Command::new("erase").option(option, value);
-    if let Some(name) = destination {
-        erase = erase.option("destination", name);
-    }
+    let erase = || Command::new("erase").option(option, value);
+    let (words, why) =
+        ("unless it is still running, repeat it until it exits 0", "finish the erasure");
+    let next = match destination {
+        Some(name) => NextStep::about(words, [next_step::destination(name)], |[name]| {
+            erase().option("destination", name).because(why)
+        }),
+        None => NextStep::new(words, erase().because(why)),
+    };
     let age = age_in_words(*idle_seconds);
     let text =
         format!("an erasure by {actor} has not finished ({reason:?}, audit row {id}, {age} ago)");
@@ -60,10 +67,7 @@ fn erasure(erasure: &UnfinishedErasure) -> Problem {
     } else {
         Problem::note(CODE, text)
     };
-    found.advise(format!(
-        "unless it is still running, repeat it until it exits 0: {}",
-        erase.because("finish the erasure")
-    ))
+    found.advise(next)
 }
 
 /// Only a note, because the operator may have stopped it on purpose. Dead or overdue messages are
@@ -74,11 +78,10 @@ fn operation(operation: &StoppedOperation) -> Problem {
     let kind = if selection["saved"] == true { "discard with --save" } else { verb };
     let age = age_in_words(*idle_seconds);
     let text = format!("a {kind} by {actor} has messages left (audit row {id}, {age} ago)");
-    let command = same_command(verb, selection).map(|it| format!(": {it}")).unwrap_or_default();
-    Problem::note("operation_unfinished", text).advise(format!(
-        "if it stopped by accident, run it again. Check the count first, because newer messages \
-         match too{command}"
-    ))
+    let words = "if it stopped by accident, run it again. Check the count first, because newer \
+        messages match too";
+    let command = same_command(verb, selection).map(|it| it.to_string());
+    Problem::note("operation_unfinished", text).advise(NextStep { command, ..words.into() })
 }
 
 /// Returns `None` for a selection by ids, which may be thousands, or by age, which means other
