@@ -19,7 +19,7 @@ const ENQUEUE_MANY: &str = include_str!("sql/enqueue_many.sql");
 const CANCEL: &str = include_str!("sql/cancel.sql");
 const RESCHEDULE: &str = include_str!("sql/reschedule.sql");
 
-pub(crate) type Param<'a> = (&'a (dyn ToSql + Sync), Type);
+pub type Param<'a> = (&'a (dyn ToSql + Sync), Type);
 
 /// All statements for one schema. Both drivers run these.
 #[derive(Clone, Debug)]
@@ -69,7 +69,7 @@ pub(crate) async fn enqueue_payload<C: GenericClient>(
     Ok(row.get("id"))
 }
 
-pub(crate) fn message_params<'a>(
+pub fn message_params<'a>(
     message: &'a NewMessage,
     payload: Param<'a>,
     headers: &'a (dyn ToSql + Sync),

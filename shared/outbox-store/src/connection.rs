@@ -3,6 +3,7 @@
 
 pub(crate) mod cancel;
 mod direct;
+pub(crate) mod in_transaction;
 pub mod ping;
 pub(crate) mod pooled;
 mod prepared;

@@ -94,7 +94,7 @@ pub use operator::status::overview::{
     ActivePause, COUNTED_ROWS, DatabaseStatus, DestinationStates, DestinationStatus, OpenBreaker,
     OpenTransaction, PreparedTransaction, SlotHorizon, Storage,
 };
-pub use producer::Producer;
+pub use producer::{PreparedEnqueue, Producer};
 pub use relay::bookmark::{Bookmark, TableCheck};
 pub use relay::breaker::FailedRequests;
 pub use relay::claim::{Ages, Claim, GroupQuota, Quota, Terms, Wanted};

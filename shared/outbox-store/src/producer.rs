@@ -1,14 +1,14 @@
 //! The queries of `outbox enqueue`, which all run in its transaction. Applications use
 //! `outbox-producer`.
 
-use std::fmt::Debug;
-
 use outbox::NewMessage;
 use outbox_producer::sql;
-use serde::Serialize;
-use tokio_postgres::GenericClient;
+use serde_json::value::RawValue;
+use tokio_postgres::types::{Json, Type};
+use tokio_postgres::{GenericClient, Transaction};
 use uuid::Uuid;
 
+use crate::connection::in_transaction::PreparedInTransaction;
 use crate::error::Error;
 use crate::schema::name::Schema;
 use crate::statement::{self, sql};
@@ -31,16 +31,14 @@ impl Producer {
         }
     }
 
-    /// Enqueues a message with these headers in place of its own, and returns its id. A
-    /// `serde_json::value::RawValue` keeps all digits of their numbers, which a `serde_json::Value`
-    /// rounds.
-    pub async fn enqueue_with_headers<C: GenericClient>(
-        &self,
-        client: &C,
-        message: &NewMessage,
-        headers: &(impl Serialize + Debug + Sync + ?Sized),
-    ) -> Result<i64, Error> {
-        Ok(sql::enqueue(client, &self.enqueue, message, headers).await?)
+    /// Prepares the statement that enqueues a message. Call it first in the transaction.
+    pub async fn prepare<'a>(
+        &'a self,
+        transaction: &'a Transaction<'a>,
+    ) -> Result<PreparedEnqueue<'a>, Error> {
+        let any = NewMessage::new("", "", "");
+        let params = sql::message_params(&any, (&any.payload, Type::TEXT), &any.payload);
+        Ok(PreparedEnqueue(PreparedInTransaction::new(transaction, &self.enqueue, &params).await?))
     }
 
     /// The ids of the messages that are already in the outbox, so that enqueueing them inserts
@@ -91,5 +89,23 @@ impl Producer {
     /// The id of the caller's transaction, as `pg_xact_status` takes it.
     pub async fn transaction_id<C: GenericClient>(&self, client: &C) -> Result<String, Error> {
         Ok(client.query_typed_one(include_str!("transaction_id.sql"), &[]).await?.get("id"))
+    }
+}
+
+/// The call of `outbox.enqueue`, prepared for one transaction.
+pub struct PreparedEnqueue<'a>(PreparedInTransaction<'a>);
+
+impl PreparedEnqueue<'_> {
+    /// Enqueues a message, and returns its id. `raw_headers` take the place of its own. They keep
+    /// all digits of their numbers, which a `serde_json::Value` rounds.
+    pub async fn enqueue(
+        &self,
+        message: &NewMessage,
+        raw_headers: Option<&RawValue>,
+    ) -> Result<i64, Error> {
+        let (raw, own) = (Json(raw_headers), Json(&message.headers));
+        let headers = if raw_headers.is_some() { &raw as _ } else { &own as _ };
+        let params = sql::message_params(message, (&message.payload, Type::TEXT), headers);
+        Ok(self.0.query_one(&params).await?.get("id"))
     }
 }

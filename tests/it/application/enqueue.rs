@@ -1,7 +1,7 @@
 //! `enqueue` and `receive` run in the caller's transaction, and are idempotent.
 
 use outbox::NewMessage;
-use outbox_store::{Producer, Schema};
+use outbox_producer::sql;
 use outbox_tests::{Database, committed};
 use serde_json::value::RawValue;
 use uuid::Uuid;
@@ -178,8 +178,7 @@ async fn a_number_in_the_headers_keeps_its_digits() {
     let db = Database::fresh().await;
     let headers = r#"{"n": 12345678901234567890123, "price": 1.10}"#;
     let headers: &RawValue = serde_json::from_str(headers).unwrap();
-    let producer = Producer::new(&Schema::default());
-    producer.enqueue_with_headers(&db.client, &order("{}"), headers).await.unwrap();
+    sql::enqueue(&db.client, sql::ENQUEUE, &order("{}"), headers).await.unwrap();
     let claimed =
         crate::relay::claim::claim(&db.store(), &[crate::relay::claim::quota("orders", 1)]).await;
     assert_eq!(claimed[0].headers, r#"{"n": 12345678901234567890123, "price": 1.10}"#);

@@ -13,6 +13,7 @@ mod encodings;
 mod exports;
 mod interrupted;
 mod pipes;
+mod prepared;
 
 /// Runs `outbox enqueue` with `input` in a file on standard input. Returns the exit code and all
 /// output.

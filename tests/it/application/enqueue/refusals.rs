@@ -2,7 +2,7 @@
 //! it.
 
 use outbox::{Destination, Entry, NewMessage, Target};
-use outbox_store::{Producer, Schema};
+use outbox_producer::sql;
 use outbox_tests::{Database, committed};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -226,13 +226,12 @@ async fn enqueue_refuses_what_the_relay_could_never_send_and_nothing_else() {
         }
         message
     };
-    let producer = Producer::new(&Schema::default());
     let mut n_refused = 0;
     for ((message, headers), claimed) in messages.iter().zip(claimed) {
         let prepared =
             Entry::prepare(for_enqueue(claimed), &queue, None).map_err(|rejected| rejected.defect);
         let headers = RawValue::from_string(headers.clone()).unwrap();
-        let enqueued = producer.enqueue_with_headers(&db.client, message, &*headers).await;
+        let enqueued = sql::enqueue(&db.client, sql::ENQUEUE, message, &*headers).await;
         assert_eq!(enqueued.is_ok(), prepared.is_ok(), "{message:?}: {enqueued:?}, {prepared:?}");
         n_refused += usize::from(enqueued.is_err());
     }

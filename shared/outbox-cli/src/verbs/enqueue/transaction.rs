@@ -7,7 +7,7 @@ use futures_util::future;
 use indicatif::ProgressBar;
 use outbox_ops::{Failure, FailureKind};
 use outbox_runtime::cancel_statement;
-use outbox_store::{Client, Error, Producer, Transaction};
+use outbox_store::{Client, Error, PreparedEnqueue, Producer, Transaction};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -81,17 +81,20 @@ impl Writer<'_> {
         after: &mut Enqueued,
     ) -> Result<(Transaction<'c>, String), Failure> {
         let transaction = client.transaction().await.map_err(|error| self.failed(error.into()))?;
+        let prepared =
+            self.producer.prepare(&transaction).await.map_err(|error| self.failed(error))?;
         let has_more_chunks = !chunk.ends_transaction;
         loop {
             let messages = chunk.messages.iter().map(|(_, written)| &written.message);
             let locked = self.producer.lock_groups(&transaction, messages, has_more_chunks);
             locked.await.map_err(|error| self.failed(error))?;
-            self.insert(&transaction, &chunk, after).await?;
+            self.insert(&transaction, &prepared, &chunk, after).await?;
             if chunk.ends_transaction {
                 break;
             }
             chunk = feed.more().await?;
         }
+        drop(prepared);
         after.last_line = chunk.lines_read;
         let id = self.producer.transaction_id(&transaction).await;
         Ok((transaction, id.map_err(|error| self.failed(error))?))
@@ -100,6 +103,7 @@ impl Writer<'_> {
     async fn insert(
         &self,
         transaction: &Transaction<'_>,
+        prepared: &PreparedEnqueue<'_>,
         chunk: &Chunk,
         after: &mut Enqueued,
     ) -> Result<(), Failure> {
@@ -112,17 +116,9 @@ impl Writer<'_> {
         let mut ids: HashSet<i64> = before.map_err(failed)?.into_iter().collect();
         // All are sent at once and answered in order. Only the first error counts, because it fails
         // the rest.
-        let inserts =
-            chunk.messages.iter().map(async |(_, FileMessage { message, headers, .. })| {
-                match headers {
-                    Some(headers) => {
-                        producer.enqueue_with_headers(transaction, message, &**headers).await
-                    }
-                    None => {
-                        producer.enqueue_with_headers(transaction, message, &message.headers).await
-                    }
-                }
-            });
+        let inserts = chunk.messages.iter().map(|(_, FileMessage { message, headers, .. })| {
+            prepared.enqueue(message, headers.as_deref())
+        });
         let answers = future::join_all(inserts).await;
 
         let mut times = Vec::new();
