@@ -2926,7 +2926,7 @@ ALTER TABLE outbox.destination ENABLE ALWAYS TRIGGER destination_names_place;
 --
 -- The first relay sets kept_target. A relay with another target replaces it only within the same account, and only in the database
 -- where the kept one was last used, which the stamp of identity_history identifies. Any other relay is refused, until an operator
--- accepts its target (shared/outbox-store/src/operator/accept_target.sql).
+-- accepts its target (shared/outbox-ops/src/pause/accept_target.sql).
 --
 -- The column `target` can't serve for this, because relays of 0.11.0 overwrite it without a check.
 

@@ -7,6 +7,7 @@
 // The store can't be a dependency, because it doesn't compile while its list is stale.
 #[path = "../../shared/outbox-store/src/statement/marks.rs"]
 #[expect(dead_code, reason = "only the store reads a section's argument")]
+#[expect(unreachable_pub, reason = "it is public in the store")]
 mod marks;
 
 use std::path::{Path, PathBuf};

@@ -10,11 +10,12 @@ mod errors;
 mod function;
 mod replay;
 
+pub(crate) use function::AdminFunction;
 use futures_util::future::LocalBoxFuture;
 use indicatif::ProgressBar;
-use outbox_ops::{Effect, Failure, Reply, Request, VerbError};
+use outbox_ops::{Effect, Failure, Progress, Reply, Request, VerbError};
 use outbox_runtime::settings::SourceRole;
-use outbox_store::{Progress, Store, TimeLimits};
+use outbox_store::{Store, TimeLimits};
 use serde::de::DeserializeOwned;
 
 use crate::args::Who;
@@ -22,7 +23,6 @@ use crate::context::{Context, actor};
 use crate::signals::{check_interruption, interruption};
 use crate::source::chosen;
 use crate::wake::{wake_or_check_timer, warn_once};
-pub(crate) use function::AdminFunction;
 
 pub(crate) enum Backend {
     Database { context: Box<Context>, store: Box<Store> },
@@ -197,7 +197,7 @@ impl Backend {
             () = interruption() => {}
         }
         if let Self::Database { store, .. } = self {
-            store.interrupt_operations();
+            store.interrupt();
         }
         answer.await
     }

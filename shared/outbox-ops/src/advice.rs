@@ -7,9 +7,9 @@
 //! is safe only after another step, such as a pause, the advice names the runbook's section instead.
 
 use outbox_runtime::advice::Command;
-use outbox_store::State;
 
 use crate::meaning::{can_be_redriven, class_of, if_misspelt};
+use crate::selection::criteria::State;
 
 /// The code of messages that outlived their destination's `max_age`.
 pub const EXPIRED: &str = "expired";

@@ -1,8 +1,10 @@
 //! Reads ids and the store's enums from the command line. The store doesn't know clap.
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use outbox_store::{Login, State};
+use outbox_store::Login;
 use uuid::Uuid;
+
+use crate::selection::criteria::State;
 
 pub(crate) fn row_id(text: &str) -> Result<i64, &'static str> {
     text.parse().map_err(|_| match Uuid::parse_str(text) {

@@ -1,9 +1,12 @@
 //! The audit, a page at a time: who did what, and why.
 
+pub(crate) mod query;
+
 use outbox_store::Store;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::audit::query::read_audit;
 use crate::failure::VerbError;
 use crate::moment::time;
 
@@ -35,7 +38,7 @@ pub struct AuditRow {
 
 pub(crate) async fn page(store: &Store, after: Option<i64>) -> Result<AuditPage, VerbError> {
     store.check_version().await?;
-    let (operations, next) = store.audit(after).await?;
+    let (operations, next) = read_audit(store, after).await?;
     let entries = operations.into_iter().map(|operation| AuditRow {
         id: operation.id,
         acted_at: time(operation.acted_ms),

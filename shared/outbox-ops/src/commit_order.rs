@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use outbox_store::statement::sql;
-use outbox_store::{ALL_DESTINATIONS, Error, Store};
+use outbox_store::{Error, Store};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use crate::failure::VerbError;
+use crate::pause::query::ALL_DESTINATIONS;
+use crate::status::overview::knows_destination;
 
 /// How long the command waits for older transactions. An application's have usually ended by then.
 const MAX_WAIT: Duration = Duration::from_secs(3);
@@ -80,7 +82,7 @@ impl CommitOrder {
         // A typo looks like one of two results: "now on" or "already off".
         if *on == changed {
             // A failed lookup only loses the warning.
-            reply.is_unknown = matches!(store.knows_destination(destination).await, Ok(false));
+            reply.is_unknown = matches!(knows_destination(store, destination).await, Ok(false));
         }
         Ok(reply)
     }

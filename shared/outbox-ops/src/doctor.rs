@@ -4,12 +4,15 @@
 //! `payloads`, which has its own query, and `destinations` and `wake`, which call AWS, each behind
 //! the feature of that name.
 
+pub(crate) mod allowed_bytes;
 mod checkup;
 mod commit_order;
 mod delivery;
 #[cfg(feature = "destinations")]
 mod destinations;
 mod doorbell;
+pub(crate) mod examine;
+pub(crate) mod facts;
 mod finding;
 mod login;
 mod payloads;
@@ -22,17 +25,22 @@ mod wake;
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use outbox_store::{Backlog, Login, Store};
+pub use finding::{Finding, Severity, subjects};
+use outbox_store::{Login, Store};
 use serde::{Deserialize, Serialize};
 
 use crate::advice::from_store;
 use crate::bookmark::BookmarkTrouble;
 use crate::commit_order::with_commit_order;
+use crate::doctor::allowed_bytes::read_allowed_bytes;
+use crate::doctor::examine::read_examination;
+use crate::doctor::facts::read_facts;
 use crate::failure::VerbError;
 use crate::locks::name_lock;
 use crate::status;
+use crate::status::backlog::Backlog;
+use crate::status::overview::limited_backlog;
 use crate::words::schema_in_sql;
-pub use finding::{Finding, Severity, subjects};
 
 /// The options of `doctor`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -116,7 +124,7 @@ impl Doctor {
         let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let schema = &schema_in_sql(store.schema());
         let queried_at = now();
-        let examination = store.examine().await?;
+        let examination = read_examination(store).await?;
         let mut findings = server::judge(&examination, queried_at..=now());
         let known = given.or_else(|| login::role_of(&examination.member_of));
         let role = known.unwrap_or(default);
@@ -151,7 +159,7 @@ impl Doctor {
             findings.extend(server::judge_copy(&repairs, role));
             // Missing rights are reported above, and would make the rest fail.
             if lacking.is_empty() {
-                let plans = or_finding(store.plans(role).await, &mut findings)?;
+                let plans = or_finding(plans::find(store, role).await, &mut findings)?;
                 findings.extend(plans::judge(&plans.unwrap_or_default(), schema));
                 if matches!(role, Login::Relay | Login::Admin) {
                     findings.extend(BookmarkTrouble::find(store).await.map(|trouble| {
@@ -164,12 +172,12 @@ impl Doctor {
                     doorbell = or_finding(store.doorbell_state().await, &mut findings)?;
                 }
                 if role == Login::Relay {
-                    allowed_bytes = or_finding(store.allowed_bytes().await, &mut findings)?;
+                    allowed_bytes = or_finding(read_allowed_bytes(store).await, &mut findings)?;
                 }
             }
             if matches!(role, Login::Relay | Login::Admin) && !has_no_role && !is_closed {
                 backlog =
-                    or_finding(store.limited_backlog().await, &mut findings)?.unwrap_or_default();
+                    or_finding(limited_backlog(store).await, &mut findings)?.unwrap_or_default();
                 // A login that may not read this has its finding above.
                 findings.extend(commit_order::judge(
                     &with_commit_order(store).await.unwrap_or_default(),
@@ -178,7 +186,7 @@ impl Doctor {
             findings.extend(Box::pin(payloads::examine(store)).await?);
         }
         findings.extend(schema::judge_row_security(&store.hidden_rows().await?, role));
-        findings.extend(checkup::judge(&store.checkup().await?, schema, role));
+        findings.extend(checkup::judge(&read_facts(store).await?, schema, role));
         let is_pooled = store.is_pooled().await;
         findings.push(server::judge_pooler(&is_pooled, store.expects_session_pooler()));
         findings.extend(doorbell.map(|it| doorbell::judge(&it, matches!(is_pooled, Ok(true)))));

@@ -9,12 +9,13 @@ mod steps;
 
 use macro_rules_attribute::derive;
 use outbox_store::statement::FromRow;
-use outbox_store::{Cutoff, Identity, PlacesInS3};
+use outbox_store::{Identity, PlacesInS3};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
 use crate::selection::MessageSelection;
+use crate::selection::cutoff::Cutoff;
 
 /// Whose messages to erase, and why.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

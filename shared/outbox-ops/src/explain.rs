@@ -3,8 +3,9 @@
 
 use outbox_runtime::Database;
 use outbox_runtime::advice::Failure;
-use outbox_store::{Interrupted, Schema};
+use outbox_store::Schema;
 
+use crate::change::batches::Interrupted;
 use crate::failure::VerbError;
 
 impl VerbError {

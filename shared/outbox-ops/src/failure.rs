@@ -4,10 +4,10 @@
 //! into the [`Failure`] that the command line, the console and the admin function pass on.
 
 use outbox_runtime::advice::Failure;
-use outbox_store::{Interrupted, Progress};
 use uuid::Uuid;
 
-use crate::messages::action::Action;
+use crate::change::action::Action;
+use crate::change::batches::{Interrupted, Progress};
 
 /// What stopped a verb.
 #[derive(Debug, thiserror::Error)]

@@ -33,27 +33,31 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
 
+mod activity;
 pub mod admission;
 mod advice;
 mod age;
 #[cfg(feature = "args")]
 mod args;
 mod audit;
+mod bench;
 mod bookmark;
 #[cfg(feature = "sources")]
 pub mod catalogue;
+mod change;
 mod commit_order;
+mod dead;
+mod destinations;
 mod doctor;
 mod erase;
 mod event;
 mod explain;
 mod failure;
-mod filters;
 mod json;
 mod limits;
+mod list;
 mod locks;
 pub mod meaning;
-mod messages;
 mod migrate;
 mod moment;
 mod next_step;
@@ -69,45 +73,63 @@ mod repairs;
 mod replay;
 mod reply;
 mod selection;
+mod show;
 mod sources;
 mod status;
+mod tail;
 mod verify;
 pub mod via;
-mod walk;
 mod words;
 
+pub use activity::{ActivityOptions, ActivityPoint, ActivityReport, ActivityRun};
 pub use advice::{ASK_BEFORE_RESUMING, EXPIRED, IF_DESTINATION_UNKNOWN, MAY_BE_AWS_ID};
 pub use age::Age;
 #[cfg(feature = "args")]
 pub use args::state_listing;
+pub use audit::query::{AuditedOperation, read_audit};
 pub use audit::{AuditPage, AuditRow};
+pub use bench::{Bench, BenchServer, LeftOver, Written};
+pub use change::action::Action;
+pub use change::batches::{Done, Interrupted, Progress};
+pub use change::count::Preview;
+pub use change::dead::{DeadCount, DeadCounts, count_dead};
+pub use change::discard::save::{RowVersion, RowsToSave, Save, SaveStep};
+pub use change::kind::{Change, ChangeRequest, Reach, Takes};
+pub use change::pending::{PendingCount, PendingCounts, count_pending};
+pub use change::redrive::Rerouted;
+pub use change::run::run_change;
+pub use change::type_counts::{TypeCount, TypeCounts};
+pub use change::{Discarded, Operation, Redriven};
 pub use commit_order::{CommitOrder, CommitOrderSet};
+pub use dead::{DeadLetters, Meaning};
+pub use destinations::{KnownDestination, KnownDestinations};
+pub use doctor::examine::Examination;
+pub use doctor::facts::Fact;
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity, subjects};
 pub use erase::{Erase, Erased, ErasedInS3, ErasureEnd, ErasureRow, Handover, body_name};
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::VerbError;
-pub use filters::check_destination;
 pub use json::is_default;
+pub use list::excerpt::Excerpt;
+pub use list::listing::{ListedRows, Listing};
+pub use list::payload_text::PayloadText;
+pub use list::{Item, List, Page};
 pub use locks::{Blocker, add_lock};
-pub use messages::action::Action;
-pub use messages::dead::{DeadLetters, Meaning};
-pub use messages::excerpt::Excerpt;
-pub use messages::list::{Item, List, Page};
-pub use messages::operation::count::Preview;
-pub use messages::operation::save::{RowVersion, RowsToSave, Save, SaveStep};
-pub use messages::operation::{Discarded, Operation, Redriven};
-pub use messages::payload_text::PayloadText;
-pub use messages::show::{
-    Explanation, LastError, PastAction, ReplayCopy, Show, Shown, ShownMessage,
-};
-pub use messages::tail::TAIL_LIMIT;
 pub use migrate::{Migrate, MigrateReport, Migrated};
 pub use moment::{Moment, read_time};
 pub use next_step::NextStep;
 pub use outbox_runtime::advice::{Failure, FailureKind, for_a_shell};
-pub use outbox_store::{KnownDestination, KnownDestinations};
+pub use pause::query::{ALL_DESTINATIONS, WhichPause, resume_group, write_pause, write_resume};
 pub use pause::{Pause, Paused, Resume, Resumed, whose_pause};
 pub use protocol::{Effect, Request};
+#[cfg(feature = "purge")]
+pub use purge::archived::{ArchivedRow, PurgeableMessage, purgeable};
+#[cfg(feature = "purge")]
+pub use purge::delete::{
+    BEFORE_FIRST_ID, PurgeWindow, PurgeableCount, PurgedWindow, delete_window,
+};
+#[cfg(feature = "purge")]
+pub use purge::replays::UnreadByReplays;
 #[cfg(feature = "purge")]
 pub use purge::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeRefusal, PurgeReport};
 #[cfg(feature = "receivers")]
@@ -118,13 +140,26 @@ pub use replay::{
 };
 pub use reply::Reply;
 pub use selection::MessageSelection;
+pub use selection::criteria::{Criteria, State, When, shared_file};
+pub use selection::cutoff::{Cutoff, clock_ms};
+pub use selection::filters::check_destination;
+pub use show::message::{
+    AuditEntry, BreakerOf, GroupHead, Message, PauseOf, WantedContent, audit_of, read_messages,
+};
+pub use show::{Explanation, LastError, PastAction, ReplayCopy, Show, Shown, ShownMessage};
 pub use sources::{SourceName, SourceNames};
-pub use status::activity::{ActivityOptions, ActivityPoint, ActivityReport, ActivityRun};
+pub use status::backlog::{Backlog, read_backlog};
 pub use status::inbox::InboxSize;
+pub use status::overview::{
+    ActivePause, COUNTED_ROWS, DatabaseStatus, DestinationStates, DestinationStatus, OpenBreaker,
+    OpenTransaction, PreparedTransaction, SlotHorizon, Storage, database_status, destination_rows,
+};
 pub use status::problem::{Problem, ProblemSeverity};
 pub use status::producers::BlockedProducers;
 pub use status::verdict::{CUT_NOTES, unknown_destination};
 pub use status::waits::Wait;
 pub use status::{DestinationRow, Status, StatusOptions, status};
+pub use tail::TAIL_LIMIT;
+pub use tail::query::{Followed, Seen, read_tail};
 pub use verify::{Probe, TimerRuns};
 pub use words::{age_in_words, messages_in_words, name_in_words};

@@ -4,13 +4,13 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use outbox_store::When;
 use outbox_store::statement::Row;
 use serde::{Deserialize, Serialize};
 use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
 
 use crate::age::{Age, check_one_reading};
+use crate::selection::criteria::When;
 
 const DAY_MS: i64 = 86_400_000;
 

@@ -1,13 +1,19 @@
 //! Pause and resume: relays claim nothing for a paused destination.
 
+pub(crate) mod query;
+
 use outbox::Target;
 use outbox_runtime::advice::Command;
-use outbox_store::{ALL_DESTINATIONS, ActivePause, Store, WhichPause};
+use outbox_store::Store;
 use serde::{Deserialize, Serialize};
 
 use crate::advice::ASK_BEFORE_RESUMING;
 use crate::failure::VerbError;
 use crate::json::is_default;
+use crate::pause::query::{
+    ALL_DESTINATIONS, WhichPause, accept_target, resume_group, resume_only, write_pause,
+};
+use crate::status::overview::{ActivePause, destination_states, knows_destination};
 
 const NEEDS_YES: &str = "that pause is not yours, so ask its owner first. To end it anyway, pass \
     --yes, or \"yes\": true in an event";
@@ -127,12 +133,12 @@ impl Pause {
         self.check()?;
         store.check_source().await?;
         let destination = name(self.destination.as_deref());
-        let paused = store.pause(destination, actor, &self.reason).await?;
+        let paused = write_pause(store, destination, actor, &self.reason).await?;
         let pause = if paused { None } else { pause_of(destination, &pauses(store).await) };
         // The pause stands, because the first message may be yet to come. A failed lookup only
         // loses the warning.
         let is_unknown = destination != ALL_DESTINATIONS
-            && matches!(store.knows_destination(destination).await, Ok(false));
+            && matches!(knows_destination(store, destination).await, Ok(false));
         let note = is_unknown.then(|| unknown(destination, paused));
         Ok(Paused { paused, pause, is_unknown, note })
     }
@@ -175,23 +181,23 @@ impl Resume {
         let before = pauses(store).await;
         if let Some(target) = self.target_for(store.source_name())? {
             store.check_version().await?;
-            let former_target = store.accept_target(destination, &target, actor, reason).await?;
+            let former_target = accept_target(store, destination, &target, actor, reason).await?;
             let (resumed, note) = (former_target.is_some(), self.still_paused(&before));
             return Ok(Resumed { resumed, pause: None, former_target, note });
         }
         let note = self.still_paused(&before);
         if let Some(group) = &self.message_group {
-            let resumed = store.resume_group(destination, group, actor, reason).await?;
+            let resumed = resume_group(store, destination, group, actor, reason).await?;
             return Ok(Resumed { resumed, pause: None, former_target: None, note });
         }
 
-        if store.resume_only(self.which_pause(), destination, actor, reason).await? {
+        if resume_only(store, self.which_pause(), destination, actor, reason).await? {
             let pause = pause_of(destination, &before);
             return Ok(Resumed { resumed: true, pause, former_target: None, note });
         }
         // Somebody may have paused since the first read. If this read fails, the reply must not say
         // that there was nothing to resume.
-        let pause = pause_of(destination, &store.with_guards().destination_states().await?.pauses);
+        let pause = pause_of(destination, &destination_states(&store.with_guards()).await?.pauses);
         let needs_yes = pause.is_some() && self.which_pause() == WhichPause::Own;
         let note = if needs_yes { Some(NEEDS_YES.to_owned()) } else { note };
         Ok(Resumed { resumed: false, pause, former_target: None, note })
@@ -262,7 +268,7 @@ pub fn whose_pause(ActivePause { by, since, reason, .. }: &ActivePause) -> Strin
 
 /// A failed lookup must not stop a pause or a resume, so it only loses what the reply says of them.
 async fn pauses(store: &Store) -> Vec<ActivePause> {
-    store.with_guards().destination_states().await.unwrap_or_default().pauses
+    destination_states(&store.with_guards()).await.unwrap_or_default().pauses
 }
 
 fn pause_of(destination: &str, pauses: &[ActivePause]) -> Option<ActivePause> {

@@ -4,28 +4,31 @@
 //! of requests and replies: fields may be added, but never renamed or removed.
 
 use outbox_runtime::advice::Failure;
-use outbox_store::{Followed, Progress, Store, TimeLimits};
+use outbox_store::{Store, TimeLimits};
 use serde::{Deserialize, Serialize};
 
-use crate::audit;
+use crate::activity::ActivityOptions;
+use crate::change::Operation;
+use crate::change::action::Action;
+use crate::change::batches::Progress;
+use crate::change::discard::save::{Save, SaveStep};
 use crate::commit_order::CommitOrder;
+use crate::destinations::known_destinations;
 use crate::doctor::Doctor;
 use crate::erase::Erase;
 use crate::failure::VerbError;
+use crate::list::List;
 use crate::locks::name_lock;
-use crate::messages::action::Action;
-use crate::messages::list::List;
-use crate::messages::operation::Operation;
-use crate::messages::operation::save::{Save, SaveStep};
-use crate::messages::show::Show;
-use crate::messages::{dead, tail};
 use crate::migrate::Migrate;
 use crate::pause::{Pause, Resume};
 use crate::replay::{CancelReplay, ContinueReplay, Replay, Replays};
 use crate::reply::Reply;
-use crate::status::activity::ActivityOptions;
+use crate::show::Show;
+use crate::status::overview::knows_destination;
 use crate::status::{StatusOptions, status};
+use crate::tail::query::Followed;
 use crate::verify::{Probe, TimerRuns};
+use crate::{audit, dead, tail};
 
 /// What an operator asks for. In JSON it is an object whose field `command` names the verb.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -201,7 +204,7 @@ impl Request {
             Self::Activity(options) => Reply::new(&options.run(store).await?),
             Self::Destinations {} => {
                 store.check_version().await?;
-                Reply::new(&store.known_destinations().await?)
+                Reply::new(&known_destinations(store).await?)
             }
             Self::Audit { after } => Reply::new(&audit::page(store, *after).await?),
             Self::Search(list) => Reply::new(&list.search(store).await?),
@@ -215,7 +218,7 @@ impl Request {
             Self::Probe {} => Reply::new(&Probe::enqueue(store).await?).wake_if(true),
             Self::TimerRuns { stack } => Reply::new(&TimerRuns::of(store, stack).await?),
             Self::KnowsDestination { destination } => {
-                Reply::new(&store.knows_destination(destination).await?)
+                Reply::new(&knows_destination(store, destination).await?)
             }
         })
     }

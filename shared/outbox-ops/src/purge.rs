@@ -9,9 +9,12 @@
 //!
 //! It leaves the ids alone that an unfinished replay has yet to read.
 
+pub(crate) mod archived;
 mod batch_size;
+pub(crate) mod delete;
 pub(crate) mod deployed;
 pub(crate) mod pass;
+pub(crate) mod replays;
 mod report;
 mod retries;
 mod run;
@@ -21,15 +24,16 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::time::Duration;
 
-use outbox_archive::Archive;
-use outbox_store::{BEFORE_FIRST_ID, EndedRun, Function, PurgeableCount, Store, TimeLimits};
-use serde::Serialize;
-
-use crate::meaning::PURGE_BEHIND;
 use deployed::Deployed;
+use outbox_archive::Archive;
+use outbox_store::{EndedRun, Function, Store, TimeLimits};
 use pass::Pass;
 pub use report::{PurgeError, PurgeFailure, PurgeRefusal, PurgeReport};
 use run::PurgeRun;
+use serde::Serialize;
+
+use crate::meaning::PURGE_BEHIND;
+use crate::purge::delete::{BEFORE_FIRST_ID, PurgeableCount, purge_preview, purge_window};
 
 /// What to purge, and how.
 pub struct Purge<'a> {
@@ -147,10 +151,10 @@ impl Purge<'_> {
         let mut after = BEFORE_FIRST_ID;
         let mut is_bounded = false;
         loop {
-            let window = self.store.purge_window(self.retention, after, PREVIEW_WINDOW).await?;
+            let window = purge_window(self.store, self.retention, after, PREVIEW_WINDOW).await?;
             let Some(last_id) = window.last_id else { break };
             if window.first_id.is_some() {
-                for of in self.store.purge_preview(self.retention, after, last_id).await? {
+                for of in purge_preview(self.store, self.retention, after, last_id).await? {
                     matched += of.messages;
                     add(&mut counts, of);
                 }

@@ -13,16 +13,17 @@ mod wire;
 
 use std::time::{Duration, Instant};
 
+use comparison::{Compared, Comparison};
 use futures_util::{StreamExt, stream};
 use outbox::{Destination, Destinations, Target};
 use outbox_receivers::{Receivers, SdkConfig};
 use outbox_store::Store;
-use tokio::sync::{Mutex, OnceCell};
-
-use crate::doctor::Finding;
-use comparison::{Compared, Comparison};
 use sample::{Sample, as_claimed};
+use tokio::sync::{Mutex, OnceCell};
 pub use wire::{ReceiverAnswer, WireAttribute, WireForm, WireMessage};
+
+use crate::destinations::known_destinations;
+use crate::doctor::Finding;
 
 /// The start of each finding's subject.
 const SUBJECT: &str = "receivers";
@@ -223,7 +224,7 @@ fn has_receivers(target: &Target) -> bool {
 
 /// The destinations whose target is a topic or a bus, as the relays have recorded them.
 async fn recorded_topics_and_buses(store: &Store) -> Vec<String> {
-    let known = store.known_destinations().await.into_iter().flat_map(|it| it.destinations);
+    let known = known_destinations(store).await.into_iter().flat_map(|it| it.destinations);
     let found = known.filter(|it| Target::parse(&it.target).is_ok_and(|it| has_receivers(&it)));
     found.map(|it| it.name).collect()
 }

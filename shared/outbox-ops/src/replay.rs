@@ -20,8 +20,8 @@ mod state;
 mod step;
 
 use outbox_runtime::advice::Command;
+use outbox_store::Store;
 use outbox_store::statement::sql;
-use outbox_store::{Criteria, State, Store};
 pub use preview::ReplayPreview;
 use selection::ReplayPlan;
 pub use selection::{ReplayIds, ReplaySelection};
@@ -31,9 +31,11 @@ pub(crate) use state::{INTERRUPTED_AFTER_SECONDS, StoredReplay};
 pub use state::{ReplayState, Replayed, Replays};
 pub use step::{ArchivedBatch, ArchivedLine, ContinueReplay};
 
+use crate::change::pending::count_unfinished;
 use crate::failure::VerbError;
 use crate::limits::MAX_RATE;
 use crate::selection::MessageSelection;
+use crate::selection::criteria::{Criteria, State};
 
 /// Messages a second. It is low, because consumers get their live messages from the same queue.
 const DEFAULT_REPLAY_RATE: u32 = 100;
@@ -172,7 +174,7 @@ impl CancelReplay {
 
         // The count may time out beside a large backlog, but the replay is cancelled all the same.
         let copies = Criteria { replay_id: Some(self.id), ..Criteria::default() };
-        let unsent_copies = store.count_unfinished(&copies, None).await.ok();
+        let unsent_copies = count_unfinished(store, &copies, None).await.ok();
         Ok(Replayed { is_earlier: !is_done, unsent_copies, ..replay })
     }
 }

@@ -1,8 +1,9 @@
 //! The one reply of all verbs.
 
-use outbox_store::Progress;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
+
+use crate::change::batches::Progress;
 
 /// The answer to a request, as JSON. Each variant of [`Request`](crate::Request) names
 /// the type to [`read`](Reply::read) it as.

@@ -2,14 +2,20 @@
 //!
 //! The store's `selection.sql` says what it matches. Each verb adds its own states and safeguards.
 
+pub(crate) mod criteria;
+pub(crate) mod cutoff;
+pub(crate) mod filters;
+pub(crate) mod walk;
+
 use outbox_runtime::advice::Command;
-use outbox_store::{Criteria, State, Store};
+use outbox_store::Store;
 use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
-use crate::filters::{TimeRange, check_destination, check_text};
 use crate::moment::Moment;
+use crate::selection::criteria::{Criteria, State};
+use crate::selection::filters::{TimeRange, check_destination, check_text};
 
 /// To select more messages, use a filter.
 pub(crate) const MAX_IDS: usize = 10_000;

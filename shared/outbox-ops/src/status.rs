@@ -3,10 +3,11 @@
 //!
 //! This file gathers the facts. `status/verdict.rs` judges them, without I/O.
 
-pub(crate) mod activity;
+pub(crate) mod backlog;
 pub(crate) mod code;
 mod counted;
 pub(crate) mod inbox;
+pub(crate) mod overview;
 pub(crate) mod problem;
 pub(crate) mod producers;
 mod refusals;
@@ -15,27 +16,30 @@ mod unfinished;
 pub(crate) mod verdict;
 pub(crate) mod waits;
 
-use outbox_store::statement::sql;
-use outbox_store::{
-    ActivePause, DatabaseStatus, DeadCount, DestinationStatus, DoorbellState, LastRuns,
-    OpenBreaker, RefusedTarget, Store,
-};
-use serde::{Deserialize, Serialize};
-
-use crate::age::Age;
-use crate::bookmark::BookmarkTrouble;
-use crate::failure::VerbError;
-use crate::locks::TableLock;
-use crate::words::schema_in_sql;
 use code::Code;
 use counted::Counted;
 use inbox::InboxSize;
+use outbox_store::statement::sql;
+use outbox_store::{DoorbellState, LastRuns, RefusedTarget, Store};
 use problem::Problem;
 use producers::BlockedProducers;
 use refusals::Refusal;
+use serde::{Deserialize, Serialize};
 use unfinished::Unfinished;
 use verdict::{Facts, OLDEST_DUE_LIMIT_SECONDS};
 use waits::Wait;
+
+use crate::age::Age;
+use crate::bookmark::BookmarkTrouble;
+use crate::change::dead::DeadCount;
+use crate::destinations::known_destinations;
+use crate::failure::VerbError;
+use crate::locks::TableLock;
+use crate::status::overview::{
+    ActivePause, DatabaseStatus, DestinationStatus, OpenBreaker, database_status,
+    destination_states,
+};
+use crate::words::schema_in_sql;
 
 /// The options of `status`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,9 +142,9 @@ async fn gather(
     bookmark: Option<BookmarkTrouble>,
     options: StatusOptions,
 ) -> Result<Facts, outbox_store::Error> {
-    let database = store.database_status().await?;
+    let database = database_status(store).await?;
     let last_runs = store.last_runs().await?;
-    let states = store.destination_states().await?;
+    let states = destination_states(store).await?;
     let counted = match bookmark {
         Some(BookmarkTrouble::Unreadable) => Counted::default(),
         _ => Counted::count(store).await?,
@@ -150,7 +154,7 @@ async fn gather(
     let has_failed =
         !states.breakers.is_empty() || counted.failures.values().any(|of| !of.is_empty());
     let targets =
-        if has_failed { store.known_destinations().await?.destinations } else { Vec::new() };
+        if has_failed { known_destinations(store).await?.destinations } else { Vec::new() };
     // If this lookup fails, an unrecorded destination still gets its note.
     let is_relay_listening = !counted.unrecorded.is_empty()
         && matches!(store.doorbell_state().await, Ok(DoorbellState::Armed));

@@ -6,6 +6,7 @@ mod direct;
 pub(crate) mod in_transaction;
 pub mod ping;
 pub(crate) mod pooled;
+mod pooler;
 mod prepared;
 mod renewal;
 pub(crate) mod renewing_pool;
@@ -19,16 +20,15 @@ mod whole_bounds;
 use std::sync::atomic::Ordering;
 
 use futures_util::future::{self, OptionFuture};
+use pooled::{ANSWER_WITHIN, IfAbandoned, PooledConnection};
+use session::Route;
+use settings::BEGIN_GUARDED;
 use tokio_postgres::Row;
 
 use crate::error::Error;
 use crate::statement::{FromRows, Statement, sql};
 use crate::store::Store;
 use crate::time_limits::within;
-
-use pooled::{ANSWER_WITHIN, IfAbandoned, PooledConnection};
-use session::Route;
-use settings::BEGIN_GUARDED;
 
 /// Each method takes the statements of [`sql!`], and renders them for the store's schema.
 impl Store {
@@ -57,7 +57,7 @@ impl Store {
     ///
     /// Everything is sent at once and answered in order, so that the transaction costs one round
     /// trip. The server turns the COMMIT into a rollback if a statement failed.
-    pub(crate) async fn guarded_each<const N: usize>(
+    pub async fn guarded_each<const N: usize>(
         &self,
         statements: [Statement<'_>; N],
     ) -> Result<[Vec<Row>; N], Error> {

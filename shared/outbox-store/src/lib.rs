@@ -48,7 +48,6 @@
 mod connection;
 mod error;
 mod identity;
-mod operator;
 mod producer;
 pub mod queries;
 mod relay;
@@ -60,54 +59,25 @@ mod time_limits;
 pub use connection::cancel::Cancel;
 pub use connection::ping;
 pub use connection::renewing_pool::{RenewingPool, Unrenewed};
-pub use error::Error;
-pub use error::found_no_writer;
+pub use error::{Error, found_no_writer};
 pub use identity::history::{Identity, PlacesInS3, Renamed};
 pub use identity::observation::{Admitted, ListedSource, LiveTable, Observation, Refused};
-pub use operator::PROBE_DESTINATION;
-pub use operator::audit::AuditedOperation;
-pub use operator::bench::{Bench, BenchServer, LeftOver, Written};
-pub use operator::doctor::checkup::Fact;
-pub use operator::doctor::doorbell::DoorbellState;
-pub use operator::doctor::examine::Examination;
-pub use operator::doctor::plans::Plan;
-pub use operator::messages::batches::{Done, Interrupted, Progress};
-pub use operator::messages::change::{Change, ChangeRequest, Reach, Takes};
-pub use operator::messages::criteria::{Criteria, State, When};
-pub use operator::messages::cutoff::Cutoff;
-pub use operator::messages::dead::{DeadCount, DeadCounts};
-pub use operator::messages::listing::{ListedRows, Listing};
-pub use operator::messages::pending::{PendingCount, PendingCounts};
-pub use operator::messages::redrive::Rerouted;
-pub use operator::messages::show::{
-    AuditEntry, BreakerOf, GroupHead, Message, PauseOf, WantedContent,
-};
-pub use operator::messages::tail::{Followed, Seen};
-pub use operator::messages::type_counts::{TypeCount, TypeCounts};
-pub use operator::pause::{ALL_DESTINATIONS, WhichPause};
-pub use operator::purge::archived::{ArchivedRow, PurgeableMessage};
-pub use operator::purge::delete::{BEFORE_FIRST_ID, PurgeWindow, PurgeableCount, PurgedWindow};
-pub use operator::purge::replays::UnreadByReplays;
-pub use operator::status::backlog::Backlog;
-pub use operator::status::known::{KnownDestination, KnownDestinations};
-pub use operator::status::overview::{
-    ActivePause, COUNTED_ROWS, DatabaseStatus, DestinationStates, DestinationStatus, OpenBreaker,
-    OpenTransaction, PreparedTransaction, SlotHorizon, Storage,
-};
 pub use producer::{PreparedEnqueue, Producer};
 pub use relay::bookmark::{Bookmark, TableCheck};
 pub use relay::breaker::FailedRequests;
 pub use relay::claim::{Ages, Claim, GroupQuota, Quota, Terms, Wanted};
 pub use relay::doorbell::{Listener, Ring};
 pub use relay::doorbell_config::Connect;
+pub use relay::doorbell_state::DoorbellState;
 pub use relay::due::{Breaker, DueDestination, Scan};
 pub use relay::expire::Candidates;
 pub use relay::figures::Figures;
 pub use relay::groups::{GroupPage, GroupPages, GroupsFrom, Visited};
 pub use relay::mark::{Marks, Tally};
 pub use relay::not_sent::{NotSent, NotSentReason};
+pub use relay::plans::Plan;
 pub use relay::run::{EndedRun, Function, LastRun, LastRuns};
-pub use relay::targets::RefusedTarget;
+pub use relay::targets::{PROBE_DESTINATION, RefusedTarget};
 pub use relay::unfinished::Outlook;
 pub use relay::wake::NextWake;
 pub use schema::admission::Admission;
@@ -129,5 +99,4 @@ pub use schema::set_up::{
 };
 pub use store::Store;
 pub use time_limits::TimeLimits;
-pub use tokio_postgres::Client;
-pub use tokio_postgres::Transaction;
+pub use tokio_postgres::{Client, Transaction};

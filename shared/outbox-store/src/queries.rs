@@ -7,21 +7,16 @@
 
 use tokio_postgres::types::Type;
 
-use crate::operator::messages::criteria::shared_file;
+pub use crate::connection::settings::{BEGIN_GUARDED, KEEP_PLANS};
 use crate::relay::unordered::{CLAIM_UNORDERED, CLAIMABLE_UNORDERED, NEXT_WAKE_UNORDERED};
 use crate::schema::name::Schema;
-use crate::statement::marks::with_included;
-
-pub use crate::connection::settings::BEGIN_GUARDED;
-pub use crate::connection::settings::KEEP_PLANS;
 
 /// A statement as its file has it.
 #[derive(Clone, Copy, Debug)]
 pub struct Query {
     /// Name of the file and of the function that binds it.
     pub name: &'static str,
-    /// The file's text. It may include lines of another file, so run what [`Query::render`]
-    /// returns.
+    /// The file's text. It may be a variant of another file, so run what [`Query::render`] returns.
     pub sql: &'static str,
     /// Types of the parameters, in order.
     pub params: &'static [Type],
@@ -36,12 +31,11 @@ impl Query {
     /// The statement for that schema. Of the file's comments only the first line is kept, which
     /// names the statement in `pg_stat_activity` and in the server's log.
     pub fn render(&self, schema: &Schema) -> String {
-        let whole = with_included(self.sql, shared_file);
         schema.statement(match self.name {
             "claim_unordered" => &CLAIM_UNORDERED,
             "claimable_unordered" => &CLAIMABLE_UNORDERED,
             "next_wake_unordered" => &NEXT_WAKE_UNORDERED,
-            _ => &whole,
+            _ => self.sql,
         })
     }
 }

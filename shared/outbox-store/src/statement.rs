@@ -6,30 +6,28 @@
 //! use outbox_store::{Error, Store};
 //!
 //! #[derive(FromRow!)]
-//! struct Fact {
-//!     name: String,
-//!     value: String,
+//! struct Version {
+//!     version: i32,
 //! }
 //!
-//! async fn checkup(store: &Store) -> Result<Vec<Fact>, Error> {
-//!     store.query(sql!("operator/doctor/checkup.sql", store.schema())).await
+//! async fn version(store: &Store) -> Result<Version, Error> {
+//!     store.query(sql!("identity/check_version.sql")).await
 //! }
 //! ```
 //!
 //! The values give the parameters their types (`params.rs`), and the result's type says how to read
 //! the rows (`rows.rs`).
 
-pub(crate) mod marks;
+pub mod marks;
 mod params;
 mod rows;
 
 use std::time::Duration;
 
 use outbox_producer::Schema;
-use tokio_postgres::GenericClient;
-
 pub use params::{Element, Param, Typed, param};
 pub use rows::{FromRow, FromRows};
+use tokio_postgres::GenericClient;
 pub use tokio_postgres::Row;
 pub use tokio_postgres::types::Json;
 
@@ -39,7 +37,7 @@ pub use crate::{FromRow, params, sql};
 pub type Statement<'a> = (&'a str, &'a [Param<'a>]);
 
 /// Runs a statement for that schema on the caller's own connection.
-pub(crate) async fn query<T: FromRows>(
+pub async fn query<T: FromRows>(
     client: &impl GenericClient,
     schema: &Schema,
     (file, params): Statement<'_>,

@@ -31,7 +31,7 @@ pub struct Store {
     pub(crate) settings_digest: Option<Arc<str>>,
     /// See [`Store::record_runs_as_woken`].
     pub(crate) is_woken: Arc<std::sync::atomic::AtomicBool>,
-    /// See [`Store::interrupt_operations`].
+    /// See [`Store::interrupt`].
     pub(crate) is_interrupted: Arc<std::sync::atomic::AtomicBool>,
     /// Set while the last scan found no bookmark. Statements then use whole bounds
     /// (`connection/whole_bounds.rs`).
@@ -139,6 +139,16 @@ impl Store {
     /// See [`Store::record_runs_as_woken`].
     pub fn is_woken(&self) -> bool {
         self.is_woken.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
+    /// Asks long work on this store and its clones to stop between two statements, from now on.
+    pub fn interrupt(&self) {
+        self.is_interrupted.store(true, std::sync::atomic::Ordering::Relaxed);
+    }
+
+    /// See [`Store::interrupt`].
+    pub fn is_interrupted(&self) -> bool {
+        self.is_interrupted.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     /// Checks that the database accepts writes. Call it before work that must write.

@@ -6,8 +6,9 @@
 use std::time::{Duration, SystemTime};
 
 use outbox::{Mark, RunPolicy};
+use outbox_ops::Reach;
 use outbox_producer::{Change, NewMessage, Uuid, cancel, enqueue_strict, reschedule};
-use outbox_store::{Marks, Reach};
+use outbox_store::Marks;
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, committed, destinations, queue_at, relay};
 use tokio_postgres::Client;

@@ -1,7 +1,8 @@
 //! Message ids: generated ones are time-ordered UUIDs, and one index keeps all of them unique per
 //! destination.
 
-use outbox_store::{Listing, Store};
+use outbox_ops::Listing;
+use outbox_store::Store;
 use outbox_tests::Database;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;

@@ -169,7 +169,7 @@ async fn the_search_by_time_skips_old_ids_and_misses_no_message() {
          SELECT 'orders', 't', 'old', '2001-01-01', '2001-01-01' FROM generate_series(1, 2000)",
     )
     .await;
-    let now_ms = db.store().now_ms().await.unwrap();
+    let now_ms = outbox_ops::clock_ms(&db.store()).await.unwrap();
     for minutes in [1, 100, 4_000, 8_999, 20_000] {
         let since_ms = (now_ms - minutes * 60_000).to_string();
         let range = statement::run(&db, "id_range", &since_ms).await.remove(0);

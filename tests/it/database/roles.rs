@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use outbox::{Mark, NewMessage};
-use outbox_store::{Criteria, FailedRequests, Listing, Marks, Terms, Wanted};
+use outbox_ops::{Criteria, Listing};
+use outbox_store::{FailedRequests, Marks, Terms, Wanted};
 use outbox_tests::{Database, committed};
 use tokio_postgres::{Client, NoTls};
 
@@ -93,7 +94,7 @@ async fn a_relay_can_claim_and_mark_but_not_change_a_messages_content() {
     store.check_version().await.unwrap();
     assert_eq!(store.due().await.unwrap().len(), 1);
     assert_eq!(
-        store.backlog().await.unwrap().len(),
+        outbox_ops::read_backlog(&store).await.unwrap().len(),
         1,
         "`outbox relay --until-drained` needs this"
     );
@@ -148,13 +149,17 @@ async fn an_admin_can_purge_and_redrive_but_not_change_a_messages_content() {
     let store = db.store_as(&db.url_as("outbox_admin").await);
     store.check_version().await.unwrap();
     assert_eq!(purge_once(&store, WEEK, 10).await, 1);
-    assert_eq!(store.backlog().await.unwrap().len(), 1);
+    assert_eq!(outbox_ops::read_backlog(&store).await.unwrap().len(), 1);
     assert_eq!(apply(&store, &redrive(Criteria::default())).await.unwrap().n_messages, 1);
 
     assert_eq!(Listing::newest(&store, 9).list().await.unwrap().ids(), [2]);
-    let wanted = outbox_store::WantedContent { payload: true, headers: true };
-    assert!(store.show(Some(2), None, wanted).await.unwrap()[0].payload.is_some());
-    assert_eq!(store.tail(0, &[], 9).await.unwrap().len(), 1);
+    let wanted = outbox_ops::WantedContent { payload: true, headers: true };
+    assert!(
+        outbox_ops::read_messages(&store, Some(2), None, wanted).await.unwrap()[0]
+            .payload
+            .is_some()
+    );
+    assert_eq!(outbox_ops::read_tail(&store, 0, &[], 9).await.unwrap().len(), 1);
 
     let client = connect_as(&db, "outbox_admin").await;
     for sql in [

@@ -3,14 +3,21 @@
 #[rustfmt::skip]
 mod ops;
 
+use std::sync::LazyLock;
+
 use outbox_store::Schema;
 use outbox_store::queries::{self, Query};
+use outbox_store::statement::marks::with_included;
 use outbox_tests::Database;
 use tokio_postgres::{Client, Row};
 
-/// The statements of the store and of the operator's commands.
+/// The statements of the store and of the operator's commands, with the lines that they include.
 pub(crate) fn all() -> impl Iterator<Item = &'static Query> {
-    queries::ALL.iter().chain(ops::ALL)
+    static OF_OPS: LazyLock<Vec<Query>> = LazyLock::new(|| {
+        let whole = |query: &Query| with_included(query.sql, outbox_ops::shared_file).leak();
+        ops::ALL.iter().map(|query| Query { sql: whole(query), ..*query }).collect()
+    });
+    queries::ALL.iter().chain(&*OF_OPS)
 }
 
 pub(crate) fn named(name: &str) -> &'static Query {

@@ -154,7 +154,8 @@ async fn a_batch_to_archive_is_limited_by_count_and_bytes_but_has_at_least_one_m
     db.set_payloads("repeat('x', 1000000)", "id IN (2, 3, 9)").await;
     let store = db.store();
     let read = async |max_messages, max_bytes| {
-        let messages = store.purgeable(WEEK, 0, 100, max_messages, max_bytes).await.unwrap();
+        let messages =
+            outbox_ops::purgeable(&store, WEEK, 0, 100, max_messages, max_bytes).await.unwrap();
         messages.iter().map(|message| message.id).collect::<Vec<_>>()
     };
     assert_eq!(read(5, 16 << 20).await, [1, 2, 3, 4, 5]);

@@ -1,6 +1,6 @@
 //! Discard deletes only dead messages, and records them in the audit log.
 
-use outbox_store::{Change, ChangeRequest, Criteria, Takes};
+use outbox_ops::{Change, ChangeRequest, Criteria, Takes};
 use outbox_tests::Database;
 
 use crate::operations::redrive::{apply, dead, of, redrive, with_ids};

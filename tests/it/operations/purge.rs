@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use outbox::{Mark, NewMessage};
-use outbox_ops::{Purge, PurgeError, PurgeFailure, PurgeReport};
-use outbox_store::{BEFORE_FIRST_ID, Marks, Store, TimeLimits};
+use outbox_ops::{BEFORE_FIRST_ID, Purge, PurgeError, PurgeFailure, PurgeReport};
+use outbox_store::{Marks, Store, TimeLimits};
 use outbox_tests::{Database, Limit, eventually, with_enough_time};
 
 use crate::database::statement;
@@ -30,7 +30,7 @@ pub(crate) async fn one_to_purge_and_four_to_keep(db: &Database) -> [i64; 4] {
 
 /// Runs one purge statement from the first row, and returns how many messages it deleted.
 pub(crate) async fn purge_once(store: &Store, retention: Duration, n_rows: u32) -> u64 {
-    store.purge(retention, BEFORE_FIRST_ID, n_rows).await.unwrap().n_deleted
+    outbox_ops::delete_window(&store, retention, BEFORE_FIRST_ID, n_rows).await.unwrap().n_deleted
 }
 
 /// The ids of the remaining messages.
@@ -55,13 +55,13 @@ async fn each_purge_batch_stops_at_its_size_limit_and_returns_the_id_to_continue
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days' WHERE id <> 3")
         .await;
     let store = db.store();
-    let first = store.purge(WEEK, BEFORE_FIRST_ID, 4).await.unwrap();
+    let first = outbox_ops::delete_window(&store, WEEK, BEFORE_FIRST_ID, 4).await.unwrap();
     assert_eq!((first.n_deleted, first.n_left), (3, 0));
     assert_eq!(first.last_id, Some(ids[3]));
-    let second = store.purge(WEEK, ids[3], 100).await.unwrap();
+    let second = outbox_ops::delete_window(&store, WEEK, ids[3], 100).await.unwrap();
     assert_eq!(second.n_deleted, 6);
     assert_eq!(left(&db).await, [3]);
-    let third = store.purge(WEEK, ids[9], 100).await.unwrap();
+    let third = outbox_ops::delete_window(&store, WEEK, ids[9], 100).await.unwrap();
     assert_eq!((third.n_deleted, third.last_id), (0, None));
 }
 
@@ -152,7 +152,7 @@ async fn a_purge_skips_a_locked_row() {
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
     let mut other = db.connect().await;
     let _held = Database::hold(&mut other, ids[0]).await;
-    let purged = db.store().purge(WEEK, BEFORE_FIRST_ID, 100).await.unwrap();
+    let purged = outbox_ops::delete_window(&db.store(), WEEK, BEFORE_FIRST_ID, 100).await.unwrap();
     assert_eq!((purged.n_deleted, purged.n_left), (1, 1));
     let report = run(&db.store(), TimeLimits::default()).await.unwrap();
     assert_eq!((report.purged, report.drained), (0, false), "the locked row remains");

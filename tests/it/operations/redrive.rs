@@ -5,9 +5,8 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use outbox::{NewMessage, RunPolicy};
-use outbox_store::{
-    Change, ChangeRequest, Criteria, Done, Interrupted, Reach, Store, TimeLimits, When,
-};
+use outbox_ops::{Change, ChangeRequest, Criteria, Done, Interrupted, Reach, When};
+use outbox_store::{Store, TimeLimits};
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{Database, destinations, queue_at, relay};
 use tokio_util::sync::CancellationToken;
@@ -30,7 +29,7 @@ pub(crate) fn redrive(criteria: Criteria) -> ChangeRequest {
 
 /// Runs a redrive or a discard to its end.
 pub(crate) async fn apply(store: &Store, request: &ChangeRequest) -> Result<Done, Interrupted> {
-    Ok(store.run_change(request, TimeLimits::default(), None).await?.done)
+    Ok(outbox_ops::run_change(&store, request, TimeLimits::default(), None).await?.done)
 }
 
 pub(crate) fn of(destination: &str) -> Criteria {
@@ -131,7 +130,7 @@ async fn a_redrive_selects_by_group_and_by_age() {
         (Criteria { dead_after: age(9), message_group: group("g"), ..with_ids(&ids) }, 0),
         (Criteria { message_group: group("h"), ..Criteria::default() }, 1),
     ] {
-        let matched = store.count_dead(&selection, false).await.unwrap().by_code;
+        let matched = outbox_ops::count_dead(&store, &selection, false).await.unwrap().by_code;
         assert_eq!(matched.iter().map(|count| count.messages).sum::<i64>(), n_messages);
         let done = apply(&store, &redrive(selection)).await.unwrap();
         assert_eq!(done.n_messages, n_messages.unsigned_abs());
@@ -146,7 +145,8 @@ async fn the_dead_summary_counts_by_destination_and_code_and_changes_nothing() {
     dead(&db, 1, "events", "no_route").await;
     db.run("UPDATE outbox.message SET dead_at = dead_at - interval '2 hours' WHERE id = 1").await;
     db.run("UPDATE outbox.message SET last_error_code = NULL WHERE destination = 'events'").await;
-    let counts = db.store().count_dead(&Criteria::default(), false).await.unwrap().by_code;
+    let counts =
+        outbox_ops::count_dead(&db.store(), &Criteria::default(), false).await.unwrap().by_code;
     let shown: Vec<_> = counts
         .iter()
         .map(|count| (count.destination.as_str(), count.code.as_deref(), count.messages))
@@ -427,7 +427,7 @@ async fn ids_beyond_32_bits_work_in_marks_redrives_discards_and_purges() {
 async fn the_backlog_counts_each_message_as_one_of_due_scheduled_claimed_or_dead() {
     let db = Database::fresh().await;
     let store = db.store();
-    assert!(store.backlog().await.unwrap().is_empty());
+    assert!(outbox_ops::read_backlog(&store).await.unwrap().is_empty());
     dead(&db, 2, "orders", "x").await;
     db.pending(6).await;
     claim(&store, &[quota("orders", 1)]).await;
@@ -442,7 +442,7 @@ async fn the_backlog_counts_each_message_as_one_of_due_scheduled_claimed_or_dead
         ids[1]
     ))
     .await;
-    let backlog = store.backlog().await.unwrap();
+    let backlog = outbox_ops::read_backlog(&store).await.unwrap();
     let [orders] = &backlog[..] else { panic!("{backlog:?}") };
     assert_eq!((orders.due, orders.scheduled, orders.claimed, orders.dead), (7, 1, 1, 2));
     assert!(orders.oldest_due_seconds >= 86_400.0);

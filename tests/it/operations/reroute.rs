@@ -4,9 +4,8 @@
 use std::time::Duration;
 
 use outbox::Mark;
-use outbox_store::{
-    Change, ChangeRequest, Criteria, Marks, Reach, Rerouted, Store, Takes, TimeLimits,
-};
+use outbox_ops::{Change, ChangeRequest, Criteria, Reach, Rerouted, Takes};
+use outbox_store::{Marks, Store, TimeLimits};
 use outbox_tests::Database;
 
 use crate::database::roles::{connect_as, refused};
@@ -18,7 +17,7 @@ pub(crate) async fn reroute(store: &Store, criteria: Criteria, reach: Reach) -> 
     let reach = Reach { to: reach.to.or(Some("orders".into())), ..reach };
     let request =
         ChangeRequest { change: Change::Move((&reach).into()), reach, ..redrive(criteria) };
-    store.run_change(&request, TimeLimits::default(), None).await.unwrap()
+    outbox_ops::run_change(&store, &request, TimeLimits::default(), None).await.unwrap()
 }
 
 fn pending() -> Reach {
@@ -128,10 +127,18 @@ async fn a_message_with_a_failed_attempt_moves_only_with_the_tried_flag() {
     };
     failed.push(all[0], retry);
     store.mark(claim.token, &failed).await.unwrap();
-    assert_eq!(store.count_pending(&of("ordres"), false, false).await.unwrap().by_destination, []);
+    assert_eq!(
+        outbox_ops::count_pending(&store, &of("ordres"), false, false)
+            .await
+            .unwrap()
+            .by_destination,
+        []
+    );
     assert_eq!(reroute(&store, of("ordres"), pending()).await.done.n_skipped, Some(1));
     assert_eq!(
-        store.count_pending(&of("ordres"), true, false).await.unwrap().by_destination[0].messages,
+        outbox_ops::count_pending(&store, &of("ordres"), true, false).await.unwrap().by_destination
+            [0]
+        .messages,
         1
     );
     assert_eq!(reroute(&store, of("ordres"), tried()).await.done.n_messages, 1);

@@ -2,7 +2,7 @@
 //!
 //! Unit tests cover the rules that decide what is a problem. These tests use a real database.
 
-use outbox_store::{Backlog, COUNTED_ROWS};
+use outbox_ops::{Backlog, COUNTED_ROWS};
 use outbox_tests::{Database, Function, program};
 use serde_json::{Value, json};
 
@@ -223,7 +223,8 @@ async fn the_counts_of_status_match_the_backlog_view() {
         of.oldest_due_seconds = 0.0;
         of
     };
-    let view: Vec<_> = store.backlog().await.unwrap().into_iter().map(without_age).collect();
+    let view: Vec<_> =
+        outbox_ops::read_backlog(&store).await.unwrap().into_iter().map(without_age).collect();
     let counted = crate::operations::status::counted(&store, COUNTED_ROWS).await;
     assert!(counted.iter().all(|of| !of.is_bounded));
     for of in &counted {
@@ -278,6 +279,8 @@ async fn the_admin_function_returns_the_same_status_with_the_admin_role() {
 pub(crate) async fn counted(
     store: &outbox_store::Store,
     most: u32,
-) -> Vec<outbox_store::DestinationStatus> {
-    outbox_store::statement::FromRows::from_rows(store.destination_rows(most).await.unwrap())
+) -> Vec<outbox_ops::DestinationStatus> {
+    outbox_store::statement::FromRows::from_rows(
+        outbox_ops::destination_rows(&store, most).await.unwrap(),
+    )
 }

@@ -388,7 +388,7 @@ async fn the_due_query_lists_each_destination_with_the_age_of_its_oldest_due_mes
         .await;
     let oldest = &store.due().await.unwrap()[2];
     assert!(oldest.destination == "long ago" && oldest.oldest_due_seconds < 30.0, "{oldest:?}");
-    assert_eq!(store.backlog().await.unwrap().len(), 4);
+    assert_eq!(outbox_ops::read_backlog(&store).await.unwrap().len(), 4);
 
     assert!((90.0..120.0).contains(&due[0].oldest_due_seconds), "{due:?}");
     assert!((0.0..30.0).contains(&due[1].oldest_due_seconds), "{due:?}");

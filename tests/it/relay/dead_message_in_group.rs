@@ -55,7 +55,7 @@ impl Scene {
             assert_eq!(self.run().await, ["h1"]);
         }
         assert_eq!(self.db.status(self.group[0]).await, "dead");
-        let backlog = self.store.backlog().await.unwrap();
+        let backlog = outbox_ops::read_backlog(&self.store).await.unwrap();
         assert_eq!((backlog[0].held_groups, backlog[0].held, backlog[0].dead), (1, 2, 1));
         let held = "SELECT message_group FROM outbox.dead_letter WHERE holds_group";
         assert_eq!(self.db.value::<String>(held).await, "g");
@@ -63,7 +63,7 @@ impl Scene {
 
     /// Asserts that no group is held.
     async fn assert_not_held(&self) {
-        let backlog = self.store.backlog().await.unwrap();
+        let backlog = outbox_ops::read_backlog(&self.store).await.unwrap();
         assert!(backlog.iter().all(|backlog| backlog.held_groups == 0), "{backlog:?}");
     }
 }
@@ -132,7 +132,9 @@ async fn a_held_group_continues_without_its_dead_message_when_it_is_resumed() {
     scene.assert_held().await;
     let as_admin = scene.db.store_as(&scene.db.url_as("outbox_admin").await);
     let resume = async |destination: &str, group: &str| {
-        as_admin.resume_group(destination, group, "ops", "order 42 is void").await.unwrap()
+        outbox_ops::resume_group(&as_admin, destination, group, "ops", "order 42 is void")
+            .await
+            .unwrap()
     };
     assert!(!resume("orders", "h").await && !resume("events", "g").await);
     assert!(resume("orders", "g").await);
@@ -163,7 +165,9 @@ async fn a_repeated_mark_does_not_hold_a_resumed_group_again() {
 
     assert_eq!(store.mark(claim.token, &marks).await.unwrap().dead, 1);
     assert_eq!(db.value::<i64>(held).await, 1);
-    assert!(store.resume_group("orders", "g", "ops", "order 42 is void").await.unwrap());
+    assert!(
+        outbox_ops::resume_group(&store, "orders", "g", "ops", "order 42 is void").await.unwrap()
+    );
     assert_eq!(store.mark(claim.token, &marks).await.unwrap().dead, 1, "the token is still valid");
     assert_eq!(db.value::<i64>(held).await, 0);
 }
@@ -187,7 +191,7 @@ async fn a_group_with_two_dead_messages_counts_as_one_held_group() {
     )
     .await;
     let store = db.store();
-    let backlog = &store.backlog().await.unwrap()[0];
+    let backlog = &outbox_ops::read_backlog(&store).await.unwrap()[0];
     assert_eq!((backlog.held_groups, backlog.held, backlog.dead), (2, 4, 3));
     assert_eq!(store.due().await.unwrap()[0].held_groups, 2);
 

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use outbox::{Destinations, RunPolicy};
 use outbox_engine::{FullReport, Relay};
+use outbox_ops::WantedContent;
 use outbox_publish::AwsPublisher;
-use outbox_store::{NotSentReason as Reason, Quota, Store, WantedContent};
+use outbox_store::{NotSentReason as Reason, Quota, Store};
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
 use outbox_tests::{Database, late_retries};
 use serde_json::json;
@@ -183,7 +184,7 @@ async fn switching_ordered_groups_changes_what_is_sent_and_the_reported_reason_f
         assert_eq!(reasons, BTreeSet::from([Reason::Scheduled, reason]));
 
         let content = WantedContent { headers: false, payload: false };
-        let shown = operator.show(Some(id), None, content).await.unwrap();
+        let shown = outbox_ops::read_messages(&operator, Some(id), None, content).await.unwrap();
         assert_eq!(shown[0].head.is_some(), is_ordered);
     }
 }

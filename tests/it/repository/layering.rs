@@ -290,16 +290,16 @@ fn every_file_of_these_tests_is_declared_as_a_module() {
 }
 
 #[test]
-fn the_stores_files_for_operators_import_each_other_in_no_circle() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/outbox-store/src/operator");
+fn the_files_of_a_verb_import_each_other_in_no_circle() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/outbox-ops/src");
     let mut imports = BTreeMap::new();
-    for folder in ["messages", "status"] {
+    for folder in ["change", "list", "selection", "show"] {
         for entry in std::fs::read_dir(root.join(folder)).unwrap() {
             let path = entry.unwrap().path();
             let name = path.file_name().unwrap().to_str().unwrap();
             if let Some(module) = name.strip_suffix(".rs") {
                 let text = std::fs::read_to_string(&path).unwrap();
-                imports.insert(format!("use crate::operator::{folder}::{module}::"), text);
+                imports.insert(format!("use crate::{folder}::{module}::"), text);
             }
         }
     }

@@ -2,8 +2,8 @@
 //! several verbs, so their headings and the statuses to list can't be declared with them.
 
 use clap::{Arg, Command};
+use outbox_ops::State::{Dead, Dispatched, Due, Pending, Retrying, Scheduled};
 use outbox_ops::state_listing;
-use outbox_store::State::{Dead, Dispatched, Due, Pending, Retrying, Scheduled};
 
 const OF_A_CHANGE: &str =
     "Only this status, instead of dead; pending includes due, retrying and scheduled";

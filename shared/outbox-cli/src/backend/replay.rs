@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use outbox_ops::{
-    ArchivedBatch, ArchivedLine, ContinueReplay, Effect, Failure, MessageSelection, Moment, Replay,
-    ReplayPreview, ReplaySelection, Replayed, Request,
+    ArchivedBatch, ArchivedLine, BEFORE_FIRST_ID, ContinueReplay, Effect, Failure,
+    MessageSelection, Moment, Replay, ReplayPreview, ReplaySelection, Replayed, Request,
 };
 use outbox_runtime::advice::Command;
-use outbox_store::{BEFORE_FIRST_ID, Identity};
+use outbox_store::Identity;
 use tokio::time::{sleep, timeout};
 
 use super::Backend;

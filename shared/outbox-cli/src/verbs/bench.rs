@@ -21,12 +21,12 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use load::{BenchLoad, size};
-use outbox_ops::Failure;
+use outbox_ops::{Bench, BenchServer, Failure, LeftOver};
 use outbox_runtime::advice::Command;
 use outbox_runtime::connect_directly;
 use outbox_runtime::settings::SourceRole;
 use outbox_sources::run_failure;
-use outbox_store::{Bench, BenchServer, LeftOver, Store};
+use outbox_store::Store;
 use progress::BenchProgress;
 use report::BenchReport;
 use rounds::{BenchError, BenchSetup};

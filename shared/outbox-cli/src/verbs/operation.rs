@@ -8,9 +8,13 @@ mod summary;
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
+use count::count_lines;
 use indicatif::{ProgressBar, ProgressStyle};
-use outbox_ops::{Action, Discarded, Failure, Operation, Preview, Redriven, Request};
-use outbox_store::{Change, Cutoff};
+use outbox_ops::{
+    Action, Change, Cutoff, Discarded, Failure, Operation, Preview, Redriven, Request,
+};
+use save::SavingDiscard;
+use summary::OperationSummary;
 use uuid::Uuid;
 
 use crate::args::{self, ChangeArgs, Who};
@@ -20,9 +24,6 @@ use crate::output::{Output, messages, plain};
 use crate::prompt::{ask, can_ask};
 use crate::signals::catch_interruption;
 use crate::wake::warn;
-use count::count_lines;
-use save::SavingDiscard;
-use summary::OperationSummary;
 
 const OUTLASTS_RETRIES: &str =
     "a message that is retried meanwhile is still taken, unless a relay holds it or has sent it";

@@ -5,9 +5,8 @@ mod resume_all;
 use std::collections::BTreeMap;
 
 use indicatif::ProgressBar;
-use outbox_ops::{Failure, Paused, Request, Resume, Resumed, whose_pause};
+use outbox_ops::{ActivePause, Failure, Paused, Request, Resume, Resumed, whose_pause};
 use outbox_runtime::advice::Command;
-use outbox_store::ActivePause;
 
 use crate::all_sources::steering::Steering;
 use crate::all_sources::summary::{Judged, Summary, in_sources};

@@ -6,9 +6,8 @@ use std::io::{self, ErrorKind, Write};
 use std::time::Duration;
 
 use follow::{Following, TailEvent};
-use outbox_ops::{Failure, Request, TAIL_LIMIT, check_destination};
+use outbox_ops::{Failure, Request, Seen, TAIL_LIMIT, check_destination};
 use outbox_runtime::advice::Command;
-use outbox_store::Seen;
 
 use crate::args::{Form, TailArgs, TailStatus};
 use crate::backend::Backend;

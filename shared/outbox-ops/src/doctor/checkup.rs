@@ -2,10 +2,11 @@
 //! works.
 
 use outbox_runtime::advice::both_grants;
-use outbox_store::{Fact, Login};
+use outbox_store::Login;
 use serde::Deserialize;
 
 use super::finding::Finding;
+use crate::doctor::facts::Fact;
 use crate::json::variant;
 use crate::repairs::cached_ids;
 
@@ -176,18 +177,18 @@ mod tests {
 
     #[test]
     fn every_aspect_and_setting_in_the_checkup_query_has_an_enum_variant() {
-        let checkup = outbox_store::queries::ALL.iter().find(|it| it.name == "checkup").unwrap();
+        let checkup = include_str!("checkup.sql");
         let strings = |line: &'static str| line.split('\'').skip(1).step_by(2);
         // A branch begins with its aspect, or with a CASE that chooses one. The names of privileges
         // are in capitals.
-        let aspects = checkup.sql.lines().filter(|line| line.starts_with("SELECT ")).map(|line| {
+        let aspects = checkup.lines().filter(|line| line.starts_with("SELECT ")).map(|line| {
             let n_aspects = if line.starts_with("SELECT '") { 1 } else { usize::MAX };
             strings(line).take(n_aspects).filter(|it| it.contains(char::is_lowercase))
         });
         let aspects: Vec<_> = aspects.flatten().collect();
-        let (_, settings) = checkup.sql.split_once("s.name IN (").unwrap();
+        let (_, settings) = checkup.split_once("s.name IN (").unwrap();
         let (settings, _) = settings.split_once(')').unwrap();
-        assert!(aspects.len() > checkup.sql.matches("UNION ALL").count(), "{aspects:?}");
+        assert!(aspects.len() > checkup.matches("UNION ALL").count(), "{aspects:?}");
         for aspect in aspects {
             assert!(variant::<Aspect>(aspect).is_some(), "Aspect lacks {aspect}");
         }

@@ -14,10 +14,11 @@ use std::time::{Duration, Instant};
 use futures_util::{StreamExt, future, stream};
 use outbox::{Destination, Destinations, StoredBody, Target};
 use outbox_publish::{AwsPublisher, Publish};
-use outbox_store::{Backlog, Store};
+use outbox_store::Store;
 
 use super::{Doctor, Finding, commit_order};
 use crate::receivers::ReceiverCheck;
+use crate::status::backlog::Backlog;
 use crate::words::schema_in_sql;
 
 /// Destinations that are checked at once.

@@ -1,9 +1,29 @@
 //! Reports frequent statements that don't use their indexes.
 
 use outbox_runtime::advice::Command;
-use outbox_store::Plan;
+use outbox_store::statement::sql;
+use outbox_store::{Error, Login, Plan, Store};
 
 use super::finding::Finding;
+
+/// The indexes that each statement needs. Without one, it reads the whole table or all sent
+/// messages.
+const BACKLOG: &[&str] = &["message_fresh_idx", "message_dead_idx"];
+const PURGE: &[&str] = &["message_pkey"];
+
+/// The plans of that role's statements.
+pub(super) async fn find(store: &Store, role: Login) -> Result<Vec<Plan>, Error> {
+    let mut plans = if role == Login::Relay { store.claim_plans().await? } else { Vec::new() };
+    if matches!(role, Login::Relay | Login::Admin) {
+        plans.push(store.plan("backlog", sql!("../status/backlog.sql"), BACKLOG).await?);
+    }
+    if role == Login::Purge {
+        // The values only have to be of the right types.
+        let purge = sql!("../purge/purge.sql", 1_i64, 0_i64, 1_i64, "{}");
+        plans.push(store.plan("purge", purge, PURGE).await?);
+    }
+    Ok(plans)
+}
 
 /// One problem for each such statement, or else one finding that all are fine.
 pub(super) fn judge(plans: &[Plan], schema: &str) -> Vec<Finding> {

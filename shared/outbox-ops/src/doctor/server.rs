@@ -4,9 +4,10 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use outbox_runtime::advice::migrate_as_owner;
-use outbox_store::{Error, Examination, Login, Repairs, SCHEMA_VERSION};
+use outbox_store::{Error, Login, Repairs, SCHEMA_VERSION};
 
 use super::finding::Finding;
+use crate::doctor::examine::Examination;
 use crate::repairs::{lost_ids, lost_rights};
 use crate::subjects;
 

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use outbox_runtime::advice::Command;
 use outbox_store::statement::{FromRow, Row, sql};
-use outbox_store::{BEFORE_FIRST_ID, Error, HiddenRows, Identity, PlacesInS3, Store};
+use outbox_store::{Error, HiddenRows, Identity, PlacesInS3, Store};
 use serde_json::json;
 use uuid::Uuid;
 
@@ -14,8 +14,10 @@ use super::{
     Erase, Erased, ErasureEnd, ErasureRow, Handover, NextSearch, SearchPosition, body_name,
 };
 use crate::failure::VerbError;
+use crate::purge::delete::BEFORE_FIRST_ID;
 use crate::repairs::hidden_rows;
-use crate::walk::{Found, WalkFilter, rest_ms};
+use crate::selection::cutoff::read_cutoff;
+use crate::selection::walk::{Found, WalkFilter, rest_ms};
 
 const MOST_IN_A_STEP: usize = 500;
 
@@ -132,7 +134,7 @@ impl Erase {
         let mut erased = Erased {
             archives: [self.archives.clone(), unfinished.archives].concat(),
             bodies: [self.bodies.clone(), unfinished.bodies].concat(),
-            counted: if self.dry_run { Some(store.cutoff().await?) } else { None },
+            counted: if self.dry_run { Some(read_cutoff(store).await?) } else { None },
             next: Some(NextSearch {
                 operation,
                 place: SearchPosition::Table(BEFORE_FIRST_ID),

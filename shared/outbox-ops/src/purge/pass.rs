@@ -4,7 +4,9 @@
 //! the end has kept up, even if it skipped locked rows.
 
 use outbox_store::statement::sql;
-use outbox_store::{BEFORE_FIRST_ID, Error, Store};
+use outbox_store::{Error, Store};
+
+use crate::purge::delete::BEFORE_FIRST_ID;
 
 /// What a turn hands on to the next.
 #[derive(Clone, Copy, Debug)]

@@ -3,9 +3,7 @@
 use std::time::{Duration, Instant};
 
 use outbox_archive::{Archive, Object, ObjectBuilder};
-use outbox_store::{
-    ArchivedRow, BEFORE_FIRST_ID, Error, PurgeWindow, PurgeableMessage, TimeLimits,
-};
+use outbox_store::{Error, TimeLimits};
 use uuid::Uuid;
 
 use super::batch_size::PurgeBatchSize;
@@ -14,6 +12,8 @@ use super::pass::Pass;
 use super::retries::PurgeRetries;
 use super::upload::Upload;
 use super::{Purge, PurgeFailure, PurgeReport};
+use crate::purge::archived::{ArchivedRow, PurgeableMessage, purge_archived, purgeable};
+use crate::purge::delete::{BEFORE_FIRST_ID, PurgeWindow, delete_window, purge_window};
 
 /// The most messages in one object. One statement reads them all.
 const OBJECT_MESSAGES: u32 = 10_000;
@@ -189,7 +189,8 @@ impl<'a> PurgeRun<'a> {
         }
         let n_rows = self.batch_size.get();
         let began = Instant::now();
-        let purged = self.purge.store.purge(self.expired_at_start(), self.pass.after, n_rows);
+        let purged =
+            delete_window(self.purge.store, self.expired_at_start(), self.pass.after, n_rows);
         let purged = self.limits.in_time(purged).await?;
         self.batch_size.took(began.elapsed());
         self.report.purged += purged.n_deleted;
@@ -215,7 +216,7 @@ impl<'a> PurgeRun<'a> {
 
     async fn find(&self) -> Result<PurgeWindow, Error> {
         let window =
-            self.purge.store.purge_window(self.expired_at_start(), self.pass.after, WALKED);
+            purge_window(self.purge.store, self.expired_at_start(), self.pass.after, WALKED);
         self.limits.in_time(window).await
     }
 
@@ -223,7 +224,7 @@ impl<'a> PurgeRun<'a> {
         // The rows before it need no second search.
         self.pass.after = first_id.saturating_sub(1);
         let (store, age) = (self.purge.store, self.expired_at_start());
-        let read = store.purgeable(age, first_id, WALKED, OBJECT_MESSAGES, OBJECT_BYTES);
+        let read = purgeable(store, age, first_id, WALKED, OBJECT_MESSAGES, OBJECT_BYTES);
         self.limits.in_time(read).await
     }
 
@@ -267,7 +268,7 @@ impl<'a> PurgeRun<'a> {
     async fn delete_archived(&mut self) -> Result<(), Error> {
         let n_rows = self.archived.len().min(self.batch_size.get() as usize);
         let began = Instant::now();
-        let deleted = self.purge.store.purge_archived(self.retention, &self.archived[..n_rows]);
+        let deleted = purge_archived(self.purge.store, self.retention, &self.archived[..n_rows]);
         let n_deleted = self.limits.in_time(deleted).await?;
         self.batch_size.took(began.elapsed());
         self.archived.drain(..n_rows);

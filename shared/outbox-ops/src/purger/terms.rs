@@ -15,6 +15,7 @@ use serde::Deserialize;
 
 use super::large_bodies;
 use crate::purge::deployed::Record;
+use crate::purge::replays::unread_by_replays;
 use crate::purge::{PurgeFailure, PurgeRefusal};
 
 /// The shortest retention of a deployed purge that is given none.
@@ -76,7 +77,7 @@ impl PurgeTerms {
         source: Option<&str>,
     ) -> Result<Self, PurgeFailure> {
         let terms = Self::find_for(&store.identity().await?, given, kind, store, source).await?;
-        Ok(Self { replays: store.unread_by_replays().await?.replays, ..terms })
+        Ok(Self { replays: unread_by_replays(store).await?.replays, ..terms })
     }
 
     /// Like [`PurgeTerms::find`], for a caller that has read the outbox's identity.

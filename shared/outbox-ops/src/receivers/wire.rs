@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use outbox::{Destination, Destinations, Message, SubjectFrom, Wire};
 use outbox_receivers::{Audience, Reception};
-use outbox_store::{Store, WantedContent};
+use outbox_store::Store;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
@@ -15,7 +15,8 @@ use super::{
     with_permission_advice,
 };
 use crate::failure::VerbError;
-use crate::messages::show::Show;
+use crate::show::Show;
+use crate::show::message::{WantedContent, read_messages};
 
 /// For all calls to AWS. An operator is waiting, perhaps while AWS is down.
 const TIME_LIMIT: Duration = Duration::from_secs(8);
@@ -121,7 +122,7 @@ impl ReceiverCheck {
         show.check()?;
         store.check_version().await?;
         let no_content = WantedContent { headers: false, payload: false };
-        let rows = store.show(show.id, show.message_id, no_content).await?;
+        let rows = read_messages(store, show.id, show.message_id, no_content).await?;
 
         if destinations.iter().next().is_none() {
             let why = self.settings_error.as_deref().unwrap_or(NO_DESTINATIONS);

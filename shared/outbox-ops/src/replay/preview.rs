@@ -4,15 +4,18 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use outbox_runtime::advice::{Command, for_a_shell};
-use outbox_store::{Criteria, Identity, Listing, State, Store};
+use outbox_store::{Identity, Store};
 use serde::{Deserialize, Serialize};
 use serde_with::{As, DisplayFromStr};
 
 use super::selection::ReplayPlan;
 use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed, StoredReplay};
 use crate::failure::VerbError;
+use crate::list::listing::Listing;
 use crate::moment::{Moment, time};
-use crate::walk::rest_ms;
+use crate::selection::criteria::{Criteria, State};
+use crate::selection::walk::rest_ms;
+use crate::status::overview::knows_destination;
 
 const MOST_IN_A_STEP: usize = 50_000;
 
@@ -183,7 +186,7 @@ async fn notes(
     let mut notes: Vec<_> = choices.into_iter().map(|ids| ids.consequences().to_owned()).collect();
 
     if let Some(to) = &selection.to
-        && !store.knows_destination(to).await?
+        && !knows_destination(store, to).await?
     {
         notes.push(format!(
             "No relay has reported a destination {}, and no message has it. Check its name.",

@@ -1,15 +1,19 @@
 //! What a replay selects, and its plan: the same with fixed times, so that it means the same
 //! messages when it continues.
 
-use outbox_store::{BEFORE_FIRST_ID, Cutoff, State, Store};
+use outbox_store::Store;
 use serde::{Deserialize, Serialize};
 
 use super::usage;
 use crate::failure::VerbError;
-use crate::filters::wrong_new_destination;
+use crate::list::listing::{id_range, named_ids};
 use crate::moment::Moment;
+use crate::purge::delete::BEFORE_FIRST_ID;
 use crate::selection::MessageSelection;
-use crate::walk::WalkFilter;
+use crate::selection::criteria::State;
+use crate::selection::cutoff::{Cutoff, clock_ms};
+use crate::selection::filters::wrong_new_destination;
+use crate::selection::walk::WalkFilter;
 
 /// Which message ids a replay's copies get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,7 +108,7 @@ impl ReplayPlan {
         mut selection: ReplaySelection,
         store: &Store,
     ) -> Result<Self, VerbError> {
-        let started_ms = store.now_ms().await?;
+        let started_ms = clock_ms(store).await?;
         let messages = &mut selection.messages;
         messages.check_times(Some(started_ms))?;
         let since_ms = messages.since.map(|since| since.in_ms(started_ms));
@@ -123,8 +127,8 @@ impl ReplayPlan {
             });
         }
 
-        let (mut after_id, mut last_id) = store.id_range(since_ms).await?;
-        if let Some(ids) = store.named_ids(&selection.messages.criteria()).await? {
+        let (mut after_id, mut last_id) = id_range(store, since_ms).await?;
+        if let Some(ids) = named_ids(store, &selection.messages.criteria()).await? {
             last_id = last_id.min(ids.iter().copied().max().unwrap_or(after_id));
             after_id = ids.iter().min().map_or(after_id, |first| first - 1);
         }

@@ -13,7 +13,7 @@ use super::selection::ReplayPlan;
 use super::state::{Replayed, StoredReplay};
 use super::{check_rate, stored, usage};
 use crate::failure::VerbError;
-use crate::walk::rest_ms;
+use crate::selection::walk::rest_ms;
 
 /// Short, so that copies arrive evenly between live messages.
 const BETWEEN_STEPS_MS: u64 = 50;

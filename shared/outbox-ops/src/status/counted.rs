@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 
 use outbox_store::statement::{FromRow, Json};
-use outbox_store::{COUNTED_ROWS, DeadCount, DestinationStatus, Error, Store};
+use outbox_store::{Error, Store};
 use serde::Deserialize;
+
+use crate::change::dead::DeadCount;
+use crate::status::overview::{COUNTED_ROWS, DestinationStatus, destination_rows, unknown_among};
 
 #[derive(Default)]
 pub(super) struct Counted {
@@ -39,8 +42,8 @@ pub(super) fn latest_first(counts: &mut [DeadCount], read: &BTreeMap<String, Vec
 
 impl Counted {
     pub(super) async fn count(store: &Store) -> Result<Self, Error> {
-        let rows = store.destination_rows(COUNTED_ROWS).await?;
-        let mut counted = Self { unknown: store.unknown_among(&rows).await?, ..Self::default() };
+        let rows = destination_rows(store, COUNTED_ROWS).await?;
+        let mut counted = Self { unknown: unknown_among(store, &rows).await?, ..Self::default() };
         for row in rows {
             let name: String = row.get("destination");
             if row.get("is_unrecorded") {

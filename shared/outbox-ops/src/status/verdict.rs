@@ -21,10 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub use destinations::unknown_destination;
 use outbox_runtime::advice::Command;
-use outbox_store::{
-    ActivePause, DatabaseStatus, DestinationStatus, HiddenRows, KnownDestination, LastRuns,
-    NotSentReason, OpenBreaker, Repairs,
-};
+use outbox_store::{HiddenRows, LastRuns, NotSentReason, Repairs};
 
 use super::counted::FirstDead;
 use super::problem::Problem;
@@ -33,8 +30,10 @@ use super::refusals::Refusal;
 use super::unfinished::Unfinished;
 use super::waits::Wait;
 use crate::bookmark::BookmarkTrouble;
+use crate::destinations::KnownDestination;
 use crate::locks::TableLock;
 use crate::next_step::NextStep;
+use crate::status::overview::{ActivePause, DatabaseStatus, DestinationStatus, OpenBreaker};
 
 /// A due message is usually sent within seconds. A wait of minutes means that no relay runs, or
 /// that the target refuses it.

@@ -21,7 +21,7 @@ use crate::error::Error;
 const CANCEL_REQUEST: i32 = 80_877_102;
 
 pub(crate) async fn is_direct(client: &Client) -> Result<bool, Error> {
-    let rows = client.query_typed(include_str!("../operator/doctor/backend.sql"), &[]).await?;
+    let rows = client.query_typed(include_str!("backend.sql"), &[]).await?;
     let expected = [CANCEL_REQUEST, rows[0].get("pid")].map(i32::to_be_bytes).concat();
     let mut request = Vec::new();
     let written =

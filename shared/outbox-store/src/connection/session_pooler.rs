@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::statement::{self, Statement, sql};
 use crate::store::Store;
 
-const BACKEND: Statement<'_> = sql!("../operator/doctor/backend.sql");
+const BACKEND: Statement<'_> = sql!("backend.sql");
 
 /// A busy transaction pooler may pass one comparison by chance.
 const COMPARISONS: usize = 4;

@@ -101,8 +101,10 @@ impl Store {
         self.check_from(Some(first_id)).await
     }
 
-    /// The same store with a fixed value of its flag `has_no_bookmark`.
-    pub(crate) fn assuming_no_bookmark(&self, has_none: bool) -> Self {
+    /// The same store, but its statements ignore the bookmark if `has_none` is true, and use it
+    /// otherwise.
+    #[must_use]
+    pub fn assuming_no_bookmark(&self, has_none: bool) -> Self {
         Self { has_no_bookmark: Arc::new(has_none.into()), ..self.clone() }
     }
 

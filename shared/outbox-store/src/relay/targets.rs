@@ -11,9 +11,11 @@ use tokio_postgres::Row;
 use super::NEEDS_WRITER;
 use super::unordered::unordered_names;
 use crate::error::Error;
-use crate::operator::PROBE_DESTINATION;
 use crate::statement::{FromRow, FromRows, Statement, param, sql};
 use crate::store::Store;
+
+/// The destination of `outbox verify`, as in `sql/schema/probe.sql`.
+pub const PROBE_DESTINATION: &str = "_outbox_verify";
 
 /// A relay's target that a destination refuses, because it keeps another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]

@@ -7,7 +7,7 @@
 //! `tools/schema/queries.rs` compiles this file too, so it may use nothing else of this crate.
 
 /// A file, divided at a pair of marks.
-pub(crate) struct Section<'a> {
+pub struct Section<'a> {
     before: &'a str,
     /// What follows the name in the first mark.
     pub(crate) argument: &'a str,
@@ -16,7 +16,8 @@ pub(crate) struct Section<'a> {
 }
 
 impl<'a> Section<'a> {
-    pub(crate) fn find(file: &'a str, name: &str) -> Option<Self> {
+    /// The first section of that name.
+    pub fn find(file: &'a str, name: &str) -> Option<Self> {
         let (before, rest) = file.split_once(&format!("-- begin {name}"))?;
         let (argument, rest) = rest.split_once('\n')?;
         let (inside, after) = rest.split_once(&format!("-- end {name}"))?;
@@ -24,7 +25,7 @@ impl<'a> Section<'a> {
     }
 
     /// The file with other lines in this section.
-    pub(crate) fn fill(&self, lines: &str) -> String {
+    pub fn fill(&self, lines: &str) -> String {
         [self.before, lines, self.after].concat()
     }
 }
@@ -42,7 +43,7 @@ pub(crate) fn with_variant(file: &str, variant: &str) -> String {
 
 /// The file with a section in place of each line that includes one. `read` returns the text of the
 /// file that such a line names.
-pub(crate) fn with_included<T: AsRef<str>>(file: &str, read: impl Fn(&str) -> T) -> String {
+pub fn with_included<T: AsRef<str>>(file: &str, read: impl Fn(&str) -> T) -> String {
     let lines = file.lines().map(|line| {
         let mark = line.trim_start().strip_prefix("-- include ");
         let Some((name, path)) = mark.and_then(|it| it.split_once(" of ")) else {

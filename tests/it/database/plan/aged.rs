@@ -3,8 +3,8 @@
 //!
 //! The comparison of the bookmark with the table (`missed.sql`) is exempt.
 
-use outbox_ops::{Status, StatusOptions};
-use outbox_store::{COUNTED_ROWS, queries};
+use outbox_ops::{COUNTED_ROWS, Status, StatusOptions};
+use outbox_store::queries;
 use outbox_tests::{Database, eventually};
 
 use crate::database::statement;
@@ -171,7 +171,7 @@ async fn cheap_counts_stay_exact_after_other_destinations_have_used_up_the_free_
     db.run(include_str!("aged_cheap.sql")).await;
     vacuum(&db).await;
     let store = db.store();
-    let view = store.backlog().await.unwrap();
+    let view = outbox_ops::read_backlog(&store).await.unwrap();
 
     let without_bookmark = crate::operations::status::counted(&store, COUNTED_ROWS).await;
     catch_up(&store).await;

@@ -1,6 +1,6 @@
 //! Limits that keep `status` and `show` fast enough for the console.
 
-use outbox_store::{COUNTED_ROWS, WantedContent};
+use outbox_ops::{COUNTED_ROWS, WantedContent};
 
 use super::set_up;
 
@@ -37,8 +37,8 @@ async fn show_finds_the_audit_entry_of_a_message_even_if_the_entry_is_megabytes_
     .await;
     for (id, message_id, action) in [(Some(1), None, "reroute"), (None, Some(gone), "discard")] {
         let wanted = WantedContent { headers: false, payload: false };
-        let messages = store.show(id, message_id, wanted).await.unwrap();
-        let audit = store.audit_of(&messages, id, message_id).await.unwrap();
+        let messages = outbox_ops::read_messages(&store, id, message_id, wanted).await.unwrap();
+        let audit = outbox_ops::audit_of(&store, &messages, id, message_id).await.unwrap();
         assert_eq!(audit.iter().find(|entry| entry.names_it).unwrap().action, action);
     }
 }

@@ -218,7 +218,8 @@ async fn every_verb_counts_and_touches_what_a_complete_list_finds() {
     for (seed, (kind, verb)) in (0..N_SEEDS).zip(verbs.iter().enumerate().cycle()) {
         let mut rng = Rng::with_seed(seed);
         db.run(&format!("SELECT setseed({}); {FILL}", rng.f64())).await;
-        let (filters, condition) = selection(&mut rng, verb.status, store.now_ms().await.unwrap());
+        let (filters, condition) =
+            selection(&mut rng, verb.status, outbox_ops::clock_ms(&store).await.unwrap());
         let request = with(&filters, verb.request.clone());
         if request["to"].is_string() {
             db.run(MAKE_MOVABLE).await;

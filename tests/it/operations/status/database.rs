@@ -66,7 +66,7 @@ async fn an_open_transaction_of_another_role_is_seen_by_an_operator() {
 
     let operator = db.store_as(&db.url_as("outbox_admin").await);
     let seen = eventually("the idle transaction", async || {
-        let seen = operator.database_status().await.unwrap();
+        let seen = outbox_ops::database_status(&operator).await.unwrap();
         let open = seen.oldest_transaction.clone();
         open.filter(|open| open.state.as_deref() == Some("idle in transaction")).map(|_| seen)
     });
@@ -78,7 +78,7 @@ async fn an_open_transaction_of_another_role_is_seen_by_an_operator() {
 
     client.batch_execute("COMMIT").await.unwrap();
     eventually("no open transaction", async || {
-        let seen = operator.database_status().await.unwrap();
+        let seen = outbox_ops::database_status(&operator).await.unwrap();
         seen.oldest_transaction.is_none().then_some(())
     })
     .await;
@@ -94,7 +94,7 @@ async fn sessions_hidden_from_the_schemas_owner_are_counted_and_noted() {
     db.run(&format!("ALTER FUNCTION outbox.oldest_transaction OWNER TO {owner}")).await;
     let other = db.connect().await;
     other.batch_execute("BEGIN; SELECT txid_current()").await.unwrap();
-    let seen = db.store_as(&url).database_status().await.unwrap();
+    let seen = outbox_ops::database_status(&db.store_as(&url)).await.unwrap();
     assert!(seen.oldest_transaction.is_none(), "{seen:?}");
     assert!(seen.hidden_sessions >= 1, "{seen:?}");
     let (status, problems) = status(&db).await;
@@ -104,7 +104,7 @@ async fn sessions_hidden_from_the_schemas_owner_are_counted_and_noted() {
     let mut notes = status["notes"].as_array().unwrap().iter();
     let note = notes.find(|note| note["code"] == "hidden_sessions").unwrap();
     db.run(note["next"].as_str().unwrap().rsplit_once(": ").unwrap().1).await;
-    assert_eq!(db.store_as(&url).database_status().await.unwrap().hidden_sessions, 0);
+    assert_eq!(outbox_ops::database_status(&db.store_as(&url)).await.unwrap().hidden_sessions, 0);
 }
 
 #[tokio::test]
@@ -112,13 +112,13 @@ async fn status_reports_the_tables_size_and_last_vacuum() {
     let db = Database::fresh().await;
     db.run("ALTER TABLE outbox.message SET (autovacuum_enabled = off)").await;
     db.pending(1_000).await;
-    let before = db.store().database_status().await.unwrap().storage;
+    let before = outbox_ops::database_status(&db.store()).await.unwrap().storage;
     assert!(before.table_bytes > 100_000 && before.index_bytes > 10_000, "{before:?}");
     assert_eq!(before.vacuumed_seconds_ago, None);
     // Inserts that reach the statistics after a vacuum count twice until the next one.
     let after = eventually("1,000 rows after a vacuum", async || {
         db.run("VACUUM outbox.message").await;
-        let storage = db.store().database_status().await.unwrap().storage;
+        let storage = outbox_ops::database_status(&db.store()).await.unwrap().storage;
         storage.vacuumed_seconds_ago.filter(|_| storage.live_rows == 1_000)
     });
     assert!(after.await >= 0.0);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use outbox_store::{BenchServer, LeftOver};
+use outbox_ops::{BenchServer, LeftOver};
 use serde::Serialize;
 
 use super::load::BenchLoad;

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use outbox::{Destination, Destinations, RunPolicy, Target};
 use outbox_engine::Relay;
-use outbox_store::{Bench, Error, Store, Written};
+use outbox_ops::{Bench, Written};
+use outbox_store::{Error, Store};
 use tokio_util::sync::CancellationToken;
 
 use super::load::{BenchLoad, payload};

@@ -3,8 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use outbox_ops::{Preview, age_in_words, name_in_words};
-use outbox_store::{Change, Takes, TypeCounts};
+use outbox_ops::{Change, Preview, Takes, TypeCounts, age_in_words, name_in_words};
 
 use crate::output::{messages, table};
 use crate::verbs::status::screen::dead_by_code;
@@ -132,7 +131,7 @@ fn type_rows(sources: &[&TypeCounts]) -> Vec<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
-    use outbox_store::TypeCount;
+    use outbox_ops::TypeCount;
 
     use super::*;
 

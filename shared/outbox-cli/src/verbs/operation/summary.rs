@@ -1,8 +1,9 @@
 //! What a redrive, a discard or their dry run prints, and its exit code.
 
-use outbox_ops::{Action, Discarded, Failure, MAY_BE_AWS_ID, Operation, Preview, Redriven};
+use outbox_ops::{
+    Action, Change, Discarded, Failure, MAY_BE_AWS_ID, Operation, Preview, Redriven, State, Takes,
+};
 use outbox_runtime::advice::Command;
-use outbox_store::{Change, State, Takes};
 use serde::Serialize;
 
 use super::count::count_lines;

@@ -2,8 +2,9 @@
 //! paused for a reason of its own.
 
 use indicatif::ProgressBar;
-use outbox_ops::{Failure, Request, Resume, Resumed, Status, StatusOptions};
-use outbox_store::{ALL_DESTINATIONS, ActivePause};
+use outbox_ops::{
+    ALL_DESTINATIONS, ActivePause, Failure, Request, Resume, Resumed, Status, StatusOptions,
+};
 use serde::Serialize;
 
 use super::{by_owner, whose};

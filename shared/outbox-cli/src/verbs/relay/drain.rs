@@ -188,7 +188,8 @@ async fn progress_bar(
     let style = ProgressStyle::with_template(style).expect("the template is well formed");
     let progress = ProgressBar::new(0).with_style(style);
     if !progress.is_hidden() {
-        let backlog = store.backlog().await.map_err(|error| context.failure(error))?;
+        let backlog =
+            outbox_ops::read_backlog(store).await.map_err(|error| context.failure(error))?;
         let waiting =
             backlog.iter().filter(|of| !of.paused && destinations.contains(&of.destination));
         let n_waiting: i64 = waiting.map(|of| of.due + of.retrying + of.claimed - of.held).sum();

@@ -1,7 +1,8 @@
 //! A status as NDJSON. Every line has a destination's counts, so a reader needs only one shape.
 
-use outbox_ops::{CUT_NOTES, DestinationRow, Problem, Status};
-use outbox_store::{ALL_DESTINATIONS, Backlog, DestinationStatus};
+use outbox_ops::{
+    ALL_DESTINATIONS, Backlog, CUT_NOTES, DestinationRow, DestinationStatus, Problem, Status,
+};
 use serde::Serialize;
 
 #[derive(Serialize)]

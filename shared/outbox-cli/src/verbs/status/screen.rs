@@ -1,9 +1,10 @@
 //! The screen of a status below its verdict: what waits, what ran, and the state of the database.
 
-use outbox_ops::{EXPIRED, Status, age_in_words, name_in_words};
-use outbox_store::{
-    ALL_DESTINATIONS, ActivePause, DatabaseStatus, DeadCount, DestinationStatus, LastRun, Storage,
+use outbox_ops::{
+    ALL_DESTINATIONS, ActivePause, DatabaseStatus, DeadCount, DestinationStatus, EXPIRED, Status,
+    Storage, age_in_words, name_in_words,
 };
+use outbox_store::LastRun;
 use serde_json::Value;
 
 use crate::colour::{Colour, DIM};

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
 
-use outbox_store::{Followed, Seen};
+use outbox_ops::{Followed, Seen};
 use serde::Serialize;
 use uuid::Uuid;
 

@@ -1,10 +1,10 @@
 //! Reports destinations that have messages, but are not in the settings.
 
 use outbox::Destinations;
-use outbox_store::Backlog;
 
 use crate::Finding;
 use crate::meaning::if_misspelt;
+use crate::status::backlog::Backlog;
 use crate::words::{messages_in_words, messages_wait_in_words};
 
 /// Counting may have stopped from this many messages on (`destination_status.sql`).

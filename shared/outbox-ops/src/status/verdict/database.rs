@@ -3,13 +3,14 @@
 use std::fmt::Display;
 
 use outbox_runtime::advice::migrate_as_owner;
-use outbox_store::{DatabaseStatus, HiddenRows, Login, SCHEMA_VERSION};
+use outbox_store::{HiddenRows, Login, SCHEMA_VERSION};
 
 use super::{Facts, exceeds};
 use crate::bookmark::BookmarkTrouble;
 use crate::next_step::NextStep;
 use crate::repairs::{hidden_rows, lost_ids, lost_rights};
 use crate::status::code::Code;
+use crate::status::overview::DatabaseStatus;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
 use crate::words::age_in_words;

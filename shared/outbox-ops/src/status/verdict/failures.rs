@@ -1,14 +1,13 @@
 //! Waiting messages that have failed. A failure that needs a person is a problem at once, long
 //! before a breaker opens or a message is overdue. Any other is a note until then.
 
-use outbox_store::DestinationStatus;
-
 use super::Facts;
 use super::waiting::{Waiting, first_of};
 use crate::advice::show;
 use crate::meaning::{fix_for, if_aws_fails, is_lasting, is_like};
 use crate::next_step::NextStep;
 use crate::status::code::Code;
+use crate::status::overview::DestinationStatus;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
 

@@ -4,7 +4,6 @@
 //! others. An age becomes a problem of its own only if nothing explains it.
 
 use outbox_store::NotSentReason::{BehindDead, BehindScheduled, Claimed, Due, Retrying};
-use outbox_store::{DatabaseStatus, DestinationStatus, State};
 
 use super::destinations::{is_stopped, may_be_overdue, when};
 use super::runs::{self, or_send_now};
@@ -13,7 +12,9 @@ use super::{Facts, database, exceeds, failures};
 use crate::advice::{self, show};
 use crate::meaning::class_of;
 use crate::next_step::NextStep;
+use crate::selection::criteria::State;
 use crate::status::code::Code;
+use crate::status::overview::{DatabaseStatus, DestinationStatus};
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
 use crate::status::waits::Wait;

@@ -1,11 +1,12 @@
-use outbox_store::{
-    Backlog, DestinationStatus, LastRun, LastRuns, OpenTransaction, PreparedTransaction,
-    SCHEMA_VERSION, SlotHorizon, Storage,
-};
+use outbox_store::{LastRun, LastRuns, SCHEMA_VERSION};
 use proptest::prelude::*;
 use serde_json::json;
 
 use super::*;
+use crate::status::backlog::Backlog;
+use crate::status::overview::{
+    DestinationStatus, OpenTransaction, PreparedTransaction, SlotHorizon, Storage,
+};
 
 mod causes;
 mod first_failure;

@@ -4,10 +4,11 @@
 //! recorded fill those gaps. A missing record alone is only a note: the relay that has the
 //! destination may not have run yet.
 
-use outbox_store::{Backlog, LastRun};
+use outbox_store::LastRun;
 
 use super::{Facts, exceeds, refused};
 use crate::meaning::if_misspelt;
+use crate::status::backlog::Backlog;
 use crate::status::code::Code;
 use crate::status::counted::Counted;
 use crate::status::problem::Problem;

@@ -1,8 +1,8 @@
 //! How many messages wait and for how long, as the symptoms of a problem.
 
-use outbox_store::{Backlog, DestinationStatus};
-
 use super::Facts;
+use crate::status::backlog::Backlog;
+use crate::status::overview::DestinationStatus;
 use crate::status::waits::Wait;
 use crate::words::age_in_words;
 

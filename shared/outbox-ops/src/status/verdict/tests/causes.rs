@@ -1,10 +1,10 @@
 //! One problem for each cause, the worst first.
 
-use outbox_store::DeadCount;
 use outbox_store::NotSentReason::{BehindDead, BehindScheduled, Claimed, Due, Retrying};
 
 use super::*;
 use crate::ProblemSeverity::{Critical, Info, Warning};
+use crate::change::dead::DeadCount;
 
 pub(super) static REASONS: [NotSentReason; 5] =
     [BehindDead, BehindScheduled, Retrying, Claimed, Due];

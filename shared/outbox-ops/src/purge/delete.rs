@@ -1,0 +1,102 @@
+//! Purge: delete dispatched messages past their retention.
+//!
+//! A purge walks the table in order of id, one window of rows at a time. There is no index on
+//! `dispatched_at`, because every message would pay for it. Only the running purge knows its
+//! position, which is never stored.
+
+use std::time::Duration;
+
+use macro_rules_attribute::derive;
+use outbox_store::statement::{FromRow, milliseconds, sql};
+use outbox_store::{Error, Store};
+use serde::Serialize;
+
+use crate::purge::replays::unread_by_replays;
+
+/// What one statement of a purge did in its window.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, FromRow!)]
+pub struct PurgedWindow {
+    /// Messages deleted.
+    #[derive_args(map = count)]
+    pub n_deleted: u64,
+    /// Messages past their retention that it skipped, because they were locked or another purge had
+    /// just deleted them.
+    #[derive_args(map = count)]
+    pub n_left: u64,
+    /// The id of the window's last row, after which to continue. `None` if the window was empty.
+    pub last_id: Option<i64>,
+}
+
+/// A window of rows, before anything is deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, FromRow!)]
+pub struct PurgeWindow {
+    /// The id of its first message past the retention.
+    pub first_id: Option<i64>,
+    /// The id of its last row, after which to continue. `None` if the window was empty.
+    pub last_id: Option<i64>,
+    /// Whether the purge can stop after this window, because no rows follow, or only younger ones.
+    pub is_last: bool,
+}
+
+/// Where a purge begins. A row with this very id would be skipped.
+pub const BEFORE_FIRST_ID: i64 = i64::MIN;
+
+/// Dispatched messages of one destination past their retention.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, FromRow!)]
+pub struct PurgeableCount {
+    /// The destination's logical name.
+    pub destination: String,
+    /// How many.
+    #[derive_args(column = "n_messages")]
+    pub messages: i64,
+    /// When the oldest of them was dispatched, in UTC.
+    pub oldest_at: String,
+}
+
+/// Deletes the messages that were dispatched longer than `retention` ago, among the next
+/// `n_rows` rows after the id `after`. It uses one transaction.
+///
+/// # Errors
+/// A failed statement deletes nothing of this batch. Earlier batches stay deleted.
+///
+/// # Cancellation
+/// If the future is dropped, the batch may or may not be deleted.
+pub async fn delete_window(
+    store: &Store,
+    retention: Duration,
+    after: i64,
+    n_rows: u32,
+) -> Result<PurgedWindow, Error> {
+    let kept = unread_by_replays(store).await?.ids;
+    store.guarded(sql!("purge.sql", milliseconds(retention), after, i64::from(n_rows), kept)).await
+}
+
+/// Searches the next `n_rows` rows after the id `after` for the first one that a purge would
+/// delete. It changes nothing.
+pub(crate) async fn purge_window(
+    store: &Store,
+    retention: Duration,
+    after: i64,
+    n_rows: u32,
+) -> Result<PurgeWindow, Error> {
+    let kept = unread_by_replays(store).await?.ids;
+    store
+        .guarded(sql!("purge_window.sql", milliseconds(retention), after, i64::from(n_rows), kept))
+        .await
+}
+
+/// Counts the messages that a purge would delete, by destination, from after the id `after` up
+/// to `last_id`. It changes nothing.
+pub(crate) async fn purge_preview(
+    store: &Store,
+    retention: Duration,
+    after: i64,
+    last_id: i64,
+) -> Result<Vec<PurgeableCount>, Error> {
+    let kept = unread_by_replays(store).await?.ids;
+    store.guarded(sql!("purge_preview.sql", milliseconds(retention), after, last_id, kept)).await
+}
+
+fn count(number: i64) -> u64 {
+    u64::try_from(number).unwrap_or_default()
+}

@@ -1,0 +1,311 @@
+//! Show: one message's state and history, what it waits for, and what an operator can do.
+
+mod copies;
+pub(crate) mod message;
+mod waits;
+
+pub use copies::ReplayCopy;
+use macro_rules_attribute::derive;
+use outbox_store::Store;
+use outbox_store::statement::{FromRow, Row};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use uuid::Uuid;
+
+use crate::advice::MAY_BE_AWS_ID;
+use crate::failure::VerbError;
+use crate::json::is_default;
+use crate::meaning::{can_be_redriven, meaning};
+use crate::moment::{age_seconds, optional_time, time};
+use crate::show::message::{AuditEntry, Message, WantedContent, audit_of, show_rows};
+use crate::status::{self, Status};
+
+/// The limit in `audit_of.sql`.
+const MAX_AUDIT_ENTRIES: usize = 20;
+
+/// Which message to show, and whether with its content.
+#[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "args", derive(clap::Args))]
+#[serde(deny_unknown_fields)]
+pub struct Show {
+    /// The message with this id.
+    #[cfg_attr(feature = "args", arg(skip))]
+    pub id: Option<i64>,
+    /// Those with this message id: one for each destination that it was enqueued to.
+    #[cfg_attr(feature = "args", arg(skip))]
+    pub message_id: Option<Uuid>,
+    /// Include the payload
+    #[cfg_attr(feature = "args", arg(long))]
+    pub payload: bool,
+    /// Include the header values
+    #[cfg_attr(feature = "args", arg(long))]
+    pub headers: bool,
+}
+
+/// The reply to `show`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct Shown {
+    /// The messages; none if they are not in the outbox.
+    pub messages: Vec<ShownMessage>,
+    /// What operators did to it, newest first. Only the latest rows of `outbox.audit` are searched.
+    pub audit: Vec<PastAction>,
+    /// Whether `audit` has reached its limit, so that older entries may be missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub audit_is_cut: bool,
+    /// The unfinished and dead copies that replays with the same ids have made of it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub copies: Vec<ReplayCopy>,
+    /// Whether the search for those has reached its limit, so that some may be missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copies_are_cut: bool,
+    /// What to do if there is no message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
+}
+
+/// A message. Times are in UTC, by the database's clock.
+#[derive(Clone, Debug, Serialize, Deserialize, FromRow!)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+#[expect(missing_docs, reason = "the columns of outbox.message, where each has its comment")]
+pub struct ShownMessage {
+    pub id: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enqueued_as: Option<i64>,
+    pub message_id: Uuid,
+    pub destination: String,
+    pub message_type: String,
+    pub message_group: Option<String>,
+    /// `pending`, `claimed`, `dispatched` or `dead`.
+    pub status: String,
+    /// For a pending message: `due`, `retrying` or `scheduled`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_status: Option<String>,
+    /// What it waits for, a sentence each; nothing if it is finished.
+    #[derive_args(with = explained_later)]
+    pub waits_for: Vec<String>,
+    /// Commands that may help.
+    #[derive_args(with = explained_later)]
+    pub next: Vec<String>,
+    /// For a dead message: whether a redrive may help.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[derive_args(with = explained_later)]
+    pub can_redrive: Option<bool>,
+    /// The earlier message of its group that it waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[derive_args(with = explained_later)]
+    pub ahead_id: Option<i64>,
+    pub attempts: i32,
+    pub lost_claims: i32,
+    #[derive_args(column = "created_ms", map = time)]
+    pub created_at: String,
+    /// How long ago that was, in seconds.
+    #[derive_args(with = age_seconds)]
+    pub age_seconds: i64,
+    #[derive_args(column = "available_ms", map = optional_time)]
+    pub available_at: Option<String>,
+    pub claimed_by: Option<String>,
+    #[derive_args(column = "locked_until_ms", map = optional_time)]
+    pub locked_until: Option<String>,
+    #[derive_args(column = "first_failed_ms", map = optional_time)]
+    pub first_failed_at: Option<String>,
+    #[derive_args(with = explained_later)]
+    pub last_error: Option<LastError>,
+    #[derive_args(column = "dispatched_ms", map = optional_time)]
+    pub dispatched_at: Option<String>,
+    pub broker_message_id: Option<String>,
+    #[derive_args(column = "dead_ms", map = optional_time)]
+    pub dead_at: Option<String>,
+    pub dead_reason: Option<String>,
+    pub holds_group: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay_id: Option<i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sent_as: Option<Uuid>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[derive_args(column = "erased_ms", map = optional_time)]
+    pub erased_at: Option<String>,
+    pub correlation_id: Option<String>,
+    pub traceparent: Option<String>,
+    pub tracestate: Option<String>,
+    pub content_type: String,
+    pub header_names: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(optional, type = "Record<string, unknown>"))]
+    #[derive_args(map = raw_headers)]
+    pub headers: Option<Box<RawValue>>,
+    pub payload_bytes: i32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub payload: Option<String>,
+}
+
+/// The latest failure, and what it means.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct LastError {
+    /// Its code, as in `docs/reference/codes.md`.
+    pub code: Option<String>,
+    /// Its text.
+    pub text: Option<String>,
+    /// What the code means.
+    pub meaning: String,
+    /// What to do.
+    pub advice: String,
+}
+
+/// What an operator did.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct PastAction {
+    /// When.
+    pub acted_at: String,
+    /// The person that the program named.
+    pub actor: String,
+    /// The database login.
+    pub db_user: String,
+    /// What.
+    pub action: String,
+    /// Why.
+    pub reason: String,
+    /// Whether the audit names the message. If not, it was a bulk action that may have included it.
+    pub names_it: bool,
+}
+
+impl Show {
+    /// Checks that it has either an id or a message id.
+    pub fn check(&self) -> Result<(), VerbError> {
+        match (self.id, self.message_id) {
+            (Some(_), None) | (None, Some(_)) => Ok(()),
+            _ => Err(VerbError::Usage(
+                "show needs either a row id or a message id (UUID), for example {\"command\": \"show\", \"id\": 7}".to_owned(),
+            )),
+        }
+    }
+
+    pub(crate) async fn run(&self, store: &Store) -> Result<Shown, VerbError> {
+        self.check()?;
+        store.check_version().await?;
+        let wanted = WantedContent { headers: self.headers, payload: self.payload };
+        let rows = show_rows(store, self.id, self.message_id, wanted).await?;
+        let messages: Vec<_> = rows.iter().map(Message::from_row).collect();
+        let audit = audit_of(store, &messages, self.id, self.message_id).await?;
+        let advice = messages.is_empty().then(|| not_there(&audit, self.message_id.is_some()));
+        // Only a sent message has copies. A replay from the archive also copies a purged one.
+        let sent = messages.iter().filter(|it| it.status == "dispatched").map(|it| it.message_id);
+        let originals: Vec<_> =
+            sent.chain(self.message_id.filter(|_| messages.is_empty())).collect();
+        let (copies, copies_are_cut) = copies::find(store, &originals).await?;
+        // A login that may read messages but not runs still gets the rest.
+        let is_waiting = messages.iter().any(|it| it.status == "pending");
+        let status = if is_waiting { status::causes(store).await.ok() } else { None };
+        let shown = |(message, row)| {
+            let Explanation { waits_for, next, can_redrive, ahead_id, last_error } =
+                Explanation::of(message, status.as_ref());
+            let columns = ShownMessage::from_row(row);
+            ShownMessage { waits_for, next, can_redrive, ahead_id, last_error, ..columns }
+        };
+        Ok(Shown {
+            messages: messages.iter().zip(&rows).map(shown).collect(),
+            audit_is_cut: audit.len() >= MAX_AUDIT_ENTRIES,
+            audit: audit.into_iter().map(PastAction::from).collect(),
+            copies,
+            copies_are_cut,
+            advice,
+        })
+    }
+}
+
+/// Says where a missing message may be, or what else its id may mean.
+fn not_there(audit: &[AuditEntry], is_message_id: bool) -> String {
+    match audit.first() {
+        Some(AuditEntry { action, .. }) if action == "discard" => {
+            "it was discarded. The audit log shows by whom and why".to_owned()
+        }
+        Some(_) => {
+            "only the audit log still has this id. If the message was redriven with a new message \
+             id, that id is in the details column of outbox.audit"
+                .to_owned()
+        }
+        None => {
+            let other_id = if is_message_id {
+                MAY_BE_AWS_ID
+            } else {
+                "a number means the outbox's row id. If it is an id of your application, such as \
+                 an order's, search the payloads or the correlation ids for it"
+            };
+            format!(
+                "{other_id}. If the id is right, the message was never committed, or it was \
+                 dispatched and then purged. Purged messages are in the archive if OUTBOX_ARCHIVE \
+                 was set (docs/operating/archive.md)"
+            )
+        }
+    }
+}
+
+/// The fields of a [`ShownMessage`] that are no columns.
+#[derive(Debug)]
+#[expect(missing_docs, reason = "ShownMessage describes them")]
+pub struct Explanation {
+    pub waits_for: Vec<String>,
+    pub next: Vec<String>,
+    pub can_redrive: Option<bool>,
+    pub ahead_id: Option<i64>,
+    pub last_error: Option<LastError>,
+}
+
+impl Explanation {
+    /// `status` supplies the causes that are not in the message's own row.
+    pub fn of(message: &Message, status: Option<&Status>) -> Self {
+        let (waits_for, next) = waits::judge(message, status);
+        let code = message.last_error_code.as_deref().unwrap_or_default();
+        let can_redrive = (message.status == "dead").then(|| can_be_redriven(code));
+        let ahead_id = message.head.filter(|_| message.status == "pending").map(|head| head.id);
+        let has_failed = message.last_error_code.is_some() || message.last_error.is_some();
+        let last_error = has_failed.then(|| {
+            let (meaning, advice) = meaning(code);
+            LastError {
+                code: message.last_error_code.clone(),
+                text: message.last_error.clone(),
+                meaning: meaning.to_owned(),
+                advice,
+            }
+        });
+        Self { waits_for, next, can_redrive, ahead_id, last_error }
+    }
+}
+
+/// A placeholder, which the [`Explanation`] replaces.
+fn explained_later<T: Default>(_: &Row) -> T {
+    T::default()
+}
+
+impl From<AuditEntry> for PastAction {
+    fn from(entry: AuditEntry) -> Self {
+        let AuditEntry { acted_ms, actor, db_user, action, reason, names_it } = entry;
+        Self { acted_at: time(acted_ms), actor, db_user, action, reason, names_it }
+    }
+}
+
+/// The headers as the database wrote them, digit for digit.
+fn raw_headers(headers: Option<String>) -> Option<Box<RawValue>> {
+    headers.map(|json| RawValue::from_string(json).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_show_names_a_message_by_one_of_its_two_ids() {
+        let message_id = Some(Uuid::nil());
+        for (show, is_allowed) in [
+            (Show { id: Some(7), ..Show::default() }, true),
+            (Show { message_id, ..Show::default() }, true),
+            (Show::default(), false),
+            (Show { id: Some(7), message_id, ..Show::default() }, false),
+        ] {
+            assert_eq!(show.check().is_ok(), is_allowed, "{show:?}");
+        }
+    }
+}
