@@ -7,38 +7,12 @@ mod merge;
 
 use std::time::UNIX_EPOCH;
 
+pub(crate) use merge::{Merge, named_folder, size};
 use outbox::S3Location;
 use outbox_archive::{Archive, Contents, StoredObject};
-use outbox_ops::{Failure, read_time};
+use outbox_ops::{ArchiveLine, Failure, read_time};
 use outbox_store::Identity;
-use serde::Deserialize;
-use serde_json::value::RawValue;
 use uuid::Uuid;
-
-pub(crate) use merge::{Merge, named_folder, size};
-
-/// A line of the archive. A field that later releases added is optional.
-#[derive(Deserialize)]
-pub(crate) struct ArchiveLine<'a> {
-    pub(crate) id: i64,
-    pub(crate) message_id: Uuid,
-    pub(crate) destination: String,
-    pub(crate) message_group: Option<String>,
-    pub(crate) correlation_id: Option<String>,
-    created_at: String,
-    dispatched_at: Option<String>,
-    message_type: String,
-    content_type: String,
-    traceparent: Option<String>,
-    tracestate: Option<String>,
-    #[serde(borrow)]
-    headers: &'a RawValue,
-    /// Still JSON, because most lines are not selected.
-    #[serde(borrow)]
-    payload: &'a RawValue,
-    replay_id: Option<i64>,
-    enqueued_as: Option<i64>,
-}
 
 /// Reads an `s3://` address.
 pub(crate) fn location(address: &str) -> Result<S3Location, Failure> {

@@ -1,19 +1,20 @@
-//! What relays and purges did lately, for the console's charts.
-
-pub(crate) mod query;
+//! What relays and purges did lately, for the console's charts. It reads `outbox.run`, and no
+//! message.
 
 use macro_rules_attribute::derive;
 use outbox_store::Store;
-use outbox_store::statement::{FromRow, FromRows};
+use outbox_store::statement::{FromRow, FromRows, sql};
 use serde::{Deserialize, Serialize};
 
-use crate::activity::query::activity_rows;
 use crate::failure::VerbError;
 use crate::limits::MAX_DESTINATION_CHARS;
 use crate::moment::time;
 
 /// `outbox.run` keeps seven days.
 const MAX_HOURS: u32 = 168;
+
+/// With steps of a minute, the chart shows an hour.
+const N_STEPS: i32 = 60;
 
 /// The period to report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,7 +112,9 @@ impl ActivityOptions {
         self.check()?;
         store.check_version().await?;
         let step_seconds = self.hours.unwrap_or(1) * 60;
-        let [steps, runs] = activity_rows(store, self.destination.as_deref(), step_seconds).await?;
+        let step = i64::from(step_seconds);
+        let steps = sql!("activity/activity.sql", step, N_STEPS, self.destination);
+        let [steps, runs] = store.guarded_each([steps, sql!("activity/recent_runs.sql")]).await?;
         let time_of = |column: &str| steps[0].get::<_, Option<i64>>(column).map(time);
         Ok(ActivityReport {
             now: time(steps[0].get("now_ms")),

@@ -9,7 +9,7 @@
 use outbox_runtime::advice::Command;
 
 use crate::meaning::{can_be_redriven, class_of, if_misspelt};
-use crate::selection::criteria::State;
+use crate::selection::state::State;
 
 /// The code of messages that outlived their destination's `max_age`.
 pub const EXPIRED: &str = "expired";

@@ -1,10 +1,17 @@
-//! Reads ids and the store's enums from the command line. The store doesn't know clap.
+//! Reads ids, statuses and logins from the command line.
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::{Arg, Args, Command};
 use outbox_store::Login;
 use uuid::Uuid;
 
-use crate::selection::criteria::State;
+use crate::selection::MessageSelection;
+use crate::selection::state::State;
+
+/// The options of a [`MessageSelection`].
+pub fn filter_args() -> Vec<Arg> {
+    MessageSelection::augment_args(Command::new("filters")).get_arguments().cloned().collect()
+}
 
 pub(crate) fn row_id(text: &str) -> Result<i64, &'static str> {
     text.parse().map_err(|_| match Uuid::parse_str(text) {

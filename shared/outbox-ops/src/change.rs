@@ -1,34 +1,30 @@
 //! Redrive and discard: selected messages become pending again, become due, go to another
 //! destination, or are deleted.
+//!
+//! The two verbs share their request, its checks (`check.rs`), its count (`count.rs`) and their
+//! batches (`batches.rs`). `redrive.rs` and `discard.rs` have their statements and replies.
 
 pub(crate) mod action;
-pub(crate) mod batches;
+mod batches;
 mod check;
 pub(crate) mod count;
-pub(crate) mod dead;
 pub(crate) mod discard;
 pub(crate) mod kind;
-pub(crate) mod pending;
+pub(crate) mod progress;
 pub(crate) mod redrive;
-pub(crate) mod run;
-pub(crate) mod type_counts;
 
-use std::num::NonZeroU32;
-
-use outbox_store::{Store, TimeLimits};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use uuid::Uuid;
 
 use crate::change::action::Action;
-use crate::change::batches::{Done, Interrupted, Progress};
-use crate::change::kind::{Change, ChangeRequest, Reach, Takes};
-use crate::change::redrive::Rerouted;
-use crate::change::run::run_change;
-use crate::failure::VerbError;
+use crate::change::kind::{Change, Takes};
+use crate::change::progress::Progress;
 use crate::json::is_default;
 use crate::selection::MessageSelection;
-use crate::selection::criteria::{Criteria, State};
+use crate::selection::criteria::Criteria;
 use crate::selection::cutoff::Cutoff;
+use crate::selection::state::State;
 
 /// The options of a redrive or a discard. A message must match every filter, and `all` is needed if
 /// there is none.
@@ -78,145 +74,75 @@ pub struct Operation {
     pub progress: Option<Progress>,
 }
 
-/// What a redrive did.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
-pub struct Redriven {
-    /// Messages that are pending again, are due now, or wait for another destination.
-    pub redriven: u64,
-    /// Messages that match but were left alone: locked, already attempted, or behind such a message
-    /// in their group. `None` if they could not be counted.
-    pub skipped: Option<u64>,
-    /// The operation's id, as in the column `selection` of `outbox.audit`.
-    pub operation: Uuid,
-    /// Messages that were not moved, because the new destination already has their message id.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub already_there: u64,
-    /// Set if this was a step, and work is left.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "_typescript", ts(skip))]
-    pub progress: Option<Progress>,
-}
-
-/// What a discard did.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
-pub struct Discarded {
-    /// Messages that are gone.
-    pub discarded: u64,
-    /// Messages that match but were left alone, as in a redrive. `None` if they could not be
-    /// counted.
-    pub skipped: Option<u64>,
-    /// The operation's id, as in the column `selection` of `outbox.audit`.
-    pub operation: Uuid,
-    /// Set if this was a step, and work is left.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "_typescript", ts(skip))]
-    pub progress: Option<Progress>,
-}
-
-/// What one request has done: the whole change, or a step of it.
-struct Outcome {
-    done: Done,
-    n_already_there: u64,
-    /// Set if another step must follow.
-    progress: Option<Progress>,
-}
-
 impl Operation {
-    pub(crate) async fn redrive(
-        &self,
-        store: &Store,
-        actor: &str,
-        limits: TimeLimits,
-    ) -> Result<Redriven, VerbError> {
-        let Outcome { done, n_already_there, progress } =
-            self.run(Action::Redrive, store, actor, limits).await?;
-        Ok(Redriven {
-            redriven: done.n_messages,
-            skipped: done.n_skipped,
-            operation: done.operation,
-            already_there: n_already_there,
-            progress,
-        })
-    }
-
-    pub(crate) async fn discard(
-        &self,
-        store: &Store,
-        actor: &str,
-        limits: TimeLimits,
-    ) -> Result<Discarded, VerbError> {
-        let Outcome { done, progress, .. } =
-            self.run(Action::Discard, store, actor, limits).await?;
-        Ok(Discarded {
-            discarded: done.n_messages,
-            skipped: done.n_skipped,
-            operation: done.operation,
-            progress,
-        })
-    }
-
-    async fn run(
-        &self,
-        action: Action,
-        store: &Store,
-        actor: &str,
-        limits: TimeLimits,
-    ) -> Result<Outcome, VerbError> {
-        self.check(action)?;
-        store.check_version().await?;
-        self.selection.check_now(store).await?;
-
-        let request = self.change_request(action, actor);
-        let mut progress = self.progress.clone();
-        match run_change(store, &request, limits, progress.as_mut()).await {
-            Ok(Rerouted { done, n_already_there, .. }) => {
-                Ok(Outcome { done, n_already_there, progress: None })
-            }
-            // A step that stops between two batches has not failed. The last one reports the totals.
-            Err(Interrupted { operation, n_messages, source: outbox_store::Error::OutOfTime })
-                if progress.is_some() =>
-            {
-                let done = Done { operation, n_messages, n_skipped: None };
-                Ok(Outcome { done, n_already_there: 0, progress })
-            }
-            Err(Interrupted { n_messages: 0, source, .. }) => Err(VerbError::Store(source)),
-            Err(interrupted) => Err(VerbError::Interrupted { action, interrupted }),
-        }
-    }
-
-    fn change_request(&self, action: Action, actor: &str) -> ChangeRequest {
-        ChangeRequest {
-            change: self.change(action),
-            criteria: Criteria { cutoff: self.counted, ..criteria(&self.selection) },
-            reach: self.reach(),
-            rate: self.rate.and_then(|rate| u32::try_from(rate).ok()).and_then(NonZeroU32::new),
-            new_dedup_id: self.new_dedup_id,
-            actor: actor.to_owned(),
-            reason: self.reason.trim().to_owned(),
-        }
-    }
-
     /// What that verb does with these options, and which messages it takes.
     pub fn change(&self, action: Action) -> Change {
-        match action {
-            Action::Redrive => Change::for_redrive(&self.reach(), self.selection.status),
-            Action::Discard => Change::Discard(Takes::from(&self.reach())),
+        let takes = match (self.is_for_waiting(), self.tried) {
+            (false, _) => Takes::Dead,
+            (true, false) => Takes::Untried,
+            (true, true) => Takes::Unclaimed,
+        };
+        match (action, &self.to, self.selection.status) {
+            (Action::Discard, ..) => Change::Discard(takes),
+            (_, None, Some(State::Scheduled | State::Retrying)) => Change::SendNow,
+            (_, None, _) if takes == Takes::Dead => Change::Redrive,
+            // Without a new destination, waiting messages would stay where they are. `check` refuses
+            // that.
+            _ => Change::Move(takes),
         }
     }
 
-    fn reach(&self) -> Reach {
+    fn is_for_waiting(&self) -> bool {
         use State::{Due, Pending, Retrying, Scheduled};
-        let pending = self.pending
-            || matches!(self.selection.status, Some(Pending | Due | Retrying | Scheduled));
-        Reach { pending, tried: self.tried, to: self.to.clone() }
+        self.pending || matches!(self.selection.status, Some(Pending | Due | Retrying | Scheduled))
+    }
+
+    fn criteria(&self) -> Criteria {
+        let mut selection = self.selection.clone();
+        // These two choose the query (`Takes`), and need no filter.
+        selection.status.take_if(|status| matches!(status, State::Pending | State::Dead));
+        Criteria { cutoff: self.counted, ..selection.into() }
+    }
+
+    /// The requested selection and the operation's id, for the audit. Every batch but the last also
+    /// has `next_id`, the id of a message of the next batch. `stopped_operations.sql` reads that.
+    fn for_audit(&self, operation: Uuid, next_id: Option<i64>) -> Value {
+        let mut selection = self.criteria().for_audit();
+        selection["operation"] = operation.to_string().into();
+        for (name, is_set) in [("pending", self.is_for_waiting()), ("tried", self.tried)] {
+            if is_set {
+                selection[name] = true.into();
+            }
+        }
+        if let Some(to) = self.to.as_deref() {
+            selection["to"] = to.into();
+        }
+        if let Some(id) = next_id {
+            selection["next_id"] = id.into();
+        }
+        selection
     }
 }
 
-fn criteria(selection: &MessageSelection) -> Criteria {
-    let mut criteria = selection.criteria();
-    // These two choose the query (`Takes`), and need no filter.
-    criteria.status.take_if(|status| matches!(status, State::Pending | State::Dead));
-    criteria
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_redrive_sends_now_only_if_it_selects_later_messages_and_names_no_destination() {
+        for (status, pending, tried, to, expected) in [
+            (None, false, false, None, Change::Redrive),
+            (None, false, false, Some("orders"), Change::Move(Takes::Dead)),
+            (None, true, false, Some("orders"), Change::Move(Takes::Untried)),
+            (Some(State::Due), true, true, None, Change::Move(Takes::Unclaimed)),
+            (Some(State::Scheduled), true, false, None, Change::SendNow),
+            (Some(State::Retrying), true, true, None, Change::SendNow),
+            (Some(State::Scheduled), true, false, Some("orders"), Change::Move(Takes::Untried)),
+        ] {
+            let selection = MessageSelection { status, ..MessageSelection::default() };
+            let to = to.map(str::to_owned);
+            let redrive = Operation { selection, pending, tried, to, ..Operation::default() };
+            assert_eq!(redrive.change(Action::Redrive), expected, "{redrive:?}");
+        }
+    }
 }

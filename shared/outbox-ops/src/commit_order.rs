@@ -7,9 +7,8 @@ use outbox_store::{Error, Store};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
+use crate::destinations::{ALL_DESTINATIONS, knows_destination};
 use crate::failure::VerbError;
-use crate::pause::query::ALL_DESTINATIONS;
-use crate::status::overview::knows_destination;
 
 /// How long the command waits for older transactions. An application's have usually ended by then.
 const MAX_WAIT: Duration = Duration::from_secs(3);

@@ -5,6 +5,9 @@ use outbox_store::statement::{FromRow, sql};
 use outbox_store::{Error, Store};
 use serde::{Deserialize, Serialize};
 
+/// The name that stands for all destinations.
+pub const ALL_DESTINATIONS: &str = "*";
+
 /// The most destinations in a list. Even with the longest names and targets, it then fits into a
 /// Lambda function's response.
 const MAX_LISTED: u16 = 2_000;
@@ -41,3 +44,10 @@ pub(crate) async fn known_destinations(store: &Store) -> Result<KnownDestination
     destinations.truncate(MAX_LISTED.into());
     Ok(KnownDestinations { destinations, is_partial })
 }
+
+/// Whether a relay has recorded this destination, or a message has it. Dispatched messages
+/// count only among the last 10,000 rows.
+pub(crate) async fn knows_destination(store: &Store, destination: &str) -> Result<bool, Error> {
+    store.guarded(sql!("destinations/knows_destination.sql", destination)).await
+}
+

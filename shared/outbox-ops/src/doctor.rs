@@ -1,18 +1,15 @@
 //! Doctor: checks that the database and the login suit an outbox.
 //!
 //! This file gathers the facts, and the modules below judge them without I/O. The exceptions are
-//! `payloads`, which has its own query, and `destinations` and `wake`, which call AWS, each behind
-//! the feature of that name.
+//! `payloads` and `plans`, which have their own queries, and `destinations` and `wake`, which call
+//! AWS, each behind the feature of that name.
 
-pub(crate) mod allowed_bytes;
 mod checkup;
 mod commit_order;
 mod delivery;
 #[cfg(feature = "destinations")]
 mod destinations;
 mod doorbell;
-pub(crate) mod examine;
-pub(crate) mod facts;
 mod finding;
 mod login;
 mod payloads;
@@ -26,20 +23,19 @@ use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 pub use finding::{Finding, Severity, subjects};
+use outbox_store::statement::sql;
 use outbox_store::{Login, Store};
 use serde::{Deserialize, Serialize};
 
 use crate::advice::from_store;
 use crate::bookmark::BookmarkTrouble;
 use crate::commit_order::with_commit_order;
-use crate::doctor::allowed_bytes::read_allowed_bytes;
-use crate::doctor::examine::read_examination;
-use crate::doctor::facts::read_facts;
 use crate::failure::VerbError;
+use crate::limits::COUNTED_ROWS;
 use crate::locks::name_lock;
 use crate::status;
 use crate::status::backlog::Backlog;
-use crate::status::overview::limited_backlog;
+use crate::status::counted::count_destinations;
 use crate::words::schema_in_sql;
 
 /// The options of `doctor`.
@@ -124,7 +120,7 @@ impl Doctor {
         let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let schema = &schema_in_sql(store.schema());
         let queried_at = now();
-        let examination = read_examination(store).await?;
+        let examination = store.query(sql!("doctor/examine.sql")).await?;
         let mut findings = server::judge(&examination, queried_at..=now());
         let known = given.or_else(|| login::role_of(&examination.member_of));
         let role = known.unwrap_or(default);
@@ -186,12 +182,27 @@ impl Doctor {
             findings.extend(Box::pin(payloads::examine(store)).await?);
         }
         findings.extend(schema::judge_row_security(&store.hidden_rows().await?, role));
-        findings.extend(checkup::judge(&read_facts(store).await?, schema, role));
+        let facts: Vec<_> = store.query(sql!("doctor/checkup.sql", store.schema())).await?;
+        findings.extend(checkup::judge(&facts, schema, role));
         let is_pooled = store.is_pooled().await;
         findings.push(server::judge_pooler(&is_pooled, store.expects_session_pooler()));
         findings.extend(doorbell.map(|it| doorbell::judge(&it, matches!(is_pooled, Ok(true)))));
         Ok(Examined { role, findings, backlog, allowed_bytes })
     }
+}
+
+/// The size limit of `outbox.enqueue` for each destination that has its own, in bytes and
+/// including attributes. All others have 1,048,576.
+async fn read_allowed_bytes(store: &Store) -> Result<BTreeMap<String, usize>, outbox_store::Error> {
+    let allowed: Vec<(String, i32)> = store.query(sql!("doctor/allowed_bytes.sql")).await?;
+    // The table allows no value below 1,048,576, so it is never negative.
+    Ok(allowed.into_iter().map(|(name, bytes)| (name, bytes.unsigned_abs() as usize)).collect())
+}
+
+/// The backlog, within the limits of `status`. It ignores the bookmark, which may be damaged.
+async fn limited_backlog(store: &Store) -> Result<Vec<Backlog>, outbox_store::Error> {
+    let counts = count_destinations(&store.assuming_no_bookmark(true), COUNTED_ROWS).await?;
+    Ok(counts.into_iter().map(|of| of.backlog).collect())
 }
 
 /// Returns the answer, or adds its error to the findings.

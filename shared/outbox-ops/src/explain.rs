@@ -5,7 +5,6 @@ use outbox_runtime::Database;
 use outbox_runtime::advice::Failure;
 use outbox_store::Schema;
 
-use crate::change::batches::Interrupted;
 use crate::failure::VerbError;
 
 impl VerbError {
@@ -20,14 +19,11 @@ impl VerbError {
             Self::Locked { error, .. } => {
                 Failure { is_transient: true, ..Failure::new(error.code(), self.to_string()) }
             }
-            Self::Interrupted { action, interrupted } => {
-                let Interrupted { operation, n_messages, source } = interrupted;
-                action.failed_halfway(
-                    *operation,
-                    *n_messages,
-                    database.failure(source, role, schema),
-                )
-            }
+            Self::Interrupted { action, operation, n_messages, error } => action.failed_halfway(
+                *operation,
+                *n_messages,
+                database.failure(error, role, schema),
+            ),
         }
     }
 }

@@ -7,7 +7,7 @@ use outbox_runtime::advice::Failure;
 use uuid::Uuid;
 
 use crate::change::action::Action;
-use crate::change::batches::{Interrupted, Progress};
+use crate::change::progress::Progress;
 
 /// What stopped a verb.
 #[derive(Debug, thiserror::Error)]
@@ -37,12 +37,16 @@ pub enum VerbError {
     },
     /// A redrive or a discard stopped halfway. Its changes stay, and the same request does the
     /// rest.
-    #[error("{interrupted}; {}", action.so_far(interrupted.operation, interrupted.n_messages))]
+    #[error("{error}; {}", action.so_far(*operation, *n_messages))]
     Interrupted {
         /// What was being done.
         action: Action,
-        /// How far it got, and why it stopped.
-        interrupted: Interrupted,
+        /// The operation's id in `outbox.audit`.
+        operation: Uuid,
+        /// Messages that it had changed before the failed batch.
+        n_messages: u64,
+        /// Why it stopped. After a timeout or a lost connection, the last batch may have committed.
+        error: outbox_store::Error,
     },
 }
 

@@ -9,8 +9,8 @@
 //! A verb's struct declares its options once, for JSON and for the command line. The comment of a
 //! field with `arg` is that option's help. The program fills the fields with `arg(skip)` itself.
 //!
-//! A verb's queries are `.sql` files beside it (`outbox_store::statement`). Some are in the
-//! store's folder `operator`.
+//! A verb is a file and the folder of the same name, with its request, its `.sql` files
+//! (`outbox_store::statement`) and its reply. Redrive and discard share `change`.
 //!
 //! This crate sends no outbox message. Only the feature `destinations`, for the doctor, brings in a
 //! publisher. The purge and admin functions leave it off.
@@ -20,6 +20,8 @@
 //! ```text
 //! protocol.rs        which requests only read (via.rs enforces that for read-only operators)
 //! selection.rs       the filters of list, redrive, discard and replay
+//! change.rs          what a redrive or a discard does (selection/cutoff.rs: what a count keeps it to)
+//! change/batches.rs  its batches and steps (redrive.sql: its rate)
 //! status/verdict.rs  whether the outbox is healthy (status/code.rs: the problems, in order)
 //! status.rs          a problem's cause, which show and doctor repeat
 //! meaning.rs         whether an error code is a problem at once
@@ -85,81 +87,70 @@ pub use activity::{ActivityOptions, ActivityPoint, ActivityReport, ActivityRun};
 pub use advice::{ASK_BEFORE_RESUMING, EXPIRED, IF_DESTINATION_UNKNOWN, MAY_BE_AWS_ID};
 pub use age::Age;
 #[cfg(feature = "args")]
-pub use args::state_listing;
-pub use audit::query::{AuditedOperation, read_audit};
+pub use args::{filter_args, state_listing};
 pub use audit::{AuditPage, AuditRow};
 pub use bench::{Bench, BenchServer, LeftOver, Written};
+pub use change::Operation;
 pub use change::action::Action;
-pub use change::batches::{Done, Interrupted, Progress};
-pub use change::count::Preview;
-pub use change::dead::{DeadCount, DeadCounts, count_dead};
+pub use change::count::{PendingCount, Preview, TypeCount, TypeCounts};
+pub use change::discard::Discarded;
 pub use change::discard::save::{RowVersion, RowsToSave, Save, SaveStep};
-pub use change::kind::{Change, ChangeRequest, Reach, Takes};
-pub use change::pending::{PendingCount, PendingCounts, count_pending};
-pub use change::redrive::Rerouted;
-pub use change::run::run_change;
-pub use change::type_counts::{TypeCount, TypeCounts};
-pub use change::{Discarded, Operation, Redriven};
+pub use change::kind::{Change, Takes};
+pub use change::progress::Progress;
+pub use change::redrive::Redriven;
 pub use commit_order::{CommitOrder, CommitOrderSet};
-pub use dead::{DeadLetters, Meaning};
-pub use destinations::{KnownDestination, KnownDestinations};
-pub use doctor::examine::Examination;
-pub use doctor::facts::Fact;
+pub use dead::{DeadCount, DeadLetters, Meaning};
+pub use destinations::{ALL_DESTINATIONS, KnownDestination, KnownDestinations};
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity, subjects};
 pub use erase::{Erase, Erased, ErasedInS3, ErasureEnd, ErasureRow, Handover, body_name};
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::VerbError;
 pub use json::is_default;
+pub use limits::COUNTED_ROWS;
+pub use list::List;
 pub use list::excerpt::Excerpt;
-pub use list::listing::{ListedRows, Listing};
+pub use list::page::{Item, Page};
 pub use list::payload_text::PayloadText;
-pub use list::{Item, List, Page};
 pub use locks::{Blocker, add_lock};
 pub use migrate::{Migrate, MigrateReport, Migrated};
 pub use moment::{Moment, read_time};
 pub use next_step::NextStep;
 pub use outbox_runtime::advice::{Failure, FailureKind, for_a_shell};
-pub use pause::query::{ALL_DESTINATIONS, WhichPause, resume_group, write_pause, write_resume};
 pub use pause::{Pause, Paused, Resume, Resumed, whose_pause};
 pub use protocol::{Effect, Request};
 #[cfg(feature = "purge")]
 pub use purge::archived::{ArchivedRow, PurgeableMessage, purgeable};
 #[cfg(feature = "purge")]
-pub use purge::delete::{
-    BEFORE_FIRST_ID, PurgeWindow, PurgeableCount, PurgedWindow, delete_window,
-};
-#[cfg(feature = "purge")]
-pub use purge::replays::UnreadByReplays;
+pub use purge::delete::{BEFORE_FIRST_ID, PurgeableCount, PurgedWindow, delete_window};
 #[cfg(feature = "purge")]
 pub use purge::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeRefusal, PurgeReport};
 #[cfg(feature = "receivers")]
 pub use receivers::{ReceiverAnswer, ReceiverCheck, WireAttribute, WireForm, WireMessage};
+pub use replay::archive_line::ArchiveLine;
 pub use replay::{
     ArchivedBatch, ArchivedLine, CancelReplay, ContinueReplay, Replay, ReplayIds, ReplayPreview,
     ReplaySelection, ReplayState, Replayed, Replays,
 };
 pub use reply::Reply;
 pub use selection::MessageSelection;
-pub use selection::criteria::{Criteria, State, When, shared_file};
+pub use selection::criteria::shared_file;
 pub use selection::cutoff::{Cutoff, clock_ms};
 pub use selection::filters::check_destination;
-pub use show::message::{
-    AuditEntry, BreakerOf, GroupHead, Message, PauseOf, WantedContent, audit_of, read_messages,
-};
-pub use show::{Explanation, LastError, PastAction, ReplayCopy, Show, Shown, ShownMessage};
+pub use selection::state::State;
+pub use show::{LastError, PastAction, ReplayCopy, Show, Shown, ShownMessage};
 pub use sources::{SourceName, SourceNames};
 pub use status::backlog::{Backlog, read_backlog};
-pub use status::inbox::InboxSize;
-pub use status::overview::{
-    ActivePause, COUNTED_ROWS, DatabaseStatus, DestinationStates, DestinationStatus, OpenBreaker,
-    OpenTransaction, PreparedTransaction, SlotHorizon, Storage, database_status, destination_rows,
+pub use status::counted::{DestinationStatus, count_destinations};
+pub use status::database::{
+    DatabaseStatus, OpenTransaction, PreparedTransaction, SlotHorizon, Storage, database_status,
 };
+pub use status::inbox::InboxSize;
 pub use status::problem::{Problem, ProblemSeverity};
 pub use status::producers::BlockedProducers;
+pub use status::states::{ActivePause, OpenBreaker};
 pub use status::verdict::{CUT_NOTES, unknown_destination};
 pub use status::waits::Wait;
 pub use status::{DestinationRow, Status, StatusOptions, status};
-pub use tail::TAIL_LIMIT;
-pub use tail::query::{Followed, Seen, read_tail};
+pub use tail::{Followed, Seen, TAIL_LIMIT};
 pub use verify::{Probe, TimerRuns};
 pub use words::{age_in_words, messages_in_words, name_in_words};

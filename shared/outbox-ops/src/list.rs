@@ -2,20 +2,18 @@
 
 pub(crate) mod excerpt;
 pub(crate) mod listing;
+pub(crate) mod page;
 pub(crate) mod payload_text;
 
-use macro_rules_attribute::derive;
 use outbox_store::Store;
-use outbox_store::statement::{FromRow, FromRows, Row};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
 use crate::json::is_default;
-use crate::list::excerpt::Excerpt;
-use crate::list::listing::{ListedRows, Listing};
+use crate::list::listing::Listing;
+use crate::list::page::Page;
 use crate::list::payload_text::PayloadText;
-use crate::moment::{age_seconds, optional_time, time};
 use crate::selection::MessageSelection;
 use crate::selection::criteria::Criteria;
 use crate::selection::cutoff::clock_ms;
@@ -61,80 +59,6 @@ pub struct List {
     pub limit: Option<i64>,
 }
 
-/// A page of messages.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
-pub struct Page {
-    /// The messages, in order.
-    pub messages: Vec<Item>,
-    /// The id after which the next page begins, if there may be one.
-    pub next: Option<i64>,
-    /// Whether the search ran out of time before the page was full. Continue at `next`.
-    pub ended_early: bool,
-    /// Set if it ended before the selected times. Continuing after this id reaches them at once,
-    /// but leaves the ids from `next` to here unread, and some of those may match.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "_typescript", ts(optional))]
-    pub skip_to: Option<i64>,
-    /// For a search whose selection has ages: the same with the times that were searched.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "_typescript", ts(optional))]
-    pub selection: Option<MessageSelection>,
-}
-
-/// A listed message. Times are in UTC, by the database's clock.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
-#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
-#[expect(missing_docs, reason = "the columns of outbox.message_status, where each has its comment")]
-pub struct Item {
-    pub id: i64,
-    pub message_id: Uuid,
-    pub destination: String,
-    pub message_type: String,
-    pub message_group: Option<String>,
-    pub status: String,
-    pub attempts: i32,
-    #[derive_args(column = "created_ms", map = time)]
-    pub created_at: String,
-    /// How long ago that was, in seconds.
-    #[derive_args(with = age_seconds)]
-    pub age_seconds: i64,
-    #[derive_args(column = "available_ms", map = optional_time)]
-    pub available_at: Option<String>,
-    #[derive_args(column = "dispatched_ms", map = optional_time)]
-    pub dispatched_at: Option<String>,
-    #[derive_args(column = "dead_ms", map = optional_time)]
-    pub dead_at: Option<String>,
-    pub dead_reason: Option<String>,
-    pub last_error_code: Option<String>,
-    pub correlation_id: Option<String>,
-    /// For a pending message: `due`, `retrying` or `scheduled`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pending_status: Option<String>,
-    /// For a pending message: the seconds until it is due, which are negative once it is.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[derive_args(with = due_in_seconds)]
-    pub due_in_seconds: Option<i64>,
-    /// The replay that made this copy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub replay_id: Option<i64>,
-    /// Only on request, and as far as the time sufficed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[derive_args(with = fetched_later)]
-    pub excerpt: Option<Excerpt>,
-}
-
-fn due_in_seconds(row: &Row) -> Option<i64> {
-    row.get::<_, Option<&str>>("pending_status")?;
-    let created_ms: i64 = row.get("created_ms");
-    let due_ms = row.get::<_, Option<i64>>("available_ms").unwrap_or(created_ms).max(created_ms);
-    Some(due_ms.saturating_sub(row.get("now_ms")) / 1_000)
-}
-
-fn fetched_later(_: &Row) -> Option<Excerpt> {
-    None
-}
-
 impl List {
     /// Checks the filters and the limit.
     pub fn check(&self) -> Result<(), VerbError> {
@@ -171,7 +95,7 @@ impl List {
             error if error.is_cancelled() => VerbError::TooMuch(error),
             error => VerbError::Store(error),
         })?;
-        self.page(store, listed).await
+        self.with_excerpts(store, listed).await
     }
 
     /// Like `run`, but it reads a limited number of rows, however large the table is.
@@ -188,7 +112,7 @@ impl List {
             }
         };
         let selection = (fixed != self.selection).then_some(fixed);
-        Ok(Page { selection, ..self.page(store, listed).await? })
+        Ok(Page { selection, ..self.with_excerpts(store, listed).await? })
     }
 
     /// The text that it searches the payloads for.
@@ -196,17 +120,14 @@ impl List {
         self.payload_contains.as_ref().or(self.payload_matches.as_ref())
     }
 
-    async fn page(&self, store: &Store, listed: ListedRows) -> Result<Page, VerbError> {
-        let ListedRows { rows, next, ended_early, skip_to } = listed;
-        let mut messages: Vec<Item> = Vec::from_rows(rows);
+    async fn with_excerpts(&self, store: &Store, mut page: Page) -> Result<Page, VerbError> {
         if self.excerpts {
-            let ids: Vec<_> = messages.iter().map(|item| item.id).collect();
-            let mut excerpts = excerpt::fetch(store, &ids, &self.criteria()).await?;
-            for item in &mut messages {
+            let mut excerpts = excerpt::fetch(store, &page.ids(), &self.criteria()).await?;
+            for item in &mut page.messages {
                 item.excerpt = excerpts.remove(&item.id);
             }
         }
-        Ok(Page { messages, next, ended_early, skip_to, selection: None })
+        Ok(page)
     }
 
     /// A message id alone lists all its destinations, on one page and in order of id.
@@ -229,11 +150,11 @@ impl List {
     }
 
     fn criteria(&self) -> Criteria {
+        let status = self.selection.implied_state();
         Criteria {
-            status: self.selection.implied_state(),
             payload_text: self.payload_text().map(|text| text.expose().to_owned()),
             payload_pattern: self.payload_matches.as_ref().and_then(PayloadText::pattern),
-            ..self.selection.criteria()
+            ..MessageSelection { status, ..self.selection.clone() }.into()
         }
     }
 }

@@ -10,7 +10,6 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
 
 use crate::age::{Age, check_one_reading};
-use crate::selection::criteria::When;
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -54,10 +53,22 @@ impl Moment {
         if let Self::At(ms) = self { Some(ms) } else { None }
     }
 
-    pub(crate) fn when(self) -> When {
+    /// The first microsecond of a range that starts here.
+    pub(crate) fn first_us(self, now_us: i64) -> i64 {
         match self {
-            Self::Ago(age) => When::Ago(age.duration()),
-            Self::At(ms) => When::At(ms),
+            Self::Ago(age) => now_us
+                .saturating_sub(i64::try_from(age.duration().as_micros()).unwrap_or(i64::MAX))
+                .max(0),
+            Self::At(ms) => ms.saturating_mul(1_000),
+        }
+    }
+
+    /// The last microsecond of a range that ends here. Times are printed in whole milliseconds, and
+    /// a printed time must select its message.
+    pub(crate) fn last_us(self, now_us: i64) -> i64 {
+        match self {
+            Self::Ago(_) => self.first_us(now_us),
+            Self::At(_) => self.first_us(now_us).saturating_add(999),
         }
     }
 }

@@ -1,19 +1,16 @@
 //! Pause and resume: relays claim nothing for a paused destination.
 
-pub(crate) mod query;
-
 use outbox::Target;
 use outbox_runtime::advice::Command;
 use outbox_store::Store;
+use outbox_store::statement::sql;
 use serde::{Deserialize, Serialize};
 
 use crate::advice::ASK_BEFORE_RESUMING;
+use crate::destinations::{ALL_DESTINATIONS, knows_destination};
 use crate::failure::VerbError;
 use crate::json::is_default;
-use crate::pause::query::{
-    ALL_DESTINATIONS, WhichPause, accept_target, resume_group, resume_only, write_pause,
-};
-use crate::status::overview::{ActivePause, destination_states, knows_destination};
+use crate::status::states::{ActivePause, destination_states};
 
 const NEEDS_YES: &str = "that pause is not yours, so ask its owner first. To end it anyway, pass \
     --yes, or \"yes\": true in an event";
@@ -133,7 +130,8 @@ impl Pause {
         self.check()?;
         store.check_source().await?;
         let destination = name(self.destination.as_deref());
-        let paused = write_pause(store, destination, actor, &self.reason).await?;
+        let paused: bool =
+            store.guarded(sql!("pause/pause.sql", destination, actor, self.reason)).await?;
         let pause = if paused { None } else { pause_of(destination, &pauses(store).await) };
         // The pause stands, because the first message may be yet to come. A failed lookup only
         // loses the warning.
@@ -181,36 +179,42 @@ impl Resume {
         let before = pauses(store).await;
         if let Some(target) = self.target_for(store.source_name())? {
             store.check_version().await?;
-            let former_target = accept_target(store, destination, &target, actor, reason).await?;
+            let address = target.address();
+            let accept = sql!("pause/accept_target.sql", destination, address, actor, reason);
+            let former_target: Option<String> = store.guarded(accept).await?;
             let (resumed, note) = (former_target.is_some(), self.still_paused(&before));
             return Ok(Resumed { resumed, pause: None, former_target, note });
         }
         let note = self.still_paused(&before);
         if let Some(group) = &self.message_group {
-            let resumed = resume_group(store, destination, group, actor, reason).await?;
+            let resume = sql!("pause/resume_group.sql", destination, group, actor, reason);
+            let resumed = store.guarded(resume).await?;
             return Ok(Resumed { resumed, pause: None, former_target: None, note });
         }
 
-        if resume_only(store, self.which_pause(), destination, actor, reason).await? {
+        let (which, since) = self.which_pause();
+        if store.guarded(sql!("pause/resume.sql", destination, actor, reason, which, since)).await?
+        {
             let pause = pause_of(destination, &before);
             return Ok(Resumed { resumed: true, pause, former_target: None, note });
         }
         // Somebody may have paused since the first read. If this read fails, the reply must not say
         // that there was nothing to resume.
         let pause = pause_of(destination, &destination_states(&store.with_guards()).await?.pauses);
-        let needs_yes = pause.is_some() && self.which_pause() == WhichPause::Own;
+        let needs_yes = pause.is_some() && which == "own";
         let note = if needs_yes { Some(NEEDS_YES.to_owned()) } else { note };
         Ok(Resumed { resumed: false, pause, former_target: None, note })
     }
 
-    /// Of several options, the one that ends the fewest pauses counts.
-    fn which_pause(&self) -> WhichPause<'_> {
+    /// The pause that may end, as `resume.sql` takes it. Of several options, the one that ends the
+    /// fewest pauses counts.
+    fn which_pause(&self) -> (&'static str, Option<&str>) {
         match &self.paused_since {
-            _ if self.keep_pause => WhichPause::None,
-            _ if self.mine => WhichPause::Mine,
-            Some(since) => WhichPause::Since(since),
-            None if self.yes => WhichPause::Any,
-            None => WhichPause::Own,
+            _ if self.keep_pause => ("none", None),
+            _ if self.mine => ("mine", None),
+            Some(since) => ("none", Some(since.as_str())),
+            None if self.yes => ("any", None),
+            None => ("own", None),
         }
     }
 

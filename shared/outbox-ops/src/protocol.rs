@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use crate::activity::ActivityOptions;
 use crate::change::Operation;
 use crate::change::action::Action;
-use crate::change::batches::Progress;
 use crate::change::discard::save::{Save, SaveStep};
+use crate::change::progress::Progress;
 use crate::commit_order::CommitOrder;
-use crate::destinations::known_destinations;
+use crate::destinations::{known_destinations, knows_destination};
 use crate::doctor::Doctor;
 use crate::erase::Erase;
 use crate::failure::VerbError;
@@ -24,9 +24,8 @@ use crate::pause::{Pause, Resume};
 use crate::replay::{CancelReplay, ContinueReplay, Replay, Replays};
 use crate::reply::Reply;
 use crate::show::Show;
-use crate::status::overview::knows_destination;
 use crate::status::{StatusOptions, status};
-use crate::tail::query::Followed;
+use crate::tail::Followed;
 use crate::verify::{Probe, TimerRuns};
 use crate::{audit, dead, tail};
 
@@ -91,7 +90,7 @@ pub enum Request {
     },
     /// Replies with two lists of ids: the latest messages, and the latest that are pending or dead.
     TailStart,
-    /// Replies with the new and the changed messages. See [`Store::tail`].
+    /// Replies with the new and the changed messages. Deleted ones are not reported.
     TailPoll {
         /// Messages with a higher id are new.
         after: i64,
@@ -165,14 +164,14 @@ impl Request {
                 Reply::new(&operation.preview(store, Action::Redrive).await?)
             }
             Self::Redrive(operation) => {
-                let reply = operation.redrive(store, actor, limits).await?;
+                let reply = Box::pin(operation.redrive(store, actor, limits)).await?;
                 Reply::new(&reply).wake_if(reply.redriven > 0)
             }
             Self::Discard(operation) if operation.dry_run => {
                 Reply::new(&operation.preview(store, Action::Discard).await?)
             }
             Self::Discard(operation) => {
-                let reply = operation.discard(store, actor, limits).await?;
+                let reply = Box::pin(operation.discard(store, actor, limits)).await?;
                 // A discarded message may have blocked its group.
                 Reply::new(&reply).wake_if(reply.discarded > 0)
             }

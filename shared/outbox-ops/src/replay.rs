@@ -13,6 +13,7 @@
 //! and reads the archive. So the console gets its reply to `replay` and `continue_replay` only when
 //! the replay has ended, and asks for `replays` meanwhile.
 
+pub(crate) mod archive_line;
 mod pace;
 mod preview;
 mod selection;
@@ -31,11 +32,12 @@ pub(crate) use state::{INTERRUPTED_AFTER_SECONDS, StoredReplay};
 pub use state::{ReplayState, Replayed, Replays};
 pub use step::{ArchivedBatch, ArchivedLine, ContinueReplay};
 
-use crate::change::pending::count_unfinished;
+use crate::change::count::count_unfinished;
 use crate::failure::VerbError;
 use crate::limits::MAX_RATE;
 use crate::selection::MessageSelection;
-use crate::selection::criteria::{Criteria, State};
+use crate::selection::criteria::Criteria;
+use crate::selection::state::State;
 
 /// Messages a second. It is low, because consumers get their live messages from the same queue.
 const DEFAULT_REPLAY_RATE: u32 = 100;
@@ -173,7 +175,8 @@ impl CancelReplay {
         let replay = Replayed::of(stored(store, self.id).await?)?;
 
         // The count may time out beside a large backlog, but the replay is cancelled all the same.
-        let copies = Criteria { replay_id: Some(self.id), ..Criteria::default() };
+        let copies =
+            Criteria::from(MessageSelection { replay_id: Some(self.id), ..Default::default() });
         let unsent_copies = count_unfinished(store, &copies, None).await.ok();
         Ok(Replayed { is_earlier: !is_done, unsent_copies, ..replay })
     }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::change::batches::Progress;
+use crate::change::progress::Progress;
 
 /// The answer to a request, as JSON. Each variant of [`Request`](crate::Request) names
 /// the type to [`read`](Reply::read) it as.

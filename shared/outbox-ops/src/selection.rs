@@ -1,10 +1,11 @@
 //! The one selection that list, redrive, discard and replay take: its flags, its JSON and its checks.
 //!
-//! The store's `selection.sql` says what it matches. Each verb adds its own states and safeguards.
+//! `selection/selection.sql` says what it matches. Each verb adds its own states and safeguards.
 
 pub(crate) mod criteria;
 pub(crate) mod cutoff;
 pub(crate) mod filters;
+pub(crate) mod state;
 pub(crate) mod walk;
 
 use outbox_runtime::advice::Command;
@@ -14,8 +15,8 @@ use uuid::Uuid;
 
 use crate::failure::VerbError;
 use crate::moment::Moment;
-use crate::selection::criteria::{Criteria, State};
 use crate::selection::filters::{TimeRange, check_destination, check_text};
+use crate::selection::state::State;
 
 /// To select more messages, use a filter.
 pub(crate) const MAX_IDS: usize = 10_000;
@@ -151,44 +152,25 @@ impl MessageSelection {
         }
     }
 
-    pub(crate) fn criteria(&self) -> Criteria {
-        // Without `..`, so that the compiler reports a filter that would be ignored.
-        let Self {
-            row_ids,
-            status,
-            message_id,
-            destination,
-            message_type,
-            message_group,
-            correlation_id,
-            code,
-            replay_id,
-            since,
-            until,
-            sent_since,
-            sent_until,
-            dead_after,
-            dead_before,
-        } = self.clone();
-
-        Criteria {
-            ids: row_ids,
-            status,
-            message_id,
-            destination,
-            message_type,
-            message_group,
-            correlation_id,
-            code,
-            replay_id,
-            since: since.map(Moment::when),
-            until: until.map(Moment::when),
-            sent_since: sent_since.map(Moment::when),
-            sent_until: sent_until.map(Moment::when),
-            dead_after: dead_after.map(Moment::when),
-            dead_before: dead_before.map(Moment::when),
-            ..Criteria::default()
-        }
+    /// The filters that a replay can have, each with the words that name it.
+    pub fn in_words(&self) -> Vec<(&'static str, Option<String>)> {
+        let rows = self.row_ids.as_ref().map(|ids| match ids.len() {
+            ..=5 => ids.iter().map(i64::to_string).collect::<Vec<_>>().join(" "),
+            n_ids => format!("{} and {} more", ids[0], n_ids - 1),
+        });
+        vec![
+            ("message", rows),
+            ("message id", self.message_id.map(|id| id.to_string())),
+            ("destination", self.destination.clone()),
+            ("type", self.message_type.clone()),
+            ("group", self.message_group.clone()),
+            ("correlation id", self.correlation_id.clone()),
+            ("code", self.code.clone()),
+            ("sent since", self.sent_since.map(String::from)),
+            ("sent until", self.sent_until.map(String::from)),
+            ("enqueued since", self.since.map(String::from)),
+            ("enqueued until", self.until.map(String::from)),
+        ]
     }
 
     fn ranges(&self) -> [TimeRange; 3] {

@@ -1,13 +1,13 @@
 //! Show: one message's state and history, what it waits for, and what an operator can do.
 
 mod copies;
-pub(crate) mod message;
+mod message;
 mod waits;
 
 pub use copies::ReplayCopy;
 use macro_rules_attribute::derive;
-use outbox_store::Store;
-use outbox_store::statement::{FromRow, Row};
+use outbox_store::statement::{FromRow, Row, sql};
+use outbox_store::{Error, Store};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
@@ -17,7 +17,7 @@ use crate::failure::VerbError;
 use crate::json::is_default;
 use crate::meaning::{can_be_redriven, meaning};
 use crate::moment::{age_seconds, optional_time, time};
-use crate::show::message::{AuditEntry, Message, WantedContent, audit_of, show_rows};
+use crate::show::message::MessageState;
 use crate::status::{self, Status};
 
 /// The limit in `audit_of.sql`.
@@ -110,7 +110,7 @@ pub struct ShownMessage {
     pub locked_until: Option<String>,
     #[derive_args(column = "first_failed_ms", map = optional_time)]
     pub first_failed_at: Option<String>,
-    #[derive_args(with = explained_later)]
+    #[derive_args(with = last_error)]
     pub last_error: Option<LastError>,
     #[derive_args(column = "dispatched_ms", map = optional_time)]
     pub dispatched_at: Option<String>,
@@ -155,10 +155,11 @@ pub struct LastError {
 }
 
 /// What an operator did.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct PastAction {
     /// When.
+    #[derive_args(column = "acted_ms", map = time)]
     pub acted_at: String,
     /// The person that the program named.
     pub actor: String,
@@ -186,10 +187,9 @@ impl Show {
     pub(crate) async fn run(&self, store: &Store) -> Result<Shown, VerbError> {
         self.check()?;
         store.check_version().await?;
-        let wanted = WantedContent { headers: self.headers, payload: self.payload };
-        let rows = show_rows(store, self.id, self.message_id, wanted).await?;
-        let messages: Vec<_> = rows.iter().map(Message::from_row).collect();
-        let audit = audit_of(store, &messages, self.id, self.message_id).await?;
+        let rows = self.rows(store).await?;
+        let messages: Vec<_> = rows.iter().map(MessageState::from_row).collect();
+        let audit = self.audit(store, &messages).await?;
         let advice = messages.is_empty().then(|| not_there(&audit, self.message_id.is_some()));
         // Only a sent message has copies. A replay from the archive also copies a purged one.
         let sent = messages.iter().filter(|it| it.status == "dispatched").map(|it| it.message_id);
@@ -199,27 +199,48 @@ impl Show {
         // A login that may read messages but not runs still gets the rest.
         let is_waiting = messages.iter().any(|it| it.status == "pending");
         let status = if is_waiting { status::causes(store).await.ok() } else { None };
-        let shown = |(message, row)| {
-            let Explanation { waits_for, next, can_redrive, ahead_id, last_error } =
-                Explanation::of(message, status.as_ref());
-            let columns = ShownMessage::from_row(row);
-            ShownMessage { waits_for, next, can_redrive, ahead_id, last_error, ..columns }
-        };
+        let shown = |(message, row)| ShownMessage::explained(row, message, status.as_ref());
         Ok(Shown {
             messages: messages.iter().zip(&rows).map(shown).collect(),
             audit_is_cut: audit.len() >= MAX_AUDIT_ENTRIES,
-            audit: audit.into_iter().map(PastAction::from).collect(),
+            audit,
             copies,
             copies_are_cut,
             advice,
         })
     }
+
+    /// The message with that id, or one for each destination that has that message id.
+    pub(crate) async fn rows(&self, store: &Store) -> Result<Vec<Row>, Error> {
+        let Self { id, message_id, headers, payload } = self;
+        store.guarded(sql!("show/show.sql", id, message_id, headers, payload)).await
+    }
+
+    /// What operators did to these messages, newest first. It searches only the audit's latest
+    /// rows. For a deleted message, it finds the entries that name its id or message id.
+    async fn audit(
+        &self,
+        store: &Store,
+        messages: &[MessageState],
+    ) -> Result<Vec<PastAction>, Error> {
+        let ids: Vec<i64> = messages.iter().map(|message| message.id).chain(self.id).collect();
+        let message_ids = messages.iter().map(|message| message.message_id).chain(self.message_id);
+        let mut message_ids: Vec<String> = message_ids.map(|id| id.to_string()).collect();
+        message_ids.dedup();
+        let destinations: Vec<&str> = messages.iter().map(|m| m.destination.as_str()).collect();
+        let groups: Vec<&str> =
+            messages.iter().filter_map(|message| message.message_group.as_deref()).collect();
+        let created_ms = messages.iter().map(|message| message.created_ms).min();
+        store
+            .guarded(sql!("show/audit_of.sql", ids, message_ids, destinations, groups, created_ms))
+            .await
+    }
 }
 
 /// Says where a missing message may be, or what else its id may mean.
-fn not_there(audit: &[AuditEntry], is_message_id: bool) -> String {
+fn not_there(audit: &[PastAction], is_message_id: bool) -> String {
     match audit.first() {
-        Some(AuditEntry { action, .. }) if action == "discard" => {
+        Some(PastAction { action, .. }) if action == "discard" => {
             "it was discarded. The audit log shows by whom and why".to_owned()
         }
         Some(_) => {
@@ -243,48 +264,28 @@ fn not_there(audit: &[AuditEntry], is_message_id: bool) -> String {
     }
 }
 
-/// The fields of a [`ShownMessage`] that are no columns.
-#[derive(Debug)]
-#[expect(missing_docs, reason = "ShownMessage describes them")]
-pub struct Explanation {
-    pub waits_for: Vec<String>,
-    pub next: Vec<String>,
-    pub can_redrive: Option<bool>,
-    pub ahead_id: Option<i64>,
-    pub last_error: Option<LastError>,
-}
-
-impl Explanation {
+impl ShownMessage {
     /// `status` supplies the causes that are not in the message's own row.
-    pub fn of(message: &Message, status: Option<&Status>) -> Self {
+    fn explained(row: &Row, message: &MessageState, status: Option<&Status>) -> Self {
         let (waits_for, next) = waits::judge(message, status);
         let code = message.last_error_code.as_deref().unwrap_or_default();
         let can_redrive = (message.status == "dead").then(|| can_be_redriven(code));
         let ahead_id = message.head.filter(|_| message.status == "pending").map(|head| head.id);
-        let has_failed = message.last_error_code.is_some() || message.last_error.is_some();
-        let last_error = has_failed.then(|| {
-            let (meaning, advice) = meaning(code);
-            LastError {
-                code: message.last_error_code.clone(),
-                text: message.last_error.clone(),
-                meaning: meaning.to_owned(),
-                advice,
-            }
-        });
-        Self { waits_for, next, can_redrive, ahead_id, last_error }
+        Self { waits_for, next, can_redrive, ahead_id, ..Self::from_row(row) }
     }
 }
 
-/// A placeholder, which the [`Explanation`] replaces.
+fn last_error(row: &Row) -> Option<LastError> {
+    let (code, text): (Option<String>, Option<String>) =
+        (row.get("last_error_code"), row.get("last_error"));
+    let (meaning, advice) = meaning(code.as_deref().unwrap_or_default());
+    let has_failed = code.is_some() || text.is_some();
+    has_failed.then(|| LastError { code, text, meaning: meaning.to_owned(), advice })
+}
+
+/// A placeholder, which [`ShownMessage::explained`] replaces.
 fn explained_later<T: Default>(_: &Row) -> T {
     T::default()
-}
-
-impl From<AuditEntry> for PastAction {
-    fn from(entry: AuditEntry) -> Self {
-        let AuditEntry { acted_ms, actor, db_user, action, reason, names_it } = entry;
-        Self { acted_at: time(acted_ms), actor, db_user, action, reason, names_it }
-    }
 }
 
 /// The headers as the database wrote them, digit for digit.

@@ -5,13 +5,14 @@
 
 pub(crate) mod backlog;
 pub(crate) mod code;
-mod counted;
+pub(crate) mod counted;
+pub(crate) mod database;
 pub(crate) mod inbox;
-pub(crate) mod overview;
 pub(crate) mod problem;
 pub(crate) mod producers;
 mod refusals;
 mod relay_settings;
+pub(crate) mod states;
 mod unfinished;
 pub(crate) mod verdict;
 pub(crate) mod waits;
@@ -31,14 +32,13 @@ use waits::Wait;
 
 use crate::age::Age;
 use crate::bookmark::BookmarkTrouble;
-use crate::change::dead::DeadCount;
+use crate::dead::DeadCount;
 use crate::destinations::known_destinations;
 use crate::failure::VerbError;
 use crate::locks::TableLock;
-use crate::status::overview::{
-    ActivePause, DatabaseStatus, DestinationStatus, OpenBreaker, database_status,
-    destination_states,
-};
+use crate::status::counted::DestinationStatus;
+use crate::status::database::{DatabaseStatus, database_status};
+use crate::status::states::{ActivePause, OpenBreaker, destination_states};
 use crate::words::schema_in_sql;
 
 /// The options of `status`.

@@ -1,12 +1,12 @@
-//! The outbox in Postgres: claim, mark, purge, redrive, discard, backlog and migrations.
+//! The outbox in Postgres: connections, the relay's queries, the outbox's identity and the schema.
 //!
 //! Each statement is a `.sql` file beside the method that runs it, and `statement.rs` shows such a
-//! call. This crate never sends a message.
+//! call. This crate never sends a message. The operator's queries are in `outbox-ops`.
 //!
 //! | Folder | Serves |
 //! | --- | --- |
+//! | `connection`, `statement` | Everybody: running a statement, and reading its rows |
 //! | `relay` | The engine and the relay function |
-//! | `operator` | The operator's commands and the purge. Their other queries are in `outbox-ops`. |
 //! | `identity` | Everybody: the check of the version and the source, and the places in S3 |
 //! | `schema` | Installing, upgrading and repairing the schema |
 //!
@@ -30,8 +30,6 @@
 //! mark_dispatched.sql         a mark needs its claim's token
 //! requests_failed.sql         opens a circuit breaker for all relays, and times its trials
 //! missed.sql                  finds a message that the bookmark hides
-//! operator/messages/change.rs what a redrive or a discard does (cutoff.rs: what a count keeps it to)
-//! redrive.sql                 a redrive's rate
 //! relay/doorbell.rs           the doorbell's locks (doorbell_obstacle.sql: where it stays off)
 //! connection/prepared.rs      prepared statements, and a session's settings
 //! connection/pooled.rs        a statement that times out, and a database that became read-only

@@ -17,7 +17,7 @@ use crate::relay::targets::OwnTargets;
 use crate::schema::name::Schema;
 use crate::statement::sql;
 
-/// The relay's, the purge's and the operator's side of the outbox. Cheap to clone.
+/// One outbox, as the relay, the purge and the operator's commands reach it. Cheap to clone.
 ///
 /// Every method borrows a connection from the pool, and leaves no transaction open. If a future is
 /// dropped, the server may still run its statement. A claim's lease then runs out, and a mark may

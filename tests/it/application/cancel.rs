@@ -6,7 +6,7 @@
 use std::time::{Duration, SystemTime};
 
 use outbox::{Mark, RunPolicy};
-use outbox_ops::Reach;
+use outbox_ops::Operation;
 use outbox_producer::{Change, NewMessage, Uuid, cancel, enqueue_strict, reschedule};
 use outbox_store::Marks;
 use outbox_tests::endpoint::Endpoint;
@@ -17,8 +17,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::application::commit_order::begun;
 use crate::database::roles::{connect_as, refused};
-use crate::operations::redrive::{apply, dead, redrive, with_ids};
-use crate::operations::reroute::reroute;
+use crate::operations::redrive::{apply, dead, redrive, redrive_with, with_ids};
+use crate::operations::reroute::tried;
 use crate::relay::bookmark::{catch_up, undisturbed_database};
 use crate::relay::claim::{claim, claim_of, ids, quota};
 
@@ -89,9 +89,8 @@ async fn a_message_that_was_ever_claimed_cannot_be_changed() {
     db.expire_leases().await;
     assert_too_late(&producer, id, "lease expired").await;
 
-    let reach = Reach { pending: true, tried: true, to: Some("other".into()) };
-    let moved = reroute(&store, with_ids(&[id]), reach).await;
-    assert_eq!(moved.done.n_messages, 1);
+    let reroute = redrive_with(Operation { to: Some("other".into()), ..tried(with_ids(&[id])) });
+    assert_eq!(apply(&store, &reroute).await.unwrap().n_messages, 1);
     assert_too_late(&producer, id, "rerouted").await;
 
     for mark in [Mark::Released, Mark::Dispatched { broker_message_id: "b".into() }] {

@@ -1,7 +1,7 @@
 //! Message ids: generated ones are time-ordered UUIDs, and one index keeps all of them unique per
 //! destination.
 
-use outbox_ops::Listing;
+use outbox_ops::Page;
 use outbox_store::Store;
 use outbox_tests::Database;
 use tokio_postgres::Client;
@@ -9,6 +9,7 @@ use tokio_postgres::error::SqlState;
 use uuid::Uuid;
 
 use crate::database::roles::connect_as;
+use crate::operations::run_as;
 
 const INSERT: &str = "INSERT INTO outbox.message (destination, message_type, payload";
 
@@ -232,6 +233,8 @@ trait ShowIds {
 impl ShowIds for Store {
     /// The rows that `show` and `list` find by a message id.
     async fn show_ids(&self, message_id: Uuid) -> Vec<i64> {
-        Listing::copies(self, message_id).await.unwrap().ids()
+        let list = serde_json::json!({"command": "list", "message_id": message_id});
+        let page: Page = run_as(self, "ada", list).await;
+        page.messages.iter().map(|item| item.id).collect()
     }
 }

@@ -88,7 +88,10 @@ async fn a_large_group_with_sparse_ids_is_fully_erased_but_only_in_the_given_des
     let left =
         "SELECT string_agg(DISTINCT destination, ' ') FROM outbox.message WHERE payload <> ''";
     assert_eq!(db.value::<String>(left).await, "other");
-    assert_eq!(outbox_ops::read_audit(&db.store(), None).await.unwrap().0[0].n_messages, 1_500);
+    let audit: outbox_ops::AuditPage =
+        crate::operations::run_as(&db.store(), "ada", serde_json::json!({"command": "audit"}))
+            .await;
+    assert_eq!(audit.entries[0].n_messages, 1_500);
 }
 
 /// How many versions in the bucket have this text.

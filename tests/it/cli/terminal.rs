@@ -80,7 +80,7 @@ async fn an_age_does_not_move_while_the_operator_reads_the_count() {
 #[tokio::test]
 async fn a_yes_ends_the_pause_that_was_shown_and_a_newer_one_gets_its_own_question() {
     let db = Database::fresh().await;
-    outbox_ops::write_pause(&db.store(), "orders", "dana", "ledger").await.unwrap();
+    crate::operations::pause(&db.store(), "orders", "dana", "ledger").await;
     // The confirmed resume waits for this transaction, which replaces the pause.
     let eve = db.connect().await;
     let replace = "BEGIN; UPDATE outbox.destination SET paused_at = now(), paused_by = 'eve'";

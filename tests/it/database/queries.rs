@@ -115,6 +115,15 @@ fn every_statement_file_is_listed_in_the_query_table() {
     assert!(n_statements > 50, "found only {n_statements} files");
 }
 
+/// A published crate has only its own files.
+#[test]
+fn no_statement_includes_a_file_of_another_crate() {
+    for query in statement::as_written() {
+        let mut includes = query.sql.lines().filter(|line| line.contains("-- include "));
+        assert_eq!(includes.find(|line| line.contains("outbox-")), None, "{}", query.name);
+    }
+}
+
 #[tokio::test]
 async fn every_statement_starts_with_its_name_and_documents_its_parameters_and_result() {
     for query in statement::all() {

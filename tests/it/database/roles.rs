@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use outbox::{Mark, NewMessage};
-use outbox_ops::{Criteria, Listing};
+use outbox_ops::{MessageSelection, Page, Seen, Shown};
 use outbox_store::{FailedRequests, Marks, Terms, Wanted};
 use outbox_tests::{Database, committed};
+use serde_json::json;
 use tokio_postgres::{Client, NoTls};
 
 use crate::operations::purge::{WEEK, purge_once};
 use crate::operations::redrive::{apply, redrive};
+use crate::operations::run_as;
 
 pub(crate) async fn connect_as(db: &Database, role: &str) -> Client {
     let (client, connection) =
@@ -150,16 +152,14 @@ async fn an_admin_can_purge_and_redrive_but_not_change_a_messages_content() {
     store.check_version().await.unwrap();
     assert_eq!(purge_once(&store, WEEK, 10).await, 1);
     assert_eq!(outbox_ops::read_backlog(&store).await.unwrap().len(), 1);
-    assert_eq!(apply(&store, &redrive(Criteria::default())).await.unwrap().n_messages, 1);
+    assert_eq!(apply(&store, &redrive(MessageSelection::default())).await.unwrap().n_messages, 1);
 
-    assert_eq!(Listing::newest(&store, 9).list().await.unwrap().ids(), [2]);
-    let wanted = outbox_ops::WantedContent { payload: true, headers: true };
-    assert!(
-        outbox_ops::read_messages(&store, Some(2), None, wanted).await.unwrap()[0]
-            .payload
-            .is_some()
-    );
-    assert_eq!(outbox_ops::read_tail(&store, 0, &[], 9).await.unwrap().len(), 1);
+    let listed: Page = run_as(&store, "ada", json!({"command": "list"})).await;
+    assert_eq!(listed.messages.iter().map(|item| item.id).collect::<Vec<_>>(), [2]);
+    let show = json!({"command": "show", "id": 2, "payload": true, "headers": true});
+    assert!(run_as::<Shown>(&store, "ada", show).await.messages[0].payload.is_some());
+    let tail = json!({"command": "tail_poll", "after": 0, "followed": []});
+    assert_eq!(run_as::<Vec<Seen>>(&store, "ada", tail).await.len(), 1);
 
     let client = connect_as(&db, "outbox_admin").await;
     for sql in [

@@ -20,6 +20,11 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Query> {
     queries::ALL.iter().chain(&*OF_OPS)
 }
 
+/// The same statements, as their files have them.
+pub(crate) fn as_written() -> impl Iterator<Item = &'static Query> {
+    queries::ALL.iter().chain(ops::ALL)
+}
+
 pub(crate) fn named(name: &str) -> &'static Query {
     all().find(|query| query.name == name).unwrap()
 }

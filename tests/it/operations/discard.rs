@@ -1,14 +1,14 @@
 //! Discard deletes only dead messages, and records them in the audit log.
 
-use outbox_ops::{Change, ChangeRequest, Criteria, Takes};
+use outbox_ops::{MessageSelection, Operation, Request};
 use outbox_tests::Database;
 
-use crate::operations::redrive::{apply, dead, of, redrive, with_ids};
+use crate::operations::redrive::{apply, dead, of, operation, with_ids};
 use crate::relay::claim::{claim, quota};
 
-pub(crate) fn discard(criteria: Criteria) -> ChangeRequest {
-    let (change, reason) = (Change::Discard(Takes::Dead), "the orders are void".into());
-    ChangeRequest { change, reason, ..redrive(criteria) }
+pub(crate) fn discard(selection: MessageSelection) -> Request {
+    let reason = "the orders are void".into();
+    Request::Discard(Box::new(Operation { reason, ..operation(selection) }))
 }
 
 /// One message of each state; the whole outbox is selected.
@@ -31,7 +31,7 @@ async fn a_discard_deletes_dead_messages_and_none_in_any_other_state() {
     let others = [dispatched, claimed, scheduled, pending];
     let by_ids = apply(&store, &discard(with_ids(&others))).await.unwrap();
     assert_eq!((by_ids.n_messages, by_ids.n_skipped), (0, Some(0)));
-    assert_eq!(apply(&store, &discard(Criteria::default())).await.unwrap().n_messages, 2);
+    assert_eq!(apply(&store, &discard(MessageSelection::default())).await.unwrap().n_messages, 2);
     let left = "SELECT array_agg(id ORDER BY id) FROM outbox.message";
     assert_eq!(db.value::<Vec<i64>>(left).await, others);
     assert!(of_dead.iter().all(|id| !others.contains(id)));
@@ -44,7 +44,7 @@ async fn a_discard_deletes_only_messages_that_match_every_filter() {
     let orders = dead(&db, 2, "orders", "too_large").await;
     dead(&db, 1, "orders", "no_route").await;
     dead(&db, 1, "events", "too_large").await;
-    let selected = Criteria { code: Some("too_large".into()), ..of("orders") };
+    let selected = MessageSelection { code: Some("too_large".into()), ..of("orders") };
     assert_eq!(apply(&store, &discard(selected)).await.unwrap().n_messages, 2);
     assert_eq!(db.count("dead").await, 2);
     let gone = apply(&store, &discard(with_ids(&orders))).await.unwrap();

@@ -30,7 +30,7 @@ pub(crate) async fn one_to_purge_and_four_to_keep(db: &Database) -> [i64; 4] {
 
 /// Runs one purge statement from the first row, and returns how many messages it deleted.
 pub(crate) async fn purge_once(store: &Store, retention: Duration, n_rows: u32) -> u64 {
-    outbox_ops::delete_window(&store, retention, BEFORE_FIRST_ID, n_rows).await.unwrap().n_deleted
+    outbox_ops::delete_window(store, retention, BEFORE_FIRST_ID, n_rows).await.unwrap().n_deleted
 }
 
 /// The ids of the remaining messages.

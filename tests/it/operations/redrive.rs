@@ -1,43 +1,62 @@
 //! Redrive makes dead messages pending again, resets their delivery state, and is audited.
 
 use std::collections::BTreeSet;
-use std::num::NonZeroU32;
 use std::time::Duration;
 
 use outbox::{NewMessage, RunPolicy};
-use outbox_ops::{Change, ChangeRequest, Criteria, Done, Interrupted, Reach, When};
+use outbox_ops::{MessageSelection, Operation, Preview, Request, VerbError};
 use outbox_store::{Store, TimeLimits};
 use outbox_tests::endpoint::{Answer, Endpoint};
 use outbox_tests::{Database, destinations, queue_at, relay};
+use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
 
 use crate::operations::discard::discard;
 use crate::operations::purge::purge_once;
 use crate::relay::claim::{claim, ids, quota};
 
-pub(crate) fn redrive(criteria: Criteria) -> ChangeRequest {
-    ChangeRequest {
-        change: Change::Redrive,
-        criteria,
-        reach: Reach::default(),
-        rate: None,
-        new_dedup_id: false,
-        actor: "ops@example.com".into(),
-        reason: "the queue is back".into(),
-    }
+/// What the tests read from the reply to a redrive or a discard.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Changed {
+    #[serde(rename = "redriven", alias = "discarded")]
+    pub(crate) n_messages: u64,
+    #[serde(rename = "skipped")]
+    pub(crate) n_skipped: Option<u64>,
+    #[serde(rename = "already_there", default)]
+    pub(crate) n_already_there: u64,
+    operation: uuid::Uuid,
+}
+
+pub(crate) fn operation(selection: MessageSelection) -> Operation {
+    let all = selection.row_ids.is_none();
+    Operation { selection, all, reason: "the queue is back".into(), ..Operation::default() }
+}
+
+pub(crate) fn redrive(selection: MessageSelection) -> Request {
+    redrive_with(operation(selection))
+}
+
+pub(crate) fn redrive_with(operation: Operation) -> Request {
+    Request::Redrive(Box::new(operation))
 }
 
 /// Runs a redrive or a discard to its end.
-pub(crate) async fn apply(store: &Store, request: &ChangeRequest) -> Result<Done, Interrupted> {
-    Ok(outbox_ops::run_change(&store, request, TimeLimits::default(), None).await?.done)
+pub(crate) async fn apply(store: &Store, request: &Request) -> Result<Changed, VerbError> {
+    Ok(request.run(store, "ops@example.com", TimeLimits::default()).await?.read().unwrap())
 }
 
-pub(crate) fn of(destination: &str) -> Criteria {
-    Criteria { destination: Some(destination.into()), ..Criteria::default() }
+/// What a redrive would take.
+pub(crate) async fn count(store: &Store, operation: Operation) -> Preview {
+    let dry_run = redrive_with(Operation { dry_run: true, ..operation });
+    dry_run.run(store, "ops@example.com", TimeLimits::default()).await.unwrap().read().unwrap()
 }
 
-pub(crate) fn with_ids(ids: &[i64]) -> Criteria {
-    Criteria { ids: Some(ids.to_vec()), ..Criteria::default() }
+pub(crate) fn of(destination: &str) -> MessageSelection {
+    MessageSelection { destination: Some(destination.into()), ..MessageSelection::default() }
+}
+
+pub(crate) fn with_ids(ids: &[i64]) -> MessageSelection {
+    MessageSelection { row_ids: Some(ids.to_vec()), ..MessageSelection::default() }
 }
 
 /// Inserts `n` dead messages. `message_group` is an SQL expression over `i`.
@@ -103,13 +122,13 @@ async fn a_redrive_changes_only_dead_messages_that_match_every_filter() {
     dead(&db, 1, "orders", "no_route").await;
     dead(&db, 1, "events", "too_large").await;
     let pending = db.pending(1).await;
-    let selected = Criteria {
+    let selected = MessageSelection {
         code: Some("too_large".into()),
-        ids: Some(vec![orders[0], orders[1], orders[1] + 1, pending[0]]),
+        row_ids: Some(vec![orders[0], orders[1], orders[1] + 1, pending[0]]),
         ..of("orders")
     };
     assert_eq!(apply(&store, &redrive(selected)).await.unwrap().n_messages, 2);
-    let everything_else = apply(&store, &redrive(Criteria::default())).await.unwrap();
+    let everything_else = apply(&store, &redrive(MessageSelection::default())).await.unwrap();
     assert_eq!(everything_else.n_messages, 2);
     assert_eq!(db.count("dead").await, 0);
 }
@@ -120,17 +139,31 @@ async fn a_redrive_selects_by_group_and_by_age() {
     let store = db.store();
     let ids = dead_of(&db, 6, "orders", "CASE WHEN i <= 3 THEN 'g' ELSE 'h' END", "x").await;
     db.run("UPDATE outbox.message SET dead_at = now() - id % 3 * interval '1 hour' - interval '30 minutes'").await;
-    let age = |hours: u64| Some(When::Ago(Duration::from_hours(hours)));
+    let age = |hours: u64| Some(format!("{hours}h").parse().unwrap());
     let group = |group: &str| Some(group.to_owned());
     for (selection, n_messages) in [
-        (Criteria { dead_before: age(3), ..Criteria::default() }, 0_i64),
-        (Criteria { dead_before: age(2), message_group: group("g"), ..Criteria::default() }, 1),
-        (Criteria { dead_before: age(1), dead_after: age(2), ..Criteria::default() }, 2),
-        (Criteria { dead_after: age(1), ..of("orders") }, 2),
-        (Criteria { dead_after: age(9), message_group: group("g"), ..with_ids(&ids) }, 0),
-        (Criteria { message_group: group("h"), ..Criteria::default() }, 1),
+        (MessageSelection { dead_before: age(3), ..MessageSelection::default() }, 0_i64),
+        (
+            MessageSelection {
+                dead_before: age(2),
+                message_group: group("g"),
+                ..MessageSelection::default()
+            },
+            1,
+        ),
+        (
+            MessageSelection {
+                dead_before: age(1),
+                dead_after: age(2),
+                ..MessageSelection::default()
+            },
+            2,
+        ),
+        (MessageSelection { dead_after: age(1), ..of("orders") }, 2),
+        (MessageSelection { dead_after: age(9), message_group: group("g"), ..with_ids(&ids) }, 0),
+        (MessageSelection { message_group: group("h"), ..MessageSelection::default() }, 1),
     ] {
-        let matched = outbox_ops::count_dead(&store, &selection, false).await.unwrap().by_code;
+        let matched = count(&store, operation(selection.clone())).await.dead_letters;
         assert_eq!(matched.iter().map(|count| count.messages).sum::<i64>(), n_messages);
         let done = apply(&store, &redrive(selection)).await.unwrap();
         assert_eq!(done.n_messages, n_messages.unsigned_abs());
@@ -145,8 +178,7 @@ async fn the_dead_summary_counts_by_destination_and_code_and_changes_nothing() {
     dead(&db, 1, "events", "no_route").await;
     db.run("UPDATE outbox.message SET dead_at = dead_at - interval '2 hours' WHERE id = 1").await;
     db.run("UPDATE outbox.message SET last_error_code = NULL WHERE destination = 'events'").await;
-    let counts =
-        outbox_ops::count_dead(&db.store(), &Criteria::default(), false).await.unwrap().by_code;
+    let counts = count(&db.store(), operation(MessageSelection::default())).await.dead_letters;
     let shown: Vec<_> = counts
         .iter()
         .map(|count| (count.destination.as_str(), count.code.as_deref(), count.messages))
@@ -232,7 +264,8 @@ async fn a_rate_limited_redrive_spaces_messages_evenly_per_destination() {
     let db = Database::fresh().await;
     dead(&db, 5_010, "orders", "x").await;
     dead(&db, 3, "events", "x").await;
-    let redrive = ChangeRequest { rate: NonZeroU32::new(50), ..redrive(Criteria::default()) };
+    let redrive =
+        redrive_with(Operation { rate: Some(50), ..operation(MessageSelection::default()) });
     let done = apply(&db.store(), &redrive).await.unwrap();
     assert_eq!(done.n_messages, 5_013);
     let steps = "SELECT count(*) FROM (
@@ -256,7 +289,8 @@ async fn a_rate_limited_redrive_keeps_group_order_and_new_messages_wait_behind_i
     let db = Database::fresh().await;
     let store = db.store();
     let mut group = dead_of(&db, 3, "orders", "'g'", "x").await;
-    let redrive = ChangeRequest { rate: NonZeroU32::new(1), ..redrive(Criteria::default()) };
+    let redrive =
+        redrive_with(Operation { rate: Some(1), ..operation(MessageSelection::default()) });
     apply(&store, &redrive).await.unwrap();
     group.extend(db.insert(1, "'orders'", "'g'").await);
     assert_eq!(ids(&claim(&store, &[quota("orders", 9)]).await), group[..1]);
@@ -287,7 +321,7 @@ async fn a_fresh_message_id_is_given_only_when_asked_for_and_the_audit_keeps_the
     };
     let old = message_id(ids[0]).await;
     let as_admin = db.store_as(&db.url_as("outbox_admin").await);
-    let fresh = ChangeRequest { new_dedup_id: true, ..redrive(with_ids(&ids[..1])) };
+    let fresh = redrive_with(Operation { new_dedup_id: true, ..operation(with_ids(&ids[..1])) });
     assert_eq!(apply(&as_admin, &fresh).await.unwrap().n_messages, 1);
     let new = message_id(ids[0]).await;
     assert_ne!(new, old);
@@ -337,7 +371,10 @@ async fn an_interrupted_redrive_keeps_its_progress_and_can_be_repeated_for_the_r
     db.refuse(&format!("NEW.id = {}", ids[5_050]), "53100").await;
     let store = db.store();
     let interrupted = apply(&store, &redrive(of("orders"))).await.unwrap_err();
-    assert_eq!((interrupted.n_messages, interrupted.source.code()), (5_000, "53100"));
+    let VerbError::Interrupted { n_messages, error, .. } = interrupted else {
+        panic!("{interrupted}")
+    };
+    assert_eq!((n_messages, error.code()), (5_000, "53100"));
     assert_eq!(db.count("pending").await, 5_000);
     let written = "SELECT sum(n_messages)::bigint FROM outbox.audit";
     assert_eq!(db.value::<i64>(written).await, 5_000);
@@ -415,7 +452,7 @@ async fn ids_beyond_32_bits_work_in_marks_redrives_discards_and_purges() {
 
     let discard = discard(with_ids(&all[18..]));
     assert_eq!(apply(&store, &discard).await.unwrap().n_messages, 2);
-    let by_id = ChangeRequest { rate: NonZeroU32::new(10_000), ..redrive(with_ids(&all[..9])) };
+    let by_id = redrive_with(Operation { rate: Some(10_000), ..operation(with_ids(&all[..9])) });
     assert_eq!(apply(&store, &by_id).await.unwrap().n_messages, 9);
     assert_eq!(apply(&store, &redrive(of("orders"))).await.unwrap().n_messages, 9);
     db.everything_is_due().await;

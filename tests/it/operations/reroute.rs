@@ -4,28 +4,31 @@
 use std::time::Duration;
 
 use outbox::Mark;
-use outbox_ops::{Change, ChangeRequest, Criteria, Reach, Rerouted, Takes};
-use outbox_store::{Marks, Store, TimeLimits};
+use outbox_ops::{MessageSelection, Operation, Request};
+use outbox_store::{Marks, Store};
 use outbox_tests::Database;
 
 use crate::database::roles::{connect_as, refused};
-use crate::operations::redrive::{apply, dead_of, of, redrive, with_ids};
+use crate::operations::redrive::{
+    Changed, apply, count, dead_of, of, operation, redrive_with, with_ids,
+};
 use crate::relay::claim::{claim, claim_of, ids, quota};
 
-/// Moves the selected messages to `orders`, unless `reach` names a destination.
-pub(crate) async fn reroute(store: &Store, criteria: Criteria, reach: Reach) -> Rerouted {
-    let reach = Reach { to: reach.to.or(Some("orders".into())), ..reach };
-    let request =
-        ChangeRequest { change: Change::Move((&reach).into()), reach, ..redrive(criteria) };
-    outbox_ops::run_change(&store, &request, TimeLimits::default(), None).await.unwrap()
+/// Moves the selected messages to `orders`.
+async fn reroute(store: &Store, operation: Operation) -> Changed {
+    apply(store, &redrive_with(to_orders(operation))).await.unwrap()
 }
 
-fn pending() -> Reach {
-    Reach { pending: true, ..Reach::default() }
+fn to_orders(operation: Operation) -> Operation {
+    Operation { to: Some("orders".into()), ..operation }
 }
 
-fn tried() -> Reach {
-    Reach { tried: true, ..pending() }
+fn pending(selection: MessageSelection) -> Operation {
+    Operation { pending: true, ..operation(selection) }
+}
+
+pub(crate) fn tried(selection: MessageSelection) -> Operation {
+    Operation { tried: true, ..pending(selection) }
 }
 
 async fn ids_of(db: &Database, destination: &str) -> Vec<i64> {
@@ -45,9 +48,8 @@ async fn dead_messages_of_a_mistyped_destination_are_redriven_to_another_one_in_
                 FROM outbox.message AS m";
     let before: serde_json::Value = db.value(kept).await;
     let store = db.store_as(&db.url_as("outbox_admin").await);
-    let Rerouted { done, n_already_there, .. } =
-        reroute(&store, of("ordres"), Reach::default()).await;
-    assert_eq!((done.n_messages, done.n_skipped, n_already_there), (3, Some(0), 0));
+    let done = reroute(&store, operation(of("ordres"))).await;
+    assert_eq!((done.n_messages, done.n_skipped, done.n_already_there), (3, Some(0), 0));
     assert_eq!(db.value::<serde_json::Value>(kept).await, before, "other columns are unchanged");
     assert_eq!(ids(&claim(&db.store(), &[quota("orders", 9)]).await), misspelt);
 
@@ -72,8 +74,8 @@ async fn pending_messages_go_to_another_destination_with_their_ids_times_and_ord
                 FROM outbox.message";
     let before: String = db.value(kept).await;
     let store = db.store_as(&db.url_as("outbox_admin").await);
-    let Rerouted { done, n_already_there, .. } = reroute(&store, of("ordres"), pending()).await;
-    assert_eq!((done.n_messages, done.n_skipped, n_already_there), (5_200, Some(0), 0));
+    let done = reroute(&store, pending(of("ordres"))).await;
+    assert_eq!((done.n_messages, done.n_skipped, done.n_already_there), (5_200, Some(0), 0));
     assert_eq!(db.value::<String>(kept).await, before);
     assert_eq!((ids_of(&db, "orders").await.len(), ids_of(&db, "events").await.len()), (5_200, 3));
     let audit = "SELECT string_agg(n_messages::text, ' ' ORDER BY id) FROM outbox.audit";
@@ -95,15 +97,15 @@ async fn a_claimed_message_and_its_group_move_only_after_the_lease_and_with_the_
     released.push(all[3], Mark::Released);
     store.mark(late.token, &released).await.unwrap();
 
-    let done = reroute(&store, of("ordres"), pending()).await.done;
+    let done = reroute(&store, pending(of("ordres"))).await;
     assert_eq!((done.n_messages, done.n_skipped), (1, Some(3)));
     assert_eq!(ids_of(&db, "orders").await, all[3..], "it was released unsent");
 
-    assert_eq!(reroute(&store, of("ordres"), tried()).await.done.n_messages, 0, "it is leased");
+    assert_eq!(reroute(&store, tried(of("ordres"))).await.n_messages, 0, "it is leased");
     db.expire_leases().await;
-    let untried = reroute(&store, of("ordres"), pending()).await.done;
+    let untried = reroute(&store, pending(of("ordres"))).await;
     assert_eq!((untried.n_messages, untried.n_skipped), (0, Some(3)), "it may have been sent");
-    assert_eq!(reroute(&store, of("ordres"), tried()).await.done.n_messages, 3);
+    assert_eq!(reroute(&store, tried(of("ordres"))).await.n_messages, 3);
 
     let mut sent = Marks::default();
     sent.push(all[0], Mark::Dispatched { broker_message_id: "b".into() });
@@ -127,21 +129,10 @@ async fn a_message_with_a_failed_attempt_moves_only_with_the_tried_flag() {
     };
     failed.push(all[0], retry);
     store.mark(claim.token, &failed).await.unwrap();
-    assert_eq!(
-        outbox_ops::count_pending(&store, &of("ordres"), false, false)
-            .await
-            .unwrap()
-            .by_destination,
-        []
-    );
-    assert_eq!(reroute(&store, of("ordres"), pending()).await.done.n_skipped, Some(1));
-    assert_eq!(
-        outbox_ops::count_pending(&store, &of("ordres"), true, false).await.unwrap().by_destination
-            [0]
-        .messages,
-        1
-    );
-    assert_eq!(reroute(&store, of("ordres"), tried()).await.done.n_messages, 1);
+    assert_eq!(count(&store, to_orders(pending(of("ordres")))).await.pending, []);
+    assert_eq!(reroute(&store, pending(of("ordres"))).await.n_skipped, Some(1));
+    assert_eq!(count(&store, to_orders(tried(of("ordres")))).await.pending[0].messages, 1);
+    assert_eq!(reroute(&store, tried(of("ordres"))).await.n_messages, 1);
 }
 
 /// Three of a group's four message ids already exist at the new destination. One was chosen by the
@@ -171,10 +162,9 @@ async fn a_message_already_at_the_new_destination_is_not_moved_and_does_not_bloc
             db.run("UPDATE outbox.message SET dead_at = now(), dead_reason = 'defect' WHERE destination = 'ordres'")
                 .await;
         }
-        let reach = if is_dead { Reach::default() } else { pending() };
-        let Rerouted { done, n_already_there, .. } =
-            reroute(&db.store(), of("ordres"), reach).await;
-        let counts = (done.n_messages, done.n_skipped, n_already_there);
+        let selected = Operation { pending: !is_dead, ..operation(of("ordres")) };
+        let done = reroute(&db.store(), selected).await;
+        let counts = (done.n_messages, done.n_skipped, done.n_already_there);
         assert_eq!(counts, (1, Some(0), 3), "dead: {is_dead}");
         assert_eq!(ids_of(&db, "ordres").await, again);
         assert!(ids_of(&db, "orders").await.contains(&last));
@@ -190,14 +180,7 @@ async fn pending_messages_can_be_discarded_on_request_and_this_is_audited() {
     let all = db.insert(3, "CASE WHEN i < 3 THEN 'ordres' ELSE 'orders' END", "NULL").await;
     claim_of(&db.store(), &[quota("ordres", 1)]).await;
     let url = db.url_as("outbox_admin").await;
-    let change = Change::Discard(Takes::Untried);
-    let discard = ChangeRequest {
-        change,
-        reach: pending(),
-        actor: "ada".into(),
-        reason: "a test".into(),
-        ..redrive(of("ordres"))
-    };
+    let discard = Request::Discard(Box::new(pending(of("ordres"))));
     let done = apply(&db.store_as(&url), &discard).await.unwrap();
     assert_eq!((done.n_messages, done.n_skipped), (1, Some(1)), "the other is claimed");
     assert_eq!(
@@ -228,7 +211,7 @@ async fn only_an_operator_can_reroute_and_it_is_always_audited() {
     admin.batch_execute(call).await.unwrap();
     assert_eq!(ids_of(&db, "other").await, [id]);
     assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.audit").await, 1);
-    let done = reroute(&db.store(), with_ids(&[id]), pending()).await.done;
+    let done = reroute(&db.store(), pending(with_ids(&[id]))).await;
     assert_eq!((done.n_messages, done.n_skipped), (1, Some(0)), "moved back by its id");
 }
 
@@ -238,7 +221,6 @@ async fn a_duplicate_at_the_new_destination_does_not_block_later_batches_of_its_
     db.insert(5_200, "'ordres'", "'g'").await;
     db.run("SELECT outbox.enqueue('orders', 't', '{}', 'g', message_id) FROM outbox.message WHERE id = 1")
         .await;
-    let Rerouted { done, n_already_there, .. } =
-        reroute(&db.store(), of("ordres"), pending()).await;
-    assert_eq!((done.n_messages, done.n_skipped, n_already_there), (5_199, Some(0), 1));
+    let done = reroute(&db.store(), pending(of("ordres"))).await;
+    assert_eq!((done.n_messages, done.n_skipped, done.n_already_there), (5_199, Some(0), 1));
 }

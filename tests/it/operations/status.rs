@@ -280,7 +280,5 @@ pub(crate) async fn counted(
     store: &outbox_store::Store,
     most: u32,
 ) -> Vec<outbox_ops::DestinationStatus> {
-    outbox_store::statement::FromRows::from_rows(
-        outbox_ops::destination_rows(&store, most).await.unwrap(),
-    )
+    outbox_ops::count_destinations(store, most).await.unwrap()
 }

@@ -171,7 +171,7 @@ async fn resume_closes_the_breaker() {
     db.run("UPDATE outbox.destination SET probe_at = now() + interval '1 minute'").await;
     let relay = one_by_one(&db, &endpoint);
     assert_eq!(run(&relay).await.claimed, 0);
-    assert!(outbox_ops::write_resume(&db.store(), "orders", "test", "repaired").await.unwrap());
+    assert!(crate::operations::resume(&db.store(), "orders", None, "test", "repaired").await);
     assert_eq!((run(&relay).await.dispatched, state(&db).await), (30, (false, 0, 0)));
 }
 
@@ -183,7 +183,7 @@ async fn a_paused_destination_gets_no_trial_request() {
     open(&db).await;
     let relay = one_by_one(&db, &endpoint);
     for paused in ["orders", "*"] {
-        outbox_ops::write_pause(&db.store(), paused, "test", "maintenance").await.unwrap();
+        crate::operations::pause(&db.store(), paused, "test", "maintenance").await;
         run(&relay).await;
         assert_eq!(endpoint.calls(), 0, "{paused} is paused");
         assert!(seconds_to_trial(&db).await < 0.0, "the trial is still due");

@@ -132,9 +132,8 @@ async fn a_held_group_continues_without_its_dead_message_when_it_is_resumed() {
     scene.assert_held().await;
     let as_admin = scene.db.store_as(&scene.db.url_as("outbox_admin").await);
     let resume = async |destination: &str, group: &str| {
-        outbox_ops::resume_group(&as_admin, destination, group, "ops", "order 42 is void")
+        crate::operations::resume(&as_admin, destination, Some(group), "ops", "order 42 is void")
             .await
-            .unwrap()
     };
     assert!(!resume("orders", "h").await && !resume("events", "g").await);
     assert!(resume("orders", "g").await);
@@ -166,7 +165,7 @@ async fn a_repeated_mark_does_not_hold_a_resumed_group_again() {
     assert_eq!(store.mark(claim.token, &marks).await.unwrap().dead, 1);
     assert_eq!(db.value::<i64>(held).await, 1);
     assert!(
-        outbox_ops::resume_group(&store, "orders", "g", "ops", "order 42 is void").await.unwrap()
+        crate::operations::resume(&store, "orders", Some("g"), "ops", "order 42 is void").await
     );
     assert_eq!(store.mark(claim.token, &marks).await.unwrap().dead, 1, "the token is still valid");
     assert_eq!(db.value::<i64>(held).await, 0);

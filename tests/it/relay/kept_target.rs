@@ -213,7 +213,7 @@ async fn only_a_resume_that_names_the_target_accepts_it_and_that_ends_no_pause()
         assert_eq!(refusals(&db, OTHER_ACCOUNT).await, 1, "{args:?}");
     }
 
-    outbox_ops::write_pause(&db.store(), "orders", "ada", "incident").await.unwrap();
+    crate::operations::pause(&db.store(), "orders", "ada", "incident").await;
     let ended = resume(&db, &["orders", "--target", OTHER_ACCOUNT]).await;
     assert!(ended.code == Some(0) && ended.stdout.contains("still paused"), "{}", ended.output);
     assert_eq!([refusals(&db, OTHER_ACCOUNT).await, refusals(&db, PRODUCTION).await], [0, 1]);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use outbox::{Destinations, RunPolicy};
 use outbox_engine::{FullReport, Relay};
-use outbox_ops::WantedContent;
+use outbox_ops::Shown;
 use outbox_publish::AwsPublisher;
 use outbox_store::{NotSentReason as Reason, Quota, Store};
 use outbox_tests::endpoint::{Answer, Endpoint, Gate};
@@ -17,6 +17,7 @@ use outbox_tests::{Database, late_retries};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
+use crate::operations::run_as;
 use crate::relay::bookmark::{catch_up, undisturbed_database};
 use crate::relay::claim::{ids, quota, try_claim_of};
 
@@ -183,9 +184,9 @@ async fn switching_ordered_groups_changes_what_is_sent_and_the_reported_reason_f
         let reasons: BTreeSet<_> = left.iter().map(|it| it.reason).collect();
         assert_eq!(reasons, BTreeSet::from([Reason::Scheduled, reason]));
 
-        let content = WantedContent { headers: false, payload: false };
-        let shown = outbox_ops::read_messages(&operator, Some(id), None, content).await.unwrap();
-        assert_eq!(shown[0].head.is_some(), is_ordered);
+        let show = serde_json::json!({"command": "show", "id": id});
+        let shown: Shown = run_as(&operator, "ada", show).await;
+        assert_eq!(shown.messages[0].ahead_id.is_some(), is_ordered);
     }
 }
 

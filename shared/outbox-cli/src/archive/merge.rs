@@ -9,14 +9,14 @@ mod folders;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, UNIX_EPOCH};
 
-use outbox_archive::StoredObject;
-use outbox_ops::{ArchivedLine, Failure, MessageSelection, Moment, ReplaySelection, read_time};
-use outbox_store::{Identity, PROBE_DESTINATION};
-
-use super::{ArchiveLine, Whose, fits, lines, whose};
-use crate::output::messages;
 use folders::ArchiveFolder;
 pub(crate) use folders::named_folder;
+use outbox_archive::StoredObject;
+use outbox_ops::{ArchivedLine, Failure, ReplaySelection};
+use outbox_store::Identity;
+
+use super::{Whose, lines, whose};
+use crate::output::messages;
 
 /// Above this, the objects that are needed last are closed, and read again when their turn comes.
 const MOST_OPEN_BYTES: usize = 64 << 20;
@@ -149,13 +149,13 @@ impl Merge {
         let contents = archive.read(&input.object).await?;
         let mut selected = Vec::new();
         for (_, line) in lines(archive, &input.object, &contents)? {
-            if line.id < from_id || !is_selected(&line, &self.selection.messages) {
+            if line.id < from_id || !line.is_selected(&self.selection.messages) {
                 continue;
             }
             let of = whose(&self.identity, self.source.as_deref(), address, &input.object, &line);
             if takes_all || of == Whose::Own {
                 let broken = format!("message {} has no text as its payload", line.id);
-                selected.push(owned(line).ok_or(broken)?);
+                selected.push(line.into_owned().ok_or(broken)?);
             } else if !input.was_read {
                 self.left_out[input.folder] += 1;
             }
@@ -164,74 +164,6 @@ impl Merge {
         (input.lines, input.was_read) = (selected.into(), true);
         Ok(())
     }
-}
-
-/// As in `walk.sql` and `selection.sql`. A replay's copy is no original. An empty payload was
-/// erased, and archived by the purge of an older release.
-fn is_selected(line: &ArchiveLine<'_>, selection: &MessageSelection) -> bool {
-    // Without `..`, so that the compiler reports a filter that would be ignored.
-    let MessageSelection {
-        row_ids,
-        message_id,
-        destination,
-        message_type,
-        message_group,
-        correlation_id,
-        since,
-        until,
-        sent_since,
-        sent_until,
-        status: None,
-        code: None,
-        replay_id: None,
-        dead_after: None,
-        dead_before: None,
-    } = selection
-    else {
-        return false;
-    };
-
-    line.replay_id.is_none()
-        && line.destination != PROBE_DESTINATION
-        && line.payload.get() != r#""""#
-        && row_ids.as_ref().is_none_or(|sorted| {
-            let is_named = |id| sorted.binary_search(&id).is_ok();
-            is_named(line.id) || line.enqueued_as.is_some_and(is_named)
-        })
-        && message_id.is_none_or(|id| id == line.message_id)
-        && fits(destination.as_deref(), Some(&line.destination))
-        && fits(message_type.as_deref(), Some(&line.message_type))
-        && fits(message_group.as_deref(), line.message_group.as_deref())
-        && fits(correlation_id.as_deref(), line.correlation_id.as_deref())
-        && is_between(&line.created_at, *since, *until)
-        && is_between(line.dispatched_at.as_deref().unwrap_or_default(), *sent_since, *sent_until)
-}
-
-/// A plan's times are fixed, so neither end is an age.
-fn is_between(time: &str, start: Option<Moment>, end: Option<Moment>) -> bool {
-    let ms = || {
-        let since_1970 = read_time(time).and_then(|it| it.duration_since(UNIX_EPOCH).ok());
-        since_1970.and_then(|it| i64::try_from(it.as_millis()).ok()).unwrap_or(0)
-    };
-    start.is_none_or(|start| matches!(start, Moment::At(first) if ms() >= first))
-        && end.is_none_or(|end| matches!(end, Moment::At(last) if ms() <= last))
-}
-
-fn owned(line: ArchiveLine<'_>) -> Option<ArchivedLine> {
-    Some(ArchivedLine {
-        id: line.id,
-        message_id: line.message_id,
-        created_at: line.created_at,
-        destination: line.destination,
-        message_group: line.message_group,
-        message_type: line.message_type,
-        content_type: line.content_type,
-        correlation_id: line.correlation_id,
-        traceparent: line.traceparent,
-        tracestate: line.tracestate,
-        headers: line.headers.get().to_owned(),
-        payload: serde_json::from_str(line.payload.get()).ok()?,
-    })
 }
 
 /// The memory that a line takes.

@@ -3,7 +3,7 @@
 
 use clap::{Arg, Command};
 use outbox_ops::State::{Dead, Dispatched, Due, Pending, Retrying, Scheduled};
-use outbox_ops::state_listing;
+use outbox_ops::{filter_args, state_listing};
 
 const OF_A_CHANGE: &str =
     "Only this status, instead of dead; pending includes due, retrying and scheduled";
@@ -17,24 +17,26 @@ pub(super) fn with_headings(verb: Command) -> Command {
         "erase" => "Copies in S3",
         _ => return verb,
     };
+    let filters = filter_args();
     verb.mut_args(|arg| {
         if arg.is_positional() {
             return arg;
         }
-        let heading = shared_heading(arg.get_id().as_str(), &name).unwrap_or(own_heading);
+        let heading = match filters.iter().find(|filter| filter.get_id() == arg.get_id()) {
+            Some(filter) if filter.get_value_names() == Some(&["TIME".into()]) => "Select by time",
+            Some(_) => "Select messages",
+            None => shared_heading(arg.get_id().as_str(), &name).unwrap_or(own_heading),
+        };
         with_own_statuses(arg, &name).help_heading(heading)
     })
 }
 
 fn shared_heading(id: &str, verb: &str) -> Option<&'static str> {
     Some(match id {
-        "status" | "message_id" | "destination" | "message_type" | "message_group"
-        | "correlation_id" | "code" | "replay_id" | "payload_contains" | "payload_matches"
-        | "all" | "pending" | "tried" | "all_sources" => "Select messages",
-        "archive" | "other_outboxes" if verb == "replay" => "Select messages",
-        "since" | "until" | "sent_since" | "sent_until" | "dead_after" | "dead_before" => {
-            "Select by time"
+        "payload_contains" | "payload_matches" | "all" | "pending" | "tried" | "all_sources" => {
+            "Select messages"
         }
+        "archive" | "other_outboxes" if verb == "replay" => "Select messages",
         "save" | "dry_run" | "reason" | "yes" | "operator" => "Confirm and record",
         "list" | "resume" | "cancel" => "Earlier replays",
         _ => return None,

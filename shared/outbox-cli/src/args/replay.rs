@@ -1,34 +1,15 @@
 //! What can be typed for a replay and an erasure.
 
-use clap::ArgGroup;
-use outbox_ops::{Erase, Replay};
+use clap::{Arg, ArgGroup, Id};
+use outbox_ops::{Erase, Replay, filter_args};
 
 use super::{ChangeArgs, Who};
 
 /// The options that describe a new replay.
-const OF_A_NEW_ONE: [&str; 21] = [
-    "row_ids",
-    "status",
-    "message_id",
-    "destination",
-    "message_type",
-    "message_group",
-    "correlation_id",
-    "code",
-    "replay_id",
-    "since",
-    "until",
-    "sent_since",
-    "sent_until",
-    "dead_after",
-    "dead_before",
-    "archive",
-    "other_outboxes",
-    "to",
-    "ids",
-    "again",
-    "dry_run",
-];
+fn of_a_new_one() -> Vec<Id> {
+    let own = ["archive", "other_outboxes", "to", "ids", "again", "dry_run"].map(Id::from);
+    filter_args().iter().map(Arg::get_id).cloned().chain(own).collect()
+}
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ReplayArgs {
@@ -38,13 +19,13 @@ pub(crate) struct ReplayArgs {
     #[arg(long)]
     pub(crate) yes: bool,
     /// List the latest replays
-    #[arg(long, conflicts_with_all = OF_A_NEW_ONE, conflicts_with_all = ["resume", "cancel", "rate"])]
+    #[arg(long, conflicts_with_all = of_a_new_one(), conflicts_with_all = ["resume", "cancel", "rate"])]
     pub(crate) list: bool,
     /// Go on with an interrupted replay, or change the rate of one
-    #[arg(long = "continue", value_name = "ID", conflicts_with_all = OF_A_NEW_ONE, conflicts_with = "cancel")]
+    #[arg(long = "continue", value_name = "ID", conflicts_with_all = of_a_new_one(), conflicts_with = "cancel")]
     pub(crate) resume: Option<i64>,
     /// End a replay early, and say how to discard the copies that still wait
-    #[arg(long, value_name = "ID", conflicts_with_all = OF_A_NEW_ONE, conflicts_with = "rate")]
+    #[arg(long, value_name = "ID", conflicts_with_all = of_a_new_one(), conflicts_with = "rate")]
     pub(crate) cancel: Option<i64>,
     #[command(flatten)]
     pub(crate) who: Who,

@@ -237,30 +237,15 @@ fn preview_text(preview: &ReplayPreview) -> String {
 
 /// `destination orders, enqueued since 2026-11-30T18:00:00.000Z, ..., ids new`
 fn selected(selection: &ReplaySelection) -> String {
-    let of = &selection.messages;
-    let rows = of.row_ids.as_ref().map(|ids| match ids.len() {
-        ..=5 => ids.iter().map(i64::to_string).collect::<Vec<_>>().join(" "),
-        n_ids => format!("{} and {} more", ids[0], n_ids - 1),
-    });
-    let parts = [
-        ("message", rows),
-        ("message id", of.message_id.map(|id| id.to_string())),
-        ("destination", of.destination.clone()),
-        ("type", of.message_type.clone()),
-        ("group", of.message_group.clone()),
-        ("correlation id", of.correlation_id.clone()),
-        ("code", of.code.clone()),
-        ("sent since", of.sent_since.map(String::from)),
-        ("sent until", of.sent_until.map(String::from)),
-        ("enqueued since", of.since.map(String::from)),
-        ("enqueued until", of.until.map(String::from)),
+    let own = [
         ("from", selection.archive.clone()),
         ("with", selection.other_outboxes.then(|| "other outboxes".to_owned())),
         ("to", selection.to.clone()),
         ("ids", selection.ids.map(|ids| format!("{ids:?}").to_lowercase())),
     ];
 
-    let given = parts.into_iter().filter_map(|(name, value)| Some(format!("{name} {}", value?)));
+    let parts = selection.messages.in_words().into_iter().chain(own);
+    let given = parts.filter_map(|(name, value)| Some(format!("{name} {}", value?)));
     plain(&given.collect::<Vec<_>>().join(", "))
 }
 

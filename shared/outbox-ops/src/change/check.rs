@@ -3,12 +3,12 @@
 use super::Operation;
 use crate::change::action::Action;
 use crate::change::kind::{Change, Takes};
+use crate::destinations::ALL_DESTINATIONS;
 use crate::failure::VerbError;
 use crate::limits::MAX_RATE;
-use crate::pause::query::ALL_DESTINATIONS;
 use crate::selection::MessageSelection;
-use crate::selection::criteria::State;
 use crate::selection::filters::wrong_new_destination;
+use crate::selection::state::State;
 
 impl Operation {
     /// Checks the selection, the reason and each option.

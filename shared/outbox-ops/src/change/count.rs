@@ -3,16 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use outbox_store::Store;
-use outbox_store::statement::sql;
+use macro_rules_attribute::derive;
+use outbox_store::statement::{FromRow, Json, Row, sql};
+use outbox_store::{Error, Store};
 use serde::{Deserialize, Serialize};
 
-use super::{Operation, criteria};
+use crate::change::Operation;
 use crate::change::action::Action;
-use crate::change::dead::{DeadCount, count_dead};
 use crate::change::kind::{Change, Takes};
-use crate::change::pending::{PendingCount, count_pending};
-use crate::change::type_counts::TypeCounts;
+use crate::dead::DeadCount;
 use crate::failure::VerbError;
 use crate::moment::optional_time;
 use crate::selection::MessageSelection;
@@ -59,6 +58,41 @@ pub struct Preview {
     pub selection: Option<MessageSelection>,
 }
 
+/// Pending messages of one destination.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct PendingCount {
+    /// The destination's logical name.
+    pub destination: String,
+    /// How many.
+    #[derive_args(column = "n_messages")]
+    pub messages: i64,
+    /// How long ago the oldest of them was enqueued, in seconds.
+    pub oldest_seconds: f64,
+}
+
+/// The ten largest types of a count, and the rest.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct TypeCounts {
+    /// Largest first. Types of the same size are in order of name.
+    pub largest: Vec<TypeCount>,
+    /// How many further types there are.
+    pub other_types: u64,
+    /// How many messages those have.
+    pub other_messages: u64,
+}
+
+/// Messages of one type.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct TypeCount {
+    /// As the producer wrote it, so it may have any character.
+    pub message_type: String,
+    /// How many.
+    pub messages: u64,
+}
+
 impl Operation {
     /// The dry run of that action.
     pub(crate) async fn preview(
@@ -67,48 +101,32 @@ impl Operation {
         action: Action,
     ) -> Result<Preview, VerbError> {
         self.check(action)?;
-        self.count_for(self.change(action), store).await
-    }
-
-    async fn count_for(&self, change: Change, store: &Store) -> Result<Preview, VerbError> {
         store.check_version().await?;
         self.selection.check_now(store).await?;
         // The cutoff is read first, so that the count sees every message that the change may take.
         let cutoff = read_cutoff(store).await?;
-        let with_times = self.selection.fixed_at(cutoff.at_us() / 1_000);
-        let criteria = criteria(&with_times).up_to(cutoff.while_counting());
+        let selection = self.selection.fixed_at(cutoff.at_us() / 1_000);
+        let with_times = (selection != self.selection).then(|| selection.clone());
+        let criteria = Self { selection, ..self.clone() }.criteria().up_to(cutoff.while_counting());
 
-        let mut preview = Preview {
-            selection: (with_times != self.selection).then_some(with_times),
-            counted: Some(cutoff),
-            ..Preview::default()
-        };
+        let change = self.change(action);
         if change.takes() == Takes::Dead {
-            let counts = with_types_if_in_time(|types| count_dead(store, &criteria, types)).await?;
-            preview.matched = counts.by_code.iter().map(|count| count.messages).sum();
-            preview.dead_letters = counts.by_code;
-            preview.types = counts.types;
+            let mut dead =
+                with_types_if_in_time(|types| count_dead(store, &criteria, types)).await?;
             if change == Change::Discard(Takes::Dead) || self.to.is_some() {
-                preview.releases_held = count_released(store, &criteria, self.to.as_deref()).await;
+                dead.releases_held = count_released(store, &criteria, self.to.as_deref()).await;
             }
-            return Ok(preview);
+            return Ok(Preview { counted: Some(cutoff), selection: with_times, ..dead });
         }
 
         let criteria = Criteria { with_claimed: true, ..criteria };
         let tried = change.takes() == Takes::Unclaimed;
-        let counts =
-            with_types_if_in_time(|types| count_pending(store, &criteria, tried, types)).await?;
-        preview.matched = counts.by_destination.iter().map(|count| count.messages).sum();
-        preview.pending = counts.by_destination;
-        preview.types = counts.types;
-        preview.scheduled = Some(counts.n_scheduled);
-        preview.last_scheduled_at = optional_time(counts.last_scheduled_ms);
-        preview.skipped = Some(counts.n_left_out);
+        let waiting =
+            with_types_if_in_time(|types| count_waiting(store, &criteria, tried, types)).await?;
         let ids: BTreeSet<_> = self.selection.ids().iter().collect();
-        if !ids.is_empty() && usize::try_from(preview.matched) == Ok(ids.len()) {
-            preview.counted = Some(cutoff.with_every_id());
-        }
-        Ok(preview)
+        let has_every_id = !ids.is_empty() && usize::try_from(waiting.matched) == Ok(ids.len());
+        let counted = Some(if has_every_id { cutoff.with_every_id() } else { cutoff });
+        Ok(Preview { counted, selection: with_times, ..waiting })
     }
 
     /// The operation for only the messages of its dry run. Others arrive, die and fall due while
@@ -120,11 +138,75 @@ impl Operation {
     }
 }
 
+/// Counts the selected dead messages. It reads every one of them.
+pub(super) async fn count_dead(
+    store: &Store,
+    criteria: &Criteria,
+    with_types: bool,
+) -> Result<Preview, Error> {
+    let rows: Vec<Row> =
+        select(store, criteria, sql!("count/dead_summary.sql", with_types)).await?;
+    let mut counts: Vec<_> = rows.iter().map(DeadCount::from_row).collect();
+    counts.sort_unstable_by(|a, b| (&a.destination, &a.code).cmp(&(&b.destination, &b.code)));
+    Ok(Preview {
+        matched: sum(&rows, "n_messages"),
+        dead_letters: counts,
+        types: with_types.then(|| types(&rows)),
+        ..Preview::default()
+    })
+}
+
+/// Counts the waiting messages that a change would take, and those that it would leave out.
+async fn count_waiting(
+    store: &Store,
+    criteria: &Criteria,
+    tried: bool,
+    with_types: bool,
+) -> Result<Preview, Error> {
+    let rows: Vec<Row> =
+        select(store, criteria, sql!("count/pending_summary.sql", tried, with_types)).await?;
+    let taken = rows.iter().filter(|row| row.get::<_, i64>("n_messages") > 0);
+    let mut pending: Vec<_> = taken.map(PendingCount::from_row).collect();
+    pending.sort_unstable_by(|a, b| a.destination.cmp(&b.destination));
+    let last_ms =
+        rows.iter().filter_map(|row| row.get::<_, Option<i64>>("last_scheduled_ms")).max();
+    Ok(Preview {
+        matched: sum(&rows, "n_messages"),
+        pending,
+        types: with_types.then(|| types(&rows)),
+        scheduled: Some(sum(&rows, "n_scheduled").unsigned_abs()),
+        last_scheduled_at: optional_time(last_ms),
+        skipped: Some(sum(&rows, "n_left_out").unsigned_abs()),
+        ..Preview::default()
+    })
+}
+
+/// Counts all unfinished matches, except those of one destination.
+pub(crate) async fn count_unfinished(
+    store: &Store,
+    criteria: &Criteria,
+    except: Option<&str>,
+) -> Result<u64, Error> {
+    let mut rows: Vec<Row> =
+        select(store, criteria, sql!("count/pending_summary.sql", true, false)).await?;
+    rows.retain(|row| Some(row.get::<_, &str>("destination")) != except);
+    Ok((sum(&rows, "n_messages") + sum(&rows, "n_left_out")).unsigned_abs())
+}
+
+fn sum(rows: &[Row], column: &str) -> i64 {
+    rows.iter().map(|row| row.get::<_, i64>(column)).sum()
+}
+
+/// Every row of a count has the same types. A count without matches has no row.
+fn types(rows: &[Row]) -> TypeCounts {
+    rows.first().map(|row| row.get::<_, Json<TypeCounts>>("types").0).unwrap_or_default()
+}
+
 /// Counts with the types, and once more without them if the server cancels that. A million different
 /// types make a count several times slower, and must not keep an operator from confirming a change.
-async fn with_types_if_in_time<T, F>(count: impl Fn(bool) -> F) -> Result<T, outbox_store::Error>
+async fn with_types_if_in_time<T, F>(count: impl Fn(bool) -> F) -> Result<T, Error>
 where
-    F: Future<Output = Result<T, outbox_store::Error>>,
+    F: Future<Output = Result<T, Error>>,
 {
     match count(true).await {
         Err(error) if error.is_cancelled() => count(false).await,

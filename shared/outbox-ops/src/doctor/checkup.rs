@@ -1,14 +1,26 @@
 //! Judges settings, users' triggers and rights, which can do harm even though every statement
 //! works.
 
+use macro_rules_attribute::derive;
 use outbox_runtime::advice::both_grants;
 use outbox_store::Login;
+use outbox_store::statement::FromRow;
 use serde::Deserialize;
 
 use super::finding::Finding;
-use crate::doctor::facts::Fact;
 use crate::json::variant;
 use crate::repairs::cached_ids;
+
+/// A fact about the database. `checkup.sql` lists the kinds.
+#[derive(Clone, Debug, PartialEq, Eq, FromRow!)]
+pub(super) struct Fact {
+    /// What kind of fact it is: `setting`, `trigger`, `login`.
+    pub(super) aspect: String,
+    /// The name of the setting, trigger or login.
+    pub(super) name: String,
+    /// The value.
+    pub(super) value: String,
+}
 
 const SETTINGS: &str = "settings";
 

@@ -3,16 +3,41 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use macro_rules_attribute::derive;
 use outbox_runtime::advice::migrate_as_owner;
+use outbox_store::statement::{FromRow, Row};
 use outbox_store::{Error, Login, Repairs, SCHEMA_VERSION};
 
 use super::finding::Finding;
-use crate::doctor::examine::Examination;
 use crate::repairs::{lost_ids, lost_rights};
 use crate::subjects;
 
 /// Clocks that are synchronised over the network differ by less than this.
 const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(5);
+
+/// Facts about the server and the login.
+#[derive(Clone, Debug, PartialEq, Eq, FromRow!)]
+pub(super) struct Examination {
+    /// The version that the server reports.
+    pub(super) server_version: String,
+    /// The database's encoding; an outbox needs UTF8.
+    pub(super) encoding: String,
+    /// The database's name.
+    pub(super) database: String,
+    /// The role that signed in.
+    pub(super) role: String,
+    /// False on a replica or a read-only server.
+    pub(super) takes_writes: bool,
+    /// The server's clock, as the time since 1970.
+    #[derive_args(with = read_clock)]
+    pub(super) clock: Duration,
+    /// The outbox's roles that the login is a member of. A superuser is a member of all.
+    pub(super) member_of: Vec<String>,
+}
+
+fn read_clock(row: &Row) -> Duration {
+    Duration::from_millis(row.get::<_, i64>("clock_ms").unsigned_abs())
+}
 
 /// `here` is this machine's clock before and after the query. The server read its own clock in
 /// between.

@@ -12,12 +12,14 @@
 use std::time::{Duration, Instant};
 
 use outbox_store::statement::marks::with_included;
-use outbox_store::statement::{Row, params, sql};
+use outbox_store::statement::{FromRow, Row, params, sql};
 use outbox_store::{Error, Store};
 use uuid::Uuid;
 
-use crate::selection::criteria::{Criteria, State, current_ids, select, shared_file};
-use crate::status::overview::COUNTED_ROWS;
+use crate::limits::COUNTED_ROWS;
+use crate::list::page::{Item, Page};
+use crate::selection::criteria::{Criteria, current_ids, select, shared_file};
+use crate::selection::state::State;
 
 /// The first window is nearly always enough. 300,000 rows without a match took 1.1 s on a busy
 /// machine.
@@ -39,27 +41,6 @@ struct Walk {
     duration: Duration,
 }
 
-/// One page of a list.
-#[derive(Default)]
-pub struct ListedRows {
-    /// The messages in order, with the columns of `list.sql`.
-    pub rows: Vec<Row>,
-    /// The next page's `after`, if there may be more.
-    pub next: Option<i64>,
-    /// Whether the search ran out of time. There may then be more matches, although the page isn't
-    /// full.
-    pub ended_early: bool,
-    /// The `after` that skips to the selected times, if it ended before them.
-    pub skip_to: Option<i64>,
-}
-
-impl ListedRows {
-    /// The messages' ids.
-    pub fn ids(&self) -> Vec<i64> {
-        self.rows.iter().map(|row| row.get("id")).collect()
-    }
-}
-
 /// The ids that can have been enqueued since that time: those after the first, up to the second.
 pub(crate) async fn id_range(store: &Store, since_ms: Option<i64>) -> Result<(i64, i64), Error> {
     store.guarded(sql!("id_range.sql", since_ms)).await
@@ -70,44 +51,45 @@ pub(crate) async fn named_ids(
     store: &Store,
     criteria: &Criteria,
 ) -> Result<Option<Vec<i64>>, Error> {
-    let (None, Some(message_id)) = (&criteria.ids, criteria.message_id) else {
+    let (None, Some(message_id)) = (&criteria.selection.row_ids, criteria.selection.message_id)
+    else {
         return current_ids(store, criteria).await;
     };
     Ok(Some(Listing::copies(store, message_id).await?.ids()))
 }
 
 /// A request for one page. It locks no row and fetches no payload.
-pub struct Listing<'a> {
+pub(crate) struct Listing<'a> {
     /// The outbox.
-    pub store: &'a Store,
+    pub(crate) store: &'a Store,
     /// Which messages.
-    pub criteria: Criteria,
+    pub(crate) criteria: Criteria,
     /// Whether the oldest come first.
-    pub oldest_first: bool,
+    pub(crate) oldest_first: bool,
     /// Only those that come after the message with this id, in that order.
-    pub after: Option<i64>,
+    pub(crate) after: Option<i64>,
     /// The most messages to return.
-    pub limit: i64,
+    pub(crate) limit: i64,
 }
 
 impl<'a> Listing<'a> {
     /// The newest messages, without a filter.
-    pub fn newest(store: &'a Store, limit: i64) -> Self {
+    pub(crate) fn newest(store: &'a Store, limit: i64) -> Self {
         Self { store, criteria: Criteria::default(), oldest_first: false, after: None, limit }
     }
 
     /// The messages with that message id: one for each destination that it was enqueued to.
-    pub async fn copies(store: &Store, message_id: Uuid) -> Result<ListedRows, Error> {
+    pub(crate) async fn copies(store: &Store, message_id: Uuid) -> Result<Page, Error> {
         let text = with_included(include_str!("list_copies.sql"), shared_file);
-        let rows = store.query((&text, params![message_id])).await?;
-        Ok(ListedRows { rows, ..ListedRows::default() })
+        let messages = store.query((&text, params![message_id])).await?;
+        Ok(Page { messages, ..Page::default() })
     }
 
     /// Lists messages with the query that reads the fewest rows.
     ///
     /// # Errors
     /// [`Error::is_cancelled`] is true if not even the first rows can be read in time.
-    pub async fn list(&self) -> Result<ListedRows, Error> {
+    pub(crate) async fn list(&self) -> Result<Page, Error> {
         let is_by_index =
             self.has_index() && (!self.reads_payloads() || !self.is_too_many().await?);
         self.find(is_by_index, LIST).await
@@ -115,13 +97,13 @@ impl<'a> Listing<'a> {
 
     /// Like [`Listing::list`], but ends early after about 300 ms, and no statement reads more than
     /// [`COUNTED_ROWS`] messages.
-    pub async fn search(&self) -> Result<ListedRows, Error> {
+    pub(crate) async fn search(&self) -> Result<Page, Error> {
         self.find(self.has_index() && !self.is_too_many().await?, SEARCH).await
     }
 
-    async fn find(&self, is_by_index: bool, walk: Walk) -> Result<ListedRows, Error> {
+    async fn find(&self, is_by_index: bool, walk: Walk) -> Result<Page, Error> {
         if is_by_index {
-            match self.by_index(self.criteria.status == Some(State::Dead)).await {
+            match self.by_index(self.criteria.selection.status == Some(State::Dead)).await {
                 // There are too many for one statement, but a walk can be continued.
                 Err(error) if error.is_cancelled() => {}
                 listed => return listed,
@@ -132,15 +114,21 @@ impl<'a> Listing<'a> {
 
     /// Whether the state's index is the shortest way. A walk over named ids reads only those.
     fn has_index(&self) -> bool {
-        let is_named = self.criteria.ids.is_some() || self.criteria.message_id.is_some();
-        !is_named && !matches!(self.criteria.status, None | Some(State::Dispatched))
+        let is_named = self.criteria.selection.row_ids.is_some()
+            || self.criteria.selection.message_id.is_some();
+        !is_named && !matches!(self.criteria.selection.status, None | Some(State::Dispatched))
     }
 
     async fn is_too_many(&self) -> Result<bool, Error> {
-        let is_dead = self.criteria.status == Some(State::Dead);
+        let is_dead = self.criteria.selection.status == Some(State::Dead);
         let most = if self.reads_payloads() { PAYLOAD_WINDOWS.1 } else { COUNTED_ROWS.into() };
         self.store
-            .guarded(sql!("too_many_to_list.sql", is_dead, self.criteria.destination, most))
+            .guarded(sql!(
+                "too_many_to_list.sql",
+                is_dead,
+                self.criteria.selection.destination,
+                most
+            ))
             .await
     }
 
@@ -158,15 +146,15 @@ impl<'a> Listing<'a> {
     }
 
     /// Reads all dead messages, or all unfinished ones.
-    pub async fn by_index(&self, is_dead: bool) -> Result<ListedRows, Error> {
+    pub(crate) async fn by_index(&self, is_dead: bool) -> Result<Page, Error> {
         let file = if is_dead {
             include_str!("list_dead.sql")
         } else {
             include_str!("list_unfinished.sql")
         };
         // Without a filter for the status dead, the index alone can answer.
-        let status = self.criteria.status.filter(|_| !is_dead);
-        let criteria = Criteria { status, ..self.criteria.clone() };
+        let mut criteria = self.criteria.clone();
+        criteria.selection.status.take_if(|_| is_dead);
 
         let (above, below) = self.ids_left(self.after, i64::MIN);
         let newest_first = !self.oldest_first;
@@ -174,11 +162,12 @@ impl<'a> Listing<'a> {
         Ok(self.page(select(self.store, &criteria, list).await?))
     }
 
-    async fn walk(&self, walk: Walk) -> Result<ListedRows, Error> {
+    async fn walk(&self, walk: Walk) -> Result<Page, Error> {
         let mut criteria = self.criteria.clone().with_fixed_times(self.store).await?;
-        criteria.ids = named_ids(self.store, &criteria).await?;
+        criteria.selection.row_ids = named_ids(self.store, &criteria).await?;
         let now_us = criteria.now_us();
-        let floor = match criteria.since.filter(|_| criteria.ids.is_none()) {
+        let floor = match criteria.selection.since.filter(|_| criteria.selection.row_ids.is_none())
+        {
             Some(since) => id_range(self.store, Some(since.first_us(now_us) / 1_000)).await?.0,
             None => i64::MIN,
         };
@@ -200,7 +189,8 @@ impl<'a> Listing<'a> {
 
             let is_last = rows[0].get::<_, i64>("n_looked_at") < window;
             after = rows[0].get("last_id");
-            found.extend(rows.into_iter().filter(|row| row.get::<_, Option<i64>>("id").is_some()));
+            let matches = rows.iter().filter(|row| row.get::<_, Option<i64>>("id").is_some());
+            found.extend(matches.map(Item::from_row));
             if is_last || self.n_missing(&found) <= 0 {
                 return Ok(self.page(found));
             }
@@ -212,7 +202,7 @@ impl<'a> Listing<'a> {
 
         let is_ahead = |id: &i64| if newest_first { Some(*id) < after } else { Some(*id) > after };
         let skip_to = self.edge_of_times(now_us).await?.filter(is_ahead);
-        Ok(ListedRows { rows: found, next: after, ended_early: true, skip_to })
+        Ok(Page { messages: found, next: after, ended_early: true, skip_to, selection: None })
     }
 
     /// Estimates the id after which a walk enters the selected times.
@@ -232,13 +222,13 @@ impl<'a> Listing<'a> {
     }
 
     /// A page that is full, or the last.
-    fn page(&self, rows: Vec<Row>) -> ListedRows {
-        let next = rows.last().filter(|_| self.n_missing(&rows) <= 0).map(|row| row.get("id"));
-        ListedRows { rows, next, ..ListedRows::default() }
+    fn page(&self, messages: Vec<Item>) -> Page {
+        let next = messages.last().filter(|_| self.n_missing(&messages) <= 0).map(|item| item.id);
+        Page { messages, next, ..Page::default() }
     }
 
     /// How many more messages the page has room for.
-    fn n_missing(&self, found: &[Row]) -> i64 {
+    fn n_missing(&self, found: &[Item]) -> i64 {
         self.limit.saturating_sub_unsigned(found.len() as u64)
     }
 }

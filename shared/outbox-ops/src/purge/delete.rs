@@ -17,11 +17,11 @@ use crate::purge::replays::unread_by_replays;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, FromRow!)]
 pub struct PurgedWindow {
     /// Messages deleted.
-    #[derive_args(map = count)]
+    #[derive_args(map = i64::unsigned_abs)]
     pub n_deleted: u64,
     /// Messages past their retention that it skipped, because they were locked or another purge had
     /// just deleted them.
-    #[derive_args(map = count)]
+    #[derive_args(map = i64::unsigned_abs)]
     pub n_left: u64,
     /// The id of the window's last row, after which to continue. `None` if the window was empty.
     pub last_id: Option<i64>,
@@ -29,13 +29,13 @@ pub struct PurgedWindow {
 
 /// A window of rows, before anything is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, FromRow!)]
-pub struct PurgeWindow {
+pub(crate) struct PurgeWindow {
     /// The id of its first message past the retention.
-    pub first_id: Option<i64>,
+    pub(crate) first_id: Option<i64>,
     /// The id of its last row, after which to continue. `None` if the window was empty.
-    pub last_id: Option<i64>,
+    pub(crate) last_id: Option<i64>,
     /// Whether the purge can stop after this window, because no rows follow, or only younger ones.
-    pub is_last: bool,
+    pub(crate) is_last: bool,
 }
 
 /// Where a purge begins. A row with this very id would be skipped.
@@ -97,6 +97,3 @@ pub(crate) async fn purge_preview(
     store.guarded(sql!("purge_preview.sql", milliseconds(retention), after, last_id, kept)).await
 }
 
-fn count(number: i64) -> u64 {
-    u64::try_from(number).unwrap_or_default()
-}

@@ -6,9 +6,9 @@ use outbox_store::{Error, Store};
 
 /// What unfinished replays have yet to read from the table.
 #[derive(Clone, Debug, FromRow!)]
-pub struct UnreadByReplays {
+pub(crate) struct UnreadByReplays {
     /// The replays' ids.
-    pub replays: Vec<i64>,
+    pub(crate) replays: Vec<i64>,
     /// The messages' ids, as the purge's statements take them.
     pub(super) ids: String,
 }

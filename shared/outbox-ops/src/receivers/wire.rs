@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use outbox::{Destination, Destinations, Message, SubjectFrom, Wire};
 use outbox_receivers::{Audience, Reception};
 use outbox_store::Store;
+use outbox_store::statement::FromRows;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
@@ -15,8 +16,7 @@ use super::{
     with_permission_advice,
 };
 use crate::failure::VerbError;
-use crate::show::Show;
-use crate::show::message::{WantedContent, read_messages};
+use crate::show::{Show, ShownMessage};
 
 /// For all calls to AWS. An operator is waiting, perhaps while AWS is down.
 const TIME_LIMIT: Duration = Duration::from_secs(8);
@@ -121,8 +121,8 @@ impl ReceiverCheck {
     ) -> Result<Vec<WireMessage>, VerbError> {
         show.check()?;
         store.check_version().await?;
-        let no_content = WantedContent { headers: false, payload: false };
-        let rows = read_messages(store, show.id, show.message_id, no_content).await?;
+        let no_content = Show { headers: false, payload: false, ..show };
+        let rows: Vec<ShownMessage> = Vec::from_rows(no_content.rows(store).await?);
 
         if destinations.iter().next().is_none() {
             let why = self.settings_error.as_deref().unwrap_or(NO_DESTINATIONS);

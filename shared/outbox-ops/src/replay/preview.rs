@@ -10,12 +10,13 @@ use serde_with::{As, DisplayFromStr};
 
 use super::selection::ReplayPlan;
 use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed, StoredReplay};
+use crate::destinations::knows_destination;
 use crate::failure::VerbError;
 use crate::list::listing::Listing;
 use crate::moment::{Moment, time};
-use crate::selection::criteria::{Criteria, State};
+use crate::selection::MessageSelection;
+use crate::selection::state::State;
 use crate::selection::walk::rest_ms;
-use crate::status::overview::knows_destination;
 
 const MOST_IN_A_STEP: usize = 50_000;
 
@@ -207,15 +208,16 @@ async fn purged(
     identity: &Identity,
     store: &Store,
 ) -> Result<Option<String>, VerbError> {
-    let criteria = Criteria { status: Some(State::Dispatched), ..Criteria::default() };
-    let oldest = Listing { store, criteria, oldest_first: true, after: None, limit: 50 };
-    let rows = oldest.search().await?.rows;
-    let first_ms = rows.iter().filter_map(|row| row.get::<_, Option<i64>>("dispatched_ms")).min();
-    if first_ms.is_some() && since_ms >= first_ms {
+    let sent = MessageSelection { status: Some(State::Dispatched), ..Default::default() };
+    let oldest =
+        Listing { store, criteria: sent.into(), oldest_first: true, after: None, limit: 50 };
+    // These times all have one format, so their texts sort as they do.
+    let first = oldest.search().await?.messages.into_iter().filter_map(|it| it.dispatched_at).min();
+    if first.is_some() && since_ms.map(time) >= first {
         return Ok(None);
     }
 
-    let start = first_ms.map(|ms| format!("The table starts with messages sent at {}.", time(ms)));
+    let start = first.map(|at| format!("The table starts with messages sent at {at}."));
     let Some(archive) = identity.archives.first() else { return Ok(since_ms.and(start)) };
     Ok(Some(format!(
         "{}Purged messages need a replay of their own, from the archive {archive}. Run that one first.",

@@ -10,9 +10,10 @@ use crate::list::listing::{id_range, named_ids};
 use crate::moment::Moment;
 use crate::purge::delete::BEFORE_FIRST_ID;
 use crate::selection::MessageSelection;
-use crate::selection::criteria::State;
+use crate::selection::criteria::Criteria;
 use crate::selection::cutoff::{Cutoff, clock_ms};
 use crate::selection::filters::wrong_new_destination;
+use crate::selection::state::State;
 use crate::selection::walk::WalkFilter;
 
 /// Which message ids a replay's copies get.
@@ -128,7 +129,7 @@ impl ReplayPlan {
         }
 
         let (mut after_id, mut last_id) = id_range(store, since_ms).await?;
-        if let Some(ids) = named_ids(store, &selection.messages.criteria()).await? {
+        if let Some(ids) = named_ids(store, &selection.messages.clone().into()).await? {
             last_id = last_id.min(ids.iter().copied().max().unwrap_or(after_id));
             after_id = ids.iter().min().map_or(after_id, |first| first - 1);
         }
@@ -140,7 +141,7 @@ impl ReplayPlan {
     pub(super) fn sought(&self) -> WalkFilter<'_> {
         let start = Cutoff::Clock { at_us: self.started_ms.saturating_mul(1_000) };
         WalkFilter {
-            criteria: self.selection.messages.criteria().up_to(start),
+            criteria: Criteria::from(self.selection.messages.clone()).up_to(start),
             sent_by_ms: Some(self.started_ms),
             ..WalkFilter::default()
         }

@@ -5,10 +5,10 @@
 
 use outbox_store::Store;
 
+use crate::destinations::ALL_DESTINATIONS;
 use crate::failure::VerbError;
 use crate::limits::MAX_DESTINATION_CHARS;
 use crate::moment::{Moment, time};
-use crate::pause::query::ALL_DESTINATIONS;
 use crate::selection::cutoff::clock_ms;
 
 /// The limits of `outbox.broken_rule`.

@@ -8,15 +8,15 @@ use crate::advice::{
 };
 use crate::meaning::{is_lasting, is_like, meaning};
 use crate::moment::time;
-use crate::selection::criteria::State;
-use crate::show::message::{BreakerOf, GroupHead, Message, PauseOf};
+use crate::selection::state::State;
+use crate::show::message::{BreakerOf, GroupHead, MessageState, PauseOf};
 use crate::status::Status;
 use crate::status::code::Code;
 use crate::status::problem::{Problem, ProblemSeverity};
 
 /// Returns what it waits for, and the commands. `status` supplies the causes that are not in the
 /// message's own row.
-pub(super) fn judge(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<String>) {
+pub(super) fn judge(message: &MessageState, status: Option<&Status>) -> (Vec<String>, Vec<String>) {
     let id = message.id;
     match message.status.as_str() {
         "dispatched" => (Vec::new(), Vec::new()),
@@ -49,13 +49,13 @@ pub(super) fn judge(message: &Message, status: Option<&Status>) -> (Vec<String>,
     }
 }
 
-fn claimed(message: &Message) -> String {
+fn claimed(message: &MessageState) -> String {
     let relay = message.claimed_by.as_deref().unwrap_or("a relay");
     let until = message.locked_until_ms.map(time).unwrap_or_default();
     format!("{relay}, which is publishing it. If that relay dies, another takes over after {until}")
 }
 
-fn pending(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<String>) {
+fn pending(message: &MessageState, status: Option<&Status>) -> (Vec<String>, Vec<String>) {
     let mut waits = Vec::new();
     let mut next = Vec::new();
     let destination = for_a_shell(&message.destination);
@@ -115,7 +115,7 @@ fn pending(message: &Message, status: Option<&Status>) -> (Vec<String>, Vec<Stri
 }
 
 /// Sentences that explain the breaker's code, unless the message's own last error does.
-fn explanation(code: &str, message: &Message) -> String {
+fn explanation(code: &str, message: &MessageState) -> String {
     let is_explained = message.last_error_code.as_deref().is_some_and(|own| is_like(own, code));
     if is_explained || !is_lasting(code) {
         return String::new();
@@ -126,7 +126,7 @@ fn explanation(code: &str, message: &Message) -> String {
 
 /// The problems of the status that hold this message up. Lesser causes count only if it `is_free`
 /// to go.
-fn causes(message: &Message, status: &Status, is_free: bool) -> Vec<String> {
+fn causes(message: &MessageState, status: &Status, is_free: bool) -> Vec<String> {
     let concerns_it =
         |it: &&Problem| it.destination.as_ref().is_none_or(|name| *name == message.destination);
     let sentence = |problem: &Problem| {
@@ -155,40 +155,24 @@ mod tests {
 
     use super::*;
 
-    fn judge(message: &Message) -> (Vec<String>, Vec<String>) {
+    fn judge(message: &MessageState) -> (Vec<String>, Vec<String>) {
         super::judge(message, None)
     }
 
-    fn message(status: &str) -> Message {
-        Message {
+    fn message(status: &str) -> MessageState {
+        MessageState {
             id: 7,
             message_id: Uuid::nil(),
             destination: "orders".into(),
-            message_type: "order.placed.v1".into(),
             message_group: Some("customer 7".into()),
             status: status.into(),
-            attempts: 1,
-            lost_claims: 0,
-            content_type: "application/json".into(),
-            correlation_id: None,
-            traceparent: None,
-            tracestate: None,
-            payload_bytes: 2,
-            payload: None,
-            header_names: vec![],
-            headers: None,
             created_ms: 0,
             available_ms: None,
             first_failed_ms: None,
             locked_until_ms: None,
-            dispatched_ms: None,
-            dead_ms: None,
             now_ms: 60_000,
             claimed_by: None,
-            broker_message_id: None,
-            dead_reason: None,
             last_error_code: None,
-            last_error: None,
             holds_group: false,
             pause: None,
             breaker: None,
@@ -214,27 +198,33 @@ mod tests {
                 "outbox status",
             ),
             (
-                Message { pause: pause("orders"), ..message("pending") },
+                MessageState { pause: pause("orders"), ..message("pending") },
                 "a pause of orders, since 1970-01-01T00:00:01.000Z by ada: repair; ask",
                 "outbox status",
             ),
             (
-                Message { pause: pause("*"), ..message("pending") },
+                MessageState { pause: pause("*"), ..message("pending") },
                 "a pause of all destinations",
                 "outbox status",
             ),
             (
-                Message { breaker, ..message("pending") },
+                MessageState { breaker, ..message("pending") },
                 "(NotFound)",
                 "outbox resume orders --mine --reason",
             ),
             (
-                Message { head: Some(GroupHead { id: 5, is_dead: true }), ..message("pending") },
+                MessageState {
+                    head: Some(GroupHead { id: 5, is_dead: true }),
+                    ..message("pending")
+                },
                 "5 of its group, which is dead",
                 "outbox show 5",
             ),
             (
-                Message { head: Some(GroupHead { id: 6, is_dead: false }), ..message("pending") },
+                MessageState {
+                    head: Some(GroupHead { id: 6, is_dead: false }),
+                    ..message("pending")
+                },
                 "message 6",
                 "outbox show 6",
             ),
@@ -244,11 +234,11 @@ mod tests {
             assert!(waits[0].contains(said), "{waits:?}");
             assert!(next[0].starts_with(typed), "{next:?}");
         }
-        let later = Message { available_ms: Some(61_000), ..message("pending") };
+        let later = MessageState { available_ms: Some(61_000), ..message("pending") };
         assert_eq!(judge(&later).0, ["its scheduled time, at 1970-01-01T00:01:01.000Z"]);
-        let failed = Message { first_failed_ms: Some(1), ..later };
+        let failed = MessageState { first_failed_ms: Some(1), ..later };
         assert!(judge(&failed).0[0].starts_with("its next attempt"));
-        let both = Message { pause: pause("*"), ..failed };
+        let both = MessageState { pause: pause("*"), ..failed };
         assert_eq!(judge(&both).0.len(), 2);
     }
 
@@ -257,13 +247,14 @@ mod tests {
         let (waits, next) = judge(&message("dead"));
         assert_eq!(waits, ["an operator to redrive it"]);
         assert_eq!(next, ["outbox redrive 7 --reason \"cause fixed\""]);
-        let of = |code: &str| Message { last_error_code: Some(code.into()), ..message("dead") };
+        let of =
+            |code: &str| MessageState { last_error_code: Some(code.into()), ..message("dead") };
         let (_, next) = judge(&of("no_route"));
         assert!(next.len() == 1 && next[0].contains("OUTBOX_DESTINATIONS"), "{next:?}");
         let (_, next) = judge(&of("invalid_character"));
         assert!(next[0].starts_with("outbox redrive 7") && next[0].contains("after the fix"));
         assert_eq!(judge(&of("erased")).1, ["outbox discard 7 --reason \"erased\""]);
-        let (_, next) = judge(&Message { holds_group: true, ..message("dead") });
+        let (_, next) = judge(&MessageState { holds_group: true, ..message("dead") });
         assert_eq!(
             next[1],
             "outbox resume orders --group 'customer 7' --reason \"not needed first\""
@@ -275,7 +266,7 @@ mod tests {
         let rows = crate::meaning::CLASSES.iter().flat_map(|class| class.rows);
         for code in rows.flat_map(|row| row.codes.split_whitespace()) {
             for status in ["pending", "dead"] {
-                let failed = Message { last_error_code: Some(code.into()), ..message(status) };
+                let failed = MessageState { last_error_code: Some(code.into()), ..message(status) };
                 let advice = format!("{:?} {}", judge(&failed), meaning(code).1);
                 let is_useless = ["expired", "erased"].contains(&code);
                 assert_eq!(advice.contains("discard"), is_useless, "{code}: {advice}");
@@ -285,7 +276,7 @@ mod tests {
 
     #[test]
     fn a_claimed_message_waits_for_its_relay_and_a_dispatched_one_for_nothing() {
-        let claimed = Message {
+        let claimed = MessageState {
             claimed_by: Some("host/12".into()),
             locked_until_ms: Some(90_000),
             ..message("claimed")

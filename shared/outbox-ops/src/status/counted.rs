@@ -2,12 +2,46 @@
 
 use std::collections::BTreeMap;
 
-use outbox_store::statement::{FromRow, Json};
+use macro_rules_attribute::derive;
+use outbox_store::statement::{FromRow, FromRows, Json, Row, sql};
 use outbox_store::{Error, Store};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
-use crate::change::dead::DeadCount;
-use crate::status::overview::{COUNTED_ROWS, DestinationStatus, destination_rows, unknown_among};
+use crate::dead::DeadCount;
+use crate::limits::COUNTED_ROWS;
+use crate::status::backlog::Backlog;
+
+/// After this many table pages, each count reads only a few more. A cold disk takes a second for
+/// them.
+const FREE_PAGES: i64 = 2_000;
+
+/// A destination that has unfinished or dead messages.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, FromRow!)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct DestinationStatus {
+    /// Its counts.
+    #[serde(flatten)]
+    #[derive_args(with = Backlog::from_row)]
+    pub backlog: Backlog,
+    /// Whether counting stopped at the limit, so that the counts are lower bounds.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_bounded: bool,
+    /// Whether an uncounted message may be older, so that `oldest_due_seconds` is a lower bound
+    /// too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub age_is_bounded: bool,
+    /// How long ago the oldest unfinished message was enqueued, scheduled ones included, in
+    /// seconds.
+    #[serde(skip)]
+    pub oldest_waiting_seconds: f64,
+    /// One of the groups that a dead message holds.
+    #[serde(skip)]
+    pub held_group: Option<String>,
+    /// Its dead messages by code. They add up to less than `dead` if only the newest were read.
+    #[serde(skip)]
+    #[derive_args(with = dead_letters)]
+    pub dead_letters: Vec<DeadCount>,
+}
 
 #[derive(Default)]
 pub(super) struct Counted {
@@ -56,4 +90,43 @@ impl Counted {
         }
         Ok(counted)
     }
+}
+
+/// Counts each destination's unfinished and dead messages, up to `most` of each kind over all
+/// destinations. It stops earlier if they are scattered over thousands of pages.
+pub async fn count_destinations(store: &Store, most: u32) -> Result<Vec<DestinationStatus>, Error> {
+    destination_rows(store, most).await.map(Vec::from_rows)
+}
+
+async fn destination_rows(store: &Store, most: u32) -> Result<Vec<Row>, Error> {
+    store.guarded(sql!("destination_status.sql", i64::from(most), FREE_PAGES)).await
+}
+
+/// Which of these destinations have due messages, but are in no recent relay's settings.
+async fn unknown_among(store: &Store, rows: &[Row]) -> Result<Vec<String>, Error> {
+    let names: Vec<&str> = rows.iter().map(|row| row.get("destination")).collect();
+    let due_since: Vec<Option<i64>> = rows.iter().map(|row| row.get("due_since_us")).collect();
+    if due_since.iter().all(Option::is_none) {
+        return Ok(Vec::new());
+    }
+    let unknown: Vec<Row> =
+        store.guarded(sql!("unknown_destinations.sql", names, due_since)).await?;
+    Ok(unknown.iter().map(|row| row.get("destination")).collect())
+}
+
+fn dead_letters(row: &Row) -> Vec<DeadCount> {
+    #[derive(Deserialize)]
+    struct CodeCount {
+        code: Option<String>,
+        messages: i64,
+        oldest_dead_seconds: f64,
+    }
+    let Json(codes): Json<Vec<CodeCount>> = row.get("dead_codes");
+    let count = |CodeCount { code, messages, oldest_dead_seconds }| DeadCount {
+        destination: row.get("destination"),
+        code,
+        messages,
+        oldest_dead_seconds,
+    };
+    codes.into_iter().map(count).collect()
 }

@@ -33,7 +33,9 @@ use crate::bookmark::BookmarkTrouble;
 use crate::destinations::KnownDestination;
 use crate::locks::TableLock;
 use crate::next_step::NextStep;
-use crate::status::overview::{ActivePause, DatabaseStatus, DestinationStatus, OpenBreaker};
+use crate::status::counted::DestinationStatus;
+use crate::status::database::DatabaseStatus;
+use crate::status::states::{ActivePause, OpenBreaker};
 
 /// A due message is usually sent within seconds. A wait of minutes means that no relay runs, or
 /// that the target refuses it.

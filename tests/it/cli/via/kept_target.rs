@@ -14,7 +14,7 @@ async fn a_new_target_is_accepted_in_the_operators_name_and_a_pause_stays() {
     let db = Database::fresh().await;
     let (_function, lambda) = admin(&db.url_as("outbox_admin").await, &[], &[Run]).await;
     assert_eq!([refusals(&db, OLD).await, refusals(&db, NEW).await], [0, 1]);
-    outbox_ops::write_pause(&db.store(), "orders", "dana", "incident").await.unwrap();
+    crate::operations::pause(&db.store(), "orders", "dana", "incident").await;
 
     let accept = format!("resume orders --target {NEW} --reason moved");
     let ended = via(&lambda, &accept).await;

@@ -1,8 +1,9 @@
 //! Limits that keep `status` and `show` fast enough for the console.
 
-use outbox_ops::{COUNTED_ROWS, WantedContent};
+use outbox_ops::{COUNTED_ROWS, Shown};
 
 use super::set_up;
+use crate::operations::run_as;
 
 #[tokio::test]
 async fn with_very_many_held_groups_status_reports_a_lower_bound_for_the_held_messages() {
@@ -36,9 +37,8 @@ async fn show_finds_the_audit_entry_of_a_message_even_if_the_entry_is_megabytes_
     ))
     .await;
     for (id, message_id, action) in [(Some(1), None, "reroute"), (None, Some(gone), "discard")] {
-        let wanted = WantedContent { headers: false, payload: false };
-        let messages = outbox_ops::read_messages(&store, id, message_id, wanted).await.unwrap();
-        let audit = outbox_ops::audit_of(&store, &messages, id, message_id).await.unwrap();
+        let show = serde_json::json!({"command": "show", "id": id, "message_id": message_id});
+        let Shown { audit, .. } = run_as(&store, "ada", show).await;
         assert_eq!(audit.iter().find(|entry| entry.names_it).unwrap().action, action);
     }
 }

@@ -2,14 +2,14 @@
 //! at a time.
 
 use outbox_archive::{Contents, History, StoredObject};
-use outbox_ops::Erase;
+use outbox_ops::{ArchiveLine, Erase};
 use uuid::Uuid;
 
 use super::bodies::BodyEraser;
 use super::findings::Findings;
 use super::job::ErasureJob;
 use super::place::ErasurePlace;
-use crate::archive::{ArchiveLine, Whose, fits, lines, whose};
+use crate::archive::{Whose, fits, lines, whose};
 
 /// An object is listed and read again after each change, whether this erasure made it or another.
 const MOST_PASSES: usize = 12;

@@ -8,12 +8,12 @@ use std::collections::{HashMap, HashSet};
 use futures_util::{StreamExt, stream};
 use outbox::{BodyName, BodyTags};
 use outbox_archive::History;
-use outbox_ops::{ErasureRow, Failure, body_name};
+use outbox_ops::{ArchiveLine, ErasureRow, Failure, body_name};
 
 use super::findings::Findings;
 use super::job::ErasureJob;
 use super::place::ErasurePlace;
-use crate::archive::{ArchiveLine, Whose, fits};
+use crate::archive::{Whose, fits};
 
 const REQUESTS_AT_ONCE: usize = 16;
 

@@ -1,6 +1,6 @@
 -- The ten largest types of a count, and the rest. dead_summary.sql and pending_summary.sql include these lines after their
 -- query `counted`, which has message_type and n_messages. So the messages are read once, and the types add up to the count.
--- Gives one row with one column, which type_counts.rs reads.
+-- Gives one row with one column, which count.rs reads.
 -- begin type_counts
 by_type AS MATERIALIZED (
     SELECT message_type, sum(n_messages)::bigint AS n_messages

@@ -17,10 +17,10 @@ use uuid::Uuid;
 
 use crate::change::Operation;
 use crate::change::action::Action;
-use crate::change::kind::{ChangeRequest, Takes};
+use crate::change::kind::Takes;
 use crate::failure::VerbError;
 use crate::reply::Reply;
-use crate::selection::criteria::{Criteria, select};
+use crate::selection::criteria::select;
 
 /// Each search reads the whole selection, so there must be few. This many ids fit Lambda's reply.
 const IDS_PER_SEARCH: i64 = 100_000;
@@ -103,20 +103,20 @@ impl Save {
     ) -> Result<Reply, VerbError> {
         self.discard.check(Action::Discard)?;
         store.check_version().await?;
-        let request = self.discard.change_request(Action::Discard, actor);
+        let discard = &self.discard;
         match &self.step {
             SaveStep::Ids { after } => {
-                let is_dead = request.change.takes() == Takes::Dead;
+                let is_dead = discard.change(Action::Discard).takes() == Takes::Dead;
                 let search = sql!("save/ids_to_save.sql", is_dead, after, IDS_PER_SEARCH);
-                let found: Row = select(store, &request.criteria, search).await?;
+                let found: Row = select(store, &discard.criteria(), search).await?;
                 Ok(Reply::new(&found.get::<_, Vec<i64>>("ids")))
             }
-            SaveStep::Rows { ids } => Ok(Reply::new(&read(store, request, ids).await?)),
-            SaveStep::Delete { .. } if self.discard.dry_run => {
+            SaveStep::Rows { ids } => Ok(Reply::new(&read(store, discard, ids).await?)),
+            SaveStep::Delete { .. } if discard.dry_run => {
                 Err(VerbError::Usage("a dry run deletes nothing".to_owned()))
             }
             SaveStep::Delete { operation, saved, next_id } => {
-                let batch = delete(store, &request, *operation, saved, *next_id);
+                let batch = delete(store, discard, actor, *operation, saved, *next_id);
                 let n_deleted = limits.in_time(batch).await?;
                 // A deleted message may have blocked its group. An earlier wake could make the
                 // relay send the messages of the next batch.
@@ -128,12 +128,13 @@ impl Save {
 
 async fn read(
     store: &Store,
-    request: ChangeRequest,
+    discard: &Operation,
     ids: &[i64],
 ) -> Result<RowsToSave, outbox_store::Error> {
-    let takes = request.change.takes();
+    let takes = discard.change(Action::Discard).takes();
     let (is_dead, with_tried) = (takes == Takes::Dead, takes == Takes::Unclaimed);
-    let criteria = Criteria { ids: Some(ids.to_vec()), ..request.criteria };
+    let mut criteria = discard.criteria();
+    criteria.selection.row_ids = Some(ids.to_vec());
     let rows = sql!("save/rows_to_save.sql", is_dead, with_tried, MAX_PAYLOAD_BYTES_PER_PAGE);
     let rows: Vec<ReadRow> = select(store, &criteria, rows).await?;
 
@@ -154,14 +155,15 @@ async fn read(
 
 async fn delete(
     store: &Store,
-    request: &ChangeRequest,
+    discard: &Operation,
+    actor: &str,
     operation: Uuid,
     saved: &[RowVersion],
     next_id: Option<i64>,
 ) -> Result<i64, outbox_store::Error> {
-    let ChangeRequest { change, actor, reason, .. } = request;
+    let (change, reason) = (discard.change(Action::Discard), discard.reason.trim());
     let (ids, versions): (Vec<_>, Vec<_>) = saved.iter().map(|row| (row.id, row.version)).unzip();
-    let mut selection = request.for_audit(operation, next_id);
+    let mut selection = discard.for_audit(operation, next_id);
     selection["saved"] = true.into();
 
     if change.takes() == Takes::Dead {

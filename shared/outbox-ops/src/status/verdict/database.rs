@@ -10,7 +10,7 @@ use crate::bookmark::BookmarkTrouble;
 use crate::next_step::NextStep;
 use crate::repairs::{hidden_rows, lost_ids, lost_rights};
 use crate::status::code::Code;
-use crate::status::overview::DatabaseStatus;
+use crate::status::database::DatabaseStatus;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
 use crate::words::age_in_words;

@@ -10,13 +10,12 @@ use super::waiting::{at_least, first_of, oldest};
 use crate::advice::{
     CAUSE_FIXED, DeadCure, EXPIRED, IF_DESTINATION_UNKNOWN, discard_reason, resume_group, show,
 };
-use crate::change::dead::DeadCount;
+use crate::dead::DeadCount;
 use crate::meaning::{correct, is_too_large, meaning};
 use crate::next_step::{NextStep, destination};
 use crate::status::backlog::Backlog;
 use crate::status::code::Code;
-use crate::status::counted::latest_first;
-use crate::status::overview::DestinationStatus;
+use crate::status::counted::{DestinationStatus, latest_first};
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
 use crate::status::waits::Wait;

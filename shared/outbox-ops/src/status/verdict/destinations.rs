@@ -3,14 +3,15 @@
 use super::waiting::Waiting;
 use super::{Facts, exceeds, failures, refused};
 use crate::advice::{ASK_BEFORE_RESUMING, IF_DESTINATION_UNKNOWN, retry_now, show};
+use crate::destinations::ALL_DESTINATIONS;
 use crate::meaning::{class_of, fix_for, if_aws_fails, is_lasting, is_like};
 use crate::next_step::{NextStep, destination};
-use crate::pause::query::ALL_DESTINATIONS;
 use crate::status::backlog::Backlog;
 use crate::status::code::Code;
-use crate::status::overview::{ActivePause, DestinationStatus, OpenBreaker};
+use crate::status::counted::DestinationStatus;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Info, Warning};
+use crate::status::states::{ActivePause, OpenBreaker};
 use crate::words::{age_in_words, messages_wait_in_words, name_in_words};
 
 pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {

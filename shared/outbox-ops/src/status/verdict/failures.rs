@@ -7,7 +7,7 @@ use crate::advice::show;
 use crate::meaning::{fix_for, if_aws_fails, is_lasting, is_like};
 use crate::next_step::NextStep;
 use crate::status::code::Code;
-use crate::status::overview::DestinationStatus;
+use crate::status::counted::DestinationStatus;
 use crate::status::problem::Problem;
 use crate::status::problem::ProblemSeverity::{Critical, Warning};
 

@@ -4,9 +4,8 @@ use serde_json::json;
 
 use super::*;
 use crate::status::backlog::Backlog;
-use crate::status::overview::{
-    DestinationStatus, OpenTransaction, PreparedTransaction, SlotHorizon, Storage,
-};
+use crate::status::counted::DestinationStatus;
+use crate::status::database::{OpenTransaction, PreparedTransaction, SlotHorizon, Storage};
 
 mod causes;
 mod first_failure;

@@ -2,7 +2,7 @@
 
 use super::Facts;
 use crate::status::backlog::Backlog;
-use crate::status::overview::DestinationStatus;
+use crate::status::counted::DestinationStatus;
 use crate::status::waits::Wait;
 use crate::words::age_in_words;
 

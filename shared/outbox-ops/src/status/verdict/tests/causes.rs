@@ -4,7 +4,7 @@ use outbox_store::NotSentReason::{BehindDead, BehindScheduled, Claimed, Due, Ret
 
 use super::*;
 use crate::ProblemSeverity::{Critical, Info, Warning};
-use crate::change::dead::DeadCount;
+use crate::dead::DeadCount;
 
 pub(super) static REASONS: [NotSentReason; 5] =
     [BehindDead, BehindScheduled, Retrying, Claimed, Due];
