@@ -50,4 +50,3 @@ pub(crate) async fn known_destinations(store: &Store) -> Result<KnownDestination
 pub(crate) async fn knows_destination(store: &Store, destination: &str) -> Result<bool, Error> {
     store.guarded(sql!("destinations/knows_destination.sql", destination)).await
 }
-

@@ -104,4 +104,3 @@ pub(super) struct SortKey {
     pub(super) message_group: String,
     pub(super) id: i64,
 }
-

@@ -88,4 +88,3 @@ fn due_in_seconds(row: &Row) -> Option<i64> {
 fn fetched_later(_: &Row) -> Option<Excerpt> {
     None
 }
-

@@ -96,4 +96,3 @@ pub(crate) async fn purge_preview(
     let kept = unread_by_replays(store).await?.ids;
     store.guarded(sql!("purge_preview.sql", milliseconds(retention), after, last_id, kept)).await
 }
-

@@ -77,4 +77,3 @@ pub(crate) async fn destination_states(store: &Store) -> Result<DestinationState
     }
     Ok(states)
 }
-
