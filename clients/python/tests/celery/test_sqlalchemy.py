@@ -1,6 +1,9 @@
 """A task in `tasks_in` shares the fate of SQLAlchemy's transaction, sync or async. Outside that block, it raises."""
 
-from collections.abc import Iterator
+import gc
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, nullcontext, suppress
 from typing import Any
@@ -12,10 +15,10 @@ from celery.bin.base import CLIContext
 from celery.bin.call import call
 from celery.result import GroupResult
 from sqlalchemy import Engine, create_engine, event, select, text
-from sqlalchemy.exc import DBAPIError, IntegrityError
+from sqlalchemy.exc import DBAPIError, IntegrityError, InvalidRequestError
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
-from outbox_client import NotInTransaction, Outbox, SetupError
+from outbox_client import NotCommitted, NotInTransaction, Outbox, SetupError
 from outbox_client.celery import send_directly, tasks_in, use_sqlalchemy
 from outbox_client.testing._task import arguments_in
 
@@ -28,6 +31,7 @@ from .tasks import do_nothing, make_app, note
 WRITE = "INSERT INTO celery_order DEFAULT VALUES"
 READ_WITH_KEYWORDS = """WITH a AS (SELECT 'order.delete' AS "update") SELECT a.update FROM a"""
 SESSIONS = ["sqlalchemy_session", "sqlalchemy_async_session"]
+OWNERS = [*SESSIONS, "sqlalchemy_connection", "sqlalchemy_async_connection"]
 
 pytestmark = pytest.mark.usefixtures("orders")
 only_sessions = pytest.mark.parametrize("library", SESSIONS, indirect=True)
@@ -39,7 +43,7 @@ def sessions(app: Celery, engine: Engine) -> sessionmaker[Session]:
     return sessionmaker(engine)
 
 
-@pytest.fixture(params=[*SESSIONS, "sqlalchemy_connection", "sqlalchemy_async_connection"])
+@pytest.fixture(params=OWNERS)
 def library(request: pytest.FixtureRequest, app: Celery, producer_url: str) -> Iterator[Any]:
     """A session or connection, with `tasks_in` around the whole test, as around a request."""
     client: Any = CLIENTS[request.param](producer_url, False)
@@ -157,6 +161,90 @@ def test_closing_drops_the_task_whose_id_was_never_flushed(library: Any, counts:
     order.part_of = number
     end(library, how)
     assert counts() == {"outbox": 0, "direct": 0}
+
+
+@pytest.fixture
+def abandon(app: Celery, producer_url: str, monkeypatch: pytest.MonkeyPatch) -> Callable[..., list[str]]:
+    """Takes steps on a session or connection, and frees it unclosed. Returns the errors that Python would print."""
+
+    def run(kind: str, *steps: str) -> list[str]:
+        printed: list[Any] = []
+        monkeypatch.setattr(sys, "unraisablehook", printed.append)
+        client: Any = CLIENTS[kind](producer_url, False)
+        use_sqlalchemy(app, client.engine, opt_in=True)
+        for step in steps:
+            if step == "delay":
+                with tasks_in(client.connection):
+                    note.delay()
+            elif " " in step:
+                client.execute(step)
+            else:
+                end(client, step)
+        client.connection = None
+        gc.collect()
+        wait(client.engine.dispose())
+        return [str(it.exc_value) for it in printed if it.exc_type is NotCommitted]
+
+    return run
+
+
+# SQLAlchemy itself warns of an async connection that was never closed.
+unclosed = pytest.mark.filterwarnings("ignore:The garbage collector is trying to clean up")
+
+
+@unclosed
+@pytest.mark.parametrize("kind", OWNERS)
+@pytest.mark.parametrize("steps", [["delay"], [WRITE, "commit", "delay", "SELECT 1"], ["begin_nested", "delay"]])
+def test_a_task_whose_transaction_never_ends_is_reported(abandon: Any, counts: Counts, kind: str, steps: list[str]) -> None:
+    [error] = abandon(kind, *steps)
+    assert f"never ended: {note.name}." in error
+    assert counts() == {"outbox": 0, "direct": 0}
+
+
+@unclosed
+@pytest.mark.parametrize("kind", OWNERS)
+@pytest.mark.parametrize("steps", [["delay", "rollback", "SELECT 1"], ["delay", WRITE], [WRITE, "begin_nested", "delay"]])
+def test_a_task_that_is_rightly_rolled_back_is_not_reported(abandon: Any, counts: Counts, kind: str, steps: list[str]) -> None:
+    assert abandon(kind, *steps) == []
+    assert counts() == {"outbox": 0, "direct": 0}
+
+
+@pytest.mark.parametrize("kind", SESSIONS)
+@pytest.mark.parametrize("then", [[], ["commit"], ["rollback"], ["close"]])
+def test_a_closed_sessions_task_is_reported_unless_it_is_used_again(abandon: Any, counts: Counts, kind: str, then: list[str]) -> None:
+    assert len(abandon(kind, WRITE, "commit", "close", "delay", *then)) == (0 if then else 1)
+    assert counts() == {"outbox": then.count("commit"), "direct": then.count("close")}
+
+
+EXITS = """
+import atexit, sys, celery, sqlalchemy.orm
+from outbox_client.celery import tasks_in, use_sqlalchemy
+
+app, engine = celery.Celery(broker="memory://"), sqlalchemy.create_engine(sys.argv[1])
+use_sqlalchemy(app, engine, opt_in=True, strict=True)
+reader, committed, forgotten = (sqlalchemy.orm.Session(engine) for _ in range(3))
+atexit.register(committed.commit)
+reader.execute(sqlalchemy.select(1))
+for name in ("committed", "forgotten"):
+    with tasks_in(globals()[name]):
+        app.send_task(name)
+"""
+
+
+def test_a_process_that_exits_reports_only_its_lost_task(engine: Engine, counts: Counts) -> None:
+    command = [sys.executable, "-c", EXITS, engine.url.render_as_string(hide_password=False)]
+    printed = subprocess.run(command, capture_output=True, text=True, check=True).stderr
+    assert printed.count("Traceback") == printed.count("never ended: forgotten.") == 1, printed
+    assert counts()["outbox"] == 1
+
+
+@only_sessions
+@pytest.mark.skipif(not hasattr(Session, "reset"), reason="close_resets_only needs SQLAlchemy 2.0.22")
+def test_a_session_that_is_closed_for_good_refuses_a_task(library: Any) -> None:
+    session = type(library.connection)(library.engine, close_resets_only=False)
+    wait(session.close())
+    with tasks_in(session), pytest.raises(InvalidRequestError, match="permanently closed"):
+        note.delay()
 
 
 def test_a_failed_commit_drops_its_task(library: Any, counts: Counts) -> None:

@@ -9,12 +9,13 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import cast
-from weakref import WeakKeyDictionary, WeakSet, ref
+from weakref import WeakKeyDictionary, WeakSet, finalize, ref
 
 from sqlalchemy import Connection, Engine
 from sqlalchemy.orm import Session
 
-from .._scopes import Scope, stack_of
+from .._errors import NotCommitted
+from .._scopes import Scope, Stack, stack_of
 from .._wake import Waker
 
 Owner = Session | Connection
@@ -37,6 +38,7 @@ _PREAMBLE = re.compile(r"\A(\s|\(|--[^\n]*|/\*.*?\*/)+", re.DOTALL)  # Comments,
 class JoinedTask:
     """A Celery task in a transaction."""
 
+    name: str
     write: Callable[[Connection], bool]  # Returns False, and stores nothing, if the transaction is read-only.
     send_directly: Callable[[], None]
     bind: Engine | Connection | None = None  # Set while it waits for its session to connect there.
@@ -73,6 +75,24 @@ class Transaction(Level):
         )
         self.ids_after_commit: set[tuple[str, int]] = set()  # Each message's schema and id, if it follows a commit
         self.is_closed_normally = False  # The session is being closed, and no exception is passing.
+        if before is None:
+            finalize(owner, _report_lost_tasks, stack_of(owner))
+
+
+def _report_lost_tasks(stack: Stack) -> None:
+    """Runs when a session or connection is freed, or the process exits. Until then, even a closed session may be used again, and commit.
+
+    It can't send the tasks as `close` does, because the garbage collector may have interrupted code that holds the broker's locks.
+    """
+    level, names = cast(Level | None, stack.top), list[str]()
+    while level and not level.kinds() & CHANGES:
+        names += [task.name for task in level.written_tasks + level.waiting_tasks]
+        level = cast(Level | None, level.parent)
+    if names and not level:  # With a change, the tasks are rightly rolled back.
+        raise NotCommitted(
+            f"these tasks were not sent, because their transaction never ended: {', '.join(names)}. "
+            "Commit or close the session after its last task. If it is closed already, use `with send_directly():`"
+        )
 
 
 latest: WeakKeyDictionary[Owner, Transaction] = WeakKeyDictionary()

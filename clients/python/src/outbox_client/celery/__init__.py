@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING
+from weakref import finalize
 
 from .._connections import AsyncConnection, SyncConnection
 from .._outbox import Outbox
@@ -15,6 +16,9 @@ if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncEngine
 
 __all__ = ["send_directly", "tasks_in", "use_django", "use_sqlalchemy"]
+
+# The first finalizer registers the exit hook of them all. So lost tasks are reported after the application's hooks, which may commit.
+finalize(_app, lambda: None)
 
 
 def use_django(app: Celery, *, using: str = "default", opt_in: bool | None = None, strict: bool = False) -> None:

@@ -48,7 +48,7 @@ class SqlAlchemyDatabase:
 
 def _join(outbox: Outbox, owner: Owner, task: Task) -> None:
     bind = writer_of(owner) if isinstance(owner, Session) else owner
-    joined = JoinedTask(partial(task.write, outbox), task.send_directly)
+    joined = JoinedTask(task.messages[0].message_type, partial(task.write, outbox), task.send_directly)
     if (session := session_of(owner)) is not None:
         watch_close(session, sys.exc_info()[1])
     if (level := top_of(owner)) and level.state == "kept":  # In `after_commit`, a session allows no statement.
