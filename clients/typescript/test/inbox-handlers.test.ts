@@ -271,6 +271,22 @@ for (const [name, connect] of Object.entries(libraries)) {
       assert.deepEqual(await database.effects(), ["nested"]);
     });
 
+    test("a failed handler's slower branch can't commit beside the next delivery", async (t) => {
+      const { outbox, inbox, write } = await database.consumer(t, connect, { poolSize: 2 });
+      const record = recordOf();
+      const api = new EventEmitter();
+      let slower: Promise<unknown> | undefined;
+      const failing = () => {
+        slower = once(api, "answer").then(() => outbox.transaction((inner) => write(inner, "late")));
+        return Promise.all([slower, decline()]);
+      };
+      await assert.rejects(inbox.handle(record, failing), /declined/);
+      await inbox.handle(record, (tx) => write(tx, "whole"));
+      api.emit("answer");
+      await assert.rejects(slower ?? assert.fail(), NotInTransactionError);
+      assert.deepEqual(await database.effects(), ["whole"]);
+    });
+
     test("after timeoutMs, a hung handler frees its message, and can't commit later", async (t) => {
       const { outbox, inbox, write, sql } = await database.consumer(t, connect, { poolSize: 2 });
       const [asleep, inPostgres] = [recordOf(), recordOf()];

@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import type { Scope } from "./scope.js";
 
 /** The property in which a handle has its scope. It can be read through a framework's proxy, and by the package's other module format. */
-export const SCOPE = Symbol.for("outbox-relay-client.scope.3");
+export const SCOPE = Symbol.for("outbox-relay-client.scope.4");
 
 interface Registry {
   /** The scopes whose work has started the running code. The innermost is last. */

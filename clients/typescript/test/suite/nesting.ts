@@ -1,10 +1,15 @@
 // `outbox.transaction` inside another one is a savepoint.
 
 import assert from "node:assert/strict";
+import { AsyncResource } from "node:async_hooks";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { NotInTransactionError } from "outbox-relay-client";
 import { withRollback } from "outbox-relay-client/testing";
-import { Declined, notesOf, type Setup } from "./setup.js";
+import { Declined, notesOf, payloads, type Setup } from "./setup.js";
+
+const ROLLED_BACK = { name: "NotInTransactionError", message: /that started this code was rolled back/ };
+const WAITING = "SELECT FROM pg_stat_activity WHERE datname = current_database() AND cardinality(pg_blocking_pids(pid)) > 0";
 
 export function nestingCases(setup: Setup): void {
   const { sql, write, assertCommitted } = notesOf(setup);
@@ -70,19 +75,70 @@ export function nestingCases(setup: Setup): void {
     await assertCommitted("a");
   });
 
-  test("a timer that fires after the end begins a transaction of its own", async () => {
-    for (const [text, end] of [["a", async () => {}], ["b", decline]] as const) {
-      let timer: Promise<unknown> | undefined;
-      const ended: Promise<unknown> = Promise.allSettled([
-        setup.outbox.transaction(async () => {
-          timer = ended.then(() => setup.outbox.transaction((tx) => write(tx, text), setup.library.serializable));
-          await end();
-        }),
-      ]);
-      await ended;
-      await timer;
+  test("work that starts after the commit begins a transaction of its own", async () => {
+    let timer: Promise<unknown> | undefined;
+    const ended: Promise<unknown> = setup.outbox.transaction(async () => {
+      timer = ended.then(() => setup.outbox.transaction((tx) => write(tx, "a"), setup.library.serializable));
+    });
+    await ended;
+    await timer;
+    await assertCommitted("a");
+  });
+
+  test("a slower branch is refused after the rollback, but the caller may try again", async () => {
+    let slower: Promise<unknown> | undefined;
+    const failing: Promise<unknown> = setup.outbox.transaction(() => {
+      slower = Promise.resolve().then(() => failing.catch(() => place("slower")));
+      return Promise.all([slower, decline()]);
+    });
+    await assert.rejects(failing, Declined);
+    await assert.rejects(slower ?? assert.fail(), ROLLED_BACK);
+    await place("again");
+    await assertCommitted("again");
+  });
+
+  test("a timer of a rolled-back transaction is refused for one minute from its first call, however late that is", async (t) => {
+    let tick = place;
+    const failing = setup.outbox.transaction(() => {
+      tick = AsyncResource.bind(place); // A timer keeps its async context in the same way.
+      return decline();
+    });
+    await assert.rejects(failing, Declined);
+    const now = performance.now.bind(performance);
+    let passed = 3_600_000;
+    t.mock.method(performance, "now", () => now() + passed);
+    await assert.rejects(tick("first"), ROLLED_BACK);
+    passed += 50_000;
+    await assert.rejects(tick("second"), ROLLED_BACK);
+    passed += 10_001;
+    await tick("third");
+    await assertCommitted("third");
+  });
+
+  test("work that starts during the COMMIT waits for it, and is refused if it fails", async () => {
+    const { owner } = setup.database;
+    for (const end of ["ROLLBACK", "COMMIT"]) {
+      // The key of a note is checked at the commit, which waits for this rival.
+      const rival = await owner.connect();
+      try {
+        await rival.query(`BEGIN; INSERT INTO note VALUES ('${end}')`);
+        let followUp = place;
+        const outer = Promise.allSettled([
+          setup.outbox.transaction(async (tx) => {
+            followUp = AsyncResource.bind(place);
+            await sql(tx)`INSERT INTO note VALUES (${end}) RETURNING text`;
+          }),
+        ]);
+        while (!(await owner.query(WAITING)).rowCount) await sleep(5);
+        const late = Promise.allSettled([followUp(`after ${end}`)]);
+        await rival.query(end);
+        const expected = end === "ROLLBACK" ? "fulfilled" : "rejected";
+        assert.deepEqual([(await outer)[0].status, (await late)[0].status], [expected, expected]);
+      } finally {
+        rival.release(true);
+      }
     }
-    await assertCommitted("a", "b");
+    assert.deepEqual(await payloads(setup), ["after ROLLBACK"]);
   });
 
   test("a late call of a nested transaction joins the outer one, or is refused after a rollback", async () => {
