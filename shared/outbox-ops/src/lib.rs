@@ -106,7 +106,7 @@ pub use erase::{Erase, Erased, ErasedInS3, ErasureEnd, ErasureRow, Handover, bod
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::VerbError;
 pub use json::is_default;
-pub use limits::COUNTED_ROWS;
+pub use limits::{BEFORE_FIRST_ID, COUNTED_ROWS};
 pub use list::List;
 pub use list::excerpt::Excerpt;
 pub use list::page::{Item, Page};
@@ -121,7 +121,7 @@ pub use protocol::{Effect, Request};
 #[cfg(feature = "purge")]
 pub use purge::archived::{ArchivedRow, PurgeableMessage, purgeable};
 #[cfg(feature = "purge")]
-pub use purge::delete::{BEFORE_FIRST_ID, PurgeableCount, PurgedWindow, delete_window};
+pub use purge::delete::{PurgeableCount, PurgedWindow, delete_window};
 #[cfg(feature = "purge")]
 pub use purge::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeRefusal, PurgeReport};
 #[cfg(feature = "receivers")]

@@ -10,3 +10,6 @@ pub(crate) const MAX_RATE: u32 = 10_000;
 /// The most rows to count in each kind of index, over all destinations. With a backlog of a million
 /// on a busy machine, this takes 0.9 s, and counting everything takes 6 s.
 pub const COUNTED_ROWS: u32 = 100_000;
+
+/// Where a walk through the table begins. A row with this very id would be skipped.
+pub const BEFORE_FIRST_ID: i64 = i64::MIN;

@@ -32,8 +32,9 @@ pub use report::{PurgeError, PurgeFailure, PurgeRefusal, PurgeReport};
 use run::PurgeRun;
 use serde::Serialize;
 
+use crate::limits::BEFORE_FIRST_ID;
 use crate::meaning::PURGE_BEHIND;
-use crate::purge::delete::{BEFORE_FIRST_ID, PurgeableCount, purge_preview, purge_window};
+use crate::purge::delete::{PurgeableCount, purge_preview, purge_window};
 
 /// What to purge, and how.
 pub struct Purge<'a> {

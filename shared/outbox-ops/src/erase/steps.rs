@@ -14,7 +14,7 @@ use super::{
     Erase, Erased, ErasureEnd, ErasureRow, Handover, NextSearch, SearchPosition, body_name,
 };
 use crate::failure::VerbError;
-use crate::purge::delete::BEFORE_FIRST_ID;
+use crate::limits::BEFORE_FIRST_ID;
 use crate::repairs::hidden_rows;
 use crate::selection::cutoff::read_cutoff;
 use crate::selection::walk::{Found, WalkFilter, rest_ms};

@@ -38,9 +38,6 @@ pub(crate) struct PurgeWindow {
     pub(crate) is_last: bool,
 }
 
-/// Where a purge begins. A row with this very id would be skipped.
-pub const BEFORE_FIRST_ID: i64 = i64::MIN;
-
 /// Dispatched messages of one destination past their retention.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, FromRow!)]
 pub struct PurgeableCount {

@@ -6,7 +6,7 @@
 use outbox_store::statement::sql;
 use outbox_store::{Error, Store};
 
-use crate::purge::delete::BEFORE_FIRST_ID;
+use crate::limits::BEFORE_FIRST_ID;
 
 /// What a turn hands on to the next.
 #[derive(Clone, Copy, Debug)]

@@ -12,8 +12,9 @@ use super::pass::Pass;
 use super::retries::PurgeRetries;
 use super::upload::Upload;
 use super::{Purge, PurgeFailure, PurgeReport};
+use crate::limits::BEFORE_FIRST_ID;
 use crate::purge::archived::{ArchivedRow, PurgeableMessage, purge_archived, purgeable};
-use crate::purge::delete::{BEFORE_FIRST_ID, PurgeWindow, delete_window, purge_window};
+use crate::purge::delete::{PurgeWindow, delete_window, purge_window};
 
 /// The most messages in one object. One statement reads them all.
 const OBJECT_MESSAGES: u32 = 10_000;

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::usage;
 use crate::failure::VerbError;
+use crate::limits::BEFORE_FIRST_ID;
 use crate::list::listing::{id_range, named_ids};
 use crate::moment::Moment;
-use crate::purge::delete::BEFORE_FIRST_ID;
 use crate::selection::MessageSelection;
 use crate::selection::criteria::Criteria;
 use crate::selection::cutoff::{Cutoff, clock_ms};
