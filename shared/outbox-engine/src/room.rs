@@ -70,8 +70,8 @@ impl Room {
         self.free.n_bytes.div_ceil(2)
     }
 
-    /// Whether a destination may claim anything, if its batches hold so much and can send so much at
-    /// once.
+    /// Whether a destination may claim more. `held` and `sendable` have an amount for each of its
+    /// queued batches.
     pub(crate) fn admits(
         self,
         held: impl Iterator<Item = Amount>,

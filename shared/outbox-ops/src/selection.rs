@@ -152,7 +152,7 @@ impl MessageSelection {
         }
     }
 
-    /// The filters that a replay can have, each with the words that name it.
+    /// Each filter with its label, for a replay's summary.
     pub fn in_words(&self) -> Vec<(&'static str, Option<String>)> {
         let rows = self.row_ids.as_ref().map(|ids| match ids.len() {
             ..=5 => ids.iter().map(i64::to_string).collect::<Vec<_>>().join(" "),

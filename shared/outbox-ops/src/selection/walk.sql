@@ -30,7 +30,7 @@ LEFT JOIN LATERAL (
            m.erased_at IS NOT NULL AS is_erased
     FROM outbox.message AS m
     WHERE m.id > $3 AND m.id <= range.to_id
-      -- include selection of ../../outbox-ops/src/selection/selection.sql
+      -- include selection of selection.sql
       AND ($7::text IS NULL OR m.message_group IN ($7, (SELECT 'erased:' || encode(sha256(convert_to($7, 'UTF8')), 'hex'))))
       AND ($8::text IS NULL OR m.correlation_id IN ($8, (SELECT 'erased:' || encode(sha256(convert_to($8, 'UTF8')), 'hex'))))
       AND ($9::bigint IS NULL

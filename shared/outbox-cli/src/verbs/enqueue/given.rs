@@ -20,7 +20,7 @@ const MAX_LISTED: usize = 100_000;
 #[derive(Default)]
 pub(super) struct ParsedObject {
     pub(super) messages: Vec<FileMessage>,
-    /// Whether a `payload_bytes` proves that.
+    /// Whether `payload_bytes` shows that a payload's backslashes were doubled.
     pub(super) has_doubled_backslashes: bool,
 }
 

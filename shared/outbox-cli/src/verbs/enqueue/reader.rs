@@ -17,8 +17,8 @@ const MAX_OBJECT_BYTES: u64 = 64 << 20;
 /// Most blanks between two objects.
 const MAX_GAP_BYTES: u64 = 1 << 20;
 
-const FORMAT: &str = "a file holds JSON objects in UTF-8, or in UTF-16 with a byte order mark, and \
-    only gzip is unpacked. CSV, a table or the output of psql's \\copy won't do";
+const FORMAT: &str = "the file must contain JSON objects, in UTF-8 or in UTF-16 with a byte order \
+    mark, and only gzip is unpacked. For CSV, a table or the output of psql's \\copy";
 
 /// The export that leaves JSON as it is.
 const EXPORT: &str =
@@ -209,7 +209,7 @@ impl<R: BufRead> FileReader<R> {
             problem = String::from("a character that is not UTF-8");
             "; save the file as UTF-8".to_owned()
         } else if error.is_syntax() || !is_object {
-            format!("; {FORMAT}: {EXPORT}")
+            format!("; {FORMAT}, {EXPORT}")
         } else {
             String::new()
         };

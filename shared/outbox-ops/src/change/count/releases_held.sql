@@ -8,7 +8,7 @@ WITH selected AS MATERIALIZED (
     SELECT m.destination, m.message_group, min(m.id) AS first_id
     FROM outbox.message AS m
     WHERE m.holds_group AND m.destination IS DISTINCT FROM $3::text
-      -- include selection of ../../../../outbox-ops/src/selection/selection.sql
+      -- include selection of ../../selection/selection.sql
     GROUP BY m.destination, m.message_group
 ),
 freed AS MATERIALIZED (
@@ -21,7 +21,7 @@ freed AS MATERIALIZED (
         WHERE m.holds_group AND m.destination = selected.destination AND m.message_group = selected.message_group
           AND (
               true
-              -- include selection of ../../../../outbox-ops/src/selection/selection.sql
+              -- include selection of ../../selection/selection.sql
           ) IS NOT TRUE
     ) AS staying
 )

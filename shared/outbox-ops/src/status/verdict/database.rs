@@ -77,7 +77,7 @@ fn row_security(hidden: &[HiddenRows]) -> Option<Problem> {
     let text = format!("{text}, so messages may wait unseen");
     Some(
         Problem::new(Critical, Code::RowsHidden, "Row security hides rows", text)
-            .advise(statements),
+            .advise(NextStep::run(statements)),
     )
 }
 

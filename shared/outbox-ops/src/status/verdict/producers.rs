@@ -106,7 +106,7 @@ fn ids_cached(facts: &Facts) -> Option<Problem> {
     (facts.cached_ids > 1).then(|| {
         let (text, statement) = cached_ids(facts.cached_ids, &facts.schema);
         Problem::new(Warning, Code::IdsCached, "Cached ids break the order of groups", text)
-            .advise(format!("as the schema's owner: {statement}"))
+            .advise(NextStep::new("as the schema's owner", statement))
     })
 }
 

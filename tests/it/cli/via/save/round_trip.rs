@@ -3,6 +3,7 @@
 use fastrand::Rng;
 use outbox_tests::Database;
 use serde_json::json;
+use tokio_postgres::types::ToSql;
 
 use super::{Folder, n_messages};
 use crate::cli::outbox;
@@ -12,8 +13,11 @@ const N_MESSAGES: i64 = 150;
 
 const STORED: &str = "
     SELECT array_agg((message_id, destination, message_type, message_group, payload, headers, content_type, correlation_id,
-                      created_at)::text ORDER BY id)
+                      created_at, traceparent, tracestate, CASE WHEN available_at > now() THEN available_at END)::text ORDER BY id)
     FROM outbox.message";
+
+const SCHEDULE_HALF: &str =
+    "UPDATE outbox.message SET available_at = now() + id * interval '1 hour' WHERE id % 2 = 0";
 
 /// With these alone, a file looks as if `COPY` had doubled its backslashes.
 const LIKE_ESCAPES: &[&str] = &[r"\n", r"\t", r"\\", r"\u0041", r"\/", r"D:\reports", "a"];
@@ -67,17 +71,25 @@ async fn enqueue_any(db: &Database, rng: &mut Rng, pieces: &[&str]) {
     };
     let sql = format!(
         "SELECT outbox.enqueue('orders', 't', {payload}, message_group => $2::text, headers => $3::text::jsonb,
-                               correlation_id => $4::text)"
+                               correlation_id => $4::text, traceparent => $5::text, tracestate => $6::text)"
     );
     let group = rng.bool().then(|| text(rng, LIKE_ESCAPES));
     let correlation_id = rng.bool().then(|| text(rng, LIKE_ESCAPES));
-    db.client.execute(&sql, &[&bytes, &group, &headers, &correlation_id]).await.unwrap();
+    let parent = rng.bool().then(|| format!("00-{:032x}-{:016x}-01", rng.u128(1..), rng.u64(1..)));
+    let state = parent.as_ref().map(|_| format!("a={}", text(rng, LIKE_ESCAPES)));
+    let params: [&(dyn ToSql + Sync); 6] =
+        [&bytes, &group, &headers, &correlation_id, &parent, &state];
+    db.client.execute(&sql, &params).await.unwrap();
 }
 
 #[tokio::test]
 async fn any_saved_message_is_enqueued_unchanged() {
     let (db, folder) = (Database::fresh().await, Folder::new());
-    for (seed, pieces) in [(1, LIKE_ESCAPES), (2, ANYTHING)] {
+    let (dead, waiting) =
+        ((MARK_ALL_DEAD, "--all"), (SCHEDULE_HALF, "--pending --destination orders"));
+    for (seed, pieces, (prepare, selection)) in
+        [(1, LIKE_ESCAPES, dead), (2, ANYTHING, dead), (3, ANYTHING, waiting)]
+    {
         let mut rng = Rng::with_seed(seed);
         db.run("DELETE FROM outbox.message").await;
         for _ in 0..N_MESSAGES {
@@ -89,11 +101,11 @@ async fn any_saved_message_is_enqueued_unchanged() {
               UPDATE outbox.message SET payload = 'a\nb' WHERE message_type = 'corrected'",
         )
         .await;
-        db.run(MARK_ALL_DEAD).await;
+        db.run(prepare).await;
         let before: Vec<String> = db.value(STORED).await;
 
         let name = seed.to_string();
-        let saved = run(folder.discard(&db.url(), "--all", &name)).await;
+        let saved = run(folder.discard(&db.url(), selection, &name)).await;
         assert_eq!((saved.code, n_messages(&db).await), (Some(0), 0), "{}", saved.output);
         let path = folder.0.join(name);
         let enqueued = outbox(&db.url(), &["enqueue", "--file", path.to_str().unwrap()]).await;

@@ -10,18 +10,18 @@ WITH matching AS (
     SELECT m.id
     FROM outbox.message AS m
     WHERE $3::boolean AND m.dead_at IS NOT NULL
-      -- include selection of ../../../../../outbox-ops/src/selection/selection.sql
+      -- include selection of ../../../selection/selection.sql
     UNION ALL
     SELECT m.id
     FROM outbox.message AS m
     WHERE NOT $3 AND m.message_group IS NULL AND m.available_at IS NULL AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-      -- include selection of ../../../../../outbox-ops/src/selection/selection.sql
+      -- include selection of ../../../selection/selection.sql
       AND $2 ->> 'message_group' IS NULL
     UNION ALL
     SELECT m.id
     FROM outbox.message AS m
     WHERE NOT $3 AND (m.message_group IS NOT NULL OR m.available_at IS NOT NULL) AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-      -- include selection of ../../../../../outbox-ops/src/selection/selection.sql
+      -- include selection of ../../../selection/selection.sql
 )
 -- The sums keep the planner from walking the primary key.
 SELECT ARRAY(SELECT id FROM matching WHERE id + 0 > $4::bigint ORDER BY id + 0 LIMIT $5::bigint) AS ids

@@ -16,7 +16,7 @@ WITH taken AS MATERIALIZED (
         WHEN $4::boolean THEN m.locked_until IS NULL OR m.locked_until <= now()
         ELSE m.attempts = 0 AND m.first_failed_at IS NULL
     END
-      -- include selection of ../../../../../outbox-ops/src/selection/selection.sql
+      -- include selection of ../../../selection/selection.sql
 )
 SELECT id, version,
        -- The second lookup keeps the server from reading the payloads that don't fit.
