@@ -195,7 +195,7 @@ type MessageSelection = {
   status?: string;
   message_id?: string;
   destination?: string;
-  message_type?: string;
+  message_type?: string | Array<string>;
   message_group?: string;
   correlation_id?: string;
   code?: string;
@@ -335,7 +335,7 @@ type ReplaySelection = {
   status?: string;
   message_id?: string;
   destination?: string;
-  message_type?: string;
+  message_type?: string | Array<string>;
   message_group?: string;
   correlation_id?: string;
   code?: string;

@@ -6,6 +6,7 @@ pub(crate) mod criteria;
 pub(crate) mod cutoff;
 pub(crate) mod filters;
 pub(crate) mod state;
+pub(crate) mod types;
 pub(crate) mod walk;
 
 use outbox_runtime::advice::Command;
@@ -42,10 +43,11 @@ pub struct MessageSelection {
     /// Only this destination
     #[cfg_attr(feature = "args", arg(long, value_name = "NAME", value_hint = clap::ValueHint::Other))]
     pub destination: Option<String>,
-    /// Only this message type
-    #[serde(alias = "type")]
+    /// Only this message type; repeat it for several
+    #[serde(default, alias = "type", skip_serializing_if = "Vec::is_empty", with = "types")]
     #[cfg_attr(feature = "args", arg(long = "type", value_name = "TYPE"))]
-    pub message_type: Option<String>,
+    #[cfg_attr(feature = "_typescript", ts(optional = nullable, type = "string | Array<string>"))]
+    pub message_type: Vec<String>,
     /// Only this message group
     #[serde(alias = "group")]
     #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
@@ -114,7 +116,9 @@ impl MessageSelection {
 
     pub(crate) fn check_texts(&self) -> Result<(), VerbError> {
         check_destination(self.destination.as_deref())?;
-        check_text("message_type", self.message_type.as_deref(), "order.placed.v1")?;
+        for name in &self.message_type {
+            check_text("message_type", Some(name), "order.placed.v1")?;
+        }
         check_text("message_group", self.message_group.as_deref(), "customer-7")?;
         check_text("correlation_id", self.correlation_id.as_deref(), "order-42")?;
         check_text("code", self.code.as_deref(), "too_large")
@@ -162,7 +166,7 @@ impl MessageSelection {
             ("message", rows),
             ("message id", self.message_id.map(|id| id.to_string())),
             ("destination", self.destination.clone()),
-            ("type", self.message_type.clone()),
+            ("type", (!self.message_type.is_empty()).then(|| self.message_type.join(" or "))),
             ("group", self.message_group.clone()),
             ("correlation id", self.correlation_id.clone()),
             ("code", self.code.clone()),

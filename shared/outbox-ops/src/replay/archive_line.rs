@@ -70,7 +70,7 @@ impl ArchiveLine<'_> {
             })
             && message_id.is_none_or(|id| id == self.message_id)
             && destination.as_ref().is_none_or(|wanted| *wanted == self.destination)
-            && message_type.as_ref().is_none_or(|wanted| *wanted == self.message_type)
+            && (message_type.is_empty() || message_type.contains(&self.message_type))
             && (message_group.is_none() || *message_group == self.message_group)
             && (correlation_id.is_none() || *correlation_id == self.correlation_id)
             && is_between(&self.created_at, *since, *until)

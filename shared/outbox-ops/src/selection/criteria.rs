@@ -6,8 +6,8 @@ use outbox_store::{Error, Store};
 use serde_json::{Map, Value, json};
 
 use crate::moment::Moment;
-use crate::selection::MessageSelection;
 use crate::selection::cutoff::{Cutoff, clock_us};
+use crate::selection::{MessageSelection, types};
 
 /// The text of a file whose sections other queries include.
 pub fn shared_file(path: &str) -> &'static str {
@@ -142,7 +142,7 @@ impl Criteria {
             ("status", json!(status)),
             ("message_id", json!(message_id)),
             ("destination", json!(destination)),
-            ("message_type", json!(message_type)),
+            ("message_type", types::to_json(message_type)),
             ("message_group", json!(message_group)),
             ("correlation_id", json!(correlation_id)),
             ("code", json!(code)),

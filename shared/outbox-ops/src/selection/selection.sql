@@ -7,7 +7,10 @@
 AND ($1::bigint[] IS NULL OR m.id = ANY ($1))
 AND ($2::jsonb ->> 'message_id' IS NULL OR m.message_id = ($2 ->> 'message_id')::uuid)
 AND ($2 ->> 'destination' IS NULL OR (m.destination >= $2 ->> 'destination' AND m.destination <= $2 ->> 'destination'))
-AND ($2 ->> 'message_type' IS NULL OR m.message_type = $2 ->> 'message_type')
+AND ($2 ->> 'message_type' IS NULL OR CASE jsonb_typeof($2 -> 'message_type')
+    WHEN 'array' THEN ($2 -> 'message_type') ? m.message_type
+    ELSE m.message_type = $2 ->> 'message_type'
+END)
 AND ($2 ->> 'message_group' IS NULL OR m.message_group = $2 ->> 'message_group')
 AND ($2 ->> 'correlation_id' IS NULL OR m.correlation_id = $2 ->> 'correlation_id')
 AND ($2 ->> 'code' IS NULL OR m.last_error_code = $2 ->> 'code')

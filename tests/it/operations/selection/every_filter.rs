@@ -26,7 +26,7 @@ fn filters() -> Value {
         "status": ["dead", "due"],
         "message_id": [uuid::Uuid::from_u128(1), uuid::Uuid::max()],
         "destination": ["orders", "other"],
-        "message_type": ["t", "other"],
+        "message_type": [["a", "t"], ["a", "tt"]],
         "message_group": ["g", "other"],
         "correlation_id": ["c", "other"],
         "code": ["timeout", "other"],
@@ -46,7 +46,8 @@ fn the_list_of_this_test_has_every_filter() {
     let all = filters.as_object().unwrap().iter().map(|(name, values)| (name, values[0].clone()));
     let selection: MessageSelection = serde_json::from_value(all.collect()).unwrap();
     let fields = format!("{selection:#?}");
-    let unset: Vec<_> = fields.lines().filter(|field| field.ends_with(": None,")).collect();
+    let is_unset = |field: &&str| field.ends_with(": None,") || field.ends_with(": [],");
+    let unset: Vec<_> = fields.lines().filter(is_unset).collect();
     assert!(unset.is_empty(), "add these to `filters`: {unset:?}");
 }
 

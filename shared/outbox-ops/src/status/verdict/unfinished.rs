@@ -107,7 +107,12 @@ fn same_command(verb: &'static str, selection: &Value) -> Option<Command> {
             "operation" | "next_id" => command,
             "pending" | "tried" | "new_dedup_id" => command.flag(&key.replace('_', "-")),
             "status" | "destination" | "code" | "to" => command.option(key, value.as_str()?),
-            "message_type" => command.option("type", value.as_str()?),
+            "message_type" => {
+                let types = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+                types
+                    .iter()
+                    .try_fold(command, |it, name| Some(it.option("type", name.as_str()?)))?
+            }
             "message_group" => command.option("group", unerased?),
             "correlation_id" => command.option("correlation-id", unerased?),
             "since_ms" | "until_ms" | "dead_after_ms" | "dead_before_ms" => {
@@ -139,6 +144,10 @@ mod tests {
         assert_eq!(
             same(json!({"message_type": "t", "since_ms": 1})).unwrap(),
             r#"outbox discard --type t --since 1970-01-01T00:00:00.001Z --reason "finish the rest""#
+        );
+        assert_eq!(
+            same(json!({"message_type": ["a", "b"]})).unwrap(),
+            r#"outbox discard --type a --type b --reason "finish the rest""#
         );
         assert_eq!(same(json!({"ids": [1, 2]})), None);
         assert_eq!(same(json!({"destination": "a", "dead_before_seconds": 60})), None);
