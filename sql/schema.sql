@@ -2928,7 +2928,8 @@ ALTER TABLE outbox.destination ENABLE ALWAYS TRIGGER destination_names_place;
 -- where the kept one was last used, which the stamp of identity_history identifies. Any other relay is refused, until an operator
 -- accepts its target (shared/outbox-ops/src/pause/accept_target.sql).
 --
--- The column `target` can't serve for this, because relays of 0.11.0 overwrite it without a check.
+-- The column `target` can't serve for this, because relays of 0.11.0 overwrite it without a check. Operators read that column, so a
+-- relay that is not refused also corrects it. It then never goes on naming the target of a relay that has stopped.
 
 CREATE OR REPLACE FUNCTION outbox.target_account(address text) RETURNS text
 LANGUAGE sql IMMUTABLE STRICT
@@ -2965,12 +2966,14 @@ DECLARE
     is_refused boolean;
 BEGIN
     FOR given IN
-        SELECT g.name, g.target, d.kept_target IS NULL AS is_first
+        SELECT g.name, g.target, d.target AS recorded_target,
+               d.kept_target IS NULL AND outbox.target_account(g.target) IS NOT NULL AS is_first
         FROM unnest(names, targets) AS g (name, target)
         LEFT JOIN outbox.destination AS d ON d.name = g.name
         WHERE CASE WHEN d.kept_target IS NULL THEN outbox.target_account(g.target) IS NOT NULL
                    ELSE d.kept_target <> g.target OR d.lacks_relay
                         OR d.kept_stamp IS DISTINCT FROM live_stamp END
+           OR d.target <> g.target
         ORDER BY g.name COLLATE "C" -- Every statement locks destinations in this order.
     LOOP
         IF given.is_first THEN
@@ -2986,7 +2989,11 @@ BEGIN
             AND NOT (state.is_confirmed AND outbox.target_account(state.kept_target) IS NOT DISTINCT FROM outbox.target_account(given.target));
         IF is_refused THEN
             RETURN QUERY SELECT given.name, given.target, state.kept_target;
+        ELSIF NOT outbox.is_same_target(given.recorded_target, given.target) THEN
+            UPDATE outbox.destination AS d SET target = given.target, target_seen_at = now()
+            WHERE d.name = (SELECT l.name FROM outbox.destination AS l WHERE l.name = given.name FOR NO KEY UPDATE SKIP LOCKED);
         END IF;
+        CONTINUE WHEN state.kept_target IS NULL; -- An emulator's target is never kept.
 
         CONTINUE WHEN CASE WHEN is_refused THEN state.refused_for < interval '1 minute' ELSE is_same AND state.is_confirmed AND NOT state.lacks_relay END;
         PERFORM FROM outbox.destination AS d WHERE d.name = given.name AND d.kept_target = state.kept_target FOR NO KEY UPDATE SKIP LOCKED;

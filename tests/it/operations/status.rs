@@ -80,6 +80,31 @@ async fn an_empty_outbox_is_healthy_and_says_that_nothing_has_run_yet() {
     assert!(!ended.stdout.contains('\u{1b}'), "colours in piped output: {}", ended.stdout);
 }
 
+#[tokio::test]
+async fn a_destination_is_not_unknown_while_a_relay_with_other_settings_may_still_run() {
+    let db = Database::fresh().await;
+    db.pending(1).await;
+    age_messages(&db, "20 seconds").await;
+    db.run(
+        r#"INSERT INTO outbox.destination (name, target, target_seen_at) VALUES ('orders', 'queue', now());
+           INSERT INTO outbox.run (function, run_by, started_at, ended_at, report)
+           SELECT 'relay', run_by, now() - ago, now() - ago, report::jsonb || '{"oldest_due_seconds": 1}'
+           FROM (VALUES ('host/1', interval '30 s', '{"settings": "a", "unknown_destinations": []}'),
+                        ('host/2', interval '1 s', '{"settings": "b", "unknown_destinations": ["orders"]}')
+           ) AS runs (run_by, ago, report)"#,
+    )
+    .await;
+    let (found, problems) = status(&db).await;
+    assert!(problems.is_empty(), "{found}");
+
+    db.run(
+        "UPDATE outbox.run SET started_at = now() - interval '3 min', ended_at = now() - interval '3 min'
+         WHERE run_by = 'host/1'",
+    )
+    .await;
+    assert_eq!(status(&db).await.1, ["unknown_destination"]);
+}
+
 /// Several relays can share an outbox, each with its own destinations.
 #[tokio::test]
 async fn a_destination_is_unknown_only_if_no_relay_has_it() {

@@ -63,6 +63,24 @@ async fn another_target_is_refused_in_another_account_and_in_a_copy() {
 }
 
 #[tokio::test]
+async fn a_poll_corrects_the_target_that_another_relay_has_recorded_unless_it_is_refused() {
+    let other_emulator = "arn:aws:sns:eu-west-1:000000000000:invoices";
+    for (recorded, polled, expected) in [
+        (SAME_ACCOUNT, PRODUCTION, PRODUCTION),
+        (other_emulator, EMULATOR, EMULATOR),
+        (PRODUCTION, OTHER_ACCOUNT, PRODUCTION),
+    ] {
+        let db = Database::fresh().await;
+        refusals(&db, recorded).await;
+        let other = Destinations::from_json(&json!({ "orders": recorded }).to_string()).unwrap();
+        assert!(db.store().record_targets(&other).await.unwrap());
+
+        refusals(&db, polled).await;
+        assert_eq!(db.value::<String>("SELECT target FROM outbox.destination").await, expected);
+    }
+}
+
+#[tokio::test]
 async fn a_queue_is_the_same_target_by_its_arn_and_by_any_of_its_urls() {
     let db = Database::fresh().await;
     for (other, is_same) in [
