@@ -239,8 +239,9 @@ pub(crate) enum Verb {
     Erase(Box<EraseArgs>),
     /// Stop sending to one destination, or to all
     ///
-    /// Takes effect at the next claim. Producers can still enqueue. If it was already paused, the
-    /// command says by whom, since when and why, and exits 1. Leave that pause to its owner.
+    /// Producers can still enqueue, and claimed messages still go out: the command counts them. If
+    /// it was already paused, the command says by whom, since when and why, and exits 1. Leave that
+    /// pause to its owner.
     ///
     /// If no relay, message or setting has that name, it pauses too, but exits 1 without --yes.
     Pause(PauseArgs),

@@ -10,10 +10,16 @@ use crate::advice::ASK_BEFORE_RESUMING;
 use crate::destinations::{ALL_DESTINATIONS, knows_destination};
 use crate::failure::VerbError;
 use crate::json::is_default;
+use crate::limits::COUNTED_ROWS;
+use crate::status::counted::count_destinations;
 use crate::status::states::{ActivePause, destination_states};
+use crate::words::name_in_words;
 
 const NEEDS_YES: &str = "that pause is not yours, so ask its owner first. To end it anyway, pass \
     --yes, or \"yes\": true in an event";
+
+const NOT_COUNTED: &str = "could not count the claimed messages, which still go out; the pause has \
+    settled once `status` shows 0 under claimed";
 
 /// Which destination to pause, and why.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,6 +98,10 @@ pub struct Resume {
 pub struct Paused {
     /// False if it was already paused.
     pub paused: bool,
+    /// How many messages relays had claimed, which still go out. The pause has settled once
+    /// `status` counts none. With a long backlog, it is a lower bound.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub claimed: i64,
     /// The pause that was there already.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause: Option<ActivePause>,
@@ -137,8 +147,13 @@ impl Pause {
         // loses the warning.
         let is_unknown = destination != ALL_DESTINATIONS
             && matches!(knows_destination(store, destination).await, Ok(false));
-        let note = is_unknown.then(|| unknown(destination, paused));
-        Ok(Paused { paused, pause, is_unknown, note })
+        let claimed = n_claimed(store, destination).await;
+        let note = if is_unknown {
+            Some(unknown(destination, paused))
+        } else {
+            claimed.is_none().then(|| NOT_COUNTED.to_owned())
+        };
+        Ok(Paused { paused, claimed: claimed.unwrap_or(0), pause, is_unknown, note })
     }
 }
 
@@ -275,13 +290,22 @@ async fn pauses(store: &Store) -> Vec<ActivePause> {
     destination_states(&store.with_guards()).await.unwrap_or_default().pauses
 }
 
+/// The pause stands even if this count fails.
+async fn n_claimed(store: &Store, destination: &str) -> Option<i64> {
+    let counted = count_destinations(store, COUNTED_ROWS).await.ok()?;
+    let backlogs = counted.iter().map(|it| &it.backlog);
+    let paused =
+        backlogs.filter(|it| destination == ALL_DESTINATIONS || it.destination == destination);
+    Some(paused.map(|it| it.claimed).sum())
+}
+
 fn pause_of(destination: &str, pauses: &[ActivePause]) -> Option<ActivePause> {
     pauses.iter().find(|pause| pause.destination == destination).cloned()
 }
 
 /// A pause that was there already is not this operator's to undo.
 fn unknown(name: &str, is_new: bool) -> String {
-    let text = format!("no relay or message has the destination {name}");
+    let text = format!("no relay or message has the destination {}", name_in_words(name));
     let undo = Command::new("resume").arg(name).because("misspelt");
     if is_new { format!("{text}. If that is a typo, undo the pause: {undo}") } else { text }
 }

@@ -5,7 +5,9 @@ mod resume_all;
 use std::collections::BTreeMap;
 
 use indicatif::ProgressBar;
-use outbox_ops::{ActivePause, Failure, Paused, Request, Resume, Resumed, whose_pause};
+use outbox_ops::{
+    ActivePause, Failure, Paused, Request, Resume, Resumed, name_in_words, whose_pause,
+};
 use outbox_runtime::advice::Command;
 
 use crate::all_sources::steering::Steering;
@@ -31,6 +33,7 @@ pub(crate) async fn pause(
         let mut reply: Paused = backend.send_as(request, &who, &ProgressBar::hidden()).await?;
         // The settings know a destination before its first message, so its name is no typo.
         if let (Backend::Database { context, .. }, Some(name)) = (backend, &pause.destination)
+            && reply.is_unknown
             && context.settings.relay.destinations.get(name).is_some()
         {
             (reply.is_unknown, reply.note) = (false, None);
@@ -52,17 +55,31 @@ pub(crate) async fn pause(
         Some(earlier) => format!("{what}: already paused {}", whose(earlier)),
         None => format!("{what}: already paused; see {}", Command::new("status")),
     };
+    let text = with_note(text, still_go_out(reply.claimed).as_deref());
     output.show(&reply, || with_note(text, reply.note.as_deref()))?;
     Ok(if reply.paused && (yes || !reply.is_unknown) { Exit::Ok } else { Exit::Problem })
 }
 
 impl Judged for Paused {}
 
+fn still_go_out(n_claimed: i64) -> Option<String> {
+    let go = if n_claimed == 1 { "message still goes" } else { "messages still go" };
+    let status = Command::new("status");
+    (n_claimed > 0).then(|| {
+        format!(
+            "{n_claimed} claimed {go} out; the pause has settled once {status} shows 0 under claimed"
+        )
+    })
+}
+
 fn totals(all: &Summary<Paused>, what: &str) -> String {
     let mut lines = Vec::from_iter(all.line_where(&format!("paused {what}"), |it| it.paused));
     lines.extend(all.line_where("already paused", |it| !it.paused));
     let earlier = all.named_results().filter_map(|(source, it)| Some((source, it.pause.as_ref()?)));
     lines.extend(by_owner(earlier));
+    lines.extend(still_go_out(all.results().map(|it| it.claimed).sum()));
+    let is_uncounted = |it: &Paused| !it.is_unknown && it.note.is_some();
+    lines.extend(all.line_where("claimed messages may still go out", is_uncounted));
     if all.results().next().is_some() && all.results().all(|it| it.is_unknown) {
         lines.push("no message has that destination yet, so check its spelling".to_owned());
     }
@@ -81,7 +98,7 @@ pub(crate) async fn resume(
     let args::ResumeArgs { request: resume, who, .. } = &args;
     let mut what = what(resume.destination.as_deref());
     if let Some(group) = &resume.message_group {
-        what = format!("group {} of {what}", plain(group));
+        what = format!("group {} of {what}", plain(&name_in_words(group)));
     }
 
     if !args.dry_run {
@@ -153,7 +170,7 @@ fn by_owner<'a>(pauses: impl Iterator<Item = (&'a str, &'a ActivePause)>) -> Vec
 
 fn what(destination: Option<&str>) -> String {
     match destination {
-        Some(name) => format!("destination {}", plain(name)),
+        Some(name) => format!("destination {}", plain(&name_in_words(name))),
         None => "all destinations".to_owned(),
     }
 }

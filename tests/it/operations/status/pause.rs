@@ -53,6 +53,24 @@ async fn a_pause_of_a_destination_without_messages_is_shown_but_is_not_a_problem
 }
 
 #[tokio::test]
+async fn a_pause_says_how_many_claimed_messages_still_go_out() {
+    let db = Database::fresh().await;
+    db.run(
+        "INSERT INTO outbox.message (destination, message_type, payload, attempts, claimed_by, locked_until)
+         SELECT name, 't', '{}', 1, 'relay', now() + interval '1 hour'
+         FROM unnest('{orders,orders,emails}'::text[]) AS name",
+    )
+    .await;
+    let orders = answer(&db, &["pause", "orders", "--reason", "repair"]).await;
+    assert_eq!(orders, (json!({ "paused": true, "claimed": 2 }), Some(0)));
+
+    let all = outbox(&db.url(), &["pause", "--reason", "repair"]).await;
+    let expected =
+        "paused all destinations\n3 claimed messages still go out; the pause has settled";
+    assert!(all.stdout.starts_with(expected), "{}", all.output);
+}
+
+#[tokio::test]
 async fn an_unknown_destination_is_paused_but_the_command_exits_1_without_yes() {
     let db = Database::fresh().await;
     let ids = db.insert(2, "CASE WHEN i = 1 THEN 'sent' ELSE 'orders' END", "NULL").await;
