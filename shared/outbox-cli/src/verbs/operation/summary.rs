@@ -177,8 +177,8 @@ impl<'a> OperationSummary<'a> {
         lines.extend(self.skipped_note());
         if self.n_changed_since() > 0 {
             lines.push(format!(
-                "left {} alone that changed or went out after the count: run the command again to \
-                 count anew",
+                "{} no longer matched (sent, changed or deleted since the count): run the command \
+                 again to count anew",
                 messages(self.n_changed_since())
             ));
         }
@@ -251,7 +251,10 @@ mod tests {
     fn a_counted_message_that_has_gone_out_is_never_said_to_have_matched_nothing() {
         for operation in [json!({"ids": [7], "pending": true}), json!({"destination": "orders"})] {
             let text = after_a_count(operation, (1, 0), (0, 0));
-            assert!(text.contains("left 1 message alone") && !text.contains("match"), "{text}");
+            assert!(
+                text.contains("1 message no longer matched") && !text.contains("matched no"),
+                "{text}"
+            );
         }
         let text = after_a_count(json!({"ids": [7, 8, 9], "pending": true}), (1, 0), (0, 0));
         assert!(text.contains("2 of the ids matched no pending message"), "{text}");
@@ -260,6 +263,9 @@ mod tests {
     #[test]
     fn a_message_whose_claim_ends_after_the_count_is_reported_as_left() {
         let text = after_a_count(json!({"status": "due", "tried": true}), (5, 3), (5, 1));
-        assert!(text.contains("skipped 1 message") && text.contains("left 2 messages"), "{text}");
+        assert!(
+            text.contains("skipped 1 message") && text.contains("2 messages no longer"),
+            "{text}"
+        );
     }
 }

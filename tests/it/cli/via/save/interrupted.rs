@@ -72,7 +72,7 @@ async fn a_waiting_message_that_changes_or_arrives_after_it_was_read_stays() {
 
     let ended = process.ended().await;
     let start = "saved 6 messages to f, including 4 that this discard did not delete\n\
-                 discarded 2 messages\nleft 4 messages alone";
+                 discarded 2 messages\n4 messages no longer matched";
     assert!(ended.stdout.starts_with(start), "{}", ended.output);
     assert_eq!((ended.code, ids_left(&db).await), (Some(1), vec![1, 2, 3, 4, 7]));
 }
