@@ -42,7 +42,7 @@ test("a destination counts its types on request, also for a reader, and each typ
   await reader.sees("Counted 2,098 messages. That leaves out 3 that a relay is sending.");
   assert.deepEqual(await typeRows(page).allTextContents(), [
     "com.example.warehouse.inventory.recounted.v2 2,000",
-    `${JSON.stringify(ODD_TYPE)} 20`,
+    String.raw`"<img src=x> &type=b#%\u202e\n " 20`,
     ...[12, 11, 10, 9, 8, 7, 6, 5].map((n) => `order.step${n}.v1 ${n}`),
     "4 other types 10",
   ]);

@@ -51,7 +51,7 @@ test("a discard says that it leaves attempted messages out, and what became of t
   await ada.sees("this matches 2 messages");
   shop.sql("UPDATE outbox.message SET dispatched_at = now() WHERE destination = 'emails'");
   await ada.confirms("Discard", "too late to send");
-  await ada.sees("Nothing changed. Left 2 messages alone that changed or went out after the count.");
+  await ada.sees("Nothing changed. 2 messages no longer matched: sent, changed or deleted since the count.");
 });
 
 test("a replay to the wrong destination is taken back, and the live messages arrive", async (t) => {

@@ -61,7 +61,7 @@ for (const [width, height, nRows] of [
     await page.locator("tr:focus-within").getByText("#20").waitFor();
     const { y } = await page.locator("tr:focus-within").boundingBox();
     assert.ok(y > 0 && y < height);
-    assert.equal(await page.getByRole("checkbox", { checked: true }).count(), 0);
+    assert.equal(await page.getByRole("checkbox", { checked: true, name: /^Tick/ }).count(), 50);
   });
 }
 

@@ -95,7 +95,7 @@ test("waiting messages behind a breaker are re-routed, and one is discarded", as
   await ada.sees("Name the new destination");
   await ada.types("New destination", "new");
   await ada.presses("Re-route");
-  await ada.sees("No message has the destination new");
+  await ada.ticks("new is the right name");
   await ada.confirms("Re-route", "moved");
   for (const name of ["Destinations", "new", "List messages", "t #2", "The message ahead of it"]) await ada.follows(name);
   await ada.presses("Discard message #1");

@@ -12,7 +12,7 @@ function tenants(t) {
   execFileSync(`${process.env.PROGRAMS}/outbox`, ["migrate"], { env });
   shop.sql(`INSERT INTO globex.message (destination, message_type, payload, dead_at, dead_reason, last_error_code)
             VALUES ('orders', 't', '{}', now(), 'refused', 'timeout')`);
-  return { ...shop, ui: (...options) => start(t, "outbox", ["ui", "--port", "0", ...options], env) };
+  return { ...shop, env, ui: (...options) => start(t, "outbox", ["ui", "--port", "0", ...options], env) };
 }
 
 for (const width of [1280, 390]) {
@@ -66,6 +66,42 @@ test("thousands of sources are grouped and searched from memory, and an empty li
   await ada.follows("All sources");
   await ada.presses("Check again");
   await ada.page.getByRole("alert").getByText("The list of sources is empty").waitFor();
+});
+
+test("the list shows a repair at once, and calls no source healthy that it could not check", async (t) => {
+  const shop = tenants(t);
+  const ada = await visit(t, await shop.ui().link());
+  await ada.sees("1 healthy, 1 with problems");
+  await ada.follows("globex");
+  await ada.sees("1 problem");
+  shop.sql("UPDATE globex.message SET dead_at = NULL, dead_reason = NULL, dispatched_at = now()");
+  await ada.sees("All is well");
+  await ada.follows("All sources");
+  assert.match(await ada.page.locator("p", { hasText: "2 sources:" }).textContent(), /2 healthy/);
+
+  shop.sql("ALTER TABLE tenant RENAME TO gone");
+  await ada.presses("Check again");
+  for (const text of ["0 healthy, 0 with problems, 0 failed, 2 not checked", "The check failed"]) await ada.sees(text);
+  assert.equal(await ada.page.getByText("healthy", { exact: true }).count(), 0);
+});
+
+test("a reader's login is offered no change in a source", async (t) => {
+  const shop = tenants(t);
+  const url = new URL(shop.env.OUTBOX_DATABASE_URL);
+  const name = url.pathname.slice(1);
+  shop.sql(`CREATE ROLE ${name} LOGIN PASSWORD 'reader';
+    GRANT USAGE ON SCHEMA globex TO ${name};
+    GRANT SELECT ON ALL TABLES IN SCHEMA globex, public TO ${name};
+    GRANT EXECUTE ON FUNCTION globex.bounds, globex.group_heads, globex.read_bookmark, globex.unpack_bounds,
+        globex.widen_bounds, globex.unfinished_ids, globex.next_ids, globex.oldest_transaction TO ${name}`);
+  t.after(() => execFileSync("psql", [process.env.DATABASE_URL, "-Xqc", `DROP ROLE ${name}`]));
+  const env = { ...shop.env, OUTBOX_DATABASE_URL: Object.assign(url, { username: name, password: "reader" }).href };
+  const reader = await visit(t, await start(t, "outbox", ["ui", "--port", "0"], env).link());
+  await reader.follows("globex");
+  await reader.follows("Dead letters");
+  await reader.sees("1 message, 1 cause");
+  assert.deepEqual(await reader.page.getByRole("button", { name: /^(Redrive|Re-route|Discard)/ }).allTextContents(), []);
+  await reader.page.getByRole("banner").getByText("read-only").waitFor();
 });
 
 test("a console that was started for one source serves no other", async (t) => {

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
+import { createServer } from "node:http";
+import { buffer } from "node:stream/consumers";
 import { after } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import axe from "axe-core";
@@ -37,6 +39,11 @@ export function outbox(t) {
       const login = Object.assign(new URL(url), { username: name, password: "operator" }).href;
       return start(t, "outbox", ["ui", "--port", "0", "--operator", "ada"], { ...env, OUTBOX_DATABASE_URL: login });
     },
+    /** Starts the admin function. Returns a function that starts a console with that name or alias in --via, and no database. */
+    async adminFunction() {
+      const AWS_ENDPOINT_URL = await lambda(t, "admin", env);
+      return (name) => start(t, "outbox", ["ui", "--port", "0", "--operator", "ada", "--via", name], { ...inherited, AWS_ENDPOINT_URL });
+    },
     relay: (destinations, ...options) =>
       start(t, "outbox", ["relay", ...options], { ...env, OUTBOX_DESTINATIONS: JSON.stringify(destinations) }),
   };
@@ -60,6 +67,45 @@ export function start(t, program, args, env = inherited) {
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (running.output += text));
   t.after(running.stop);
   return running;
+}
+
+/** Runs a function behind a mock of Lambda, which passes each Invoke on through the Runtime API. Returns the mock's address. */
+async function lambda(t, program, env) {
+  const [invocations, polls, running] = [[], [], new Map()];
+  const server = createServer(async (request, response) => {
+    const body = await buffer(request).catch(() => "");
+    const name = request.url.match(/functions\/([^/]+)\/invocations/)?.[1];
+    const [, id, result] = request.url.match(/invocation\/([^/]+)\/(response|error)/) ?? [];
+    if (name) invocations.push({ name: decodeURIComponent(name), body, response });
+    else if (request.url.endsWith("/invocation/next")) polls.push(response);
+    else if (id) {
+      const headers = result === "error" ? { "x-amz-function-error": "Unhandled" } : {};
+      running.get(id).writeHead(200, headers).end(body);
+      response.writeHead(202).end();
+    } else response.writeHead(404).end();
+
+    if (invocations.length === 0 || polls.length === 0) return;
+    const [next, nextId] = [invocations.shift(), randomUUID()];
+    running.set(nextId, next.response);
+    const headers = {
+      "lambda-runtime-aws-request-id": nextId,
+      "lambda-runtime-deadline-ms": Date.now() + 120_000,
+      "lambda-runtime-invoked-function-arn": `arn:aws:lambda:us-east-1:000000000000:function:${next.name}`,
+    };
+    polls.shift().writeHead(200, headers).end(next.body);
+  }).listen(0, "127.0.0.1");
+  server.keepAliveTimeout = 0;
+  await once(server, "listening");
+  const address = `127.0.0.1:${server.address().port}`;
+  start(t, program, [], {
+    ...env,
+    AWS_LAMBDA_RUNTIME_API: address,
+    AWS_LAMBDA_FUNCTION_NAME: program,
+    AWS_LAMBDA_FUNCTION_VERSION: "$LATEST",
+    AWS_LAMBDA_FUNCTION_MEMORY_SIZE: "256",
+  });
+  t.after(() => server.close().closeAllConnections());
+  return `http://${address}`;
 }
 
 export async function queue(t) {
@@ -89,6 +135,7 @@ export async function visit(t, link, width = 1280, height = 892) {
     page,
     sees: (text) => page.getByText(text).first().waitFor(),
     follows: (name) => page.getByRole("link", { name, exact: true }).click(),
+    opens: (address) => page.goto(new URL(address, link).href),
     presses: (name) => page.getByRole("button", { name, exact: true }).click(),
     types: (label, text) => page.getByLabel(label).fill(text),
     /** Fills the search's fields by their labels. It takes one click more if the bar doesn't have them all. */

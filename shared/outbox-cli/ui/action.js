@@ -3,8 +3,9 @@
 import { send, session, useKnownDestinations } from "./api.js";
 import { DryRun } from "./counts.js";
 import { Dialog, openDialog, rateField, reasonField, UNANSWERED, useStatus, Warnings } from "./dialog.js";
-import { html, useRef, useState } from "./libraries.js";
+import { html, useState } from "./libraries.js";
 import { DestinationField, useFirst } from "./parts.js";
+import { Settling } from "./pause.js";
 import { deadIds } from "./result.js";
 import { ago, counted, time, visible } from "./words.js";
 
@@ -24,7 +25,8 @@ const VERBS = /** @type {const} */ ({
   Pause: {
     command: "pause",
     past: "Paused",
-    effect: "Messages wait in the database until you resume. With a max_age, they expire during a pause too.",
+    effect:
+      "Messages that a relay has already claimed still go out. The others wait in the database until you resume. With a max_age, they expire during a pause too.",
   },
   Resume: { command: "resume", past: "Resumed", effect: "The relay will send the waiting messages." },
   Retry: { command: "resume", past: "Closed the breaker of", effect: "The relay will try again now. Fix the cause first." },
@@ -54,24 +56,33 @@ function Action({ verb, what, selected, isLarge, destination }) {
   const { command } = VERBS[verb];
   const [tried, setTried] = useState(Boolean(selected.tried));
   const selection = { ...selected, tried: tried || undefined };
-  // If even `status` gave up counting, the dry run waits for a click. Nothing is discarded without one.
+  // If even `status` gave up counting, the dry run waits for a click.
   const [isCounted, setCounted] = useState(!isLarge);
   const [preview, setPreview] = useState(/** @type {Outcome | undefined} */ (undefined));
   const known = useKnownDestinations();
-  const warned = useRef("");
+  const [unknown, setUnknown] = useState("");
+  const status = useStatus();
   const isAboutPause = (command === "pause" || command === "resume") && !selected.group;
   // A resume ends only the pause that the dialog shows, and a retry ends none.
-  const shownPause = useStatus()?.pauses.find((pause) => pause.destination === (destination ?? "*"));
+  const shownPause = status?.pauses.find((pause) => pause.destination === (destination ?? "*"));
   const pauseToEnd = verb === "Resume" && isAboutPause ? shownPause?.since : undefined;
   const limits = { paused_since: pauseToEnd, keep_pause: (command === "resume" && isAboutPause && !pauseToEnd) || undefined };
 
+  /** A failed lookup must not prevent a pause. @param {string} name */
+  async function isKnown(name) {
+    if (known.some((it) => it.name === name) || status?.destinations.some((it) => it.destination === name)) return true;
+    const lookup = send("knows_destination", { destination: name });
+    return verb === "Pause" ? lookup.catch(() => true) : lookup;
+  }
+
   /** @type {DialogProps["onConfirm"]} */
-  async function confirm({ rate, ...terms }, { isOpen, begin }) {
-    if (verb === "Re-route" && !terms.to) throw new Error("name the new destination");
-    const isUnlisted = terms.to && terms.to !== warned.current && !known.some(({ name }) => name === terms.to);
-    if (isUnlisted && !(await send("knows_destination", { destination: terms.to }))) {
-      warned.current = terms.to;
-      throw new Error(`No message has the destination ${terms.to}. Check its name. Press ${verb} again to go ahead`);
+  async function confirm({ rate, accepted, ...terms }, { isOpen, begin }) {
+    if (verb === "Re-route" && !terms.to?.trim()) throw new Error("name the new destination");
+    // Going ahead takes a tick, which a double click can't give.
+    const name = verb === "Pause" ? destination : terms.to;
+    if (name && !(accepted && name === unknown) && !(await isKnown(name))) {
+      setUnknown(name);
+      throw new Error(`No relay or message has the destination ${visible(name)}. Correct its name, or tick the box above`);
     }
     // Other messages arrive, die and fall due while the dialog is open.
     // The count's times and its cutoff keep the change to those that were counted.
@@ -86,7 +97,10 @@ function Action({ verb, what, selected, isLarge, destination }) {
     const redrive = nRedriven && ids.length ? { ids, nRedriven, nLeftDead: (skipped ?? 0) + (already_there ?? 0) } : undefined;
     // The pause may be newer than the status that the dialog showed.
     const stays = command === "pause" ? "It was already paused" : "It is still paused";
-    const details = pause && html`<p>${outcome.resumed ? "This ended the pause" : stays} ${whose(pause)}</p>`;
+    const details = [
+      pause && html`<p>${outcome.resumed ? "This ended the pause" : stays} ${whose(pause)}</p>`,
+      command === "pause" && html`<${Settling} destination=${destination} />`,
+    ];
     return {
       text: describe(verb, what, outcome, preview?.matched),
       details,
@@ -99,6 +113,7 @@ function Action({ verb, what, selected, isLarge, destination }) {
   const others = known.filter(({ name }) => name !== selected.destination);
   const canIncludeTried = selected.pending && verb !== "Send now";
   const triedLabel = "Include messages that were already attempted, and may have arrived";
+  const found = hasDryRun ? [...(preview?.dead_letters ?? []), ...(preview?.pending ?? [])].map((it) => it.destination) : undefined;
   const effect = [
     selected.group ? "The group continues without its dead message. A later redrive arrives out of order." : VERBS[verb].effect,
     selected.pending && verb === "Re-route" && " A message moves only if all earlier ones of its group move too.",
@@ -106,15 +121,16 @@ function Action({ verb, what, selected, isLarge, destination }) {
   ];
   return html`
     <${Dialog} title="${verb} ${what}" effect=${effect} verb=${verb} isDestructive=${verb === "Discard"}
-      isReady=${hasDryRun ? Boolean(preview?.matched) : verb !== "Discard"} onConfirm=${confirm}>
+      isReady=${hasDryRun ? Boolean(preview?.matched) : isCounted || isAboutPause} onConfirm=${confirm}>
       ${isAboutPause && html`<${Pauses} verb=${verb} destination=${destination} />`}
       ${verb === "Re-route" && html`<${DestinationField} label="New destination" name="to" known=${others} required />`}
+      ${unknown && html`<label class="box warn check" key=${unknown}><input type="checkbox" name="accepted" />${visible(unknown)} is the right name</label>`}
       ${reasonField({ autofocus: isAboutPause })}
       ${command === "redrive" && !selected.pending && selected.ids?.length !== 1 && rateField("Messages a second, per destination (can't be changed later)", "no limit")}
       ${canIncludeTried && html`<label class="check"><input type="checkbox" checked=${tried} onChange=${() => setTried(!tried)} />${triedLabel}</label>`}
       ${!isCounted && html`<p>A dry run may take a while. <button type="button" onClick=${() => setCounted(true)}>Count them</button></p>`}
       ${hasDryRun && html`<${DryRun} verb=${verb} selection=${selection} onCount=${setPreview} />`}
-      <${Warnings} destination=${destination} except=${verb === "Discard" || isAboutPause ? "paused" : undefined} />
+      <${Warnings} destination=${destination} found=${found} except=${verb === "Discard" || isAboutPause ? "paused" : undefined} />
     <//>`;
 }
 
@@ -146,7 +162,7 @@ function describe(verb, what, { redriven, discarded, skipped, already_there, pau
       `Skipped ${counted(skipped)}: being sent, locked, erased, already attempted, or behind an earlier message of their group, which may be dead.`,
     skipped === null && "Some messages may have been skipped.",
     already_there && `Did not move ${counted(already_there)}: the new destination has the same message ids.`,
-    nChanged > 0 && `Left ${counted(nChanged)} alone that changed or went out after the count.`,
+    nChanged > 0 && `${counted(nChanged)} no longer matched: sent, changed or deleted since the count.`,
     note && `Note: ${note}.`,
   ];
   return sentences.filter(Boolean).join(" ");

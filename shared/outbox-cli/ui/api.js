@@ -2,8 +2,21 @@
 
 import { useLayoutEffect, useRef, useState } from "./libraries.js";
 
+/** What the program last said about the login's rights in the outbox that is shown. @type {{read_only?: boolean}} */
+const rights = {};
+
 /** @returns {{key?: string, name?: string, read_only?: boolean, source?: string, has_sources?: boolean}} */
-export const session = () => JSON.parse(localStorage.getItem("outbox") ?? "{}");
+export const session = () => ({ ...JSON.parse(localStorage.getItem("outbox") ?? "{}"), ...rights });
+
+/** Keeps `read_only` of the session current, and returns whether it can be used. The sign-in can't know it for a source. */
+export function useRights() {
+  const { data, error } = useLive("read_only", {}, 30);
+  // A database that doesn't answer gives no reason to refuse, which must not bring the buttons back.
+  const isReadOnly = useRef(data);
+  isReadOnly.current ||= data;
+  if (isReadOnly.current !== undefined) rights.read_only = isReadOnly.current;
+  return !source() || data !== undefined || Boolean(error);
+}
 
 /** The source that the pages are about. It stands before the #, so another source loads them anew and inherits no dialog or result. */
 export const source = () => new URLSearchParams(location.search).get("source") || session().source;

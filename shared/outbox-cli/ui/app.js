@@ -1,6 +1,6 @@
 // The frame around the pages. The address after # names the page and its filters.
 
-import { session, signIn, source, useLive } from "./api.js";
+import { session, signIn, source, useLive, useRights } from "./api.js";
 import { Dialogs } from "./dialog.js";
 import { focusPage, goToSearchOnSlash, skipLink } from "./keyboard.js";
 import { html, render, useLayoutEffect } from "./libraries.js";
@@ -17,7 +17,7 @@ import { SourcesPage } from "./pages/sources.js";
 import { badge, empty } from "./parts.js";
 import { toneOf } from "./problems.js";
 import { Results } from "./result.js";
-import { compact, counted } from "./words.js";
+import { compact, counted, visible } from "./words.js";
 
 /** @typedef {{n: number, noun: string, tone: string, isCut?: boolean}} Count */
 /** @typedef {{path?: string, title: string, view: (props: PageProps) => View, tab?: string, count?: (status: Status, replays: Replayed[]) => Count}} Route */
@@ -68,11 +68,12 @@ function Frame({ route, query, visit }) {
   const status = useLive("status");
   const replays = useLive("replays", {}, 15).data?.replays ?? [];
   const current = status.error ? undefined : status.data;
+  const knowsRights = useRights();
   const { read_only } = session();
   // The session names the catalogue's server, and a source may be on another.
   const address = useLive("address", {}, source() ? 15 : 0).data;
   const name = source() ? address : session().name;
-  const title = (route.view === DestinationPage && query.name) || route.title;
+  const title = (route.view === DestinationPage && query.name && visible(query.name)) || route.title;
   const nProblems = current?.problems.length;
   useLayoutEffect(() => {
     document.title = `${nProblems ? `(${nProblems}) ` : ""}${title} · ${source() ?? "Outbox"} ${name ?? ""}`;
@@ -87,7 +88,7 @@ function Frame({ route, query, visit }) {
     ${source() && sourceBar()}
     <main>
       <h1 tabindex="-1">${title}</h1>
-      <${route.view} key=${visit} query=${query} status=${status} />
+      ${knowsRights ? html`<${route.view} key=${visit} query=${query} status=${status} />` : empty("Loading…")}
       <${Dialogs} status=${status.data} />
       <${Results} />
     </main>`;

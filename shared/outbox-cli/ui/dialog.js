@@ -5,7 +5,7 @@ import { refresh, source, useEvent } from "./api.js";
 import { createContext, html, useContext, useLayoutEffect, useRef, useState } from "./libraries.js";
 import { field, submitted, useFirst } from "./parts.js";
 import { report } from "./result.js";
-import { sentence } from "./words.js";
+import { sentence, visible } from "./words.js";
 
 /** Added to the error if a change gets no reply. */
 export const UNANSWERED = ". Then check the audit, because part of this change may have been made";
@@ -28,22 +28,23 @@ export function Dialogs({ status }) {
   return html`<${LatestStatus.Provider} value=${status}>${dialog}<//>`;
 }
 
-/** What `status` advises for this destination, or for all. The change may end a problem, and its advice would vanish unread.
- * @param {{destination?: string, except?: string}} props `except` is the code of a problem whose advice would undo or repeat the change. */
-export function Warnings({ destination, except }) {
+/** What `status` advises for this destination, or for those that a dry run has found. The change may end a problem, and its advice would vanish unread.
+ * @param {{destination?: string, found?: string[], except?: string}} props Without the first two, it advises for all.
+ * `except` is the code of a problem whose advice would undo or repeat the change. */
+export function Warnings({ destination, found, except }) {
+  const names = destination ? [destination] : found;
   /** @param {Problem} it */
-  const applies = (it) =>
-    it.code !== except && (it.destination ? !destination || it.destination === destination : it.severity === "critical");
+  const applies = (it) => it.code !== except && (it.destination ? !names || names.includes(it.destination) : it.severity === "critical");
   const [shown, more] = useFirst(useStatus()?.problems.filter(applies) ?? [], 3);
   const warnings = shown.map(
     ({ title, text, next, destination: name }) =>
-      html`<p class="box warn" role="note"><b>${title ?? text}${name && !destination && ` (${name})`}:</b> ${next && advice(next)}</p>`,
+      html`<p class="box warn" role="note"><b>${title ?? text}${name && !destination && ` (${visible(name)})`}:</b> ${next && advice(next)}</p>`,
   );
   return [warnings, more];
 }
 
 /** @param {object} [attributes] */
-export const reasonField = (attributes) => field("Reason, for the audit", "reason", { required: true, ...attributes });
+export const reasonField = (attributes) => field("Reason, for the audit", "reason", { required: true, isProse: true, ...attributes });
 
 /** @param {string} label @param {string | number} placeholder */
 export const rateField = (label, placeholder) => field(label, "rate", { type: "number", min: 1, max: 10_000, placeholder });
@@ -64,7 +65,8 @@ export function Dialog({ title, effect, verb, isDestructive, isReady = true, lea
     const terms = submitted(event);
     setState({ busy: "Checking…", error: "" });
     try {
-      report(await onConfirm(terms, { isOpen, begin, close }));
+      const result = await onConfirm(terms, { isOpen, begin, close });
+      if (result) report(result);
       close();
     } catch (failure) {
       const error = sentence(/** @type {Error} */ (failure).message);

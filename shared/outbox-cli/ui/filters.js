@@ -1,6 +1,5 @@
 // The filters above a list. They are in the address, so that the view can be shared.
 
-import { inOrder } from "./exact.js";
 import { html } from "./libraries.js";
 import { go, submitted } from "./parts.js";
 import { visible } from "./words.js";
@@ -11,7 +10,7 @@ import { visible } from "./words.js";
 export function chips(inForce) {
   /** @param {Chip} filter */
   const chip = ({ label, value, remove }) => html`<li>
-    <span title=${value}>${label}: <b>${inOrder(visible(value))}</b></span>
+    <span title=${visible(value)}>${label}: <b>${visible(value)}</b></span>
     <button type="button" onClick=${remove}><span class="unseen">Remove ${label}</span><span aria-hidden="true">×</span></button>
   </li>`;
   return inForce.length > 0 && html`<ul class="chips" aria-label="Filters in force">${inForce.map(chip)}</ul>`;

@@ -31,10 +31,10 @@ export function goToSearchOnSlash(event) {
   location.hash = link("search");
 }
 
-/** Moves the focus to a page that has just opened. */
+/** Moves the focus to a page that has just opened, unless its list has returned to a message. */
 export function focusPage() {
   if (isOpeningSearch) focusSearchField();
-  else document.querySelector("h1")?.focus();
+  else if (!document.activeElement?.closest(".list")) document.querySelector("h1")?.focus();
   isOpeningSearch = false;
 }
 

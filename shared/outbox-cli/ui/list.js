@@ -5,18 +5,26 @@ import { session, useEvent } from "./api.js";
 import { BulkActions, tickAll } from "./bulk.js";
 import { Abridged, breakable, inOrder } from "./exact.js";
 import { SKIP_TARGET } from "./keyboard.js";
-import { html, useEffect, useRef, useState } from "./libraries.js";
+import { html, useEffect, useLayoutEffect, useRef, useState } from "./libraries.js";
 import { useMatches } from "./matches.js";
 import { badge, destinationLink, empty, table } from "./parts.js";
 import { remember } from "./suggestions.js";
-import { age, ago, counted, exactTime, link } from "./words.js";
+import { age, ago, counted, exactTime, link, visible } from "./words.js";
+
+/** The list that was shown last. Its entry in the browser's history has the same key, so Back returns to it.
+ * @type {{key: number, matches: Matches, ticks: Ticks, showsPayloads: boolean} | undefined} */
+let lastList;
 
 /** @param {{filter: Filter, status?: Status, isEdited: boolean, onFailure: () => void}} props */
 export function MessageList({ filter, status, isEdited, onFailure }) {
-  const [ticks, setTicks] = useState(/** @type {Ticks} */ (new Set()));
+  const [earlier] = useState(lastList?.key === history.state?.key ? lastList : undefined);
+  const [key] = useState(Math.random);
+  useLayoutEffect(() => history.replaceState({ ...history.state, key }, ""), []);
+  const [ticks, setTicks] = useState(earlier?.ticks ?? /** @type {Ticks} */ (new Set()));
   useEvent("result", () => setTicks(new Set()));
-  const [showsPayloads, setShowsPayloads] = useState(Boolean(filter.payload_matches));
-  const { matches, isBusy, isLive, error, goOn } = useMatches(filter, ticks === "all" || ticks.size > 0, showsPayloads);
+  const [showsPayloads, setShowsPayloads] = useState(earlier?.showsPayloads ?? Boolean(filter.payload_matches));
+  const { matches, isBusy, isLive, error, goOn } = useMatches(filter, ticks === "all" || ticks.size > 0, showsPayloads, earlier?.matches);
+  lastList = { key, matches, ticks, showsPayloads };
   const { found, nSteps } = matches;
   useEffect(() => remember(found), [found]);
   useEffect(() => {
@@ -33,7 +41,7 @@ export function MessageList({ filter, status, isEdited, onFailure }) {
   /** @param {Item} item */
   const name = ({ id, message_type, excerpt }) => html`<div class="check">
     ${canAct && html`<input type="checkbox" aria-label="Tick #${id}" checked=${ticks === "all" || ticks.has(id)} onChange=${() => toggle(id)} />`}
-    <a id=${linkId(id)} href=${link("message", { id })} onClick=${() => history.replaceState({ opened: id }, "")}>${breakable(message_type)} #${id}</a>
+    <a id=${linkId(id)} href=${link("message", { id })} onClick=${() => history.replaceState({ key, opened: id }, "")}>${breakable(visible(message_type))} #${id}</a>
   </div>${showsPayloads && excerpt && excerptOf(excerpt)}`;
   const payloadSwitch = html`<button onClick=${() => setShowsPayloads(!showsPayloads)}>${showsPayloads ? "Hide" : "Show"} payloads</button>`;
   const tools = [canAct && tickAll(found, ticks, setTicks), found.length > 0 && !filter.payload_matches && payloadSwitch];
@@ -69,8 +77,8 @@ function useReturnToOpened(found, isBusy) {
 const COLUMNS = [
   ["Status", statusOf],
   ["Destination", (item) => destinationLink(item.destination)],
-  ["Correlation id", (item) => item.correlation_id],
-  ["Group", (item) => item.message_group],
+  ["Correlation id", (item) => visible(item.correlation_id ?? "")],
+  ["Group", (item) => visible(item.message_group ?? "")],
   [
     "Enqueued",
     (item) => html`<${Abridged} text=${exactTime(item.created_at)}>${ago(item.age_seconds + secondsSinceRead(item))}<//>`,

@@ -38,8 +38,26 @@ export const badge = (text, tone = { dead: "bad", retrying: "warn", dispatched: 
 export const empty = (text) => html`<p class="empty" role="status">${text}</p>`;
 
 /** @param {string} label @param {string} name @param {object} attributes */
-export const field = (label, name, attributes = {}) =>
-  html`<label>${label}<input name=${name} autocomplete="off" ...${attributes} /></label>`;
+export const field = (label, name, attributes = {}) => html`<${Field} label=${label} name=${name} ...${attributes} />`;
+
+/** Spells its text out if that has spaces or other characters that can't be seen. Other props go to the input.
+ * @param {{label: string, name: string, isProse?: boolean, value?: string, defaultValue?: string, onInput?: (event: Event) => void}} props */
+function Field({ label, name, isProse, onInput, ...attributes }) {
+  const [typed, setTyped] = useState(/** @type {string | undefined} */ (undefined));
+  const text = String(attributes.value ?? typed ?? attributes.defaultValue ?? "");
+  /** @param {Event} event */
+  function edit(event) {
+    setTyped(/** @type {HTMLInputElement} */ (event.target).value);
+    onInput?.(event);
+  }
+  return html`<div>
+    <label>${label}<input name=${name} autocomplete="off" ...${attributes} onInput=${edit} /></label>
+    <small class="hint">${!isProse && visible(text) !== text && `Exactly ${visible(text)}`}</small>
+  </div>`;
+}
+
+/** A text box drops line breaks, so picking a name that has one would enter another name. @param {string} name */
+export const fitsTextBox = (name) => !/[\r\n]/.test(name);
 
 /** @param {string} name */
 export const destinationLink = (name) => html`<a href=${link("destination", { name })}>${visible(name)}</a>`;
@@ -55,11 +73,18 @@ export const pairs = (values) =>
 /** @type {Record<string, string>} */
 const FILTER_NAMES = { message_type: "type", message_group: "group", since: "enqueued since", until: "enqueued until" };
 
+/** The first ten of some ids or names. @param {unknown[]} values */
+export function listed(values) {
+  const names = values.slice(0, 10).map(String);
+  const first = names.map((name) => (name.includes(",") && visible(name) === name ? JSON.stringify(name) : visible(name)));
+  return first.join(", ") + (values.length > 10 ? `, and ${count(values.length - 10)} more` : "");
+}
+
 /** Lists every field of a selection, so that none is hidden from the operator. @param {object} selection */
 export function selectionPairs(selection) {
   /** @param {string} name @param {unknown} value */
   function text(name, value) {
-    if (Array.isArray(value)) return value.slice(0, 10).join(", ") + (value.length > 10 ? `, and ${count(value.length - 10)} more` : "");
+    if (Array.isArray(value)) return listed(value);
     if (value === true) return "included";
     return /(since|until|after|before)$/.test(name) ? exactTime(String(value)) : visible(String(value));
   }
@@ -74,19 +99,27 @@ export function DestinationField({ label, name, known, ...attributes }) {
   /** @param {Event} event */
   const onInput = (event) => choose(/** @type {HTMLInputElement} */ (event.target).value);
   const list = `known-${name}`;
+  const offered = known.filter((it) => fitsTextBox(it.name));
   return html`<div>
     ${field(label, name, { list, onInput, placeholder: known.length ? "Choose or type a name" : "", ...attributes })}
-    <datalist id=${list}>${known.map((it) => html`<option value=${it.name}>${it.target}</option>`)}</datalist>
+    <datalist id=${list}>${offered.map((it) => html`<option value=${it.name}>${it.target}</option>`)}</datalist>
     <small class="hint">${known.find((it) => it.name === chosen)?.target}</small>
   </div>`;
 }
 
-/** Reads a submitted form's non-empty values, and trims them. @param {Event} event @returns {Query} */
+/** The fields that the operator has typed in. */
+const edited = new WeakSet();
+addEventListener("input", ({ target }) => target && edited.add(target), true);
+
+/** Reads a submitted form's non-empty values, exactly as they were typed or as a link brought them. @param {Event} event @returns {Query} */
 export function submitted(event) {
   event.preventDefault();
-  const entries = /** @type {[string, string][]} */ ([...new FormData(/** @type {HTMLFormElement} */ (event.target))]);
-  const trimmed = entries.map(([name, value]) => [name, value.trim()]);
-  return Object.fromEntries(trimmed.filter(([, value]) => value));
+  const form = /** @type {HTMLFormElement} */ (event.target);
+  const values = /** @type {Query} */ (Object.fromEntries(new FormData(form)));
+  for (const input of form.querySelectorAll("input")) {
+    if (input.name in values && !edited.has(input) && !fitsTextBox(input.defaultValue)) values[input.name] = input.defaultValue;
+  }
+  return Object.fromEntries(Object.entries(values).filter(([, value]) => value));
 }
 
 /** Shows that page, or loads it again if it is already shown. @param {string} page @param {Query} query */

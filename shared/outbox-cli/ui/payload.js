@@ -1,10 +1,10 @@
 // A message's payload and headers, which are fetched only on a click.
 
 import { useLive } from "./api.js";
-import { Copy } from "./exact.js";
+import { Copy, inOrder } from "./exact.js";
 import { html, useMemo, useState } from "./libraries.js";
 import { facts, loaded } from "./parts.js";
-import { count, counted, exactTime } from "./words.js";
+import { count, counted, exactTime, visible } from "./words.js";
 
 /** Browsers freeze while they lay out many megabytes, or colour many thousand words. */
 const SHOWN_CHARACTERS = 262_144;
@@ -12,6 +12,9 @@ const COLOURED_CHARACTERS = 32_768;
 
 /** Deeper levels are not indented further, so that the text stays in view. */
 const INDENTED_LEVELS = 16;
+
+/** The header that marks a payload as the base64 of some bytes. */
+const ENCODING = "content_transfer_encoding";
 
 /** @param {ShownMessage} message */
 export function Payload({ id, payload_bytes, content_type, header_names, erased_at }) {
@@ -23,7 +26,7 @@ export function Payload({ id, payload_bytes, content_type, header_names, erased_
       <h2>Payload</h2>
       <p class="actions">
         <button onClick=${() => setShown(!isShown)}>${isShown ? "Hide" : "Show"} payload</button>
-        ${counted(payload_bytes, "byte")} of ${content_type}${header_names.length > 0 && `, and ${counted(header_names.length, "header")}`}
+        ${counted(payload_bytes, "byte")} of ${header_names.includes(ENCODING) && "encoded "}${content_type}${header_names.length > 0 && `, and ${counted(header_names.length, "header")}`}
       </p>
       ${isShown && html`<${Content} id=${id} />`}
     </section>`;
@@ -33,35 +36,40 @@ export function Payload({ id, payload_bytes, content_type, header_names, erased_
 function Content({ id }) {
   return loaded(useLive("show", { id, payload: true, headers: true }, 0), ({ messages: [message] }) => {
     const headers = Object.entries(message?.headers ?? {}).map(([name, value]) => {
-      return [name, html`<code>${typeof value === "string" ? value : JSON.stringify(value)}</code>`];
+      return [visible(name), html`<code>${typeof value === "string" ? visible(value) : inOrder(JSON.stringify(value))}</code>`];
     });
     return html`
-      <${Text} text=${message?.payload ?? ""} />
+      <${Text} text=${message?.payload ?? ""} isBase64=${message?.headers?.[ENCODING] === "base64"} />
       ${headers.length > 0 && html`<div class="headers"><h3>Headers</h3>${facts(Object.fromEntries(headers))}</div>`}`;
   });
 }
 
-/** @param {{text: string}} props */
-function Text({ text }) {
+/** @param {{text: string, isBase64: boolean}} props */
+function Text({ text, isBase64 }) {
   const [isRaw, setRaw] = useState(false);
-  const indented = useMemo(() => isJson(text) && indent(text), [text]);
+  const indented = useMemo(() => !isBase64 && isJson(text) && indent(text), [text]);
   if (!text) return html`<p>The payload is empty.</p>`;
   const shown = (!isRaw && indented) || text;
-  const cut = `Only the first ${count(SHOWN_CHARACTERS)} characters are shown. Copy takes all of them.`;
+  const rest = text.length <= SHOWN_CHARACTERS ? "Untick Formatted to see all of them" : "Copy takes all of them";
+  const cut = `Only the first ${count(SHOWN_CHARACTERS)} characters are shown. ${rest}.`;
+  const form = isBase64 ? `Base64 of ${counted(decodedBytes(text), "byte")}. Copy takes the base64.` : "Not JSON, so shown as it is.";
   return html`
     <div class="actions toolbar">
       ${
         indented
           ? html`<label class="check"><input type="checkbox" checked=${!isRaw} onChange=${() => setRaw(!isRaw)} />Formatted</label>`
-          : html`<small>Not JSON, so shown as it is.</small>`
+          : html`<small>${form}</small>`
       }
       ${shown.length > SHOWN_CHARACTERS && html`<small>${cut}</small>`}
       <${Copy} text=${text} what="the payload" />
     </div>
     <pre tabindex="0" role="region" aria-label="Payload">
-      ${indented && shown.length <= COLOURED_CHARACTERS ? coloured(shown) : shown.slice(0, SHOWN_CHARACTERS)}
+      ${indented && shown.length <= COLOURED_CHARACTERS ? coloured(shown) : inOrder(shown.slice(0, SHOWN_CHARACTERS))}
     </pre>`;
 }
+
+/** @param {string} base64 */
+const decodedBytes = (base64) => Math.floor((base64.replace(/[\s=]/g, "").length * 3) / 4);
 
 /** @param {string} text */
 function isJson(text) {
@@ -107,6 +115,6 @@ function endOfString(json, start) {
 function coloured(json) {
   // Every second part is a string.
   return json.split(/("(?:[^"\\]|\\.)*")/).map((part, n, parts) => {
-    return n % 2 ? html`<span class=${/^\s*:/.test(parts[n + 1]) ? "key" : "string"}>${part}</span>` : part;
+    return n % 2 ? html`<span class=${/^\s*:/.test(parts[n + 1]) ? "key" : "string"}>${inOrder(part)}</span>` : part;
   });
 }

@@ -5,7 +5,7 @@ import { advice, adviceBeforeCommand, adviceOnMessage } from "./advice.js";
 import { session } from "./api.js";
 import { html } from "./libraries.js";
 import { destinationLink } from "./parts.js";
-import { age, capital, link, withCounts } from "./words.js";
+import { age, capital, link, visible, withCounts } from "./words.js";
 
 /** @type {Record<string, string>} */
 const TONES = { critical: "bad", warning: "warn", info: "info" };
@@ -77,9 +77,9 @@ function actionFor({ code, destination: name, message_id: id }, status, here) {
   if (code === "unknown_destination") return !here.destination && open("See what to do", link("destination", { name: destination }));
   if (session().read_only) return null;
   if (code === "replay_unfinished") return open("Continue or cancel", link("replays", {}));
-  if (code === "paused") return buttons(["Resume"], destination ?? "all destinations", { destination });
+  if (code === "paused") return buttons(["Resume"], destination ? visible(destination) : "all destinations", { destination });
   if (!destination) return null;
   // Nothing is tried during a pause.
   const isPaused = status.pauses.some((pause) => [destination, "*"].includes(pause.destination));
-  return code === "breaker_open" && !isPaused && buttons(["Retry"], destination, { destination });
+  return code === "breaker_open" && !isPaused && buttons(["Retry"], visible(destination), { destination });
 }

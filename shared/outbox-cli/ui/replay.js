@@ -4,7 +4,7 @@ import { refresh, send, useOnce } from "./api.js";
 import { Dialog, dryRun, openDialog, rateField, reasonField, Warnings } from "./dialog.js";
 import { html, useState } from "./libraries.js";
 import { selectionPairs } from "./parts.js";
-import { age, count, counted, link, withTimes } from "./words.js";
+import { age, count, counted, link, visible, withTimes } from "./words.js";
 
 export const UNANSWERED = ". Then continue the replay under Replays. It sends no message twice";
 
@@ -16,6 +16,9 @@ const IDS = [
 /** The dry runs' counts of the replays that this tab has started, by reason, because a replay's id is only in its last reply.
  * @type {Map<string, number>} */
 export const totals = new Map();
+
+/** The replays that this tab cancels. The cancel reports what became of them. @type {Set<number>} */
+export const cancelledHere = new Set();
 
 /** @param {(ids: string) => void} [onChoice] */
 export const idsField = (onChoice) => html`
@@ -44,8 +47,8 @@ function Start({ what, given, destination }) {
 
   /** @type {DialogProps["onConfirm"]} */
   async function start({ reason, rate }, dialog) {
-    if (!reason) throw new Error("give a reason for the audit");
-    const key = unfinished?.reason ?? reason;
+    if (!reason?.trim()) throw new Error("give a reason for the audit");
+    const key = (unfinished?.reason ?? reason).trim();
     totals.set(key, matched + (unfinished?.replayed ?? 0));
     // With `counted`, an age means the time that the dry run showed.
     const terms = { reason, rate: rate && Number(rate), again, counted: live.data };
@@ -67,14 +70,14 @@ function Start({ what, given, destination }) {
       }
       ${reasonField()}
       ${given.row_ids?.length !== 1 && rateField("Messages a second", rate)}
-      <${Warnings} destination=${destination} />
+      <${Warnings} destination=${destination} found=${Object.keys(live.data?.destinations ?? {})} />
     <//>`;
 }
 
 /** @param {ReplayPreview} preview */
 function previewed({ matched, destinations, selection, rate, notes }) {
   const nLeftOut = (selection.row_ids?.length ?? 0) - matched;
-  const counts = Object.entries(destinations).map(([name, n]) => `${name}: ${count(n)}`);
+  const counts = Object.entries(destinations).map(([name, n]) => `${visible(name)}: ${count(n)}`);
   return html`
     <p>Dry run: this matches <b>${counted(matched)}</b>${matched > rate && `, or at least ${age(matched / rate)} at ${count(rate)} a second`}.</p>
     ${counts.length > 1 && html`<p>${counts.slice(0, 10).join(", ")}${counts.length > 10 && `, and ${count(counts.length - 10)} more`}</p>`}
@@ -84,7 +87,7 @@ function previewed({ matched, destinations, selection, rate, notes }) {
 }
 
 /** The reply comes when the replay has ended. Until then the list of replays shows its progress.
- * @param {Promise<Replayed>} reply @param {DialogControls} dialog @returns {Promise<Result>} */
+ * @param {Promise<Replayed>} reply @param {DialogControls} dialog @returns {Promise<Result | undefined>} */
 export async function ended(reply, dialog) {
   if (location.hash.startsWith(link("replays"))) {
     dialog.close();
@@ -94,6 +97,7 @@ export async function ended(reply, dialog) {
   }
   refresh();
   const { id, state, replayed, is_earlier, note, notes = [] } = /** @type {Replayed & {note?: string}} */ (await reply);
+  if (state === "cancelled" && cancelledHere.has(id)) return undefined;
   const what = state === "cancelled" ? "was cancelled after" : is_earlier && state === "finished" ? "had finished with" : "has queued";
   const text = `Replay ${id} ${what} ${counted(replayed)}. The relay sends those that still wait.${note ? ` Note: ${note}.` : ""}`;
   return { text: [text, ...notes].join(" "), tone: state === "finished" ? "good" : "info" };

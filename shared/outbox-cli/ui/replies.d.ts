@@ -250,6 +250,7 @@ type PastAction = {
 
 type Paused = {
   paused: boolean;
+  claimed?: number;
   pause?: ActivePause | null;
   is_unknown?: boolean;
   note?: string | null;

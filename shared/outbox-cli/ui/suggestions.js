@@ -2,6 +2,7 @@
 
 import { useEvent, useKnownDestinations } from "./api.js";
 import { html, useState } from "./libraries.js";
+import { fitsTextBox } from "./parts.js";
 
 const MOST_REMEMBERED = 200;
 
@@ -33,7 +34,7 @@ export function Suggestions({ status }) {
     code: [...(status?.dead_letters.map((it) => it.code) ?? []), ...(status?.breakers.map((it) => it.error_code) ?? [])],
   };
   return /** @type {const} */ (["destination", "type", "code"]).map((name) => {
-    const values = [...new Set([...known[name], ...seen[name]])].filter(Boolean).sort();
+    const values = [...new Set([...known[name], ...seen[name]])].filter((it) => it && fitsTextBox(it)).sort();
     return html`<datalist id=${suggestionsFor(name)}>${values.map((value) => html`<option value=${value} />`)}</datalist>`;
   });
 }

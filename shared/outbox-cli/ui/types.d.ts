@@ -54,8 +54,8 @@ type DialogProps = {
   leave?: string;
   isDestructive?: boolean;
   isReady?: boolean;
-  /** Makes the change with the form's values. An error is shown in the dialog, which stays open. */
-  onConfirm: (terms: Query, dialog: DialogControls) => Promise<Result>;
+  /** Makes the change with the form's values. An error is shown in the dialog, which stays open. Without a result, no bar appears. */
+  onConfirm: (terms: Query, dialog: DialogControls) => Promise<Result | undefined>;
   children: View;
 };
 
@@ -83,6 +83,7 @@ type Replies = Record<"redrive" | "discard" | "pause" | "resume", Outcome> & {
   tail_poll: Seen[];
   status: Status;
   address: string | null;
+  read_only: boolean;
   survey: SourceSurvey;
   activity: ActivityReport;
   dead: DeadLetters;

@@ -34,8 +34,18 @@ export const withTimes = (text) => text.replace(/(?<=\b(?:at|after|since) )\d{4}
 /** Writes the counts in a text as `count` does. The text must have no ids or names. @param {string} text */
 export const withCounts = (text) => text.replace(/\b\d{4,}\b/g, (digits) => count(Number(digits)));
 
-/** Quotes a name whose spaces or control characters would be invisible. @param {string} name */
-export const visible = (name) => (/^\s|\s$|\p{Cc}/u.test(name) ? JSON.stringify(name) : name);
+/** Characters that a browser hides or draws like a space, and a space that it merges with the one before. */
+const HIDDEN = /[\p{Cc}\p{Cf}\p{Default_Ignorable_Code_Point}]|[^\S ]|(?<= ) /gu;
+
+/** @param {string} text */
+const escaped = (text) => text.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
+/** Writes a name as a JSON string if it would look like another name otherwise. @param {string} name */
+export function visible(name) {
+  const isComposed = name === name.normalize();
+  if (isComposed && name.search(HIDDEN) < 0 && !/^ | $|^".*"$/.test(name)) return name;
+  return JSON.stringify(name).replace(isComposed ? HIDDEN : /[^ -~]|(?<= ) /g, escaped);
+}
 
 /** Leaves a first word alone if it is a code or a name, such as no_route. @param {string} text */
 export const capital = (text) => text.replace(/^[a-z](?=[a-z]*([ ,:]|$))/, (first) => first.toUpperCase());

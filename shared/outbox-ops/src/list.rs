@@ -76,7 +76,9 @@ impl List {
         } else if (self.payload_matches.as_ref())
             .is_some_and(|text| !(1..=MAX_MATCHED_CHARS).contains(&text.expose().chars().count()))
         {
-            format!("`payload_matches` takes a text of 1 to {MAX_MATCHED_CHARS} characters")
+            format!(
+                "the text to find must have 1 to {MAX_MATCHED_CHARS} characters (`payload_matches`)"
+            )
         } else {
             return Ok(());
         };

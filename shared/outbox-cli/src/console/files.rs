@@ -24,6 +24,7 @@ const FILES: &[(&str, &str)] = files![
     "list.js",
     "matches.js",
     "parts.js",
+    "pause.js",
     "payload.js",
     "problems.js",
     "replay.js",

@@ -141,6 +141,12 @@ async fn command(console: Rc<Console>, mut body: Value) -> HttpAnswer {
         return Ok(ok(JSON, json!(name.ok()).to_string()));
     }
 
+    if body["command"] == "read_only" {
+        let is_read_only = console.why_read_only(source.as_deref()).await.is_some();
+        return Ok(ok(JSON, is_read_only.to_string()));
+    }
+
+    let is_plain_status = body == json!({ "command": "status" });
     let request = read_request(body).or_else(|error| refuse(StatusCode::BAD_REQUEST, &error))?;
     allow(&console, &request, source.as_deref()).await?;
     let is_long =
@@ -152,10 +158,20 @@ async fn command(console: Rc<Console>, mut body: Value) -> HttpAnswer {
             Box::pin(backend.run(request, &console.args.who, &ProgressBar::hidden())).await
         };
         let work = Box::pin(console.outboxes.with(source.as_deref(), is_long, run));
-        match source.as_deref().or(chosen()) {
+        let answer = match source.as_deref().or(chosen()) {
             Some(name) => of_source(name, work).await,
             None => work.await,
+        };
+        if is_plain_status && let Some(name) = &source {
+            let status = match &answer {
+                Ok((reply, _)) => reply.read().ok().map(Ok),
+                Err(failure) => Some(Err(failure.clone())),
+            };
+            if let Some(status) = status {
+                console.survey.update(name, status);
+            }
         }
+        answer
     });
 
     match task.await {

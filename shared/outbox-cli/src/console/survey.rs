@@ -65,9 +65,23 @@ impl Survey {
     pub(super) async fn run(&self, sources: &AllSources) {
         let began = Instant::now();
         let failure = self.visit(sources).await.err();
+        if failure.is_some() {
+            // No source was asked, so the earlier results would pass for new ones.
+            for (name, row) in self.rows.borrow_mut().iter_mut() {
+                *row = SurveyRow::unchecked(name);
+            }
+        }
         self.error.replace(failure.map(|failure| failure.message));
         self.last.set(Some((Instant::now(), began.elapsed())));
         self.n_left.set(None);
+    }
+
+    /// Takes the status that a source's own page has loaded, so that the list shows a repair at
+    /// once.
+    pub(super) fn update(&self, name: &str, status: Result<Status, Failure>) {
+        if let Some(row) = self.rows.borrow_mut().get_mut(name) {
+            *row = SurveyRow::of(name, status);
+        }
     }
 
     async fn visit(&self, sources: &AllSources) -> Result<(), Failure> {

@@ -2,14 +2,14 @@
 
 import { useLive } from "../api.js";
 import { html } from "../libraries.js";
-import { badge, empty, loaded, pairs, table } from "../parts.js";
-import { count, exactTime, link, time } from "../words.js";
+import { badge, empty, listed, loaded, pairs, table } from "../parts.js";
+import { count, exactTime, link, time, visible } from "../words.js";
 
 /** @type {Column<AuditRow>[]} */
 const COLUMNS = [
   ["When", (entry) => time(entry.acted_at)],
   ["Who", (entry) => html`${entry.actor}<small>as ${entry.db_user}</small>`],
-  ["Action", (entry) => badge(entry.action)],
+  ["Action", actionOf],
   ["Selection", selection],
   ["Reason", (entry) => entry.reason],
   ["Messages", (entry) => entry.n_messages > 0 && count(entry.n_messages), "number"],
@@ -25,11 +25,17 @@ export function Audit({ query }) {
   );
 }
 
+/** The table calls a move of dead letters a redrive. @param {AuditRow} entry */
+function actionOf({ action, selection }) {
+  return badge(action === "reroute" || (action === "redrive" && selection.to) ? "re-route" : action);
+}
+
 /** @param {AuditRow} entry */
 function selection(entry) {
+  if (["pause", "resume"].includes(entry.action) && entry.selection.destination === "*") return "all destinations";
   const parts = Object.entries(entry.selection).filter(([name, value]) => value && !["operation", "unfinished"].includes(name));
   /** @param {unknown} value */
-  const brief = (value) => (Array.isArray(value) ? value.slice(0, 10).join(", ") + (value.length > 10 ? ", …" : "") : String(value));
+  const brief = (value) => (Array.isArray(value) ? listed(value) : visible(String(value)));
   /** @param {[string, unknown]} part */
   const readable = ([name, value]) =>
     name.endsWith("_ms") ? [name.slice(0, -3), exactTime(new Date(Number(value)).toJSON() ?? brief(value))] : [name, brief(value)];

@@ -6,7 +6,7 @@ import { useLive } from "../api.js";
 import { filterBar } from "../filters.js";
 import { html } from "../libraries.js";
 import { badge, destinationLink, empty, loaded, useFirst } from "../parts.js";
-import { age, count, counted, link } from "../words.js";
+import { age, count, counted, link, visible } from "../words.js";
 
 const PARTIAL = "There are too many dead letters to count, so older causes may be missing here.";
 
@@ -54,6 +54,6 @@ export function deadCard({ destination, code, messages, oldest_dead_seconds }, {
 
 /** @param {Button[]} verbs @param {string | undefined} destination @param {string | undefined} code */
 function actions(verbs, destination, code, isLarge = false, suffix = "") {
-  const what = ["all dead letters", destination && `of ${destination}`, code && `with ${code}`].filter(Boolean).join(" ");
+  const what = ["all dead letters", destination && `of ${visible(destination)}`, code && `with ${visible(code)}`].filter(Boolean).join(" ");
   return buttons(verbs, what, { destination, code, all: true }, { suffix, isLarge });
 }

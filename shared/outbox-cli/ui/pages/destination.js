@@ -8,7 +8,7 @@ import { Copy } from "../exact.js";
 import { html, useState } from "../libraries.js";
 import { empty, facts, loaded, useFirst } from "../parts.js";
 import { problemList } from "../problems.js";
-import { age, count, link } from "../words.js";
+import { age, count, link, visible } from "../words.js";
 import { deadCard } from "./dead.js";
 import { NO_RELAY_SENDS, oldestDue, pauseOrResume, stateOf, waiting } from "./destinations.js";
 
@@ -72,7 +72,7 @@ function Waiting({ row }) {
   const changes = html`
     <p>Re-route and Discard leave out messages that were already attempted, such as one that keeps failing, unless you include them.</p>
     <p class="actions">
-      ${buttons(["Re-route", "Discard"], `the waiting messages of ${destination}`, { destination, pending: true }, { isLarge })}
+      ${buttons(["Re-route", "Discard"], `the waiting messages of ${visible(destination)}`, { destination, pending: true }, { isLarge })}
     </p>`;
   return html`
     <h2>Waiting messages</h2>

@@ -5,8 +5,9 @@ import { useKnownDestinations } from "../api.js";
 import { filterBar } from "../filters.js";
 import { html } from "../libraries.js";
 import { badge, destinationLink, empty, loaded, table, useFirst } from "../parts.js";
+import { stillGoOut } from "../pause.js";
 import { mayMissMessages, toneOf } from "../problems.js";
-import { age, count, counted, link } from "../words.js";
+import { age, count, counted, link, visible } from "../words.js";
 
 /** The problems that name no destination, but delay each one that has due messages. */
 export const NO_RELAY_SENDS = ["read_only", "relay_not_running", "relay_failed", "waiting_for_run"];
@@ -25,7 +26,7 @@ export function DestinationTable({ status, name = "", first }) {
   const backlogs = new Map(status.destinations.map((row) => [row.destination, row]));
   const troubled = [...status.problems, ...status.breakers, ...status.pauses].flatMap((it) => it.destination ?? []);
   const others = [...backlogs.keys(), ...targets.keys()].sort();
-  const names = [...new Set([...troubled, ...others])].filter((it) => it !== "*" && it.includes(name));
+  const names = [...new Set([...troubled, ...others])].filter((it) => it !== "*" && it.toLowerCase().includes(name.toLowerCase()));
   const all = names.map((destination) => backlogs.get(destination) ?? { destination });
   const [rows, more] = useFirst(all, first);
 
@@ -50,7 +51,7 @@ export function DestinationTable({ status, name = "", first }) {
     ${rows.length ? table("Destinations", rows, columns, (row) => row.destination) : empty(name ? "No destination matches." : "No destination is known yet.")}
     ${more}
     <p class="actions">
-      ${name && ![...names, "*"].includes(name) && buttons(["Pause"], name, { destination: name }, { suffix: name })}
+      ${name && ![...names, "*"].includes(name) && buttons(["Pause"], visible(name), { destination: name }, { suffix: visible(name) })}
       ${!name && buttons([ofAll ? "Resume" : "Pause"], "all destinations", {}, { suffix: "all" })}
     </p>`;
 }
@@ -67,6 +68,7 @@ export function stateOf(row, status) {
     isRefused ? badge("relay has another target", "bad") : is_unknown && badge("no relay has it", "bad"),
     held_groups && badge(`${row.is_bounded ? "at least " : ""}${counted(held_groups, "group")} held`, "bad"),
     pause && html`${badge("paused", "info")}<small>${age(pause.seconds)} ago by ${pause.by}: ${pause.reason}</small>`,
+    pause && row.claimed && html`<small><b>${stillGoOut(row.claimed, row.is_bounded)}</b></small>`,
   ].filter(Boolean);
   if (states.length) return states;
   const delays = status.problems.filter((problem) => problem.destination === destination && !["dead", "expired"].includes(problem.code));
@@ -80,9 +82,9 @@ export function stateOf(row, status) {
   return waiting(row) ? badge("active", "good") : badge("nothing waiting");
 }
 
-/** @param {string} destination @param {Status} status */
+/** A plain INSERT can misname a destination as `*`, whose pause would be that of all. @param {string} destination @param {Status} status */
 export const pauseOrResume = (destination, status) =>
-  buttons([pauseOf(destination, status) ? "Resume" : "Pause"], destination, { destination });
+  destination !== "*" && buttons([pauseOf(destination, status) ? "Resume" : "Pause"], visible(destination), { destination });
 
 /** @param {string} destination @param {Status} status */
 const pauseOf = (destination, status) => status.pauses.find((pause) => pause.destination === destination);

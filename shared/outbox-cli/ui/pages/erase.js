@@ -4,7 +4,7 @@ import { send, session, useKnownDestinations, useLive, useOnce } from "../api.js
 import { Dialog, dryRun, openDialog, reasonField, UNANSWERED } from "../dialog.js";
 import { html } from "../libraries.js";
 import { DestinationField, empty, field, submitted } from "../parts.js";
-import { count, counted, link } from "../words.js";
+import { count, counted, link, visible } from "../words.js";
 
 /** @param {PageProps} props */
 export function ErasePage({ query }) {
@@ -39,7 +39,7 @@ export function ErasePage({ query }) {
 function Erase({ request }) {
   const live = useOnce("erase", { ...request, dry_run: true });
   const { message_group, correlation_id, destination } = request;
-  const what = message_group ? `group ${message_group}` : `correlation id ${correlation_id ?? ""}`;
+  const what = message_group ? `group ${visible(message_group)}` : `correlation id ${visible(correlation_id ?? "")}`;
 
   /** @type {DialogProps["onConfirm"]} */
   async function erase({ reason }, { isOpen, begin }) {
@@ -59,7 +59,7 @@ function Erase({ request }) {
   const previewed = (erased) => html`<p>Dry run: this erases <b>${counted(erased.erased)}</b>.</p>${findings(erased, true)}`;
   // An erasure that finds nothing is allowed, because its audit row shows that it was done.
   return html`
-    <${Dialog} title="Erase ${what}${destination ? ` at ${destination}` : ""}" verb="Erase" isDestructive isReady=${Boolean(live.data)} onConfirm=${erase}
+    <${Dialog} title="Erase ${what}${destination ? ` at ${visible(destination)}` : ""}" verb="Erase" isDestructive isReady=${Boolean(live.data)} onConfirm=${erase}
       effect="This can't be undone. Erased messages can't be replayed or redriven.">
       ${dryRun(live, previewed)}
       ${reasonField({ placeholder: "A ticket number, not personal data" })}

@@ -3,13 +3,13 @@
 import { buttons, redriveVerbs } from "../action.js";
 import { advice, errorText } from "../advice.js";
 import { session, useLive } from "../api.js";
-import { breakable } from "../exact.js";
+import { breakable, inOrder } from "../exact.js";
 import { html } from "../libraries.js";
 import { badge, destinationLink, empty, facts, loaded } from "../parts.js";
 import { Payload } from "../payload.js";
 import { problemList } from "../problems.js";
 import { openReplay } from "../replay.js";
-import { ago, counted, exactTime, link, sentence, withTimes } from "../words.js";
+import { ago, counted, exactTime, link, sentence, visible, withTimes } from "../words.js";
 
 /** @param {PageProps} props */
 export function MessagePage({ query, status }) {
@@ -49,7 +49,7 @@ function failingSince({ status, first_failed_at, created_at, age_seconds }) {
 function unsentCopies(copies, isCut) {
   /** @param {ReplayCopy} copy */
   const line = ({ id, destination, replay_id, status, last_error_code }) =>
-    html`<p><a href=${link("message", { id })}>#${id} to ${destination}</a>, by replay ${replay_id} ${badge(status)} ${last_error_code}</p>`;
+    html`<p><a href=${link("message", { id })}>#${id} to ${visible(destination)}</a>, by replay ${replay_id} ${badge(status)} ${last_error_code}</p>`;
   return [
     copies.length > 0 && html`<section class="box"><h2>Copies that have not been sent</h2>${copies.map(line)}</section>`,
     isCut &&
@@ -69,11 +69,11 @@ function summary(message) {
   const selected = isDead ? { ids: [id] } : { ids: [id], pending: true };
   return html`
     <section class="box">
-      <h2>${breakable(message_type)} #${id} to ${destinationLink(destination)} ${badge(isLater ? pending_status : status)} ${message.erased_at && badge("erased")}</h2>
+      <h2>${breakable(visible(message_type))} #${id} to ${destinationLink(destination)} ${badge(isLater ? pending_status : status)} ${message.erased_at && badge("erased")}</h2>
       ${facts({
         "Waits for": waits_for.map(withTimes).map(sentence).join(" "),
         "Failing since": failingSince(message),
-        "Last error": error && html`<code>${error.code}</code><div>${error.text}</div>`,
+        "Last error": error && html`<code>${error.code}</code><div>${inOrder(error.text ?? "")}</div>`,
         Meaning: error && advice(error.meaning),
         "What to do": status !== "dispatched" && error && advice(error.advice),
       })}
@@ -83,7 +83,7 @@ function summary(message) {
         ${isDead && buttons(verbs, what, selected, { destination, suffix })}
         ${isLater && buttons(["Send now"], what, { ...selected, status: pending_status }, { destination })}
         ${status === "pending" && buttons(["Re-route"], what, selected, { destination })}
-        ${holds_group && buttons(["Resume"], `group ${message_group}`, { destination, group: message_group ?? "" }, { suffix: "group" })}
+        ${holds_group && buttons(["Resume"], `group ${visible(message_group ?? "")}`, { destination, group: message_group ?? "" }, { suffix: "group" })}
         ${isDead && html`<a href=${link("dead", { destination, code: error?.code })}>All with this error</a>`}
         ${ahead_id && html`<a href=${link("message", { id: ahead_id })}>The message ahead of it</a>`}
         ${(isDead || status === "pending") && buttons(["Discard"], what, selected, { destination })}
@@ -141,11 +141,11 @@ function details({ correlation_id, message_group: group, ...message }) {
     "Copied by": message.replay_id && html`<a href=${link("replays")}>Replay ${message.replay_id}</a>`,
     "Sent as":
       message.sent_as && html`<a href=${link("search", { message_id: message.sent_as })}>${message.sent_as}</a>, the original's id`,
-    "Correlation id": correlation_id && html`<a href=${link("search", { correlation_id })}>${correlation_id}</a>`,
-    Group: group && html`<a href=${link("search", { group })}>${group}</a>`,
+    "Correlation id": correlation_id && html`<a href=${link("search", { correlation_id })}>${visible(correlation_id)}</a>`,
+    Group: group && html`<a href=${link("search", { group })}>${visible(group)}</a>`,
     "Trace id": message.traceparent?.split("-")[1] ?? "none",
     "Id at AWS": message.broker_message_id,
-    Headers: message.header_names.join(", "),
+    Headers: message.header_names.map(visible).join(", "),
     Copies: html`<${Copies} ...${message} />`,
   });
 }
@@ -156,7 +156,7 @@ function Copies({ id, message_id }) {
     const others = messages.filter((copy) => copy.id !== id);
     if (!others.length) return "none at other destinations";
     return others.map(
-      ({ id, destination, status }) => html`<div><a href=${link("message", { id })}>${destination}</a> ${badge(status)}</div>`,
+      ({ id, destination, status }) => html`<div><a href=${link("message", { id })}>${visible(destination)}</a> ${badge(status)}</div>`,
     );
   });
 }

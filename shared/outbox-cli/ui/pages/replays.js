@@ -5,7 +5,7 @@ import { send, session, useKnownDestinations, useLive } from "../api.js";
 import { Dialog, openDialog, rateField, reasonField, Warnings } from "../dialog.js";
 import { html } from "../libraries.js";
 import { badge, DestinationField, empty, field, loaded, selectionPairs, submitted, table } from "../parts.js";
-import { ended, idsField, openReplay, totals, UNANSWERED } from "../replay.js";
+import { cancelledHere, ended, idsField, openReplay, totals, UNANSWERED } from "../replay.js";
 import { count, counted, link, time } from "../words.js";
 
 const TONES = { running: "info", interrupted: "warn", finished: "good", cancelled: "" };
@@ -58,7 +58,7 @@ function Choice({ query }) {
 
 /** @param {Replayed} replay */
 function progress({ state, replayed, rate, reason }) {
-  const total = state === "running" ? totals.get(reason) : undefined;
+  const total = state === "running" ? totals.get(reason.trim()) : undefined;
   return html`
     ${count(replayed)}${total && total >= replayed && ` of ${count(total)}`}
     ${state === "running" && html`<progress aria-label="Progress" ...${total && { value: replayed, max: total }} /><small>up to ${count(rate)} a second</small>`}`;
@@ -87,7 +87,15 @@ function actions({ id, state, rate, selection }) {
   /** @type {DialogProps["onConfirm"]} */
   async function cancel({ reason }, { begin }) {
     begin();
-    const { replayed, is_earlier, unsent_copies: nUnsent } = await send("cancel_replay", { id, reason });
+    cancelledHere.add(id);
+    const {
+      replayed,
+      is_earlier,
+      unsent_copies: nUnsent,
+    } = await send("cancel_replay", { id, reason }).catch((failure) => {
+      cancelledHere.delete(id);
+      throw failure;
+    });
     const text = `Replay ${id} ${is_earlier ? "had already ended" : "was cancelled"} after ${counted(replayed)}.`;
     const deadCopies = html`<a href=${link("search", { replay_id: id, status: "dead" })}>copies that are dead</a>`;
     const dead = html`<p>A later redrive would send any ${deadCopies}.</p>`;

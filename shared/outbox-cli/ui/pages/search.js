@@ -32,6 +32,9 @@ const FIELDS = {
 };
 const TIMES = ["since", "until", "sent_since", "sent_until", "dead_after", "dead_before"];
 
+/** Ids and times, which mean the same with spaces around them. Any other text is a name, and is sent as it is. */
+const TRIMMED = ["message_id", "replay_id", ...TIMES];
+
 /** What the bar's text box can search. */
 const CHOICES = ["payload_matches", "correlation_id", "message_id", "group", "type"];
 
@@ -70,11 +73,7 @@ export function Search({ query, status }) {
 
   /** Searches for what is typed, with this change. @param {Query} change */
   function search(change) {
-    // A link may have brought a name that really ends in a space.
-    const typed = Object.entries(draft).map(([name, text]) => [
-      name,
-      name === "payload_matches" || text === values[name] ? text : text.trim(),
-    ]);
+    const typed = Object.entries(draft).map(([name, text]) => [name, TRIMMED.includes(name) ? text.trim() : text]);
     go("search", queryOf({ ...Object.fromEntries(typed), ...change }));
   }
 
@@ -88,12 +87,22 @@ export function Search({ query, status }) {
   const lost = html`<p class="box warn" role="alert">This search had a payload text, which the address doesn't keep. Type it again.</p>`;
   return html`
     ${skipLink()}
-    <${SearchForm} draft=${draft} isOpen=${isOpen} onToggle=${() => setOpen(!isOpen)} onEdit=${setDraft} onSearch=${() => search({})}>
+    <${SearchForm} values=${values} draft=${draft} isOpen=${isOpen} onToggle=${() => setOpen(!isOpen)} onEdit=${setDraft} onSearch=${() => search({})}>
       ${inForce.length > 0 && html`<div class="in-force">${chips(inForce)}${!session().read_only && followUps(values)}</div>`}
     <//>
     <${Suggestions} status=${status.data} />
+    ${dayLeftOut(values)}
     ${tabs(values, counts, isEdited ? search : undefined)}
     ${values.payload ? html`<div ...${SKIP_TARGET}>${lost}</div>` : outcome(values, isEdited, status, onFailure)}`;
+}
+
+/** People often expect a date to include its day. @param {Query} values */
+function dayLeftOut({ until, sent_until, dead_before }) {
+  const day = [until, sent_until, dead_before].find((end) => /^\d{4}-\d\d-\d\d$/.test(end));
+  const next = day && new Date(Date.parse(day) + 86_400_000).toJSON()?.slice(0, 10);
+  return (
+    next && html`<p class="box info" role="note">The range ends when ${day} begins, in UTC. To include that day, end it at ${next}.</p>`
+  );
 }
 
 /** @param {string} name @param {string} value */
@@ -101,16 +110,18 @@ const chipOf = (name, value) =>
   name === "payload" ? { label: FIELDS.payload_matches[0], value: "(not kept)" } : { label: FIELDS[name]?.[0] ?? name, value };
 
 /** The bar, and the other fields on request.
- * @param {{draft: Query, isOpen: boolean, onToggle: () => void, onEdit: (draft: Query) => void, onSearch: () => void, children: View}} props */
-function SearchForm({ draft, isOpen, onToggle, onEdit, onSearch, children }) {
-  const [choice, setChoice] = useState([lastChoice, ...CHOICES].find((name) => draft[name]) ?? lastChoice);
+ * @param {{values: Query, draft: Query, isOpen: boolean, onToggle: () => void, onEdit: (draft: Query) => void, onSearch: () => void, children: View}} props */
+function SearchForm({ values, draft, isOpen, onToggle, onEdit, onSearch, children }) {
+  const inUse = values.payload ? "payload_matches" : [lastChoice, ...CHOICES].find((name) => draft[name]);
+  const [choice, setChoice] = useState(inUse ?? lastChoice);
   /** @param {Event} event */
   const textOf = (event) => /** @type {HTMLInputElement} */ (event.target).value;
 
-  /** The text moves to the new choice, unless that has a text of its own. @param {Event} event */
+  /** A newly typed text moves to the new choice, unless that has its own. A filter in force stays. @param {Event} event */
   function choose(event) {
     lastChoice = textOf(event);
-    if (!draft[lastChoice]) onEdit({ ...draft, [choice]: "", [lastChoice]: draft[choice] ?? "" });
+    const isNew = draft[choice] && draft[choice] !== values[choice];
+    if (isNew && !draft[lastChoice]) onEdit({ ...draft, [choice]: values[choice] ?? "", [lastChoice]: draft[choice] });
     setChoice(lastChoice);
   }
 

@@ -5,7 +5,7 @@ import { refresh, send, session, useLive } from "../api.js";
 import { SEARCH_FIELD } from "../keyboard.js";
 import { html, useLayoutEffect, useRef, useState } from "../libraries.js";
 import { badge, empty, loaded, table } from "../parts.js";
-import { age, count, counted, sentence } from "../words.js";
+import { age, count, counted } from "../words.js";
 
 const TONES = { failed: "bad", critical: "bad", warning: "warn", info: "info" };
 
@@ -36,7 +36,7 @@ function names({ sources, n_sources, rank }) {
 /** @param {SourceGroup} group */
 function problem({ text, rank, sources }) {
   if (!text) return null;
-  return html`${sources.length > 1 && html`<small>In ${sources[0].name}:</small>`}${rank === "failed" ? errorText(text) : sentence(text)}`;
+  return html`${sources.length > 1 && html`<small>In ${sources[0].name}:</small>`}${rank === "failed" ? errorText(text) : text}`;
 }
 
 /** @param {SourceGroup} group */
@@ -86,12 +86,14 @@ const checkAgain = () => send("survey", { again: true }).then(refresh, refresh);
 function totals({ n_sources, n_ok, n_with_problems, n_failed, n_paused, error }) {
   const tone = n_failed ? "bad" : n_with_problems ? "warn" : n_ok === n_sources && !n_paused && !error ? "good" : "";
   const parts = `${count(n_ok)} healthy, ${count(n_with_problems)} with problems, ${count(n_failed)} failed`;
-  return html`<p class="box ${tone}"><b>${counted(n_sources, "source")}:</b> ${parts}${n_paused > 0 && `; ${count(n_paused)} paused`}</p>`;
+  const nUnchecked = n_sources - n_ok - n_with_problems - n_failed;
+  const unchecked = nUnchecked > 0 && `, ${count(nUnchecked)} not checked`;
+  return html`<p class="box ${tone}"><b>${counted(n_sources, "source")}:</b> ${parts}${unchecked}${n_paused > 0 && `; ${count(n_paused)} paused`}</p>`;
 }
 
 /** @param {SourceSurvey} survey */
-function freshness({ n_sources, n_left, checked_seconds_ago }) {
-  if (n_left === null) return `Checked ${age(checked_seconds_ago ?? 0)} ago.`;
+function freshness({ n_sources, n_left, checked_seconds_ago, error }) {
+  if (n_left === null) return `${error ? "The check failed" : "Checked"} ${age(checked_seconds_ago ?? 0)} ago.`;
   return html`Checking… <progress aria-label="Sources checked" max=${n_sources || 1} value=${n_sources - n_left} />`;
 }
 
