@@ -66,11 +66,11 @@ DECLARE
         [23, "function", ["bound_groups", "do_purge_inbox", "do_receive_for", "first_bounds", "purge_inbox"]],
         [23, "function", ["receive_for"]],
         [24, "function", ["limit_time"]],
-        [25, "column", ["destination.kept_stamp", "destination.kept_target", "destination.lacks_relay", "destination.refused_at", "destination.refused_target"]],
-        [25, "column", ["message.enqueued_as", "message.enqueued_by"]],
+        [25, "column", ["audit.changed_ids", "destination.kept_stamp", "destination.kept_target", "destination.lacks_relay", "destination.refused_at"]],
+        [25, "column", ["destination.refused_target", "message.enqueued_as", "message.enqueued_by"]],
         [25, "function", ["has_just_drawn", "is_same_target", "keep_targets", "known_id", "move_if_overtaken"]],
         [25, "function", ["target_account"]],
-        [25, "index", ["message_enqueued_as_idx"]],
+        [25, "index", ["audit_changed_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]]
     ]';
 -- end sql/upgrade/names.sql
@@ -392,6 +392,7 @@ CREATE TABLE outbox.audit (
     n_messages bigint NOT NULL,
     reason     text NOT NULL,
     details    jsonb NOT NULL DEFAULT '{}',
+    changed_ids int8multirange,
     PRIMARY KEY (id),
     CONSTRAINT audit_reason_given CHECK (reason <> '')
 );
@@ -405,6 +406,13 @@ COMMENT ON COLUMN outbox.audit.selection IS 'Which messages, message group or de
 COMMENT ON COLUMN outbox.audit.n_messages IS 'How many messages it changed; 0 for a destination''s pause or resume.';
 COMMENT ON COLUMN outbox.audit.reason IS 'Why, as the operator said.';
 COMMENT ON COLUMN outbox.audit.details IS 'What no other table has any more, by id: the message ids of what was discarded; the old and the new message id of what was redriven with a fresh one; the old destination of what was rerouted.';
+COMMENT ON COLUMN outbox.audit.changed_ids IS 'The ids of the messages that it changed. For a discard, also those that their enqueues returned. NULL if they were not recorded.';
+
+CREATE INDEX audit_changed_idx ON outbox.audit USING gist (changed_ids) WHERE changed_ids IS NOT NULL;
+COMMENT ON INDEX outbox.audit_changed_idx IS 'Finds the operations that changed a message.';
+
+CREATE INDEX audit_without_ids_idx ON outbox.audit (acted_at) WHERE changed_ids IS NULL;
+COMMENT ON INDEX outbox.audit_without_ids_idx IS 'Finds the rest of a message''s history: replays, changes by hand, and those of earlier releases.';
 
 CREATE INDEX audit_acted_idx ON outbox.audit (acted_at);
 COMMENT ON INDEX outbox.audit_acted_idx IS 'Serves demand_audit: the rows of this transaction.';
@@ -2365,12 +2373,14 @@ AS $function$
     ),
     counted AS (
         SELECT count(*) AS n_messages,
-               jsonb_object_agg(id, message_id) || jsonb_object_agg(coalesce(enqueued_as, id), message_id) AS message_ids
+               jsonb_object_agg(id, message_id) || jsonb_object_agg(coalesce(enqueued_as, id), message_id) AS message_ids,
+               range_agg(int8range(id, id, '[]'))
+                   + coalesce(range_agg(int8range(enqueued_as, enqueued_as, '[]')) FILTER (WHERE enqueued_as IS NOT NULL), '{}') AS changed_ids
         FROM discarded
     ),
     audited AS (
-        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details)
-        SELECT discard_pending.actor, 'discard', discard_pending.selection, n_messages, discard_pending.reason, message_ids
+        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
+        SELECT discard_pending.actor, 'discard', discard_pending.selection, n_messages, discard_pending.reason, message_ids, changed_ids
         FROM counted
         WHERE n_messages > 0
     )
@@ -2390,7 +2400,7 @@ AS $function$
         WHERE m.id = ANY (reroute.ids)
           AND m.destination <> reroute.destination
           AND CASE
-              WHEN reroute.dead_until IS NOT NULL THEN m.dead_at <= reroute.dead_until
+              WHEN reroute.dead_until IS NOT NULL THEN m.dead_at <= reroute.dead_until AND m.erased_at IS NULL
               WHEN m.dead_at IS NOT NULL OR m.dispatched_at IS NOT NULL THEN false
               WHEN reroute.with_tried THEN m.locked_until IS NULL OR m.locked_until <= now()
               ELSE m.attempts = 0 AND m.first_failed_at IS NULL
@@ -2454,12 +2464,12 @@ AS $function$
         RETURNING m.id, movable.destination AS old_destination
     ),
     counted AS (
-        SELECT count(*) AS n_messages, jsonb_object_agg(id, old_destination) AS old_destinations
+        SELECT count(*) AS n_messages, jsonb_object_agg(id, old_destination) AS old_destinations, range_agg(int8range(id, id, '[]')) AS changed_ids
         FROM rerouted
     ),
     audited AS (
-        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details)
-        SELECT reroute.actor, 'reroute', reroute.selection, n_messages, reroute.reason, old_destinations
+        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
+        SELECT reroute.actor, 'reroute', reroute.selection, n_messages, reroute.reason, old_destinations, changed_ids
         FROM counted
         WHERE n_messages > 0
     )
@@ -3052,8 +3062,9 @@ BEGIN
     )
     SELECT coalesce(array_agg(id), '{}'), coalesce(jsonb_object_agg(id, message_id), '{}') INTO erased_ids, message_ids FROM erased;
     -- The ids name the large bodies. So a later erasure can still delete those after the purge has deleted the rows.
-    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details)
-    VALUES (actor, 'erase', selection, cardinality(erased_ids), reason, message_ids);
+    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
+    VALUES (actor, 'erase', selection, cardinality(erased_ids), reason, message_ids,
+            (SELECT coalesce(range_agg(int8range(id, id, '[]')), '{}') FROM unnest(erased_ids) AS id));
     RETURN erased_ids;
 END
 $function$;
@@ -4260,7 +4271,7 @@ GRANT UPDATE (message_id, available_at, first_failed_at, last_error_code, last_e
               claim_token, claimed_by, dead_at, dead_reason, holds_group, first_due_at, sent_as)
     ON outbox.message TO outbox_admin;
 GRANT SELECT, INSERT, UPDATE ON outbox.destination TO outbox_admin;
-GRANT INSERT (actor, action, selection, n_messages, reason, details) ON outbox.audit TO outbox_admin;
+GRANT INSERT (actor, action, selection, n_messages, reason, details, changed_ids) ON outbox.audit TO outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.discard_pending, outbox.reroute, outbox.oldest_transaction, outbox.record_run, outbox.ids_of,
                           outbox.most_bytes, outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase, outbox.enqueue_probe
     TO outbox_admin;

@@ -74,11 +74,11 @@ DECLARE
         [23, "function", ["bound_groups", "do_purge_inbox", "do_receive_for", "first_bounds", "purge_inbox"]],
         [23, "function", ["receive_for"]],
         [24, "function", ["limit_time"]],
-        [25, "column", ["destination.kept_stamp", "destination.kept_target", "destination.lacks_relay", "destination.refused_at", "destination.refused_target"]],
-        [25, "column", ["message.enqueued_as", "message.enqueued_by"]],
+        [25, "column", ["audit.changed_ids", "destination.kept_stamp", "destination.kept_target", "destination.lacks_relay", "destination.refused_at"]],
+        [25, "column", ["destination.refused_target", "message.enqueued_as", "message.enqueued_by"]],
         [25, "function", ["has_just_drawn", "is_same_target", "keep_targets", "known_id", "move_if_overtaken"]],
         [25, "function", ["target_account"]],
-        [25, "index", ["message_enqueued_as_idx"]],
+        [25, "index", ["audit_changed_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]]
     ]';
 -- end sql/upgrade/names.sql
@@ -313,6 +313,14 @@ FOR attempt IN 1..10 LOOP
 BEGIN
 
 has_tables := false;
+-- A large audit is indexed before the messages are locked, so only operators wait for it. Its rows stay as they are.
+IF pg_relation_size('outbox.audit') > 8 * 1024 * 1024 THEN
+    SET LOCAL lock_timeout = '10s';
+    SET LOCAL client_min_messages = warning;
+    ALTER TABLE outbox.audit ADD COLUMN IF NOT EXISTS changed_ids int8multirange;
+    CREATE INDEX IF NOT EXISTS audit_changed_idx ON outbox.audit USING gist (changed_ids) WHERE changed_ids IS NOT NULL;
+    CREATE INDEX IF NOT EXISTS audit_without_ids_idx ON outbox.audit (acted_at) WHERE changed_ids IS NULL;
+END IF;
 IF locks_messages THEN
 -- Relays skip moving the bookmark while another transaction has this lock.
 SET LOCAL lock_timeout = '30s';
@@ -412,6 +420,13 @@ IF NOT has_index THEN
 END IF;
 ALTER INDEX outbox.message_enqueued_as_new RENAME TO message_enqueued_as_idx;
 COMMENT ON INDEX outbox.message_enqueued_as_idx IS 'Finds a message by the id that its enqueue returned, after the commit drew a new one.';
+
+ALTER TABLE outbox.audit ADD COLUMN IF NOT EXISTS changed_ids int8multirange;
+CREATE INDEX IF NOT EXISTS audit_changed_idx ON outbox.audit USING gist (changed_ids) WHERE changed_ids IS NOT NULL;
+CREATE INDEX IF NOT EXISTS audit_without_ids_idx ON outbox.audit (acted_at) WHERE changed_ids IS NULL;
+COMMENT ON COLUMN outbox.audit.changed_ids IS 'The ids of the messages that it changed. For a discard, also those that their enqueues returned. NULL if they were not recorded.';
+COMMENT ON INDEX outbox.audit_changed_idx IS 'Finds the operations that changed a message.';
+COMMENT ON INDEX outbox.audit_without_ids_idx IS 'Finds the rest of a message''s history: replays, changes by hand, and those of earlier releases.';
 
 -- Replacing a view or a function resets what users have set, such as security_invoker or a search_path.
 restore_options := ARRAY(
@@ -930,7 +945,7 @@ $function$;
 COMMENT ON FUNCTION outbox.backdate IS 'Gives messages that the current transaction has enqueued an earlier created_at. Their age still counts from now. It ignores other messages, and times in the future or before 1970.';
 -- end sql/schema/backdate.sql
 
--- begin sql/schema/operators.sql discard_pending
+-- begin sql/schema/operators.sql discard_pending reroute
 CREATE OR REPLACE FUNCTION outbox.discard_pending(ids bigint[], with_tried boolean, actor text, selection jsonb, reason text) RETURNS bigint
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
@@ -952,19 +967,138 @@ AS $function$
     ),
     counted AS (
         SELECT count(*) AS n_messages,
-               jsonb_object_agg(id, message_id) || jsonb_object_agg(coalesce(enqueued_as, id), message_id) AS message_ids
+               jsonb_object_agg(id, message_id) || jsonb_object_agg(coalesce(enqueued_as, id), message_id) AS message_ids,
+               range_agg(int8range(id, id, '[]'))
+                   + coalesce(range_agg(int8range(enqueued_as, enqueued_as, '[]')) FILTER (WHERE enqueued_as IS NOT NULL), '{}') AS changed_ids
         FROM discarded
     ),
     audited AS (
-        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details)
-        SELECT discard_pending.actor, 'discard', discard_pending.selection, n_messages, discard_pending.reason, message_ids
+        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
+        SELECT discard_pending.actor, 'discard', discard_pending.selection, n_messages, discard_pending.reason, message_ids, changed_ids
         FROM counted
         WHERE n_messages > 0
     )
     SELECT n_messages FROM counted
 $function$;
 COMMENT ON FUNCTION outbox.discard_pending IS 'Deletes pending messages for good, and writes that down. Returns how many.';
+CREATE OR REPLACE FUNCTION outbox.reroute(
+    ids bigint[], destination text, dead_until timestamptz, with_tried boolean, actor text, selection jsonb, reason text,
+    OUT n_rerouted bigint, OUT n_there bigint
+) RETURNS record
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+    WITH locked AS MATERIALIZED (
+        SELECT m.id, m.message_id, m.destination, m.message_group
+        FROM outbox.message AS m
+        WHERE m.id = ANY (reroute.ids)
+          AND m.destination <> reroute.destination
+          AND CASE
+              WHEN reroute.dead_until IS NOT NULL THEN m.dead_at <= reroute.dead_until AND m.erased_at IS NULL
+              WHEN m.dead_at IS NOT NULL OR m.dispatched_at IS NOT NULL THEN false
+              WHEN reroute.with_tried THEN m.locked_until IS NULL OR m.locked_until <= now()
+              ELSE m.attempts = 0 AND m.first_failed_at IS NULL
+          END
+        FOR UPDATE OF m SKIP LOCKED
+    ),
+    there AS MATERIALIZED (
+        SELECT locked.id
+        FROM locked
+        JOIN outbox.message AS m ON m.message_id = locked.message_id
+        WHERE m.destination = reroute.destination
+    ),
+    movable AS MATERIALIZED (
+        SELECT * FROM locked WHERE id NOT IN (SELECT id FROM there)
+    ),
+    -- Each group's unfinished messages, up to the first that cannot move now. One that the destination already has never
+    -- moves and blocks nothing, even if it was in an earlier batch.
+    unbroken AS MATERIALIZED (
+        SELECT head.id
+        FROM (
+            SELECT destination, message_group, count(*) AS n_messages
+            FROM movable
+            WHERE message_group IS NOT NULL
+              AND reroute.dead_until IS NULL
+            GROUP BY destination, message_group
+        ) AS of_group
+        CROSS JOIN LATERAL (
+            SELECT first.id, bool_and(first.id IN (SELECT id FROM movable)) OVER (ORDER BY first.id) AS is_unbroken
+            FROM (
+                SELECT m.id, m.message_group
+                FROM outbox.message AS m
+                WHERE m.destination >= of_group.destination
+                  AND m.destination <= of_group.destination
+                  AND m.message_group >= of_group.message_group
+                  AND m.dispatched_at IS NULL
+                  AND (m.dead_at IS NULL OR m.holds_group)
+                  AND (m.id IN (SELECT id FROM movable) OR NOT EXISTS (
+                      SELECT FROM outbox.message AS copy
+                      WHERE copy.message_id = m.message_id AND copy.destination = reroute.destination
+                      OFFSET 0 -- Keeps it a lookup in the index.
+                  ))
+                ORDER BY m.destination, m.message_group, m.id
+                LIMIT of_group.n_messages
+            ) AS first
+            WHERE first.message_group = of_group.message_group
+        ) AS head
+        WHERE head.is_unbroken
+    ),
+    rerouted AS (
+        UPDATE outbox.message AS m
+        SET destination = reroute.destination,
+            attempts = 0,
+            lost_claims = 0,
+            locked_until = NULL,
+            claim_token = NULL
+        FROM movable
+        WHERE m.id = movable.id
+          AND (movable.message_group IS NULL
+               OR reroute.dead_until IS NOT NULL
+               OR movable.id IN (SELECT id FROM unbroken))
+        RETURNING m.id, movable.destination AS old_destination
+    ),
+    counted AS (
+        SELECT count(*) AS n_messages, jsonb_object_agg(id, old_destination) AS old_destinations, range_agg(int8range(id, id, '[]')) AS changed_ids
+        FROM rerouted
+    ),
+    audited AS (
+        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
+        SELECT reroute.actor, 'reroute', reroute.selection, n_messages, reroute.reason, old_destinations, changed_ids
+        FROM counted
+        WHERE n_messages > 0
+    )
+    SELECT n_messages, (SELECT count(*) FROM there)
+    FROM counted
+$function$;
+COMMENT ON FUNCTION outbox.reroute IS 'Sends messages to another destination, and writes that down: the dead ones that died until then, which stay dead, or the pending ones if dead_until is NULL. Returns how many, and how many stay because that destination has their message id already.';
 -- end sql/schema/operators.sql
+
+-- begin sql/schema/erase.sql erase
+CREATE OR REPLACE FUNCTION outbox.erase(ids bigint[], actor text, selection jsonb, reason text) RETURNS bigint[]
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    erased_ids  bigint[];
+    message_ids jsonb;
+BEGIN
+    PERFORM pg_advisory_xact_lock(hashtextextended('erase', 'outbox.replay'::regclass::oid::bigint)); -- See outbox.step_replay.
+    WITH erased AS (
+        UPDATE outbox.message AS m
+        SET erased_at = now(), payload = '', payload_bytes = 0, padding = NULL, headers = '{}', last_error = NULL,
+            last_error_code = CASE WHEN m.dead_at IS NULL THEN m.last_error_code ELSE 'erased' END
+        WHERE m.id = ANY (ids) AND m.erased_at IS NULL AND coalesce(m.dispatched_at, m.dead_at) IS NOT NULL
+        RETURNING m.id, coalesce(m.sent_as, m.message_id) AS message_id
+    )
+    SELECT coalesce(array_agg(id), '{}'), coalesce(jsonb_object_agg(id, message_id), '{}') INTO erased_ids, message_ids FROM erased;
+    -- The ids name the large bodies. So a later erasure can still delete those after the purge has deleted the rows.
+    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
+    VALUES (actor, 'erase', selection, cardinality(erased_ids), reason, message_ids,
+            (SELECT coalesce(range_agg(int8range(id, id, '[]')), '{}') FROM unnest(erased_ids) AS id));
+    RETURN erased_ids;
+END
+$function$;
+COMMENT ON FUNCTION outbox.erase IS 'Removes the payloads and headers of the dispatched and dead messages among these, with an audit row. Returns the ids of those that it changed.';
+-- end sql/schema/erase.sql
 
 FOREACH statement IN ARRAY restore_options LOOP
     EXECUTE statement;
@@ -1254,9 +1388,11 @@ LOOP
     EXECUTE statement;
 END LOOP;
 
--- A login with direct grants can still read a message's id or a whole dead letter, repeat an enqueue, relay and resume. Each now needs one more privilege.
+-- A login with direct grants can still read a message's id or a whole dead letter, use the audit, repeat an enqueue, relay and resume.
+-- Each now needs one more privilege.
 GRANT SELECT (enqueued_as) ON outbox.message TO outbox_producer;
 GRANT EXECUTE ON FUNCTION outbox.known_id TO outbox_producer;
+GRANT INSERT (changed_ids) ON outbox.audit TO outbox_admin;
 FOR statement IN
     SELECT format('GRANT %s TO %s', needed.privilege, coalesce(nullif(a.grantee, 0)::regrole::text, 'PUBLIC'))
     FROM (
@@ -1267,6 +1403,10 @@ FOR statement IN
         SELECT 'SELECT (payload_bytes) ON outbox.dead_letter', attacl, 'SELECT'
         FROM pg_catalog.pg_attribute
         WHERE attrelid = 'outbox.dead_letter'::regclass AND attname = 'payload'
+        UNION ALL
+        SELECT kind || ' (changed_ids) ON outbox.audit', attacl, kind
+        FROM pg_catalog.pg_attribute CROSS JOIN unnest(ARRAY['SELECT', 'INSERT']) AS kind
+        WHERE attrelid = 'outbox.audit'::regclass AND attname = 'selection'
         UNION ALL
         SELECT 'EXECUTE ON FUNCTION outbox.known_id', coalesce(proacl, acldefault('f', proowner)), 'EXECUTE'
         FROM pg_catalog.pg_proc

@@ -20,8 +20,9 @@ BEGIN
     )
     SELECT coalesce(array_agg(id), '{}'), coalesce(jsonb_object_agg(id, message_id), '{}') INTO erased_ids, message_ids FROM erased;
     -- The ids name the large bodies. So a later erasure can still delete those after the purge has deleted the rows.
-    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details)
-    VALUES (actor, 'erase', selection, cardinality(erased_ids), reason, message_ids);
+    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
+    VALUES (actor, 'erase', selection, cardinality(erased_ids), reason, message_ids,
+            (SELECT coalesce(range_agg(int8range(id, id, '[]')), '{}') FROM unnest(erased_ids) AS id));
     RETURN erased_ids;
 END
 $function$;

@@ -87,7 +87,7 @@ GRANT UPDATE (message_id, available_at, first_failed_at, last_error_code, last_e
               claim_token, claimed_by, dead_at, dead_reason, holds_group, first_due_at, sent_as)
     ON outbox.message TO outbox_admin;
 GRANT SELECT, INSERT, UPDATE ON outbox.destination TO outbox_admin;
-GRANT INSERT (actor, action, selection, n_messages, reason, details) ON outbox.audit TO outbox_admin;
+GRANT INSERT (actor, action, selection, n_messages, reason, details, changed_ids) ON outbox.audit TO outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.discard_pending, outbox.reroute, outbox.oldest_transaction, outbox.record_run, outbox.ids_of,
                           outbox.most_bytes, outbox.start_replay, outbox.step_replay, outbox.cancel_replay, outbox.erase, outbox.enqueue_probe
     TO outbox_admin;

@@ -21,12 +21,14 @@ AS $function$
     ),
     counted AS (
         SELECT count(*) AS n_messages,
-               jsonb_object_agg(id, message_id) || jsonb_object_agg(coalesce(enqueued_as, id), message_id) AS message_ids
+               jsonb_object_agg(id, message_id) || jsonb_object_agg(coalesce(enqueued_as, id), message_id) AS message_ids,
+               range_agg(int8range(id, id, '[]'))
+                   + coalesce(range_agg(int8range(enqueued_as, enqueued_as, '[]')) FILTER (WHERE enqueued_as IS NOT NULL), '{}') AS changed_ids
         FROM discarded
     ),
     audited AS (
-        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details)
-        SELECT discard_pending.actor, 'discard', discard_pending.selection, n_messages, discard_pending.reason, message_ids
+        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
+        SELECT discard_pending.actor, 'discard', discard_pending.selection, n_messages, discard_pending.reason, message_ids, changed_ids
         FROM counted
         WHERE n_messages > 0
     )
@@ -46,7 +48,7 @@ AS $function$
         WHERE m.id = ANY (reroute.ids)
           AND m.destination <> reroute.destination
           AND CASE
-              WHEN reroute.dead_until IS NOT NULL THEN m.dead_at <= reroute.dead_until
+              WHEN reroute.dead_until IS NOT NULL THEN m.dead_at <= reroute.dead_until AND m.erased_at IS NULL
               WHEN m.dead_at IS NOT NULL OR m.dispatched_at IS NOT NULL THEN false
               WHEN reroute.with_tried THEN m.locked_until IS NULL OR m.locked_until <= now()
               ELSE m.attempts = 0 AND m.first_failed_at IS NULL
@@ -110,12 +112,12 @@ AS $function$
         RETURNING m.id, movable.destination AS old_destination
     ),
     counted AS (
-        SELECT count(*) AS n_messages, jsonb_object_agg(id, old_destination) AS old_destinations
+        SELECT count(*) AS n_messages, jsonb_object_agg(id, old_destination) AS old_destinations, range_agg(int8range(id, id, '[]')) AS changed_ids
         FROM rerouted
     ),
     audited AS (
-        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details)
-        SELECT reroute.actor, 'reroute', reroute.selection, n_messages, reroute.reason, old_destinations
+        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
+        SELECT reroute.actor, 'reroute', reroute.selection, n_messages, reroute.reason, old_destinations, changed_ids
         FROM counted
         WHERE n_messages > 0
     )

@@ -179,6 +179,7 @@ CREATE TABLE outbox.audit (
     n_messages bigint NOT NULL,
     reason     text NOT NULL,
     details    jsonb NOT NULL DEFAULT '{}',
+    changed_ids int8multirange,
     PRIMARY KEY (id),
     CONSTRAINT audit_reason_given CHECK (reason <> '')
 );
@@ -192,6 +193,13 @@ COMMENT ON COLUMN outbox.audit.selection IS 'Which messages, message group or de
 COMMENT ON COLUMN outbox.audit.n_messages IS 'How many messages it changed; 0 for a destination''s pause or resume.';
 COMMENT ON COLUMN outbox.audit.reason IS 'Why, as the operator said.';
 COMMENT ON COLUMN outbox.audit.details IS 'What no other table has any more, by id: the message ids of what was discarded; the old and the new message id of what was redriven with a fresh one; the old destination of what was rerouted.';
+COMMENT ON COLUMN outbox.audit.changed_ids IS 'The ids of the messages that it changed. For a discard, also those that their enqueues returned. NULL if they were not recorded.';
+
+CREATE INDEX audit_changed_idx ON outbox.audit USING gist (changed_ids) WHERE changed_ids IS NOT NULL;
+COMMENT ON INDEX outbox.audit_changed_idx IS 'Finds the operations that changed a message.';
+
+CREATE INDEX audit_without_ids_idx ON outbox.audit (acted_at) WHERE changed_ids IS NULL;
+COMMENT ON INDEX outbox.audit_without_ids_idx IS 'Finds the rest of a message''s history: replays, changes by hand, and those of earlier releases.';
 
 CREATE INDEX audit_acted_idx ON outbox.audit (acted_at);
 COMMENT ON INDEX outbox.audit_acted_idx IS 'Serves demand_audit: the rows of this transaction.';

@@ -54,10 +54,10 @@
         [23, "function", ["bound_groups", "do_purge_inbox", "do_receive_for", "first_bounds", "purge_inbox"]],
         [23, "function", ["receive_for"]],
         [24, "function", ["limit_time"]],
-        [25, "column", ["destination.kept_stamp", "destination.kept_target", "destination.lacks_relay", "destination.refused_at", "destination.refused_target"]],
-        [25, "column", ["message.enqueued_as", "message.enqueued_by"]],
+        [25, "column", ["audit.changed_ids", "destination.kept_stamp", "destination.kept_target", "destination.lacks_relay", "destination.refused_at"]],
+        [25, "column", ["destination.refused_target", "message.enqueued_as", "message.enqueued_by"]],
         [25, "function", ["has_just_drawn", "is_same_target", "keep_targets", "known_id", "move_if_overtaken"]],
         [25, "function", ["target_account"]],
-        [25, "index", ["message_enqueued_as_idx"]],
+        [25, "index", ["audit_changed_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]]
     ]';

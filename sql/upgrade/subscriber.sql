@@ -39,3 +39,4 @@ COMMENT ON COLUMN outbox.message.enqueued_by IS 'The transaction that inserted i
 ALTER TABLE outbox.destination
     ADD COLUMN IF NOT EXISTS kept_target text, ADD COLUMN IF NOT EXISTS kept_stamp text, ADD COLUMN IF NOT EXISTS refused_target text,
     ADD COLUMN IF NOT EXISTS refused_at timestamptz, ADD COLUMN IF NOT EXISTS lacks_relay boolean NOT NULL DEFAULT false;
+ALTER TABLE outbox.audit ADD COLUMN IF NOT EXISTS changed_ids int8multirange;

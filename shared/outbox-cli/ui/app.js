@@ -17,7 +17,7 @@ import { SourcesPage } from "./pages/sources.js";
 import { badge, empty } from "./parts.js";
 import { toneOf } from "./problems.js";
 import { Results } from "./result.js";
-import { compact, counted, visible } from "./words.js";
+import { compact, counted, readQuery, visible } from "./words.js";
 
 /** @typedef {{n: number, noun: string, tone: string, isCut?: boolean}} Count */
 /** @typedef {{path?: string, title: string, view: (props: PageProps) => View, tab?: string, count?: (status: Status, replays: Replayed[]) => Count}} Route */
@@ -117,7 +117,7 @@ async function show() {
   await signIn();
   const [path, query] = location.hash.slice(2).split(/\?(.*)/);
   const route = ROUTES.find((route) => route.path === path) ?? NOT_FOUND;
-  const props = { route, query: Object.fromEntries(new URLSearchParams(query)), visit: visit++ };
+  const props = { route, query: readQuery(query), visit: visit++ };
   const page = session().has_sources && !source() ? SourcesPage : Frame;
   render(html`<${page} key=${session().key} ...${props} />`, document.body);
 }

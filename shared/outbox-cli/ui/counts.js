@@ -25,6 +25,7 @@ export function DryRun({ verb, selection, onCount }) {
     const { row_ids, ...times } = fixed ?? {};
     return html`
       <p>Dry run: this matches <b>${counted(matched)}</b>.${nLeftOut > 0 && ` It leaves out ${counted(nLeftOut)}: ${why}.`}</p>
+      ${gone === "moved" && matched > 0 && html`<p>At most that many move. ${pending && "One that waits behind another of its group may have to stay."}</p>`}
       ${scheduled && last_scheduled_at ? scheduledNote(scheduled, last_scheduled_at) : null}
       ${gone && !pending && matched > 0 && releaseNote(gone, releases_held)}
       ${types && matched > 0 && typeList(types, matched)}

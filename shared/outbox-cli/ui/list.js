@@ -9,7 +9,7 @@ import { html, useEffect, useLayoutEffect, useRef, useState } from "./libraries.
 import { useMatches } from "./matches.js";
 import { badge, destinationLink, empty, table } from "./parts.js";
 import { remember } from "./suggestions.js";
-import { age, ago, counted, exactTime, link, visible } from "./words.js";
+import { age, ago, counted, exactTime, link, sentence, visible } from "./words.js";
 
 /** The list that was shown last. Its entry in the browser's history has the same key, so Back returns to it.
  * @type {{key: number, matches: Matches, ticks: Ticks, showsPayloads: boolean} | undefined} */
@@ -52,7 +52,8 @@ export function MessageList({ filter, status, isEdited, onFailure }) {
     ${tools.some(Boolean) && html`<div class="list-tools">${tools}</div>`}
     ${canAct && html`<${BulkActions} filter=${{ ...filter, ...matches.fixed }} ...${{ matches, status, ticks, isEdited }} onTicks=${setTicks} />`}
     <div class="list" ...${SKIP_TARGET}>
-      ${nSteps > 0 && found.length === 0 && likelyMistake(filter)}
+      ${[matches.discarded, matches.purged].map((text) => text && html`<p class="box info" role="note">${sentence(text)}</p>`)}
+      ${nSteps > 0 && found.length === 0 && !matches.discarded && likelyMistake(filter)}
       ${found.length > 0 && table("Messages", found, [["Message", name], ...COLUMNS], (item) => item.id)}
       ${nSteps === 0 ? !error && empty("Loading…") : ending(matches, isBusy, isLive, () => isBusy || goOn("older"))}
     </div>`;
@@ -134,7 +135,9 @@ function likelyMistake({ message_id, payload_matches = "" }) {
 /** Only a search that has read everything may say that no message matches.
  * @param {Matches} matches @param {boolean} isBusy @param {boolean} isLive @param {() => void} goOn */
 function ending({ found, older, skipped }, isBusy, isLive, goOn) {
-  const total = found.length ? `${counted(found.length)} found.` : "No message matches. Filters are exact, and purged messages are gone.";
+  const total = found.length
+    ? `${counted(found.length)} found.`
+    : "No message matches. Filters are exact, and purged messages are not searched.";
   const soFar = `${found.length ? counted(found.length) : "Nothing"} so far.${older ? ` Messages before #${older.after} are unread.` : ""}`;
   return html`<div class="empty">
     <p role="status">${isBusy && "Searching… "}${older || skipped ? soFar : total}</p>

@@ -237,6 +237,8 @@ type Page = {
   ended_early: boolean;
   skip_to?: number;
   selection?: MessageSelection;
+  purged?: string;
+  discarded?: string;
 };
 
 type PastAction = {
@@ -246,6 +248,10 @@ type PastAction = {
   action: string;
   reason: string;
   names_it: boolean;
+  ids?: Array<number>;
+  moved_from?: string | null;
+  sent_to?: string | null;
+  was_waiting?: boolean;
 };
 
 type Paused = {
@@ -276,6 +282,7 @@ type Preview = {
   scheduled?: number | null;
   last_scheduled_at?: string;
   skipped?: number | null;
+  already_there?: number;
   counted?: string;
   selection?: MessageSelection;
 };

@@ -24,7 +24,15 @@ type Match = Item & { readAt: number };
 type Unread = { after?: number; downTo: number };
 type UnreadPart = "older" | "skipped";
 /** What a search has found. It is complete when no part is unread. `fixed` has the times that its ages stood for. */
-type Matches = { found: Match[]; nSteps: number; older?: Unread; skipped?: Required<Unread>; fixed?: Filter };
+type Matches = {
+  found: Match[];
+  nSteps: number;
+  older?: Unread;
+  skipped?: Required<Unread>;
+  fixed?: Filter;
+  purged?: string;
+  discarded?: string;
+};
 /** The ids of the ticked rows, or all matches including those not shown. */
 type Ticks = Set<number> | "all";
 

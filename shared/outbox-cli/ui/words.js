@@ -55,6 +55,27 @@ export const sentence = (text) => capital(text).replace(/\.?$/, ".");
 
 /** @param {string} page @param {Record<string, unknown>} query Empty values are left out. */
 export function link(page, query = {}) {
-  const given = Object.entries(query).flatMap(([name, value]) => (value ? [[name, String(value)]] : []));
+  const given = Object.entries(query).flatMap(([name, value]) =>
+    value ? [value].flat().map((it) => [name.replace(/#\d+$/, ""), String(it)]) : [],
+  );
   return `#/${page}${given.length ? "?" : ""}${new URLSearchParams(given)}`;
+}
+
+/** The reverse of `link`. An address can repeat its type, and the further ones get names such as `type#2`.
+ * @param {string} text @returns {Query} */
+export function readQuery(text) {
+  let nTypes = 0;
+  /** @param {string} name */
+  const numbered = (name) => (/^(message_)?type$/.test(name) && ++nTypes > 1 ? `${name}#${nTypes}` : name);
+  return Object.fromEntries([...new URLSearchParams(text)].map(([name, value]) => [numbered(name), value]));
+}
+
+/** Takes the types out of a query, as a request has them.
+ * @param {Query} query @returns {[types: string | string[] | undefined, others: Query]} */
+export function splitTypes(query) {
+  /** @param {[string, string]} entry */
+  const isType = ([name]) => /^(message_)?type(#\d+)?$/.test(name);
+  const entries = Object.entries(query);
+  const types = entries.filter(isType).flatMap(([, value]) => value || []);
+  return [types.length > 1 ? types : types[0], Object.fromEntries(entries.filter((entry) => !isType(entry)))];
 }

@@ -101,7 +101,7 @@ impl Operation {
         let mut selection = self.selection.clone();
         // These two choose the query (`Takes`), and need no filter.
         selection.status.take_if(|status| matches!(status, State::Pending | State::Dead));
-        Criteria { cutoff: self.counted, ..selection.into() }
+        Criteria { cutoff: self.counted, except_destination: self.to.clone(), ..selection.into() }
     }
 
     /// The requested selection and the operation's id, for the audit. Every batch but the last also

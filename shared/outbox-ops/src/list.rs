@@ -2,6 +2,7 @@
 
 pub(crate) mod excerpt;
 pub(crate) mod listing;
+pub(crate) mod missing;
 pub(crate) mod page;
 pub(crate) mod payload_text;
 
@@ -97,6 +98,7 @@ impl List {
             error if error.is_cancelled() => VerbError::TooMuch(error),
             error => VerbError::Store(error),
         })?;
+        let listed = Box::pin(self.with_missing(store, listed)).await?;
         self.with_excerpts(store, listed).await
     }
 
@@ -113,6 +115,7 @@ impl List {
                 Self { selection: fixed.clone(), ..self.clone() }.listing(store).search().await?
             }
         };
+        let listed = Box::pin(self.with_missing(store, listed)).await?;
         let selection = (fixed != self.selection).then_some(fixed);
         Ok(Page { selection, ..self.with_excerpts(store, listed).await? })
     }

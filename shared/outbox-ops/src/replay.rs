@@ -177,7 +177,7 @@ impl CancelReplay {
         // The count may time out beside a large backlog, but the replay is cancelled all the same.
         let copies =
             Criteria::from(MessageSelection { replay_id: Some(self.id), ..Default::default() });
-        let unsent_copies = count_unfinished(store, &copies, None).await.ok();
+        let unsent_copies = count_unfinished(store, &copies).await.ok();
         Ok(Replayed { is_earlier: !is_done, unsent_copies, ..replay })
     }
 }

@@ -1,10 +1,12 @@
 //! Show: one message's state and history, what it waits for, and what an operator can do.
 
 mod copies;
-mod message;
+pub(crate) mod history;
+pub(crate) mod message;
 mod waits;
 
 pub use copies::ReplayCopy;
+pub use history::PastAction;
 use macro_rules_attribute::derive;
 use outbox_store::statement::{FromRow, Row, sql};
 use outbox_store::{Error, Store};
@@ -17,11 +19,9 @@ use crate::failure::VerbError;
 use crate::json::is_default;
 use crate::meaning::{can_be_redriven, meaning};
 use crate::moment::{age_seconds, optional_time, time};
+use crate::show::history::History;
 use crate::show::message::MessageState;
 use crate::status::{self, Status};
-
-/// The limit in `audit_of.sql`.
-const MAX_AUDIT_ENTRIES: usize = 20;
 
 /// Which message to show, and whether with its content.
 #[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
@@ -49,9 +49,9 @@ pub struct Show {
 pub struct Shown {
     /// The messages; none if they are not in the outbox.
     pub messages: Vec<ShownMessage>,
-    /// What operators did to it, newest first. Only the latest rows of `outbox.audit` are searched.
+    /// The operations that changed or copied it, newest first.
     pub audit: Vec<PastAction>,
-    /// Whether `audit` has reached its limit, so that older entries may be missing.
+    /// Whether `audit` may lack entries, because there are too many or a part could not be read.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub audit_is_cut: bool,
     /// The unfinished and dead copies that replays with the same ids have made of it.
@@ -154,25 +154,6 @@ pub struct LastError {
     pub advice: String,
 }
 
-/// What an operator did.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
-#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
-pub struct PastAction {
-    /// When.
-    #[derive_args(column = "acted_ms", map = time)]
-    pub acted_at: String,
-    /// The person that the program named.
-    pub actor: String,
-    /// The database login.
-    pub db_user: String,
-    /// What.
-    pub action: String,
-    /// Why.
-    pub reason: String,
-    /// Whether the audit names the message. If not, it was a bulk action that may have included it.
-    pub names_it: bool,
-}
-
 impl Show {
     /// Checks that it has either an id or a message id.
     pub fn check(&self) -> Result<(), VerbError> {
@@ -189,8 +170,8 @@ impl Show {
         store.check_version().await?;
         let rows = self.rows(store).await?;
         let messages: Vec<_> = rows.iter().map(MessageState::from_row).collect();
-        let audit = self.audit(store, &messages).await?;
-        let advice = messages.is_empty().then(|| not_there(&audit, self.message_id.is_some()));
+        let history = Box::pin(History::of(store, *self, &messages)).await?;
+        let advice = messages.is_empty().then(|| not_there(&history, self.message_id.is_some()));
         // Only a sent message has copies. A replay from the archive also copies a purged one.
         let sent = messages.iter().filter(|it| it.status == "dispatched").map(|it| it.message_id);
         let originals: Vec<_> =
@@ -202,8 +183,8 @@ impl Show {
         let shown = |(message, row)| ShownMessage::explained(row, message, status.as_ref());
         Ok(Shown {
             messages: messages.iter().zip(&rows).map(shown).collect(),
-            audit_is_cut: audit.len() >= MAX_AUDIT_ENTRIES,
-            audit,
+            audit_is_cut: history.is_cut,
+            audit: history.entries,
             copies,
             copies_are_cut,
             advice,
@@ -215,53 +196,30 @@ impl Show {
         let Self { id, message_id, headers, payload } = self;
         store.guarded(sql!("show/show.sql", id, message_id, headers, payload)).await
     }
-
-    /// What operators did to these messages, newest first. It searches only the audit's latest
-    /// rows. For a deleted message, it finds the entries that name its id or message id.
-    async fn audit(
-        &self,
-        store: &Store,
-        messages: &[MessageState],
-    ) -> Result<Vec<PastAction>, Error> {
-        let ids: Vec<i64> = messages.iter().map(|message| message.id).chain(self.id).collect();
-        let message_ids = messages.iter().map(|message| message.message_id).chain(self.message_id);
-        let mut message_ids: Vec<String> = message_ids.map(|id| id.to_string()).collect();
-        message_ids.dedup();
-        let destinations: Vec<&str> = messages.iter().map(|m| m.destination.as_str()).collect();
-        let groups: Vec<&str> =
-            messages.iter().filter_map(|message| message.message_group.as_deref()).collect();
-        let created_ms = messages.iter().map(|message| message.created_ms).min();
-        store
-            .guarded(sql!("show/audit_of.sql", ids, message_ids, destinations, groups, created_ms))
-            .await
-    }
 }
 
 /// Says where a missing message may be, or what else its id may mean.
-fn not_there(audit: &[PastAction], is_message_id: bool) -> String {
-    match audit.first() {
-        Some(PastAction { action, .. }) if action == "discard" => {
-            "it was discarded. The audit log shows by whom and why".to_owned()
-        }
-        Some(_) => {
-            "only the audit log still has this id. If the message was redriven with a new message \
-             id, that id is in the details column of outbox.audit"
-                .to_owned()
-        }
-        None => {
-            let other_id = if is_message_id {
-                MAY_BE_AWS_ID
-            } else {
-                "a number means the outbox's row id. If it is an id of your application, such as \
-                 an order's, search the payloads or the correlation ids for it"
-            };
-            format!(
-                "{other_id}. If the id is right, the message was never committed, or it was \
-                 dispatched and then purged. Purged messages are in the archive if OUTBOX_ARCHIVE \
-                 was set (docs/operating/archive.md)"
-            )
-        }
+fn not_there(history: &History, is_message_id: bool) -> String {
+    const PURGED: &str = "Purged messages are in the archive if OUTBOX_ARCHIVE was set \
+        (docs/operating/archive.md). Their history lacks the replays that selected by filter";
+    if let Some(how) = history.discard() {
+        return format!("it was {how}");
     }
+    if !history.entries.is_empty() {
+        let new_id = if is_message_id { ", or a redrive gave it a new message id" } else { "" };
+        return format!("only the audit log still has this id. It was purged{new_id}. {PURGED}");
+    }
+    let other_id = if is_message_id {
+        MAY_BE_AWS_ID
+    } else {
+        "a number means the outbox's row id. If it is an id of your application, such as an \
+         order's, search the payloads or the correlation ids for it"
+    };
+    let discarded = if history.is_cut { ", was discarded" } else { "" };
+    format!(
+        "{other_id}. If the id is right, the message was never committed{discarded}, or it was \
+         dispatched and then purged. {PURGED}"
+    )
 }
 
 impl ShownMessage {

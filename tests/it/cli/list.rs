@@ -292,7 +292,7 @@ async fn show_says_in_every_format_if_it_omits_older_audit_entries() {
     for (n_more, is_cut) in [(19, false), (2, true)] {
         db.run(&format!(
             "INSERT INTO outbox.audit (actor, action, n_messages, reason)
-             SELECT 'ada', 'pause', 0, 'test' FROM generate_series(1, {n_more})"
+             SELECT 'ada', 'postpone', 1, 'test' FROM generate_series(1, {n_more})"
         ))
         .await;
         for form in ["table", "json", "ndjson"] {

@@ -36,11 +36,16 @@ async fn a_second_team_gets_new_events_by_a_topic_and_old_ones_by_a_replay() {
     // This one was a reminder, enqueued long before it was sent.
     db.run("UPDATE outbox.message SET created_at = now() - interval '30 days' WHERE id = 1").await;
     db.pending(1).await;
+    db.run(
+        "UPDATE outbox.message SET message_type = CASE id WHEN 1 THEN 'order.paid.v1' ELSE 'order.placed.v1' END;
+         INSERT INTO outbox.message (destination, message_type, payload, dispatched_at) VALUES ('orders', 'order.audited.v1', '{}', now())",
+    )
+    .await;
     relay(&db, &filled(&topic_only)).await;
     let (live, same) = (first.received(1).await, second.received(1).await);
     assert_eq!(live[0].message_id, same[0].message_id);
 
-    reply(&db, &replay, 0).await;
+    assert_eq!(reply(&db, &replay, 0).await["replayed"], 3);
     relay(&db, &filled(&with_history)).await;
     let history = second.received(3).await;
     assert_eq!(history.iter().filter(|it| it.message_id == live[0].message_id).count(), 1);

@@ -223,7 +223,8 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("list_dead", list_arguments("null")),
         ("list_unfinished", list_arguments(r#""pending""#)),
         ("show", vec!["7, NULL, false, false".to_owned(), format!("NULL, {TOKEN}, true, true")]),
-        ("audit_of", vec![format!("{ids}, ARRAY[{TOKEN}], ARRAY['orders'], ARRAY['g2'], 0")]),
+        ("audit_of", vec![format!("{ids}, {ids}, true, 21")]),
+        ("replays_of", vec![format!("{ids}, {TOKEN}, 21")]),
         ("tail", vec![format!("7, {ids}, ARRAY['', 'dead'], 1000")]),
     ]
 }

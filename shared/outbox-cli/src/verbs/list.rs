@@ -72,7 +72,8 @@ pub(crate) async fn run(
     output.show_list(&page, &page.messages, text)?;
     output.note_cut(cut.as_deref());
     output.note_cut(missing_excerpts(&page));
-    if page.messages.is_empty() {
+    output.note_cut(page.discarded.as_deref().or(page.purged.as_deref()).map(plain).as_deref());
+    if page.messages.is_empty() && page.discarded.is_none() {
         warn(mistaken_id(&list));
     }
     Ok(Exit::Ok)
@@ -220,8 +221,8 @@ fn missing_excerpts(page: &Page) -> Option<&'static str> {
 }
 
 fn remarks(page: &Page, cut: Option<&str>) -> Vec<String> {
-    let notes = [cut, missing_excerpts(page)].into_iter().flatten();
-    let mut remarks: Vec<_> = notes.map(str::to_owned).collect();
+    let notes = [cut, missing_excerpts(page), page.discarded.as_deref(), page.purged.as_deref()];
+    let mut remarks: Vec<_> = notes.into_iter().flatten().map(str::to_owned).collect();
     if page.messages.iter().any(|item| item.status == "dead") {
         let show = Command::new("show").arg("ID");
         remarks.push(format!("to see why a message is dead and what to do, run {show}"));
@@ -260,13 +261,7 @@ mod tests {
 
     #[test]
     fn on_a_narrow_terminal_no_line_is_too_long_and_no_name_is_cut() {
-        let page = Page {
-            messages: vec![item(), item()],
-            next: Some(4),
-            ended_early: false,
-            skip_to: None,
-            selection: None,
-        };
+        let page = Page { messages: vec![item(), item()], next: Some(4), ..Page::default() };
         let text = |width| text(&List::default(), &page, cut(&page).as_deref(), width, Colour::Off);
         let narrow = text(80);
         assert!(narrow.lines().all(|line| line.chars().count() <= 80), "{narrow}");

@@ -8,7 +8,7 @@ mod summary;
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
-use count::count_lines;
+use count::{at_most, count_lines};
 use indicatif::{ProgressBar, ProgressStyle};
 use outbox_ops::{
     Action, Change, Cutoff, Discarded, Failure, Operation, Preview, Redriven, Request,
@@ -20,7 +20,7 @@ use uuid::Uuid;
 use crate::args::{self, ChangeArgs, Who};
 use crate::backend::Backend;
 use crate::exit::Exit;
-use crate::output::{Output, messages, plain};
+use crate::output::{Output, plain};
 use crate::prompt::{ask, can_ask};
 use crate::signals::catch_interruption;
 use crate::wake::warn;
@@ -188,7 +188,7 @@ fn confirm(
     preview: &Preview,
     is_to_unused: bool,
 ) -> Result<bool, Failure> {
-    let matched = messages(preview.matched.unsigned_abs());
+    let matched = at_most(change, preview.matched.unsigned_abs());
     let question = match change {
         Change::Redrive => format!("Redrive {matched}?"),
         Change::SendNow => format!("Send {matched} now?"),

@@ -105,8 +105,8 @@ fn text(shown: &Shown, wires: &[WireMessage], width: usize, colour: Colour) -> S
     }
     parts.extend(shown.copies_are_cut.then(|| hanging("", COPIES_ARE_CUT, width)));
     if !shown.audit.is_empty() {
-        let actions =
-            shown.audit.iter().map(|of| hanging("  ", &audit_line(of), width)).collect::<Vec<_>>();
+        let line = |past| hanging("  ", &audit_line(past, &shown.messages), width);
+        let actions: Vec<_> = shown.audit.iter().map(line).collect();
         parts.push(format!("audit log, newest first:\n{}", actions.join("\n")));
     }
     parts.extend(shown.audit_is_cut.then(|| hanging("", AUDIT_IS_CUT, width)));
@@ -121,10 +121,24 @@ fn copy_line(copy: &ReplayCopy) -> String {
     format!("message {id} to {destination}{replay}: {status}{code}")
 }
 
-fn audit_line(past: &PastAction) -> String {
-    let PastAction { acted_at, actor, db_user, action, reason, names_it } = past;
-    let of = if *names_it { "" } else { " (in bulk; may include this message)" };
-    format!("{acted_at}  {action}{of} by {actor} ({db_user}): {reason}")
+/// `TIME  reroute from orders to spare by ada (admin): wrong queue`
+fn audit_line(past: &PastAction, messages: &[ShownMessage]) -> String {
+    let PastAction { acted_at, actor, db_user, action, reason, names_it, ids, .. } = past;
+    let what = if action == "redrive" && past.was_waiting { "send now" } else { action.as_str() };
+    let may = if *names_it { "" } else { "may have been in a " };
+    let is_of_the_only = match messages {
+        [] => ids.len() < 2,
+        [only] => ids.iter().all(|id| *id == only.id),
+        _ => ids.is_empty(),
+    };
+    let ids: Vec<_> = ids.iter().map(i64::to_string).collect();
+    let details = [
+        (!is_of_the_only).then(|| format!(" of message {}", ids.join(" and "))),
+        past.moved_from.as_ref().map(|from| format!(" from {from}")),
+        past.sent_to.as_ref().map(|to| format!(" to {to}")),
+    ];
+    let details: String = details.into_iter().flatten().collect();
+    format!("{acted_at}  {may}{what}{details} by {actor} ({db_user}): {reason}")
 }
 
 fn of_message(message: &ShownMessage, width: usize, colour: Colour) -> String {

@@ -110,26 +110,24 @@ function events({ created_at, first_failed_at, claimed_by, attempts, lost_claims
   ];
 }
 
-/** Leaves out what can't have touched this message, and an operation's further batches.
- * @param {ShownMessage} message @param {PastAction[]} audit */
-function actionsOn({ dispatched_at }, audit) {
-  const end = dispatched_at ? Date.parse(dispatched_at) : Infinity;
-  return audit
-    .filter(({ action, names_it, acted_at }) => action !== "discard" && (names_it || Date.parse(acted_at) <= end))
-    .filter(({ action, reason, names_it }, n, all) => names_it || action !== all[n + 1]?.action || reason !== all[n + 1].reason);
-}
+/** A message id can stand for several messages, and the page shows one. @param {ShownMessage} message @param {PastAction[]} audit */
+const actionsOn = ({ id }, audit) => audit.filter(({ action, ids }) => ids?.includes(id) ?? action !== "discard");
 
 /** @param {PastAction} past @returns {Step} */
-const stepOf = ({ acted_at, action, actor, reason, names_it }) => ({
-  at: acted_at,
-  text: `${names_it ? "A" : "May have been part of a"}${/^[aeiou]/.test(action) ? "n" : ""} ${action} by ${actor}: ${reason}`,
-});
+function stepOf({ acted_at, action, actor, reason, names_it, moved_from, sent_to, was_waiting }) {
+  const what = action === "redrive" && was_waiting ? "“Send now”" : action;
+  const article = `${names_it ? "A" : "May have been part of a"}${/^[aeiou]/.test(what) ? "n" : ""}`;
+  const route = [moved_from && ` from ${visible(moved_from)}`, sent_to && ` to ${visible(sent_to)}`].filter(Boolean).join("");
+  // A redrive clears the row's failure and death, so only this step still tells of them.
+  const wasDead = names_it && !was_waiting && (action === "redrive" || moved_from);
+  return { at: acted_at, text: `${article} ${what}${route} by ${actor}${wasDead ? ", after it was given up" : ""}: ${reason}` };
+}
 
 /** @param {Step[]} steps @param {boolean} [isCut] */
 function story(steps, isCut) {
   const known = steps.flatMap(({ at, ...step }) => (at ? [{ at, ...step }] : [])).sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
   return html`
-    ${isCut && html`<p>Only the latest actions are shown. The <a href="#/audit">audit</a> may have older ones.</p>`}
+    ${isCut && html`<p>Only the latest actions are shown. The <a href="#/audit">audit</a> may have others.</p>`}
     <ol class="story">${known.map(({ at, text, isUndated }) => html`<li>${text}<small>${!isUndated && exactTime(at)}</small></li>`)}</ol>`;
 }
 

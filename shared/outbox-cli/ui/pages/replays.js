@@ -6,7 +6,7 @@ import { Dialog, openDialog, rateField, reasonField, Warnings } from "../dialog.
 import { html } from "../libraries.js";
 import { badge, DestinationField, empty, field, loaded, selectionPairs, submitted, table } from "../parts.js";
 import { cancelledHere, ended, idsField, openReplay, totals, UNANSWERED } from "../replay.js";
-import { count, counted, link, time } from "../words.js";
+import { count, counted, link, splitTypes, time } from "../words.js";
 
 const TONES = { running: "info", interrupted: "warn", finished: "good", cancelled: "" };
 
@@ -34,7 +34,11 @@ function Choice({ query }) {
   /** @param {string} label @param {string} name @param {string} [placeholder] */
   const text = (label, name, placeholder) => field(label, name, { defaultValue: query[name], placeholder });
   /** @param {Event} event */
-  const preview = (event) => openReplay("messages", submitted(event));
+  function preview(event) {
+    const [message_type, others] = splitTypes(submitted(event));
+    openReplay("messages", { ...others, message_type });
+  }
+  const furtherTypes = Object.keys(query).filter((name) => name.startsWith("message_type#"));
   return html`
     <form class="box" onSubmit=${preview}>
       <h2>Send dispatched messages again</h2>
@@ -42,6 +46,7 @@ function Choice({ query }) {
       <div class="fields">
         <${DestinationField} label="Destination" name="destination" known=${known} defaultValue=${query.destination} />
         ${text("Type", "message_type")}
+        ${furtherTypes.map((name) => text("Or type", name))}
         ${text("Group", "message_group")}
         ${text("Correlation id", "correlation_id")}
         ${text("Sent since", "sent_since", "2h or 2026-11-30T18:00Z")}

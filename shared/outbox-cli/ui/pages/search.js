@@ -8,7 +8,7 @@ import { MessageList } from "../list.js";
 import { field, go } from "../parts.js";
 import { mayMissMessages } from "../problems.js";
 import { Suggestions, suggestionsFor } from "../suggestions.js";
-import { capital, count, link } from "../words.js";
+import { capital, count, link, splitTypes } from "../words.js";
 import { MessagePage } from "./message.js";
 
 const START = "2h or 2026-11-30T18:00Z";
@@ -107,7 +107,9 @@ function dayLeftOut({ until, sent_until, dead_before }) {
 
 /** @param {string} name @param {string} value */
 const chipOf = (name, value) =>
-  name === "payload" ? { label: FIELDS.payload_matches[0], value: "(not kept)" } : { label: FIELDS[name]?.[0] ?? name, value };
+  name === "payload"
+    ? { label: FIELDS.payload_matches[0], value: "(not kept)" }
+    : { label: FIELDS[name.replace(/#\d+$/, "")]?.[0] ?? name, value };
 
 /** The bar, and the other fields on request.
  * @param {{values: Query, draft: Query, isOpen: boolean, onToggle: () => void, onEdit: (draft: Query) => void, onSearch: () => void, children: View}} props */
@@ -162,7 +164,9 @@ function SearchForm({ values, draft, isOpen, onToggle, onEdit, onSearch, childre
 }
 
 /** Links that take the filters along. @param {Query} values */
-function followUps({ destination, type, group, correlation_id, since, until, sent_since, sent_until, status = "dispatched", ...others }) {
+function followUps(values) {
+  const [type, rest] = splitTypes(values);
+  const { destination, group, correlation_id, since, until, sent_since, sent_until, status = "dispatched", ...others } = rest;
   const replayed = { destination, message_type: type, message_group: group, correlation_id, since, sent_since };
   const canReplay = Object.values(replayed).some(Boolean) && status === "dispatched" && Object.keys(others).length === 0;
   const erased = correlation_id ? "correlation id" : group && "group";
@@ -201,7 +205,7 @@ function tabs(values, counts, searchEdited) {
 
 /** A single row id shows its message. @param {Query} values @param {boolean} isEdited @param {Live<Status>} status @param {() => void} onFailure */
 function outcome(values, isEdited, status, onFailure) {
-  const { type, group, message_id, replay_id, ...others } = values;
+  const [type, { group, message_id, replay_id, ...others }] = splitTypes(values);
   const ids = /^#?\d{1,18}([ ,]+#?\d{1,18})*$/.test(message_id) ? message_id.match(/\d+/g) : null;
   if (ids?.length === 1 && Object.keys(values).length === 1) {
     return html`<div ...${SKIP_TARGET}><${MessagePage} query=${{ id: ids[0] }} status=${status} /></div>`;

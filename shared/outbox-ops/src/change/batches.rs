@@ -21,7 +21,7 @@ use serde_json::Value;
 
 use crate::change::Operation;
 use crate::change::action::Action;
-use crate::change::count::{count_dead, count_unfinished};
+use crate::change::count::{count_already_there, count_matches};
 use crate::change::kind::{Change, Takes};
 use crate::change::progress::{IdBatch, Progress, SortKey};
 use crate::failure::VerbError;
@@ -79,20 +79,27 @@ impl<'a> Batches<'a> {
 
         let step_until = operation.progress.as_ref().map(|_| Instant::now() + STEP_TIME);
         let mut progress = operation.progress.clone().unwrap_or_default();
-        if progress.began_us == 0 {
+        let is_first_step = progress.began_us == 0;
+        if is_first_step {
             let now = limits.in_time(read_cutoff(store)).await?;
             (progress.began_us, progress.last_id) = (now.at_us(), now.last_id());
         }
         let cutoff = operation.counted.unwrap_or_else(|| progress.beginning());
+        let (change, criteria) = (operation.change(action), operation.criteria().up_to(cutoff));
+        if is_first_step {
+            // Later, the moved messages can't be told from these.
+            progress.n_there_before =
+                Box::pin(count_already_there(store, &criteria, change)).await?;
+        }
         Ok(Self {
             store,
             operation,
-            change: operation.change(action),
+            change,
             actor,
             progress,
             action,
             limits,
-            criteria: operation.criteria().up_to(cutoff),
+            criteria,
             step_until,
             queue: VecDeque::new(),
             next_id: None,
@@ -235,11 +242,7 @@ impl<'a> Batches<'a> {
     async fn count_left(&self) -> Result<u64, Error> {
         let with_claimed = self.change.reports_claimed(self.operation.selection.status);
         let criteria = Criteria { with_claimed, ..self.criteria.clone() };
-        if self.change.takes() == Takes::Dead {
-            return Ok(count_dead(self.store, &criteria, false).await?.matched.unsigned_abs());
-        }
-        // A moved message still matches by its id, so the new destination is left out.
-        count_unfinished(self.store, &criteria, self.operation.to.as_deref()).await
+        count_matches(self.store, &criteria, self.change).await
     }
 }
 

@@ -10,6 +10,9 @@ use crate::selection::MessageSelection;
 use crate::selection::filters::wrong_new_destination;
 use crate::selection::state::State;
 
+pub(super) const ALREADY_THERE: &str =
+    "the messages already have that destination: give `to` a different one";
+
 impl Operation {
     /// Checks the selection, the reason and each option.
     pub fn check(&self, action: Action) -> Result<(), VerbError> {
@@ -109,9 +112,7 @@ impl Operation {
                 "to move pending messages to another destination, name it with `to`. To send them \
                  now, select them with `status` scheduled or retrying"
             }
-            Change::Move(_) if self.to == *destination => {
-                "the messages already have that destination: give `to` a different one"
-            }
+            Change::Move(_) if self.to == *destination => ALREADY_THERE,
             _ => return None,
         };
         Some(problem.to_owned())

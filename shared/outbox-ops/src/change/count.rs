@@ -10,9 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::change::Operation;
 use crate::change::action::Action;
+use crate::change::check::ALREADY_THERE;
 use crate::change::kind::{Change, Takes};
 use crate::dead::DeadCount;
 use crate::failure::VerbError;
+use crate::json::is_default;
 use crate::moment::optional_time;
 use crate::selection::MessageSelection;
 use crate::selection::criteria::{Criteria, select};
@@ -22,7 +24,7 @@ use crate::selection::cutoff::{Cutoff, read_cutoff};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Preview {
-    /// How many messages.
+    /// How many messages. A move takes at most these, because it keeps groups in order.
     pub matched: i64,
     /// The dead ones by destination and code.
     pub dead_letters: Vec<DeadCount>,
@@ -48,6 +50,9 @@ pub struct Preview {
     /// For pending messages: the matches that it leaves out, because they are attempted or claimed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skipped: Option<u64>,
+    /// For a move: the matches that it leaves out, because they have that destination already.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub already_there: u64,
     /// Pass it on with the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
@@ -110,13 +115,19 @@ impl Operation {
         let criteria = Self { selection, ..self.clone() }.criteria().up_to(cutoff.while_counting());
 
         let change = self.change(action);
+        let already_there = Box::pin(count_already_there(store, &criteria, change)).await?;
         if change.takes() == Takes::Dead {
             let mut dead =
                 with_types_if_in_time(|types| count_dead(store, &criteria, types)).await?;
             if change == Change::Discard(Takes::Dead) || self.to.is_some() {
                 dead.releases_held = count_released(store, &criteria, self.to.as_deref()).await;
             }
-            return Ok(Preview { counted: Some(cutoff), selection: with_times, ..dead });
+            return Ok(Preview {
+                already_there,
+                counted: Some(cutoff),
+                selection: with_times,
+                ..dead
+            });
         }
 
         let criteria = Criteria { with_claimed: true, ..criteria };
@@ -126,7 +137,7 @@ impl Operation {
         let ids: BTreeSet<_> = self.selection.ids().iter().collect();
         let has_every_id = !ids.is_empty() && usize::try_from(waiting.matched) == Ok(ids.len());
         let counted = Some(if has_every_id { cutoff.with_every_id() } else { cutoff });
-        Ok(Preview { counted, selection: with_times, ..waiting })
+        Ok(Preview { already_there, counted, selection: with_times, ..waiting })
     }
 
     /// The operation for only the messages of its dry run. Others arrive, die and fall due while
@@ -139,7 +150,7 @@ impl Operation {
 }
 
 /// Counts the selected dead messages. It reads every one of them.
-pub(super) async fn count_dead(
+async fn count_dead(
     store: &Store,
     criteria: &Criteria,
     with_types: bool,
@@ -181,16 +192,42 @@ async fn count_waiting(
     })
 }
 
-/// Counts all unfinished matches, except those of one destination.
-pub(crate) async fn count_unfinished(
+/// Counts all unfinished matches.
+pub(crate) async fn count_unfinished(store: &Store, criteria: &Criteria) -> Result<u64, Error> {
+    let rows: Vec<Row> =
+        select(store, criteria, sql!("count/pending_summary.sql", true, false)).await?;
+    Ok((sum(&rows, "n_messages") + sum(&rows, "n_left_out")).unsigned_abs())
+}
+
+/// For a move: counts the matches that have its destination already. Refuses it if there is no other.
+pub(super) async fn count_already_there(
     store: &Store,
     criteria: &Criteria,
-    except: Option<&str>,
+    change: Change,
+) -> Result<u64, VerbError> {
+    let Some(to) = &criteria.except_destination else { return Ok(0) };
+    if criteria.selection.destination.as_ref().is_some_and(|from| from != to) {
+        return Ok(0);
+    }
+    let mut there = Criteria { except_destination: None, ..criteria.clone() };
+    there.selection.destination = Some(to.clone());
+    let n_there = count_matches(store, &there, change).await?;
+    if n_there > 0 && count_matches(store, criteria, change).await? == 0 {
+        return Err(VerbError::Usage(ALREADY_THERE.to_owned()));
+    }
+    Ok(n_there)
+}
+
+/// Counts the dead matches or the unfinished ones, whichever the change is for.
+pub(super) async fn count_matches(
+    store: &Store,
+    criteria: &Criteria,
+    change: Change,
 ) -> Result<u64, Error> {
-    let mut rows: Vec<Row> =
-        select(store, criteria, sql!("count/pending_summary.sql", true, false)).await?;
-    rows.retain(|row| Some(row.get::<_, &str>("destination")) != except);
-    Ok((sum(&rows, "n_messages") + sum(&rows, "n_left_out")).unsigned_abs())
+    if change.takes() == Takes::Dead {
+        return Ok(count_dead(store, criteria, false).await?.matched.unsigned_abs());
+    }
+    count_unfinished(store, criteria).await
 }
 
 fn sum(rows: &[Row], column: &str) -> i64 {

@@ -5,6 +5,7 @@ use outbox_store::statement::FromRow;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::json::is_default;
 use crate::selection::cutoff::Cutoff;
 
 /// How far an operation has come. The default starts a new one.
@@ -16,6 +17,9 @@ pub struct Progress {
     pub n_messages: u64,
     /// Messages that were not moved, because the new destination has their message id.
     pub(super) n_already_there: u64,
+    /// Messages that had the new destination before it began.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) n_there_before: u64,
     /// When it began, by the database's clock. It is 0 before the first step.
     pub(super) began_us: i64,
     /// The highest id at that time.
@@ -37,6 +41,7 @@ impl Default for Progress {
             operation: Uuid::new_v4(),
             n_messages: 0,
             n_already_there: 0,
+            n_there_before: 0,
             began_us: 0,
             last_id: None,
             n_locked: None,

@@ -49,12 +49,13 @@ impl Operation {
             batches.progress.record(batch, result);
         }
         let progress = batches.next_step();
+        let n_there = batches.progress.n_already_there + batches.progress.n_there_before;
         Ok(Redriven {
             redriven: batches.progress.n_messages,
             skipped: batches.count_skipped().await,
             operation: batches.progress.operation,
             // The last step reports the total.
-            already_there: if progress.is_some() { 0 } else { batches.progress.n_already_there },
+            already_there: if progress.is_some() { 0 } else { n_there },
             progress,
         })
     }

@@ -202,7 +202,7 @@ impl<'a> Listing<'a> {
 
         let is_ahead = |id: &i64| if newest_first { Some(*id) < after } else { Some(*id) > after };
         let skip_to = self.edge_of_times(now_us).await?.filter(is_ahead);
-        Ok(Page { messages: found, next: after, ended_early: true, skip_to, selection: None })
+        Ok(Page { messages: found, next: after, ended_early: true, skip_to, ..Page::default() })
     }
 
     /// Estimates the id after which a walk enters the selected times.

@@ -28,6 +28,14 @@ pub struct Page {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(optional))]
     pub selection: Option<MessageSelection>,
+    /// Says that the range begins before the table does, and names the archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(optional))]
+    pub purged: Option<String>,
+    /// For an id that was not found: who discarded its message, and why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(optional))]
+    pub discarded: Option<String>,
 }
 
 impl Page {

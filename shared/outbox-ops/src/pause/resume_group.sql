@@ -16,11 +16,11 @@ WITH freed AS (
     RETURNING m.id
 ),
 counted AS (
-    SELECT count(*) AS n_messages FROM freed
+    SELECT count(*) AS n_messages, range_agg(int8range(id, id, '[]')) AS changed_ids FROM freed
 ),
 audited AS (
-    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason)
-    SELECT $3::text, 'resume', jsonb_build_object('destination', $1, 'message_group', $2), n_messages, $4::text
+    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, changed_ids)
+    SELECT $3::text, 'resume', jsonb_build_object('destination', $1, 'message_group', $2), n_messages, $4::text, changed_ids
     FROM counted
     WHERE n_messages > 0
 )

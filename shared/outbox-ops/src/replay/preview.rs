@@ -12,10 +12,8 @@ use super::selection::ReplayPlan;
 use super::{DEFAULT_REPLAY_RATE, Replay, ReplayIds, ReplaySelection, Replayed, StoredReplay};
 use crate::destinations::knows_destination;
 use crate::failure::VerbError;
-use crate::list::listing::Listing;
+use crate::list::missing::first_sent;
 use crate::moment::{Moment, time};
-use crate::selection::MessageSelection;
-use crate::selection::state::State;
 use crate::selection::walk::rest_ms;
 
 const MOST_IN_A_STEP: usize = 50_000;
@@ -201,18 +199,13 @@ async fn notes(
     Ok(notes)
 }
 
-/// The purge goes by the time of sending, so it has taken nothing that was sent after a message
-/// that is still there. A time of enqueue proves nothing: delayed and dead messages stay longer.
+/// A note if the range begins before the table does.
 async fn purged(
     since_ms: Option<i64>,
     identity: &Identity,
     store: &Store,
 ) -> Result<Option<String>, VerbError> {
-    let sent = MessageSelection { status: Some(State::Dispatched), ..Default::default() };
-    let oldest =
-        Listing { store, criteria: sent.into(), oldest_first: true, after: None, limit: 50 };
-    // These times all have one format, so their texts sort as they do.
-    let first = oldest.search().await?.messages.into_iter().filter_map(|it| it.dispatched_at).min();
+    let first = first_sent(store).await?;
     if first.is_some() && since_ms.map(time) >= first {
         return Ok(None);
     }

@@ -30,6 +30,8 @@ pub(crate) struct Criteria {
     pub(crate) payload_pattern: Option<String>,
     /// Whether a claimed message matches every status, so that a count can name it as left out.
     pub(crate) with_claimed: bool,
+    /// A move leaves out the messages that have its destination already.
+    pub(crate) except_destination: Option<String>,
     /// Without one, each query selects by the time at which it runs.
     pub(crate) cutoff: Option<Cutoff>,
 }
@@ -80,6 +82,9 @@ impl Criteria {
         let mut filters = Value::from(filters);
         if self.with_claimed {
             filters["with_claimed"] = json!(true);
+        }
+        if let Some(name) = &self.except_destination {
+            filters["except_destination"] = json!(name);
         }
         if let Some(text) = &self.payload_text {
             filters["payload_text"] = json!(text);

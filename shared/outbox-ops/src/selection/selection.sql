@@ -7,6 +7,7 @@
 AND ($1::bigint[] IS NULL OR m.id = ANY ($1))
 AND ($2::jsonb ->> 'message_id' IS NULL OR m.message_id = ($2 ->> 'message_id')::uuid)
 AND ($2 ->> 'destination' IS NULL OR (m.destination >= $2 ->> 'destination' AND m.destination <= $2 ->> 'destination'))
+AND ($2 ->> 'except_destination' IS NULL OR m.destination <> $2 ->> 'except_destination')
 AND ($2 ->> 'message_type' IS NULL OR CASE jsonb_typeof($2 -> 'message_type')
     WHEN 'array' THEN ($2 -> 'message_type') ? m.message_type
     ELSE m.message_type = $2 ->> 'message_type'

@@ -1,59 +1,95 @@
 -- outbox.audit_of
--- Find what operators did to a message, among the audit's latest rows.
---   $1 bigint[] its id, or those of its copies
---   $2 text[]   its message id
---   $3 text[]   its destinations, because an operation on a whole destination or on all may have affected it
---   $4 text[]   its message groups
---   $5 bigint   when it was enqueued, in milliseconds since 1970. NULL for a deleted message, which leaves only the rows that name it.
--- Returns acted_ms, actor, db_user, action, reason and names_it, newest first: at most 20 of the latest 1,000 rows. names_it is false for a
--- row that only may concern the message.
--- Searching details for a message id is slow. A message that still exists is found by its id, and the search only adds its
--- discarded copies. For such a message, large details are searched only within the latest 2 MB.
--- The message's own row shows which replay inserted it. An erasure names every message that it changed.
--- Uses message_pkey.
-WITH marks AS MATERIALIZED (
-    SELECT array_agg(m.replay_id) AS replay_ids, array_agg(m.message_type) AS types, array_agg(m.correlation_id) AS correlation_ids,
-           array_agg(m.enqueued_as) AS first_ids
-    FROM outbox.message AS m
-    WHERE m.id = ANY ($1::bigint[])
+-- Find the operations that changed these messages.
+--   $1 bigint[] their ids, whether or not the table still has them
+--   $2 bigint[] for each, the last audit row that can concern it
+--   $3 boolean  whether to read the rows without changed_ids too, which no index finds by id
+--   $4 bigint   most operations to return. The certain ones come first, and then the latest.
+-- Returns an entry for each operation. names_it is false if it only may have changed them.
+-- An earlier release, or a change by hand, leaves changed_ids NULL. Such a row's details may name the messages. If not, its selection
+-- can only rule a message out, or prove a change if it took every message that it named.
+-- Uses message_pkey, audit_changed_idx and audit_without_ids_idx.
+WITH subject AS MATERIALIZED (
+    SELECT given.id, given.last_row, m.id IS NOT NULL AS is_there, m.enqueued_as, m.message_id, m.destination, m.message_type,
+           m.message_group, m.correlation_id, m.replay_id, m.created_at, m.available_at, m.dispatched_at, m.dead_at, m.erased_at,
+           -- After a restore, older rows can be about another message with this id. A producer's clock may be ahead.
+           CASE WHEN m.created_at <= now() THEN least(m.created_at, m.first_failed_at, m.dispatched_at, m.dead_at) ELSE '-infinity' END AS since
+    FROM unnest($1::bigint[], $2::bigint[]) AS given (id, last_row)
+    LEFT JOIN LATERAL (SELECT * FROM outbox.message WHERE id = given.id LIMIT 1) AS m ON true
+),
+found AS MATERIALIZED (
+    SELECT s.id AS subject_id, a.*, coalesce(a.selection ->> 'operation', a.id::text) AS operation
+    FROM subject AS s
+    CROSS JOIN LATERAL (
+        SELECT id, acted_at, actor, db_user, action, selection, n_messages, reason, true AS is_named,
+               CASE WHEN action IN ('reroute', 'redrive') THEN details -> s.id::text END AS detail
+        FROM outbox.audit
+        WHERE changed_ids @> s.id
+        UNION ALL
+        SELECT id, acted_at, actor, db_user, action, selection, n_messages, reason, details ? s.id::text, details -> s.id::text
+        FROM outbox.audit
+        WHERE $3::boolean AND changed_ids IS NULL AND acted_at >= s.since AND n_messages > 0 AND action <> 'replay'
+          AND CASE
+              WHEN details <> '{}' AND action IN ('discard', 'erase', 'redrive', 'reroute') THEN details ? s.id::text
+              -- The same operation's reroute names these messages.
+              WHEN action = 'redrive' AND selection ? 'to' THEN false
+              WHEN selection ? 'ids' THEN selection -> 'ids' @> to_jsonb(s.id) OR selection -> 'ids' @> to_jsonb(s.enqueued_as)
+              ELSE s.is_there
+          END
+        OFFSET 0
+    ) AS a
+    WHERE a.acted_at >= s.since AND a.id <= s.last_row AND a.id > coalesce(s.replay_id, 0)
+      AND NOT (s.is_there AND (a.action = 'discard' OR a.action = 'erase' AND s.erased_at IS NULL))
+),
+-- The rows that gave a message another destination or message id.
+renamed AS MATERIALIZED (
+    SELECT subject_id, id, action, detail FROM found WHERE detail IS NOT NULL
+),
+judged AS (
+    SELECT f.*,
+           (f.is_named
+            -- A redrive without a rate makes its messages due at its own time.
+            OR f.action = 'redrive' AND s.available_at = f.acted_at
+            OR f.selection ?& ARRAY['message_id', 'destination']
+            OR CASE WHEN jsonb_typeof(f.selection -> 'ids') = 'array' THEN
+                   sum(f.n_messages) OVER (PARTITION BY f.subject_id, f.operation) = jsonb_array_length(f.selection -> 'ids')
+               END) IS TRUE AS names_it
+    FROM found AS f
+    JOIN subject AS s ON s.id = f.subject_id
+    WHERE f.is_named OR NOT s.is_there OR (
+        (f.acted_at <= s.dispatched_at OR f.action NOT IN ('redrive', 'resume') OR s.dispatched_at IS NULL)
+        AND (f.acted_at <= s.dead_at OR f.action <> 'redrive' OR s.dead_at IS NULL)
+        -- Whatever an operation redrives has a due time from then on.
+        AND (f.action <> 'redrive' OR NOT f.selection ? 'operation' OR s.available_at IS NOT NULL)
+        AND (coalesce(f.selection ->> 'destination', '*') = '*' OR f.selection ->> 'destination' = coalesce(
+            (SELECT r.detail #>> '{}' FROM renamed AS r WHERE r.subject_id = s.id AND r.action = 'reroute' AND r.id > f.id ORDER BY r.id LIMIT 1),
+            s.destination))
+        AND (NOT f.selection ? 'message_id' OR f.selection ->> 'message_id' = coalesce(
+            (SELECT r.detail ->> 'old' FROM renamed AS r WHERE r.subject_id = s.id AND r.action = 'redrive' AND r.id > f.id ORDER BY r.id LIMIT 1),
+            s.message_id::text))
+        AND (NOT f.selection ? 'message_type' OR f.selection -> 'message_type' ? s.message_type)
+        AND (NOT f.selection ? 'replay_id' OR f.selection ->> 'replay_id' = s.replay_id::text)
+        AND (NOT f.selection ? 'since_ms' OR f.selection -> 'since_ms' <= to_jsonb(extract(epoch FROM s.created_at) * 1000))
+        AND (NOT f.selection ? 'until_ms' OR f.selection -> 'until_ms' > to_jsonb(extract(epoch FROM s.created_at) * 1000 - 1))
+        -- An erasure may have put a digest in place of either name.
+        AND NOT EXISTS (
+            SELECT FROM (VALUES (f.selection ->> 'message_group', s.message_group), (f.selection ->> 'correlation_id', s.correlation_id))
+                AS name (wanted, own)
+            WHERE wanted IS NOT NULL
+              AND (own IN (wanted, 'erased:' || encode(sha256(convert_to(wanted, 'UTF8')), 'hex'))
+                   OR wanted = 'erased:' || encode(sha256(convert_to(own, 'UTF8')), 'hex')) IS NOT TRUE
+        )
+    )
 )
-SELECT (extract(epoch FROM a.acted_at) * 1000)::bigint AS acted_ms,
-       a.actor, a.db_user, a.action, a.reason, named.names_it
-FROM (
-    SELECT id, acted_at, actor, db_user, action, selection, n_messages, reason, details,
-           sum(pg_column_size(details)) OVER (ORDER BY id DESC ROWS UNBOUNDED PRECEDING) AS bytes_so_far
-    FROM outbox.audit
-    ORDER BY id DESC
-    LIMIT 1000
-) AS a
-CROSS JOIN marks
-CROSS JOIN LATERAL (
-    SELECT (a.id = ANY (marks.replay_ids)) IS TRUE
-           OR EXISTS (
-               SELECT FROM unnest($1::bigint[] || marks.first_ids) AS of (id)
-               WHERE a.selection -> 'ids' @> to_jsonb(of.id)
-                  OR (a.n_messages > 0 AND a.selection -> 'row_ids' @> to_jsonb(of.id))
-                  OR a.details ? of.id::text
-           )
-           OR (a.n_messages > 0 AND a.selection ->> 'message_id' = ANY ($2::text[])
-               AND coalesce(a.selection ->> 'destination' = ANY ($3::text[]), true)) IS TRUE
-           OR EXISTS (
-               SELECT FROM unnest($2::text[]) AS of (message_id)
-               WHERE CASE WHEN $5::bigint IS NULL OR pg_column_size(a.details) <= 4000 OR a.bytes_so_far <= 2000000
-                   THEN position(of.message_id IN a.details::text) > 0
-               END
-           ) AS names_it
-) AS named
-WHERE named.names_it
-   OR (
-        a.acted_at >= timestamptz 'epoch' + $5::bigint * interval '1 millisecond'
-        AND a.action NOT IN ('erase', 'cancel_replay')
-        AND coalesce(a.selection -> 'ids', a.selection -> 'message_id') IS NULL
-        AND coalesce(a.selection ->> 'destination', '*') = ANY (ARRAY['*'] || $3::text[])
-        AND (a.selection ->> 'message_group' IS NULL OR a.selection ->> 'message_group' = ANY ($4::text[]))
-        AND (a.selection ->> 'message_type' IS NULL OR a.selection ->> 'message_type' = ANY (marks.types))
-        AND (a.selection ->> 'correlation_id' IS NULL OR a.selection ->> 'correlation_id' = ANY (marks.correlation_ids))
-        AND (a.selection ->> 'replay_id' IS NULL OR a.selection ->> 'replay_id' = ANY (marks.replay_ids::text[]))
-   )
-ORDER BY a.id DESC
-LIMIT 20
+SELECT (extract(epoch FROM max(acted_at)) * 1000)::bigint AS acted_ms, min(actor) AS actor, min(db_user) AS db_user,
+       -- A move of dead messages has a row for the reroute, and one for the redrive.
+       max(action) AS action,
+       min(reason) AS reason, bool_or(names_it) AS names_it,
+       coalesce(array_agg(DISTINCT subject_id) FILTER (WHERE names_it), array_agg(DISTINCT subject_id)) AS ids,
+       string_agg(DISTINCT detail #>> '{}', ', ') FILTER (WHERE action = 'reroute') AS moved_from,
+       min(selection ->> 'to') AS sent_to,
+       bool_or(selection ? 'pending') AS was_waiting,
+       max(id) AS audit_id
+FROM judged
+GROUP BY operation
+ORDER BY bool_or(names_it) DESC, max(id) DESC
+LIMIT $4::bigint

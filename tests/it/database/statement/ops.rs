@@ -499,8 +499,8 @@ pub(super) const ALL: &[Query] = &[
     Query {
         name: "audit_of",
         sql: include_str!("../../../../shared/outbox-ops/src/show/audit_of.sql"),
-        params: &[Type::INT8_ARRAY, Type::TEXT_ARRAY, Type::TEXT_ARRAY, Type::TEXT_ARRAY, Type::INT8],
-        columns: &["acted_ms", "actor", "db_user", "action", "reason", "names_it"],
+        params: &[Type::INT8_ARRAY, Type::INT8_ARRAY, Type::BOOL, Type::INT8],
+        columns: &["acted_ms", "actor", "db_user", "action", "reason", "names_it", "ids", "moved_from", "sent_to", "was_waiting", "audit_id"],
     },
     Query {
         name: "copies",
@@ -509,10 +509,22 @@ pub(super) const ALL: &[Query] = &[
         columns: &["id", "destination", "replay_id", "last_error_code", "status", "is_cut"],
     },
     Query {
+        name: "former_rows",
+        sql: include_str!("../../../../shared/outbox-ops/src/show/former_rows.sql"),
+        params: &[Type::INT8, Type::UUID, Type::INT8],
+        columns: &["id", "last_row"],
+    },
+    Query {
         name: "has_replays",
         sql: include_str!("../../../../shared/outbox-ops/src/show/has_replays.sql"),
         params: &[],
         columns: &["has_replays"],
+    },
+    Query {
+        name: "replays_of",
+        sql: include_str!("../../../../shared/outbox-ops/src/show/replays_of.sql"),
+        params: &[Type::INT8_ARRAY, Type::UUID, Type::INT8],
+        columns: &["acted_ms", "actor", "db_user", "action", "reason", "names_it", "ids", "moved_from", "sent_to", "was_waiting", "audit_id"],
     },
     Query {
         name: "show",

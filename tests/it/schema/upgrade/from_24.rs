@@ -1,6 +1,8 @@
 //! Upgrading from schema version 24. It drops the *old views* `message_with_payload` and `payload`,
 //! unless the application uses them.
 
+use std::time::{Duration, Instant};
+
 use outbox_store::{Login, Repairs, SCHEMA_VERSION, Schema, lacking_in, upgrade_sql};
 use outbox_tests::Database;
 
@@ -235,6 +237,43 @@ async fn the_upgrade_does_not_take_over_an_applications_column_enqueued_as() {
         let error = tool.upgrade(&db).await.unwrap_err();
         assert!(error.contains("column enqueued_as of table outbox.message"), "{tool:?}: {error}");
     }
+}
+
+/// The audit has a million ids in a few large rows, and many small rows.
+#[tokio::test]
+async fn a_large_audit_keeps_its_rows_and_histories_and_holds_up_no_producer() {
+    let db = with_a_message().await;
+    db.run(
+        "INSERT INTO outbox.audit (actor, action, n_messages, reason, details)
+         SELECT 'ada', 'reroute', 5000, 'large', (SELECT jsonb_object_agg(id, 'ordres') FROM generate_series(5001, 10000) AS id)
+         FROM generate_series(1, 200);
+         INSERT INTO outbox.audit (actor, action, n_messages, reason, details)
+         SELECT 'ada', 'reroute', 1, 'small', jsonb_build_object(CASE n WHEN 1 THEN 1 ELSE -n END, 'ordres') FROM generate_series(1, 100000) AS n",
+    )
+    .await;
+    let kept = "SELECT format('%s %s %s', count(*), sum(n_messages), sum(pg_column_size(details))) FROM outbox.audit";
+    let before: String = db.value(kept).await;
+
+    let producer = db.connect().await;
+    let mut longest = Duration::ZERO;
+    let produce = async {
+        loop {
+            let started = Instant::now();
+            producer.batch_execute(ENQUEUE).await.unwrap();
+            longest = longest.max(started.elapsed());
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    // The other branch ends only by a panic. The enqueue that waited ends before the program does.
+    tokio::select! {
+        upgraded = Tool::Program.upgrade(&db) => drop(upgraded.unwrap()),
+        () = produce => {}
+    }
+    assert!(longest < Duration::from_secs(1), "{longest:?}");
+
+    assert_eq!(db.value::<String>(kept).await, before);
+    let shown = outbox(&db.url(), &["show", "1"]).await.stdout;
+    assert!(shown.contains("  reroute from ordres by ada") && !shown.contains("large"), "{shown}");
 }
 
 async fn with_a_message() -> Database {

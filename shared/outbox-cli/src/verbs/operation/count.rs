@@ -18,9 +18,19 @@ pub(super) fn count_lines(change: Change, preview: &Preview) -> Vec<String> {
         table_of_types([preview]),
         scheduled_note([preview]),
         left_out_note(change, preview),
+        (preview.already_there > 0).then(|| {
+            format!("this leaves out {} at that destination", messages(preview.already_there))
+        }),
         release_note(change, [preview]),
     ];
     lines.into_iter().flatten().collect()
+}
+
+/// The number of messages that a change would take. A move leaves a message behind an earlier one of
+/// its group, and one whose message id the new destination has. Only the move itself finds those.
+pub(super) fn at_most(change: Change, n_messages: u64) -> String {
+    let is_bound = matches!(change, Change::Move(_)) && n_messages > 0;
+    format!("{}{}", if is_bound { "at most " } else { "" }, messages(n_messages))
 }
 
 /// Says how many of the counted messages are not late, but meant for later, and for when.

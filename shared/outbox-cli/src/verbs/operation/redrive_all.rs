@@ -59,7 +59,9 @@ pub(super) async fn run(
 
     let matched = in_words(previews.results().map(|preview| preview.matched.unsigned_abs()).sum());
     let verb = if operation.dry_run { "dry run: would redrive" } else { "would redrive" };
-    let plan = previews.line_where(&format!("{verb} {matched}"), |preview| preview.matched > 0);
+    let at_most = if operation.to.is_some() { "at most " } else { "" };
+    let plan =
+        previews.line_where(&format!("{verb} {at_most}{matched}"), |preview| preview.matched > 0);
     let plan = plan.map(|line| {
         let lines = [
             Some(table_of_matches(&previews)),

@@ -6,7 +6,7 @@ use outbox_ops::{
 use outbox_runtime::advice::Command;
 use serde::Serialize;
 
-use super::count::count_lines;
+use super::count::{at_most, count_lines};
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain};
 
@@ -56,14 +56,14 @@ impl<'a> OperationSummary<'a> {
     pub(super) fn after(self, preview: &Preview) -> Self {
         let n_found = n_found(preview);
         let n_expected =
-            if self.reports_claimed() { n_found } else { preview.matched.unsigned_abs() };
+            if self.reports_claimed() { n_found } else { n_found - preview.skipped.unwrap_or(0) };
         Self { n_found: Some(n_found), n_expected, ..self }
     }
 
     pub(super) fn with_dry_run(self, preview: &Preview) -> Self {
         let n_messages = preview.matched.unsigned_abs();
         let mut lines = count_lines(self.change, preview);
-        lines.push(format!("dry run: would affect {}", messages(n_messages)));
+        lines.push(format!("dry run: would affect {}", at_most(self.change, n_messages)));
         let headline = lines.join("\n");
         Self { headline, n_messages, n_found: Some(n_found(preview)), ..self }
     }
@@ -226,7 +226,7 @@ impl<'a> OperationSummary<'a> {
 }
 
 fn n_found(preview: &Preview) -> u64 {
-    preview.matched.unsigned_abs() + preview.skipped.unwrap_or(0)
+    preview.matched.unsigned_abs() + preview.skipped.unwrap_or(0) + preview.already_there
 }
 
 #[cfg(test)]

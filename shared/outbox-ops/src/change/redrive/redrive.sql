@@ -57,12 +57,13 @@ redriven AS (
 counted AS (
     SELECT count(*) AS n_messages,
            CASE WHEN $5 THEN jsonb_object_agg(id, jsonb_build_object('old', old_message_id, 'new', message_id)) END
-               AS message_ids
+               AS message_ids,
+           range_agg(int8range(id, id, '[]')) AS changed_ids
     FROM redriven
 ),
 audited AS (
-    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details)
-    SELECT $6::text, 'redrive', $7::jsonb, n_messages, $8::text, coalesce(message_ids, '{}')
+    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
+    SELECT $6::text, 'redrive', $7::jsonb, n_messages, $8::text, coalesce(message_ids, '{}'), changed_ids
     FROM counted
     WHERE n_messages > 0
 )

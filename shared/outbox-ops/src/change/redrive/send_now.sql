@@ -27,11 +27,11 @@ changed AS (
     RETURNING m.id
 ),
 counted AS (
-    SELECT count(*) AS n_messages FROM changed
+    SELECT count(*) AS n_messages, range_agg(int8range(id, id, '[]')) AS changed_ids FROM changed
 ),
 audited AS (
-    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason)
-    SELECT $2::text, 'redrive', $3::jsonb, n_messages, $4::text
+    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, changed_ids)
+    SELECT $2::text, 'redrive', $3::jsonb, n_messages, $4::text, changed_ids
     FROM counted
     WHERE n_messages > 0
 )

@@ -8,7 +8,7 @@ pub(super) const ADMIN: &[super::Right] = &[
     ("DELETE", "archive_upload", ""),
     ("INSERT", "archive_upload", ""),
     ("SELECT", "audit", ""),
-    ("INSERT", "audit", "actor, action, selection, n_messages, reason, details"),
+    ("INSERT", "audit", "actor, action, selection, n_messages, reason, details, changed_ids"),
     ("SELECT", "backlog", ""),
     ("SELECT", "bookmark_state", ""),
     ("SELECT", "dead_letter", ""),

@@ -20,12 +20,14 @@ WITH discarded AS (
 ),
 counted AS (
     SELECT count(*) AS n_messages,
-           jsonb_object_agg(id, message_id) || jsonb_object_agg(coalesce(enqueued_as, id), message_id) AS message_ids
+           jsonb_object_agg(id, message_id) || jsonb_object_agg(coalesce(enqueued_as, id), message_id) AS message_ids,
+           range_agg(int8range(id, id, '[]'))
+               + coalesce(range_agg(int8range(enqueued_as, enqueued_as, '[]')) FILTER (WHERE enqueued_as IS NOT NULL), '{}') AS changed_ids
     FROM discarded
 ),
 audited AS (
-    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details)
-    SELECT $3::text, 'discard', $4::jsonb, n_messages, $5::text, message_ids
+    INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
+    SELECT $3::text, 'discard', $4::jsonb, n_messages, $5::text, message_ids, changed_ids
     FROM counted
     WHERE n_messages > 0
 )

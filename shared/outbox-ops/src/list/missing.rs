@@ -1,0 +1,98 @@
+//! What a list can't find, because it has left the table.
+
+use outbox_store::statement::{FromRow, sql};
+use outbox_store::{Error, Store};
+
+use super::List;
+use crate::list::listing::Listing;
+use crate::list::page::Page;
+use crate::moment::time;
+use crate::selection::MessageSelection;
+use crate::selection::cutoff::clock_ms;
+use crate::selection::state::State;
+use crate::show::Show;
+use crate::show::history::History;
+use crate::show::message::MessageState;
+
+impl List {
+    /// Adds the notes about discarded and purged messages. A login that may read only the messages
+    /// still gets its page.
+    pub(super) async fn with_missing(&self, store: &Store, mut page: Page) -> Result<Page, Error> {
+        let unless_forbidden = |note: Result<Option<String>, Error>| match note {
+            Err(error) if error.is_forbidden() => Ok(None),
+            note => note,
+        };
+        if page.messages.is_empty() && self.after.is_none() {
+            page.discarded = unless_forbidden(self.discarded(store).await)?;
+        }
+        if page.discarded.is_none() {
+            page.purged = unless_forbidden(self.purged(store, &page).await)?;
+        }
+        Ok(page)
+    }
+
+    /// For a search by one id or message id.
+    async fn discarded(&self, store: &Store) -> Result<Option<String>, Error> {
+        let show = match (self.selection.ids(), self.selection.message_id) {
+            (&[id], None) => Show { id: Some(id), ..Show::default() },
+            (&[], Some(id)) => Show { message_id: Some(id), ..Show::default() },
+            _ => return Ok(None),
+        };
+        let messages: Vec<_> = show.rows(store).await?.iter().map(MessageState::from_row).collect();
+        let which = if messages.is_empty() { "it" } else { "another destination's copy" };
+        let history = History::of(store, show, &messages).await?;
+        Ok(history.discard().map(|how| format!("{which} was {how}")))
+    }
+
+    /// The first page has it if the search has a start. Any other search by filter has it at its end,
+    /// and only if there is an archive to turn to.
+    async fn purged(&self, store: &Store, page: &Page) -> Result<Option<String>, Error> {
+        let selection = &self.selection;
+        let has_start = selection.since.or(selection.sent_since).is_some();
+        let has_filter = *selection != MessageSelection::default() || self.payload_text().is_some();
+        let is_its_page =
+            if has_start { self.after.is_none() } else { has_filter && page.next.is_none() };
+        let has_found_all = (selection.message_id.is_some() && !page.messages.is_empty())
+            || (selection.row_ids.is_some() && page.messages.len() >= selection.ids().len());
+        let takes_sent = matches!(selection.implied_state(), None | Some(State::Dispatched));
+        if !is_its_page || has_found_all || !takes_sent {
+            return Ok(None);
+        }
+
+        let archives = store.own_past().await?.archives;
+        if archives.is_empty() {
+            let was_purged: bool = store.guarded(sql!("../purger/was_purged.sql")).await?;
+            if !has_start || !was_purged {
+                return Ok(None);
+            }
+        }
+        let now_ms = clock_ms(store).await?;
+        let starts = [selection.since, selection.sent_since].into_iter().flatten();
+        let since_ms = starts.map(|start| start.in_ms(now_ms)).max();
+        let first = first_sent(store).await?;
+        if first.is_some() && since_ms.map(time) >= first {
+            return Ok(None);
+        }
+
+        let start = first.map(|at| format!(", which starts with messages sent at {at}"));
+        let start = start.unwrap_or_default();
+        let rest = if archives.is_empty() {
+            "Purged messages are gone, because there is no archive".to_owned()
+        } else {
+            format!("Purged messages are in the archive {}", archives.join(" or "))
+        };
+        Ok(Some(format!("this searched only the table{start}. {rest}")))
+    }
+}
+
+/// When the table's oldest messages were sent. These times all have one format, so their texts sort
+/// as they do.
+///
+/// The purge goes by the time of sending, so it has taken nothing that was sent after a message
+/// that is still there. A time of enqueue proves nothing: delayed and dead messages stay longer.
+pub(crate) async fn first_sent(store: &Store) -> Result<Option<String>, Error> {
+    let sent = MessageSelection { status: Some(State::Dispatched), ..Default::default() };
+    let oldest =
+        Listing { store, criteria: sent.into(), oldest_first: true, after: None, limit: 50 };
+    Ok(oldest.search().await?.messages.into_iter().filter_map(|it| it.dispatched_at).min())
+}

@@ -1,0 +1,115 @@
+//! A message's history: the operations that changed or copied it.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use macro_rules_attribute::derive;
+use outbox_store::statement::{FromRow, Row, sql};
+use outbox_store::{Error, Store};
+use serde::{Deserialize, Serialize};
+
+use super::Show;
+use crate::json::is_default;
+use crate::moment::time;
+use crate::show::message::MessageState;
+
+const MAX_ENTRIES: usize = 20;
+
+/// What an operator did.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
+#[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
+pub struct PastAction {
+    /// When.
+    #[derive_args(column = "acted_ms", map = time)]
+    pub acted_at: String,
+    /// The person that the program named.
+    pub actor: String,
+    /// The database login.
+    pub db_user: String,
+    /// What.
+    pub action: String,
+    /// Why.
+    pub reason: String,
+    /// Whether it is certain. If not, the operation only may have included the message.
+    pub names_it: bool,
+    /// The row ids that it concerns. A message id can stand for several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ids: Vec<i64>,
+    /// For a move: the message's destination before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved_from: Option<String>,
+    /// For a move, or a replay to another destination: that destination.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sent_to: Option<String>,
+    /// Whether it took waiting messages. Such a redrive has only made them due.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub was_waiting: bool,
+}
+
+pub(crate) struct History {
+    /// Newest first.
+    pub(crate) entries: Vec<PastAction>,
+    /// Whether entries may be missing: there are too many, or a part could not be read.
+    pub(crate) is_cut: bool,
+}
+
+impl History {
+    /// `messages` are those that the table has for this request.
+    pub(crate) async fn of(
+        store: &Store,
+        show: Show,
+        messages: &[MessageState],
+    ) -> Result<Self, Error> {
+        let gone_id = show.id.filter(|_| messages.is_empty());
+        let mut is_cut = false;
+        let mut last_rows = BTreeMap::new();
+        if gone_id.is_some() || show.message_id.is_some() {
+            let created_ms = messages.iter().map(|message| message.created_ms).min();
+            let search = sql!("former_rows.sql", gone_id, show.message_id, created_ms);
+            let former: Result<Vec<(i64, i64)>, Error> = store.guarded(search).await;
+            match former {
+                Err(error) if error.is_cancelled() => is_cut = true,
+                former => last_rows.extend(former?),
+            }
+        }
+        last_rows.extend(messages.iter().map(|it| it.id).chain(gone_id).map(|id| (id, i64::MAX)));
+        let (ids, last_rows): (Vec<i64>, Vec<i64>) = last_rows.into_iter().unzip();
+
+        // One more shows whether there are too many.
+        let limit = i64::try_from(MAX_ENTRIES + 1).unwrap_or(i64::MAX);
+        let all: Result<Vec<Row>, Error> =
+            store.guarded(sql!("audit_of.sql", ids, last_rows, true, limit)).await;
+        let mut rows: Vec<Row> = match all {
+            Err(error) if error.is_cancelled() => {
+                is_cut = true;
+                store.guarded(sql!("audit_of.sql", ids, last_rows, false, limit)).await?
+            }
+            all => all?,
+        };
+
+        // A discarded message was never sent, so no replay has copied it.
+        let is_discard = |row: &Row| row.get::<_, &str>("action") == "discard";
+        if !messages.is_empty() || !rows.iter().any(is_discard) {
+            let replays: Result<Vec<Row>, Error> =
+                store.guarded(sql!("replays_of.sql", ids, show.message_id, limit)).await;
+            match replays {
+                Err(error) if error.is_cancelled() || error.is_forbidden() => is_cut = true,
+                replays => rows.extend(replays?),
+            }
+        }
+
+        let newest_first = |row: &Row| Reverse(row.get::<_, i64>("audit_id"));
+        rows.sort_by_key(|row| (!row.get::<_, bool>("names_it"), newest_first(row)));
+        is_cut |= rows.len() > MAX_ENTRIES;
+        rows.truncate(MAX_ENTRIES);
+        rows.sort_by_key(newest_first);
+        Ok(Self { entries: rows.iter().map(PastAction::from_row).collect(), is_cut })
+    }
+
+    /// `discarded by ada at 2026-11-30T18:00:00.000Z: order is void`
+    pub(crate) fn discard(&self) -> Option<String> {
+        let PastAction { actor, acted_at, reason, .. } =
+            self.entries.iter().find(|it| it.action == "discard" && it.names_it)?;
+        Some(format!("discarded by {actor} at {acted_at}: {reason}"))
+    }
+}
