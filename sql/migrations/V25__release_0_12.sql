@@ -494,9 +494,9 @@ SELECT
           AND state.breaker_opened_at IS NOT NULL
     ) AS breaker_open,
     count(*) FILTER (WHERE class = 'held group') AS held_groups,
-    sum(n_held)::bigint AS held
+    count(*) FILTER (WHERE class = 'held') AS held
 FROM (
-    SELECT destination, CASE WHEN locked_until > now() THEN 'claimed' ELSE 'due' END AS class, created_at AS due_since, 0::bigint AS n_held
+    SELECT destination, CASE WHEN locked_until > now() THEN 'claimed' ELSE 'due' END AS class, created_at AS due_since
     FROM outbox.message
     WHERE message_group IS NULL AND available_at IS NULL AND dispatched_at IS NULL AND dead_at IS NULL
     UNION ALL
@@ -507,22 +507,23 @@ FROM (
                WHEN first_failed_at IS NOT NULL THEN 'retrying'
                ELSE 'scheduled'
            END AS class,
-           coalesce(first_failed_at, greatest(created_at, available_at)) AS due_since, 0 AS n_held
+           coalesce(first_failed_at, greatest(created_at, available_at)) AS due_since
     FROM outbox.message
     WHERE (message_group IS NOT NULL OR available_at IS NOT NULL) AND dispatched_at IS NULL AND dead_at IS NULL
     UNION ALL
-    SELECT destination, 'dead' AS class, NULL AS due_since, 0 AS n_held
+    SELECT destination, 'dead' AS class, NULL AS due_since
     FROM outbox.message
     WHERE dead_at IS NOT NULL
     UNION ALL
-    -- A group can have several dead messages.
-    SELECT holding.destination, 'held group' AS class, NULL AS due_since, (
-        SELECT count(*)
-        FROM outbox.message AS m
-        WHERE m.destination = holding.destination AND m.message_group = holding.message_group AND m.id > holding.first_id
-          AND m.dispatched_at IS NULL AND m.dead_at IS NULL
-    ) AS n_held
+    SELECT DISTINCT ON (destination, message_group) destination, 'held group' AS class, NULL::timestamptz AS due_since
+    FROM outbox.message
+    WHERE holds_group
+    UNION ALL
+    -- A group can have several dead messages. A count for each group would be costed so high that Postgres compiles the query.
+    SELECT m.destination, 'held' AS class, NULL AS due_since
     FROM (SELECT destination, message_group, min(id) AS first_id FROM outbox.message WHERE holds_group GROUP BY 1, 2) AS holding
+    JOIN outbox.message AS m ON m.destination = holding.destination AND m.message_group = holding.message_group AND m.id > holding.first_id
+    WHERE m.dispatched_at IS NULL AND m.dead_at IS NULL
 ) AS kept
 GROUP BY destination;
 COMMENT ON VIEW outbox.backlog IS 'Per destination: messages due, waiting for a retry, scheduled, claimed and dead, for how many seconds the oldest has been due, whether it is paused or its breaker is open, the groups held by a dead message and the messages behind those.';
