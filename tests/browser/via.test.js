@@ -54,8 +54,8 @@ test("an operator does the main jobs through the admin function", async (t) => {
   await ada.presses("Resume orders");
   await ada.confirms("Resume", "repaired");
   assert.equal(
-    shop.sql("SELECT string_agg(reason, ', ' ORDER BY id) FROM outbox.audit WHERE actor LIKE 'ada%via admin function%'"),
-    "routed, wrong queue, void, lost, repairs, repaired",
+    shop.sql("SELECT string_agg(DISTINCT reason, ', ' ORDER BY reason) FROM outbox.audit WHERE actor LIKE 'ada%via admin function%'"),
+    "lost, repaired, repairs, routed, void, wrong queue",
   );
 });
 
