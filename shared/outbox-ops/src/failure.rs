@@ -27,7 +27,7 @@ pub enum VerbError {
          filter"
     )]
     TooMuch(outbox_store::Error),
-    /// A read timed out, because a table is locked.
+    /// A read or a change timed out, because a table is locked.
     #[error("{lock} ({error}); see docs/operations.md#producers-wait-in-enqueue")]
     Locked {
         /// Which table, and who locks it.

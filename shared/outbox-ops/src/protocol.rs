@@ -145,7 +145,8 @@ impl Request {
         let is_read = self.effect() == Effect::Reads;
         let store = if is_read { &store.with_server_timeouts() } else { store };
         let reply = Box::pin(self.run_verb(store, actor, limits)).await;
-        if is_read { name_lock(store, reply).await } else { reply }
+        let names_lock = is_read || matches!(self, Self::Redrive(_) | Self::Discard(_));
+        if names_lock { name_lock(store, reply).await } else { reply }
     }
 
     async fn run_verb(

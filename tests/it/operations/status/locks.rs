@@ -1,4 +1,4 @@
-//! What the commands that read say about a locked table.
+//! What the commands say about a locked table.
 
 use futures_util::future::join_all;
 use outbox_tests::{Database, Process, eventually};
@@ -163,6 +163,19 @@ async fn a_check_of_a_locked_table_names_the_lock_and_leaves_no_session_waiting(
         }
     }
     db.lock_waits(1).await;
+}
+
+#[tokio::test]
+async fn a_discard_names_the_lock_that_stops_it() {
+    let db = Database::fresh().await;
+    let url = db.url_as("outbox_admin").await;
+    db.pending(1).await;
+    db.run("UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused'").await;
+    let (_index, pid) = begin(&db, "LOCK outbox.message IN SHARE MODE").await;
+
+    let discard = outbox(&url, &["discard", "--all", "--reason", "void", "--yes"]).await;
+    let holder = format!("outbox.message is locked: process {pid} holds");
+    assert!(discard.output.contains(&holder), "{}", discard.output);
 }
 
 #[tokio::test]
