@@ -78,7 +78,7 @@ DECLARE
         [25, "column", ["destination.refused_target", "message.enqueued_as", "message.enqueued_by"]],
         [25, "function", ["has_just_drawn", "is_same_target", "keep_targets", "known_id", "move_if_overtaken"]],
         [25, "function", ["target_account"]],
-        [25, "index", ["audit_changed_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
+        [25, "index", ["audit_changed_idx", "audit_erased_messages_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]]
     ]';
 -- end sql/upgrade/names.sql
@@ -1073,7 +1073,7 @@ $function$;
 COMMENT ON FUNCTION outbox.reroute IS 'Sends messages to another destination, and writes that down: the dead ones that died until then, which stay dead, or the pending ones if dead_until is NULL. Returns how many, and how many stay because that destination has their message id already.';
 -- end sql/schema/operators.sql
 
--- begin sql/schema/erase.sql erase
+-- begin sql/schema/erase.sql erase finish_erasure
 CREATE OR REPLACE FUNCTION outbox.erase(ids bigint[], actor text, selection jsonb, reason text) RETURNS bigint[]
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan
@@ -1099,7 +1099,161 @@ BEGIN
 END
 $function$;
 COMMENT ON FUNCTION outbox.erase IS 'Removes the payloads and headers of the dispatched and dead messages among these, with an audit row. Returns the ids of those that it changed.';
+CREATE OR REPLACE FUNCTION outbox.finish_erasure(operation uuid) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $function$
+BEGIN
+    UPDATE outbox.audit AS a SET selection = a.selection - 'unfinished'
+    FROM (
+        SELECT o.id, o.selection, o.selection - '{operation,unfinished,is_destination_unknown,ids,message_id,messages,message_type,since_ms,until_ms}'::text[] AS exact
+        FROM outbox.audit AS o
+        WHERE o.action = 'erase' AND o.selection -> 'unfinished' IS NOT NULL AND o.selection ->> 'operation' = operation::text
+        ORDER BY o.id
+        LIMIT 1
+    ) AS finished
+    WHERE a.action = 'erase' AND a.selection -> 'unfinished' IS NOT NULL AND a.selection @> finished.exact
+      AND (a.id < finished.id OR a.selection ->> 'operation' = operation::text)
+      AND (finished.selection -> 'message_type' IS NULL OR finished.selection -> 'message_type' @> (a.selection -> 'message_type'))
+      AND (finished.selection -> 'since_ms' IS NULL OR finished.selection -> 'since_ms' <= a.selection -> 'since_ms')
+      AND (finished.selection -> 'until_ms' IS NULL OR finished.selection -> 'until_ms' >= a.selection -> 'until_ms')
+      AND (finished.selection -> 'messages' IS NULL OR a.selection -> 'messages' IS NOT NULL AND NOT EXISTS (
+          SELECT FROM jsonb_array_elements(a.selection -> 'messages') AS named
+          WHERE named NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages'))
+            AND named || '{"id": null, "destination": null}' NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages'))
+      ));
+END
+$function$;
+COMMENT ON FUNCTION outbox.finish_erasure IS 'Records that this erasure has left nothing behind. That also finishes the earlier erasures that it covers.';
 -- end sql/schema/erase.sql
+
+-- begin sql/schema/replay.sql step_replay
+CREATE OR REPLACE FUNCTION outbox.step_replay(
+    replay_id bigint, from_position bigint, to_position bigint, is_last boolean, rate integer, ids bigint[], lines jsonb, still_unsent bigint[]
+) RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan
+AS $function$
+DECLARE
+    most_saved  CONSTANT interval := '500 milliseconds'; -- A replay that had to wait does not catch up in a burst.
+    selection   jsonb;
+    terms       jsonb[];
+    erasure_ids bigint[];
+    copies      bigint[];
+BEGIN
+    -- An erasure writes its first audit row under this lock, before it searches. So it sees this step's copies, or this step sees that row.
+    PERFORM pg_advisory_xact_lock_shared(hashtextextended('erase', 'outbox.replay'::regclass::oid::bigint));
+    SELECT r.plan -> 'selection' INTO selection
+    FROM outbox.replay AS r
+    WHERE r.id = replay_id AND r.position = from_position AND r.ended_at IS NULL
+    FOR UPDATE;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+
+    -- The erasures without a group or correlation id that name one of these message ids or types, or only times.
+    terms := ARRAY(
+        SELECT DISTINCT unnest(ARRAY[jsonb_build_array(jsonb_build_object('message_id', o.message_id)), jsonb_build_array(o.message_type), '[null]'])
+        FROM (
+            SELECT m.message_id, m.message_type FROM outbox.message AS m WHERE m.id = ANY (ids)
+            UNION ALL
+            SELECT message_id, message_type FROM jsonb_to_recordset(lines) AS line (message_id uuid, message_type text)
+        ) AS o
+    );
+    SET LOCAL enable_bitmapscan = on; -- A GIN index has no other scan.
+    erasure_ids := ARRAY(
+        SELECT a.id
+        FROM outbox.audit AS a
+        WHERE a.action = 'erase' AND a.n_messages = 0 AND a.selection -> 'operation' IS NOT NULL
+          AND num_nonnulls(a.selection -> 'message_group_sha256', a.selection -> 'correlation_id_sha256') = 0
+          AND coalesce(a.selection -> 'messages', a.selection -> 'message_type', '[null]') @> ANY (terms)
+    );
+    SET LOCAL enable_bitmapscan = off;
+
+    WITH original AS (
+        SELECT m.id, m.message_id, m.created_at, m.destination, m.message_group, m.message_type, m.content_type, m.correlation_id,
+               m.traceparent, m.tracestate, m.headers, m.payload
+        FROM outbox.message AS m
+        WHERE m.id = ANY (ids) AND m.dispatched_at IS NOT NULL AND m.erased_at IS NULL
+        UNION ALL
+        SELECT id, message_id, created_at, destination, message_group, message_type, content_type, correlation_id,
+               traceparent, tracestate, headers::jsonb, payload
+        FROM jsonb_to_recordset(lines) AS line (
+            id bigint, message_id uuid, created_at timestamptz, destination text, message_group text, message_type text, content_type text,
+            correlation_id text, traceparent text, tracestate text, headers text, payload text
+        )
+    ),
+    -- An erasure may not have reached the original yet, and the archive may have been read before it.
+    erasure AS MATERIALIZED (
+        SELECT a.acted_at, a.selection -> 'messages' AS messages, a.selection -> 'message_type' AS types,
+               a.selection ->> 'destination' AS destination,
+               a.selection ->> 'message_group_sha256' AS group_digest, a.selection ->> 'correlation_id_sha256' AS correlation_digest,
+               timestamptz 'epoch' + (a.selection ->> 'since_ms')::bigint * interval '1 millisecond' AS starts_at,
+               timestamptz 'epoch' + ((a.selection ->> 'until_ms')::bigint + 1) * interval '1 millisecond' AS ends_before
+        FROM (
+            SELECT a.acted_at, a.selection FROM outbox.audit AS a WHERE a.id = ANY (erasure_ids)
+            UNION ALL
+            SELECT a.acted_at, a.selection
+            FROM outbox.audit AS a
+            WHERE a.action = 'erase'
+              AND coalesce(a.selection ->> 'message_group_sha256', a.selection ->> 'correlation_id_sha256') = ANY (ARRAY(
+                  SELECT encode(sha256(convert_to(unnest(ARRAY[message_group, correlation_id]), 'UTF8')), 'hex') FROM original
+              ))
+              -- Only an erasure's rows without a count list the messages that it names by id.
+              AND (a.n_messages = 0 OR num_nonnulls(a.selection -> 'ids', a.selection -> 'message_id') = 0)
+            OFFSET 0 -- Keeps the planner from walking the audit by time.
+        ) AS a
+        WHERE a.acted_at >= (SELECT min(created_at) FROM original)
+    ),
+    -- A copy keeps created_at, which is the event's time. Its age counts from available_at.
+    copy AS (
+        INSERT INTO outbox.message (replay_id, sent_as, destination, available_at, created_at, message_group, message_type, content_type,
+                                    correlation_id, traceparent, tracestate, headers, payload)
+        SELECT step_replay.replay_id, CASE WHEN selection ->> 'ids' = 'same' THEN o.message_id END, coalesce(selection ->> 'to', o.destination),
+               now(), least(o.created_at, now()), o.message_group, o.message_type, o.content_type,
+               o.correlation_id, o.traceparent, o.tracestate, o.headers, o.payload
+        FROM original AS o
+        CROSS JOIN LATERAL (
+            SELECT encode(sha256(convert_to(o.message_group, 'UTF8')), 'hex') AS group_digest,
+                   encode(sha256(convert_to(o.correlation_id, 'UTF8')), 'hex') AS correlation_digest,
+                   jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'destination', NULL)) AS by_message_id,
+                   jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'destination', o.destination)) AS by_row_id
+            OFFSET 0
+        ) AS its
+        WHERE NOT EXISTS (
+            SELECT FROM erasure AS e
+            WHERE e.acted_at >= o.created_at
+              AND (e.starts_at IS NULL OR o.created_at >= e.starts_at) AND (e.ends_before IS NULL OR o.created_at < e.ends_before)
+              AND (e.destination IS NULL OR e.destination = o.destination)
+              AND (e.group_digest IS NULL OR e.group_digest = its.group_digest)
+              AND (e.correlation_digest IS NULL OR e.correlation_digest = its.correlation_digest)
+              AND (e.types IS NULL OR jsonb_exists(e.types, o.message_type))
+              AND (e.messages IS NULL OR e.messages @> its.by_message_id OR e.messages @> its.by_row_id)
+        )
+        ORDER BY o.id
+        RETURNING id
+    )
+    SELECT ARRAY(SELECT id FROM copy) INTO copies;
+
+    UPDATE outbox.replay AS r
+    SET position = to_position,
+        rate = step_replay.rate,
+        n_messages = r.n_messages + cardinality(copies),
+        unsent = CASE WHEN is_last THEN '{}' ELSE still_unsent || copies END,
+        next_copy_at = greatest(r.next_copy_at, now() - most_saved) + cardinality(copies) * interval '1 second' / step_replay.rate,
+        stepped_at = now(),
+        ended_at = CASE WHEN is_last THEN now() END
+    WHERE r.id = replay_id;
+    UPDATE outbox.audit AS a SET n_messages = a.n_messages + cardinality(copies) WHERE a.id = replay_id AND copies <> '{}';
+    RETURN true;
+END
+$function$;
+COMMENT ON FUNCTION outbox.step_replay IS 'Inserts the next copies of a replay, and counts them in its audit row. Returns false and does nothing if the replay has ended, or is no longer at from_position.';
+-- end sql/schema/replay.sql
+
+CREATE INDEX audit_erased_messages_idx ON outbox.audit
+    USING gin ((coalesce(selection -> 'messages', selection -> 'message_type', '[null]')) jsonb_path_ops) WITH (fastupdate = off)
+    WHERE action = 'erase' AND n_messages = 0 AND num_nonnulls(selection -> 'message_group_sha256', selection -> 'correlation_id_sha256') = 0;
+COMMENT ON INDEX outbox.audit_erased_messages_idx IS 'Lets a replay leave out what was erased by id, type or time.';
 
 FOREACH statement IN ARRAY restore_options LOOP
     EXECUTE statement;

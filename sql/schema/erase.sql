@@ -137,20 +137,34 @@ COMMENT ON FUNCTION outbox.erase_samples IS 'Replaces the planner''s samples aft
 CREATE INDEX IF NOT EXISTS audit_unfinished_idx ON outbox.audit (id) WHERE action = 'erase' AND selection -> 'unfinished' IS NOT NULL;
 COMMENT ON INDEX outbox.audit_unfinished_idx IS 'Lets outbox status find the erasures that stopped half-way or left something.';
 
+CREATE INDEX IF NOT EXISTS audit_erased_messages_idx ON outbox.audit
+    USING gin ((coalesce(selection -> 'messages', selection -> 'message_type', '[null]')) jsonb_path_ops) WITH (fastupdate = off)
+    WHERE action = 'erase' AND n_messages = 0 AND num_nonnulls(selection -> 'message_group_sha256', selection -> 'correlation_id_sha256') = 0;
+COMMENT ON INDEX outbox.audit_erased_messages_idx IS 'Lets a replay leave out what was erased by id, type or time.';
+
+-- An erasure covers an earlier one if each of its filters is at least as wide. One by row id is limited to that row's destination.
 CREATE OR REPLACE FUNCTION outbox.finish_erasure(operation uuid) RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
 BEGIN
     UPDATE outbox.audit AS a SET selection = a.selection - 'unfinished'
     FROM (
-        SELECT o.id, o.selection - 'operation' - 'unfinished' AS selection
+        SELECT o.id, o.selection, o.selection - '{operation,unfinished,is_destination_unknown,ids,message_id,messages,message_type,since_ms,until_ms}'::text[] AS exact
         FROM outbox.audit AS o
         WHERE o.action = 'erase' AND o.selection -> 'unfinished' IS NOT NULL AND o.selection ->> 'operation' = operation::text
         ORDER BY o.id
         LIMIT 1
     ) AS finished
-    WHERE a.action = 'erase' AND a.selection -> 'unfinished' IS NOT NULL AND a.selection @> finished.selection
-      AND (a.id < finished.id OR a.selection ->> 'operation' = operation::text);
+    WHERE a.action = 'erase' AND a.selection -> 'unfinished' IS NOT NULL AND a.selection @> finished.exact
+      AND (a.id < finished.id OR a.selection ->> 'operation' = operation::text)
+      AND (finished.selection -> 'message_type' IS NULL OR finished.selection -> 'message_type' @> (a.selection -> 'message_type'))
+      AND (finished.selection -> 'since_ms' IS NULL OR finished.selection -> 'since_ms' <= a.selection -> 'since_ms')
+      AND (finished.selection -> 'until_ms' IS NULL OR finished.selection -> 'until_ms' >= a.selection -> 'until_ms')
+      AND (finished.selection -> 'messages' IS NULL OR a.selection -> 'messages' IS NOT NULL AND NOT EXISTS (
+          SELECT FROM jsonb_array_elements(a.selection -> 'messages') AS named
+          WHERE named NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages'))
+            AND named || '{"id": null, "destination": null}' NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages'))
+      ));
 END
 $function$;
 COMMENT ON FUNCTION outbox.finish_erasure IS 'Records that this erasure has left nothing behind. That also finishes the earlier erasures that it covers.';

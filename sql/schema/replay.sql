@@ -59,9 +59,11 @@ LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
-    most_saved CONSTANT interval := '500 milliseconds'; -- A replay that had to wait does not catch up in a burst.
-    selection  jsonb;
-    copies     bigint[];
+    most_saved  CONSTANT interval := '500 milliseconds'; -- A replay that had to wait does not catch up in a burst.
+    selection   jsonb;
+    terms       jsonb[];
+    erasure_ids bigint[];
+    copies      bigint[];
 BEGIN
     -- An erasure writes its first audit row under this lock, before it searches. So it sees this step's copies, or this step sees that row.
     PERFORM pg_advisory_xact_lock_shared(hashtextextended('erase', 'outbox.replay'::regclass::oid::bigint));
@@ -72,6 +74,25 @@ BEGIN
     IF NOT FOUND THEN
         RETURN false;
     END IF;
+
+    -- The erasures without a group or correlation id that name one of these message ids or types, or only times.
+    terms := ARRAY(
+        SELECT DISTINCT unnest(ARRAY[jsonb_build_array(jsonb_build_object('message_id', o.message_id)), jsonb_build_array(o.message_type), '[null]'])
+        FROM (
+            SELECT m.message_id, m.message_type FROM outbox.message AS m WHERE m.id = ANY (ids)
+            UNION ALL
+            SELECT message_id, message_type FROM jsonb_to_recordset(lines) AS line (message_id uuid, message_type text)
+        ) AS o
+    );
+    SET LOCAL enable_bitmapscan = on; -- A GIN index has no other scan.
+    erasure_ids := ARRAY(
+        SELECT a.id
+        FROM outbox.audit AS a
+        WHERE a.action = 'erase' AND a.n_messages = 0 AND a.selection -> 'operation' IS NOT NULL
+          AND num_nonnulls(a.selection -> 'message_group_sha256', a.selection -> 'correlation_id_sha256') = 0
+          AND coalesce(a.selection -> 'messages', a.selection -> 'message_type', '[null]') @> ANY (terms)
+    );
+    SET LOCAL enable_bitmapscan = off;
 
     WITH original AS (
         SELECT m.id, m.message_id, m.created_at, m.destination, m.message_group, m.message_type, m.content_type, m.correlation_id,
@@ -86,6 +107,28 @@ BEGIN
             correlation_id text, traceparent text, tracestate text, headers text, payload text
         )
     ),
+    -- An erasure may not have reached the original yet, and the archive may have been read before it.
+    erasure AS MATERIALIZED (
+        SELECT a.acted_at, a.selection -> 'messages' AS messages, a.selection -> 'message_type' AS types,
+               a.selection ->> 'destination' AS destination,
+               a.selection ->> 'message_group_sha256' AS group_digest, a.selection ->> 'correlation_id_sha256' AS correlation_digest,
+               timestamptz 'epoch' + (a.selection ->> 'since_ms')::bigint * interval '1 millisecond' AS starts_at,
+               timestamptz 'epoch' + ((a.selection ->> 'until_ms')::bigint + 1) * interval '1 millisecond' AS ends_before
+        FROM (
+            SELECT a.acted_at, a.selection FROM outbox.audit AS a WHERE a.id = ANY (erasure_ids)
+            UNION ALL
+            SELECT a.acted_at, a.selection
+            FROM outbox.audit AS a
+            WHERE a.action = 'erase'
+              AND coalesce(a.selection ->> 'message_group_sha256', a.selection ->> 'correlation_id_sha256') = ANY (ARRAY(
+                  SELECT encode(sha256(convert_to(unnest(ARRAY[message_group, correlation_id]), 'UTF8')), 'hex') FROM original
+              ))
+              -- Only an erasure's rows without a count list the messages that it names by id.
+              AND (a.n_messages = 0 OR num_nonnulls(a.selection -> 'ids', a.selection -> 'message_id') = 0)
+            OFFSET 0 -- Keeps the planner from walking the audit by time.
+        ) AS a
+        WHERE a.acted_at >= (SELECT min(created_at) FROM original)
+    ),
     -- A copy keeps created_at, which is the event's time. Its age counts from available_at.
     copy AS (
         INSERT INTO outbox.message (replay_id, sent_as, destination, available_at, created_at, message_group, message_type, content_type,
@@ -94,19 +137,22 @@ BEGIN
                now(), least(o.created_at, now()), o.message_group, o.message_type, o.content_type,
                o.correlation_id, o.traceparent, o.tracestate, o.headers, o.payload
         FROM original AS o
-        -- An erasure may not have reached the original yet, and the archive may have been read before it.
+        CROSS JOIN LATERAL (
+            SELECT encode(sha256(convert_to(o.message_group, 'UTF8')), 'hex') AS group_digest,
+                   encode(sha256(convert_to(o.correlation_id, 'UTF8')), 'hex') AS correlation_digest,
+                   jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'destination', NULL)) AS by_message_id,
+                   jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'destination', o.destination)) AS by_row_id
+            OFFSET 0
+        ) AS its
         WHERE NOT EXISTS (
-            SELECT FROM (VALUES ('message_group_sha256', o.message_group), ('correlation_id_sha256', o.correlation_id)) AS key (name, value)
-            CROSS JOIN LATERAL (
-                SELECT FROM outbox.audit AS a
-                WHERE a.action = 'erase'
-                  AND coalesce(a.selection ->> 'message_group_sha256', a.selection ->> 'correlation_id_sha256')
-                      = encode(sha256(convert_to(key.value, 'UTF8')), 'hex')
-                  AND jsonb_exists(a.selection, key.name)
-                  AND coalesce(a.selection ->> 'destination', o.destination) = o.destination
-                  AND a.acted_at >= o.created_at
-                LIMIT 1
-            ) AS erasure
+            SELECT FROM erasure AS e
+            WHERE e.acted_at >= o.created_at
+              AND (e.starts_at IS NULL OR o.created_at >= e.starts_at) AND (e.ends_before IS NULL OR o.created_at < e.ends_before)
+              AND (e.destination IS NULL OR e.destination = o.destination)
+              AND (e.group_digest IS NULL OR e.group_digest = its.group_digest)
+              AND (e.correlation_digest IS NULL OR e.correlation_digest = its.correlation_digest)
+              AND (e.types IS NULL OR jsonb_exists(e.types, o.message_type))
+              AND (e.messages IS NULL OR e.messages @> its.by_message_id OR e.messages @> its.by_row_id)
         )
         ORDER BY o.id
         RETURNING id

@@ -64,7 +64,7 @@ DECLARE
         [25, "column", ["destination.refused_target", "message.enqueued_as", "message.enqueued_by"]],
         [25, "function", ["has_just_drawn", "is_same_target", "keep_targets", "known_id", "move_if_overtaken"]],
         [25, "function", ["target_account"]],
-        [25, "index", ["audit_changed_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
+        [25, "index", ["audit_changed_idx", "audit_erased_messages_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
         [25, "trigger", ["message.message_committed"]]
     ]';
 -- end sql/upgrade/names.sql

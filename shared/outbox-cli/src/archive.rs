@@ -112,11 +112,6 @@ pub(crate) fn whose_mark(
     }
 }
 
-/// Whether a line's field has the wanted value, if any is wanted.
-pub(crate) fn fits(wanted: Option<&str>, value: Option<&str>) -> bool {
-    wanted.is_none() || wanted == value
-}
-
 /// Each line of an object, as text and as a message. The parser's error is left out, because it may
 /// quote a payload.
 pub(crate) fn lines<'a>(

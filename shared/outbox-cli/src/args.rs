@@ -229,9 +229,9 @@ pub(crate) enum Verb {
     /// Counts and asks for confirmation unless you pass --yes. Exits 1 if nothing matched, an id
     /// did not match, or the replay was cancelled.
     Replay(Box<ReplayArgs>),
-    /// Remove the payloads and headers of one group or correlation id
+    /// Remove the payloads and headers of the selected messages
     ///
-    /// Empties its sent and dead messages. With your AWS credentials, it also removes them
+    /// Empties the sent and dead ones. With your AWS credentials, it also removes them
     /// from the archive and deletes their large bodies in S3. It is safe to repeat.
     ///
     /// Counts and asks for confirmation unless you pass --yes. Exits 1, also in a dry run, if it

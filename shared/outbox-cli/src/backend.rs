@@ -5,7 +5,7 @@
 //! `async fn`, and all that it awaits, into each codegen unit that polls or drops it. A boxed one
 //! is compiled once.
 
-mod erase;
+pub(crate) mod erase;
 mod errors;
 mod function;
 mod replay;

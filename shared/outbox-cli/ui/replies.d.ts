@@ -110,6 +110,8 @@ type Erased = {
   bodies: Array<string>;
   in_s3: ErasedInS3 | null;
   counted?: string;
+  since?: string;
+  until?: string;
 };
 
 type ErasedInS3 = {

@@ -35,7 +35,10 @@ export const report = (result) => dispatchEvent(new CustomEvent("result", { deta
 /** Stands outside the pages, because a change may end after the operator has moved on. */
 export function Results() {
   const [results, setResults] = useState(/** @type {Result[]} */ ([]));
-  useEvent("result", (event) => setResults((shown) => [...shown, /** @type {CustomEvent<Result>} */ (event).detail].slice(-MAX_BARS)));
+  useEvent("result", (event) => {
+    const result = /** @type {CustomEvent<Result>} */ (event).detail;
+    setResults((shown) => [...shown.filter(({ topic }) => !topic || topic !== result.topic), result].slice(-MAX_BARS));
+  });
   /** @param {Result} result */
   const dismiss = (result) => setResults((shown) => shown.filter((other) => other !== result));
   return html`
@@ -43,10 +46,10 @@ export function Results() {
 }
 
 /** @param {Result & {onDismiss: () => void}} props */
-function Bar({ text, details, tone = "info", redrive, onDismiss }) {
+function Bar({ text, details, tone = "info", redrive, isUnfinished, onDismiss }) {
   const { data: seen, error } = useFollowed(redrive?.ids);
   const fate = redrive && seen && fateOf(redrive, seen);
-  const isOpen = redrive && (!fate || fate.nWaiting > 0);
+  const isOpen = isUnfinished || (redrive && (!fate || fate.nWaiting > 0));
   // The operator may look at other pages while the messages wait.
   useEvent("hashchange", () => isOpen || onDismiss());
   useEvent("dialog", (event) => {

@@ -50,7 +50,16 @@ type Destination = Partial<DestinationRow> & { destination: string };
 type Seen = { id: number; state: string; destination: string; last_error_code: string | null };
 
 /** What a change did, and the dead messages that it was meant to redrive. */
-type Result = { text: string; details?: View; tone?: string; redrive?: { ids: number[]; nRedriven: number; nLeftDead: number } };
+type Result = {
+  text: string;
+  details?: View;
+  tone?: string;
+  redrive?: { ids: number[]; nRedriven: number; nLeftDead: number };
+  /** It replaces an earlier result with the same topic. */
+  topic?: string;
+  /** It lists work that is left, so it stays while the operator does that. */
+  isUnfinished?: boolean;
+};
 
 /** `begin` shows that the change can no longer be stopped. */
 type DialogControls = { isOpen: () => boolean; begin: (progress?: View) => void; close: () => void };

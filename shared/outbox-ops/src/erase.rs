@@ -1,37 +1,35 @@
-//! Erasure: removes the contents and the name of one group or correlation id from the database.
+//! Erasure: removes the contents of the selected messages from the database.
 //!
 //! The request `erase` has the fields of [`Erase`], and the reply is [`Erased`], also to a dry run.
 //! The admin function does one short step for each request. The program `outbox` sends the steps,
 //! and then erases the copies in S3 with the operator's own credentials. So the console gets one
 //! reply, when all of that is done.
 
+mod sought;
 mod steps;
 
 use macro_rules_attribute::derive;
 use outbox_store::statement::FromRow;
 use outbox_store::{Identity, PlacesInS3};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, json};
+pub use sought::{ErasureMatch, NamedMessages, Sought};
 use uuid::Uuid;
 
 use crate::failure::VerbError;
+use crate::moment::Moment;
 use crate::selection::MessageSelection;
 use crate::selection::cutoff::Cutoff;
 
-/// Whose messages to erase, and why.
+/// Which messages to erase, and why.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(default, deny_unknown_fields)]
 pub struct Erase {
-    /// Erase this message group
-    #[serde(alias = "group")]
-    #[cfg_attr(feature = "args", arg(long = "group", value_name = "GROUP"))]
-    pub message_group: Option<String>,
-    /// Erase this correlation id
-    #[cfg_attr(feature = "args", arg(long, value_name = "ID"))]
-    pub correlation_id: Option<String>,
-    /// Only in this destination
-    #[cfg_attr(feature = "args", arg(long, value_name = "NAME"))]
-    pub destination: Option<String>,
+    /// Which messages. [`Erase::check`] refuses the filters that are not in [`Erase::FILTERS`].
+    #[serde(flatten)]
+    #[cfg_attr(feature = "args", command(flatten))]
+    pub selection: MessageSelection,
     /// Only counts.
     #[cfg_attr(feature = "args", arg(skip))]
     pub dry_run: bool,
@@ -56,6 +54,11 @@ pub struct Erase {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "args", arg(skip))]
     pub counted: Option<Cutoff>,
+    /// For a destination that the database doesn't know: whether the program has found it in the
+    /// archive, or could not search there. Without this, such an erasure is refused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "args", arg(skip))]
+    pub is_destination_archived: Option<bool>,
     /// The reply to the previous step.
     #[cfg_attr(feature = "args", arg(skip))]
     pub so_far: Option<Erased>,
@@ -136,6 +139,22 @@ pub struct Erased {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
     pub counted: Option<Cutoff>,
+    /// The start of the selected range as a time, even if it was given as an age.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
+    pub since: Option<Moment>,
+    /// The end of that range.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
+    pub until: Option<Moment>,
+    /// What the request's ids have led to.
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub named: Option<Box<NamedMessages>>,
+    /// Whether the destination has not been seen yet. The archive may still have it.
+    #[cfg_attr(feature = "_typescript", ts(skip))]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_destination_unknown: bool,
     /// Set by the last step.
     #[cfg_attr(feature = "_typescript", ts(skip))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -186,6 +205,20 @@ impl Erased {
         self.waiting == 0 && self.left.is_empty() && is_done_in_s3
     }
 
+    /// Adds a note if it has found nothing. A script and the console would see only a success.
+    pub fn note_if_nothing_matches(&mut self) {
+        let n_in_s3 = self.in_s3.as_ref().map_or(0, |in_s3| in_s3.archived_messages + in_s3.bodies);
+        if self.erased + self.erased_before + self.waiting + n_in_s3 > 0 {
+            return;
+        }
+        if self.is_complete() {
+            let advice = "check the spelling, unless the messages were purged or erased earlier";
+            self.notes.push(format!("no message matches: {advice}"));
+        } else if self.left.is_empty() {
+            self.notes.push("no message in the table matches".to_owned());
+        }
+    }
+
     /// How long to wait before the next step, unless this was the last.
     pub fn wait_ms(&self) -> Option<u64> {
         self.next.map(|next| next.wait_ms)
@@ -198,30 +231,66 @@ pub fn body_name(message_id: Uuid, id: i64) -> String {
 }
 
 impl Erase {
+    /// The filters that it takes. The others describe a state, which a message's copies in S3
+    /// don't have.
+    pub const FILTERS: [&'static str; 8] = [
+        "row_ids",
+        "message_id",
+        "destination",
+        "message_type",
+        "message_group",
+        "correlation_id",
+        "since",
+        "until",
+    ];
+
     /// Checks everything that needs no database.
     ///
     /// # Errors
     /// [`VerbError::Usage`] says what is wrong, and never quotes the group or correlation id.
     pub fn check(&self) -> Result<(), VerbError> {
-        let selection = MessageSelection {
-            destination: self.destination.clone(),
-            message_group: self.message_group.clone(),
-            correlation_id: self.correlation_id.clone(),
-            ..MessageSelection::default()
-        };
-        selection.check_texts()?;
-        let problem = match (&self.message_group, &self.correlation_id) {
-            (None, None) | (Some(_), Some(_)) => "name either one group or one correlation id",
-            _ if !self.dry_run && self.reason.trim().is_empty() => {
-                "an erasure needs a reason for the audit log, for example `reason` \"request 2031\""
-            }
-            _ => return Ok(()),
+        let given = json!(self.selection);
+        let mut names = given.as_object().into_iter().flat_map(Map::keys);
+        if let Some(name) = names.find(|name| !Self::FILTERS.contains(&name.as_str())) {
+            return Err(VerbError::Usage(format!("an erasure can't select by `{name}`")));
+        }
+        self.selection.check(None)?;
+        let narrowing = MessageSelection { destination: None, ..self.selection.clone() };
+        let problem = if narrowing == MessageSelection::default() {
+            "select the messages by id, or by `message_group`, `correlation_id`, `message_id`, \
+             `message_type`, `since` or `until`"
+        } else if !self.dry_run && self.reason.trim().is_empty() {
+            "an erasure needs a reason for the audit log, for example `reason` \"request 2031\""
+        } else {
+            return Ok(());
         };
         Err(VerbError::Usage(problem.to_owned()))
     }
 
+    /// The refusal of a destination that nothing knows.
+    pub fn unknown_destination(&self) -> VerbError {
+        VerbError::Usage(format!(
+            "no relay, message or archive has the destination {:?}: check its spelling. Nothing \
+             was erased",
+            self.selection.destination.as_deref().unwrap_or_default()
+        ))
+    }
+
     /// The group or correlation id.
-    fn key(&self) -> &str {
-        self.message_group.as_deref().or(self.correlation_id.as_deref()).unwrap_or_default()
+    fn key(&self) -> Option<&str> {
+        self.selection.message_group.as_deref().or(self.selection.correlation_id.as_deref())
+    }
+
+    /// The key, if no filter but the destination narrows it. Only then must its name go too.
+    fn whole_key(&self) -> Option<&str> {
+        let MessageSelection { message_group, correlation_id, .. } = &self.selection;
+        let others = MessageSelection {
+            destination: None,
+            message_group: None,
+            correlation_id: None,
+            ..self.selection.clone()
+        };
+        let is_one_key = message_group.is_some() != correlation_id.is_some();
+        self.key().filter(|_| is_one_key && others == MessageSelection::default())
     }
 }

@@ -102,7 +102,10 @@ pub use commit_order::{CommitOrder, CommitOrderSet};
 pub use dead::{DeadCount, DeadLetters, Meaning};
 pub use destinations::{ALL_DESTINATIONS, KnownDestination, KnownDestinations};
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity, subjects};
-pub use erase::{Erase, Erased, ErasedInS3, ErasureEnd, ErasureRow, Handover, body_name};
+pub use erase::{
+    Erase, Erased, ErasedInS3, ErasureEnd, ErasureMatch, ErasureRow, Handover, NamedMessages,
+    Sought, body_name,
+};
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::VerbError;
 pub use json::is_default;

@@ -14,6 +14,8 @@ pub struct Version {
     pub e_tag: Option<String>,
     /// Whether a plain read returns it.
     pub is_current: bool,
+    /// When it was stored, in milliseconds since 1970. S3 drops the fraction of a second.
+    pub stored_ms: Option<i64>,
 }
 
 /// What a bucket keeps under one key.
@@ -87,6 +89,7 @@ impl Objects {
                         id: it.version_id,
                         e_tag: it.e_tag,
                         is_current,
+                        stored_ms: it.last_modified.and_then(|at| at.to_millis().ok()),
                     });
                 }
             }
@@ -96,6 +99,7 @@ impl Objects {
                         id: it.version_id,
                         e_tag: None,
                         is_current: false,
+                        stored_ms: None,
                     });
                 }
             }
@@ -123,7 +127,12 @@ impl Objects {
         while let Some(page) = pages.try_next().await.map_err(|error| cause(&error))? {
             for it in page.contents.into_iter().flatten() {
                 if let Some(history) = listing.history(it.key, wanted) {
-                    history.versions.push(Version { id: None, e_tag: it.e_tag, is_current: true });
+                    history.versions.push(Version {
+                        id: None,
+                        e_tag: it.e_tag,
+                        is_current: true,
+                        stored_ms: it.last_modified.and_then(|at| at.to_millis().ok()),
+                    });
                 }
             }
         }

@@ -153,7 +153,7 @@ fn guarded_for_the_relay() -> Vec<(&'static str, Vec<String>)> {
 fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
     let ids = "ARRAY[1, 2]";
     vec![
-        ("walk", vec![format!("NULL, {FILTERS}, 0, 100, 20000, 10, 'g2', NULL, 1")]),
+        ("walk", vec![format!("NULL, {FILTERS}, 0, 100, 20000, 10, 'g2', NULL, 1, NULL, NULL")]),
         ("erasure_rows", vec![ids.to_owned()]),
         ("sample", vec!["'orders', 10000, 5, 500".to_owned()]),
         ("hex_payloads", vec!["1000, 100, 4000000".to_owned()]),

@@ -75,6 +75,7 @@ fn examples(verb: &str) -> &'static [(&'static str, &'static str)] {
         "erase" => &[
             ("Count a customer's messages", "erase --group customer-7 --dry-run"),
             ("Erase them", "erase --group customer-7 --reason \"request 4711\""),
+            ("Count a bad release's events", "erase --type order.placed.v1 --since 2h --dry-run"),
         ],
         "pause" => &[
             ("Pause one destination", "pause orders --reason \"new queue\""),

@@ -3,7 +3,7 @@
 
 use clap::{Arg, Command};
 use outbox_ops::State::{Dead, Dispatched, Due, Pending, Retrying, Scheduled};
-use outbox_ops::{filter_args, state_listing};
+use outbox_ops::{Erase, filter_args, state_listing};
 
 const OF_A_CHANGE: &str =
     "Only this status, instead of dead; pending includes due, retrying and scheduled";
@@ -27,6 +27,11 @@ pub(super) fn with_headings(verb: Command) -> Command {
             Some(_) => "Select messages",
             None => shared_heading(arg.get_id().as_str(), &name).unwrap_or(own_heading),
         };
+        // An erasure refuses these, and says why.
+        let is_refused = name == "erase"
+            && filters.iter().any(|filter| filter.get_id() == arg.get_id())
+            && !Erase::FILTERS.contains(&arg.get_id().as_str());
+        let arg = if is_refused { arg.hide(true) } else { arg };
         with_own_statuses(arg, &name).help_heading(heading)
     })
 }

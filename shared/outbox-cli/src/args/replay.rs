@@ -1,6 +1,6 @@
 //! What can be typed for a replay and an erasure.
 
-use clap::{Arg, ArgGroup, Id};
+use clap::{Arg, Id};
 use outbox_ops::{Erase, Replay, filter_args};
 
 use super::{ChangeArgs, Who};
@@ -32,7 +32,6 @@ pub(crate) struct ReplayArgs {
 }
 
 #[derive(Debug, clap::Args)]
-#[command(group(ArgGroup::new("whose").required(true).args(["message_group", "correlation_id"])))]
 pub(crate) struct EraseArgs {
     #[command(flatten)]
     pub(crate) request: Erase,

@@ -35,7 +35,34 @@ impl Backend {
         actor: &str,
         show: &dyn Fn(String),
     ) -> Result<Erased, Failure> {
-        let mut erase = Erase { so_far: None, ..typed.clone() };
+        let mut erase = self.with_own_places(typed)?;
+        if !erase.dry_run && erase.selection.destination.is_some() {
+            // A mistyped destination must leave no trace, and only a count can search the archive
+            // for it.
+            erase.check().map_err(|error| Failure::usage(error.to_string()))?;
+            let count = Erase { dry_run: true, ..erase.clone() };
+            let first_step = self.step::<Erased>(Request::Erase(count.clone().into()), actor);
+            let (first, _) = Box::pin(unless_interrupted(first_step)).await?;
+            if first.is_destination_unknown {
+                let counted = Box::pin(self.run_erasure(typed, count, actor, show)).await?;
+                erase.is_destination_archived = Some(!counted.is_destination_unknown);
+            }
+        }
+
+        let is_unchecked = erase.is_destination_archived == Some(false);
+        let mut erased = Box::pin(self.run_erasure(typed, erase, actor, show)).await?;
+        if is_unchecked || erased.is_destination_unknown {
+            let note = "the database doesn't know this destination: check its spelling";
+            erased.notes.push(note.to_owned());
+        }
+        (erased.named, erased.is_destination_unknown) = (None, false);
+        erased.note_if_nothing_matches();
+        Ok(erased)
+    }
+
+    /// Adds the places in the operator's settings.
+    fn with_own_places(&self, typed: &Erase) -> Result<Erase, Failure> {
+        let mut erase = Erase { so_far: None, is_destination_archived: None, ..typed.clone() };
         if let Self::Database { context, .. } = self {
             let settings = &context.settings;
             erase.archives.extend(settings.purge.archive.iter().map(ToString::to_string));
@@ -46,7 +73,16 @@ impl Backend {
         for address in erase.archives.iter_mut().chain(&mut erase.bodies) {
             *address = own_location(address, self.source())?.to_string();
         }
+        Ok(erase)
+    }
 
+    async fn run_erasure(
+        &self,
+        typed: &Erase,
+        mut erase: Erase,
+        actor: &str,
+        show: &dyn Fn(String),
+    ) -> Result<Erased, Failure> {
         let mut body_names = HashSet::new();
         let mut erased = loop {
             let step = self.step::<Erased>(Request::Erase(erase.clone().into()), actor);
@@ -74,19 +110,35 @@ impl Backend {
                 erase: &erase,
                 actor,
                 identity: handover.identity,
+                sought: erase.sought(&erased),
             };
             let done = Box::pin(erase_in_s3(&job, &body_names, &mut erased, show));
             unless_interrupted(done).await.map_err(|failure| with_how_to_go_on(failure, &erase))?;
+        }
+        let has_searched_all = erased.in_s3.as_ref().is_some_and(|in_s3| in_s3.n_left == 0);
+        if erased.is_destination_unknown && has_searched_all {
+            return Err(Failure::usage(erase.unknown_destination().to_string()));
         }
         Ok(erased)
     }
 }
 
+/// The options that replace its ages, which would select other messages in a later run.
+pub(crate) fn fixed_times(erase: &Erase, erased: &Erased) -> Option<String> {
+    let given = &erase.selection;
+    let ends = [("since", given.since, erased.since), ("until", given.until, erased.until)];
+    let ages = ends.into_iter().filter(|(_, given, fixed)| given != fixed);
+    let options: Vec<_> =
+        ages.filter_map(|(name, _, fixed)| Some(format!("--{name} {}", fixed?))).collect();
+    (!options.is_empty()).then(|| options.join(" "))
+}
+
 fn with_how_to_go_on(failure: Failure, erase: &Erase) -> Failure {
     match &erase.so_far {
         Some(so_far) if !erase.dry_run => failure.and(&format!(
-            "erased at least {} before that; run the same command again to finish",
-            messages(so_far.erased)
+            "erased at least {} before that; run the same command again to finish{}",
+            messages(so_far.erased),
+            fixed_times(erase, so_far).map(|it| format!(", with {it}")).unwrap_or_default()
         )),
         _ => failure,
     }

@@ -5,6 +5,7 @@ use outbox_runtime::advice::Command;
 
 use crate::args;
 use crate::backend::Backend;
+use crate::backend::erase::fixed_times;
 use crate::context::actor;
 use crate::exit::Exit;
 use crate::output::{Output, messages, plain};
@@ -63,9 +64,12 @@ fn text(erased: &Erased, erase: &Erase) -> String {
     }
     if erased.elsewhere > 0 {
         let others = messages(erased.elsewhere);
-        lines.push(format!(
-            "left {others} in other destinations: drop --destination to erase those too"
-        ));
+        let advice = if erase.selection.row_ids.is_some() {
+            "select only by --message-id"
+        } else {
+            "drop --destination"
+        };
+        lines.push(format!("left {others} in other destinations: {advice} to erase those too"));
     }
 
     if let Some(in_s3) = &erased.in_s3 {
@@ -83,13 +87,6 @@ fn text(erased: &Erased, erase: &Erase) -> String {
 
     lines.extend(erased.notes.iter().map(|note| format!("note: {note}")));
     lines.extend(erased.left.iter().map(|problem| format!("not erased: {problem}")));
-    let n_in_s3 = erased.in_s3.as_ref().map_or(0, |in_s3| in_s3.archived_messages + in_s3.bodies);
-    let n_found = erased.erased + erased.erased_before + erased.elsewhere + n_in_s3;
-    // After a count, the messages may have been purged since. Otherwise the count has said this.
-    let was_counted = erase.counted.is_some();
-    if n_found == 0 && !was_counted && erased.notes.is_empty() && erased.is_complete() {
-        lines.push("no message has this group or correlation id: check its spelling".to_owned());
-    }
 
     if erased.waiting > 0 {
         let ids = &erased.waiting_ids;
@@ -98,6 +95,10 @@ fn text(erased: &Erased, erase: &Erase) -> String {
         lines.push(format!("Erase again once they are sent, or delete {first} now:"));
         let discard = Command::new("discard").flag("pending").flag("tried");
         lines.push(format!("  {}", ids.iter().fold(discard, Command::arg).because("erasure")));
+    }
+
+    if let Some(times) = fixed_times(erase, erased).filter(|_| !erased.is_complete()) {
+        lines.push(format!("To select the same messages again, use {times}"));
     }
 
     lines.iter().map(|line| plain(line)).collect::<Vec<_>>().join("\n")

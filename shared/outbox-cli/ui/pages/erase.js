@@ -1,10 +1,13 @@
-// Removes the payloads and headers of one group or correlation id, and reports what may still hold a copy.
+// Removes the payloads and headers of the selected messages, and reports what may still hold a copy.
 
 import { send, session, useKnownDestinations, useLive, useOnce } from "../api.js";
 import { Dialog, dryRun, openDialog, reasonField, UNANSWERED } from "../dialog.js";
-import { html } from "../libraries.js";
-import { DestinationField, empty, field, submitted } from "../parts.js";
+import { html, useState } from "../libraries.js";
+import { DestinationField, empty, field, selectionPairs, submitted } from "../parts.js";
 import { count, counted, link, visible } from "../words.js";
+
+/** What "Exact value" can be, by its name in the page's address. @type {Record<string, string>} */
+const KEYS = { group: "Group", correlation_id: "Correlation id", ids: "Ids", message_id: "Message id" };
 
 /** @param {PageProps} props */
 export function ErasePage({ query }) {
@@ -12,34 +15,65 @@ export function ErasePage({ query }) {
   if (session().read_only) return empty("This console may only read. Earlier erasures are in the audit.");
   /** @param {Event} event */
   function preview(event) {
-    const { by, key, destination, skip_s3 } = submitted(event);
-    openDialog(html`<${Erase} request=${{ [by]: key, destination, skip_s3: Boolean(skip_s3) }} />`);
+    const { by, key, ...others } = submitted(event);
+    openDialog(html`<${Erase} query=${{ [by]: key, ...others }} />`);
   }
+  const by = Object.keys(KEYS).find((name) => query[name]) ?? "group";
+  const times = "2h, or 2026-11-30T18:00Z";
   return html`
-    <form class="box" onSubmit=${preview}>
-      <h2>Erase a customer's data</h2>
+    <form class="box" onSubmit=${preview} key=${JSON.stringify(query)}>
+      <h2>Erase messages</h2>
       <p>
-        This removes the payloads and headers of dispatched and dead messages, and their copies in S3. Waiting messages are reported and left as
-        they are. Consumers and backups keep their own copies.
+        This removes the payloads and headers of dispatched and dead messages, and their copies in S3. A message must match every field that you
+        fill in. Waiting messages are reported and left as they are. Consumers and backups keep their own copies.
       </p>
       <div class="fields">
         <label>Find by<select name="by">
-          <option value="message_group">Group</option>
-          <option value="correlation_id" selected=${Boolean(query.correlation_id)}>Correlation id</option>
+          ${Object.entries(KEYS).map(([name, label]) => html`<option value=${name} selected=${name === by}>${label}</option>`)}
         </select></label>
-        ${field("Exact value", "key", { required: true, defaultValue: query.correlation_id ?? query.group })}
-        <${DestinationField} label="Only this destination" name="destination" known=${known} placeholder="all" />
+        ${field("Exact value", "key", { defaultValue: query[by] })}
+        <${DestinationField} label="Only this destination" name="destination" known=${known} placeholder="all" defaultValue=${query.destination} />
+        <${Repeated} label="Type" name="type" query=${query} />
+        ${field("Enqueued since", "since", { placeholder: times, defaultValue: query.since })}
+        ${field("Enqueued until", "until", { placeholder: times, defaultValue: query.until })}
       </div>
+      <p>The outbox searches the places in S3 that it has recorded. Name one here to search it too, or to confirm that it is this database's.</p>
+      <div class="fields">
+        <${Repeated} label="Archive (--archive)" name="archive" query=${query} />
+        <${Repeated} label="Large payloads (--bodies)" name="bodies" query=${query} />
+      </div>
+      <label class="check"><input type="checkbox" name="other_outboxes" />Also erase other outboxes' matches there (--other-outboxes)</label>
       <label class="check"><input type="checkbox" name="skip_s3" />Only name the places in S3, and leave them as they are</label>
       <button class="primary">Dry run</button>
     </form>`;
 }
 
-/** @param {{request: {message_group?: string, correlation_id?: string, destination?: string, skip_s3: boolean}}} props */
-function Erase({ request }) {
+/** The values of `type1`, `type2` and so on. @param {Query} query @param {string} name */
+const valuesOf = (query, name) => Object.keys(query).flatMap((key) => (key.replace(/\d+$/, "") === name ? [query[key]] : []));
+
+/** Shows one more field when the last one gets a value. @param {{label: string, name: string, query: Query}} props */
+function Repeated({ label, name, query }) {
+  const given = valuesOf(query, name);
+  const [n, setN] = useState(given.length + 1);
+  return Array.from({ length: n }, (_, at) =>
+    field(at ? `${label} ${at + 1}` : label, `${name}${at + 1}`, { defaultValue: given[at], onInput: () => setN(Math.max(n, at + 2)) }),
+  );
+}
+
+/** What is no whole number stays text, so that the command refuses it. @param {string} text */
+const idsIn = (text) => (text.match(/[^\s,#]+/g) ?? []).map((id) => (/^\d{1,15}$/.test(id) ? Number(id) : id));
+
+/** @param {{query: Query}} props */
+function Erase({ query }) {
+  const { group, correlation_id, ids, message_id, destination, since, until } = query;
+  const types = valuesOf(query, "type");
+  const filters = { message_group: group, correlation_id, message_id, destination, message_type: types.length > 0 ? types : undefined };
+  const selection = { ...filters, ids: ids === undefined ? undefined : idsIn(ids) };
+  const places = { archives: valuesOf(query, "archive"), bodies: valuesOf(query, "bodies"), other_outboxes: Boolean(query.other_outboxes) };
+  const request = { ...selection, since, until, ...places, skip_s3: Boolean(query.skip_s3) };
   const live = useOnce("erase", { ...request, dry_run: true });
-  const { message_group, correlation_id, destination } = request;
-  const what = message_group ? `group ${visible(message_group)}` : `correlation id ${visible(correlation_id ?? "")}`;
+  const by = Object.keys(KEYS).find((name) => query[name]);
+  const what = by ? `${KEYS[by].toLowerCase()} ${visible(query[by])}` : "messages";
 
   /** @type {DialogProps["onConfirm"]} */
   async function erase({ reason }, { isOpen, begin }) {
@@ -48,15 +82,24 @@ function Erase({ request }) {
     begin(html`<${Progress} afterId=${entries[0]?.id ?? 0} reason=${reason} total=${live.data?.erased} />`);
     const erased = await send("erase", { ...request, reason, counted: live.data?.counted }, UNANSWERED);
     const isComplete = !erased.waiting && !erased.left.length && !unsearched(erased).length && !erased.in_s3?.n_left;
+    const nFound = erased.erased + erased.erased_before + (erased.in_s3?.archived_messages ?? 0) + (erased.in_s3?.bodies ?? 0);
+    // An age would select other messages later.
+    const again = link("erase", { ...query, since: erased.since, until: erased.until });
+    const outcome = `Erased ${counted(erased.erased)}.${isComplete ? "" : " The erasure is not complete."}`;
     return {
-      text: `Erased ${counted(erased.erased)}.${isComplete ? "" : " The erasure is not complete."}`,
-      details: findings(erased, false),
-      tone: isComplete ? "good" : "warn",
+      text: isComplete && !nFound ? "Nothing matched, so nothing was erased." : outcome,
+      details: [findings(erased, false), !isComplete && html`<p><a href=${again}>Finish this erasure</a></p>`],
+      tone: isComplete && nFound ? "good" : "warn",
+      topic: `erase ${JSON.stringify(selection)}`,
+      isUnfinished: !isComplete,
     };
   }
 
   /** @param {Erased} erased */
-  const previewed = (erased) => html`<p>Dry run: this erases <b>${counted(erased.erased)}</b>.</p>${findings(erased, true)}`;
+  const previewed = (erased) => html`
+    ${selectionPairs({ ...selection, since: erased.since, until: erased.until })}
+    <p>Dry run: this erases <b>${counted(erased.erased)}</b>.</p>
+    ${findings(erased, true)}`;
   // An erasure that finds nothing is allowed, because its audit row shows that it was done.
   return html`
     <${Dialog} title="Erase ${what}${destination ? ` at ${visible(destination)}` : ""}" verb="Erase" isDestructive isReady=${Boolean(live.data)} onConfirm=${erase}

@@ -80,6 +80,7 @@ function summary(message) {
       <p class="actions">
         ${canReplay && html`<button onClick=${() => openReplay(what, { row_ids: [id] }, destination)}>Send again</button>`}
         ${status === "dispatched" && message.replay_id && html`<span class="muted">This is a replay's copy. Only its original can be sent again.</span>`}
+        ${(isDead || status === "dispatched") && !message.erased_at && !session().read_only && html`<a href=${link("erase", { ids: id })}>Erase this message</a>`}
         ${isDead && buttons(verbs, what, selected, { destination, suffix })}
         ${isLater && buttons(["Send now"], what, { ...selected, status: pending_status }, { destination })}
         ${status === "pending" && buttons(["Re-route"], what, selected, { destination })}

@@ -1,6 +1,6 @@
 -- outbox.erased_earlier
--- List the next batch of messages that an earlier erasure of this group or correlation id emptied.
---   $1 text    the message group or correlation id
+-- List the next batch of messages that an earlier erasure emptied, and whose bodies it may have left.
+--   $1 text    the message group or correlation id. With NULL, it reads the unfinished erasures.
 --   $2 uuid    this erasure's operation, which is left out
 --   $3 bigint  id of the audit row after which to go on
 -- Returns audit_id, id and message_id, all from one audit row.
@@ -9,8 +9,11 @@ WITH earlier AS MATERIALIZED (
     SELECT a.id, a.details
     FROM outbox.audit AS a
     WHERE a.action = 'erase'
-      AND coalesce(a.selection ->> 'message_group_sha256', a.selection ->> 'correlation_id_sha256')
-          = encode(sha256(convert_to($1::text, 'UTF8')), 'hex')
+      AND (coalesce(a.selection ->> 'message_group_sha256', a.selection ->> 'correlation_id_sha256')
+           = encode(sha256(convert_to($1::text, 'UTF8')), 'hex')
+           OR $1 IS NULL AND a.selection ->> 'operation' IN (
+               SELECT selection ->> 'operation' FROM outbox.audit WHERE action = 'erase' AND selection -> 'unfinished' IS NOT NULL
+           ))
       AND a.selection ->> 'operation' <> $2::uuid::text
       AND a.n_messages > 0
 )

@@ -1,6 +1,6 @@
 -- outbox.erasure_obstacles
 -- Find what may keep erased text, although an erasure can't change it.
---   $1 text  the group or correlation id
+--   $1 text  the group or correlation id, or NULL
 --   $2 text  name of the schema
 -- Returns the unfinished replays that select it, and the columns with old samples that ANALYZE skips.
 SELECT

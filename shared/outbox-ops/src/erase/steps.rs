@@ -13,11 +13,13 @@ use uuid::Uuid;
 use super::{
     Erase, Erased, ErasureEnd, ErasureRow, Handover, NextSearch, SearchPosition, body_name,
 };
+use crate::destinations::knows_destination;
 use crate::failure::VerbError;
 use crate::limits::BEFORE_FIRST_ID;
 use crate::repairs::hidden_rows;
+use crate::selection::MessageSelection;
 use crate::selection::cutoff::read_cutoff;
-use crate::selection::walk::{Found, WalkFilter, rest_ms};
+use crate::selection::walk::{Found, rest_ms};
 
 const MOST_IN_A_STEP: usize = 500;
 
@@ -43,7 +45,7 @@ impl Erase {
 
         let mut erased = match &self.so_far {
             Some(so_far) => so_far.clone(),
-            None => self.begin(store, actor).await?,
+            None => Box::pin(self.begin(store, actor)).await?,
         };
         erased.body_names.clear();
         let Some(NextSearch { operation, place, .. }) = erased.next else {
@@ -55,7 +57,7 @@ impl Erase {
         let started = Instant::now();
         let (emptied, next) = match place {
             SearchPosition::Table(after_id) => {
-                self.search_table(store, after_id, erasure, &mut erased).await?
+                Box::pin(self.search_table(store, after_id, erasure, &mut erased)).await?
             }
             SearchPosition::Audit(after_id) => {
                 let key = self.key();
@@ -91,8 +93,11 @@ impl Erase {
         Erasure { operation, actor }: Erasure<'_>,
         ids: &[i64],
         unfinished: Option<&PlacesInS3>,
+        so_far: &Erased,
     ) -> Result<Vec<i64>, Error> {
-        let Self { reason, destination, message_group: group, correlation_id, .. } = self;
+        let reason = &self.reason;
+        let MessageSelection { message_group: group, correlation_id, .. } = &self.selection;
+        let record = self.record(so_far, unfinished.is_some());
         let unfinished = unfinished.map(|places| json!(places));
         let erase = sql!(
             "erase.sql",
@@ -100,7 +105,7 @@ impl Erase {
             actor,
             reason,
             operation,
-            destination,
+            record,
             group,
             correlation_id,
             unfinished
@@ -124,12 +129,6 @@ impl Erase {
 
     async fn begin(&self, store: &Store, actor: &str) -> Result<Erased, VerbError> {
         let operation = Uuid::new_v4();
-        // From this audit row on, no replay copies these messages. It also proves an erasure that
-        // finds nothing.
-        if !self.dry_run {
-            let no_places = PlacesInS3::default();
-            self.erase(store, Erasure { operation, actor }, &[], Some(&no_places)).await?;
-        }
         let (unfinished, _) = self.unfinished_places(store).await?;
         let mut erased = Erased {
             archives: [self.archives.clone(), unfinished.archives].concat(),
@@ -143,7 +142,31 @@ impl Erase {
             ..Erased::default()
         };
         erased.add_places(&store.own_past().await?);
+        self.check_destination(store, &mut erased).await?;
+        let can_match = Box::pin(self.fix_selection(store, &mut erased)).await?;
+        // From this audit row on, no replay copies these messages. It also proves an erasure that
+        // finds nothing.
+        if !self.dry_run && can_match {
+            let (erasure, no_places) = (Erasure { operation, actor }, PlacesInS3::default());
+            self.erase(store, erasure, &[], Some(&no_places), &erased).await?;
+        }
         Ok(erased)
+    }
+
+    /// Refuses a mistyped destination. A dry run goes on if an archive may have it.
+    async fn check_destination(&self, store: &Store, erased: &mut Erased) -> Result<(), VerbError> {
+        let Some(name) = self.selection.destination.as_deref() else { return Ok(()) };
+        if self.is_destination_archived.is_some()
+            || knows_destination(store, name).await?
+            || store.query::<bool>(sql!("had_destination.sql", name)).await?
+        {
+            return Ok(());
+        }
+        if !self.dry_run || erased.archives.is_empty() {
+            return Err(self.unknown_destination());
+        }
+        erased.is_destination_unknown = true;
+        Ok(())
     }
 
     /// Returns the messages that are empty now, and where to go on.
@@ -154,18 +177,14 @@ impl Erase {
         erasure: Erasure<'_>,
         erased: &mut Erased,
     ) -> Result<(Emptied, Option<SearchPosition>), VerbError> {
-        let anywhere = WalkFilter {
-            message_group: self.message_group.as_deref(),
-            correlation_id: self.correlation_id.as_deref(),
-            ..WalkFilter::default()
-        };
-        let walked = anywhere.walk(store, (after_id, i64::MAX), MOST_IN_A_STEP).await?;
-        let is_here =
-            |it: &Found| self.destination.as_ref().is_none_or(|name| *name == it.destination);
-        let (found, elsewhere): (Vec<_>, Vec<_>) = walked.found.into_iter().partition(is_here);
+        let sought = self.sought(erased);
+        let walked = sought.anywhere().walk(store, (after_id, i64::MAX), MOST_IN_A_STEP).await?;
+        let (found, elsewhere): (Vec<_>, Vec<_>) =
+            walked.found.into_iter().partition(|row| sought.has_row(row));
         erased.elsewhere += elsewhere.iter().filter(|it| !it.is_erased).count() as u64;
         let next = if walked.is_last {
-            (!erased.bodies.is_empty()).then_some(SearchPosition::Audit(0))
+            // An erasure by id finds its bodies by their names.
+            (!erased.bodies.is_empty() && !self.is_by_id()).then_some(SearchPosition::Audit(0))
         } else {
             Some(SearchPosition::Table(walked.to_id))
         };
@@ -186,7 +205,7 @@ impl Erase {
             |it: &&Found| it.finished_us.is_some() && !it.is_erased && !self.is_too_late(it);
         let mut erased_ids: Vec<_> = found.iter().filter(is_erasable).map(|it| it.id).collect();
         if !self.dry_run && !erased_ids.is_empty() {
-            erased_ids = self.erase(store, erasure, &erased_ids, None).await?;
+            erased_ids = self.erase(store, erasure, &erased_ids, None, erased).await?;
         }
         // A purge, a redrive or another erasure may have come in between.
         let ids: Vec<_> = found.iter().map(|it| it.id).collect();
@@ -243,8 +262,11 @@ impl Erase {
         // This comes first, so that a replay that ends meanwhile is either named or cleaned.
         erased.left.extend(self.obstacles(store).await?);
         if !self.dry_run {
-            store.guarded::<()>(sql!("erase_mentions.sql", self.key())).await?;
-            let tables: Vec<String> = store.guarded(sql!("erase_samples.sql", self.key())).await?;
+            let key = self.whole_key();
+            if key.is_some() {
+                store.guarded::<()>(sql!("erase_mentions.sql", key)).await?;
+            }
+            let tables: Vec<String> = store.guarded(sql!("erase_samples.sql", key)).await?;
             erased.left.extend(tables.iter().map(|it| old_samples(it)));
         }
 
@@ -278,7 +300,7 @@ impl Erase {
     /// What the erasure can't search or change in the database.
     async fn obstacles(&self, store: &Store) -> Result<Vec<String>, VerbError> {
         let (replay_ids, columns): (Vec<i64>, Vec<String>) =
-            store.guarded(sql!("erasure_obstacles.sql", self.key(), store.schema())).await?;
+            store.guarded(sql!("erasure_obstacles.sql", self.whole_key(), store.schema())).await?;
         let replays = replay_ids.iter().map(|id| {
             let cancel = Command::new("replay").option("cancel", id).because("erasure");
             format!("replay {id} names this group or correlation id. Let it finish, or cancel it: {cancel}")
@@ -301,17 +323,21 @@ impl Erase {
         erased: &mut Erased,
     ) -> Result<(), VerbError> {
         erased.body_names = former_body_names(store, &self.archived_ids).await?;
-        let Some(handover) = &mut erased.handover else { return Ok(()) };
-        let operation = handover.operation;
+        let Some(operation) = erased.handover.as_ref().map(|it| it.operation) else {
+            return Ok(());
+        };
         match self.end.as_ref().filter(|_| !self.dry_run) {
             Some(ErasureEnd::Complete) => finish(store, operation).await?,
             Some(ErasureEnd::LeftAt(places)) => {
-                self.erase(store, Erasure { operation, actor }, &[], Some(places)).await?;
+                self.erase(store, Erasure { operation, actor }, &[], Some(places), erased).await?;
             }
             None => {
-                handover.rows = erasure_rows(store, &self.archived_ids).await?;
+                let rows = erasure_rows(store, &self.archived_ids).await?;
                 let uploads = uploads(store).await?;
-                handover.uploads.retain(|id| uploads.contains(id));
+                if let Some(handover) = &mut erased.handover {
+                    handover.rows = rows;
+                    handover.uploads.retain(|id| uploads.contains(id));
+                }
             }
         }
         Ok(())
@@ -319,7 +345,7 @@ impl Erase {
 }
 
 /// The messages among these that still exist.
-async fn erasure_rows(store: &Store, ids: &[i64]) -> Result<Vec<ErasureRow>, Error> {
+pub(super) async fn erasure_rows(store: &Store, ids: &[i64]) -> Result<Vec<ErasureRow>, Error> {
     store.guarded(sql!("erasure_rows.sql", ids)).await
 }
 
@@ -338,7 +364,10 @@ fn old_samples(of: &str) -> String {
 }
 
 /// A redrive with a new message id leaves the body under its old name.
-async fn former_body_names(store: &Store, ids: &[i64]) -> Result<Vec<String>, VerbError> {
+pub(super) async fn former_body_names(
+    store: &Store,
+    ids: &[i64],
+) -> Result<Vec<String>, VerbError> {
     if ids.is_empty() {
         return Ok(Vec::new());
     }

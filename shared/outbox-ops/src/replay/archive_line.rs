@@ -1,4 +1,4 @@
-//! A line of the archive, and whether a replay selects it.
+//! A line of the archive, and whether a replay or an erasure selects it.
 
 use std::time::UNIX_EPOCH;
 
@@ -36,9 +36,22 @@ pub struct ArchiveLine<'a> {
 }
 
 impl ArchiveLine<'_> {
-    /// As in `walk.sql` and `selection.sql`. A replay's copy is no original. An empty payload was
-    /// erased, and archived by the purge of an older release.
+    /// Whether a replay takes it, as in `walk.sql`. A replay's copy is no original. An empty
+    /// payload was erased, and archived by the purge of an older release.
     pub fn is_selected(&self, selection: &MessageSelection) -> bool {
+        !self.is_copy()
+            && self.destination != PROBE_DESTINATION
+            && self.payload.get() != r#""""#
+            && self.matches(selection)
+    }
+
+    /// Whether a replay has made it.
+    pub(crate) fn is_copy(&self) -> bool {
+        self.replay_id.is_some()
+    }
+
+    /// As in `selection.sql`.
+    pub(crate) fn matches(&self, selection: &MessageSelection) -> bool {
         // Without `..`, so that the compiler reports a filter that would be ignored.
         let MessageSelection {
             row_ids,
@@ -61,14 +74,10 @@ impl ArchiveLine<'_> {
             return false;
         };
 
-        self.replay_id.is_none()
-            && self.destination != PROBE_DESTINATION
-            && self.payload.get() != r#""""#
-            && row_ids.as_ref().is_none_or(|sorted| {
-                let is_named = |id| sorted.binary_search(&id).is_ok();
-                is_named(self.id) || self.enqueued_as.is_some_and(is_named)
-            })
-            && message_id.is_none_or(|id| id == self.message_id)
+        row_ids.as_ref().is_none_or(|sorted| {
+            let is_named = |id| sorted.binary_search(&id).is_ok();
+            is_named(self.id) || self.enqueued_as.is_some_and(is_named)
+        }) && message_id.is_none_or(|id| id == self.message_id)
             && destination.as_ref().is_none_or(|wanted| *wanted == self.destination)
             && (message_type.is_empty() || message_type.contains(&self.message_type))
             && (message_group.is_none() || *message_group == self.message_group)

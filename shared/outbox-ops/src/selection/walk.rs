@@ -25,6 +25,9 @@ pub(crate) struct WalkFilter<'a> {
     pub(crate) message_group: Option<&'a str>,
     pub(crate) correlation_id: Option<&'a str>,
     pub(crate) sent_by_ms: Option<i64>,
+    /// For an erasure by id. A message matches by either list.
+    pub(crate) message_ids: Option<Vec<Uuid>>,
+    pub(crate) row_ids: Vec<i64>,
 }
 
 #[derive(FromRow!)]
@@ -37,6 +40,8 @@ pub(crate) struct Found {
     /// When it was sent or died, in microseconds since 1970. A pending message has no such time.
     pub(crate) finished_us: Option<i64>,
     pub(crate) is_erased: bool,
+    /// Whether a replay has made it.
+    pub(crate) is_copy: bool,
 }
 
 /// One step of a walk.
@@ -70,7 +75,9 @@ impl WalkFilter<'_> {
                 n_wanted,
                 self.message_group,
                 self.correlation_id,
-                self.sent_by_ms
+                self.sent_by_ms,
+                self.message_ids,
+                self.row_ids
             );
             let rows: Vec<Row> = select(store, &self.criteria, walk).await?;
             let is_match = |row: &&Row| row.get::<_, Option<i64>>("id").is_some();

@@ -19,8 +19,7 @@ pub(super) struct Unfinished {
 #[derive(Clone, Debug, FromRow!)]
 pub(super) struct UnfinishedErasure {
     pub(super) id: i64,
-    pub(super) is_group: bool,
-    pub(super) destination: Option<String>,
+    pub(super) selection: Value,
     pub(super) actor: String,
     pub(super) reason: String,
     pub(super) idle_seconds: f64,

@@ -2,7 +2,7 @@
 -- List the erasures that stopped half-way, left something, or are still running. Repeated attempts count once.
 -- Returns the latest ten.
 -- Uses audit_unfinished_idx.
-SELECT id, selection ? 'message_group_sha256' AS is_group, selection ->> 'destination' AS destination, actor, reason,
+SELECT id, selection - 'messages' AS selection, actor, reason,
        extract(epoch FROM now() - acted_at)::float8 AS idle_seconds
 FROM (
     SELECT DISTINCT ON (selection - 'operation' - 'unfinished') *

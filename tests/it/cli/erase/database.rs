@@ -69,6 +69,7 @@ async fn a_held_group_stays_held_and_the_erasure_is_unfinished_until_the_hold_en
         db.value::<String>("SELECT message_group FROM outbox.message WHERE holds_group").await,
         "ada"
     );
+    db.run("SELECT outbox.enqueue('other', 't', 'text')").await;
     for other in ["--group bob", "--correlation-id ada", "--group ada --destination other"] {
         reply(&db, &format!("{ERASE} {other}"), 0).await;
     }

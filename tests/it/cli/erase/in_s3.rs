@@ -140,6 +140,7 @@ async fn erase_keeps_the_s3_body_of_a_pending_message_until_the_message_is_disca
     db.run("UPDATE outbox.message SET dispatched_at = NULL, locked_until = NULL").await;
     reply(&db, ERASE, 1).await;
     reply(&db, "discard --pending --tried 1 2 --reason request --yes", 0).await;
+    db.run("SELECT outbox.enqueue('other', 't', 'text')").await;
     reply(&db, &format!("{ERASE} --destination other"), 0).await;
     assert_eq!(n_versions_with(&bucket, SECRET).await, 1);
     reply(&db, ERASE, 0).await;
@@ -206,6 +207,7 @@ async fn an_s3_location_given_as_an_option_is_remembered_until_the_erasure_succe
 async fn erasing_one_destination_keeps_the_s3_objects_of_others_and_says_so() {
     let bucket = Bucket::create().await;
     let db = archived(&bucket).await;
+    db.run("SELECT outbox.enqueue('other', 't', 'text')").await;
     let erased = reply(&db, &format!("{ERASE} --destination other"), 0).await;
     assert_eq!(erased["notes"].to_string().matches("other destinations").count(), 2, "{erased}");
     assert_eq!(n_versions_with(&bucket, SECRET).await, 2);

@@ -217,7 +217,7 @@ pub(super) const ALL: &[Query] = &[
     Query {
         name: "erase",
         sql: include_str!("../../../../shared/outbox-ops/src/erase/erase.sql"),
-        params: &[Type::INT8_ARRAY, Type::TEXT, Type::TEXT, Type::UUID, Type::TEXT, Type::TEXT, Type::TEXT, Type::JSONB],
+        params: &[Type::INT8_ARRAY, Type::TEXT, Type::TEXT, Type::UUID, Type::JSONB, Type::TEXT, Type::TEXT, Type::JSONB],
         columns: &["id"],
     },
     Query {
@@ -267,6 +267,30 @@ pub(super) const ALL: &[Query] = &[
         sql: include_str!("../../../../shared/outbox-ops/src/erase/former_ids.sql"),
         params: &[Type::INT8_ARRAY],
         columns: &["id", "message_id"],
+    },
+    Query {
+        name: "had_destination",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/had_destination.sql"),
+        params: &[Type::TEXT],
+        columns: &["known"],
+    },
+    Query {
+        name: "named_earlier",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/named_earlier.sql"),
+        params: &[Type::INT8_ARRAY],
+        columns: &["id", "message_id", "destination"],
+    },
+    Query {
+        name: "redriven_as",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/redriven_as.sql"),
+        params: &[Type::UUID],
+        columns: &["id", "old_id", "new_id"],
+    },
+    Query {
+        name: "replay_with_new_ids",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/replay_with_new_ids.sql"),
+        params: &[Type::UUID_ARRAY],
+        columns: &["id"],
     },
     Query {
         name: "unfinished_places",
@@ -493,8 +517,8 @@ pub(super) const ALL: &[Query] = &[
     Query {
         name: "walk",
         sql: include_str!("../../../../shared/outbox-ops/src/selection/walk.sql"),
-        params: &[Type::INT8_ARRAY, Type::JSONB, Type::INT8, Type::INT8, Type::INT8, Type::INT8, Type::TEXT, Type::TEXT, Type::INT8],
-        columns: &["to_id", "is_last", "id", "message_id", "destination", "message_group", "n_bytes", "finished_us", "is_erased"],
+        params: &[Type::INT8_ARRAY, Type::JSONB, Type::INT8, Type::INT8, Type::INT8, Type::INT8, Type::TEXT, Type::TEXT, Type::INT8, Type::UUID_ARRAY, Type::INT8_ARRAY],
+        columns: &["to_id", "is_last", "id", "message_id", "destination", "message_group", "n_bytes", "finished_us", "is_erased", "is_copy"],
     },
     Query {
         name: "audit_of",
@@ -602,7 +626,7 @@ pub(super) const ALL: &[Query] = &[
         name: "unfinished_erasures",
         sql: include_str!("../../../../shared/outbox-ops/src/status/unfinished_erasures.sql"),
         params: &[],
-        columns: &["id", "is_group", "destination", "actor", "reason", "idle_seconds"],
+        columns: &["id", "selection", "actor", "reason", "idle_seconds"],
     },
     Query {
         name: "unknown_destinations",

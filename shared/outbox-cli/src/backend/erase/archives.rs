@@ -1,15 +1,15 @@
-//! Removes a customer's lines from every version of an archive's objects. One version is in memory
+//! Removes the selected lines from every version of an archive's objects. One version is in memory
 //! at a time.
 
 use outbox_archive::{Contents, History, StoredObject};
-use outbox_ops::{ArchiveLine, Erase};
+use outbox_ops::ErasureMatch;
 use uuid::Uuid;
 
 use super::bodies::BodyEraser;
 use super::findings::Findings;
 use super::job::ErasureJob;
 use super::place::ErasurePlace;
-use crate::archive::{Whose, fits, lines, whose};
+use crate::archive::{Whose, lines, whose};
 
 /// An object is listed and read again after each change, whether this erasure made it or another.
 const MOST_PASSES: usize = 12;
@@ -132,8 +132,7 @@ impl ArchiveEraser<'_, '_> {
         Pass::Done
     }
 
-    /// Finds the lines to erase. It deletes their bodies without tags now, because only these lines
-    /// lead to them.
+    /// Finds the lines to erase. It deletes their bodies now, if only these lines lead to them.
     async fn split<'c>(&mut self, object: &StoredObject, contents: &'c Contents) -> Split<'c> {
         let (job, address) = (self.job, self.archive.location().to_string());
         let lines = lines(self.archive, object, contents)
@@ -142,9 +141,12 @@ impl ArchiveEraser<'_, '_> {
         for (text, line) in lines.unwrap_or_default() {
             let owner = || whose(&job.identity, job.backend.source(), &address, object, &line);
             let its_bodies = self.bodies.take_orphans(&line, owner);
-            if !has_key(&line, job.erase) {
+            self.findings.has_seen_destination |=
+                job.sought.destination.as_ref() == Some(&line.destination);
+            let matched = job.sought.of_line(&line);
+            if matched == ErasureMatch::No {
                 split.kept.push(text);
-            } else if !fits(job.erase.destination.as_deref(), Some(&line.destination)) {
+            } else if matched == ErasureMatch::Elsewhere {
                 split.kept.push(text);
                 self.findings.note(format!("left messages of other destinations in {address}"));
             } else if job.takes(self.archive, owner()) {
@@ -168,9 +170,4 @@ impl ArchiveEraser<'_, '_> {
             self.findings.leave_at(self.archive, [problem]);
         }
     }
-}
-
-fn has_key(line: &ArchiveLine<'_>, erase: &Erase) -> bool {
-    fits(erase.message_group.as_deref(), line.message_group.as_deref())
-        && fits(erase.correlation_id.as_deref(), line.correlation_id.as_deref())
 }

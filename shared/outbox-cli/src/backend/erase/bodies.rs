@@ -1,7 +1,7 @@
 //! Finds and deletes large bodies. Each place is listed once, and no body is read.
 //!
-//! A body's tags say whose it is. One without tags is matched by its name with a row, an earlier
-//! erasure or a line of the archive.
+//! A body's name has its message id, and its tags say whose it is. If that doesn't decide, as in an
+//! erasure by type, the body is matched with a row, an earlier erasure or a line of the archive.
 
 use std::collections::{HashMap, HashSet};
 
@@ -13,21 +13,24 @@ use outbox_ops::{ArchiveLine, ErasureRow, Failure, body_name};
 use super::findings::Findings;
 use super::job::ErasureJob;
 use super::place::ErasurePlace;
-use crate::archive::{Whose, fits};
+use crate::archive::Whose;
 
 const REQUESTS_AT_ONCE: usize = 16;
 
 /// It keeps a request and its reply far below the sizes that Lambda allows.
 const IDS_IN_A_REQUEST: usize = 2_000;
 
+/// S3's clock may be this far behind the database's.
+const CLOCK_SKEW_MS: i64 = 60_000;
+
 pub(super) struct BodyEraser<'a> {
     job: &'a ErasureJob<'a>,
     /// How the names of the erased rows' bodies begin.
     erased_names: &'a HashSet<String>,
     own_places: &'a [String],
-    /// The bodies without tags whose row is gone, by that row's id.
+    /// The undecided bodies whose row is gone, by that row's id.
     orphans: HashMap<i64, Vec<FoundBody<'a>>>,
-    /// Whether a body without tags may be left. Only its line in the archive would lead to it
+    /// Whether an undecided body may be left. Only its line in the archive would lead to it
     /// again.
     pub(super) needs_lines: bool,
 }
@@ -40,6 +43,8 @@ pub(super) struct FoundBody<'a> {
     whose: Whose,
     /// Whether its row has got another message id since.
     was_redriven: bool,
+    /// Whether its name doesn't show if it is selected.
+    is_undecided: bool,
 }
 
 impl<'a> BodyEraser<'a> {
@@ -72,7 +77,9 @@ impl<'a> BodyEraser<'a> {
                     row.filter(|row| body.was_redriven || row.message_id == body.name.message_id);
                 if self.is_match(&body, row, findings) {
                     matches.push(body);
-                } else if body.name.tags.is_none() && row.is_none() {
+                } else if row.is_none() {
+                    // Even one in another destination may be a replay's copy of a named row.
+                    body.is_undecided = true;
                     self.orphans.entry(body.name.id).or_default().push(body);
                 }
             }
@@ -82,19 +89,21 @@ impl<'a> BodyEraser<'a> {
         Ok(())
     }
 
-    /// Lists the bodies that may be the customer's.
+    /// Lists the bodies that may be selected.
     async fn list(
         &mut self,
         place: &'a ErasurePlace,
         findings: &mut Findings,
     ) -> Vec<FoundBody<'a>> {
-        let (erase, erased_names) = (self.job.erase, self.erased_names);
-        let has_key = |tags: BodyTags| {
-            erase.message_group.as_ref().is_some_and(|group| tags.has_group(group))
-                || erase.correlation_id.as_ref().is_some_and(|id| tags.has_correlation_id(id))
+        let (sought, erased_names) = (&self.job.sought, self.erased_names);
+        let has_keys = |tags: BodyTags| {
+            let filters = &sought.filters;
+            filters.message_group.as_ref().is_none_or(|group| tags.has_group(group))
+                && filters.correlation_id.as_ref().is_none_or(|id| tags.has_correlation_id(id))
         };
         let is_candidate = |name: BodyName| {
-            name.tags.is_none_or(has_key) || erased_names.contains(&start_of(&name))
+            (name.tags.is_none_or(has_keys) && sought.may_name_body(name.message_id, name.id))
+                || erased_names.contains(&start_of(&name))
         };
         let listing =
             place.histories_of(|key| BodyName::of_key(key).is_some_and(is_candidate)).await;
@@ -111,7 +120,8 @@ impl<'a> BodyEraser<'a> {
                 None if is_own_place => Whose::Own,
                 None => Whose::Unsure,
             };
-            Some(FoundBody { place, key, name, history, whose, was_redriven: false })
+            let is_undecided = sought.needs_message() || name.tags.is_none();
+            Some(FoundBody { place, key, name, history, whose, was_redriven: false, is_undecided })
         });
         bodies.collect()
     }
@@ -127,12 +137,20 @@ impl<'a> BodyEraser<'a> {
             return true;
         }
 
-        let Some(tags) = body.name.tags else { return false };
-        let destination = self.job.erase.destination.as_deref();
-        let is_here = match row {
-            Some(row) => fits(destination, Some(&row.destination)),
-            None => destination.is_none_or(|name| tags.has_destination(name)),
+        let (sought, message_id) = (&self.job.sought, body.name.message_id);
+        let Some(tags) = body.name.tags else {
+            // Only a message id that is selected in every destination decides without tags.
+            let is_anywhere =
+                sought.is_only_by_id() && sought.is_here(message_id, false, |_| false);
+            return is_anywhere && row.is_none();
         };
+        if body.is_undecided {
+            return false;
+        }
+        let is_here = sought.is_here(message_id, false, |name| match row {
+            Some(row) => name == row.destination,
+            None => tags.has_destination(name),
+        });
         if !is_here {
             findings
                 .note(format!("left bodies of other destinations at {}", body.place.location()));
@@ -149,7 +167,7 @@ impl<'a> BodyEraser<'a> {
         !is_needed
     }
 
-    /// Takes the bodies without tags that this line of the archive accounts for.
+    /// Takes the undecided bodies that this line of the archive accounts for.
     pub(super) fn take_orphans(
         &mut self,
         line: &ArchiveLine<'_>,
@@ -169,7 +187,7 @@ impl<'a> BodyEraser<'a> {
             bodies.into_iter().partition(|body| self.job.takes(body.place, body.whose));
         for body in skipped.iter().filter(|body| !body.history.versions.is_empty()) {
             self.job.skip(body.place, &body.key, body.whose, findings);
-            self.needs_lines |= !body.place.is_confirmed && body.name.tags.is_none();
+            self.needs_lines |= !body.place.is_confirmed && body.is_undecided;
         }
         let is_dry_run = self.job.erase.dry_run;
         let deletions = stream::iter(taken).map(|body| async move {
@@ -183,21 +201,40 @@ impl<'a> BodyEraser<'a> {
         let mut deletions = deletions.buffer_unordered(REQUESTS_AT_ONCE);
         while let Some((body, left)) = deletions.next().await {
             findings.n_bodies += u64::from(left.is_empty() && !body.history.versions.is_empty());
-            self.needs_lines |= !left.is_empty() && body.name.tags.is_none();
+            self.needs_lines |= !left.is_empty() && body.is_undecided;
             findings.leave_at(body.place, left);
         }
     }
 
     /// Names each version of the bodies that nothing has accounted for.
     pub(super) fn name_the_rest(self, findings: &mut Findings) {
+        let sought = &self.job.sought;
         for body in self.orphans.into_values().flatten() {
+            let BodyName { message_id, tags, .. } = body.name;
+            let is_elsewhere = tags.is_some_and(|tags| {
+                !sought.is_here(message_id, false, |name| tags.has_destination(name))
+            });
+            if is_elsewhere
+                || (body.whose == Whose::Other && !self.job.wants(body.place, body.whose))
+            {
+                continue;
+            }
             for version in &body.history.versions {
+                // A body is stored after its message was enqueued.
+                let times = version.stored_ms.zip(sought.since_ms());
+                if times.is_some_and(|(stored_ms, since_ms)| stored_ms + CLOCK_SKEW_MS < since_ms) {
+                    continue;
+                }
                 if !body.place.is_confirmed {
                     findings.ask_about(body.place);
                     continue;
                 }
                 let address = body.place.address_of(&body.key, version.id.as_deref());
-                findings.leave(format!("{address} may be anyone's, because its message is gone: delete it, or let it expire"));
+                findings.leave(if tags.is_some() {
+                    format!("{address} may match, but its message is gone: erase it with --message-id {message_id} alone, or let it expire")
+                } else {
+                    format!("{address} may be anyone's, because its message is gone: delete it, or let it expire")
+                });
             }
         }
     }

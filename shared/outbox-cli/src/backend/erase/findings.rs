@@ -14,6 +14,8 @@ pub(super) struct Findings {
     /// By message id and row id, because several versions and objects may have the same line.
     pub(super) archived_messages: HashSet<(Uuid, i64)>,
     pub(super) n_bodies: u64,
+    /// Whether any line of an archive has the destination that was named.
+    pub(super) has_seen_destination: bool,
     left: BTreeSet<String>,
     notes: BTreeSet<String>,
     places_with_copies: HashSet<String>,
@@ -82,6 +84,7 @@ impl Findings {
     }
 
     pub(super) fn add_to(self, erased: &mut Erased) {
+        erased.is_destination_unknown &= !self.has_seen_destination;
         erased.notes.extend(self.notes);
         erased.in_s3 = Some(ErasedInS3 {
             archived_messages: self.archived_messages.len() as u64,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use outbox_archive::Archive;
-use outbox_ops::{Erase, Erased, ErasureEnd, Failure, Request};
+use outbox_ops::{Erase, Erased, ErasureEnd, Failure, Request, Sought};
 use outbox_store::Identity;
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -25,6 +25,7 @@ pub(super) struct ErasureJob<'a> {
     pub(super) erase: &'a Erase,
     pub(super) actor: &'a str,
     pub(super) identity: Identity,
+    pub(super) sought: Sought,
 }
 
 impl ErasureJob<'_> {

@@ -45,19 +45,45 @@ fn replay(replay: &StoredReplay) -> Problem {
         .advise(NextStep::new(format!("end it with `{cancel}`, or finish it"), go_on))
 }
 
-/// The audit has only a digest of the group or correlation id, so the operator has to fill it in.
+/// The audit has only a digest of a group or correlation id, so the operator has to fill it in.
+fn same_erasure(selection: &Value, destination: Option<&str>) -> Command {
+    let listed = |key: &str| selection[key].as_array().into_iter().flatten();
+    let mut erase = listed("ids").fold(Command::new("erase"), Command::arg);
+    for (key, option, placeholder) in [
+        ("message_group_sha256", "group", "GROUP"),
+        ("correlation_id_sha256", "correlation-id", "ID"),
+    ] {
+        if selection[key].is_string() {
+            erase = erase.option(option, placeholder);
+        }
+    }
+    for (option, value) in
+        [("message-id", selection["message_id"].as_str()), ("destination", destination)]
+    {
+        if let Some(value) = value {
+            erase = erase.option(option, value);
+        }
+    }
+    for name in listed("message_type").filter_map(Value::as_str) {
+        erase = erase.option("type", name);
+    }
+    for (key, option) in [("since_ms", "since"), ("until_ms", "until")] {
+        if let Some(ms) = selection[key].as_i64() {
+            erase = erase.option(option, time(ms));
+        }
+    }
+    erase.because("finish the erasure")
+}
+
 fn erasure(erasure: &UnfinishedErasure) -> Problem {
     const CODE: Code = Code::ErasureUnfinished;
-    let UnfinishedErasure { id, is_group, destination, actor, reason, idle_seconds } = erasure;
-    let (option, value) = if *is_group { ("group", "GROUP") } else { ("correlation-id", "ID") };
-    let erase = || Command::new("erase").option(option, value);
-    let (words, why) =
-        ("unless it is still running, repeat it until it exits 0", "finish the erasure");
-    let next = match destination {
+    let UnfinishedErasure { id, selection, actor, reason, idle_seconds } = erasure;
+    let words = "unless it is still running, repeat it until it exits 0";
+    let next = match selection["destination"].as_str() {
         Some(name) => NextStep::about(words, [next_step::destination(name)], |[name]| {
-            erase().option("destination", name).because(why)
+            same_erasure(selection, Some(name))
         }),
-        None => NextStep::new(words, erase().because(why)),
+        None => NextStep::new(words, same_erasure(selection, None)),
     };
     let age = age_in_words(*idle_seconds);
     let text =

@@ -1,0 +1,184 @@
+//! Erasures by id, type and time.
+
+use outbox_tests::{Bucket, Database, Queue};
+use serde_json::{Value, json};
+
+use super::{SECRET, n_versions_with, send};
+use crate::cli::replay::archive::purge;
+use crate::cli::replay::{reply, run};
+use crate::database::statement;
+
+const ERASE: &str = "erase --yes --reason request";
+const MESSAGE_ID: &str = "00000000-0000-0000-0000-000000000007";
+
+async fn erase(db: &Database, selection: &str, code: i32) -> Value {
+    reply(db, &format!("{ERASE} {selection}"), code).await
+}
+
+async fn erased_ids(db: &Database) -> Vec<i64> {
+    db.value("SELECT ARRAY(SELECT id FROM outbox.message WHERE payload = '' ORDER BY id)").await
+}
+
+async fn n_unfinished(db: &Database) -> usize {
+    statement::run(db, "unfinished_erasures", "").await.len()
+}
+
+/// Sent messages of one group, whose payload is their id. 1 and 2 have the same message id.
+async fn sent() -> Database {
+    let db = Database::fresh().await;
+    db.run(&format!(
+        "INSERT INTO outbox.message (message_id, destination, message_type, message_group, payload, created_at, dispatched_at)
+         SELECT CASE WHEN n < 3 THEN '{MESSAGE_ID}' ELSE gen_random_uuid() END, name, type, 'ada', n, now() - hours * interval '1 hour', now()
+         FROM (VALUES (1, 'orders', 'a', 50), (2, 'billing', 'a', 50), (3, 'orders', 'a', 30), (4, 'orders', 'b', 30), (5, 'orders', 'c', 10))
+              AS given (n, name, type, hours)
+         ORDER BY n"
+    ))
+    .await;
+    db
+}
+
+fn cases() -> [(String, Vec<i64>); 6] {
+    [
+        ("1".to_owned(), vec![1]),
+        (format!("--message-id {MESSAGE_ID}"), vec![1, 2]),
+        ("--type b --type c".to_owned(), vec![4, 5]),
+        ("--type a --since 31h --until 29h".to_owned(), vec![3]),
+        ("--group ada --type a --destination orders".to_owned(), vec![1, 3]),
+        ("1 4 5 --until 20h".to_owned(), vec![1, 4]),
+    ]
+}
+
+#[tokio::test]
+async fn a_message_must_match_every_filter() {
+    for (selection, expected) in cases() {
+        let db = sent().await;
+        erase(&db, &selection, 0).await;
+        assert_eq!((erased_ids(&db).await, n_unfinished(&db).await), (expected, 0), "{selection}");
+    }
+}
+
+#[tokio::test]
+async fn the_archive_and_replays_follow_the_same_selection() {
+    for (selection, erased) in cases() {
+        let (db, bucket) = tokio::join!(sent(), Bucket::create());
+        // The rows come back, as after a restore.
+        db.run("CREATE TABLE backup AS TABLE outbox.message").await;
+        purge(&db, &bucket).await;
+        db.run("INSERT INTO outbox.message TABLE backup").await;
+        let kept: Vec<i64> = (1..=5).filter(|id| !erased.contains(id)).collect();
+
+        erase(&db, &format!("{selection} --skip-s3"), 1).await;
+        let replay = "replay --yes --reason bug --ids new --since 60h --to history --archive";
+        reply(&db, &format!("{replay} {}", bucket.archive_url()), 0).await;
+        let copies = "SELECT array_agg(payload::bigint ORDER BY id) FROM outbox.message WHERE replay_id IS NOT NULL";
+        assert_eq!(db.value::<Vec<i64>>(copies).await, kept, "{selection}");
+
+        erase(&db, &selection, 0).await;
+        let lines = bucket.objects().await.into_values().flatten();
+        let id_of = |line: String| serde_json::from_str::<Value>(&line).unwrap()["id"].as_i64();
+        assert_eq!(lines.filter_map(id_of).collect::<Vec<_>>(), kept, "{selection}");
+    }
+}
+
+#[tokio::test]
+async fn an_erasure_by_type_does_not_stop_the_replay_of_later_messages() {
+    let db = sent().await;
+    erase(&db, "--type a", 0).await;
+    db.run("SELECT outbox.enqueue('orders', 'a', 'later')").await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id = 6").await;
+    assert_eq!(reply(&db, "replay --yes --reason bug --ids new --type a", 0).await["replayed"], 1);
+}
+
+#[tokio::test]
+async fn a_selection_that_is_missing_or_mistyped_is_refused_and_leaves_no_trace() {
+    let db = sent().await;
+    for selection in ["", "--destination orders", "--type a --code x", "1 --destination ordrs"] {
+        let ended = run(&db, format!("{ERASE} {selection}").trim_end()).await;
+        assert_eq!(ended.code, Some(2), "{selection}: {}", ended.output);
+    }
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.audit").await, 0);
+    assert!(erase(&db, "--type A", 0).await["notes"].to_string().contains("no message matches"));
+}
+
+#[tokio::test]
+async fn a_destination_that_only_the_archive_or_an_earlier_erasure_knows_is_accepted() {
+    let (db, bucket) = tokio::join!(sent(), Bucket::create());
+    purge(&db, &bucket).await;
+    let typo = run(&db, &format!("{ERASE} --group ada --destination biling")).await;
+    assert_eq!(typo.code, Some(2), "{}", typo.output);
+    for n_lines in [1, 0] {
+        let erased = erase(&db, "--group ada --destination billing", 0).await;
+        assert_eq!(erased["in_s3"]["archived_messages"], n_lines);
+    }
+}
+
+#[tokio::test]
+async fn an_id_that_is_not_in_the_table_is_never_reported_as_erased() {
+    let db = sent().await;
+    db.run("DELETE FROM outbox.message WHERE id = 4").await;
+    for ids in ["4", "3 4"] {
+        assert!(erase(&db, ids, 1).await["left"].to_string().contains("with the id 4."));
+    }
+    assert_eq!(erased_ids(&db).await, [3]);
+}
+
+#[tokio::test]
+async fn an_id_also_selects_the_copies_that_replays_sent_under_its_message_id() {
+    let db = sent().await;
+    reply(&db, "replay --yes --reason bug --ids same --to history 3 4", 0).await;
+    reply(&db, "replay --yes --reason bug --ids new --to history 3", 0).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id > 5").await;
+    assert!(erase(&db, "3", 0).await["notes"].to_string().contains("copies with new ids"));
+    assert_eq!(erased_ids(&db).await, [3, 6]);
+}
+
+#[tokio::test]
+async fn a_message_id_from_before_a_redrive_still_selects_its_message() {
+    let db = sent().await;
+    db.run("UPDATE outbox.message SET dispatched_at = NULL, dead_at = now(), dead_reason = 'refused' WHERE id = 1").await;
+    reply(&db, "redrive 1 --new-dedup-id --reason r --yes", 0).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id = 1").await;
+    erase(&db, &format!("--message-id {MESSAGE_ID}"), 0).await;
+    assert_eq!(erased_ids(&db).await, [1, 2]);
+}
+
+#[tokio::test]
+async fn only_an_erasure_that_is_at_least_as_wide_finishes_an_earlier_one() {
+    let db = sent().await;
+    db.run("SELECT outbox.enqueue('orders', 'b', 'waits')").await;
+    erase(&db, "--type a --type b --since 40h", 1).await;
+    reply(&db, "discard --pending 6 --reason r --yes", 0).await;
+    for narrower in ["--type a", "--since 35h", "--until 1h", "--group ada", "3 4"] {
+        erase(&db, narrower, 0).await;
+    }
+    assert_eq!(n_unfinished(&db).await, 1);
+    let status = run(&db, "status --output json").await.stdout;
+    assert!(status.contains("erase --type a --type b --since 2"), "{status}");
+    erase(&db, "--since 41h", 0).await;
+    assert_eq!(n_unfinished(&db).await, 0);
+}
+
+#[tokio::test]
+async fn an_erasure_by_type_deletes_its_bodies_and_names_those_whose_type_is_lost() {
+    let (db, bucket, queue) = tokio::join!(Database::fresh(), Bucket::create(), Queue::standard());
+    let large = format!(
+        "SELECT outbox.enqueue('orders', type, repeat(text, 999), 'ada') FROM (VALUES ('bad', '{SECRET}'), ('good', 'bob')) AS given (type, text)"
+    );
+    db.run(&large).await;
+    send(&db, &bucket, &queue).await;
+    purge(&db, &bucket).await;
+    db.run(&large).await;
+    send(&db, &bucket, &queue).await;
+    let expected = json!({"archived_messages": 1, "bodies": 2, "left": [], "n_left": 0});
+    assert_eq!(erase(&db, "--type bad", 0).await["in_s3"], expected);
+    let n_left = (n_versions_with(&bucket, SECRET).await, n_versions_with(&bucket, "bobbob").await);
+    assert_eq!(n_left, (0, 3));
+
+    let lost: String = db.value("SELECT message_id::text FROM outbox.message WHERE id = 4").await;
+    db.run("DELETE FROM outbox.message WHERE id = 4").await;
+    let advice = format!("--message-id {lost}");
+    assert!(erase(&db, "--type bad", 1).await["in_s3"]["left"].to_string().contains(&advice));
+    erase(&db, "--type bad --group bob", 0).await;
+    assert_eq!(erase(&db, &advice, 0).await["in_s3"]["bodies"], 1);
+    erase(&db, "--type bad", 0).await;
+}
