@@ -320,6 +320,9 @@ IF pg_relation_size('outbox.audit') > 8 * 1024 * 1024 THEN
     ALTER TABLE outbox.audit ADD COLUMN IF NOT EXISTS changed_ids int8multirange;
     CREATE INDEX IF NOT EXISTS audit_changed_idx ON outbox.audit USING gist (changed_ids) WHERE changed_ids IS NOT NULL;
     CREATE INDEX IF NOT EXISTS audit_without_ids_idx ON outbox.audit (acted_at) WHERE changed_ids IS NULL;
+    CREATE INDEX IF NOT EXISTS audit_erased_messages_idx ON outbox.audit
+        USING gin ((coalesce(selection -> 'messages', selection -> 'message_type', '[null]')) jsonb_path_ops) WITH (fastupdate = off)
+        WHERE action = 'erase' AND n_messages = 0 AND num_nonnulls(selection -> 'message_group_sha256', selection -> 'correlation_id_sha256') = 0;
 END IF;
 IF locks_messages THEN
 -- Relays skip moving the bookmark while another transaction has this lock.
@@ -1250,7 +1253,7 @@ $function$;
 COMMENT ON FUNCTION outbox.step_replay IS 'Inserts the next copies of a replay, and counts them in its audit row. Returns false and does nothing if the replay has ended, or is no longer at from_position.';
 -- end sql/schema/replay.sql
 
-CREATE INDEX audit_erased_messages_idx ON outbox.audit
+CREATE INDEX IF NOT EXISTS audit_erased_messages_idx ON outbox.audit
     USING gin ((coalesce(selection -> 'messages', selection -> 'message_type', '[null]')) jsonb_path_ops) WITH (fastupdate = off)
     WHERE action = 'erase' AND n_messages = 0 AND num_nonnulls(selection -> 'message_group_sha256', selection -> 'correlation_id_sha256') = 0;
 COMMENT ON INDEX outbox.audit_erased_messages_idx IS 'Lets a replay leave out what was erased by id, type or time.';
