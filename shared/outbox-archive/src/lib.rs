@@ -16,4 +16,4 @@ pub use archive::Archive;
 pub use error::Error;
 pub use object::{Object, ObjectBuilder};
 pub use outbox_s3::{History, Version, VersionListing};
-pub use stored::{Contents, ListError, StoredObject};
+pub use stored::{Contents, ListError, Packed, StoredObject};

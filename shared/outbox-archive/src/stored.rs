@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
-use outbox_s3::Version;
+use outbox_s3::{Fetched, Version};
 use uuid::Uuid;
 
 use crate::archive::{Archive, CONTENT_TYPE};
@@ -43,6 +43,30 @@ pub struct StoredObject {
     pub last_id: i64,
     /// The id of the outbox that wrote it. Releases before 0.4 wrote none.
     pub outbox: Option<Uuid>,
+    /// Its packed size, if [`Archive::list`] has found it, and otherwise 0.
+    pub n_bytes: u64,
+}
+
+/// An object as it was downloaded.
+#[derive(Debug)]
+pub struct Packed {
+    address: String,
+    fetched: Fetched,
+}
+
+impl Packed {
+    /// Its lines.
+    pub fn unpack(self) -> Result<Contents, String> {
+        let Self { address, fetched } = self;
+        let failed = |cause: &str| format!("cannot read {address}: {cause}");
+        let mut text = String::new();
+        let mut unpacked = MultiGzDecoder::new(&*fetched.body).take(MOST_BYTES.into());
+        unpacked.read_to_string(&mut text).map_err(|_| failed("it is not whole gzipped text"))?;
+        if unpacked.limit() == 0 {
+            return Err(failed("it unpacks to more than 256 MiB"));
+        }
+        Ok(Contents { text, e_tag: fetched.e_tag })
+    }
 }
 
 /// An object's lines.
@@ -61,7 +85,9 @@ impl Archive {
         let keys = self.objects.list(self.location.bucket(), &self.prefix()).await;
         let keys =
             keys.map_err(|cause| ListError { location: self.location.to_string(), cause })?;
-        Ok(keys.into_iter().filter_map(|key| self.object(key)).collect())
+        let sized =
+            |(key, n_bytes): (String, u64)| Some(StoredObject { n_bytes, ..self.object(key)? });
+        Ok(keys.into_iter().filter_map(sized).collect())
     }
 
     /// How the keys of its objects begin.
@@ -78,41 +104,30 @@ impl Archive {
 
     /// Downloads and unpacks an object.
     pub async fn read(&self, object: &StoredObject) -> Result<Contents, String> {
-        let contents = self.download(object, None).await?;
-        contents.ok_or_else(|| format!("cannot read {}: NoSuchKey", self.address(object)))
+        self.download(object, None).await?.ok_or_else(|| self.missing(object))?.unpack()
     }
 
-    /// The same for one version. Returns `None` if it was deleted or replaced since it was listed.
-    pub async fn read_version(
+    /// Downloads an object, or one version of it. Returns `None` if the object is gone, or if that
+    /// version was deleted or replaced since it was listed.
+    pub async fn download(
         &self,
         object: &StoredObject,
-        version: &Version,
-    ) -> Result<Option<Contents>, String> {
+        version: Option<&Version>,
+    ) -> Result<Option<Packed>, String> {
         // Naming a version takes another permission, which a bucket without versioning should not
         // need.
-        let id = version.id.clone().filter(|_| !version.is_current);
-        Ok(self.download(object, id).await?.filter(|contents| contents.e_tag == version.e_tag))
+        let id = version.filter(|it| !it.is_current).and_then(|it| it.id.clone());
+        let address = self.address_of(&object.key, id.as_deref());
+        let fetched =
+            self.objects.get_version(self.location.bucket(), &object.key, id, MOST_BYTES).await;
+        let fetched = fetched.map_err(|cause| format!("cannot read {address}: {cause}"))?;
+        let unchanged = fetched.filter(|it| version.is_none_or(|listed| listed.e_tag == it.e_tag));
+        Ok(unchanged.map(|fetched| Packed { address, fetched }))
     }
 
-    async fn download(
-        &self,
-        object: &StoredObject,
-        version_id: Option<String>,
-    ) -> Result<Option<Contents>, String> {
-        let address = self.address_of(&object.key, version_id.as_deref());
-        let failed = |cause: &str| format!("cannot read {address}: {cause}");
-        let fetched = self
-            .objects
-            .get_version(self.location.bucket(), &object.key, version_id, MOST_BYTES)
-            .await;
-        let Some(fetched) = fetched.map_err(|cause| failed(&cause))? else { return Ok(None) };
-        let mut text = String::new();
-        let mut unpacked = MultiGzDecoder::new(&*fetched.body).take(MOST_BYTES.into());
-        unpacked.read_to_string(&mut text).map_err(|_| failed("it is not whole gzipped text"))?;
-        if unpacked.limit() == 0 {
-            return Err(failed("it unpacks to more than 256 MiB"));
-        }
-        Ok(Some(Contents { text, e_tag: fetched.e_tag }))
+    /// The sentence for an object that was listed, and is gone.
+    pub fn missing(&self, object: &StoredObject) -> String {
+        format!("cannot read {}: NoSuchKey", self.address(object))
     }
 
     /// Replaces an object by some of its lines, or deletes it if there are none. Returns `false`
@@ -165,7 +180,14 @@ impl StoredObject {
         // An id can be negative, so the dash between the two is the first one after the start.
         let dash = ids.get(1..)?.find('-')? + 1;
         let (first_id, last_id) = (ids[..dash].parse().ok()?, ids[dash + 1..].parse().ok()?);
-        Some(Self { day: format!("{year}-{month}-{day}"), first_id, last_id, outbox, key })
+        Some(Self {
+            day: format!("{year}-{month}-{day}"),
+            first_id,
+            last_id,
+            outbox,
+            key,
+            n_bytes: 0,
+        })
     }
 
     /// Whether its archive starts at this prefix, or above it. One that starts further down is
@@ -194,7 +216,8 @@ mod tests {
             builder.push(last_id, &"b").unwrap();
             let key = format!("old/{}", builder.finish().unwrap().unwrap().name);
             let day = "2026-11-30".to_owned();
-            let expected = StoredObject { key: key.clone(), day, first_id, last_id, outbox };
+            let expected =
+                StoredObject { key: key.clone(), day, first_id, last_id, outbox, n_bytes: 0 };
             assert_eq!(StoredObject::named(key), Some(expected));
         }
         for foreign in ["dispatched/notes.txt", "dispatched/2026/11/30/all.ndjson.gz"] {

@@ -4,6 +4,7 @@
 //! A *source* is one of many outboxes that a relay serves.
 
 mod merge;
+mod read_ahead;
 
 use std::time::UNIX_EPOCH;
 
@@ -12,6 +13,7 @@ use outbox::S3Location;
 use outbox_archive::{Archive, Contents, StoredObject};
 use outbox_ops::{ArchiveLine, Failure, read_time};
 use outbox_store::Identity;
+pub(crate) use read_ahead::ReadAhead;
 use uuid::Uuid;
 
 /// Reads an `s3://` address.

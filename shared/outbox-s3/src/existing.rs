@@ -20,13 +20,16 @@ pub struct Fetched {
 
 /// Each method fails with the cause in a few words, such as `AccessDenied`.
 impl Objects {
-    /// All keys that begin with the prefix.
-    pub async fn list(&self, bucket: &str, prefix: &str) -> Result<Vec<String>, String> {
+    /// All keys that begin with the prefix, each with its object's size.
+    pub async fn list(&self, bucket: &str, prefix: &str) -> Result<Vec<(String, u64)>, String> {
         let list = self.client.list_objects_v2().bucket(bucket).prefix(prefix);
         let mut pages = list.into_paginator().send();
         let mut keys = Vec::new();
         while let Some(page) = pages.try_next().await.map_err(|error| cause(&error))? {
-            keys.extend(page.contents.into_iter().flatten().filter_map(|object| object.key));
+            let objects = page.contents.into_iter().flatten();
+            keys.extend(
+                objects.filter_map(|it| Some((it.key?, it.size.map_or(0, i64::unsigned_abs)))),
+            );
         }
         Ok(keys)
     }

@@ -16,6 +16,8 @@ pub struct Version {
     pub is_current: bool,
     /// When it was stored, in milliseconds since 1970. S3 drops the fraction of a second.
     pub stored_ms: Option<i64>,
+    /// Its size.
+    pub n_bytes: u64,
 }
 
 /// What a bucket keeps under one key.
@@ -90,6 +92,7 @@ impl Objects {
                         e_tag: it.e_tag,
                         is_current,
                         stored_ms: it.last_modified.and_then(|at| at.to_millis().ok()),
+                        n_bytes: it.size.map_or(0, i64::unsigned_abs),
                     });
                 }
             }
@@ -100,6 +103,7 @@ impl Objects {
                         e_tag: None,
                         is_current: false,
                         stored_ms: None,
+                        n_bytes: 0,
                     });
                 }
             }
@@ -132,6 +136,7 @@ impl Objects {
                         e_tag: it.e_tag,
                         is_current: true,
                         stored_ms: it.last_modified.and_then(|at| at.to_millis().ok()),
+                        n_bytes: it.size.map_or(0, i64::unsigned_abs),
                     });
                 }
             }

@@ -15,7 +15,7 @@ use outbox_archive::StoredObject;
 use outbox_ops::{ArchivedLine, Failure, ReplaySelection};
 use outbox_store::Identity;
 
-use super::{Whose, lines, whose};
+use super::{ReadAhead, Whose, lines, whose};
 use crate::output::messages;
 
 /// Above this, the objects that are needed last are closed, and read again when their turn comes.
@@ -37,6 +37,7 @@ pub(crate) struct Merge {
     /// them apart.
     objects: BTreeMap<(i64, usize), Input>,
     open_bytes: usize,
+    reader: ReadAhead,
 }
 
 struct Input {
@@ -75,7 +76,13 @@ impl Merge {
             }
         }
 
+        let mut reader = ReadAhead::default();
+        for input in objects.values() {
+            reader.plan(&folders[input.folder].archive, &input.object, None);
+        }
+
         Ok(Self {
+            reader,
             left_out: vec![0; folders.len()],
             folders,
             identity,
@@ -146,7 +153,8 @@ impl Merge {
         // The outbox's earlier folder may be a new tenant's by now, so the flag applies only to the
         // named one.
         let takes_all = self.selection.other_outboxes && input.folder == 0;
-        let contents = archive.read(&input.object).await?;
+        let contents = self.reader.read(archive, &input.object, None).await?;
+        let contents = contents.ok_or_else(|| archive.missing(&input.object))?;
         let mut selected = Vec::new();
         for (_, line) in lines(archive, &input.object, &contents)? {
             if line.id < from_id || !line.is_selected(&self.selection.messages) {

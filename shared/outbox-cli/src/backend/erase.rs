@@ -18,7 +18,7 @@ use outbox_store::{Identity, PlacesInS3};
 use tokio::time::sleep;
 
 use super::Backend;
-use crate::archive::{is_among, is_own, location, own_location, typed_location};
+use crate::archive::{ReadAhead, is_among, is_own, location, own_location, typed_location};
 use crate::output::messages;
 use crate::signals::unless_interrupted;
 use archives::ArchiveEraser;
@@ -183,8 +183,13 @@ async fn erase_in_s3(
             let archives =
                 ErasurePlace::open_all(&aws, "--archive", &erased.archives, &confirmed.archives)?;
             for archive in &archives {
-                let of_archive =
-                    ArchiveEraser { job, archive, bodies: &mut bodies, findings: &mut findings };
+                let of_archive = ArchiveEraser {
+                    job,
+                    archive,
+                    bodies: &mut bodies,
+                    findings: &mut findings,
+                    reader: ReadAhead::default(),
+                };
                 if of_archive.search(show).await {
                     existing.push(archive.location().to_string());
                 }

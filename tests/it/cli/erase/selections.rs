@@ -80,6 +80,29 @@ async fn the_archive_and_replays_follow_the_same_selection() {
     }
 }
 
+/// There are more objects than are downloaded ahead at once.
+#[tokio::test]
+async fn many_archive_objects_are_all_erased_and_replayed_in_order() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::versioned());
+    db.run(
+        "INSERT INTO outbox.message (destination, message_type, payload, created_at, dispatched_at)
+         SELECT 'orders', CASE WHEN n % 8 = 0 THEN 'bad' ELSE 'good' END, n, at, at
+         FROM generate_series(1, 48) AS n, LATERAL (SELECT now() - (50 - n / 2) * interval '1 day') AS old (at)
+         ORDER BY n",
+    )
+    .await;
+    purge(&db, &bucket).await;
+    assert_eq!(bucket.objects().await.len(), 25);
+    assert_eq!(erase(&db, "--type bad", 0).await["in_s3"]["archived_messages"], 6);
+    assert_eq!(n_versions_with(&bucket, r#""bad""#).await, 0);
+
+    let replay = "replay --yes --reason bug --ids new --rate 10000 --destination orders --archive";
+    reply(&db, &format!("{replay} {}", bucket.archive_url()), 0).await;
+    let copies = "SELECT array_agg(payload::bigint ORDER BY id) FROM outbox.message";
+    let expected: Vec<i64> = (1..=48).filter(|n| n % 8 != 0).collect();
+    assert_eq!(db.value::<Vec<i64>>(copies).await, expected);
+}
+
 #[tokio::test]
 async fn an_erasure_by_type_does_not_stop_the_replay_of_later_messages() {
     let db = sent().await;

@@ -1,4 +1,4 @@
-//! Removes the selected lines from every version of an archive's objects. One version is in memory
+//! Removes the selected lines from every version of an archive's objects. One version is unpacked
 //! at a time.
 
 use outbox_archive::{Contents, History, StoredObject};
@@ -9,7 +9,7 @@ use super::bodies::BodyEraser;
 use super::findings::Findings;
 use super::job::ErasureJob;
 use super::place::ErasurePlace;
-use crate::archive::{Whose, lines, whose};
+use crate::archive::{ReadAhead, Whose, lines, whose};
 
 /// An object is listed and read again after each change, whether this erasure made it or another.
 const MOST_PASSES: usize = 12;
@@ -19,6 +19,7 @@ pub(super) struct ArchiveEraser<'a, 'b> {
     pub(super) archive: &'a ErasurePlace,
     pub(super) bodies: &'a mut BodyEraser<'b>,
     pub(super) findings: &'a mut Findings,
+    pub(super) reader: ReadAhead,
 }
 
 #[derive(PartialEq)]
@@ -47,9 +48,17 @@ impl ArchiveEraser<'_, '_> {
         };
         self.findings.check(self.archive, &listing);
         let n_objects = listing.by_key.len();
-        for (n_done, (key, history)) in listing.by_key.into_iter().enumerate() {
+        let archive = self.archive;
+        let objects: Vec<_> = (listing.by_key.into_iter())
+            .filter_map(|(key, history)| Some((archive.object(key)?, history)))
+            .collect();
+        for (object, history) in &objects {
+            for version in &history.versions {
+                self.reader.plan(archive, object, Some(version));
+            }
+        }
+        for (n_done, (object, history)) in objects.into_iter().enumerate() {
             show(format!("searching {}: {n_done} of {n_objects} objects", self.archive.location()));
-            let Some(object) = self.archive.object(key) else { continue };
             let erased = Box::pin(self.erase_object(&object, history)).await;
             self.findings.leave_at(self.archive, erased.err());
         }
@@ -78,7 +87,7 @@ impl ArchiveEraser<'_, '_> {
         // Whether a newer version has the other customers' lines.
         let mut is_superseded = false;
         for version in &history.versions {
-            let contents = match archive.read_version(object, version).await {
+            let contents = match self.reader.read(archive, object, Some(version)).await {
                 Ok(Some(contents)) => contents,
                 Ok(None) => return Pass::Again,
                 Err(problem) => {
