@@ -1201,11 +1201,11 @@ BEGIN
               AND coalesce(a.selection ->> 'message_group_sha256', a.selection ->> 'correlation_id_sha256') = ANY (ARRAY(
                   SELECT encode(sha256(convert_to(unnest(ARRAY[message_group, correlation_id]), 'UTF8')), 'hex') FROM original
               ))
-              -- Only an erasure's rows without a count list the messages that it names by id.
-              AND (a.n_messages = 0 OR num_nonnulls(a.selection -> 'ids', a.selection -> 'message_id') = 0)
             OFFSET 0 -- Keeps the planner from walking the audit by time.
         ) AS a
         WHERE a.acted_at >= (SELECT min(created_at) FROM original)
+          -- An erasure by id lists its messages in its first row, but not in those of its batches.
+          AND (a.selection -> 'messages' IS NOT NULL OR num_nonnulls(a.selection -> 'ids', a.selection -> 'message_id') = 0)
     ),
     -- A copy keeps created_at, which is the event's time. Its age counts from available_at.
     copy AS (

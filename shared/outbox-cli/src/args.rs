@@ -232,7 +232,8 @@ pub(crate) enum Verb {
     /// Remove the payloads and headers of the selected messages
     ///
     /// Empties the sent and dead ones. With your AWS credentials, it also removes them
-    /// from the archive and deletes their large bodies in S3. It is safe to repeat.
+    /// from the archive and deletes their large bodies in S3. It is safe to repeat, but an
+    /// age such as 2h then selects other messages.
     ///
     /// Counts and asks for confirmation unless you pass --yes. Exits 1, also in a dry run, if it
     /// names anything that may still hold a copy.

@@ -42,7 +42,7 @@ export function ErasePage({ query }) {
         <${Repeated} label="Archive (--archive)" name="archive" query=${query} />
         <${Repeated} label="Large payloads (--bodies)" name="bodies" query=${query} />
       </div>
-      <label class="check"><input type="checkbox" name="other_outboxes" />Also erase other outboxes' matches there (--other-outboxes)</label>
+      <label class="check"><input type="checkbox" name="other_outboxes" defaultChecked=${Boolean(query.other_outboxes)} />Also erase other outboxes' matches there (--other-outboxes)</label>
       <label class="check"><input type="checkbox" name="skip_s3" />Only name the places in S3, and leave them as they are</label>
       <button class="primary">Dry run</button>
     </form>`;

@@ -31,6 +31,12 @@ pub struct NamedMessages {
     former_bodies: Vec<String>,
 }
 
+impl NamedMessages {
+    pub(super) fn is_empty(&self) -> bool {
+        self.messages.is_empty()
+    }
+}
+
 /// A row's id can repeat after a restore, so copies are found by the message id. The SQL functions
 /// read this in the audit, and expect the nulls.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,7 +112,10 @@ impl Erase {
         self.selection.check_times(Some(now_ms))?;
         let fixed = self.selection.fixed_at(now_ms);
         (erased.since, erased.until) = (fixed.since, fixed.until);
+        erased.notes.extend(self.selection.day_left_out());
         if !self.is_by_id() {
+            // Otherwise an erasure by type would never be complete while that type is produced.
+            erased.until = erased.until.or(self.key().is_none().then_some(Moment::At(now_ms)));
             return Ok(true);
         }
 

@@ -328,6 +328,9 @@ impl Erase {
         };
         match self.end.as_ref().filter(|_| !self.dry_run) {
             Some(ErasureEnd::Complete) => finish(store, operation).await?,
+            // A record without its ids would make status advise a wider erasure.
+            Some(ErasureEnd::LeftAt(_))
+                if erased.named.as_ref().is_some_and(|it| it.is_empty()) => {}
             Some(ErasureEnd::LeftAt(places)) => {
                 self.erase(store, Erasure { operation, actor }, &[], Some(places), erased).await?;
             }

@@ -42,7 +42,7 @@ WITH subject AS MATERIALIZED (
             since_ms bigint, until_ms bigint
         )
         WHERE m.dispatched_at IS NOT NULL AND a.acted_at >= m.created_at
-          AND (a.n_messages = 0 OR NOT a.selection ?| ARRAY['ids', 'message_id'])
+          AND (sought.messages IS NOT NULL OR NOT a.selection ?| ARRAY['ids', 'message_id'])
           AND (sought.destination IS NULL OR sought.destination = m.destination)
           AND (sought.message_group_sha256 IS NULL OR sought.message_group_sha256 = name.message_group_sha256)
           AND (sought.correlation_id_sha256 IS NULL OR sought.correlation_id_sha256 = name.correlation_id_sha256)

@@ -112,6 +112,41 @@ async fn an_erasure_by_type_does_not_stop_the_replay_of_later_messages() {
     assert_eq!(reply(&db, "replay --yes --reason bug --ids new --type a", 0).await["replayed"], 1);
 }
 
+/// A batch changes nothing if a purge or another erasure was faster.
+#[tokio::test]
+async fn an_empty_batch_of_an_erasure_by_id_stops_no_replay_of_other_messages() {
+    let db = sent().await;
+    erase(&db, "3", 0).await;
+    db.run("SELECT outbox.erase('{3}', actor, selection, reason) FROM outbox.audit WHERE n_messages = 1").await;
+    assert_eq!(
+        reply(&db, "replay --yes --reason bug --ids new --since 60h", 0).await["replayed"],
+        4
+    );
+}
+
+#[tokio::test]
+async fn an_erasure_by_type_ends_at_its_count_and_says_which_day_a_date_leaves_out() {
+    let db = sent().await;
+    let counted = reply(&db, "erase --dry-run --type a", 0).await;
+    assert!(counted["until"].is_string(), "{counted}");
+    let dated = erase(&db, "--type a --until 2020-01-02", 0).await;
+    assert!(dated["notes"].to_string().contains("end it at 2020-01-03"), "{dated}");
+}
+
+#[tokio::test]
+async fn an_erasure_by_id_names_the_body_of_a_copy_that_has_left_the_table() {
+    let (db, bucket, queue) = tokio::join!(Database::fresh(), Bucket::create(), Queue::standard());
+    db.run(&format!(
+        "SELECT outbox.enqueue('history', 'bad', '{SECRET}' || repeat('x', 9999), 'ada')"
+    ))
+    .await;
+    db.run("UPDATE outbox.message SET dispatched_at = now()").await;
+    reply(&db, "replay --yes --reason bug --ids same --to orders 1", 0).await;
+    send(&db, &bucket, &queue).await;
+    db.run("DELETE FROM outbox.message WHERE id = 2").await;
+    assert!(erase(&db, "1", 1).await["in_s3"]["left"].to_string().contains("--message-id"));
+}
+
 #[tokio::test]
 async fn a_selection_that_is_missing_or_mistyped_is_refused_and_leaves_no_trace() {
     let db = sent().await;

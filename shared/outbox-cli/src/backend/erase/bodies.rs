@@ -211,8 +211,9 @@ impl<'a> BodyEraser<'a> {
         let sought = &self.job.sought;
         for body in self.orphans.into_values().flatten() {
             let BodyName { message_id, tags, .. } = body.name;
+            // Without its message, a body may be that of a replay's copy.
             let is_elsewhere = tags.is_some_and(|tags| {
-                !sought.is_here(message_id, false, |name| tags.has_destination(name))
+                !sought.is_here(message_id, true, |name| tags.has_destination(name))
             });
             if is_elsewhere
                 || (body.whose == Whose::Other && !self.job.wants(body.place, body.whose))
