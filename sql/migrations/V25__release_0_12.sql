@@ -1468,8 +1468,13 @@ BEGIN
         IF is_refused THEN
             RETURN QUERY SELECT given.name, given.target, state.kept_target;
         ELSIF NOT outbox.is_same_target(given.recorded_target, given.target) THEN
+            -- At most once a minute, or two relays that differ would write at every poll.
             UPDATE outbox.destination AS d SET target = given.target, target_seen_at = now()
-            WHERE d.name = (SELECT l.name FROM outbox.destination AS l WHERE l.name = given.name FOR NO KEY UPDATE SKIP LOCKED);
+            WHERE d.name = (
+                SELECT l.name FROM outbox.destination AS l
+                WHERE l.name = given.name AND (l.target_seen_at > now() - interval '1 minute') IS NOT TRUE
+                FOR NO KEY UPDATE SKIP LOCKED
+            );
         END IF;
         CONTINUE WHEN state.kept_target IS NULL; -- An emulator's target is never kept.
 

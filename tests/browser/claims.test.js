@@ -71,6 +71,7 @@ test("the target is the running relay's again once another relay has stopped", a
   }
   await until(() => recorded() === orders.url);
   await shop.relay({ orders: invoices.url }, "--until-drained").ended;
+  shop.sql("UPDATE outbox.destination SET target_seen_at = now() - interval '61 s'");
   shop.sql("SELECT outbox.enqueue('orders', 't', '{}')");
   await until(async () => (await orders.size()) > 0);
   await ada.opens("#/destination?name=orders");

@@ -31,7 +31,7 @@ test("a story has a move's two destinations and a send now, and a search names w
   await ada.sees("A discard by ada: a test order");
 
   await open(ada, `#/search?message_id=${messageId}`);
-  await ada.sees(/It was discarded by ada.*a test order/);
+  await ada.sees(/was discarded by ada.*a test order/);
   assert.equal(await ada.page.getByText("Is this AWS's id?").count(), 0);
 });
 

@@ -100,7 +100,7 @@ test("waiting messages behind a breaker are re-routed, and one is discarded", as
   for (const name of ["Destinations", "new", "List messages", "t #2", "The message ahead of it"]) await ada.follows(name);
   await ada.presses("Discard message #1");
   await ada.confirms("Discard", "a test order");
-  await ada.sees("it was discarded");
+  await ada.sees("was discarded");
   assert.equal(shop.sql("SELECT id, destination FROM outbox.message"), "2|new");
 });
 

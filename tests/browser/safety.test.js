@@ -110,7 +110,7 @@ test("markup stays text, and a payload is fetched only on a click", async (t) =>
     await ada.sees(markup);
     assert.equal(await ada.page.locator("main img, main script").count(), 0);
   }
-  await ada.sees("none at other destinations");
+  await ada.sees("none enqueued to other destinations");
   assert.doesNotMatch((await Promise.all(replies)).join(), /canary/);
   ada.page.removeAllListeners("response").on("request", (request) => urls.push(request.url()));
   await ada.presses("Show payload");

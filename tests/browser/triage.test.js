@@ -175,7 +175,7 @@ test("an expired message is a row of its own, and its page says why it was not s
 
   shop.sql(`INSERT INTO outbox.audit (actor, action, selection, n_messages, reason)
     SELECT 'bob', 'redrive', '{"ids": [1]}', 1, 'try ' || n FROM generate_series(1, 21) AS n`);
-  await ada.sees("Only the latest actions are shown");
+  await ada.sees("This history may be incomplete");
   await ada.inspects("long-story");
 });
 

@@ -28,8 +28,8 @@ pub struct KnownDestinations {
 pub struct KnownDestination {
     /// Its logical name.
     pub name: String,
-    /// A queue's URL, or the ARN of a topic or bus. If relays disagree, it is that of the latest
-    /// to poll.
+    /// A queue's URL, or the ARN of a topic or bus. If relays disagree, it is that of one which
+    /// has polled lately.
     pub target: String,
     /// When a relay last recorded it. A running relay does so every hour.
     pub seen_seconds_ago: f64,

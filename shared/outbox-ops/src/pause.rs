@@ -202,6 +202,7 @@ impl Resume {
         }
         let note = self.still_paused(&before);
         if let Some(group) = &self.message_group {
+            store.check_version().await?;
             let resume = sql!("pause/resume_group.sql", destination, group, actor, reason);
             let resumed = store.guarded(resume).await?;
             return Ok(Resumed { resumed, pause: None, former_target: None, note });

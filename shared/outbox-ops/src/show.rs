@@ -8,6 +8,7 @@ mod waits;
 pub use copies::ReplayCopy;
 pub use history::PastAction;
 use macro_rules_attribute::derive;
+use outbox_runtime::advice::Command;
 use outbox_store::statement::{FromRow, Row, sql};
 use outbox_store::{Error, Store};
 use serde::{Deserialize, Serialize};
@@ -200,14 +201,32 @@ impl Show {
 
 /// Says where a missing message may be, or what else its id may mean.
 fn not_there(history: &History, is_message_id: bool) -> String {
-    const PURGED: &str = "Purged messages are in the archive if OUTBOX_ARCHIVE was set \
-        (docs/operating/archive.md). Their history lacks the replays that selected by filter";
-    if let Some(how) = history.discard() {
-        return format!("it was {how}");
+    let unseen = if is_message_id {
+        "the replays that selected by filter, and only their row id finds moves and redrives"
+    } else {
+        "the replays that selected by filter"
+    };
+    let purged = format!(
+        "Purged messages are in the archive if OUTBOX_ARCHIVE was set \
+         (docs/operating/archive.md). Their history lacks {unseen}"
+    );
+    match history.discard(is_message_id) {
+        Some(discard) if is_message_id => {
+            return format!("{discard}. Another one with that id may have been sent and purged");
+        }
+        Some(discard) => return discard,
+        None => {}
     }
-    if !history.entries.is_empty() {
-        let new_id = if is_message_id { ", or a redrive gave it a new message id" } else { "" };
-        return format!("only the audit log still has this id. It was purged{new_id}. {PURGED}");
+    if let Some(entry) = history.entries.iter().find(|it| it.names_it) {
+        let show =
+            entry.ids.first().filter(|_| is_message_id).map(|id| Command::new("show").arg(id));
+        let new_id =
+            show.map(|show| format!(", or a redrive gave it a new message id (see {show})"));
+        return format!(
+            "only the audit log still has this id. The message was sent and purged, or the \
+             application cancelled it{}. {purged}",
+            new_id.unwrap_or_default()
+        );
     }
     let other_id = if is_message_id {
         MAY_BE_AWS_ID
@@ -218,7 +237,7 @@ fn not_there(history: &History, is_message_id: bool) -> String {
     let discarded = if history.is_cut { ", was discarded" } else { "" };
     format!(
         "{other_id}. If the id is right, the message was never committed{discarded}, or it was \
-         dispatched and then purged. {PURGED}"
+         dispatched and then purged. {purged}"
     )
 }
 

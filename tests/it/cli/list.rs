@@ -1,6 +1,6 @@
 //! `outbox list`, and the warnings of `show` and `tail` when their output is incomplete.
 
-use outbox_tests::{Database, Process, eventually};
+use outbox_tests::{Bucket, Database, Process, Queue, eventually};
 use serde_json::{Value, json};
 
 use super::{answer, command, outbox};
@@ -297,7 +297,7 @@ async fn show_says_in_every_format_if_it_omits_older_audit_entries() {
         .await;
         for form in ["table", "json", "ndjson"] {
             let ended = outbox(&db.url(), &["show", "1", "--output", form]).await;
-            assert_eq!(ended.output.contains("older audit entries"), is_cut, "{}", ended.output);
+            assert_eq!(ended.output.contains("may be incomplete"), is_cut, "{}", ended.output);
             assert_eq!(ended.stdout.contains("audit_is_cut"), is_cut && form != "table");
         }
     }
@@ -309,4 +309,29 @@ async fn tail_warns_if_it_cannot_follow_every_message() {
     db.pending(501).await;
     let tail = Process::start(command(&db.url(), &["tail", "--output", "ndjson"]));
     eventually("the note", async || tail.output().contains("may be missing").then_some(())).await;
+}
+
+#[tokio::test]
+async fn a_range_that_begins_before_the_table_says_where_purged_messages_are() {
+    let (db, bucket) = tokio::join!(Database::fresh(), Bucket::create());
+    db.run(
+        "INSERT INTO outbox.message (destination, message_type, payload, created_at, dispatched_at)
+         SELECT 'orders', 't', '{}', at, at FROM unnest(ARRAY[30, 3]) AS days, LATERAL (SELECT now() - days * interval '1 day') AS old (at)",
+    )
+    .await;
+    let note = async |filter: &str| {
+        let page = super::replay::reply(&db, &format!("list {filter}"), 0).await;
+        page["purged"].as_str().unwrap_or_default().to_owned()
+    };
+    assert_eq!(note("--since 40d").await, "");
+
+    let mut purge = command(&db.url(), &["purge"]);
+    purge.env("OUTBOX_RETENTION_HOURS", "168").env("OUTBOX_ARCHIVE", bucket.archive_url());
+    purge.env("AWS_ENDPOINT_URL", Queue::endpoint_url());
+    let purged = Process::start(purge).ended().await;
+    assert_eq!(purged.code, Some(0), "{}", purged.output);
+    for range in ["--since 40d", "--until 20d"] {
+        assert!(note(range).await.contains(bucket.name()), "{range}");
+    }
+    assert_eq!(note("--since 2d").await, "");
 }

@@ -143,7 +143,7 @@ async fn for_a_missing_message_show_cites_the_audit_log_or_points_to_the_archive
     for which in ["1", &message_id] {
         let ended = outbox(&db.url(), &["show", which]).await;
         assert_eq!(ended.code, Some(1), "{}", ended.output);
-        for expected in ["it was discarded", "order is void"] {
+        for expected in ["was discarded by", "order is void"] {
             assert!(ended.stdout.contains(expected), "{}", ended.output);
         }
     }

@@ -193,7 +193,7 @@ async fn a_search_for_a_discarded_message_says_who_discarded_it() {
     for command in ["list", "search"] {
         let page = query(&store, json!({"command": command, "message_id": message_id})).await;
         let note = page["discarded"].as_str().unwrap();
-        assert!(note.starts_with("it was discarded by ada") && note.ends_with(": void"), "{note}");
+        assert!(note.contains("was discarded by ada") && note.ends_with(": void"), "{note}");
         let other = query(&store, json!({"command": command, "ids": [2]})).await;
         assert_eq!(other.get("discarded"), None);
     }

@@ -63,7 +63,8 @@ async fn another_target_is_refused_in_another_account_and_in_a_copy() {
 }
 
 #[tokio::test]
-async fn a_poll_corrects_the_target_that_another_relay_has_recorded_unless_it_is_refused() {
+async fn after_a_minute_a_poll_corrects_the_target_that_another_relay_has_recorded_unless_it_is_refused()
+ {
     let other_emulator = "arn:aws:sns:eu-west-1:000000000000:invoices";
     for (recorded, polled, expected) in [
         (SAME_ACCOUNT, PRODUCTION, PRODUCTION),
@@ -75,8 +76,12 @@ async fn a_poll_corrects_the_target_that_another_relay_has_recorded_unless_it_is
         let other = Destinations::from_json(&json!({ "orders": recorded }).to_string()).unwrap();
         assert!(db.store().record_targets(&other).await.unwrap());
 
+        let target = async || db.value::<String>("SELECT target FROM outbox.destination").await;
         refusals(&db, polled).await;
-        assert_eq!(db.value::<String>("SELECT target FROM outbox.destination").await, expected);
+        assert_eq!(target().await, recorded);
+        db.run("UPDATE outbox.destination SET target_seen_at = now() - interval '61 s'").await;
+        refusals(&db, polled).await;
+        assert_eq!(target().await, expected);
     }
 }
 

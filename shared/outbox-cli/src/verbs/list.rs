@@ -72,7 +72,9 @@ pub(crate) async fn run(
     output.show_list(&page, &page.messages, text)?;
     output.note_cut(cut.as_deref());
     output.note_cut(missing_excerpts(&page));
-    output.note_cut(page.discarded.as_deref().or(page.purged.as_deref()).map(plain).as_deref());
+    for note in [&page.discarded, &page.purged] {
+        output.note_cut(note.as_deref().map(plain).as_deref());
+    }
     if page.messages.is_empty() && page.discarded.is_none() {
         warn(mistaken_id(&list));
     }

@@ -16,7 +16,7 @@ use crate::colour::{Colour, DIM};
 use crate::exit::Exit;
 use crate::output::{Output, hanging, plain, width, wrapped};
 
-const AUDIT_IS_CUT: &str = "there may be older audit entries: see the table outbox.audit";
+const AUDIT_IS_CUT: &str = "this history may be incomplete: see the table outbox.audit";
 
 const COPIES_ARE_CUT: &str = "the search for a replay's unsent copies was cut, so some may be \
                               missing: list them with --replay ID";

@@ -128,7 +128,7 @@ function stepOf({ acted_at, action, actor, reason, names_it, moved_from, sent_to
 function story(steps, isCut) {
   const known = steps.flatMap(({ at, ...step }) => (at ? [{ at, ...step }] : [])).sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
   return html`
-    ${isCut && html`<p>Only the latest actions are shown. The <a href="#/audit">audit</a> may have others.</p>`}
+    ${isCut && html`<p>This history may be incomplete. See the <a href="#/audit">audit</a>.</p>`}
     <ol class="story">${known.map(({ at, text, isUndated }) => html`<li>${text}<small>${!isUndated && exactTime(at)}</small></li>`)}</ol>`;
 }
 
@@ -153,7 +153,7 @@ function details({ correlation_id, message_group: group, ...message }) {
 function Copies({ id, message_id }) {
   return loaded(useLive("search", { message_id }, 10), ({ messages }) => {
     const others = messages.filter((copy) => copy.id !== id);
-    if (!others.length) return "none at other destinations";
+    if (!others.length) return "none enqueued to other destinations";
     return others.map(
       ({ id, destination, status }) => html`<div><a href=${link("message", { id })}>${visible(destination)}</a> ${badge(status)}</div>`,
     );

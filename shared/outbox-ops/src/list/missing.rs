@@ -1,7 +1,7 @@
 //! What a list can't find, because it has left the table.
 
 use outbox_store::statement::{FromRow, sql};
-use outbox_store::{Error, Store};
+use outbox_store::{Error, Identity, Store};
 
 use super::List;
 use crate::list::listing::Listing;
@@ -25,7 +25,7 @@ impl List {
         if page.messages.is_empty() && self.after.is_none() {
             page.discarded = unless_forbidden(self.discarded(store).await)?;
         }
-        if page.discarded.is_none() {
+        if page.discarded.is_none() || self.selection.message_id.is_some() {
             page.purged = unless_forbidden(self.purged(store, &page).await)?;
         }
         Ok(page)
@@ -39,13 +39,12 @@ impl List {
             _ => return Ok(None),
         };
         let messages: Vec<_> = show.rows(store).await?.iter().map(MessageState::from_row).collect();
-        let which = if messages.is_empty() { "it" } else { "another destination's copy" };
         let history = History::of(store, show, &messages).await?;
-        Ok(history.discard().map(|how| format!("{which} was {how}")))
+        Ok(history.discard(show.message_id.is_some()))
     }
 
     /// The first page has it if the search has a start. Any other search by filter has it at its end,
-    /// and only if there is an archive to turn to.
+    /// and only if it has a time, or there is an archive to turn to.
     async fn purged(&self, store: &Store, page: &Page) -> Result<Option<String>, Error> {
         let selection = &self.selection;
         let has_start = selection.since.or(selection.sent_since).is_some();
@@ -59,10 +58,10 @@ impl List {
             return Ok(None);
         }
 
-        let archives = store.own_past().await?.archives;
-        if archives.is_empty() {
-            let was_purged: bool = store.guarded(sql!("../purger/was_purged.sql")).await?;
-            if !has_start || !was_purged {
+        let Identity { archives, unsure_archives, .. } = store.own_past().await?;
+        if archives.is_empty() && unsure_archives.is_empty() {
+            let has_time = has_start || selection.until.or(selection.sent_until).is_some();
+            if !has_time || !store.guarded::<bool>(sql!("../purger/was_purged.sql")).await? {
                 return Ok(None);
             }
         }
@@ -76,10 +75,12 @@ impl List {
 
         let start = first.map(|at| format!(", which starts with messages sent at {at}"));
         let start = start.unwrap_or_default();
-        let rest = if archives.is_empty() {
-            "Purged messages are gone, because there is no archive".to_owned()
-        } else {
+        let rest = if !archives.is_empty() {
             format!("Purged messages are in the archive {}", archives.join(" or "))
+        } else if !unsure_archives.is_empty() {
+            format!("Purged messages may be in the archive {}", unsure_archives.join(" or "))
+        } else {
+            "Older messages, if there were any, were purged without an archive".to_owned()
         };
         Ok(Some(format!("this searched only the table{start}. {rest}")))
     }

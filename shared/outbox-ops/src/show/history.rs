@@ -87,9 +87,10 @@ impl History {
             all => all?,
         };
 
-        // A discarded message was never sent, so no replay has copied it.
+        // A discarded message was never sent, so no replay has copied it. But another one can have
+        // its message id.
         let is_discard = |row: &Row| row.get::<_, &str>("action") == "discard";
-        if !messages.is_empty() || !rows.iter().any(is_discard) {
+        if gone_id.is_none() || !rows.iter().any(is_discard) {
             let replays: Result<Vec<Row>, Error> =
                 store.guarded(sql!("replays_of.sql", ids, show.message_id, limit)).await;
             match replays {
@@ -106,10 +107,15 @@ impl History {
         Ok(Self { entries: rows.iter().map(PastAction::from_row).collect(), is_cut })
     }
 
-    /// `discarded by ada at 2026-11-30T18:00:00.000Z: order is void`
-    pub(crate) fn discard(&self) -> Option<String> {
-        let PastAction { actor, acted_at, reason, .. } =
+    /// `it was discarded by ada at 2026-11-30T18:00:00.000Z: order is void`. Several messages can
+    /// have one message id, so for that it names the row.
+    pub(crate) fn discard(&self, is_message_id: bool) -> Option<String> {
+        let PastAction { actor, acted_at, reason, ids, .. } =
             self.entries.iter().find(|it| it.action == "discard" && it.names_it)?;
-        Some(format!("discarded by {actor} at {acted_at}: {reason}"))
+        let which = match ids.first() {
+            Some(id) if is_message_id => format!("message {id}, which had this message id,"),
+            _ => "it".to_owned(),
+        };
+        Some(format!("{which} was discarded by {actor} at {acted_at}: {reason}"))
     }
 }
