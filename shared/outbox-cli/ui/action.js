@@ -161,7 +161,7 @@ function describe(verb, what, { redriven, discarded, skipped, already_there, pau
     skipped &&
       `Skipped ${counted(skipped)}: being sent, locked, erased, already attempted, or behind an earlier message of their group, which may be dead.`,
     skipped === null && "Some messages may have been skipped.",
-    already_there && `Did not move ${counted(already_there)}: the new destination has them already, or others with their message ids.`,
+    already_there && `Did not move ${counted(already_there)}: the new destination already has them, or their message ids.`,
     nChanged > 0 && `${counted(nChanged)} no longer matched: sent, changed or deleted since the count.`,
     note && `Note: ${note}.`,
   ];

@@ -172,12 +172,18 @@ impl Show {
         let rows = self.rows(store).await?;
         let messages: Vec<_> = rows.iter().map(MessageState::from_row).collect();
         let history = Box::pin(History::of(store, *self, &messages)).await?;
-        let advice = messages.is_empty().then(|| not_there(&history, self.message_id.is_some()));
         // Only a sent message has copies. A replay from the archive also copies a purged one.
         let sent = messages.iter().filter(|it| it.status == "dispatched").map(|it| it.message_id);
         let originals: Vec<_> =
             sent.chain(self.message_id.filter(|_| messages.is_empty())).collect();
         let (copies, copies_are_cut) = copies::find(store, &originals).await?;
+        let advice = messages.is_empty().then(|| {
+            if copies.is_empty() {
+                not_there(&history, self.message_id.is_some())
+            } else {
+                "the original was sent and purged, but a replay has copied it".to_owned()
+            }
+        });
         // A login that may read messages but not runs still gets the rest.
         let is_waiting = messages.iter().any(|it| it.status == "pending");
         let status = if is_waiting { status::causes(store).await.ok() } else { None };
@@ -201,14 +207,10 @@ impl Show {
 
 /// Says where a missing message may be, or what else its id may mean.
 fn not_there(history: &History, is_message_id: bool) -> String {
-    let unseen = if is_message_id {
-        "the replays that selected by filter, and only their row id finds moves and redrives"
-    } else {
-        "the replays that selected by filter"
-    };
+    let more = if is_message_id { " For moves and redrives, search by the row's id." } else { "" };
     let purged = format!(
-        "Purged messages are in the archive if OUTBOX_ARCHIVE was set \
-         (docs/operating/archive.md). Their history lacks {unseen}"
+        "Replays by filter are not shown for a purged message.{more} Purged messages are in the \
+         archive if OUTBOX_ARCHIVE was set, unless they were erased (docs/operating/archive.md)"
     );
     match history.discard(is_message_id) {
         Some(discard) if is_message_id => {

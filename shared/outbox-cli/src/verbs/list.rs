@@ -77,6 +77,7 @@ pub(crate) async fn run(
     }
     if page.messages.is_empty() && page.discarded.is_none() {
         warn(mistaken_id(&list));
+        warn(list.selection.message_id.map(|_| COPIES_ARE_NOT_SEARCHED));
     }
     Ok(Exit::Ok)
 }
@@ -174,6 +175,9 @@ fn nothing_found(list: &List, page: &Page) -> String {
         None => "no message matches".to_owned(),
     }
 }
+
+const COPIES_ARE_NOT_SEARCHED: &str =
+    "this doesn't find a replay's copies by their original's message id: list them with --replay";
 
 /// The likely mistake if a search for a UUID finds nothing.
 fn mistaken_id(list: &List) -> Option<&'static str> {

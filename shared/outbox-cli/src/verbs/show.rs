@@ -183,7 +183,7 @@ fn of_message(message: &ShownMessage, width: usize, colour: Colour) -> String {
         say("lost claims", &message.lost_claims.to_string());
     }
     say("first failed", &or_none(&message.first_failed_at));
-    say("claimed by", &or_none(&message.claimed_by));
+    say("last claim by", &or_none(&message.claimed_by));
     if message.dispatched_at.is_none() && message.dead_at.is_none() {
         say("lease until", &or_none(&message.locked_until));
     }

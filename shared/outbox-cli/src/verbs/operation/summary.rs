@@ -172,9 +172,7 @@ impl<'a> OperationSummary<'a> {
         if self.n_already_there > 0 {
             let stay = messages(self.n_already_there);
             let to = plain(self.operation.to.as_deref().unwrap_or_default());
-            lines.push(format!(
-                "did not move {stay}: {to} has them already, or others with their message ids"
-            ));
+            lines.push(format!("did not move {stay}: {to} already has them, or their message ids"));
         }
         lines.extend(self.skipped_note());
         if self.n_changed_since() > 0 {

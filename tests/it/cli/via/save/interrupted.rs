@@ -100,7 +100,11 @@ async fn no_file_is_left_if_every_message_has_changed() {
         db.set_payloads("'corrected'", "true").await;
         trap.go_on();
         let ended = process.ended().await;
-        assert!(ended.stdout.starts_with("discarded 0 messages\nleft 2"), "{}", ended.output);
+        assert!(
+            ended.stdout.starts_with("discarded 0 messages\n2 messages no longer matched"),
+            "{}",
+            ended.output
+        );
         assert_eq!((ended.code, folder.names(), n_messages(&db).await), (Some(1), vec![], 2));
     }
 }
