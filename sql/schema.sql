@@ -2742,7 +2742,8 @@ BEGIN
             SELECT encode(sha256(convert_to(o.message_group, 'UTF8')), 'hex') AS group_digest,
                    encode(sha256(convert_to(o.correlation_id, 'UTF8')), 'hex') AS correlation_digest,
                    jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'destination', NULL)) AS by_message_id,
-                   jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'destination', o.destination)) AS by_row_id
+                   jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'destination', o.destination, 'is_copy', false)) AS by_destination,
+                   jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'id', o.id)) AS by_row_id
             OFFSET 0
         ) AS its
         WHERE NOT EXISTS (
@@ -2753,7 +2754,7 @@ BEGIN
               AND (e.group_digest IS NULL OR e.group_digest = its.group_digest)
               AND (e.correlation_digest IS NULL OR e.correlation_digest = its.correlation_digest)
               AND (e.types IS NULL OR jsonb_exists(e.types, o.message_type))
-              AND (e.messages IS NULL OR e.messages @> its.by_message_id OR e.messages @> its.by_row_id)
+              AND (e.messages IS NULL OR e.messages @> ANY (ARRAY[its.by_message_id, its.by_destination, its.by_row_id]))
         )
         ORDER BY o.id
         RETURNING id
@@ -3236,7 +3237,7 @@ CREATE INDEX IF NOT EXISTS audit_erased_messages_idx ON outbox.audit
     WHERE action = 'erase' AND n_messages = 0 AND num_nonnulls(selection -> 'message_group_sha256', selection -> 'correlation_id_sha256') = 0;
 COMMENT ON INDEX outbox.audit_erased_messages_idx IS 'Lets a replay leave out what was erased by id, type or time.';
 
--- An erasure covers an earlier one if each of its filters is at least as wide. One by row id is limited to that row's destination.
+-- An erasure covers an earlier one if each of its filters is at least as wide. A row may have been moved between the two.
 CREATE OR REPLACE FUNCTION outbox.finish_erasure(operation uuid) RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
@@ -3256,8 +3257,8 @@ BEGIN
       AND (finished.selection -> 'until_ms' IS NULL OR finished.selection -> 'until_ms' >= a.selection -> 'until_ms')
       AND (finished.selection -> 'messages' IS NULL OR a.selection -> 'messages' IS NOT NULL AND NOT EXISTS (
           SELECT FROM jsonb_array_elements(a.selection -> 'messages') AS named
-          WHERE named NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages'))
-            AND named || '{"id": null, "destination": null}' NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages'))
+          WHERE named - 'destination' NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages') - 'destination')
+            AND named || '{"id": null, "destination": null, "is_copy": false}' NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages'))
       ));
 END
 $function$;

@@ -142,7 +142,7 @@ CREATE INDEX IF NOT EXISTS audit_erased_messages_idx ON outbox.audit
     WHERE action = 'erase' AND n_messages = 0 AND num_nonnulls(selection -> 'message_group_sha256', selection -> 'correlation_id_sha256') = 0;
 COMMENT ON INDEX outbox.audit_erased_messages_idx IS 'Lets a replay leave out what was erased by id, type or time.';
 
--- An erasure covers an earlier one if each of its filters is at least as wide. One by row id is limited to that row's destination.
+-- An erasure covers an earlier one if each of its filters is at least as wide. A row may have been moved between the two.
 CREATE OR REPLACE FUNCTION outbox.finish_erasure(operation uuid) RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $function$
@@ -162,8 +162,8 @@ BEGIN
       AND (finished.selection -> 'until_ms' IS NULL OR finished.selection -> 'until_ms' >= a.selection -> 'until_ms')
       AND (finished.selection -> 'messages' IS NULL OR a.selection -> 'messages' IS NOT NULL AND NOT EXISTS (
           SELECT FROM jsonb_array_elements(a.selection -> 'messages') AS named
-          WHERE named NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages'))
-            AND named || '{"id": null, "destination": null}' NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages'))
+          WHERE named - 'destination' NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages') - 'destination')
+            AND named || '{"id": null, "destination": null, "is_copy": false}' NOT IN (SELECT jsonb_array_elements(finished.selection -> 'messages'))
       ));
 END
 $function$;

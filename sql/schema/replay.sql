@@ -141,7 +141,8 @@ BEGIN
             SELECT encode(sha256(convert_to(o.message_group, 'UTF8')), 'hex') AS group_digest,
                    encode(sha256(convert_to(o.correlation_id, 'UTF8')), 'hex') AS correlation_digest,
                    jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'destination', NULL)) AS by_message_id,
-                   jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'destination', o.destination)) AS by_row_id
+                   jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'destination', o.destination, 'is_copy', false)) AS by_destination,
+                   jsonb_build_array(jsonb_build_object('message_id', o.message_id, 'id', o.id)) AS by_row_id
             OFFSET 0
         ) AS its
         WHERE NOT EXISTS (
@@ -152,7 +153,7 @@ BEGIN
               AND (e.group_digest IS NULL OR e.group_digest = its.group_digest)
               AND (e.correlation_digest IS NULL OR e.correlation_digest = its.correlation_digest)
               AND (e.types IS NULL OR jsonb_exists(e.types, o.message_type))
-              AND (e.messages IS NULL OR e.messages @> its.by_message_id OR e.messages @> its.by_row_id)
+              AND (e.messages IS NULL OR e.messages @> ANY (ARRAY[its.by_message_id, its.by_destination, its.by_row_id]))
         )
         ORDER BY o.id
         RETURNING id

@@ -5,15 +5,17 @@
 //! and then erases the copies in S3 with the operator's own credentials. So the console gets one
 //! reply, when all of that is done.
 
+mod named;
 mod sought;
 mod steps;
 
 use macro_rules_attribute::derive;
+pub use named::NamedMessages;
 use outbox_store::statement::FromRow;
 use outbox_store::{Identity, PlacesInS3};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, json};
-pub use sought::{ErasureMatch, NamedMessages, Sought};
+pub use sought::{ErasureMatch, MadeBy, Sought};
 use uuid::Uuid;
 
 use crate::failure::VerbError;

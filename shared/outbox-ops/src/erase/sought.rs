@@ -1,16 +1,13 @@
 //! What an erasure looks for. The first step fixes its times and looks up its ids. From then on,
 //! the table, the archive, the large bodies and the record that replays read all use the result.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
-use outbox_runtime::advice::Command;
-use outbox_store::statement::{Row, sql};
-use outbox_store::{Error, Store};
-use serde::{Deserialize, Serialize};
+use outbox_store::Store;
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
-use super::steps::{erasure_rows, former_body_names};
+use super::named::{NamedMessage, NamedMessages};
 use super::{Erase, Erased, body_name};
 use crate::failure::VerbError;
 use crate::moment::Moment;
@@ -20,31 +17,21 @@ use crate::selection::criteria::{Criteria, current_ids};
 use crate::selection::cutoff::clock_ms;
 use crate::selection::walk::{Found, WalkFilter};
 
-/// A line that lists more ids is hard to read.
-const MOST_LISTED_IDS: usize = 20;
-
-/// The messages that an erasure names by row id or message id.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NamedMessages {
-    messages: Vec<NamedMessage>,
-    /// How the names of their bodies began, before a redrive gave them a new message id.
-    former_bodies: Vec<String>,
+/// What has inserted a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MadeBy {
+    /// An application.
+    Producer,
+    /// The replay with this id.
+    Replay(i64),
+    /// A large body doesn't show it.
+    Unknown,
 }
 
-impl NamedMessages {
-    pub(super) fn is_empty(&self) -> bool {
-        self.messages.is_empty()
+impl From<Option<i64>> for MadeBy {
+    fn from(replay_id: Option<i64>) -> Self {
+        replay_id.map_or(Self::Producer, Self::Replay)
     }
-}
-
-/// A row's id can repeat after a restore, so copies are found by the message id. The SQL functions
-/// read this in the audit, and expect the nulls.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct NamedMessage {
-    message_id: Uuid,
-    /// Only a row's id gives these two. The message id alone means every destination.
-    id: Option<i64>,
-    destination: Option<String>,
 }
 
 /// Whether an erasure selects a message.
@@ -68,13 +55,16 @@ pub struct Sought {
     /// By message id; `None` unless it selects by id.
     named: Option<HashMap<Uuid, Vec<NamedMessage>>>,
     former_bodies: HashSet<String>,
+    /// The replays that have copied none of the named messages.
+    other_replays: HashSet<i64>,
+    may_have_copies: bool,
 }
 
 impl Erase {
     /// What it looks for, given the reply to any of its steps.
     pub fn sought(&self, so_far: &Erased) -> Sought {
         let given = &self.selection;
-        let NamedMessages { messages, former_bodies } =
+        let NamedMessages { messages, former_bodies, other_replays, replayed_ids } =
             so_far.named.as_deref().cloned().unwrap_or_default();
         let mut named = HashMap::<Uuid, Vec<NamedMessage>>::new();
         for message in messages {
@@ -92,6 +82,8 @@ impl Erase {
             destination: given.destination.clone(),
             named: self.is_by_id().then_some(named),
             former_bodies: former_bodies.into_iter().collect(),
+            other_replays: other_replays.into_iter().collect(),
+            may_have_copies: replayed_ids.is_some(),
         }
     }
 
@@ -119,33 +111,11 @@ impl Erase {
             return Ok(true);
         }
 
-        let mut named = NamedMessages::default();
-        if let Some(message_id) = self.selection.message_id {
-            named = with_message_id(store, message_id).await?;
-        }
-        if let Some(ids) = current_ids(store, &Criteria::from(fixed)).await? {
-            let mut messages = with_row_ids(store, &ids).await?;
-            erased.left.extend(unknown_ids(&ids, &messages));
-            if self.selection.message_id.is_some() {
-                messages
-                    .retain(|row| named.messages.iter().any(|it| it.message_id == row.message_id));
-            }
-            let ids: Vec<i64> = messages.iter().filter_map(|it| it.id).collect();
-            named =
-                NamedMessages { messages, former_bodies: former_body_names(store, &ids).await? };
-        }
-
-        let message_ids: Vec<Uuid> = named.messages.iter().map(|it| it.message_id).collect();
-        let replay_id: Option<i64> =
-            store.guarded::<Row>(sql!("replay_with_new_ids.sql", message_ids)).await?.get("id");
-        erased.notes.extend(replay_id.map(|id| {
-            format!(
-                "replay {id} made copies with new ids, which an erasure by id can't find. They keep \
-                 the original's group, type and time of enqueue, so select by those to erase them"
-            )
-        }));
+        let ids = current_ids(store, &Criteria::from(fixed)).await?;
+        let named = NamedMessages::look_up(store, ids, self.selection.message_id, erased).await?;
+        let can_match = !named.messages.is_empty();
         erased.named = Some(Box::new(named));
-        Ok(!message_ids.is_empty())
+        Ok(can_match)
     }
 
     /// The selection for the audit, without the group and the correlation id. Replays read the
@@ -172,52 +142,6 @@ impl Erase {
     }
 }
 
-/// A redrive may have given the message another id since.
-async fn with_message_id(store: &Store, message_id: Uuid) -> Result<NamedMessages, Error> {
-    let redrives: Vec<Row> = store.guarded(sql!("redriven_as.sql", message_id)).await?;
-    let mut message_ids: Vec<Uuid> = redrives.iter().map(|row| row.get("new_id")).collect();
-    message_ids.push(message_id);
-    message_ids.sort_unstable();
-    message_ids.dedup();
-    let anywhere = |message_id| NamedMessage { message_id, id: None, destination: None };
-    let former_body = |row: &Row| body_name(row.get("old_id"), row.get("id"));
-    Ok(NamedMessages {
-        messages: message_ids.into_iter().map(anywhere).collect(),
-        former_bodies: redrives.iter().map(former_body).collect(),
-    })
-}
-
-async fn with_row_ids(store: &Store, ids: &[i64]) -> Result<Vec<NamedMessage>, Error> {
-    let earlier: Vec<Row> = store.guarded(sql!("named_earlier.sql", ids)).await?;
-    let mut by_id = BTreeMap::<i64, (Uuid, String)>::new();
-    for row in &earlier {
-        by_id.insert(row.get("id"), (row.get("message_id"), row.get("destination")));
-    }
-    for row in erasure_rows(store, ids).await? {
-        by_id.insert(row.id, (row.message_id, row.destination));
-    }
-    let named = by_id.into_iter().map(|(id, (message_id, destination))| NamedMessage {
-        message_id,
-        id: Some(id),
-        destination: Some(destination),
-    });
-    Ok(named.collect())
-}
-
-/// Names the ids that lead to no message.
-fn unknown_ids(ids: &[i64], found: &[NamedMessage]) -> Option<String> {
-    let found: HashSet<i64> = found.iter().filter_map(|it| it.id).collect();
-    let unknown: Vec<i64> = ids.iter().copied().filter(|id| !found.contains(id)).collect();
-    let show = Command::new("show").arg(unknown.first()?);
-    let listed: Vec<_> = unknown.iter().take(MOST_LISTED_IDS).map(i64::to_string).collect();
-    let more = if unknown.len() > listed.len() { " and others" } else { "" };
-    Some(format!(
-        "the table has no message with the id {}{more}. A purged or discarded message may still \
-         be in S3, where only --message-id finds it. For a discarded one, see {show}",
-        listed.join(", ")
-    ))
-}
-
 impl Sought {
     /// Whether it selects by type or time, which the name of a large body doesn't show.
     pub fn needs_message(&self) -> bool {
@@ -241,21 +165,35 @@ impl Sought {
             || self.former_bodies.contains(&body_name(message_id, id))
     }
 
-    /// Whether a message with this id is in a selected destination. `is_in` says whether it is in
-    /// the one with that name. A replay's copy of a named row counts wherever it went.
-    pub fn is_here(&self, message_id: Uuid, is_copy: bool, is_in: impl Fn(&str) -> bool) -> bool {
+    /// Whether the message with this message id and row id is in a selected destination. `is_in`
+    /// says whether it is in the one with that name. A named row and its copies count wherever they
+    /// went.
+    pub fn is_here(
+        &self,
+        (message_id, id): (Uuid, i64),
+        made_by: MadeBy,
+        is_in: impl Fn(&str) -> bool,
+    ) -> bool {
+        let names_it = |named: &NamedMessage| match (named.destination.as_deref(), made_by) {
+            (None, _) => true,
+            _ if named.id == Some(id) => true,
+            _ if named.is_copy => false,
+            (Some(name), MadeBy::Producer) => is_in(name),
+            (Some(_), MadeBy::Replay(replay_id)) => !self.other_replays.contains(&replay_id),
+            (Some(name), MadeBy::Unknown) => is_in(name) || self.may_have_copies,
+        };
         let named = self.named.as_ref().and_then(|named| named.get(&message_id));
-        let is_its_own = |it: &NamedMessage| it.destination.as_deref().is_none_or(&is_in);
         self.destination.as_deref().is_none_or(&is_in)
-            && (is_copy || named.is_none_or(|named| named.iter().any(is_its_own)))
+            && named.is_none_or(|named| named.iter().any(names_it))
     }
 
     /// Whether it selects this line of the archive.
     pub fn of_line(&self, line: &ArchiveLine<'_>) -> ErasureMatch {
         let is_named = self.named.as_ref().is_none_or(|named| named.contains_key(&line.message_id));
+        let is_in = |name: &str| name == line.destination;
         if !is_named || !line.matches(&self.filters) {
             ErasureMatch::No
-        } else if self.is_here(line.message_id, line.is_copy(), |name| name == line.destination) {
+        } else if self.is_here((line.message_id, line.id), line.replay_id.into(), is_in) {
             ErasureMatch::Yes
         } else {
             ErasureMatch::Elsewhere
@@ -279,9 +217,6 @@ impl Sought {
 
     /// Whether a row that [`Self::anywhere`] has found is in a selected destination.
     pub(super) fn has_row(&self, row: &Found) -> bool {
-        let named = self.named.as_ref().and_then(|named| named.get(&row.message_id));
-        // It may have been moved since the first step.
-        let is_itself = named.into_iter().flatten().any(|it| it.id == Some(row.id));
-        self.is_here(row.message_id, row.is_copy || is_itself, |name| name == row.destination)
+        self.is_here((row.message_id, row.id), row.replay_id.into(), |name| name == row.destination)
     }
 }

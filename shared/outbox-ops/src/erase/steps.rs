@@ -182,6 +182,10 @@ impl Erase {
         let (found, elsewhere): (Vec<_>, Vec<_>) =
             walked.found.into_iter().partition(|row| sought.has_row(row));
         erased.elsewhere += elsewhere.iter().filter(|it| !it.is_erased).count() as u64;
+        if let Some(named) = &erased.named {
+            let copies = named.unlinked_copies(store, (after_id, walked.to_id), &found).await?;
+            erased.left.extend(copies);
+        }
         let next = if walked.is_last {
             // An erasure by id finds its bodies by their names.
             (!erased.bodies.is_empty() && !self.is_by_id()).then_some(SearchPosition::Audit(0))
@@ -330,7 +334,7 @@ impl Erase {
             Some(ErasureEnd::Complete) => finish(store, operation).await?,
             // A record without its ids would make status advise a wider erasure.
             Some(ErasureEnd::LeftAt(_))
-                if erased.named.as_ref().is_some_and(|it| it.is_empty()) => {}
+                if erased.named.as_ref().is_some_and(|it| it.messages.is_empty()) => {}
             Some(ErasureEnd::LeftAt(places)) => {
                 self.erase(store, Erasure { operation, actor }, &[], Some(places), erased).await?;
             }

@@ -31,7 +31,7 @@ pub struct ArchiveLine<'a> {
     /// Still JSON, because most lines are not selected.
     #[serde(borrow)]
     payload: &'a RawValue,
-    replay_id: Option<i64>,
+    pub(crate) replay_id: Option<i64>,
     enqueued_as: Option<i64>,
 }
 
@@ -39,15 +39,10 @@ impl ArchiveLine<'_> {
     /// Whether a replay takes it, as in `walk.sql`. A replay's copy is no original. An empty
     /// payload was erased, and archived by the purge of an older release.
     pub fn is_selected(&self, selection: &MessageSelection) -> bool {
-        !self.is_copy()
+        self.replay_id.is_none()
             && self.destination != PROBE_DESTINATION
             && self.payload.get() != r#""""#
             && self.matches(selection)
-    }
-
-    /// Whether a replay has made it.
-    pub(crate) fn is_copy(&self) -> bool {
-        self.replay_id.is_some()
     }
 
     /// As in `selection.sql`.

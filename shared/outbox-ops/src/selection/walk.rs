@@ -40,8 +40,8 @@ pub(crate) struct Found {
     /// When it was sent or died, in microseconds since 1970. A pending message has no such time.
     pub(crate) finished_us: Option<i64>,
     pub(crate) is_erased: bool,
-    /// Whether a replay has made it.
-    pub(crate) is_copy: bool,
+    /// The replay that has made it, if any.
+    pub(crate) replay_id: Option<i64>,
 }
 
 /// One step of a walk.

@@ -23,13 +23,13 @@ range AS MATERIALIZED (
     FROM last
 )
 SELECT greatest(range.to_id, $3) AS to_id, range.to_id >= range.last_id AS is_last,
-       m.id, m.message_id, m.destination, m.message_group, m.n_bytes, m.finished_us, m.is_erased, m.is_copy
+       m.id, m.message_id, m.destination, m.message_group, m.n_bytes, m.finished_us, m.is_erased, m.replay_id
 FROM range
 LEFT JOIN LATERAL (
     SELECT m.id, coalesce(m.sent_as, m.message_id) AS message_id, m.destination, m.message_group,
            coalesce(m.payload_bytes, octet_length(m.payload), 0) AS n_bytes,
            (extract(epoch FROM coalesce(m.dispatched_at, m.dead_at)) * 1000000)::bigint AS finished_us,
-           m.erased_at IS NOT NULL AS is_erased, m.replay_id IS NOT NULL AS is_copy
+           m.erased_at IS NOT NULL AS is_erased, m.replay_id
     FROM outbox.message AS m
     WHERE m.id > $3 AND m.id <= range.to_id
       -- include selection of selection.sql

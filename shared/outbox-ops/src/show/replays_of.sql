@@ -51,7 +51,8 @@ WITH subject AS MATERIALIZED (
           AND (sought.until_ms IS NULL OR extract(epoch FROM m.created_at) * 1000 < sought.until_ms + 1)
           AND (sought.messages IS NULL
                OR sought.messages @> jsonb_build_array(jsonb_build_object('message_id', m.message_id, 'destination', NULL))
-               OR sought.messages @> jsonb_build_array(jsonb_build_object('message_id', m.message_id, 'destination', m.destination)))
+               OR sought.messages @> jsonb_build_array(jsonb_build_object('message_id', m.message_id, 'destination', m.destination, 'is_copy', false))
+               OR sought.messages @> jsonb_build_array(jsonb_build_object('message_id', m.message_id, 'id', m.id)))
     ) AS erasure
     WHERE m.id = ANY ($1::bigint[])
 ),

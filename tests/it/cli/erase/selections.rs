@@ -186,8 +186,49 @@ async fn an_id_also_selects_the_copies_that_replays_sent_under_its_message_id() 
     reply(&db, "replay --yes --reason bug --ids same --to history 3 4", 0).await;
     reply(&db, "replay --yes --reason bug --ids new --to history 3", 0).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id > 5").await;
-    assert!(erase(&db, "3", 0).await["notes"].to_string().contains("copies with new ids"));
+    assert!(erase(&db, "3", 1).await["left"].to_string().contains("time of enqueue: 8."));
     assert_eq!(erased_ids(&db).await, [3, 6]);
+    erase(&db, "3 8", 0).await;
+    assert_eq!((erased_ids(&db).await, n_unfinished(&db).await), (vec![3, 6, 8], 0));
+    assert_eq!(erase(&db, "4", 0).await["notes"], json!([]));
+}
+
+#[tokio::test]
+async fn an_id_selects_nothing_of_another_destinations_message_with_the_same_message_id() {
+    // Row 6 is a copy of row 1 beside row 2, and row 7 is a copy of row 2.
+    for (id, expected) in [(6, vec![6]), (1, vec![1, 6]), (2, vec![2, 7])] {
+        let db = sent().await;
+        reply(&db, "replay --yes --reason bug --ids same --to billing 1", 0).await;
+        reply(&db, "replay --yes --reason bug --ids same 2", 0).await;
+        db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id > 5").await;
+        erase(&db, &id.to_string(), 0).await;
+        assert_eq!(erased_ids(&db).await, expected);
+        let other = if id == 2 { 1 } else { 2 };
+        let replay = format!("replay --yes --reason bug --ids new {other}");
+        assert_eq!(reply(&db, &replay, 0).await["replayed"], 1, "{id}");
+    }
+}
+
+#[tokio::test]
+async fn a_copy_that_a_redrive_gave_another_message_id_is_named() {
+    let db = sent().await;
+    reply(&db, "replay --yes --reason bug --ids same 3", 0).await;
+    db.run("UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused' WHERE id = 6").await;
+    reply(&db, "redrive 6 --new-dedup-id --reason r --yes", 0).await;
+    assert!(erase(&db, "3", 1).await["left"].to_string().contains("time of enqueue: 6."));
+}
+
+#[tokio::test]
+async fn an_erasure_follows_a_waiting_message_that_is_moved() {
+    let db = sent().await;
+    db.run("SELECT outbox.enqueue('orders', 'a', 'waits')").await;
+    erase(&db, "6", 1).await;
+    reply(&db, "redrive 6 --pending --to billing --reason r --yes", 0).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id = 6").await;
+    run(&db, "replay --yes --reason bug --ids new 6").await;
+    assert_eq!(db.value::<i64>("SELECT max(id) FROM outbox.message").await, 6);
+    erase(&db, "6", 0).await;
+    assert_eq!(n_unfinished(&db).await, 0);
 }
 
 #[tokio::test]

@@ -287,12 +287,6 @@ pub(super) const ALL: &[Query] = &[
         columns: &["id", "old_id", "new_id"],
     },
     Query {
-        name: "replay_with_new_ids",
-        sql: include_str!("../../../../shared/outbox-ops/src/erase/replay_with_new_ids.sql"),
-        params: &[Type::UUID_ARRAY],
-        columns: &["id"],
-    },
-    Query {
         name: "unfinished_places",
         sql: include_str!("../../../../shared/outbox-ops/src/erase/unfinished_places.sql"),
         params: &[Type::TEXT],
@@ -518,7 +512,7 @@ pub(super) const ALL: &[Query] = &[
         name: "walk",
         sql: include_str!("../../../../shared/outbox-ops/src/selection/walk.sql"),
         params: &[Type::INT8_ARRAY, Type::JSONB, Type::INT8, Type::INT8, Type::INT8, Type::INT8, Type::TEXT, Type::TEXT, Type::INT8, Type::UUID_ARRAY, Type::INT8_ARRAY],
-        columns: &["to_id", "is_last", "id", "message_id", "destination", "message_group", "n_bytes", "finished_us", "is_erased", "is_copy"],
+        columns: &["to_id", "is_last", "id", "message_id", "destination", "message_group", "n_bytes", "finished_us", "is_erased", "replay_id"],
     },
     Query {
         name: "audit_of",

@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 use futures_util::{StreamExt, stream};
 use outbox::{BodyName, BodyTags};
 use outbox_archive::History;
-use outbox_ops::{ArchiveLine, ErasureRow, Failure, body_name};
+use outbox_ops::{ArchiveLine, ErasureRow, Failure, MadeBy, body_name};
 
 use super::findings::Findings;
 use super::job::ErasureJob;
@@ -137,17 +137,17 @@ impl<'a> BodyEraser<'a> {
             return true;
         }
 
-        let (sought, message_id) = (&self.job.sought, body.name.message_id);
+        let (sought, ids) = (&self.job.sought, (body.name.message_id, body.name.id));
         let Some(tags) = body.name.tags else {
             // Only a message id that is selected in every destination decides without tags.
             let is_anywhere =
-                sought.is_only_by_id() && sought.is_here(message_id, false, |_| false);
+                sought.is_only_by_id() && sought.is_here(ids, MadeBy::Producer, |_| false);
             return is_anywhere && row.is_none();
         };
         if body.is_undecided {
             return false;
         }
-        let is_here = sought.is_here(message_id, false, |name| match row {
+        let is_here = sought.is_here(ids, MadeBy::Producer, |name| match row {
             Some(row) => name == row.destination,
             None => tags.has_destination(name),
         });
@@ -210,10 +210,10 @@ impl<'a> BodyEraser<'a> {
     pub(super) fn name_the_rest(self, findings: &mut Findings) {
         let sought = &self.job.sought;
         for body in self.orphans.into_values().flatten() {
-            let BodyName { message_id, tags, .. } = body.name;
-            // Without its message, a body may be that of a replay's copy.
+            let BodyName { message_id, id, tags, .. } = body.name;
             let is_elsewhere = tags.is_some_and(|tags| {
-                !sought.is_here(message_id, true, |name| tags.has_destination(name))
+                !sought
+                    .is_here((message_id, id), MadeBy::Unknown, |name| tags.has_destination(name))
             });
             if is_elsewhere
                 || (body.whose == Whose::Other && !self.job.wants(body.place, body.whose))

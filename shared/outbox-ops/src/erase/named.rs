@@ -1,0 +1,177 @@
+//! The messages that an erasure names by row id or message id, and what replays have made of them.
+
+use std::collections::{BTreeMap, HashSet};
+
+use macro_rules_attribute::derive;
+use outbox_runtime::advice::Command;
+use outbox_store::statement::{FromRow, Row, sql};
+use outbox_store::{Error, Store};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::steps::former_body_names;
+use super::{Erased, body_name};
+use crate::failure::VerbError;
+use crate::selection::walk::Found;
+
+/// A line that lists more ids is hard to read.
+const MOST_LISTED_IDS: usize = 20;
+
+/// What an erasure's ids have led to.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamedMessages {
+    pub(super) messages: Vec<NamedMessage>,
+    /// How the names of their bodies began, before a redrive gave them a new message id.
+    pub(super) former_bodies: Vec<String>,
+    /// The replays that have certainly copied none of them.
+    pub(super) other_replays: Vec<i64>,
+    /// Their ids in the table, if a replay may have copied any of them.
+    pub(super) replayed_ids: Option<Vec<i64>>,
+}
+
+/// A row's id can repeat after a restore, so it counts only together with the message id. The SQL
+/// functions read this in the audit, and expect the nulls.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
+pub(super) struct NamedMessage {
+    pub(super) message_id: Uuid,
+    /// Only a row's id gives these two. The message id alone means every destination.
+    pub(super) id: Option<i64>,
+    pub(super) destination: Option<String>,
+    /// The id of a replay's copy names only that row.
+    pub(super) is_copy: bool,
+}
+
+impl NamedMessages {
+    /// A message must match both, if both are given. It tells `erased` what it can't find.
+    pub(super) async fn look_up(
+        store: &Store,
+        ids: Option<Vec<i64>>,
+        message_id: Option<Uuid>,
+        erased: &mut Erased,
+    ) -> Result<Self, VerbError> {
+        let mut named = match message_id {
+            Some(message_id) => with_message_id(store, message_id).await?,
+            None => Self::default(),
+        };
+        if let Some(ids) = ids {
+            let mut messages = with_row_ids(store, &ids).await?;
+            erased.left.extend(unknown_ids(&ids, &messages));
+            if message_id.is_some() {
+                messages
+                    .retain(|row| named.messages.iter().any(|it| it.message_id == row.message_id));
+            }
+            let ids: Vec<i64> = messages.iter().filter_map(|it| it.id).collect();
+            let former_bodies = former_body_names(store, &ids).await?;
+            named = Self { messages, former_bodies, ..Self::default() };
+        }
+        if named.messages.iter().all(|it| it.is_copy) && !named.messages.is_empty() {
+            erased.notes.push(ONLY_COPIES.to_owned());
+        } else {
+            named.find_replays(store, erased).await?;
+        }
+        Ok(named)
+    }
+
+    async fn find_replays(&mut self, store: &Store, erased: &mut Erased) -> Result<(), Error> {
+        let replays: Vec<(i64, bool)> = store.guarded(sql!("all_replays.sql")).await?;
+        if replays.is_empty() || self.messages.is_empty() {
+            return Ok(());
+        }
+        let originals = || self.messages.iter().filter(|it| !it.is_copy);
+        let ids: Vec<i64> = originals().filter_map(|it| it.id).collect();
+        let message_ids: Vec<Uuid> =
+            originals().filter(|it| it.id.is_none()).map(|it| it.message_id).collect();
+        let rows: Vec<NamedMessage> =
+            store.guarded(sql!("named_rows.sql", ids, message_ids)).await?;
+        let in_table: Vec<i64> = rows.iter().filter_map(|it| it.id).collect();
+
+        let history = sql!("../show/replays_of.sql", in_table, None::<Uuid>, i64::MAX);
+        let history: Vec<Row> = store.guarded(history).await?;
+        let own: HashSet<i64> = history.iter().map(|row| row.get("audit_id")).collect();
+        // Any replay may have copied a message that has left the table.
+        let is_known = in_table.len() >= ids.len().max(1);
+        let (own, others): (Vec<_>, Vec<_>) =
+            replays.into_iter().partition(|(id, _)| !is_known || own.contains(id));
+
+        // `unlinked_copies` finds those in the table, by their originals.
+        let has_blind_spot = !is_known || !erased.archives.is_empty() || !erased.bodies.is_empty();
+        let with_new_ids = own.iter().rfind(|(_, has_new_ids)| *has_new_ids && has_blind_spot);
+        erased.notes.extend(with_new_ids.map(|(id, _)| {
+            format!(
+                "replay {id} may have made copies with new ids. An erasure by id can't find those \
+                 that have left the table, or whose original has. They keep the original's group, \
+                 type and time of enqueue"
+            )
+        }));
+        self.other_replays = others.into_iter().map(|(id, _)| id).collect();
+        self.replayed_ids = (!own.is_empty()).then_some(in_table);
+        Ok(())
+    }
+
+    /// Names the copies in this range of ids that go under another message id, unless the erasure
+    /// has selected them. They may be a look-alike's, so the operator decides.
+    pub(super) async fn unlinked_copies(
+        &self,
+        store: &Store,
+        (after_id, last_id): (i64, i64),
+        selected: &[Found],
+    ) -> Result<Option<String>, Error> {
+        let Some(originals) = &self.replayed_ids else { return Ok(None) };
+        let search = sql!("unlinked_copies.sql", originals, self.other_replays, after_id, last_id);
+        let mut ids: Vec<i64> = store.guarded(search).await?;
+        ids.retain(|&id| selected.iter().all(|it| it.id != id));
+        Ok((!ids.is_empty()).then(|| {
+            format!(
+                "copies under a new message id, with the same type, group and time of enqueue: {}. \
+                 Add their ids to the command",
+                listed(&ids)
+            )
+        }))
+    }
+}
+
+const ONLY_COPIES: &str =
+    "the id of a replay's copy selects only that copy. To erase the original, name its id too";
+
+/// A redrive may have given the message another id since.
+async fn with_message_id(store: &Store, message_id: Uuid) -> Result<NamedMessages, Error> {
+    let redrives: Vec<Row> = store.guarded(sql!("redriven_as.sql", message_id)).await?;
+    let mut message_ids: Vec<Uuid> = redrives.iter().map(|row| row.get("new_id")).collect();
+    message_ids.push(message_id);
+    message_ids.sort_unstable();
+    message_ids.dedup();
+    let anywhere =
+        |message_id| NamedMessage { message_id, id: None, destination: None, is_copy: false };
+    let former_body = |row: &Row| body_name(row.get("old_id"), row.get("id"));
+    Ok(NamedMessages {
+        messages: message_ids.into_iter().map(anywhere).collect(),
+        former_bodies: redrives.iter().map(former_body).collect(),
+        ..NamedMessages::default()
+    })
+}
+
+async fn with_row_ids(store: &Store, ids: &[i64]) -> Result<Vec<NamedMessage>, Error> {
+    let earlier: Vec<NamedMessage> = store.guarded(sql!("named_earlier.sql", ids)).await?;
+    let rows: Vec<NamedMessage> =
+        store.guarded(sql!("named_rows.sql", ids, Vec::<Uuid>::new())).await?;
+    let by_id: BTreeMap<_, _> = earlier.into_iter().chain(rows).map(|it| (it.id, it)).collect();
+    Ok(by_id.into_values().collect())
+}
+
+/// Names the ids that lead to no message.
+fn unknown_ids(ids: &[i64], found: &[NamedMessage]) -> Option<String> {
+    let found: HashSet<i64> = found.iter().filter_map(|it| it.id).collect();
+    let unknown: Vec<i64> = ids.iter().copied().filter(|id| !found.contains(id)).collect();
+    let show = Command::new("show").arg(unknown.first()?);
+    Some(format!(
+        "the table has no message with the id {}. A purged or discarded message may still be in \
+         S3, where only --message-id finds it. For a discarded one, see {show}",
+        listed(&unknown)
+    ))
+}
+
+fn listed(ids: &[i64]) -> String {
+    let first: Vec<_> = ids.iter().take(MOST_LISTED_IDS).map(i64::to_string).collect();
+    let more = if ids.len() > first.len() { " and others" } else { "" };
+    format!("{}{more}", first.join(", "))
+}
