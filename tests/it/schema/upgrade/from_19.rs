@@ -83,14 +83,14 @@ async fn the_upgrade_does_not_deadlock_with_a_relay_that_holds_the_sequence() {
     assert_same_as_a_new_install(&db).await;
 }
 
-/// The owner's views stay as they were. Ours only gains the column `enqueued_as`.
+/// The owner's views stay as they were. Ours only gains `enqueued_as` and `payload_bytes`.
 #[tokio::test]
 async fn an_upgrade_by_the_owner_clears_payloads_from_pg_stats_without_a_table_scan() {
     let (db, owner) = analyzed_with_an_owner().await;
     let view = "CREATE VIEW outbox.mine WITH (security_barrier) AS SELECT destination, payload FROM outbox.message";
     run_psql(&owner, view, &[]).await.unwrap();
     let kept = "SELECT ARRAY(
-                    SELECT concat(relname, reloptions, regexp_replace(pg_get_viewdef(oid), ',[^,]*enqueued_as', ''))
+                    SELECT concat(relname, reloptions, regexp_replace(pg_get_viewdef(oid), ',[^,]*(enqueued_as|payload_bytes)', '', 'g'))
                     FROM pg_class WHERE relname IN ('mine', 'dead_letter')
                     UNION SELECT concat(attstorage, attcompression) FROM pg_attribute
                     WHERE attrelid = 'outbox.message'::regclass AND attname = 'payload' ORDER BY 1)";
