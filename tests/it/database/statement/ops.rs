@@ -215,6 +215,12 @@ pub(super) const ALL: &[Query] = &[
         columns: &["id", "destination", "message_type", "is_binary", "is_latest", "is_hex"],
     },
     Query {
+        name: "all_replays",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/all_replays.sql"),
+        params: &[],
+        columns: &["id", "has_new_ids"],
+    },
+    Query {
         name: "erase",
         sql: include_str!("../../../../shared/outbox-ops/src/erase/erase.sql"),
         params: &[Type::INT8_ARRAY, Type::TEXT, Type::TEXT, Type::UUID, Type::JSONB, Type::TEXT, Type::TEXT, Type::JSONB],
@@ -278,7 +284,13 @@ pub(super) const ALL: &[Query] = &[
         name: "named_earlier",
         sql: include_str!("../../../../shared/outbox-ops/src/erase/named_earlier.sql"),
         params: &[Type::INT8_ARRAY],
-        columns: &["id", "message_id", "destination"],
+        columns: &["id", "message_id", "destination", "is_copy"],
+    },
+    Query {
+        name: "named_rows",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/named_rows.sql"),
+        params: &[Type::INT8_ARRAY, Type::UUID_ARRAY],
+        columns: &["id", "message_id", "destination", "is_copy"],
     },
     Query {
         name: "redriven_as",
@@ -291,6 +303,12 @@ pub(super) const ALL: &[Query] = &[
         sql: include_str!("../../../../shared/outbox-ops/src/erase/unfinished_places.sql"),
         params: &[Type::TEXT],
         columns: &["archives", "bodies", "is_confirmed"],
+    },
+    Query {
+        name: "unlinked_copies",
+        sql: include_str!("../../../../shared/outbox-ops/src/erase/unlinked_copies.sql"),
+        params: &[Type::INT8_ARRAY, Type::INT8_ARRAY, Type::INT8, Type::INT8],
+        columns: &["id"],
     },
     Query {
         name: "uploads",
