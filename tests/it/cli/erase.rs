@@ -57,7 +57,7 @@ async fn erased_text_is_in_no_table_or_output_and_pending_messages_are_listed() 
         let again = reply(&db, &args, 0).await;
         assert_eq!((&again["erased"], &again["erased_before"]), (&json!(0), &json!(2)));
         let audit = "SELECT array_agg(n_messages ORDER BY id) FROM outbox.audit
-                     WHERE action = 'erase' AND selection::text NOT LIKE '%ada\"%' AND selection::text LIKE '%_sha256%'";
+                     WHERE action = 'erase' AND selection::text !~ '(\"|of-)ada\"' AND selection::text LIKE '%_sha256%'";
         assert_eq!(db.value::<Vec<i64>>(audit).await, [0, 2, 0]);
     }
 }

@@ -155,6 +155,8 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
     vec![
         ("walk", vec![format!("NULL, {FILTERS}, 0, 100, 20000, 10, 'g2', NULL, 1, NULL, NULL")]),
         ("erasure_rows", vec![ids.to_owned()]),
+        ("named_rows", vec![format!("{ids}, ARRAY[gen_random_uuid()]")]),
+        ("unlinked_copies", vec![format!("{ids}, {ids}, 0, 100")]),
         ("sample", vec!["'orders', 10000, 5, 500".to_owned()]),
         ("hex_payloads", vec!["1000, 100, 4000000".to_owned()]),
         ("as_claimed", vec![ids.to_owned()]),

@@ -25,7 +25,7 @@ pub struct NamedMessages {
     pub(super) former_bodies: Vec<String>,
     /// The replays that have certainly copied none of them.
     pub(super) other_replays: Vec<i64>,
-    /// Their ids in the table, if a replay may have copied any of them.
+    /// If a replay may have copied any of them: the originals that the search has selected so far.
     pub(super) replayed_ids: Option<Vec<i64>>,
 }
 
@@ -104,19 +104,22 @@ impl NamedMessages {
             )
         }));
         self.other_replays = others.into_iter().map(|(id, _)| id).collect();
-        self.replayed_ids = (!own.is_empty()).then_some(in_table);
+        self.replayed_ids = (!own.is_empty()).then(Vec::new);
         Ok(())
     }
 
     /// Names the copies in this range of ids that go under another message id, unless the erasure
     /// has selected them. They may be a look-alike's, so the operator decides.
     pub(super) async fn unlinked_copies(
-        &self,
+        &mut self,
         store: &Store,
         (after_id, last_id): (i64, i64),
         selected: &[Found],
     ) -> Result<Option<String>, Error> {
-        let Some(originals) = &self.replayed_ids else { return Ok(None) };
+        let Some(originals) = &mut self.replayed_ids else { return Ok(None) };
+        // An original has a lower id than its copies.
+        originals.extend(selected.iter().filter(|it| it.replay_id.is_none()).map(|it| it.id));
+        let originals = &*originals;
         let search = sql!("unlinked_copies.sql", originals, self.other_replays, after_id, last_id);
         let mut ids: Vec<i64> = store.guarded(search).await?;
         ids.retain(|&id| selected.iter().all(|it| it.id != id));

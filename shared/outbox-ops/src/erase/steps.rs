@@ -182,7 +182,7 @@ impl Erase {
         let (found, elsewhere): (Vec<_>, Vec<_>) =
             walked.found.into_iter().partition(|row| sought.has_row(row));
         erased.elsewhere += elsewhere.iter().filter(|it| !it.is_erased).count() as u64;
-        if let Some(named) = &erased.named {
+        if let Some(named) = &mut erased.named {
             let copies = named.unlinked_copies(store, (after_id, walked.to_id), &found).await?;
             erased.left.extend(copies);
         }
