@@ -21,14 +21,14 @@ test("a story has a move's two destinations and a send now, and a search names w
   await ada.sees("already have that destination");
   await ada.types("New destination", "spare");
   await ada.confirms("Re-route", "wrong queue");
-  await ada.sees("A reroute from orders to spare by ada: wrong queue");
+  await ada.sees(/A reroute from orders to spare by ada.*: wrong queue/);
 
   await ada.presses("Send now message #1");
   await ada.confirms("Send now", "urgent");
-  await ada.sees("A “Send now” by ada: urgent");
+  await ada.sees(/A “Send now” by ada.*: urgent/);
   await ada.presses("Discard message #1");
   await ada.confirms("Discard", "a test order");
-  await ada.sees("A discard by ada: a test order");
+  await ada.sees(/A discard by ada.*: a test order/);
 
   await open(ada, `#/search?message_id=${messageId}`);
   await ada.sees(/was discarded by ada.*a test order/);
@@ -43,6 +43,7 @@ test("a search keeps all the types of its link, and hands them to a replay", asy
   await open(ada, "#/search?type=a&type=c");
   await ada.sees("2 messages found");
   await ada.follows("Replay elsewhere, or from the archive");
+  await ada.page.getByLabel("Same ids").check();
   await ada.presses("Dry run");
   await ada.sees("a, c");
 });
