@@ -173,8 +173,8 @@ test("an expired message is a row of its own, and its page says why it was not s
   for (const text of ["max_age of 300 s", "Given up (expired)", "A redrive restarts its age"]) await ada.sees(text);
   await ada.inspects("expired");
 
-  shop.sql(`INSERT INTO outbox.audit (actor, action, selection, n_messages, reason)
-    SELECT 'bob', 'redrive', '{"ids": [1]}', 1, 'try ' || n FROM generate_series(1, 21) AS n`);
+  shop.sql(`INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, changed_ids)
+    SELECT 'bob', 'redrive', '{"ids": [1]}', 1, 'try ' || n, '{[1,1]}' FROM generate_series(1, 21) AS n`);
   await ada.sees("This history may be incomplete");
   await ada.inspects("long-story");
 });
