@@ -10,7 +10,6 @@ use crate::expiry::{Expiry, Purge};
 use crate::failure::Failure;
 use crate::order::HeldGroups;
 use crate::pointer::Fetch;
-use crate::statements::Support;
 use crate::{BatchResponse, BusEvents, Counts, DEADLINE_MARGIN, Message, SqsEvent, SqsRecord};
 
 /// An inbox's options.
@@ -30,12 +29,6 @@ impl Consumer {
     /// `None` keeps the rows forever.
     pub(crate) fn keep_seconds(&self) -> Option<f64> {
         self.expiry.as_ref().map(|expiry| expiry.keep_seconds)
-    }
-
-    /// An inbox whose rows expire can't do without `outbox.receive_for`. If that is missing, its
-    /// own error says best why.
-    pub(crate) fn support(&self, (has_guard, has_limit_time): (bool, bool)) -> Support {
-        Support { has_guard: has_guard || self.expiry.is_some(), has_limit_time }
     }
 }
 

@@ -62,7 +62,7 @@ impl Failure {
         let Self { code, error } = Self::of(error);
         let cause = match &*code {
             "25P02" => "the handler ignored a database error; put that statement in a savepoint",
-            "25P01" | "3B001" => "the handler ended the inbox's transaction",
+            "34000" => "the handler ended the inbox's transaction",
             _ => &error,
         };
         Self::new(&code, cause)

@@ -1,9 +1,9 @@
 //! The inbox for tokio-postgres: each message in a transaction of its own, with its handler.
 //!
 //! ```text
-//! BEGIN -> outbox.receive -> true:  handler -> COMMIT    an effect, once
-//!                            false: ROLLBACK             a duplicate: reported as done, and so deleted
-//!          any failure:             ROLLBACK             reported: SQS delivers it again
+//! BEGIN -> receive_for -> true:  handler -> COMMIT    an effect, once
+//!                         false: ROLLBACK             a duplicate: reported as done, and so deleted
+//!          any failure:          ROLLBACK             reported: SQS delivers it again
 //! ```
 //!
 //! The server gets the deadline too, so it rolls back what a frozen function leaves open.
@@ -13,8 +13,8 @@ use std::panic::AssertUnwindSafe;
 use std::time::{Duration, Instant};
 
 use deadpool_postgres::{Object, Pool, PoolError};
-use futures_util::{FutureExt, future};
-use outbox_producer::{Producer, Schema};
+use futures_util::FutureExt;
+use outbox_producer::Schema;
 use tokio::time::timeout_at;
 use tokio_postgres::Transaction;
 use tokio_postgres::error::{Severity, SqlState};
@@ -28,7 +28,7 @@ use crate::failure::{Failure, HandlerError};
 use crate::message::Message;
 use crate::pointer::{Fetch, Pointer};
 use crate::response::{BatchFailed, BatchResponse, Counts};
-use crate::statements::{Statements, Support};
+use crate::statements::{END_OF_HANDLER, Statements, milliseconds};
 
 /// This long before the deadline, nothing new starts and running work is abandoned. That leaves
 /// time to respond.
@@ -39,7 +39,6 @@ pub const DEADLINE_MARGIN: Duration = Duration::from_secs(2);
 pub struct Inbox {
     pool: Pool,
     consumer: Consumer,
-    calls: Producer,
     statements: Statements,
 }
 
@@ -62,16 +61,14 @@ impl Inbox {
     /// # }
     /// ```
     pub fn new(pool: Pool, consumer: impl Into<String>) -> Self {
-        let calls = Producer::new(&Schema::default());
         let statements = Statements::new(&Schema::default());
-        Self { pool, consumer: Consumer::named(consumer.into()), calls, statements }
+        Self { pool, consumer: Consumer::named(consumer.into()), statements }
     }
 
     /// The same with an outbox in another schema.
     #[must_use]
     pub fn in_schema(self, schema: &Schema) -> Self {
-        let statements = Statements::new(schema);
-        Self { calls: Producer::new(schema), statements, ..self }
+        Self { statements: Statements::new(schema), ..self }
     }
 
     /// The same, but the rows that it writes expire after this time. Without it, they stay forever.
@@ -118,7 +115,7 @@ impl Inbox {
     /// elsewhere, such as an HTTP call, may happen again.
     ///
     /// Postgres refuses a `COMMIT` that the handler sends as SQL, and a `receive` of its own
-    /// message. Both need a login that may call `outbox.receive_for`.
+    /// message.
     ///
     /// Behind a transaction pooler, use `query_typed` and `execute_typed`, which prepare nothing.
     /// Put work that may fail without failing the message into a savepoint:
@@ -197,9 +194,8 @@ impl Inbox {
         E: AsRef<dyn Error + Send + Sync>,
     {
         let Some(mut client) = batch.connect(self.connect()).await else { return batch.finish() };
-        let mut support = None;
         while let Some((record, message)) = batch.next().await {
-            let attempt = self.attempt(&mut client, &mut support, &message, batch.until, &handler);
+            let attempt = self.attempt(&mut client, &message, batch.until, &handler);
             let outcome = match timeout_at(batch.until.into(), attempt).await {
                 Ok(Ok(outcome)) => outcome,
                 Ok(Err(error)) if client.is_closed() || condemns_connection(&error) => {
@@ -215,7 +211,7 @@ impl Inbox {
             }
 
             if let Some(purge) = batch.purge_after(&outcome)
-                && let Some(sql) = support.map(|it| self.statements.purge(it, purge.limit))
+                && let sql = self.statements.purge(purge.limit)
                 && !purge.succeeds(client.batch_execute(&sql)).await
             {
                 self.discard(client);
@@ -246,61 +242,36 @@ impl Inbox {
         self.pool.retain(|_, _| false);
     }
 
-    async fn support(
-        &self,
-        transaction: &Transaction<'_>,
-    ) -> Result<Support, tokio_postgres::Error> {
-        let row = transaction.query_typed_one(&self.statements.support, &[]).await?;
-        Ok(self.consumer.support((row.try_get(0)?, row.try_get(1)?)))
-    }
-
     /// Records the message, and returns false for a duplicate.
     async fn receive(
         &self,
         transaction: &Transaction<'_>,
-        support: Support,
         message: &Message,
-    ) -> Result<bool, outbox_producer::Error> {
-        let (name, id) = (&self.consumer.name, message.inbox_id());
-        if !support.has_guard {
-            return self.calls.receive(transaction, name, id).await;
-        }
-        let params: [(&(dyn ToSql + Sync), Type); 3] = [
-            (name, Type::TEXT),
-            (&id.to_string(), Type::TEXT),
+        until: Instant,
+    ) -> Result<bool, tokio_postgres::Error> {
+        let params: [(&(dyn ToSql + Sync), Type); 4] = [
+            (&self.consumer.name, Type::TEXT),
+            (&message.inbox_id().to_string(), Type::TEXT),
             (&self.consumer.keep_seconds(), Type::FLOAT8),
+            (&milliseconds(until.saturating_duration_since(Instant::now())), Type::INT4),
         ];
-        Ok(transaction.query_typed_one(&self.statements.receive_for, &params).await?.try_get(0)?)
+        transaction.query_typed_one(&self.statements.receive_for, &params).await?.try_get(0)
     }
 
     async fn attempt<H, E>(
         &self,
         client: &mut Object,
-        known_support: &mut Option<Support>,
         message: &Message,
         until: Instant,
         handler: &H,
-    ) -> Result<Outcome, outbox_producer::Error>
+    ) -> Result<Outcome, tokio_postgres::Error>
     where
         H: AsyncFn(&mut Transaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
         let client: &mut tokio_postgres::Client = client;
         let mut transaction = client.transaction().await?;
-        let support = match *known_support {
-            Some(support) => support,
-            None => *known_support.insert(self.support(&transaction).await?),
-        };
-        let left = until.saturating_duration_since(Instant::now());
-        let limits = self.statements.start_of_message(support, left);
-        // Both are sent at once, in this order.
-        let (limited, received) = future::join(
-            transaction.batch_execute(&limits),
-            self.receive(&transaction, support, message),
-        )
-        .await;
-        limited?;
-        if !received? {
+        if !self.receive(&transaction, message, until).await? {
             transaction.rollback().await?;
             return Ok(Outcome::Duplicate);
         }
@@ -308,8 +279,8 @@ impl Inbox {
         let failure = match ended {
             // The handler may have ignored a failed statement. COMMIT would then roll back and
             // still report success. Or the handler may have ended the transaction, and with it the
-            // savepoint.
-            Ok(Ok(())) => match transaction.batch_execute(support.end_of_handler()).await {
+            // guard.
+            Ok(Ok(())) => match transaction.batch_execute(END_OF_HANDLER).await {
                 Ok(()) => {
                     transaction.commit().await?;
                     return Ok(Outcome::Handled);
@@ -327,8 +298,7 @@ impl Inbox {
 }
 
 /// Whether the connection is lost, or leads to a server that has become a replica.
-fn condemns_connection(error: &outbox_producer::Error) -> bool {
-    let outbox_producer::Error::Database(error) = error else { return false };
+fn condemns_connection(error: &tokio_postgres::Error) -> bool {
     error.as_db_error().is_none_or(|answer| {
         // Poolers may send only the severity that Postgres translates, and use class 08 for a lost
         // server.

@@ -5,7 +5,6 @@ use std::panic::AssertUnwindSafe;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
-use outbox_producer::sqlx::Producer;
 pub use outbox_producer::{Schema, SchemaError};
 use sqlx::pool::PoolConnection;
 use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection, PgPool, PgTransaction, Postgres};
@@ -16,7 +15,7 @@ use crate::batch::{Batch, Consumer, Outcome};
 use crate::expiry::Expiry;
 use crate::failure::Failure;
 use crate::pointer::Fetch;
-use crate::statements::{Statements, Support};
+use crate::statements::{END_OF_HANDLER, Statements, milliseconds};
 use crate::{
     BatchFailed, BatchResponse, BusEvents, Counts, HandlerError, Message, Pointer, SqsEvent,
 };
@@ -26,23 +25,20 @@ use crate::{
 pub struct Inbox {
     pool: PgPool,
     consumer: Consumer,
-    calls: Producer,
     statements: Statements,
 }
 
 impl Inbox {
     /// The inbox of the consumer with this name. See [`crate::Inbox::new`].
     pub fn new(pool: PgPool, consumer: impl Into<String>) -> Self {
-        let calls = Producer::new(&Schema::default());
         let statements = Statements::new(&Schema::default());
-        Self { pool, consumer: Consumer::named(consumer.into()), calls, statements }
+        Self { pool, consumer: Consumer::named(consumer.into()), statements }
     }
 
     /// The same with an outbox in another schema.
     #[must_use]
     pub fn in_schema(self, schema: &Schema) -> Self {
-        let statements = Statements::new(schema);
-        Self { calls: Producer::new(schema), statements, ..self }
+        Self { statements: Statements::new(schema), ..self }
     }
 
     /// The same, but its rows expire after this time. See [`crate::Inbox::keeping`].
@@ -117,10 +113,8 @@ impl Inbox {
         let Some(mut connection) = batch.connect(self.connect()).await else {
             return batch.finish();
         };
-        let mut support = None;
         while let Some((record, message)) = batch.next().await {
-            let attempt =
-                self.attempt(&mut connection, &mut support, &message, batch.until, &handler);
+            let attempt = self.attempt(&mut connection, &message, batch.until, &handler);
             let outcome = match timeout_at(batch.until.into(), attempt).await {
                 Ok(Ok(outcome)) => outcome,
                 Ok(Err(error)) => {
@@ -135,7 +129,7 @@ impl Inbox {
             }
 
             if let Some(purge) = batch.purge_after(&outcome)
-                && let Some(sql) = support.map(|it| self.statements.purge(it, purge.limit))
+                && let sql = self.statements.purge(purge.limit)
                 && !purge.succeeds(connection.execute(AssertSqlSafe(sql))).await
             {
                 self.discard(connection);
@@ -162,60 +156,43 @@ impl Inbox {
         }
     }
 
-    async fn support(&self, transaction: &mut PgConnection) -> Result<Support, sqlx::Error> {
-        let query = sqlx::query_as(AssertSqlSafe(&*self.statements.support)).persistent(false);
-        Ok(self.consumer.support(query.fetch_one(transaction).await?))
-    }
-
     /// Records the message, and returns false for a duplicate.
     async fn receive(
         &self,
         transaction: &mut PgConnection,
-        support: Support,
         message: &Message,
-    ) -> Result<bool, outbox_producer::Error> {
-        let (name, id) = (&self.consumer.name, message.inbox_id());
-        if !support.has_guard {
-            return self.calls.receive(transaction, name, id).await;
-        }
-        let query =
-            sqlx::query_scalar(AssertSqlSafe(&*self.statements.receive_for)).persistent(false);
-        Ok(query
-            .bind(name)
-            .bind(id.to_string())
+        until: Instant,
+    ) -> Result<bool, sqlx::Error> {
+        sqlx::query_scalar(AssertSqlSafe(&*self.statements.receive_for))
+            .persistent(false)
+            .bind(&self.consumer.name)
+            .bind(message.inbox_id().to_string())
             .bind(self.consumer.keep_seconds())
+            .bind(milliseconds(until.saturating_duration_since(Instant::now())))
             .fetch_one(transaction)
-            .await?)
+            .await
     }
 
     async fn attempt<H, E>(
         &self,
         connection: &mut PgConnection,
-        known_support: &mut Option<Support>,
         message: &Message,
         until: Instant,
         handler: &H,
-    ) -> Result<Outcome, outbox_producer::Error>
+    ) -> Result<Outcome, sqlx::Error>
     where
         H: AsyncFn(&mut PgTransaction<'_>, &Message) -> Result<(), E>,
         E: AsRef<dyn Error + Send + Sync>,
     {
         let mut transaction = connection.begin().await?;
-        let support = match *known_support {
-            Some(support) => support,
-            None => *known_support.insert(self.support(&mut transaction).await?),
-        };
-        let left = until.saturating_duration_since(Instant::now());
-        let limits = self.statements.start_of_message(support, left);
-        transaction.execute(AssertSqlSafe(limits)).await?;
-        if !self.receive(&mut transaction, support, message).await? {
+        if !self.receive(&mut transaction, message, until).await? {
             transaction.rollback().await?;
             return Ok(Outcome::Duplicate);
         }
 
         let ended = AssertUnwindSafe(handler(&mut transaction, message)).catch_unwind().await;
         let failure = match ended {
-            Ok(Ok(())) => match transaction.execute(support.end_of_handler()).await {
+            Ok(Ok(())) => match transaction.execute(END_OF_HANDLER).await {
                 Ok(_) => {
                     transaction.commit().await?;
                     return Ok(Outcome::Handled);

@@ -251,7 +251,7 @@ async fn a_failure_is_logged_with_its_code_and_object_names_but_never_with_value
         ("SELECT s3cret s3cret s3cret", "42601", "refused"),
         ("SELECT 's3cret'::integer", "22P02", "refused"),
         ("COMMIT", "42704", "must not commit"),
-        ("ROLLBACK", "25P01", "ended the inbox's transaction"),
+        ("ROLLBACK", "34000", "ended the inbox's transaction"),
         ("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", "25001", "before any query"),
     ];
     let records = batch(failures.map(|(sql, ..)| sql));

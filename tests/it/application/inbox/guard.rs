@@ -5,7 +5,6 @@ use std::time::Duration;
 use outbox_consumer::{Message, Transaction};
 
 use super::{batch, counts, effects, event, execute, handler, in_a_minute, inbox, set_up};
-use crate::schema::upgrade::at_version;
 
 #[tokio::test]
 async fn receive_raises_only_for_the_row_that_its_transaction_guards() {
@@ -69,23 +68,12 @@ async fn a_handler_cannot_commit_half_of_its_work() {
 }
 
 #[tokio::test]
-async fn an_inbox_without_keeping_works_where_the_schema_or_the_login_allows_no_guard() {
-    for (version, grants) in [
-        (22, ""),
-        (24, "REVOKE EXECUTE ON FUNCTION outbox.receive_for FROM outbox_consumer"),
-        (24, "REVOKE EXECUTE ON FUNCTION outbox.do_receive_for FROM outbox_consumer"),
-        (
-            24,
-            "REVOKE INSERT ON outbox.inbox FROM outbox_consumer;
-             GRANT INSERT (consumer, message_id) ON outbox.inbox TO outbox_consumer",
-        ),
-    ] {
-        let db = at_version(version).await;
-        db.run(grants).await;
-        let inbox = inbox(&db.url_as("outbox_consumer").await);
-        let records = batch(["SELECT 1", "ROLLBACK"]);
-        inbox.consume(event(&records), in_a_minute(), execute).await.into_result().unwrap_err();
-        let again = inbox.consume(event(&records), in_a_minute(), execute).await;
-        assert_eq!(again.counts, counts(0, 1, 1, 0), "{version}: {grants}");
+async fn no_handler_runs_if_the_login_may_not_set_the_guard_or_the_deadline() {
+    for function in ["receive_for", "do_receive_for", "limit_time"] {
+        let (db, inbox) = set_up().await;
+        db.run(&format!("REVOKE EXECUTE ON FUNCTION outbox.{function} FROM outbox_consumer")).await;
+        let response = inbox.consume(event(&batch(["a"])), in_a_minute(), handler).await;
+        assert_eq!(response.counts, counts(0, 0, 1, 0), "{function}");
+        assert!(effects(&db).await.is_empty(), "{function}");
     }
 }

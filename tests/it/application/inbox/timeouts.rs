@@ -1,11 +1,11 @@
 //! The deadline that an inbox gives to Postgres.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use outbox_store::{SCHEMA_VERSION, Schema, upgrade_sql};
+use outbox_consumer::DEADLINE_MARGIN;
+use outbox_tests::{Database, Limit, with_enough_time};
 
-use super::{batch, counts, event, execute, in_a_minute, inbox};
-use crate::schema::upgrade::at_version;
+use super::{batch, counts, effects, event, execute, handler, in_a_minute, inbox, set_up};
 
 /// The first message sets the session's timeouts. The second fails unless its lower one is kept,
 /// and the higher one and the missing one are lowered to the minute that is left.
@@ -19,19 +19,35 @@ const MESSAGES: [&str; 2] = [
 ];
 
 #[tokio::test]
-async fn the_deadline_only_lowers_timeouts_before_and_after_the_upgrade() {
-    let db = at_version(23).await;
-    db.run("REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC").await;
-    let url = db.url_as("outbox_consumer").await;
-
-    for upgrade in [String::new(), upgrade_sql(&Schema::default(), 23, SCHEMA_VERSION)] {
-        db.run(&upgrade).await;
-        let inbox = inbox(&url).keeping(Duration::from_micros(1));
+async fn the_deadline_only_lowers_timeouts() {
+    for prepare in ["", "REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC"] {
+        let db = Database::fresh().await;
+        db.run(prepare).await;
+        let inbox = inbox(&db.url_as("outbox_consumer").await).keeping(Duration::from_micros(1));
         let response = inbox.consume(event(&batch(MESSAGES)), in_a_minute(), execute).await;
-        assert_eq!(response.counts, counts(2, 0, 0, 0));
+        assert_eq!(response.counts, counts(2, 0, 0, 0), "{prepare}");
         // The purge after the first message has worked too.
-        assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.inbox").await, 1);
+        assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.inbox").await, 1, "{prepare}");
     }
-    let may_call = "SELECT has_function_privilege('outbox_consumer', 'outbox.limit_time'::regproc::oid, 'EXECUTE')";
-    assert!(db.value::<bool>(may_call).await);
+}
+
+/// The statement that sets the limits is the one that waits.
+#[tokio::test]
+async fn a_duplicate_that_waits_for_a_frozen_delivery_leaves_time_for_the_next_message() {
+    with_enough_time(Duration::from_secs(2), async |time| {
+        let (db, inbox) = set_up().await;
+        let records = batch(["frozen", "next"]);
+        let id = records[0]["messageAttributes"]["message_id"]["stringValue"].as_str().unwrap();
+        db.run(&format!("BEGIN; SELECT outbox.receive('test', '{id}')")).await;
+        let deadline = Instant::now() + DEADLINE_MARGIN + time;
+        let response = inbox.consume(event(&records), deadline, handler).await;
+        db.run("ROLLBACK").await;
+        if response.counts.handled == 0 {
+            return Limit::TooShort;
+        }
+        assert_eq!(response.counts, counts(1, 0, 1, 0));
+        assert_eq!(effects(&db).await, ["next"]);
+        Limit::LongEnough
+    })
+    .await;
 }

@@ -94,7 +94,7 @@ async fn a_failure_undoes_only_its_message_and_is_logged_without_values() {
         ("-- fail", "handler"),
         ("-- panic", "panic"),
         ("SELECT 1 / 0 -- ignore", "25P02"),
-        ("ROLLBACK", "25P01"),
+        ("ROLLBACK", "34000"),
         ("SELECT 's3cret'::int", "22P02"),
         ("SELECT 's3cret'::regclass", "42P01"),
         ("TABLE missing", "42P01"),
