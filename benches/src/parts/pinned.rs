@@ -153,6 +153,11 @@ impl<'a> Case<'a> {
         // The late commit must meet a relay that is already past its first scan.
         self.enqueue(&self.client, 1).await?;
         self.wait_for(1).await?;
+        // Behind an unmarked message of its group, the late one would get a new id at its commit.
+        let unmarked = "SELECT dispatched_at IS NULL FROM outbox.message ORDER BY id DESC LIMIT 1";
+        while self.client.query_one(unmarked, &[]).await?.get::<_, bool>(0) {
+            tokio::time::sleep(ENDPOINT_DELAY).await;
+        }
         let committed = Instant::now();
         writer.batch_execute("COMMIT").await?;
         self.wait_for(1).await.context("the late commit")?;

@@ -34,8 +34,9 @@ pub(super) async fn first_calls_us(
             client.batch_execute(&format!("BEGIN; {INSERT_ORDER}")).await?;
             let began = Instant::now();
             client.batch_execute(statement).await?;
-            times.push(began.elapsed().as_secs_f64() * 1e6);
+            // The first commit compiles the check of a group's order.
             client.batch_execute("COMMIT").await?;
+            times.push(began.elapsed().as_secs_f64() * 1e6);
         }
     }
     Ok(times.map(median))

@@ -219,7 +219,8 @@ impl Instance<'_> {
         let aws = format!("https://127.0.0.1:{}", self.aws.port);
         let queue = |name| format!("{aws}/000000000000/{name}");
         let url = format!("postgres://postgres@127.0.0.1:{}/{database}", self.database.port);
-        let programs = Programs::new(&url, endpoint, &queue("bench")).of_checkout(*checkout);
+        // As in a real stack, all instances have the same target. Requests still go to `aws`.
+        let programs = Programs::new(&url, endpoint, &endpoint.queue_url()).of_checkout(*checkout);
         let mut command = programs.shipped_relay()?;
         tls.connect(&mut command, &url, &aws);
         command.envs([
