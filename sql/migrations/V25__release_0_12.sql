@@ -844,11 +844,13 @@ BEGIN
         RETURN NULL;
     END IF;
 
-    -- An equality on the group would let the planner walk the primary key.
+    -- An equality on the group would let the planner walk the primary key. A row that has moved already, or was cancelled, searches
+    -- nothing. It would pass the old index entries of all the others like it.
     SELECT m.enqueued_by INTO next_by
     FROM outbox.message AS m
     WHERE m.destination = NEW.destination AND (m.message_group, m.id) > (NEW.message_group, NEW.id) AND m.message_group <= NEW.message_group
       AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
+      AND EXISTS (SELECT FROM outbox.message AS own WHERE own.id = NEW.id)
     ORDER BY m.message_group, m.id
     LIMIT 1;
     IF NOT FOUND THEN
@@ -859,8 +861,6 @@ BEGIN
     setting := 'outbox_locks.first_id_' || TG_RELID;
     first_id := set_config(setting, least(NEW.id, nullif(current_setting(setting, true), '')::bigint)::text, true);
     IF next_by = NEW.enqueued_by THEN -- That row's trigger is still to come.
-        RETURN NULL;
-    ELSIF NOT EXISTS (SELECT FROM outbox.message AS m WHERE m.id = NEW.id) THEN -- It has moved already, or was cancelled.
         RETURN NULL;
     ELSIF EXISTS (
         -- No message may pass a later one of its own transaction that has no mark, such as one with a given id. A visible row whose

@@ -33,6 +33,30 @@ async fn only_the_overtaken_group_moves_and_it_keeps_its_own_order() {
     assert_eq!(order(&db).await, "x c y a1 b3 d6");
 }
 
+/// Postgres keeps the index entries of moved and cancelled rows while their transaction is open.
+#[tokio::test]
+async fn a_commit_reads_few_index_entries_for_each_message_that_has_moved_or_was_cancelled() {
+    for (then, n_moved) in [("id", 501), ("outbox.cancel(id)", 1)] {
+        let db = Database::fresh().await;
+        let slow = begun(&db, &enqueue("a", "g")).await;
+        db.run(&enqueue("b", "g")).await;
+        let rest = format!(
+            "SELECT {then}
+             FROM generate_series(1, 500) AS n, outbox.enqueue('orders', 't', n::text, 'g') AS id;
+             SELECT outbox.enqueue('ledger', 't', 'c');
+             SET CONSTRAINTS ALL IMMEDIATE"
+        );
+        slow.batch_execute(&rest).await.unwrap();
+        let counter =
+            "SELECT pg_stat_get_xact_tuples_returned('outbox.message_group_idx'::regclass)";
+        let n_read: i64 = slow.query_one(counter, &[]).await.unwrap().get(0);
+        assert!((500..5_000).contains(&n_read), "{then}: {n_read}");
+        slow.batch_execute("COMMIT").await.unwrap();
+        let moved = "SELECT count(enqueued_as) FROM outbox.message";
+        assert_eq!(db.value::<i64>(moved).await, n_moved, "{then}");
+    }
+}
+
 #[tokio::test]
 async fn transactions_that_write_two_groups_in_opposite_orders_never_wait() {
     let db = Database::fresh().await;
