@@ -11,6 +11,7 @@ use crate::relay::claim::{claim, claim_of_both, quota};
 
 mod aged;
 mod blocked;
+mod history;
 mod million_rows;
 mod open_snapshot;
 mod prepared;

@@ -7,7 +7,7 @@
 -- A replay records no ids. It has copied what walk.sql finds up to its position, unless outbox.step_replay left that out as erased.
 -- That is not certain if its row in outbox.replay was deleted, if it read the archive, or if the message has left the table. Such a
 -- message is found only in the replays that name it.
--- Uses message_pkey, audit_erasure_idx and audit_without_ids_idx.
+-- Uses message_pkey, audit_pkey, audit_erasure_idx and audit_without_ids_idx.
 WITH subject AS MATERIALIZED (
     SELECT m.id, m.enqueued_as, m.message_id, m.destination, m.message_type, m.last_error_code, m.replay_id, m.created_at,
            m.dispatched_at, name.*, least(m.erased_at, erasure.acted_at) AS erased_at
@@ -27,7 +27,8 @@ WITH subject AS MATERIALIZED (
             CROSS JOIN LATERAL (
                 SELECT acted_at, selection, n_messages
                 FROM outbox.audit
-                WHERE action = 'erase' AND coalesce(selection ->> 'message_group_sha256', selection ->> 'correlation_id_sha256') = digest
+                WHERE action = 'erase' AND coalesce(selection ->> 'message_group_sha256', selection ->> 'correlation_id_sha256')
+                      = digest COLLATE "default" -- A group has another collation than the index.
                 OFFSET 0
             ) AS by_digest
             UNION ALL
@@ -57,7 +58,7 @@ WITH subject AS MATERIALIZED (
     WHERE m.id = ANY ($1::bigint[])
 ),
 replay AS MATERIALIZED (
-    SELECT a.id, a.acted_at, a.actor, a.db_user, a.reason, a.selection, r.position, r.stepped_at, r.plan
+    SELECT a.id, a.acted_at, a.selection, r.position, r.stepped_at, r.plan
     FROM outbox.audit AS a
     LEFT JOIN LATERAL (SELECT * FROM outbox.replay WHERE id = a.id LIMIT 1) AS r ON true
     WHERE a.changed_ids IS NULL AND a.action = 'replay' AND a.n_messages > 0
@@ -103,8 +104,11 @@ found AS (
 SELECT (extract(epoch FROM r.acted_at) * 1000)::bigint AS acted_ms, r.actor, r.db_user, 'replay' AS action, r.reason, entry.names_it,
        entry.ids, NULL::text AS moved_from, r.selection ->> 'to' AS sent_to, false AS was_waiting, r.id AS audit_id
 FROM (
-    SELECT id, bool_or(names_it) AS names_it, array_remove(array_agg(DISTINCT subject_id), NULL) AS ids FROM found GROUP BY id
+    SELECT id, bool_or(names_it) AS names_it, array_remove(array_agg(DISTINCT subject_id), NULL) AS ids
+    FROM found
+    GROUP BY id
+    ORDER BY bool_or(names_it) DESC, id DESC
+    LIMIT $3::bigint
 ) AS entry
-JOIN replay AS r USING (id)
+CROSS JOIN LATERAL (SELECT id, acted_at, actor, db_user, reason, selection FROM outbox.audit WHERE id = entry.id LIMIT 1) AS r
 ORDER BY entry.names_it DESC, r.id DESC
-LIMIT $3::bigint
