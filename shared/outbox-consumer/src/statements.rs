@@ -15,6 +15,7 @@ pub(crate) struct Statements {
     ///
     /// The server doesn't notice when a client abandons a statement. Without the limit, that would
     /// keep running and lock the message's inbox row, and every further delivery would wait for it.
+    /// This statement itself can only wait for a lock, and that limit applies at once.
     pub(crate) receive_for: String,
     purge: String,
 }
