@@ -64,17 +64,24 @@ impl NamedMessages {
             let former_bodies = former_body_names(store, &ids).await?;
             named = Self { messages, former_bodies, ..Self::default() };
         }
-        if named.messages.iter().all(|it| it.is_copy) && !named.messages.is_empty() {
-            erased.notes.push(ONLY_COPIES.to_owned());
-        } else {
-            named.find_replays(store, erased).await?;
-        }
         Ok(named)
     }
 
-    async fn find_replays(&mut self, store: &Store, erased: &mut Erased) -> Result<(), Error> {
+    /// Finds the replays that may have copied them. Call it once no replay can add a copy.
+    pub(super) async fn find_replays(
+        &mut self,
+        store: &Store,
+        erased: &mut Erased,
+    ) -> Result<(), Error> {
+        if self.messages.is_empty() {
+            return Ok(());
+        }
+        if self.messages.iter().all(|it| it.is_copy) {
+            erased.notes.push(ONLY_COPIES.to_owned());
+            return Ok(());
+        }
         let replays: Vec<(i64, bool)> = store.guarded(sql!("all_replays.sql")).await?;
-        if replays.is_empty() || self.messages.is_empty() {
+        if replays.is_empty() {
             return Ok(());
         }
         let originals = || self.messages.iter().filter(|it| !it.is_copy);
@@ -126,7 +133,7 @@ impl NamedMessages {
         Ok((!ids.is_empty()).then(|| {
             format!(
                 "copies under a new message id, with the same type, group and time of enqueue: {}. \
-                 Add their ids to the command",
+                 Erase them by their ids alone, and then repeat this command",
                 listed(&ids)
             )
         }))

@@ -150,6 +150,10 @@ impl Erase {
             let (erasure, no_places) = (Erasure { operation, actor }, PlacesInS3::default());
             self.erase(store, erasure, &[], Some(&no_places), &erased).await?;
         }
+        if let Some(mut named) = erased.named.take() {
+            named.find_replays(store, &mut erased).await?;
+            erased.named = Some(named);
+        }
         Ok(erased)
     }
 

@@ -194,6 +194,38 @@ async fn an_id_also_selects_the_copies_that_replays_sent_under_its_message_id() 
 }
 
 #[tokio::test]
+async fn an_erasure_names_the_copy_of_a_replay_that_it_had_to_wait_for() {
+    let db = sent().await;
+    let blocker = db.connect().await;
+    blocker.batch_execute("BEGIN; LOCK outbox.message IN SHARE MODE").await.unwrap();
+    let (_, erased, ()) = tokio::join!(
+        reply(&db, "replay --yes --reason bug --ids new 3", 0),
+        async {
+            db.lock_waits(1).await;
+            erase(&db, "3", 1).await
+        },
+        async {
+            db.lock_waits(2).await;
+            blocker.batch_execute("COMMIT").await.unwrap();
+        },
+    );
+    assert!(erased["left"].to_string().contains("time of enqueue: 6."), "{erased}");
+}
+
+#[tokio::test]
+async fn the_advice_for_a_copy_also_completes_an_erasure_by_message_id() {
+    let db = sent().await;
+    reply(&db, "replay --yes --reason bug --ids new 1", 0).await;
+    db.run("UPDATE outbox.message SET dispatched_at = now() WHERE id = 6").await;
+    let selection = format!("--message-id {MESSAGE_ID}");
+    let left = erase(&db, &selection, 1).await["left"].to_string();
+    assert!(left.contains(": 6. Erase them by their ids alone"), "{left}");
+    erase(&db, "6", 0).await;
+    erase(&db, &selection, 0).await;
+    assert_eq!((erased_ids(&db).await, n_unfinished(&db).await), (vec![1, 2, 6], 0));
+}
+
+#[tokio::test]
 async fn an_id_selects_nothing_of_another_destinations_message_with_the_same_message_id() {
     // Row 6 is a copy of row 1 beside row 2, and row 7 is a copy of row 2.
     for (id, expected) in [(6, vec![6]), (1, vec![1, 6]), (2, vec![2, 7])] {
