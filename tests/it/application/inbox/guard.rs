@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use outbox_consumer::{Message, Transaction};
 
-use super::{batch, counts, effects, event, execute, handler, in_a_minute, inbox, set_up};
+use super::{batch, counts, effects, event, execute, handler, in_a_minute, set_up};
 
 #[tokio::test]
 async fn receive_raises_only_for_the_row_that_its_transaction_guards() {
