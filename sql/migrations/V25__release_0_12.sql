@@ -834,23 +834,29 @@ CREATE OR REPLACE FUNCTION outbox.move_if_overtaken() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET plan_cache_mode = force_generic_plan
 AS $function$
 DECLARE
+    few_ids  CONSTANT integer := 32;
+    n_later  CONSTANT bigint := pg_sequence_last_value('outbox.message_id_seq') - NEW.id;
     next_by  bigint;
     setting  text;
     first_id bigint;
     own_id   bigint;
 BEGIN
     -- outbox.order_message has checked the schema for this row.
-    IF NEW.id = pg_sequence_last_value('outbox.message_id_seq') THEN -- Nobody has enqueued since.
+    IF n_later = 0 THEN -- Nobody has enqueued since.
         RETURN NULL;
+    ELSIF n_later > few_ids THEN
+        -- The search for a row that has moved or was cancelled would pass the old index entries of all the others like it.
+        -- Passing a few costs less than this lookup.
+        IF NOT EXISTS (SELECT FROM outbox.message AS m WHERE m.id = NEW.id) THEN
+            RETURN NULL;
+        END IF;
     END IF;
 
-    -- An equality on the group would let the planner walk the primary key. A row that has moved already, or was cancelled, searches
-    -- nothing. It would pass the old index entries of all the others like it.
+    -- An equality on the group would let the planner walk the primary key.
     SELECT m.enqueued_by INTO next_by
     FROM outbox.message AS m
     WHERE m.destination = NEW.destination AND (m.message_group, m.id) > (NEW.message_group, NEW.id) AND m.message_group <= NEW.message_group
       AND m.dispatched_at IS NULL AND (m.dead_at IS NULL OR m.holds_group)
-      AND EXISTS (SELECT FROM outbox.message AS own WHERE own.id = NEW.id)
     ORDER BY m.message_group, m.id
     LIMIT 1;
     IF NOT FOUND THEN
@@ -861,6 +867,8 @@ BEGIN
     setting := 'outbox_locks.first_id_' || TG_RELID;
     first_id := set_config(setting, least(NEW.id, nullif(current_setting(setting, true), '')::bigint)::text, true);
     IF next_by = NEW.enqueued_by THEN -- That row's trigger is still to come.
+        RETURN NULL;
+    ELSIF NOT EXISTS (SELECT FROM outbox.message AS m WHERE m.id = NEW.id) THEN -- It has moved already, or was cancelled.
         RETURN NULL;
     ELSIF EXISTS (
         -- No message may pass a later one of its own transaction that has no mark, such as one with a given id. A visible row whose
