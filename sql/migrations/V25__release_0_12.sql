@@ -1172,11 +1172,16 @@ BEGIN
     );
     SET LOCAL enable_bitmapscan = on; -- A GIN index has no other scan.
     erasure_ids := ARRAY(
-        SELECT a.id
-        FROM outbox.audit AS a
-        WHERE a.action = 'erase' AND a.n_messages = 0 AND a.selection -> 'operation' IS NOT NULL
-          AND num_nonnulls(a.selection -> 'message_group_sha256', a.selection -> 'correlation_id_sha256') = 0
-          AND coalesce(a.selection -> 'messages', a.selection -> 'message_type', '[null]') @> ANY (terms)
+        SELECT found.id
+        FROM unnest(terms) AS term
+        CROSS JOIN LATERAL (
+            SELECT a.id
+            FROM outbox.audit AS a
+            WHERE a.action = 'erase' AND a.n_messages = 0 AND a.selection -> 'operation' IS NOT NULL
+              AND num_nonnulls(a.selection -> 'message_group_sha256', a.selection -> 'correlation_id_sha256') = 0
+              AND coalesce(a.selection -> 'messages', a.selection -> 'message_type', '[null]') @> term
+            OFFSET 0 -- With ANY (terms), Postgres would compare each row that it finds with every term again.
+        ) AS found
     );
     SET LOCAL enable_bitmapscan = off;
 
@@ -1198,8 +1203,7 @@ BEGIN
         SELECT a.acted_at, a.selection -> 'messages' AS messages, a.selection -> 'message_type' AS types,
                a.selection ->> 'destination' AS destination,
                a.selection ->> 'message_group_sha256' AS group_digest, a.selection ->> 'correlation_id_sha256' AS correlation_digest,
-               timestamptz 'epoch' + (a.selection ->> 'since_ms')::bigint * interval '1 millisecond' AS starts_at,
-               timestamptz 'epoch' + ((a.selection ->> 'until_ms')::bigint + 1) * interval '1 millisecond' AS ends_before
+               period.starts_at, period.ends_before
         FROM (
             SELECT a.acted_at, a.selection FROM outbox.audit AS a WHERE a.id = ANY (erasure_ids)
             UNION ALL
@@ -1211,7 +1215,13 @@ BEGIN
               ))
             OFFSET 0 -- Keeps the planner from walking the audit by time.
         ) AS a
-        WHERE a.acted_at >= (SELECT min(created_at) FROM original)
+        CROSS JOIN LATERAL (
+            SELECT timestamptz 'epoch' + (a.selection ->> 'since_ms')::bigint * interval '1 millisecond' AS starts_at,
+                   timestamptz 'epoch' + ((a.selection ->> 'until_ms')::bigint + 1) * interval '1 millisecond' AS ends_before
+        ) AS period
+        -- Each original is compared with each of these erasures, so those of other times are left out first.
+        WHERE least(a.acted_at, period.ends_before) >= (SELECT min(created_at) FROM original)
+          AND coalesce(period.starts_at, '-infinity') <= (SELECT max(created_at) FROM original)
           -- An erasure by id lists its messages in its first row, but not in those of its batches.
           AND (a.selection -> 'messages' IS NOT NULL OR num_nonnulls(a.selection -> 'ids', a.selection -> 'message_id') = 0)
     ),

@@ -112,6 +112,22 @@ async fn an_erasure_by_type_does_not_stop_the_replay_of_later_messages() {
     assert_eq!(reply(&db, "replay --yes --reason bug --ids new --type a", 0).await["replayed"], 1);
 }
 
+/// Each erasure covers one millisecond. It has written its first audit row, and has changed no message yet.
+#[tokio::test]
+async fn a_replay_skips_what_was_erased_at_the_first_and_last_time_of_its_messages() {
+    let db = sent().await;
+    db.run(
+        "INSERT INTO outbox.audit (actor, action, selection, n_messages, reason)
+         SELECT 'ada', 'erase', jsonb_build_object('operation', id, 'since_ms', ms, 'until_ms', ms), 0, 'request'
+         FROM outbox.message, LATERAL (SELECT floor(extract(epoch FROM created_at) * 1000)::bigint) AS created (ms)
+         WHERE id IN (1, 5)",
+    )
+    .await;
+    reply(&db, "replay --yes --reason bug --ids new --since 60h", 0).await;
+    let copies = "SELECT array_agg(payload::bigint ORDER BY id) FROM outbox.message WHERE id > 5";
+    assert_eq!(db.value::<Vec<i64>>(copies).await, [3, 4]);
+}
+
 /// A batch changes nothing if a purge or another erasure was faster.
 #[tokio::test]
 async fn an_empty_batch_of_an_erasure_by_id_stops_no_replay_of_other_messages() {
