@@ -116,6 +116,7 @@ async fn an_erasure_by_type_does_not_stop_the_replay_of_later_messages() {
 #[tokio::test]
 async fn a_replay_skips_what_was_erased_at_the_first_and_last_time_of_its_messages() {
     let db = sent().await;
+    db.run("UPDATE outbox.message SET created_at = date_trunc('milliseconds', created_at)").await;
     db.run(
         "INSERT INTO outbox.audit (actor, action, selection, n_messages, reason)
          SELECT 'ada', 'erase', jsonb_build_object('operation', id, 'since_ms', ms, 'until_ms', ms), 0, 'request'
@@ -123,7 +124,7 @@ async fn a_replay_skips_what_was_erased_at_the_first_and_last_time_of_its_messag
          WHERE id IN (1, 5)",
     )
     .await;
-    reply(&db, "replay --yes --reason bug --ids new --since 60h", 0).await;
+    reply(&db, "replay --yes --reason bug --ids new --since 60h --rate 10000", 0).await;
     let copies = "SELECT array_agg(payload::bigint ORDER BY id) FROM outbox.message WHERE id > 5";
     assert_eq!(db.value::<Vec<i64>>(copies).await, [3, 4]);
 }
