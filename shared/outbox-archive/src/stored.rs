@@ -61,7 +61,9 @@ impl Packed {
         let failed = |cause: &str| format!("cannot read {address}: {cause}");
         let mut text = String::new();
         let mut unpacked = MultiGzDecoder::new(&*fetched.body).take(MOST_BYTES.into());
-        unpacked.read_to_string(&mut text).map_err(|_| failed("it is not whole gzipped text"))?;
+        let damaged =
+            "it is not whole gzipped text, so restore a good copy and delete the damaged version";
+        unpacked.read_to_string(&mut text).map_err(|_| failed(damaged))?;
         if unpacked.limit() == 0 {
             return Err(failed("it unpacks to more than 256 MiB"));
         }
