@@ -5,7 +5,7 @@ import math
 from outbox_deploy.cost_model import BYTES_OF_A_MESSAGE, MB_OF_A_CPU, MEASURED_IN, MILLION, MONTH, PRICES, USUAL_RATE, StackModel
 from outbox_deploy.named_setups import SETUPS
 
-RATES = [0, 1, USUAL_RATE, 20, 100, 1_000, 5_000]
+RATES = [0, 1, USUAL_RATE, 20, 100, 1_000, 4_000]
 FAST = SETUPS["fast"].parameters
 MODELS = {name: StackModel(setup.parameters) for name, setup in SETUPS.items()}
 # Without NAT, the deploy command adds endpoints for SQS and Secrets Manager, each in two zones. With a URL, it stores three passwords.
