@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 
-const NODE: &str = ".local/bench/node";
 const OUTBOX_CORE: &str = "benches/peers/outbox-core/target/release/outbox-core-peer";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +67,7 @@ impl Peer {
         match self {
             Self::PgBoss | Self::GraphileWorker => {
                 let package = Path::new("benches/peers/node_modules").join(self.name());
-                Path::new(NODE).exists() && package.exists()
+                package.exists()
             }
             Self::OutboxCore => Path::new(OUTBOX_CORE).exists(),
             Self::Pgq => Path::new(pgq::SCHEMA_FILE).exists(),
@@ -87,7 +86,7 @@ impl Peer {
     ) -> anyhow::Result<Process> {
         let (program, argument) = match self {
             Self::PgBoss | Self::GraphileWorker => {
-                (NODE.into(), Some(format!("benches/peers/{}.mjs", self.name())))
+                ("node".into(), Some(format!("benches/peers/{}.mjs", self.name())))
             }
             Self::OutboxCore => (OUTBOX_CORE.into(), None),
             Self::Pgq | Self::Poller => {

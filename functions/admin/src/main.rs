@@ -37,8 +37,7 @@ const REPLY_MARGIN: Duration = Duration::from_millis(200);
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let (settings, destinations_error) = settings::read()?;
-    let receivers =
-        destinations_error.clone().map(ReceiverCheck::with_settings_error).unwrap_or_default();
+    let receivers = destinations_error.clone().map_or_default(ReceiverCheck::with_settings_error);
     logs::init(&settings.logs, logs::Stream::Stdout);
     let schema = Schema::new(&settings.schema)?;
     let store = outbox_runtime::store(&settings.database, schema.clone())?
@@ -282,7 +281,7 @@ async fn wake_relay(
 /// for `CloudTrail`.
 fn actor(context: &Context, operator: Option<&str>) -> String {
     let request = &context.request_id;
-    let operator = operator.map(|name| format!("{name} via ")).unwrap_or_default();
+    let operator = operator.map_or_default(|name| format!("{name} via "));
     match &context.identity {
         Some(invoker) => {
             let invoker = &invoker.identity_id;

@@ -42,7 +42,7 @@ impl Error {
             SdkError::TimeoutError(_) => (TIMEOUT, "the request timed out".to_owned()),
             SdkError::ResponseError(_) => ("unreadable_answer", String::new()),
             // Not connected, connection lost, or no credentials: the causes say which.
-            _ => ("request_failed", error.source().map(error_text).unwrap_or_default()),
+            _ => ("request_failed", error.source().map_or_default(error_text)),
         };
         let text = if text.is_empty() { text } else { format!(" ({text})") };
         Self { bucket: bucket.to_owned(), key: key.to_owned(), code: code.to_owned(), text }

@@ -82,7 +82,7 @@ impl ObjectBuilder {
         });
         // Earlier releases take everything after the last dash for the hash, so the id has no
         // dashes.
-        let outbox = self.outbox.map(|id| format!(".{}", id.simple())).unwrap_or_default();
+        let outbox = self.outbox.map_or_default(|id| format!(".{}", id.simple()));
         let name = format!("dispatched/{}/{first}-{last}-{hash}{outbox}.ndjson.gz", self.day);
         Ok(Some(Object { name, body: self.gzip.finish()? }))
     }

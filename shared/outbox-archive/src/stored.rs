@@ -158,7 +158,7 @@ impl Archive {
 
     /// As `s3://BUCKET/KEY (version ID)`.
     pub fn address_of(&self, key: &str, version_id: Option<&str>) -> String {
-        let version = version_id.map(|id| format!(" (version {id})")).unwrap_or_default();
+        let version = version_id.map_or_default(|id| format!(" (version {id})"));
         format!("s3://{}/{key}{version}", self.location.bucket())
     }
 }

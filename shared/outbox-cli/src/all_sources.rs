@@ -65,7 +65,7 @@ impl AllSources {
                 let request = Request::Sources { for_migrate: false, for_doctor: true };
                 // These are only notes, so a failure must not hide the sources' findings.
                 let reply = Box::pin(function.on_source(None).send::<SourceNames>(request)).await;
-                reply.map(|names| names.notes).unwrap_or_default()
+                reply.map_or_default(|names| names.notes)
             }
         }
     }

@@ -500,7 +500,7 @@ mod tests {
         let mut helps = vec![command.render_long_help().to_string()];
         for verb in command.get_subcommands_mut() {
             // A longer one would take a second line in the list of verbs.
-            let about = verb.get_about().map(ToString::to_string).unwrap_or_default();
+            let about = verb.get_about().map_or_default(ToString::to_string);
             assert!(about.chars().count() <= 65, "{about}");
             helps.extend([verb.render_help().to_string(), verb.render_long_help().to_string()]);
         }

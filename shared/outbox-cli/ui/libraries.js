@@ -1,6 +1,8 @@
-// The libraries in vendor/, which index.html loads as globals. `html` inserts every value as text, never as markup.
+// The libraries in vendor/. index.html loads two of them as globals. `html` inserts every value as text, never as markup.
 
-export const { createContext, render } = window.preact;
-export const { useContext, useEffect, useLayoutEffect, useMemo, useRef, useState } = window.preactHooks;
+import { h } from "/vendor/preact.js";
+
+export { useContext, useEffect, useLayoutEffect, useMemo, useRef, useState } from "/vendor/hooks.js";
+export { createContext, render } from "/vendor/preact.js";
 export const { uPlot } = window;
-export const html = window.htm.bind(window.preact.h);
+export const html = window.htm.bind(h);

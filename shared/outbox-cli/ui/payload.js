@@ -88,7 +88,7 @@ function isJson(text) {
 function indent(json) {
   let [result, depth, previous] = ["", 0, ""];
   const newLine = () => `\n${"  ".repeat(Math.min(depth, INDENTED_LEVELS))}`;
-  for (let at = 0; at < json.length && result.length <= SHOWN_CHARACTERS; ) {
+  for (let at = 0; at < json.length && result.length <= SHOWN_CHARACTERS;) {
     const token = json[at] === '"' ? json.slice(at, endOfString(json, at)) : json[at];
     at += token.length;
     if (!token.trim()) continue;

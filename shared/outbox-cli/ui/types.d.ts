@@ -1,8 +1,6 @@
 // The pages' own types. Those of the replies are generated into replies.d.ts.
 
 interface Window {
-  preact: typeof import("preact");
-  preactHooks: typeof import("preact/hooks");
   htm: typeof import("htm").default;
   uPlot: typeof import("uplot");
 }

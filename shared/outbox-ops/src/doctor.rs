@@ -139,7 +139,7 @@ impl Doctor {
         }
         if version.is_some() || lacks_view {
             let differences = or_finding(store.differences().await, &mut findings)?.flatten();
-            findings.extend(differences.as_deref().map(schema::judge).unwrap_or_default());
+            findings.extend(differences.as_deref().map_or_default(schema::judge));
         }
         if version.is_some() || is_closed {
             let lacking = store.lacking(role).await?;

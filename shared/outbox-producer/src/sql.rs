@@ -144,5 +144,5 @@ pub fn describe(error: &Error) -> String {
 }
 
 pub(crate) fn in_brackets(hint: Option<&str>) -> String {
-    hint.map(|hint| format!(" ({hint})")).unwrap_or_default()
+    hint.map_or_default(|hint| format!(" ({hint})"))
 }

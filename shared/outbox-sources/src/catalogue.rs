@@ -185,7 +185,7 @@ impl Catalogue {
     /// The list that was read last, or an empty one. Sweeps fall back on it while the catalogue is
     /// down.
     pub fn last(&self) -> Arc<Listing> {
-        self.known.borrow().as_ref().map(|known| Arc::clone(&known.listing)).unwrap_or_default()
+        self.known.borrow().as_ref().map_or_default(|known| Arc::clone(&known.listing))
     }
 
     /// A list for serving these sources at once. It is read again if it is old or lacks one of

@@ -260,7 +260,7 @@ fn step(error: &refinery_core::Error) -> String {
 /// The server's message for a failed migration. Refinery's own names only the migration.
 fn cause(error: &refinery_core::Error) -> String {
     let said = driver_error(error).map(describe);
-    said.map(|said| format!(":{}", said.trim_start_matches(':'))).unwrap_or_default()
+    said.map_or_default(|said| format!(":{}", said.trim_start_matches(':')))
 }
 
 fn driver_error(error: &refinery_core::Error) -> Option<&tokio_postgres::Error> {

@@ -77,7 +77,7 @@ fn lists(call: &Call, payload: &str) -> bool {
         return false;
     };
     let times = |list: &str| {
-        let list = answer[list].as_array().map(Vec::as_slice).unwrap_or_default();
+        let list = answer[list].as_array().map_or_default(Vec::as_slice);
         list.iter().filter(|listed| listed["Id"] == entry["Id"]).count()
     };
     times("Successful") == 1 && times("Failed") == 0

@@ -1,5 +1,11 @@
 //! Tests the feature `sqlx` of both crates beside tokio-postgres. `make check-features` runs them.
 
+// Only the feature's tests use these, or none does. Cargo.toml says why every build has them.
+use {
+    anyhow as _, futures_executor as _, outbox_consumer as _, tokio_stream as _,
+    tracing_subscriber as _,
+};
+
 /// A transaction compiles, and a pool doesn't:
 ///
 /// ```

@@ -24,7 +24,7 @@ pub(super) fn read(body: &[u8]) -> Option<(String, Vec<Received>)> {
         }
     });
     let entries: Vec<_> = entries.collect();
-    Some((entries.first().map(|entry| entry.target.clone()).unwrap_or_default(), entries))
+    Some((entries.first().map_or_default(|entry| entry.target.clone()), entries))
 }
 
 /// The error that AWS would return for the request or for its invalid entries, if any.

@@ -86,7 +86,7 @@ fn read(head: &Parts, body: &[u8]) -> Option<Request> {
     let signature = header("authorization").unwrap_or_default();
     let region = signature.split('/').nth(2).unwrap_or_default().to_owned();
     let key = signature.split('/').next().and_then(|begin| begin.split_once("Credential="));
-    let access_key = key.map(|(_, id)| id.to_owned()).unwrap_or_default();
+    let access_key = key.map_or_default(|(_, id)| id.to_owned());
     Some(Request { number: 0, protocol, target, region, access_key, entries })
 }
 

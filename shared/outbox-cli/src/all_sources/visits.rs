@@ -62,7 +62,7 @@ fn address(source: &SourceName, catalogue: Option<&Catalogue>) -> Address {
     if let Some(outbox) = catalogue.and_then(|it| it.last().find(&source.name).ok()) {
         return outbox.address();
     }
-    let server = source.server.map(|number| number.to_string()).unwrap_or_default();
+    let server = source.server.map_or_default(|number| number.to_string());
     let database = source.database.unwrap_or_default() as u64;
     Address { server: server.into(), database, login: database }
 }

@@ -62,7 +62,7 @@ impl Merge {
         let (mut folders, folder_notes) = folders::list(named, &identity, source.is_some()).await?;
 
         // A message is dispatched on the day it was enqueued, or on any later one.
-        let first_day = selection.earliest_sent_ms().map(day).unwrap_or_default();
+        let first_day = selection.earliest_sent_ms().map_or_default(day);
         let mut objects = BTreeMap::new();
         for (folder, listed) in folders.iter_mut().enumerate() {
             for object in std::mem::take(&mut listed.objects) {

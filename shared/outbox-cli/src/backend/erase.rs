@@ -138,7 +138,7 @@ fn with_how_to_go_on(failure: Failure, erase: &Erase) -> Failure {
         Some(so_far) if !erase.dry_run => failure.and(&format!(
             "erased at least {} before that; run the same command again to finish{}",
             messages(so_far.erased),
-            fixed_times(erase, so_far).map(|it| format!(", with {it}")).unwrap_or_default()
+            fixed_times(erase, so_far).map_or_default(|it| format!(", with {it}"))
         )),
         _ => failure,
     }

@@ -62,7 +62,7 @@ pub(super) async fn not_invoked(
         ),
         (_, Some("AccessDeniedException" | "AccessDenied")) => denied(name, &cause, effect),
         (_, Some("ResourceNotFoundException")) => {
-            let region = aws.region().map(ToString::to_string).unwrap_or_default();
+            let region = aws.region().map_or_default(ToString::to_string);
             let advice =
                 if name.ends_with(READ_ONLY) { "deploy with ReadOnlyAccess=true" } else { WHICH };
             Failure::usage(format!(

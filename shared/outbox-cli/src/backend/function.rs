@@ -170,7 +170,7 @@ impl AdminFunction {
             }
         };
 
-        let payload = output.payload().map(Blob::as_ref).unwrap_or_default();
+        let payload = output.payload().map_or_default(Blob::as_ref);
         if output.function_error().is_some() {
             return Err(crashed(&self.name, payload, effect));
         }

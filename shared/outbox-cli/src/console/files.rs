@@ -42,9 +42,9 @@ const FILES: &[(&str, &str)] = files![
     "pages/search.js",
     "pages/sources.js",
     "vendor/LICENSES.txt",
-    "vendor/hooks.umd.js",
+    "vendor/hooks.js",
     "vendor/htm.umd.js",
-    "vendor/preact.umd.js",
+    "vendor/preact.js",
     "vendor/uPlot.iife.min.js",
     "vendor/uPlot.min.css",
 ];

@@ -28,7 +28,7 @@ const NAME_COLUMNS: &[Column] = &[
     ("destination", |it| it.destination.clone()),
     ("type", |it| it.message_type.clone()),
     ("group", |it| or_dash(it.message_group.as_deref())),
-    ("copy by", |it| it.replay_id.map(|id| format!("replay {id}")).unwrap_or_default()),
+    ("copy by", |it| it.replay_id.map_or_default(|id| format!("replay {id}"))),
 ];
 
 const LAST_COLUMNS: &[Column] = &[

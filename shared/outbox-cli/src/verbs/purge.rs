@@ -53,7 +53,7 @@ pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, 
 
     let (progress, started, n_purged) = (progress_line(), Instant::now(), Cell::new(0));
     let on_retry = &|source: Option<&str>, failure: &Failure| {
-        let source = source.map(|name| format!(" for {name}")).unwrap_or_default();
+        let source = source.map_or_default(|name| format!(" for {name}"));
         let line = plain(&format!("retrying{source}: {}", failure.message));
         progress.suspend(|| warn(Some(&line)));
     };

@@ -125,7 +125,7 @@ async fn finish(
         if progress.is_hidden() && waits.is_some() && !has_warned.replace(true) {
             warn(waits.as_deref());
         }
-        let waits = waits.map(|waits| format!(", {waits}")).unwrap_or_default();
+        let waits = waits.map_or_default(|waits| format!(", {waits}"));
         progress.set_message(format!("replayed {}{waits}", messages(replay.replayed)));
     };
 

@@ -116,8 +116,8 @@ fn text(shown: &Shown, wires: &[WireMessage], width: usize, colour: Colour) -> S
 /// `message 12 to orders, by replay 3: dead (too_large)`
 fn copy_line(copy: &ReplayCopy) -> String {
     let ReplayCopy { id, destination, status, replay_id, last_error_code } = copy;
-    let replay = replay_id.map(|id| format!(", by replay {id}")).unwrap_or_default();
-    let code = last_error_code.as_ref().map(|code| format!(" ({code})")).unwrap_or_default();
+    let replay = replay_id.map_or_default(|id| format!(", by replay {id}"));
+    let code = last_error_code.as_ref().map_or_default(|code| format!(" ({code})"));
     format!("message {id} to {destination}{replay}: {status}{code}")
 }
 

@@ -47,7 +47,7 @@ fn totals(all: &Summary<Status>) -> String {
         String::new()
     };
     let paused = all.names_where(Status::is_paused).map(|names| first_names(&names));
-    let paused = paused.map(|names| format!("with a pause: {names}\n")).unwrap_or_default();
+    let paused = paused.map_or_default(|names| format!("with a pause: {names}\n"));
     let least = if all.results().any(Status::may_miss_messages) { "at least " } else { "" };
     let differences = differences::notes(all);
     format!(

@@ -236,7 +236,7 @@ fn sum(rows: &[Row], column: &str) -> i64 {
 
 /// Every row of a count has the same types. A count without matches has no row.
 fn types(rows: &[Row]) -> TypeCounts {
-    rows.first().map(|row| row.get::<_, Json<TypeCounts>>("types").0).unwrap_or_default()
+    rows.first().map_or_default(|row| row.get::<_, Json<TypeCounts>>("types").0)
 }
 
 /// Counts with the types, and once more without them if the server cancels that. A million different

@@ -47,7 +47,7 @@ impl Deployed<'_> {
 
         // A service that serves one source has that source's folder in its settings already.
         let source = self.source.or(store.source_name());
-        let suffix = source.map(|name| format!("/{name}")).unwrap_or_default();
+        let suffix = source.map_or_default(|name| format!("/{name}"));
         let record = json!(Record {
             outbox: identity.id,
             retention_seconds: terms.retention.as_secs(),

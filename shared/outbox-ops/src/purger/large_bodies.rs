@@ -17,7 +17,7 @@ pub(super) async fn places(
         Err(error) if error.code() == "42501" => identity.bodies.clone(),
         current => current?,
     };
-    let folder = identity.source.as_ref().map(|name| format!("/{name}")).unwrap_or_default();
+    let folder = identity.source.as_ref().map_or_default(|name| format!("/{name}"));
     let without_folder =
         |it: &String| S3Location::parse(it.strip_suffix(&folder).unwrap_or(it)).ok();
     // A service's first purge may run before its relay has recorded anything.

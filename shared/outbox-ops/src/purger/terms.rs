@@ -250,7 +250,7 @@ impl<'a> Precedent<'a> {
 
     /// Names the confirmed ones as the setting takes them, without the source's folder.
     fn earlier_archives(&self, source: Option<&str>) -> Option<String> {
-        let folder = source.map(|name| format!("/{name}")).unwrap_or_default();
+        let folder = source.map_or_default(|name| format!("/{name}"));
         let confirmed = self.identity.confirmed.archives.iter();
         let archives: Vec<_> = confirmed.filter_map(|it| it.strip_suffix(&folder)).collect();
         (!archives.is_empty()).then(|| format!("Earlier purges used {}", archives.join(" and ")))

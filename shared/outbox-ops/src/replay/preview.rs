@@ -214,6 +214,6 @@ async fn purged(
     let Some(archive) = identity.archives.first() else { return Ok(since_ms.and(start)) };
     Ok(Some(format!(
         "{}Purged messages need a replay of their own, from the archive {archive}. Run that one first.",
-        start.map(|start| start + " ").unwrap_or_default()
+        start.map_or_default(|start| start + " ")
     )))
 }

@@ -51,7 +51,7 @@ pub(super) fn judge(message: &MessageState, status: Option<&Status>) -> (Vec<Str
 
 fn claimed(message: &MessageState) -> String {
     let relay = message.claimed_by.as_deref().unwrap_or("a relay");
-    let until = message.locked_until_ms.map(time).unwrap_or_default();
+    let until = message.locked_until_ms.map_or_default(time);
     format!("{relay}, which is publishing it. If that relay dies, another takes over after {until}")
 }
 
@@ -63,7 +63,7 @@ fn pending(message: &MessageState, status: Option<&Status>) -> (Vec<String>, Vec
     if let Some(PauseOf { name, paused_ms, paused_by, reason }) = &message.pause {
         let what = if name == "*" { "all destinations" } else { &message.destination };
         let since = time(*paused_ms);
-        let why = reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+        let why = reason.as_ref().map_or_default(|reason| format!(": {reason}"));
         waits.push(format!(
             "the end of a pause of {what}, since {since} by {paused_by}{why}; {ASK_BEFORE_RESUMING}"
         ));
@@ -101,7 +101,7 @@ fn pending(message: &MessageState, status: Option<&Status>) -> (Vec<String>, Vec
         next.push(format!("{}   # {remark}", send_now(message.id, status)));
     }
 
-    let mut causes = status.map(|it| causes(message, it, waits.is_empty())).unwrap_or_default();
+    let mut causes = status.map_or_default(|it| causes(message, it, waits.is_empty()));
     if waits.is_empty() && causes.is_empty() {
         causes.push(format!(
             "the next run of a relay that has {destination} in its settings: it is due"

@@ -103,7 +103,7 @@ impl Parameters {
 
     /// Adds `NAME=VALUE` to the settings that a session starts with.
     pub(crate) fn add_startup_setting(&mut self, setting: &str) {
-        let given = self.options.startup.take().map(|given| given + " ").unwrap_or_default();
+        let given = self.options.startup.take().map_or_default(|given| given + " ");
         self.options.startup = Some(format!("{given}-c {setting}"));
     }
 }

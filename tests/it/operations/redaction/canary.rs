@@ -67,7 +67,8 @@ fn in_base64(text: &str, offset: usize) -> String {
     let bits = text.bytes().flat_map(|byte| (0..8).rev().map(move |n| byte >> n & 1));
     // Skip the digits that also depend on the surrounding bytes.
     let bits: Vec<u8> = bits.skip([0, 4, 2][offset]).collect();
-    let digits = bits.chunks_exact(6).map(|six| six.iter().fold(0, |digit, bit| digit << 1 | bit));
+    let digits =
+        bits.as_chunks::<6>().0.iter().map(|six| six.iter().fold(0, |digit, bit| digit << 1 | bit));
     digits.map(|digit| char::from(DIGITS[usize::from(digit)])).collect()
 }
 

@@ -120,7 +120,7 @@ impl BenchGroups {
         let visited = store.groups(&[from], VISITED).await?;
         let last = visited.iter().map(|visited| &visited.message_group).max();
         // This is the next possible name, because text in Postgres has no U+0000.
-        self.from = last.map(|last| format!("{last}\u{1}")).unwrap_or_default();
+        self.from = last.map_or_default(|last| format!("{last}\u{1}"));
         let is_free = visited.into_iter().filter(|visited| visited.lost_claims.is_some());
         self.free.extend(is_free.map(|visited| visited.message_group));
         Ok(())

@@ -9,5 +9,5 @@ use crate::all_sources::summary::Summary;
 pub(super) fn notes(all: &Summary<Status>) -> String {
     let differs = |it: &Status| it.notes.iter().any(|note| note.code == "relays_differ");
     let line = all.line_where("relays have different settings", differs);
-    line.map(|line| format!("note: {line}; --source NAME shows more\n")).unwrap_or_default()
+    line.map_or_default(|line| format!("note: {line}; --source NAME shows more\n"))
 }

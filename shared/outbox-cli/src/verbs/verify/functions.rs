@@ -99,8 +99,7 @@ pub(super) async fn invoke(
     };
 
     let reply: Value =
-        serde_json::from_slice(output.payload().map(Blob::as_ref).unwrap_or_default())
-            .unwrap_or_default();
+        serde_json::from_slice(output.payload().map_or_default(Blob::as_ref)).unwrap_or_default();
     if output.function_error().is_some() {
         let cause = reply["errorMessage"].as_str().unwrap_or("no reason given");
         return Err(format!(

@@ -91,7 +91,7 @@ impl Stack {
     }
 
     pub(super) fn region(&self) -> String {
-        self.aws.region().map(ToString::to_string).unwrap_or_default()
+        self.aws.region().map_or_default(ToString::to_string)
     }
 
     /// Whether the wake queue starts the relay. A stack without wake-ups has no finding.

@@ -112,7 +112,7 @@ fn breaker(breaker: &OpenBreaker, facts: &Facts) -> Problem {
 
 fn breaker_open(name: &str, code: Option<&str>, details: &str, facts: &Facts) -> Problem {
     let of = facts.destinations.iter().find(|of| of.backlog.destination == name);
-    let symptoms = of.map(|of| Waiting::at(of).symptoms()).unwrap_or_default();
+    let symptoms = of.map_or_default(|of| Waiting::at(of).symptoms());
     let severity = if symptoms.is_empty() { Warning } else { Critical };
     let title = code.and_then(failures::title).unwrap_or("Requests keep failing");
     let fix = match code {

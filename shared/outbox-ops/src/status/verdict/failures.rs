@@ -93,7 +93,7 @@ pub(super) fn failing(
 /// A sentence to append, which shows a misspelt target. It is empty if no relay has recorded one.
 pub(super) fn its_target(name: &str, facts: &Facts) -> String {
     let known = facts.targets.iter().find(|known| known.name == name);
-    known.map(|known| format!(". Its target is now {}", known.target)).unwrap_or_default()
+    known.map_or_default(|known| format!(". Its target is now {}", known.target))
 }
 
 /// The failures that may pass by themselves.

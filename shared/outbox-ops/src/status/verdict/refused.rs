@@ -18,7 +18,7 @@ pub(super) fn problems(facts: &Facts) -> impl Iterator<Item = Problem> {
     facts.refusals.iter().filter(|it| is_problem(it, facts)).map(|refusal| {
         let name = &refusal.refused.destination;
         let of = facts.destinations.iter().find(|of| of.backlog.destination == *name);
-        let symptoms = of.map(|of| Waiting::at(of).symptoms()).unwrap_or_default();
+        let symptoms = of.map_or_default(|of| Waiting::at(of).symptoms());
         let severity = if symptoms.is_empty() { Warning } else { Critical };
         Problem::new(severity, Code::TargetRefused, "Relay has another target", text(refusal))
             .about(name)

@@ -62,8 +62,7 @@ pub(super) fn waiting_for_run(last: &LastRun, waiting: &Waiting<'_>) -> Problem 
     let age = age_in_words(last.ended_seconds_ago);
     let timer = last.interval_seconds().map(age_in_words);
     let check = if timer.is_some() { "that producers send wakes" } else { "the relay's schedule" };
-    let timer =
-        timer.map(|timer| format!(", and its timer runs every {timer}")).unwrap_or_default();
+    let timer = timer.map_or_default(|timer| format!(", and its timer runs every {timer}"));
     let text = format!("the relay last ran {age} ago{timer}{}", waiting.sentence());
     Problem::new(Warning, Code::WaitingForRun, "Waiting for the relay's next run", text)
         .showing(waiting.symptoms())

@@ -80,7 +80,7 @@ impl Iam {
     pub(super) fn new(parameters: &Parameters, aws: Arc<OnceCell<SdkConfig>>) -> Self {
         let server = parameters.servers().next();
         Self {
-            address: server.map(|server| server.to_string()).unwrap_or_default(),
+            address: server.map_or_default(|server| server.to_string()),
             region: server.and_then(|server| region_of(server.host)),
             user: parameters.user.clone().unwrap_or_default(),
             aws,

@@ -73,10 +73,10 @@ mod tests {
     fn no_built_in_root_expires_within_90_days() {
         let soon = SystemTime::now() + Duration::from_hours(90 * 24);
         for certificate in [certificates(RDS), certificates(AMAZON)].concat() {
-            let certificate = certificate.tbs_certificate;
-            let until = certificate.validity.not_after.to_system_time();
-            assert!(until > soon, "{} expires at {until:?}", certificate.subject);
-            assert_eq!(certificate.issuer, certificate.subject, "a root signs itself");
+            let certificate = certificate.tbs_certificate();
+            let until = certificate.validity().not_after.to_system_time();
+            assert!(until > soon, "{} expires at {until:?}", certificate.subject());
+            assert_eq!(certificate.issuer(), certificate.subject(), "a root signs itself");
         }
     }
 
@@ -94,7 +94,8 @@ mod tests {
     #[test]
     fn each_sampled_region_has_its_three_rds_roots() {
         let names = certificates(RDS);
-        let names: Vec<_> = names.iter().map(|it| it.tbs_certificate.subject.to_string()).collect();
+        let names: Vec<_> =
+            names.iter().map(|it| it.tbs_certificate().subject().to_string()).collect();
         for region in ["us-east-1", "us-west-2", "eu-central-1", "ap-southeast-4", "sa-east-1"] {
             for kind in ["RSA2048", "RSA4096", "ECC384"] {
                 let name = format!("Amazon RDS {region} Root CA {kind} G1");

@@ -214,7 +214,7 @@ fn record(
     sequence: Option<i64>,
     ended: &str,
 ) {
-    let sequence = sequence.map(|sequence| sequence.to_string()).unwrap_or_default();
+    let sequence = sequence.map_or_default(|sequence| sequence.to_string());
     for (place, draft) in plan.messages.iter().enumerate() {
         let headers = [("customer", "String", "Zoë"), ("weight", "Number", "1.50")];
         let attributes = [
