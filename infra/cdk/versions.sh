@@ -7,7 +7,7 @@ source "$here/python.sh"
 source "$checkout/tests/released/releases.sh"
 
 prepare_tests() {
-    command -v npm >/dev/null || fail "npm is not installed. Install Node 20 or newer."
+    command -v npm >/dev/null || fail "npm is not installed. Install Node 26 or newer."
     take_lock
     ensure_venv check-cdk "$state/check-cdk" "$checkout/infra/cdk/requirements.txt"
     exec 9>&-

@@ -35,8 +35,8 @@ async function main(): Promise<void> {
 main();
 `;
 
-// Node 20 and 22 come with npm 10, which ignores the path in a git URL. npm 12 refuses git URLs unless the project allows them.
-const NPM = { 10: "npm@10.9.4", 11: "npm@11.19.1", 12: "npm@12.2.3" };
+// npm 12 refuses git URLs unless the project allows them.
+const NPM = { 11: "npm@11.19.1", 12: "npm@12.2.3" };
 const BUN = "bun@1.5.0";
 
 function npx(cwd: string, ...args: string[]): Promise<string> {
@@ -47,7 +47,7 @@ function npm(version: string, cwd: string, ...args: string[]): Promise<string> {
   return npx(cwd, version, ...args, "--prefer-offline", "--no-audit", "--no-fund");
 }
 
-const OTHER_PACKAGES = ["pg@8.23.1", "@types/pg@8.23.1", "@types/node@20.19.25"];
+const OTHER_PACKAGES = ["pg@8.23.1", "@types/pg@8.23.1", "@types/node@26.6.13"];
 
 function createProject(name: string): string {
   const project = join(work, name);
@@ -66,7 +66,7 @@ async function assertDelivers(t: TestContext, cwd: string): Promise<void> {
   await run("esbuild", bundling, { cwd });
   for (const file of ["app.mjs", "app.cjs", "bundled/mjs.js", "bundled/cjs.js"]) {
     const args = [database.ownerUrl, new URL(queue.url).origin, queue.url, file];
-    // The flag keeps CommonJS from loading the ES modules, as in Jest and older versions of Node.
+    // The flag keeps CommonJS from loading the ES modules, as in Jest.
     const output = await run("node", ["--no-experimental-require-module", file, ...args], { cwd });
     assert.equal(output, "outbox: could not wake the relay: install @aws-sdk/client-sqs\n");
     assert.deepEqual(
@@ -77,7 +77,6 @@ async function assertDelivers(t: TestContext, cwd: string): Promise<void> {
 }
 
 const INSTALLS: Record<string, (cwd: string, packages: string[]) => Promise<unknown>> = {
-  "npm 10": (cwd, packages) => npm(NPM[10], cwd, "install", ...packages),
   "npm 11": (cwd, packages) => npm(NPM[11], cwd, "install", ...packages),
   pnpm: (cwd, packages) => run("pnpm", ["add", "--prefer-offline", "--config.strict-dep-builds=true", ...packages], { cwd }),
   Bun: (cwd, packages) => npx(cwd, BUN, "add", ...packages),
@@ -102,9 +101,9 @@ test("each install command of the manual fails if the build fails", async () => 
   }
 });
 
-test("the packed file, built in a fresh clone with npm 10 and NODE_ENV=production", async (t) => {
+test("the packed file, built in a fresh clone with NODE_ENV=production", async (t) => {
   const build = join(await copyCheckout("clone"), "clients/typescript/build");
-  const file = (await npx(work, "--package", NPM[10], "--", "env", "NODE_ENV=production", build, work)).trim();
+  const file = (await npx(work, "--package", NPM[11], "--", "env", "NODE_ENV=production", build, work)).trim();
   for (const [manager, install] of Object.entries(INSTALLS)) {
     await t.test(`installs with ${manager} and delivers`, async (t) => {
       const cwd = createProject(manager.replace(" ", "-"));
@@ -131,7 +130,7 @@ test("a git URL installs and delivers, also from the lock file, and installs wit
 
   const withPnpm = { cwd: createProject("from-git-with-pnpm"), env: { npm_config_prefer_offline: "true", npm_config_audit: "false" } };
   const pnpmUrl = url.replace("::path", "&path");
-  writeFileSync(join(withPnpm.cwd, "pnpm-workspace.yaml"), `onlyBuiltDependencies: ["outbox-relay-client@${pnpmUrl}"]`);
+  writeFileSync(join(withPnpm.cwd, "pnpm-workspace.yaml"), `allowBuilds: { "outbox-relay-client@${pnpmUrl}": true }`);
   await run("pnpm", ["add", pnpmUrl], withPnpm);
   assert.equal(await run("node", ["--print", 'typeof require("outbox-relay-client/pg").createOutbox'], withPnpm), "function\n");
 });
