@@ -1,7 +1,7 @@
 // Outbox relay 0.12.0, examples/go/outbox/outbox.go
 // SPDX-License-Identifier: Apache-2.0
 //
-// Copy this file, and pgx.go or sql.go for your driver. It needs Go 1.21 or newer.
+// Copy this file, and pgx.go or sql.go for your driver. It needs Go 1.27 or newer.
 
 // Package outbox enqueues messages in your transaction, and handles each received message once.
 package outbox

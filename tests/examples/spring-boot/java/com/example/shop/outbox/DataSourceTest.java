@@ -44,14 +44,13 @@ class DataSourceTest extends DatabaseTest {
     var manager = new JdbcTransactionManager(managed);
     var outbox = new Outbox(primary, new ObjectMapper(), manager, event -> {});
     new TransactionTemplate(manager)
-        .executeWithoutResult(
-            transaction -> {
-              JdbcClient.create(primary)
-                  .sql("SELECT 1")
-                  .query()
-                  .singleValue(); // This binds a connection.
-              outbox.enqueue("orders", "note", Map.of());
-            });
+        .executeWithoutResult(transaction -> {
+          JdbcClient.create(primary)
+              .sql("SELECT 1")
+              .query()
+              .singleValue(); // This binds a connection.
+          outbox.enqueue("orders", "note", Map.of());
+        });
   }
 
   private static void handle(DataSource primary, DataSource managed) {

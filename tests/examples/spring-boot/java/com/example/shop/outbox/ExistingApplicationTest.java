@@ -22,11 +22,10 @@ class ExistingApplicationTest extends DatabaseTest {
 
   @Test
   void aRollbackLeavesNoMessage() {
-    transactions.executeWithoutResult(
-        transaction -> {
-          placeOrder(1250);
-          transaction.setRollbackOnly();
-        });
+    transactions.executeWithoutResult(transaction -> {
+      placeOrder(1250);
+      transaction.setRollbackOnly();
+    });
 
     assertThat(count("outbox.message")).isZero();
   }

@@ -62,10 +62,9 @@ class InboxTest extends DatabaseTest {
     var failure = new IOException();
 
     assertThat(
-            failureAfterWork(
-                () -> {
-                  throw failure;
-                }))
+            failureAfterWork(() -> {
+              throw failure;
+            }))
         .isSameAs(failure);
   }
 

@@ -82,13 +82,12 @@ abstract class LambdaTest extends DatabaseTest {
   static Map<String, Object> sqsRecord(
       String id, String body, Map<String, String> attributes, List<String> binary) {
     var values = new HashMap<String, Object>();
-    attributes.forEach(
-        (name, value) ->
-            values.put(
-                name,
-                binary.contains(name)
-                    ? Map.of("binaryValue", value.getBytes(StandardCharsets.UTF_8))
-                    : Map.of("stringValue", value)));
+    attributes.forEach((name, value) ->
+        values.put(
+            name,
+            binary.contains(name)
+                ? Map.of("binaryValue", value.getBytes(StandardCharsets.UTF_8))
+                : Map.of("stringValue", value)));
     return new HashMap<>(Map.of("messageId", id, "body", body, "messageAttributes", values));
   }
 

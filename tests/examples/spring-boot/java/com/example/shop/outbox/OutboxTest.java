@@ -149,11 +149,10 @@ class OutboxTest extends DatabaseTest {
   void aMessageWithAGroupFollowsTheEntitysUpdate() {
     var id = placeOrder(1250);
 
-    inTransaction(
-        () -> {
-          orders.ship(id);
-          assertThat(count("shop_order WHERE shipped")).isOne();
-        });
+    inTransaction(() -> {
+      orders.ship(id);
+      assertThat(count("shop_order WHERE shipped")).isOne();
+    });
   }
 
   @Test

@@ -240,11 +240,10 @@ public class Inbox {
   private void purgeExpiredRows() {
     try {
       new TransactionTemplate(manager)
-          .executeWithoutResult(
-              transaction -> {
-                jdbc.sql("SET TRANSACTION ISOLATION LEVEL READ COMMITTED").update();
-                jdbc.sql("SELECT outbox.purge_inbox()").query().singleValue();
-              });
+          .executeWithoutResult(transaction -> {
+            jdbc.sql("SET TRANSACTION ISOLATION LEVEL READ COMMITTED").update();
+            jdbc.sql("SELECT outbox.purge_inbox()").query().singleValue();
+          });
     } catch (RuntimeException failure) { // The message is handled, so it must not fail.
       LoggerFactory.getLogger(Inbox.class).warn("could not clean the inbox", failure);
     }
