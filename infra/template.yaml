@@ -1484,7 +1484,7 @@ Resources:
     Properties:
       Description: Invokes the admin function to migrate the outbox during a deploy.
       Role: !GetAtt MigrationRole.Arn
-      Runtime: python3.13
+      Runtime: python3.15
       Handler: index.handler
       MemorySize: 256
       Timeout: 900

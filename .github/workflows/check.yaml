@@ -15,11 +15,11 @@ on:
       rust:
         description: The version of Rust, as the tags of its image name it
         type: string
-        default: 1.95.0
+        default: 1.100.1
       node:
         description: The version of Node
         type: string
-        default: "20"
+        default: "26"
 
 permissions:
   contents: read
@@ -51,20 +51,28 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: ${{ inputs.node }}
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       # make up could get the server from npm, but the tests also need psql and pg_dump of the same version.
-      - name: Install Postgres, Python, jq and Rust's linters
+      - name: Install Postgres, jq and Rust's linters
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           apt-get update
-          apt-get install --yes jq postgresql-common python3-dev python3-venv zstd
+          apt-get install --yes jq postgresql-common zstd
           /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
           apt-get install --yes "postgresql-$PG_VERSION"
           rustup component add clippy rustfmt
       - if: env.NEEDS_JAVA_AND_GO == 'true'
-        run: apt-get install --yes --no-install-recommends default-jdk-headless maven
+        uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "25"
+      - if: env.NEEDS_JAVA_AND_GO == 'true'
+        run: apt-get install --yes --no-install-recommends maven
       - if: env.NEEDS_JAVA_AND_GO == 'true'
         uses: actions/setup-go@v6
         with:

@@ -24,4 +24,4 @@ jobs:
       check: ${{ matrix.check }}
       # With older ones, cargo and npm would choose older libraries.
       rust: "1"
-      node: lts/*
+      node: latest

@@ -15,7 +15,7 @@ defaults:
     shell: bash
 
 env:
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
   AWS_EC2_METADATA_DISABLED: "true"
 
 jobs:
@@ -46,7 +46,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - name: Build the wheel
         env:
           MACOSX_DEPLOYMENT_TARGET: "11.0"
@@ -81,7 +81,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: actions/download-artifact@v7
         with:
           pattern: macos-*

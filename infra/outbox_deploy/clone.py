@@ -15,8 +15,6 @@ from .release import Release, of_version_line
 ROOT = HERE.parent
 TARGETS = {"arm64": "aarch64-unknown-linux-gnu", "x86_64": "x86_64-unknown-linux-gnu"}
 RUSTUP = "Install Rust with rustup (https://rustup.rs)"
-# https://github.com/rust-lang/rust/issues/157750
-ON_MACOS = "If rustc can't find a crate, run rustup update: macOS 27 refuses to load the macros that Rust before 1.98 builds"
 
 
 def missing_tools(architecture: str) -> list[str]:
@@ -76,8 +74,7 @@ def build_functions(architecture: str) -> Path:
 
 
 def build_failure(subject: str) -> Error:
-    hint = f". {ON_MACOS}" if sys.platform == "darwin" else ""
-    return Error(f"nothing was changed, because {subject} could not be built{hint}")
+    return Error(f"nothing was changed, because {subject} could not be built")
 
 
 def built(name: str) -> Path:

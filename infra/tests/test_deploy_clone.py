@@ -25,7 +25,7 @@ class Clone(Case):
         self.enterContext(patch.object(clone, "ROOT", self.folder))
         self.enterContext(patch.dict(os.environ, CARGO_TARGET_DIR=""))
         (self.folder / "template.yaml").write_text(TEMPLATE)
-        (self.folder / "Cargo.toml").write_text('[workspace.package]\nrust-version = "1.94.1"')
+        (self.folder / "Cargo.toml").write_text('[workspace.package]\nrust-version = "1.100"')
         (self.folder / "source").write_text("first")
         (self.folder / "builds").touch()
         for target in clone.TARGETS.values():
@@ -73,8 +73,6 @@ class Clone(Case):
     def test_a_failed_build_changes_nothing(self) -> None:
         self.script("tools/package/package", "exit 1")
         self.stops(AGREED, "could not be built")
-        with patch.object(sys, "platform", "darwin"):
-            self.assertIn("rustup update", str(clone.build_failure("the functions")))
 
     def test_a_script_needs_consent_only_for_other_code(self) -> None:
         self.deploys()
@@ -100,7 +98,7 @@ class Clone(Case):
 
     def test_everything_that_is_missing_is_named_beside_any_other_obstacle(self) -> None:
         self.remove_arm64()
-        self.install_rust("1.94.0")
+        self.install_rust("1.99.0")
         (self.folder / "cc").unlink()
         tools = ("rustup update", "rustup target add aarch64", "A C compiler")
         self.stops("--database shop-db", "no destination", *tools)

@@ -55,7 +55,7 @@ def create_function_on(emulator: Emulator, queue: str, database_url: str) -> str
     iam.put_role_policy(RoleName=NAME, PolicyName="queue", PolicyDocument=allowing("sqs:*", Resource=queue_arn))
     functions.create_function(
         FunctionName=NAME,
-        Runtime="python3.13",
+        Runtime="python3.15",
         Handler="consumer.handler",
         Role=role["Role"]["Arn"],
         Code={"ZipFile": zipped_consumer()},

@@ -27,7 +27,7 @@ GRANT CONNECT ON DATABASE {NAME} TO master;
 
 
 @contextmanager
-def deploying(emulator: Emulator, build: Build, *checks: Callable[[Emulator, Build], None]) -> Generator[None, None, None]:
+def deploying(emulator: Emulator, build: Build, *checks: Callable[[Emulator, Build], None]) -> Generator[None]:
     """A deploy mostly waits, for CloudFormation or the relay's timer. So these run beside the caller's checks, two at a time."""
     with ThreadPoolExecutor(2) as beside:
         running = [beside.submit(check, emulator, build) for check in checks]

@@ -31,7 +31,7 @@ server_tls_sslmode = require
 
 
 @contextmanager
-def session_pooler(database: Postgres) -> Generator[int, None, None]:
+def session_pooler(database: Postgres) -> Generator[int]:
     """Yields its port."""
     expect("PGBOUNCER" in os.environ, "PgBouncer is not installed. make up says how to get it.")
     folder, port, log = database.folder, free_port(), database.log.with_name("pgbouncer.log")

@@ -33,7 +33,7 @@ class Rds:
         self.endpoint = ""
 
     @contextmanager
-    def running(self) -> Generator["Rds", None, None]:
+    def running(self) -> Generator[Rds]:
         reply = self.reply
 
         class Handler(BaseHTTPRequestHandler):

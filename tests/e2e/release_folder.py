@@ -80,7 +80,7 @@ class ReleaseFolder:
         return self.run(sys.executable, *args, **variables)
 
     @contextmanager
-    def run(self, *words: str, **variables: str) -> Generator[Command, None, None]:
+    def run(self, *words: str, **variables: str) -> Generator[Command]:
         log = self.home / "output.log"
         log.write_text("")
         keyboard, terminal = pty.openpty()

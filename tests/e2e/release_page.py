@@ -67,7 +67,7 @@ class ReleasePage:
 
 
 @contextmanager
-def release_page(folder: Path) -> Generator[ReleasePage, None, None]:
+def release_page(folder: Path) -> Generator[ReleasePage]:
     folder.mkdir()
     with ThreadingHTTPServer(("127.0.0.1", 0), partial(QuietHandler, directory=str(folder))) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()

@@ -136,7 +136,7 @@ class Shop:
 
 
 @contextmanager
-def new_shop(emulator: Emulator, name: str) -> Generator[Shop, None, None]:
+def new_shop(emulator: Emulator, name: str) -> Generator[Shop]:
     folder = emulator.home.parent / name
     folder.mkdir()
     with Postgres(folder).running() as database:

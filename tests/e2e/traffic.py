@@ -23,7 +23,7 @@ class Traffic:
         self.producers: list[Future[None]] = []
 
     @contextmanager
-    def running(self) -> Generator["Traffic", None, None]:
+    def running(self) -> Generator[Traffic]:
         with ThreadPoolExecutor(len(GROUPS)) as pool:
             self.producers = [pool.submit(self.produce, group) for group in GROUPS]
             try:

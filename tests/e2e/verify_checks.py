@@ -15,7 +15,7 @@ from via_checks import policy, role_with
 from wake_stack import Build, WakeStack, deployed
 
 MANUAL = Path(__file__).parents[2] / "docs/deploying/verify.md"
-Planted = Generator[None, None, None]
+Planted = Generator[None]
 
 
 class Operator:
@@ -55,7 +55,7 @@ def alarm_topic(emulator: Emulator, name: str) -> str:
 
 
 @contextmanager
-def verifying_a_new_stack(emulator: Emulator, build: Build) -> Generator[None, None, None]:
+def verifying_a_new_stack(emulator: Emulator, build: Build) -> Generator[None]:
     """Verifies a stack with the default timer. That waits a minute for the first run, so the caller's checks run meanwhile."""
     defaults = {"WakeUp": "false", "Schedule": "rate(1 minute)", "AlarmTopicArn": alarm_topic(emulator, "timed")}
     with deployed(emulator, build, "timed", **defaults) as stack, ThreadPoolExecutor(1) as beside:

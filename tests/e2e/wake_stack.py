@@ -130,14 +130,14 @@ class WakeStack:
 
 
 @contextmanager
-def deployed(emulator: Emulator, build: Build, name: str, **overrides: str) -> Generator[WakeStack, None, None]:
+def deployed(emulator: Emulator, build: Build, name: str, **overrides: str) -> Generator[WakeStack]:
     with undeployed(emulator, build, name) as stack:
         stack.deploy(build, overrides)
         yield stack
 
 
 @contextmanager
-def undeployed(emulator: Emulator, build: Build, name: str) -> Generator[WakeStack, None, None]:
+def undeployed(emulator: Emulator, build: Build, name: str) -> Generator[WakeStack]:
     """The database is migrated, and the caller deploys."""
     folder = emulator.home.parent / name
     folder.mkdir()

@@ -54,15 +54,15 @@ class PythonTest(unittest.TestCase):
         self.assertIn(command, done.stderr)
 
     def test_each_supported_version_is_enough(self) -> None:
-        for minor in range(11, 16):
+        for minor in [14, 15]:
             self.assert_chooses(self.install("bin/python3", minor))
 
     def test_an_older_supported_version_is_preferred(self) -> None:
         self.install("bin/python3.15", 15)
-        self.assert_chooses(self.install(".pyenv/versions/3.13.2/bin/python", 13))
+        self.assert_chooses(self.install(".pyenv/versions/3.14.2/bin/python", 14))
 
     def test_the_python_that_the_advice_installs_is_found_outside_the_path(self) -> None:
-        for minor in [10, 16]:
+        for minor in [13, 16]:
             self.install("bin/python3", minor)
             self.assert_advises("uv python install 3.14")
         self.assert_chooses(self.install(".local/share/uv/python/cpython-3.14.8-linux-x86_64-gnu/bin/python3", 14))

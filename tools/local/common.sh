@@ -41,7 +41,7 @@ take_lock() {
         fail "$state belongs to another user." \
             "Work as that user; or, as that user, first: make down CLEAN=all"
     fi
-    hash python3 2>/dev/null || fail "python3 is missing." "Install Python 3.11 or newer (Debian, Ubuntu: sudo apt-get install python3 python3-venv)."
+    hash python3 2>/dev/null || fail "python3 is missing." "Install Python 3.14 or newer."
     local outcome
     exec 9>"$state/lock"
     outcome=$(python3 -I -S "$here/lock.py" 9 "$state/lock") || fail "could not lock $state/lock."

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # Python environments with exactly the packages of a requirements file. Sourced by up and cargo-lambda.
 
-# In the order of preference. LocalStack 4.13 was made for 3.11, and some tools of the checks have no wheels for 3.15.
-python_versions='3.11 3.12 3.13 3.14 3.15'
+# In the order of preference. The SAM CLI and checkov have no wheels for 3.15.
+python_versions='3.14 3.15'
 install_python='Install uv (https://docs.astral.sh/uv/), and run: uv python install 3.14'
 
 # ensure_venv NAME FOLDER REQUIREMENTS: install, unless that is done and the requirements are still
@@ -52,7 +52,7 @@ python_candidates() {
 # fail_without_python NAME: Debian and Ubuntu ship a part of the venv module in a package of its own.
 fail_without_python() {
     local python package
-    python=$(find_python os) || fail "$1 needs Python ${python_versions%% *} to ${python_versions##* }, and none was found." "$install_python"
+    python=$(find_python os) || fail "$1 needs Python ${python_versions// / or }, and none was found." "$install_python"
     package=$("$python" -c 'import sys; print("python%d.%d-venv" % sys.version_info[:2])')
     fail "$python lacks the module venv or ensurepip, which $1 needs." "On Debian or Ubuntu, run: sudo apt-get install $package" \
         "On other systems: $install_python"

@@ -1,7 +1,5 @@
 """Random programs of transactions, and an interpreter that records what each call and block reported."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import itertools

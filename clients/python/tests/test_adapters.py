@@ -3,7 +3,7 @@
 import json
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 from uuid import uuid4
 
@@ -14,7 +14,7 @@ from outbox_client import Message, MessageIdConflict, MessageRefused, NotInTrans
 from .cases import CASES, each_case
 from .clients import Client, Undo
 
-LATER = datetime(2099, 1, 2, 3, 4, 5, 678901, tzinfo=timezone.utc)
+LATER = datetime(2099, 1, 2, 3, 4, 5, 678901, tzinfo=UTC)
 
 each_way = pytest.mark.parametrize("way", ["enqueue", "enqueue_many"])
 

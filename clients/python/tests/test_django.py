@@ -5,7 +5,7 @@ import json
 import sys
 from collections.abc import Iterator
 from contextlib import closing
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 from unittest import mock
 
@@ -138,7 +138,7 @@ def test_a_missing_outbox_names_the_app_unless_it_is_installed(project: DjangoCl
 
 def test_lazy_text_and_durations_are_written_as_django_writes_them(owner_url: str, owner: Any) -> None:
     values = [gettext_lazy("Placed"), timedelta(0), timedelta(days=1, seconds=7384, microseconds=50), timedelta(seconds=-1.5)]
-    payload = {"values": values, "at": datetime(2030, 1, 2, microsecond=123456, tzinfo=timezone.utc)}
+    payload = {"values": values, "at": datetime(2030, 1, 2, microsecond=123456, tzinfo=UTC)}
     with closing(DjangoClient(owner_url, False)) as client, client.transaction():
         client.call("enqueue", "orders", "t", payload)
         stored = client.helper("assert_enqueued", payload=payload).payload

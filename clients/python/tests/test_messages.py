@@ -5,7 +5,7 @@ import pickle
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Any
 from uuid import UUID
@@ -28,7 +28,7 @@ class Colour(enum.Enum):
     RED = "red"
 
 
-class Event(str, enum.Enum):
+class Event(str, enum.Enum):  # noqa: UP042 (unlike a StrEnum, it prints its name)
     PLACED = "placed"
 
 
@@ -43,7 +43,7 @@ class Customer(pydantic.BaseModel):
 
 
 def test_common_objects_become_json(owner: Any) -> None:
-    payload = [UUID(int=1), datetime(2030, 1, 2, tzinfo=timezone.utc), Line(Decimal("1.10"), Colour.RED), Customer(born=date(2000, 1, 2))]
+    payload = [UUID(int=1), datetime(2030, 1, 2, tzinfo=UTC), Line(Decimal("1.10"), Colour.RED), Customer(born=date(2000, 1, 2))]
     with outbox.transaction(owner):
         outbox.enqueue(owner, "orders", "t", [*payload, "é\uffff"])
     assert assert_enqueued(owner).body.decode() == (

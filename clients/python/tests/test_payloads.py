@@ -1,13 +1,12 @@
 """A payload has the fields that its object has, or is refused."""
 
 import dataclasses
-import sys
 from collections.abc import Iterator
 from contextlib import closing
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, TypedDict
 from uuid import UUID
 
 import pydantic
@@ -15,7 +14,6 @@ import pytest
 import sqlmodel
 from pydantic import BaseModel, Field, RootModel
 from sqlalchemy import orm, text
-from typing_extensions import TypedDict
 
 from outbox_client import Message, MessageRefused, Outbox
 from outbox_client.testing import enqueued
@@ -25,7 +23,7 @@ from .clients import CLIENTS, Client, wait
 if TYPE_CHECKING:
     from fractions import Fraction
 
-AT = datetime(2030, 1, 2, tzinfo=timezone.utc)
+AT = datetime(2030, 1, 2, tzinfo=UTC)
 outbox = Outbox()
 
 
@@ -74,7 +72,7 @@ class Account:
 @dataclasses.dataclass
 class PlainAccount:
     id: int = 1
-    secret: "Annotated[str, Field(exclude=True)]" = "x"
+    secret: "Annotated[str, Field(exclude=True)]" = "x"  # noqa: UP037 (applications quote too)
 
 
 class Login(TypedDict):
@@ -222,7 +220,6 @@ def test_an_error_in_the_payloads_own_code_stays_its_own(owner: Any) -> None:
         body_of(owner, Box(it=object()))
 
 
-@pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are lazy since Python 3.14")
 def test_a_dataclass_may_have_an_annotation_that_only_type_checkers_know(owner: Any) -> None:
     @dataclasses.dataclass
     class Shared(PlainAccount):

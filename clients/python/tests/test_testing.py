@@ -2,7 +2,7 @@
 
 import os
 from contextlib import closing, suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any
 from unittest.mock import ANY
@@ -17,7 +17,7 @@ from outbox_client.testing import assert_enqueued, assert_not_enqueued, clear, e
 from .clients import CLIENTS, Client, Undo
 from .queues import Queue
 
-LATER = datetime(2099, 1, 2, 3, 4, 5, 678901, tzinfo=timezone.utc)
+LATER = datetime(2099, 1, 2, 3, 4, 5, 678901, tzinfo=UTC)
 outbox = Outbox()
 
 

@@ -3,7 +3,7 @@
 import re
 from contextlib import closing
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -21,7 +21,7 @@ from outbox_client.testing import assert_enqueued, assert_not_enqueued
 from .clients import CLIENTS, DjangoClient, wait
 from .queues import Queue
 
-ID, AT = UUID(int=0xABC), datetime(2030, 1, 2, tzinfo=timezone.utc)
+ID, AT = UUID(int=0xABC), datetime(2030, 1, 2, tzinfo=UTC)
 
 
 @dataclass

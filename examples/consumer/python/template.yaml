@@ -45,7 +45,7 @@ Resources:
     Properties:
       CodeUri: package
       Handler: main.handler
-      Runtime: python3.13
+      Runtime: python3.15
       Architectures: [arm64]
       MemorySize: 256
       Timeout: 30

@@ -60,7 +60,7 @@ class Reader:
         return "".join(f"{line.rstrip()}\n" for line in output.strip("\n").splitlines())
 
     @contextmanager
-    def own_database(self) -> Generator[None, None, None]:
+    def own_database(self) -> Generator[None]:
         on_server(f"CREATE DATABASE {self.database}", f"CREATE ROLE {self.login} LOGIN PASSWORD 'secret'")
         try:
             yield

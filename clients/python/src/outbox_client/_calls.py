@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, Generic, Literal, TypeVar
+from typing import Any, Literal
 from uuid import UUID
 
 from ._consumer import ReceivedMessage
@@ -13,14 +13,12 @@ from ._handling import being_handled
 from ._json import to_json
 from ._message import Message, arguments_of, current_trace, message_id_text, storable, timestamp
 
-T = TypeVar("T")
-
 CancelOutcome = Literal["cancelled", "too_late", "not_found"]
 RescheduleOutcome = Literal["rescheduled", "too_late", "not_found"]
 
 
 @dataclass(slots=True)
-class Call(Generic[T]):
+class Call[T]:
     """A statement in the folder `sql`. Each returns one text that matches `pattern`, from which `read` makes the result.
 
     Arguments with a payload are a function, because a session must be flushed before its rows become JSON.

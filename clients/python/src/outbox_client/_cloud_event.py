@@ -32,7 +32,7 @@ class CloudEvent:
         self.has_base64 = "data_base64" in self._members
 
     @classmethod
-    def parse(cls, body: str) -> "CloudEvent | None":
+    def parse(cls, body: str) -> CloudEvent | None:
         if '"specversion"' not in body:
             return None
         event = cls(body)

@@ -2,20 +2,16 @@
 
 import asyncio
 import inspect
-import sys
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
 from contextvars import copy_context
 from threading import Thread
-from typing import Any, TypeVar
-
-T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., Any])
+from typing import Any
 
 _SECONDS_AFTER_CANCEL = 5
 
 
-def run_now(steps: Coroutine[Any, Any, T]) -> T:
+def run_now[T](steps: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine that never suspends, without an event loop. Sync drivers share the async drivers' logic in this way."""
     try:
         steps.send(None)
@@ -30,7 +26,7 @@ async def resolved(result: Any) -> Any:
     return await result if inspect.isawaitable(result) else result
 
 
-async def uninterrupted(steps: Coroutine[Any, Any, T]) -> T:
+async def uninterrupted[T](steps: Coroutine[Any, Any, T]) -> T:
     """Delays a cancellation until the steps are done, for a few seconds at most. An interrupted BEGIN would leave a transaction open."""
     task = asyncio.create_task(steps)
     cancellation, deadline = None, None
@@ -46,7 +42,7 @@ async def uninterrupted(steps: Coroutine[Any, Any, T]) -> T:
     return task.result()
 
 
-def in_thread(function: Callable[..., T], *arguments: object) -> Future[T]:
+def in_thread[T](function: Callable[..., T], *arguments: object) -> Future[T]:
     """Runs it in a copy of the caller's context. Unlike an executor's thread, a hung one doesn't keep the process from ending."""
     future: Future[T] = Future()
 
@@ -58,12 +54,3 @@ def in_thread(function: Callable[..., T], *arguments: object) -> Future[T]:
 
     Thread(target=copy_context().run, args=[run], name="outbox-inbox", daemon=True).start()
     return future
-
-
-def returns_coroutine(function: F) -> F:
-    """Makes `unittest.mock` and `asgiref` treat a plain function as an `async def`."""
-    if sys.version_info >= (3, 12):
-        inspect.markcoroutinefunction(function)
-    else:
-        vars(function)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
-    return function

@@ -81,7 +81,7 @@ def _corrected(value: Any, dumped: Any) -> Any:
     if getattr(value.__class__, "__pydantic_root_model__", False):
         return _corrected(value.root, dumped)
     if isinstance(dumped, list) and isinstance(value, _COLLECTIONS) and len(value) == len(dumped):
-        return list(map(_corrected, value, dumped))
+        return list(map(_corrected, value, dumped, strict=True))
     if not isinstance(dumped, dict):
         return dumped
     if isinstance(value, Mapping):

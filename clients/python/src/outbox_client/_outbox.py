@@ -1,13 +1,12 @@
 """`Outbox` and `AsyncOutbox`: they build each call, and give it to the adapter of the connection."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Coroutine, Iterable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from copy import copy
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from inspect import markcoroutinefunction
+from typing import Any, Self, Unpack
 from uuid import UUID
 
 from . import _calls
@@ -15,13 +14,9 @@ from ._adapters import async_adapter_for, follow_transactions, sync_adapter_for
 from ._calls import CancelOutcome, RescheduleOutcome
 from ._connections import AsyncConnection, SyncConnection
 from ._consumer import ReceivedMessage
-from ._coroutines import returns_coroutine
 from ._message import Key, Message, Options
 from ._schema import schema_name
 from ._wake import Waker, sender_for
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
 
 
 class _Base:
@@ -109,26 +104,26 @@ class AsyncOutbox(_Base):
     A call belongs to the transaction that is open when you make it, so await it before that transaction ends.
     """
 
-    @returns_coroutine
+    @markcoroutinefunction
     def enqueue(
         self, connection: AsyncConnection, destination: str, message_type: str, payload: object, **options: Unpack[Options]
     ) -> Coroutine[Any, Any, int]:
         """Enqueues a message and returns its row id. A `str` or `bytes` payload arrives as it is, and any other becomes JSON."""
         return self._start(connection, lambda: _calls.enqueue(Message(destination, message_type, payload, **options)))
 
-    @returns_coroutine
+    @markcoroutinefunction
     def enqueue_many(self, connection: AsyncConnection, messages: Iterable[Message]) -> Coroutine[Any, Any, list[int]]:
         """Enqueues all messages in one statement, and returns their row ids in the same order."""
         return self._start(connection, lambda: _calls.enqueue_many(messages))
 
-    @returns_coroutine
+    @markcoroutinefunction
     def cancel(
         self, connection: AsyncConnection, id: int | None = None, *, destination: str | None = None, message_id: UUID | str | None = None
     ) -> Coroutine[Any, Any, CancelOutcome]:
         """Deletes a message, unless a relay has claimed it. Pass its row id, or its destination and message id."""
         return self._start(connection, lambda: _calls.cancel(id, destination, message_id))
 
-    @returns_coroutine
+    @markcoroutinefunction
     def reschedule(
         self,
         connection: AsyncConnection,
@@ -141,7 +136,7 @@ class AsyncOutbox(_Base):
         """Changes when a message is due, unless a relay has claimed it. `None` means now."""
         return self._start(connection, lambda: _calls.reschedule(id, destination, message_id, available_at))
 
-    @returns_coroutine
+    @markcoroutinefunction
     def receive(self, connection: AsyncConnection, consumer: str, message: ReceivedMessage | UUID | str) -> Coroutine[Any, Any, bool]:
         """Returns True the first time that this consumer sees the message. Do the work in the same transaction.
 
@@ -153,5 +148,5 @@ class AsyncOutbox(_Base):
         """A transaction block for asyncpg and psycopg 3. It commits and wakes the relay, or else raises. A nested one is a savepoint."""
         return async_adapter_for(connection).transaction(**options)
 
-    def _start(self, connection: AsyncConnection, make_call: Callable[[], _calls.Call[_calls.T]]) -> Coroutine[Any, Any, _calls.T]:
+    def _start[T](self, connection: AsyncConnection, make_call: Callable[[], _calls.Call[T]]) -> Coroutine[Any, Any, T]:
         return async_adapter_for(connection).start(make_call, self._schema, self._waker)

@@ -55,7 +55,7 @@ def parse(text: str) -> Any:
     """Returns None for text that Python can't parse, such as very long numbers and deep nesting."""
     try:
         return json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

@@ -4,11 +4,8 @@ A connection outlives its transactions, so it can't answer that. A context varia
 started, and still has it after the scope has ended.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
-import sys
 import threading
 from collections.abc import Callable, Coroutine, Mapping
 from contextvars import Context, ContextVar
@@ -39,10 +36,7 @@ def _context_of(caller: Caller | None) -> Context | None:
     """Returns the context of a task that is waiting."""
     if not isinstance(caller, asyncio.Task) or caller.done():
         return None
-    if sys.version_info >= (3, 12):
-        return caller.get_context()
-    callbacks = getattr(getattr(caller, "_fut_waiter", None), "_callbacks", None) or ()  # Older versions have no public way.
-    return next((context for callback, context in callbacks if getattr(callback, "__self__", None) is caller), None)
+    return caller.get_context()
 
 
 def _has_unread_error(caller: Caller) -> bool:

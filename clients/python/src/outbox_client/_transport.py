@@ -103,7 +103,7 @@ def _binary_text(value: Any) -> str | None:
     """Returns the text in a Binary attribute, if it is one. boto3 gives bytes, and Lambda base64."""
     try:
         return (value if isinstance(value, bytes) else b64decode(value, validate=True)).decode()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
 
 

@@ -7,15 +7,12 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from . import _process
 from ._source import NAME_RULE, source_name
 from ._wake_queue import WakeQueue, import_boto3
 from ._wake_rounds import Rounds, rounds_of_this_process
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _EXIT_TIMEOUT_SECONDS = 10  # A short job has yet to build its SQS client and fetch credentials.
 
@@ -71,7 +68,7 @@ class Waker:
     sender: Sender
     body: str | None = "wake"
 
-    def for_source(self, source: object) -> "Waker":
+    def for_source(self, source: object) -> Waker:
         name = source_name(source)
         return Waker(self.sender, None if name is None else f'{{"source":"{name}"}}')
 
@@ -117,7 +114,7 @@ def flush(timeout: float = 2) -> None:
         timeout = rounds.wait_for(n_wakes, timeout)
 
 
-def flush_after(handler: Callable[P, T]) -> Callable[P, T]:
+def flush_after[**P, T](handler: Callable[P, T]) -> Callable[P, T]:
     """Decorates a Lambda handler, so that its wakes are sent before Lambda freezes the process."""
     if inspect.iscoroutinefunction(handler):
         raise TypeError("flush_after can't wait for an async function, so decorate the handler that runs it")

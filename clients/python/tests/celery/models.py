@@ -11,4 +11,4 @@ class Order(Base):
 
     id: Mapped[int] = mapped_column(primary_key=True)
     part_of: Mapped[int | None] = mapped_column(ForeignKey("celery_order.id"))
-    parts: Mapped[list["Order"]] = relationship()
+    parts: Mapped[list[Order]] = relationship()

@@ -1,7 +1,5 @@
 """Random programs that change rows and send tasks, and an interpreter for each library that records what became of their transactions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, field
@@ -99,7 +97,7 @@ class Run:
         for step in steps:
             try:
                 await self.steps([step])
-            except (Undo, DatabaseError, exc.SQLAlchemyError):
+            except Undo, DatabaseError, exc.SQLAlchemyError:
                 await self.recover()
 
     async def recover(self) -> None: ...

@@ -2,7 +2,7 @@
 
 import json
 from base64 import b64decode
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 from unittest import mock
 
@@ -24,7 +24,7 @@ from .conftest import Counts
 from .tasks import note
 
 pytestmark = pytest.mark.usefixtures("owner")
-NOON = datetime(2100, 1, 1, 12, tzinfo=timezone.utc)
+NOON = datetime(2100, 1, 1, 12, tzinfo=UTC)
 
 
 def message_for(database: DjangoClient, **options: Any) -> Any:

@@ -239,7 +239,6 @@ def test_a_process_that_exits_reports_only_its_lost_task(engine: Engine, counts:
 
 
 @only_sessions
-@pytest.mark.skipif(not hasattr(Session, "reset"), reason="close_resets_only needs SQLAlchemy 2.0.22")
 def test_a_session_that_is_closed_for_good_refuses_a_task(library: Any) -> None:
     session = type(library.connection)(library.engine, close_resets_only=False)
     wait(session.close())

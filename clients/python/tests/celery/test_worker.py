@@ -7,7 +7,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, closing, suppress
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -59,8 +59,8 @@ def send_each_kind(app: Celery) -> None:
     fail_once.delay()
     note.apply_async([{1}], serializer="pickle", compression="zlib")
     note.apply_async(["fifo"], queue="in.order.fifo")
-    note.apply_async(["expired"], expires=datetime.now(timezone.utc))
-    with time_machine.travel(datetime.now(timezone.utc) - timedelta(seconds=COUNTDOWN_SECONDS - 2)):  # Only its end is waited for.
+    note.apply_async(["expired"], expires=datetime.now(UTC))
+    with time_machine.travel(datetime.now(UTC) - timedelta(seconds=COUNTDOWN_SECONDS - 2)):  # Only its end is waited for.
         note.apply_async(["countdown"], countdown=COUNTDOWN_SECONDS)
 
 

@@ -3,8 +3,6 @@
 A step's name is its path: "h.2b.0" is the first step of job b, which the handler's third step starts. A write names its row after it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import cached_property

@@ -1,7 +1,5 @@
 """The relay as a child process. It inherits no variable, so it never sees your AWS credentials or profiles."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

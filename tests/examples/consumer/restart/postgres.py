@@ -35,7 +35,7 @@ class Postgres:
 
 
 @contextmanager
-def running_postgres() -> Generator[Postgres, None, None]:
+def running_postgres() -> Generator[Postgres]:
     with tempfile.TemporaryDirectory(prefix="outbox-postgres.") as folder:
         if USER:
             shutil.chown(folder, USER)

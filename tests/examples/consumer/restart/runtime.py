@@ -17,7 +17,7 @@ Invoke = Callable[[object], Any]
 
 
 @contextmanager
-def running_function(command: list[str], environment: dict[str, str]) -> Generator[Invoke, None, None]:
+def running_function(command: list[str], environment: dict[str, str]) -> Generator[Invoke]:
     events: Queue[bytes] = Queue()
     responses: Queue[bytes] = Queue()
 

@@ -2,15 +2,13 @@
 
 from collections.abc import Callable, Collection, Coroutine, Generator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from .._calls import Call
 from .._errors import NotInTransaction, raise_as_ours
 from .._scopes import ENDED, Caller, Scope, Stack, current_caller
 from .._statements import Style
 from .._wake import Waker
-
-T = TypeVar("T")
 
 _NO_BLOCK_NEEDED = "this library has a commit hook, so open the transaction as you always do"
 
@@ -39,12 +37,12 @@ class Adapter:
         """For the test helpers: the ids of messages that were enqueued outside their data's transaction, and an explanation."""
         return (), ""
 
-    def require_transaction(self, call: Call[T]) -> None:
+    def require_transaction[T](self, call: Call[T]) -> None:
         if call.needs_transaction and not self.is_in_transaction():
             raise NotInTransaction(f"call the outbox in the transaction that changes your data: {self.how_to_begin()}")
 
     @contextmanager
-    def translating_errors(self, call: Call[T], schema: str) -> Generator[None]:
+    def translating_errors[T](self, call: Call[T], schema: str) -> Generator[None]:
         """Put it around the call's own statement only, so that the application's errors stay as they are."""
         try:
             yield
@@ -54,7 +52,7 @@ class Adapter:
 
 
 class SyncAdapter(Adapter):
-    def run(self, call: Call[T], schema: str, waker: Waker | None = None) -> T:
+    def run[T](self, call: Call[T], schema: str, waker: Waker | None = None) -> T:
         raise NotImplementedError
 
     def transaction(self, **options: Any) -> AbstractContextManager[None]:
@@ -64,18 +62,18 @@ class SyncAdapter(Adapter):
 class AsyncAdapter(Adapter):
     stack: Stack
 
-    async def run_checked(self, call: Call[T], schema: str, waker: Waker | None, check: Callable[[], None]) -> T:
+    async def run_checked[T](self, call: Call[T], schema: str, waker: Waker | None, check: Callable[[], None]) -> T:
         """Runs the call. `check` raises if the connection is not in the caller's transaction, so nothing may suspend after it."""
         raise NotImplementedError
 
     def transaction(self, **options: Any) -> AbstractAsyncContextManager[None]:
         raise TypeError(_NO_BLOCK_NEEDED)
 
-    async def run(self, call: Call[T], schema: str) -> T:
+    async def run[T](self, call: Call[T], schema: str) -> T:
         """Runs a test helper's call, in whatever transaction is open."""
         return await self.run_checked(call, schema, None, lambda: None)
 
-    def start(self, make_call: Callable[[], Call[T]], schema: str, waker: Waker | None = None) -> Coroutine[Any, Any, T]:
+    def start[T](self, make_call: Callable[[], Call[T]], schema: str, waker: Waker | None = None) -> Coroutine[Any, Any, T]:
         """Ties a call to the transaction that is open now. Its coroutine may run much later, or never."""
         caller, had_begun = current_caller(), self.has_begun()
         try:

@@ -13,7 +13,7 @@ from .._calls import Call, only_value
 from .._errors import SetupError
 from .._statements import statement
 from .._wake import Waker
-from .base import SyncAdapter, T
+from .base import SyncAdapter
 
 # The schema and id of each message that had no atomic block but a TestCase's own.
 _strays_by_block: WeakKeyDictionary[object, set[tuple[str, int]]] = WeakKeyDictionary()
@@ -54,7 +54,7 @@ class Django(SyncAdapter):
             f"commit a task of Django by itself, or send a Celery task without the outbox; {self.how_to_begin()}"
         )
 
-    def run(self, call: Call[T], schema: str, waker: Waker | None = None) -> T:
+    def run[T](self, call: Call[T], schema: str, waker: Waker | None = None) -> T:
         arguments = call.make_arguments()
         self.require_transaction(call)
         with self.translating_errors(call, schema):

@@ -10,7 +10,7 @@ from .._errors import NotInTransaction
 from .._scopes import ENDED, current_caller, stack_of
 from .._statements import statement
 from .._wake import Waker
-from .base import Adapter, AsyncAdapter, SyncAdapter, T
+from .base import Adapter, AsyncAdapter, SyncAdapter
 from .block import Block, innermost_block, is_opened_by_framework, wake_after
 
 
@@ -59,7 +59,7 @@ class Driver(Adapter):
         """Whether a statement can queue behind another caller's ROLLBACK, and then commit by itself."""
         return bool(self.connection.autocommit)
 
-    async def run_checked(self, call: Call[T], schema: str, waker: Waker | None, check: Callable[[], None]) -> T:
+    async def run_checked[T](self, call: Call[T], schema: str, waker: Waker | None, check: Callable[[], None]) -> T:
         arguments = call.make_arguments()
         async with self.locked():
             await self.settle()
@@ -74,7 +74,7 @@ class Driver(Adapter):
                 wake_after(block, waker)
             return result
 
-    async def _run_guarded(self, call: Call[T], arguments: dict[str, Any], schema: str, block: Block | None) -> T:
+    async def _run_guarded[T](self, call: Call[T], arguments: dict[str, Any], schema: str, block: Block | None) -> T:
         """Lets Postgres confirm the transaction in the call's own statement."""
         expected = None
         if block:
@@ -95,7 +95,7 @@ class Driver(Adapter):
 
 
 class SyncDriver(Driver, SyncAdapter):
-    def run(self, call: Call[T], schema: str, waker: Waker | None = None) -> T:
+    def run[T](self, call: Call[T], schema: str, waker: Waker | None = None) -> T:
         return run_now(self.run_checked(call, schema, waker, lambda: self.stack.check(current_caller(), has_transaction=self.has_begun())))
 
     @contextmanager

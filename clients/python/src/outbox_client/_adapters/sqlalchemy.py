@@ -15,7 +15,7 @@ from .._errors import SetupError
 from .._scopes import stack_of
 from .._statements import statement
 from .._wake import Waker
-from .base import AsyncAdapter, SyncAdapter, T
+from .base import AsyncAdapter, SyncAdapter
 from .sqlalchemy_binds import writer_of
 from .sqlalchemy_close import AFTER_COMMIT, watch_close
 from .sqlalchemy_events import follow_transactions, wake_after_commit
@@ -71,7 +71,7 @@ class SqlAlchemy(SyncAdapter):
             return (), ""
         return {id for its_schema, id in transaction.ids_after_commit if its_schema == schema}, AFTER_COMMIT
 
-    def run(self, call: Call[T], schema: str, waker: Waker | None = None, check: Callable[[], None] = lambda: None) -> T:
+    def run[T](self, call: Call[T], schema: str, waker: Waker | None = None, check: Callable[[], None] = lambda: None) -> T:
         check()
         self._connect()
         self.require_transaction(call)
@@ -122,7 +122,7 @@ class AsyncSqlAlchemy(AsyncAdapter):
     def stray_messages(self, schema: str) -> tuple[Collection[int], str]:
         return self._sync.stray_messages(schema)
 
-    async def run_checked(self, call: Call[T], schema: str, waker: Waker | None, check: Callable[[], None]) -> T:
+    async def run_checked[T](self, call: Call[T], schema: str, waker: Waker | None, check: Callable[[], None]) -> T:
         async with self.stack.task_lock:
             result: T = await self.connection.run_sync(lambda _: self._sync.run(call, schema, waker, check))
         return result

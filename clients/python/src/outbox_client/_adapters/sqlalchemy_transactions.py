@@ -3,8 +3,6 @@
 A session has a transaction of its own, and so has each connection that it uses.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,10 +1,8 @@
 """`Inbox` and `AsyncInbox`: they handle each message once, in a transaction that they own."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import Any
 
 from .._consumer import ReceivedMessage
 from .._coroutines import run_now
@@ -15,18 +13,11 @@ from .consumer import KEEP, MARGIN, Consumer, OnError
 from .database import Database, is_from
 from .delivery import HandleOutcome
 from .pools import driver_database
-from .router import H, Handlers, Router
+from .router import Handler, Handlers, Router
 from .worker import work, work_async
 from .worker.supervisor import TIMEOUT, Stop, Worker
 
-if TYPE_CHECKING:
-    import typing_extensions
-
-    Tx = typing_extensions.TypeVar("Tx", default=Any)  # With a default, `inbox = Inbox(...)` needs no annotation.
-else:
-    Tx = TypeVar("Tx")
-
-_AsyncHandler = Callable[[Tx, ReceivedMessage], Awaitable[object]]
+type _AsyncHandler[Tx] = Callable[[Tx, ReceivedMessage], Awaitable[object]]
 
 
 class _Base:
@@ -54,7 +45,7 @@ class _Base:
         self._consumer = Consumer(_database_for(database, schema, self._is_async), consumer, keep, margin, s3, bucket, on_error)
 
 
-class SyncCalls(Generic[H]):
+class SyncCalls[H: Handler]:
     """What `Inbox` shares with Django's inbox. Only the arguments of their handlers differ."""
 
     _consumer: Consumer
@@ -96,7 +87,8 @@ class SyncCalls(Generic[H]):
         work(Worker(self._consumer, queue_url, Router(handler), concurrency, timeout, sqs, stop))
 
 
-class Inbox(_Base, SyncCalls[Callable[[Tx, ReceivedMessage], object]], Generic[Tx]):
+# With the default, `inbox = Inbox(...)` needs no annotation.
+class Inbox[Tx = Any](_Base, SyncCalls[Callable[[Tx, ReceivedMessage], object]]):
     """The inbox for psycopg 3, psycopg2 and SQLAlchemy. Create it once. It serves all threads.
 
     A handler takes `(connection, message)`, and must do all its work on that connection or session before it returns.
@@ -110,7 +102,7 @@ class Inbox(_Base, SyncCalls[Callable[[Tx, ReceivedMessage], object]], Generic[T
         run_now(self._consumer.database.close())
 
 
-class AsyncInbox(_Base, Generic[Tx]):
+class AsyncInbox[Tx = Any](_Base):
     """`Inbox` for asyncpg, and for the async classes of psycopg 3 and SQLAlchemy. It cancels a handler at the deadline."""
 
     _is_async = True

@@ -185,6 +185,6 @@ class Consumer:
         else:
             flush(seconds)
 
-    async def _within(self, deadline: Deadline, steps: Coroutine[Any, Any, _calls.T]) -> _calls.T:
+    async def _within[T](self, deadline: Deadline, steps: Coroutine[Any, Any, T]) -> T:
         """Nothing can interrupt sync code. Only Postgres' timeouts limit it."""
         return await (deadline.enforce(steps) if self.database.is_async else steps)

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Generator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
-from .._calls import Call, T
+from .._calls import Call
 from .._errors import NotCommitted, sqlstate_of
 from .._statements import plain_sql
 
@@ -28,7 +28,7 @@ class Checkout:
         """Opens the outermost transaction, or raises SetupError."""
         raise NotImplementedError
 
-    async def run(self, call: Call[T]) -> T:
+    async def run[T](self, call: Call[T]) -> T:
         raise NotImplementedError
 
     async def execute(self, sql: str) -> None:

@@ -5,12 +5,10 @@ import time
 from collections.abc import Callable, Coroutine
 from concurrent import futures
 from datetime import timedelta
-from typing import Any, TypeVar
+from typing import Any
 
 from .._coroutines import in_thread
 from .._errors import NotCommitted
-
-T = TypeVar("T")
 
 
 class OutOfTime(NotCommitted):
@@ -48,15 +46,15 @@ class Deadline:
         if self.has_passed():
             raise OutOfTime
 
-    def at_most(self, seconds: float) -> "Deadline":
+    def at_most(self, seconds: float) -> Deadline:
         left = self.seconds_left()
         return Deadline(seconds if left is None else min(seconds, left), self.grace_seconds)
 
-    def halved(self) -> "Deadline":
+    def halved(self) -> Deadline:
         left = self.seconds_left()
         return self if left is None else self.at_most(left / 2)
 
-    async def enforce(self, steps: Coroutine[Any, Any, T]) -> T:
+    async def enforce[T](self, steps: Coroutine[Any, Any, T]) -> T:
         """Cancels async steps at the deadline. Unlike `wait_for`, it doesn't wait for a rollback that hangs too."""
         if self._at is None:
             return await steps
@@ -75,7 +73,7 @@ class Deadline:
                 await asyncio.wait([task], timeout=self.grace_seconds)
         raise OutOfTime
 
-    def enforce_in_thread(self, function: Callable[[], T]) -> T:
+    def enforce_in_thread[T](self, function: Callable[[], T]) -> T:
         """Stops waiting for a blocking function at the deadline. The function itself goes on."""
         if self._at is None:
             return function()

@@ -6,7 +6,7 @@ from typing import Any
 
 from .._adapters.block import Block
 from .._adapters.driver import AsyncDriver, Driver
-from .._calls import Call, T
+from .._calls import Call
 from .._coroutines import resolved, uninterrupted
 from .._errors import NotCommitted, SetupError
 from .._statements import statement
@@ -42,7 +42,7 @@ class DriverCheckout(Checkout):
             raise
         await step(block.end(None))
 
-    async def run(self, call: Call[T]) -> T:
+    async def run[T](self, call: Call[T]) -> T:
         with self._driver.translating_errors(call, self.schema):
             sql, values = statement(call.name, call.make_arguments(), self.schema, self._driver.style)
             return call.result(await self._driver.fetch(self._take_prefix() + sql, values))

@@ -3,15 +3,14 @@
 import inspect
 from collections.abc import Mapping
 from functools import partial
-from typing import Any, NoReturn, TypeAlias, TypeVar
+from typing import Any, NoReturn
 
 from .._errors import SetupError, UnreadableMessage
 from .._transport import unwrap_record
 from .database import Database
 from .handler import Handler
 
-H = TypeVar("H", bound=Handler)
-Handlers: TypeAlias = H | Mapping[str, H]  # One for every message type, or one for each
+type Handlers[H: Handler] = H | Mapping[str, H]  # One for every message type, or one for each
 
 _OTHERS = "*"
 

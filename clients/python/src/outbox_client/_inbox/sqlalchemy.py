@@ -10,7 +10,7 @@ from sqlalchemy.exc import PendingRollbackError, UnboundExecutionError
 
 from .._adapters.base import Adapter
 from .._adapters.sqlalchemy_transactions import top_of
-from .._calls import Call, T
+from .._calls import Call
 from .._errors import NotCommitted, SetupError
 from .._handling import being_handled
 from .._statements import plain_sql, statement
@@ -84,7 +84,7 @@ class _SessionCheckout(Checkout):
             if self._inner:
                 self._inner.end(is_committed=is_committed)
 
-    async def run(self, call: Call[T]) -> T:
+    async def run[T](self, call: Call[T]) -> T:
         sql, values = statement(call.name, call.make_arguments(), self.schema, style_of(self.connection))
         with Adapter(self.connection).translating_errors(call, self.schema):
             return call.result(await self._call(lambda: self.connection.exec_driver_sql(sql, tuple(values)).scalar()))
@@ -110,7 +110,7 @@ class _SessionCheckout(Checkout):
                 await self._call(self.connection.invalidate)
             await self._call(self.connection.close)
 
-    async def _call(self, function: Callable[[], T]) -> T:
+    async def _call[T](self, function: Callable[[], T]) -> T:
         """An async session wraps sync objects, which work only in `run_sync`."""
         result: T = function() if self._given is self._session else await self._given.run_sync(lambda _: function())
         return result

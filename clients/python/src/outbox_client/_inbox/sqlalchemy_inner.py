@@ -5,7 +5,7 @@ import sys
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from functools import lru_cache, partial
-from typing import Any, TypeVar
+from typing import Any
 
 from sqlalchemy import Connection, Engine
 from sqlalchemy.orm import Session
@@ -14,8 +14,6 @@ from .._errors import NotCommitted, NotInTransaction
 from .._scopes import Caller, current_caller, has_raised
 from .sqlalchemy_session import CLOSED, HAS_RETURNED, HandlerSession, has_unflushed_changes, named_bind
 from .sqlalchemy_shared import SharedConnection
-
-S = TypeVar("S", bound=Session)
 
 # All of a session's statements pass through these.
 _STATEMENT_METHODS = ("execute", "scalar", "scalars", "flush", "bulk_save_objects", "bulk_insert_mappings", "bulk_update_mappings")
@@ -87,7 +85,7 @@ class InnerSessions:
         if self._shared.failure:
             raise self._shared.failure
 
-    def _close(self, session: "_InnerSession", close: Callable[[], object]) -> object:
+    def _close(self, session: _InnerSession, close: Callable[[], object]) -> object:
         """Only the caller's side sees its error, because an async session closes in a greenlet, and `async with` in another task."""
         if session._inbox_is_error_passing():
             self._shared.note_error(session)
@@ -108,7 +106,7 @@ def _subclass(mixin: type, own: type) -> type:
     return type(own.__name__, bases, {})
 
 
-def _with_turns(cls: type[S]) -> type[S]:
+def _with_turns[S: Session](cls: type[S]) -> type[S]:
     for name in _STATEMENT_METHODS:
         setattr(cls, name, _in_turn(cls, name))
     return cls

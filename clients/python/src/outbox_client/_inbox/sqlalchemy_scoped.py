@@ -31,7 +31,7 @@ class HandlerRegistry:
         self._by_home: dict[object, _Loan] = {}  # Another thread takes part only if it is in the handler's scope.
 
     @classmethod
-    def of(cls, given: Any) -> "HandlerRegistry":
+    def of(cls, given: Any) -> HandlerRegistry:
         scoped = getattr(given.remove, "__self__", given)  # It may be behind the application's proxy.
         registry = scoped.registry if isinstance(scoped.registry, cls) else cls(scoped.registry)
         scoped.registry = registry

@@ -4,8 +4,6 @@ Postgres's savepoints are a stack, but sessions end in any order. So a savepoint
 would undo another session's writes fails the message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from contextlib import contextmanager
 from dataclasses import dataclass

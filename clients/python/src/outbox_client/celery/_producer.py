@@ -4,7 +4,7 @@ import json
 import time
 from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 from uuid import UUID
@@ -41,7 +41,7 @@ class _Channel(SQS.Channel):
         self.requests: list[dict[str, Any]] = []
         super().__init__(*args, **kwargs)
 
-    def sqs(self, queue: str | None = None) -> "_Channel":
+    def sqs(self, queue: str | None = None) -> _Channel:
         return self
 
     def send_message(self, **request: Any) -> None:
@@ -124,5 +124,5 @@ def _available_at(eta: str | None, delay_seconds: int | None) -> datetime | None
     if eta:
         times.append(maybe_make_aware(maybe_iso8601(eta)))  # As the worker reads it.
     if delay_seconds:
-        times.append(datetime.now(timezone.utc) + timedelta(seconds=delay_seconds))
+        times.append(datetime.now(UTC) + timedelta(seconds=delay_seconds))
     return max(times, default=None)

@@ -1,10 +1,8 @@
 """The Django app, and the outbox's calls on Django's connections. Each call needs `transaction.atomic()` around it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
-from typing import TYPE_CHECKING
+from typing import Unpack
 from uuid import UUID
 
 from django.db import DEFAULT_DB_ALIAS, connections
@@ -15,9 +13,6 @@ from .._inbox.router import ignore
 from .._message import Message, Options
 from ._inbox import Inbox
 from ._settings import configured_outbox
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 __all__ = ["Inbox", "cancel", "enqueue", "enqueue_many", "ignore", "receive", "reschedule"]
 

@@ -75,7 +75,7 @@ def check_database(*, databases: Sequence[str] | None = None, **_: Any) -> list[
 @contextmanager
 def _closing_what_opens(connection: Any) -> Generator[None]:
     """`test --parallel` forks right after the checks. Its workers would share an open connection or pool, and so one database."""
-    pool = getattr(connection, "pool", None)  # Since Django 5.1
+    pool = getattr(connection, "pool", None)  # Only Postgres's backend has one.
     opens_connection, opens_pool = connection.connection is None, getattr(pool, "closed", False)
     try:
         yield

@@ -9,7 +9,7 @@ from typing import Any
 from django.db import DEFAULT_DB_ALIAS, Error, connections, transaction
 
 from .._adapters.django import Django, is_from_test
-from .._calls import Call, T
+from .._calls import Call
 from .._consumer import ReceivedMessage
 from .._errors import NotCommitted, SetupError
 from .._inbox import SyncCalls
@@ -87,7 +87,7 @@ class _DjangoCheckout(Checkout):
         with transaction.atomic(self.connection.alias, durable=True):
             yield
 
-    async def run(self, call: Call[T]) -> T:
+    async def run[T](self, call: Call[T]) -> T:
         return Django(self.connection).run(call, self.schema)
 
     async def execute(self, sql: str) -> None:
@@ -139,7 +139,7 @@ class _SilentRollbacks:
         self._callers_error = sys.exc_info()[1]
         self._depth_of_error, self._error_of_orm = 0, connection.rollback_exc
 
-    def __call__(self, execute: Callable[..., T], sql: object, *arguments: object) -> T:
+    def __call__[T](self, execute: Callable[..., T], sql: object, *arguments: object) -> T:
         depth = len(self._connection.atomic_blocks)
         if isinstance(sql, str) and sql.startswith("ROLLBACK TO SAVEPOINT"):
             # `save()` also marks the block after an error that never reached Postgres.

@@ -5,7 +5,7 @@ The app imports this module only if the project uses django-tenants. Nothing her
 
 import logging
 from contextlib import suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from django.apps import AppConfig, apps
@@ -72,7 +72,7 @@ def _follow_rename(before: Any, after: Any, using: str) -> None:
 def _set_aside(successor: Any, using: str) -> None:
     """Renames the outbox that this tenant would inherit."""
     name = _outbox_of(successor, using)
-    ending = f"_deleted_{datetime.now(timezone.utc):%Y%m%d_%H%M%S_%f}"
+    ending = f"_deleted_{datetime.now(UTC):%Y%m%d_%H%M%S_%f}"
     aside = name.encode()[: _MAX_NAME_BYTES - len(ending)].decode(errors="ignore") + ending
     with tenant_context(successor, database=using):
         _database.rename(connections[using], aside)

@@ -1,8 +1,6 @@
 """The functions of `outbox_client.testing` on Django's connections."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from typing import Unpack
 from urllib.parse import quote
 
 from django.db import DEFAULT_DB_ALIAS, connections
@@ -11,9 +9,6 @@ from .. import testing
 from ..testing._matching import EnqueuedMessage, Fields
 from ..testing._record import sqs_record
 from . import _settings
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 __all__ = ["assert_enqueued", "assert_not_enqueued", "clear", "database_url", "enqueued", "sqs_record"]
 __tracebackhide__ = True  # pytest shows the test's own line.

@@ -3,9 +3,7 @@
 Pass the connection or session that your code used. `outbox_client.testing.aio` has the same functions for async ones.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from typing import Unpack
 
 from .._adapters import follow_transactions, sync_adapter_for
 from .._connections import SyncConnection
@@ -13,9 +11,6 @@ from .._coroutines import run_now
 from .._schema import schema_name
 from ._matching import EnqueuedMessage, Fields, Search, delete_all
 from ._record import sqs_record
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 __all__ = ["EnqueuedMessage", "assert_enqueued", "assert_not_enqueued", "clear", "enqueued", "sqs_record"]
 __tracebackhide__ = True  # pytest shows the test's own line.

@@ -58,7 +58,7 @@ def _column_check(name: str, wanted: object) -> Check:
             value = key_text(wanted, name)
         elif not isinstance(wanted, datetime) or wanted.utcoffset() is None:
             raise TypeError("available_at must be a datetime with a time zone")
-    except (MessageRefused, ValueError):
+    except MessageRefused, ValueError:
         raise TypeError(f"no message can have {wanted!r} as its {name}") from None
     return lambda actual: bool(value == actual)
 

@@ -4,7 +4,7 @@ import json
 from base64 import b64decode
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Any
 from uuid import UUID
@@ -20,7 +20,7 @@ from ._task import arguments_in, celerys_arguments_in
 
 __tracebackhide__ = True  # pytest shows the test's own line.
 
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MOST_LISTED = 20
 
 
@@ -103,7 +103,7 @@ class Search:
         self._wanted = {name: value for name, value in named.items() if value is not None} | dict(fields)
         self._checks = [check_for(name, value) for name, value in self._wanted.items()]
 
-    async def run(self, adapter: SyncAdapter | AsyncAdapter, schema: str | None) -> "Search":
+    async def run(self, adapter: SyncAdapter | AsyncAdapter, schema: str | None) -> Search:
         """Fails if a match was enqueued outside its data's transaction."""
         self._messages = await _read_all(adapter, schema_name(schema))
         self.matches = [it for it in self._messages if all(check(it) for check in self._checks)]

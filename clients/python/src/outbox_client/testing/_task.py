@@ -18,7 +18,7 @@ def celerys_arguments_in(body: bytes) -> Arguments:
         envelope = json.loads(body if body.startswith(b"{") else b64decode(body, validate=True))
         content_type, encoding, headers = envelope["content-type"], envelope["content-encoding"], envelope["headers"]
         data = b64decode(envelope["body"])
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return None, None
     from kombu import compression, serialization
 
@@ -34,7 +34,7 @@ def _recipes_arguments_in(body: bytes) -> Arguments:
     try:
         payload = json.loads(body)
         json.dumps(payload, allow_nan=False)  # Python also reads NaN, which is not JSON.
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None, None
     match payload:
         case {"args": list(args), "kwargs": dict(kwargs)}:

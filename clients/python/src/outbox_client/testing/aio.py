@@ -1,17 +1,12 @@
 """The functions of `outbox_client.testing` for async connections and sessions."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from typing import Unpack
 
 from .._adapters import async_adapter_for
 from .._connections import AsyncConnection
 from .._schema import schema_name
 from ._matching import EnqueuedMessage, Fields, Search, delete_all
 from ._record import sqs_record
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 __all__ = ["assert_enqueued", "assert_not_enqueued", "clear", "enqueued", "sqs_record"]
 __tracebackhide__ = True  # pytest shows the test's own line.

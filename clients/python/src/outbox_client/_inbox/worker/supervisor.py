@@ -16,7 +16,7 @@ from datetime import timedelta
 from functools import partial
 from queue import Empty, SimpleQueue
 from threading import Event
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from ..._coroutines import in_thread
 from ..._errors import SetupError
@@ -27,7 +27,6 @@ from ..delivery import Delivery
 from ..router import Router
 from .queue import MOST_ENTRIES, Action, Queue, is_lasting
 
-T = TypeVar("T")
 Run = Callable[[Coroutine[Any, Any, Any]], Any]  # Runs the inbox's steps to their end
 
 TIMEOUT = timedelta(minutes=5)
@@ -104,7 +103,7 @@ class Worker:
         self._is_stopped = self._is_stopped or self._stop.is_set()
         return self._is_stopped
 
-    def _start(self, function: Callable[[], T], report: Callable[[futures.Future[T]], object]) -> futures.Future[T]:
+    def _start[T](self, function: Callable[[], T], report: Callable[[futures.Future[T]], object]) -> futures.Future[T]:
         future = in_thread(function)
         future.add_done_callback(lambda _: self._reports.append(partial(report, future)))
         future.add_done_callback(lambda _: self._has_reports.set())
@@ -264,7 +263,7 @@ class Worker:
                 if action != "extend" and not 0 < held.n_failed_requests < most_tries:
                     self._held.remove(held)
 
-    def _result_of(self, reply: futures.Future[T]) -> T | None:
+    def _result_of[T](self, reply: futures.Future[T]) -> T | None:
         if (error := reply.exception()) is None:
             return reply.result()
         self._log(logging.WARNING, "a request to SQS failed", error)
