@@ -120,6 +120,8 @@ test("json() gives an integer beyond the safe range as a string, and changes not
     "a\\": ["9007199254740992", "-9007199254740993", { b: "123456789012345678901234567890" }],
     c: 1,
   });
+  const deep = (await json(`${"[".repeat(4_000)}9007199254740993${"]".repeat(4_000)}`)) as unknown[];
+  assert.deepEqual(deep.flat(Number.POSITIVE_INFINITY), ["9007199254740993"]);
 
   const unchanged = [
     "[9007199254740991, -9007199254740991, 0.30000000000000004, 12345678901234567.5, 12345678901234567e2, 1e-12345678901234567, 6.02e+23]",

@@ -9,9 +9,9 @@ export function asString(value: unknown): string | undefined {
 }
 
 /** Undefined if the text is not JSON. The parser's own error would quote the payload. */
-export function parse(json: string, reviver?: typeof keepDigits): unknown {
+export function parse(json: string): unknown {
   try {
-    return JSON.parse(json, reviver);
+    return JSON.parse(json);
   } catch {
     return undefined;
   }
@@ -19,12 +19,25 @@ export function parse(json: string, reviver?: typeof keepDigits): unknown {
 
 /** The same as `parse`, but an integer that a number can't hold exactly becomes a string. */
 export function parsePayload(json: string): unknown {
-  return parse(json, /\d{16}/.test(json) ? keepDigits : undefined);
+  const value = parse(json);
+  return value !== undefined && /\d{16}/.test(json) ? JSON.parse(quoteUnsafeIntegers(json)) : value;
 }
 
-function keepDigits(_key: string, value: unknown, context?: { source?: string }): unknown {
-  const isUnsafe = typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d+$/.test(context?.source ?? "");
-  return isUnsafe ? context?.source : value;
+/** Takes valid JSON. A reviver would be ten times slower, and overflow the stack on deep JSON. */
+function quoteUnsafeIntegers(json: string): string {
+  const quoteOrNumber = /"|-?\d[\d.eE+-]*/g;
+  let quoted = "";
+  let copied = 0;
+  for (let match = quoteOrNumber.exec(json); match; match = quoteOrNumber.exec(json)) {
+    const [token] = match;
+    if (token === '"') {
+      quoteOrNumber.lastIndex = endOfString(json, match.index) + 1;
+    } else if (/^-?\d{16,}$/.test(token) && !Number.isSafeInteger(Number(token))) {
+      quoted += `${json.slice(copied, match.index)}"${token}"`;
+      copied = quoteOrNumber.lastIndex;
+    }
+  }
+  return quoted + json.slice(copied);
 }
 
 /** The text of each member of a valid JSON object, with the space around it. Parsing and printing it would round its long numbers. */
