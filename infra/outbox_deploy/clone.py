@@ -24,7 +24,8 @@ def missing_tools(architecture: str) -> list[str]:
         cure = "Run: xcode-select --install" if sys.platform == "darwin" else "On Debian or Ubuntu, run: sudo apt-get install gcc libc6-dev"
         missing.append(f"A C compiler.\n{cure}")
     if not find_spec("ensurepip"):
-        missing.append("Python's venv module, to install cargo-lambda.\nOn Debian or Ubuntu, run: sudo apt-get install python3-venv")
+        package = f"python3.{sys.version_info.minor}-venv"
+        missing.append(f"Python's venv module, to install cargo-lambda.\nOn Debian or Ubuntu, run: sudo apt-get install {package}")
     return missing
 
 

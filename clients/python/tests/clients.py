@@ -15,7 +15,6 @@ import psycopg2
 import psycopg2.extras
 import sqlalchemy
 from django.test import override_settings
-from packaging.version import Version
 from psycopg.conninfo import conninfo_to_dict
 from psycopg.rows import dict_row
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
@@ -91,24 +90,13 @@ class Client:
         wait(self.connection.close())
 
 
-class _UniquelyNaming(asyncpg.Connection):
-    def _get_unique_id(self, prefix: str) -> str:
-        return _unique_name()
-
-
-def _unique_statement_names() -> dict[str, Any]:
-    """SQLAlchemy has an option for this since 2.0.11."""
-    has_option = Version(sqlalchemy.__version__) >= Version("2.0.11")
-    return {"prepared_statement_name_func": _unique_name} if has_option else {"connection_class": _UniquelyNaming}
-
-
 class SqlAlchemyClient(Client):
     def __init__(self, url: str, is_pooled: bool, *, driver: str, is_async: bool, is_session: bool) -> None:
         arguments: dict[str, Any] = {}
         if is_pooled and driver == "psycopg":
             arguments = {"prepare_threshold": None}
         if is_pooled and driver == "asyncpg":
-            arguments = {"statement_cache_size": 0, "prepared_statement_cache_size": 0, **_unique_statement_names()}
+            arguments = {"statement_cache_size": 0, "prepared_statement_cache_size": 0, "prepared_statement_name_func": _unique_name}
         create: Any = create_async_engine if is_async else sqlalchemy.create_engine
         self.engine = create(sqlalchemy.make_url(url).set(drivername=f"postgresql+{driver}"), connect_args=arguments)
         self.is_async, self.is_session, self.is_asyncpg = is_async, is_session, driver == "asyncpg"

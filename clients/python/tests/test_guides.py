@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import urlsplit
 
-import django
 import psycopg
 import pytest
 
@@ -79,7 +78,6 @@ def test_the_django_guide_works_and_its_tests_pass_again_on_the_reused_database(
     assert queue.bodies() == ["wake", "wake"]  # From the two runs of the test that commits.
 
 
-@pytest.mark.skipif(django.VERSION < (6,), reason="django.tasks needs Django 6, so check-newest runs this test")
 def test_the_recipe_for_djangos_tasks_works(project: Project) -> None:
     follow_guide(project, "django", first_step="python manage.py makemigrations")
     follow(project, blocks(page("libraries/django-tasks.md")))

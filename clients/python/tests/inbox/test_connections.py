@@ -50,7 +50,6 @@ def test_a_restart_or_a_failover_between_messages_fails_none(name: str, owner: A
             assert library.handle(inbox, new_record()) == "handled"
 
 
-@pytest.mark.skipif(django.VERSION < (5, 1), reason="Django has a pool since 5.1")
 def test_a_restart_fails_no_message_with_djangos_pool(owner: Any, owner_url: str) -> None:
     with servers.login(owner_url, "outbox_consumer") as url, closing(LIBRARIES["django"](url, False)) as library:
         connection: Any = django.db.connections[library.database]

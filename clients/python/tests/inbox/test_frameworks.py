@@ -81,7 +81,6 @@ def test_work_that_a_session_drops_by_accident_fails_the_message(library: Librar
 
 
 @only("sqlalchemy_psycopg")
-@pytest.mark.skipif(not hasattr(Session, "reset"), reason="SQLAlchemy has reset() since 2.0.22")
 def test_resetting_a_session_fails_only_if_it_discards_work(library: Library, effects: Effects) -> None:
     def resets(session: Session, message: ReceivedMessage) -> None:
         session.add(Effect(name=message.text()))

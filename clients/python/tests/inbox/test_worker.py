@@ -241,7 +241,7 @@ def test_a_pool_that_is_too_small_fails_no_message(name: str, library: Library, 
         await sleep(library, 0.6)
         await library.write_body(tx, message)
 
-    connection: Any = django.db.connections[library.database] if name == "django" and django.VERSION >= (5, 1) else None
+    connection: Any = django.db.connections[library.database] if name == "django" else None
     if connection:
         connection.settings_dict["OPTIONS"]["pool"] = {"min_size": 3}
     queue = new_queue()

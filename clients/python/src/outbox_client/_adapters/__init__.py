@@ -36,7 +36,7 @@ def follow_transactions(*, may_import: bool = False) -> None:
 def watch_other_connections() -> None:
     """A handler may use SQLAlchemy or Django, whichever library its inbox has."""
     follow_transactions()
-    if "django.db" in sys.modules and sys.modules["django"].VERSION >= (4, 2) and sys.modules["django.conf"].settings.configured:
+    if "django.db" in sys.modules and sys.modules["django.conf"].settings.configured:
         import_module(".django_writes", __name__).watch_connections()
 
 

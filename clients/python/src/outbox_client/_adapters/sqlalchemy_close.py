@@ -28,9 +28,9 @@ def watch_close(session: Session, handled: BaseException | None) -> None:
     asyncio_extension = sys.modules.get("sqlalchemy.ext.asyncio")
     given = (asyncio_extension and asyncio_extension.async_session(session)) or session
     for name in ("close", "reset", "invalidate"):
-        if method := getattr(given, name, None):  # SQLAlchemy has reset() since 2.0.22.
-            own = method.args[0] if getattr(method, "func", None) is _close else method
-            setattr(given, name, partial(_close, own, session, handled))
+        method = getattr(given, name)
+        own = method.args[0] if getattr(method, "func", None) is _close else method
+        setattr(given, name, partial(_close, own, session, handled))
 
 
 def _close(close: Callable[[], object], session: Session, handled: BaseException | None) -> object:

@@ -42,8 +42,7 @@ class InnerSessions:
             self._callers[session] = current_caller()
             self._shared.turns.note_task(session)
             for name in ("close", "reset"):
-                if hasattr(given, name):  # SQLAlchemy has reset() since 2.0.22.
-                    setattr(given, name, partial(self._close, session, getattr(given, name)))
+                setattr(given, name, partial(self._close, session, getattr(given, name)))
 
     def removed(self, given: Any) -> None:
         """Code that ends with an error means to discard its changes."""
