@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 use std::os::unix::process::ExitStatusExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
@@ -19,19 +19,14 @@ use tokio::task::JoinHandle;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A command for one of the workspace's programs (`outbox`, `relay`, `purge`, `admin`), with none
-/// of the relay's or AWS's settings inherited; it is killed when dropped. `make test` has built it
-/// beside the tests.
+/// of the relay's or AWS's settings inherited; it is killed when dropped. `make test` has built it.
 ///
 /// It never calls the real AWS. Unless the test gives it an endpoint, its connections are refused.
 pub fn program(name: &str) -> Command {
-    let mut path: PathBuf = std::env::current_exe().unwrap();
-    path.pop();
-    if path.ends_with("deps") {
-        path.pop(); // Tests are in `deps`, programs in its parent.
-    }
-    path.push(name);
-    assert!(path.exists(), "{} is not built: run make test", path.display());
-    program_at(&path)
+    // Cargo puts a test some folders below the programs.
+    let this = std::env::current_exe().unwrap();
+    let path = this.ancestors().map(|folder| folder.join(name)).find(|path| path.is_file());
+    program_at(&path.unwrap_or_else(|| panic!("{name} is not built: run make test")))
 }
 
 /// Like [`program`], for an executable of another build.
