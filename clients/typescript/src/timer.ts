@@ -1,12 +1,14 @@
 // Timers that run in real time, even while a test has fake timers.
 
 const { setTimeout, clearTimeout } = globalThis;
+/** Fake timers replace the global class, but keep its prototype. */
+const RealAbortSignal = AbortSignal.prototype.constructor as unknown as typeof AbortSignal;
 /** A longer timer would fire at once. */
 export const LONGEST_MS = 2 ** 31 - 1;
 
-/** Aborts after this time. Fake timers leave `AbortSignal.timeout` alone. It doesn't keep the process alive. */
+/** Aborts after this time. It doesn't keep the process alive. */
 export function deadline(ms: number): AbortSignal {
-  return AbortSignal.timeout(ms > 0 ? Math.min(Math.ceil(ms), LONGEST_MS) : 0);
+  return RealAbortSignal.timeout(ms > 0 ? Math.min(Math.ceil(ms), LONGEST_MS) : 0);
 }
 
 /** Settles as the work does, or rejects when the signal aborts. The process stays alive until then. */
