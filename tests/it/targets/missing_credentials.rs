@@ -25,11 +25,11 @@ async fn assert_nothing_changed(db: &Database, n_messages: i64) {
 
 #[tokio::test]
 async fn refused_credentials_end_the_run_and_leave_messages_and_breaker_as_they_were() {
-    for (status, code) in [
-        (403, "ExpiredToken"),
-        (403, "InvalidClientTokenId"),
-        (403, "SignatureDoesNotMatch"),
-        (400, "UnrecognizedClientException"),
+    for (status, code, attempts) in [
+        (403, "ExpiredToken", 3), // The SDK fetches new credentials, and tries again.
+        (403, "InvalidClientTokenId", 1),
+        (403, "SignatureDoesNotMatch", 1),
+        (400, "UnrecognizedClientException", 1),
     ] {
         let db = Database::fresh().await;
         let endpoint = Endpoint::start();
@@ -44,7 +44,7 @@ async fn refused_credentials_end_the_run_and_leave_messages_and_breaker_as_they_
         let report = relay.run_for(MINUTE, None, &CancellationToken::new()).await.unwrap();
         let fault = report.own_fault.unwrap();
         assert!(code.starts_with(&fault.code) && fault.detail.contains("renew them"), "{fault:?}");
-        assert!(endpoint.calls() <= 3, "{}", endpoint.calls());
+        assert!(endpoint.calls() <= 3 * attempts, "{code}: {}", endpoint.calls());
         assert_nothing_changed(&db, 60).await;
 
         endpoint.answer_always(|_| Answer::Accept);
