@@ -12,8 +12,9 @@ from .batch import BatchResponse, Counts, LambdaContext
 from .consumer import KEEP, MARGIN, Consumer, OnError
 from .database import Database, is_from
 from .delivery import HandleOutcome
+from .handler import Handler
 from .pools import driver_database
-from .router import Handler, Handlers, Router
+from .router import Handlers, Router
 from .worker import work, work_async
 from .worker.supervisor import TIMEOUT, Stop, Worker
 
