@@ -13,7 +13,11 @@ def certify(host, folder):
     ca_name = name_of("outbox e2e")
     ca = certificate(ca_name, ca_name, ca_key.public_key())
     ca = ca.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+    # Python's TLS demands the key's usage and both identifiers.
+    ca = ca.add_extension(x509.KeyUsage(*[False] * 5, key_cert_sign=True, crl_sign=True, encipher_only=False, decipher_only=False), critical=True)
+    ca = ca.add_extension(x509.SubjectKeyIdentifier.from_public_key(ca_key.public_key()), critical=False)
     server = certificate(name_of(host), ca_name, key.public_key())
+    server = server.add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(ca_key.public_key()), critical=False)
     server = server.add_extension(x509.SubjectAlternativeName([x509.DNSName(host)]), critical=False)
     write(folder / "ca.pem", ca.sign(ca_key, hashes.SHA256()))
     write(folder / "server.pem", server.sign(ca_key, hashes.SHA256()))
