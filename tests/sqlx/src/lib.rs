@@ -1,6 +1,6 @@
 //! Tests the feature `sqlx` of both crates beside tokio-postgres. `make check-features` runs them.
 
-// Only the feature's tests use these, or none does. Cargo.toml says why every build has them.
+// Without the feature `sqlx`, Cargo would report these dependencies as unused.
 use {
     anyhow as _, futures_executor as _, outbox_consumer as _, tokio_stream as _,
     tracing_subscriber as _,
