@@ -66,7 +66,7 @@ enum Nesting {
     Object,
     /// Behind a comma of an array.
     Comma,
-    /// In a file whose beginning was skipped: there may be an array around it.
+    /// In a file whose beginning was skipped, until a comma or a bracket shows if this is an array.
     Unknown,
 }
 
@@ -152,10 +152,9 @@ impl<R: BufRead> FileReader<R> {
                 // A byte order mark stands where files were joined, a record separator in a JSON
                 // sequence.
                 (b' ' | b'\t' | b'\n' | 0x1e | 0xef | 0xbb | 0xbf, nesting) => nesting,
-                (b',' | b'[' | b']', Unknown) => Unknown,
-                (b'[', Outside) => ArrayStart,
-                (b',', Object) => Comma,
-                (b']', ArrayStart | Object) => Outside,
+                (b'[', Outside | Unknown) => ArrayStart,
+                (b',', Object | Unknown) => Comma,
+                (b']', ArrayStart | Object | Unknown) => Outside,
                 (b']', Comma) => return Err(self.bad("trailing comma before the end of an array")),
                 (b',', Outside) => {
                     return Err(self.bad(

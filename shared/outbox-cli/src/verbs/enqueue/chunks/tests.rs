@@ -127,6 +127,24 @@ fn the_from_line_option_skips_earlier_lines_without_parsing_them() {
 }
 
 #[test]
+fn reading_can_continue_at_any_line_between_the_objects_of_arrays() {
+    let text = format!("[\n{GOOD},\n{GOOD}\n,{GOOD}\n]\n[{GOOD}\n]\n{GOOD}");
+    for first in 1..=8 {
+        let expected: Vec<u64> = [2, 3, 4, 6, 8].into_iter().filter(|&it| it >= first).collect();
+        assert_eq!(transactions(from_line(&text, first).collect()), [expected]);
+    }
+}
+
+#[test]
+fn an_array_that_is_cut_off_is_also_refused_after_skipped_lines() {
+    for rest in [format!("{GOOD},"), format!("{GOOD},\n{GOOD}"), format!("]\n[{GOOD}")] {
+        let text = format!("[\n{rest}\n");
+        let BadLine { problem, .. } = from_line(&text, 2).last().unwrap().unwrap_err();
+        assert!(problem.contains("cut off"), "{rest}: {problem}");
+    }
+}
+
+#[test]
 fn reading_stops_at_a_bad_line_with_an_error_that_gives_its_position_and_cause() {
     for (bad, named) in [
         ("nonsense", "column 2"),
