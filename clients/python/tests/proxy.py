@@ -1,14 +1,36 @@
-"""A bad network between the tests and Postgres."""
+"""Proxies between the tests and Postgres: one counts round trips, and one is a bad network."""
 
 import select
 import socket
 import threading
 import time
-from contextlib import suppress
+from collections.abc import Generator
+from contextlib import contextmanager, suppress
 from random import Random
 from urllib.parse import urlsplit
 
 from . import servers
+
+
+@contextmanager
+def counting_proxy(url: str) -> Generator[tuple[str, list[str]]]:
+    """Passes one connection on. The list gets an entry each time the other side starts to speak."""
+    server, turns = urlsplit(url), ["server"]
+
+    def forward() -> None:
+        with listener.accept()[0] as client, socket.create_connection((server.hostname, server.port or 5432)) as database:
+            while True:
+                source = select.select([client, database], [], [])[0][0]
+                if not (data := source.recv(65536)):
+                    return
+                speaker, target = ("client", database) if source is client else ("server", client)
+                if turns[-1] != speaker:
+                    turns.append(speaker)
+                target.sendall(data)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=forward, daemon=True).start()
+        yield servers.with_port(url, listener.getsockname()[1]), turns
 
 
 class FaultyProxy:

@@ -1,13 +1,8 @@
 """What each library sends: how often, to which schema, and what its errors show."""
 
-import select
-import socket
-import threading
 import traceback
-from collections.abc import Generator
-from contextlib import closing, contextmanager
+from contextlib import closing
 from typing import Any
-from urllib.parse import urlsplit
 from uuid import uuid4
 
 import pytest
@@ -17,6 +12,7 @@ from outbox_client import Message, MessageRefused, install_sql, testing
 
 from . import servers
 from .clients import CLIENTS, Client
+from .proxy import counting_proxy
 
 ODD_SCHEMA = 'My "odd" :name %s {id} $1'
 
@@ -25,27 +21,6 @@ ODD_SCHEMA = 'My "odd" :name %s {id} $1'
 def odd_schema(owner_url: str) -> str:
     servers.execute(owner_url, install_sql(schema=ODD_SCHEMA))
     return ODD_SCHEMA
-
-
-@contextmanager
-def counting_proxy(url: str) -> Generator[tuple[str, list[str]]]:
-    """Passes one connection on. The list gets an entry each time the other side starts to speak."""
-    server, turns = urlsplit(url), ["server"]
-
-    def forward() -> None:
-        with listener.accept()[0] as client, socket.create_connection((server.hostname, server.port or 5432)) as database:
-            while True:
-                source = select.select([client, database], [], [])[0][0]
-                if not (data := source.recv(65536)):
-                    return
-                speaker, target = ("client", database) if source is client else ("server", client)
-                if turns[-1] != speaker:
-                    turns.append(speaker)
-                target.sendall(data)
-
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        threading.Thread(target=forward, daemon=True).start()
-        yield servers.with_port(url, listener.getsockname()[1]), turns
 
 
 @pytest.mark.parametrize("name", CLIENTS)

@@ -4,6 +4,7 @@ mod copies;
 mod database;
 mod denying;
 mod in_s3;
+mod read_ahead;
 mod selections;
 
 use outbox_tests::{Bucket, Database, Process, Queue};

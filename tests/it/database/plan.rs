@@ -10,6 +10,7 @@ use crate::database::statement;
 use crate::relay::claim::{claim, claim_of_both, quota};
 
 mod aged;
+mod backlog;
 mod blocked;
 mod history;
 mod million_rows;

@@ -18,6 +18,7 @@ from outbox_client import AsyncInbox, Inbox, Outbox, OutboxError, SetupError, in
 
 from .. import servers
 from ..clients import wait
+from ..proxy import counting_proxy
 from .conftest import Effects, only
 from .libraries import LIBRARIES, Library, lambda_context, new_record
 
@@ -33,6 +34,17 @@ def test_it_works_through_a_transaction_pooler(name: str, pooled_url: str, effec
         event = {"Records": [new_record() for _ in range(7)] * 2}
         response = wait(library.inbox().consume(event, lambda_context(60_000), library.native(library.write_body)))
     assert (response, effects(), caplog.messages) == ({"batchItemFailures": []}, ["a"] * 7, [])
+
+
+@only("psycopg_function", "sqlalchemy_psycopg", "django")
+def test_a_deadline_takes_no_round_trip_of_its_own(name: str, producer_url: str) -> None:
+    expected = ["BEGIN", "receive", "write", "the check", "COMMIT"] + ["SAVEPOINT", "RELEASE"] * name.startswith("sqlalchemy")
+    with counting_proxy(producer_url) as (url, turns), closing(LIBRARIES[name](url, False)) as library:
+        inbox = library.inbox()
+        for _ in range(2):  # The first also connects, and deletes expired rows.
+            before = len(turns)
+            assert library.consume(inbox, [new_record()], context=lambda_context(60_000)) == []
+        assert turns[before:].count("client") == len(expected)
 
 
 def test_a_restart_or_a_failover_between_messages_fails_none(name: str, owner: Any, owner_url: str) -> None:

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use outbox_consumer::DEADLINE_MARGIN;
+use outbox_tests::proxy::Proxy;
 use outbox_tests::{Database, Limit, with_enough_time};
 
 use super::{batch, counts, effects, event, execute, handler, in_a_minute, inbox, set_up};
@@ -29,6 +30,17 @@ async fn the_deadline_only_lowers_timeouts() {
         // The purge after the first message has worked too.
         assert_eq!(db.value::<i64>("SELECT count(*) FROM outbox.inbox").await, 1, "{prepare}");
     }
+}
+
+#[tokio::test]
+async fn the_deadline_takes_no_statement_of_its_own() {
+    let db = Database::fresh().await;
+    let (proxy, url) = Proxy::to_database(&db.url_as("outbox_consumer").await).await;
+    let inbox = inbox(&url);
+    proxy.record();
+    let response = inbox.consume(event(&batch(["SELECT"])), in_a_minute(), execute).await;
+    assert_eq!(response.counts, counts(1, 0, 0, 0));
+    assert_eq!(proxy.steps(), ["connect", "begin", "receive_for", "commit"]);
 }
 
 /// The statement that sets the limits is the one that waits.
