@@ -40,7 +40,7 @@ async fn the_deadline_takes_no_statement_of_its_own() {
     proxy.record();
     let response = inbox.consume(event(&batch(["SELECT"])), in_a_minute(), execute).await;
     assert_eq!(response.counts, counts(1, 0, 0, 0));
-    assert_eq!(proxy.steps(), ["connect", "begin", "receive_for", "commit"]);
+    assert_eq!(proxy.steps(), ["connect", "receive_for", "commit"]);
 }
 
 /// The statement that sets the limits is the one that waits.
