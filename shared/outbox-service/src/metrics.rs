@@ -7,7 +7,7 @@ mod table;
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use outbox::Destinations;
 use outbox_engine::RunProgress;
@@ -44,7 +44,7 @@ struct KnownBacklog {
 impl PrometheusMetrics {
     pub(crate) fn new() -> Self {
         let table = MetricTable::new();
-        table.start_time.set(unix_time());
+        table.start_time.set(unix_time(SystemTime::now()));
         table
             .build
             .get_or_create(&vec![("version", env!("CARGO_PKG_VERSION").to_owned())])
@@ -97,7 +97,7 @@ impl PrometheusMetrics {
 
     pub(crate) fn run_ended(&self, has_failed: bool) {
         self.table.runs.inc();
-        self.table.last_run.get_or_create(NO_LABELS).set(unix_time());
+        self.table.last_run.get_or_create(NO_LABELS).set(unix_time(SystemTime::now()));
         self.table.failed_runs.inc_by(has_failed.into());
     }
 
@@ -139,8 +139,8 @@ impl PrometheusMetrics {
     }
 
     /// Notes when anyone last purged.
-    pub(crate) fn last_purge_was(&self, ago: Duration) {
-        self.table.last_purge.get_or_create(NO_LABELS).set(unix_time() - ago.as_secs_f64());
+    pub(crate) fn last_purge_ended_at(&self, time: SystemTime) {
+        self.table.last_purge.get_or_create(NO_LABELS).set(unix_time(time));
     }
 
     /// All metrics in Prometheus's text format.
@@ -212,8 +212,8 @@ fn gauge(count: impl TryInto<u32>) -> f64 {
     count.try_into().unwrap_or(u32::MAX).into()
 }
 
-fn unix_time() -> f64 {
-    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64()
+fn unix_time(time: SystemTime) -> f64 {
+    time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs_f64()
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 
 use std::cell::RefCell;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use outbox_ops::meaning::{PURGE_BEHIND, PURGE_SETTINGS};
 use outbox_ops::purger::{Purger, Start, has_more, log_failure};
@@ -86,9 +86,17 @@ impl PurgeSchedule {
         };
         let not_due = RefCell::new(Vec::new());
         let is_due = async |store: &Store| {
+            // Taken before the query, so that a slow answer can't make the purge look more recent.
+            let asked_at = SystemTime::now();
             let Some(last) = store.last_runs().await?.purge else { return Ok(true) };
             let wait = replica.wait_after(&last, is_start);
-            not_due.borrow_mut().extend((!wait.is_zero()).then_some((wait, last)));
+            if !wait.is_zero() {
+                not_due.borrow_mut().push(NextPurge {
+                    due_at: Instant::now() + wait,
+                    last_ended_at: asked_at - age(&last),
+                    last_by: last.run_by,
+                });
+            }
             Ok(wait.is_zero())
         };
         // Each turn of a source records its own run.
@@ -114,17 +122,18 @@ impl PurgeSchedule {
             tracing::warn!(error = failure.message, "could not look up the last purge, retrying");
             return Ok(pause);
         }
-        if let Some((wait, last)) = not_due.take().into_iter().min_by_key(|(wait, _)| *wait) {
-            metrics.last_purge_was(age(&last));
+        if let Some(next) = not_due.take().into_iter().min_by_key(|it| it.due_at) {
+            metrics.last_purge_ended_at(next.last_ended_at);
+            let wait = next.due_at.saturating_duration_since(Instant::now());
             tracing::info!(
-                last_by = last.run_by,
+                last_by = next.last_by,
                 wait_seconds = wait.as_secs(),
                 "purge is not due yet"
             );
             // Sources become due one after the other, and each check visits them all.
             pause = pause.min(if catalogue.is_single() { wait } else { wait.max(GRACE) });
         } else if !ended.reports.is_empty() {
-            metrics.last_purge_was(Duration::ZERO);
+            metrics.last_purge_ended_at(SystemTime::now());
         }
         if !ended.reports.is_empty() || !ended.failures.is_empty() {
             metrics.purge_ended(purger.log(&ended).is_err());
@@ -135,6 +144,14 @@ impl PurgeSchedule {
             ended.n_unvisited > 0 || succeeded.any(|(_, it)| has_more(it.drained, it.purged));
         Ok(if goes_on { BREATHER } else { pause })
     }
+}
+
+/// An outbox's purge that is not due yet. It holds times, not durations, because purging the other
+/// sources can take an hour before it is read.
+struct NextPurge {
+    due_at: Instant,
+    last_ended_at: SystemTime,
+    last_by: String,
 }
 
 /// Decides when this replica purges.

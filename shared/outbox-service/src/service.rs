@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::SystemTime;
 
 use outbox_runtime::Settings;
 use outbox_runtime::advice::Failure;
@@ -75,7 +75,7 @@ impl Service<'_> {
             }
             let catalogue = catalogue_of(sources, &own, SourceRole::Admin)?;
             // Without a value, no alert would fire for a purge that never reaches its database.
-            metrics.last_purge_was(Duration::ZERO);
+            metrics.last_purge_ended_at(SystemTime::now());
             purge::start(own, catalogue, name.clone(), Arc::clone(&metrics))?;
         }
         if !relay.enabled {

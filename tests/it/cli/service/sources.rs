@@ -3,6 +3,8 @@
 //! A *wake* is a small SQS message that starts a relay run. A *source* is one of many outboxes that
 //! a relay serves. A *sweep* serves all outboxes in turn.
 
+use std::time::SystemTime;
+
 use outbox_tests::Queue;
 use outbox_tests::endpoint::Endpoint;
 
@@ -77,4 +79,31 @@ async fn a_service_for_one_source_sends_and_purges_only_there() {
     let n_rows =
         "SELECT ARRAY[(SELECT count(*) FROM acme.message), (SELECT count(*) FROM globex.message)]";
     assert_eq!(db.value::<Vec<i64>>(n_rows).await, [1, 2]);
+}
+
+#[tokio::test]
+async fn a_slow_purge_of_one_source_does_not_make_the_last_purge_of_another_look_more_recent() {
+    let (db, endpoint) = (tenants(&["acme", "globex"]).await, Endpoint::start());
+    db.run(
+        "SELECT acme.record_run('purge', 'another replica', 500, NULL, '{}');
+         UPDATE acme.run SET started_at = started_at - ago, ended_at = ended_at - ago
+         FROM make_interval(secs => 1200) AS ago",
+    )
+    .await;
+    let ended_by = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs_f64() - 1200.0;
+
+    // Nothing but the purge writes to globex's runs, because the relay is disabled.
+    let other = db.connect().await;
+    other.batch_execute("BEGIN; LOCK globex.run IN SHARE MODE").await.unwrap();
+    let mut command = for_sources("outbox", &db.url_as("outbox_relay").await, &endpoint, None);
+    command
+        .env("OUTBOX_ENABLED", "false")
+        .env("OUTBOX_PURGE_DATABASE_URL", db.url_as("outbox_admin").await);
+    let service = Service::start(command).await;
+    db.lock_waits(1).await;
+    other.batch_execute("COMMIT").await.unwrap();
+
+    assert_eq!(service.logs("purge is not due yet").await["last_by"], "another replica");
+    let last_purge = service.value("outbox_last_purge_timestamp_seconds").await.unwrap();
+    assert!((ended_by - 60.0..=ended_by).contains(&last_purge), "{last_purge} for {ended_by}");
 }
