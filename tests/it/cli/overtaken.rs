@@ -1,7 +1,7 @@
 //! Every command takes the id that `enqueue` returned, also if the commit drew a new one.
 
 use outbox_tests::{Bucket, Database};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::replay::archive::purge;
 use super::replay::{reply, run};
@@ -60,6 +60,26 @@ async fn after_a_discard_by_either_id_the_audit_names_the_message_by_both() {
             assert_eq!(reply(&db, &format!("show {id}"), 1).await["audit"][0]["action"], "discard");
         }
     }
+}
+
+#[tokio::test]
+async fn a_discard_records_each_message_id_under_every_id_that_its_message_had() {
+    let file = std::env::temp_dir().join(format!("outbox-{}.ndjson", uuid::Uuid::new_v4()));
+    let save = format!("--all --save {}", file.display());
+    for (set_up, selection) in [(DIE, "--all"), (DIE, &save), ("", "2 3 --pending")] {
+        let db = with_a_moved_message().await;
+        db.run(set_up).await;
+        let message_id_of = async |id: i64| -> String {
+            db.value(&format!("SELECT message_id::text FROM outbox.message WHERE id = {id}")).await
+        };
+        let (quick, slow) = (message_id_of(2).await, message_id_of(3).await);
+
+        reply(&db, &format!("discard {selection} --reason wrong --yes"), 0).await;
+        let details: Value =
+            db.value("SELECT details FROM outbox.audit WHERE action = 'discard'").await;
+        assert_eq!(details, json!({ "1": slow, "2": quick, "3": slow }), "{selection}");
+    }
+    std::fs::remove_file(file).unwrap();
 }
 
 #[tokio::test]

@@ -20,7 +20,8 @@ WITH discarded AS (
 ),
 counted AS (
     SELECT count(*) AS n_messages,
-           jsonb_object_agg(id, message_id) || jsonb_object_agg(coalesce(enqueued_as, id), message_id) AS message_ids,
+           jsonb_object_agg(id, message_id)
+               || coalesce(jsonb_object_agg(enqueued_as, message_id) FILTER (WHERE enqueued_as IS NOT NULL), '{}') AS message_ids,
            range_agg(int8range(id, id, '[]'))
                + coalesce(range_agg(int8range(enqueued_as, enqueued_as, '[]')) FILTER (WHERE enqueued_as IS NOT NULL), '{}') AS changed_ids
     FROM discarded
