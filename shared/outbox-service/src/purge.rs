@@ -87,13 +87,13 @@ impl PurgeSchedule {
         let not_due = RefCell::new(Vec::new());
         let is_due = async |store: &Store| {
             // Taken before the query, so that a slow answer can't make the purge look more recent.
-            let asked_at = SystemTime::now();
+            let queried_at = SystemTime::now();
             let Some(last) = store.last_runs().await?.purge else { return Ok(true) };
             let wait = replica.wait_after(&last, is_start);
             if !wait.is_zero() {
                 not_due.borrow_mut().push(NextPurge {
                     due_at: Instant::now() + wait,
-                    last_ended_at: asked_at - age(&last),
+                    last_ended_at: queried_at - age(&last),
                     last_by: last.run_by,
                 });
             }
@@ -122,8 +122,13 @@ impl PurgeSchedule {
             tracing::warn!(error = failure.message, "could not look up the last purge, retrying");
             return Ok(pause);
         }
-        if let Some(next) = not_due.take().into_iter().min_by_key(|it| it.due_at) {
-            metrics.last_purge_ended_at(next.last_ended_at);
+        let not_due = not_due.take();
+        if !ended.reports.is_empty() {
+            metrics.last_purge_ended_at(SystemTime::now());
+        } else if let Some(latest) = not_due.iter().map(|it| it.last_ended_at).max() {
+            metrics.last_purge_ended_at(latest);
+        }
+        if let Some(next) = not_due.iter().min_by_key(|it| it.due_at) {
             let wait = next.due_at.saturating_duration_since(Instant::now());
             tracing::info!(
                 last_by = next.last_by,
@@ -132,8 +137,6 @@ impl PurgeSchedule {
             );
             // Sources become due one after the other, and each check visits them all.
             pause = pause.min(if catalogue.is_single() { wait } else { wait.max(GRACE) });
-        } else if !ended.reports.is_empty() {
-            metrics.last_purge_ended_at(SystemTime::now());
         }
         if !ended.reports.is_empty() || !ended.failures.is_empty() {
             metrics.purge_ended(purger.log(&ended).is_err());
@@ -147,7 +150,7 @@ impl PurgeSchedule {
 }
 
 /// An outbox's purge that is not due yet. It holds times, not durations, because purging the other
-/// sources can take an hour before it is read.
+/// sources can take an hour.
 struct NextPurge {
     due_at: Instant,
     last_ended_at: SystemTime,

@@ -63,7 +63,7 @@ async fn after_a_discard_by_either_id_the_audit_names_the_message_by_both() {
 }
 
 #[tokio::test]
-async fn a_discard_records_each_message_id_under_every_id_that_its_message_had() {
+async fn a_discard_records_the_message_id_under_the_current_and_the_enqueued_id() {
     let file = std::env::temp_dir().join(format!("outbox-{}.ndjson", uuid::Uuid::new_v4()));
     let save = format!("--all --save {}", file.display());
     for (set_up, selection) in [(DIE, "--all"), (DIE, &save), ("", "2 3 --pending")] {

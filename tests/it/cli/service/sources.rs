@@ -81,29 +81,30 @@ async fn a_service_for_one_source_sends_and_purges_only_there() {
     assert_eq!(db.value::<Vec<i64>>(n_rows).await, [1, 2]);
 }
 
+/// The service records its settings in each source, after it has looked up that source's last purge.
 #[tokio::test]
-async fn a_slow_purge_of_one_source_does_not_make_the_last_purge_of_another_look_more_recent() {
+async fn the_gauge_shows_the_latest_purge_of_any_source_even_if_checking_them_is_slow() {
     let (db, endpoint) = (tenants(&["acme", "globex"]).await, Endpoint::start());
-    db.run(
-        "SELECT acme.record_run('purge', 'another replica', 500, NULL, '{}');
-         UPDATE acme.run SET started_at = started_at - ago, ended_at = ended_at - ago
-         FROM make_interval(secs => 1200) AS ago",
-    )
-    .await;
-    let ended_by = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs_f64() - 1200.0;
+    for (tenant, seconds_ago) in [("acme", 3_600), ("globex", 600)] {
+        db.run(&format!(
+            "SELECT {tenant}.record_run('purge', 'replica of {tenant}', 500, NULL, '{{}}');
+             UPDATE {tenant}.run SET started_at = started_at - ago, ended_at = ended_at - ago
+             FROM make_interval(secs => {seconds_ago}) AS ago;
+             CREATE FUNCTION {tenant}.sleep() RETURNS trigger LANGUAGE plpgsql
+             AS $$ BEGIN PERFORM pg_sleep(0.5); RETURN NULL; END $$;
+             CREATE TRIGGER sleep AFTER UPDATE OF purge ON {tenant}.identity
+             EXECUTE FUNCTION {tenant}.sleep()"
+        ))
+        .await;
+    }
+    let ended_by = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs_f64() - 600.0;
 
-    // Nothing but the purge writes to globex's runs, because the relay is disabled.
-    let other = db.connect().await;
-    other.batch_execute("BEGIN; LOCK globex.run IN SHARE MODE").await.unwrap();
     let mut command = for_sources("outbox", &db.url_as("outbox_relay").await, &endpoint, None);
     command
         .env("OUTBOX_ENABLED", "false")
         .env("OUTBOX_PURGE_DATABASE_URL", db.url_as("outbox_admin").await);
     let service = Service::start(command).await;
-    db.lock_waits(1).await;
-    other.batch_execute("COMMIT").await.unwrap();
-
-    assert_eq!(service.logs("purge is not due yet").await["last_by"], "another replica");
+    assert_eq!(service.logs("purge is not due yet").await["last_by"], "replica of acme");
     let last_purge = service.value("outbox_last_purge_timestamp_seconds").await.unwrap();
     assert!((ended_by - 60.0..=ended_by).contains(&last_purge), "{last_purge} for {ended_by}");
 }
