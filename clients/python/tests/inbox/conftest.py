@@ -1,5 +1,6 @@
 from collections.abc import Callable, Iterator
 from contextlib import closing
+from random import Random
 from typing import Any
 
 import pytest
@@ -25,6 +26,12 @@ def name(request: pytest.FixtureRequest) -> str:
 def library(name: str, producer_url: str) -> Iterator[Library]:
     with closing(WITH_SCOPED[name](producer_url, False)) as library:
         yield library
+
+
+@pytest.fixture(autouse=True)
+def seeded_cleaning(monkeypatch: pytest.MonkeyPatch) -> None:
+    """An inbox cleans after one message in a hundred, by chance. With a seed, those are the same messages in every run."""
+    monkeypatch.setattr("outbox_client._inbox.consumer._random", Random(1))
 
 
 @pytest.fixture(autouse=True)

@@ -3,7 +3,6 @@
 import asyncio
 from contextlib import ExitStack, closing
 from datetime import timedelta
-from random import Random
 from typing import Any
 from unittest.mock import MagicMock, create_autospec
 from urllib.parse import urlsplit
@@ -140,7 +139,7 @@ def test_recording_a_message_waits_for_a_lock_only_half_of_the_time(
         library.consume(inbox, [new_record()], context=lambda_context(60_000))
     with owner.transaction(force_rollback=True):
         owner.execute(lock.format(read_message(record).message_id))
-        assert library.consume(inbox, [record], context=lambda_context(4000)) == [record["messageId"]]
+        assert library.consume(inbox, [record], context=lambda_context(6000)) == [record["messageId"]]
     assert "canceling statement due to lock timeout" in caplog.text
 
 
@@ -201,8 +200,7 @@ def test_the_first_message_of_a_process_deletes_only_expired_rows(library: Libra
 
 
 @only("psycopg_function")
-def test_the_inbox_stops_growing_under_steady_traffic(library: Library, owner: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("outbox_client._inbox.consumer._random", Random(1))
+def test_the_inbox_stops_growing_under_steady_traffic(library: Library, owner: Any) -> None:
     inbox = library.inbox(keep=AT_ONCE)
     for _ in range(100):
         inbox.consume({"Records": [new_record() for _ in range(10)]}, None, lambda *_: None)

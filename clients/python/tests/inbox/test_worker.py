@@ -254,7 +254,9 @@ def test_a_pool_that_is_too_small_fails_no_message(name: str, library: Library, 
 
 @only("psycopg_function", "asyncpg_function", "sqlalchemy_psycopg2", "django")
 @pytest.mark.parametrize("outage", ["NOLOGIN", "SET default_transaction_read_only = on"])
-def test_an_outage_uses_up_no_delivery(name: str, outage: str, owner: Any, owner_url: str, new_queue: NewQueue, effects: Effects) -> None:
+def test_an_outage_uses_up_no_delivery(
+    name: str, outage: str, owner: Any, owner_url: str, new_queue: NewQueue, effects: Effects, caplog: pytest.LogCaptureFixture
+) -> None:
     def switch(change: str) -> None:
         owner.execute(f"ALTER ROLE {login} {change}")
         owner.execute("SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE usename = %s", [login])
@@ -265,9 +267,10 @@ def test_an_outage_uses_up_no_delivery(name: str, outage: str, owner: Any, owner
         switch(end)
         wait_until(queue.is_empty)
         switch(outage)
+        caplog.clear()
         queue.send("b")
-        wait_until(lambda: queue.counts() == (0, 1))
-        time.sleep(2)  # Its open polls end.
+        wait_until(lambda: queue.counts() == (0, 1) and caplog.records)
+        time.sleep(2)  # It has logged the failure, and its open polls end.
         queue.send("c")
         time.sleep(2.5)
         assert queue.counts() == (1, 1)
