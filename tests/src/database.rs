@@ -363,23 +363,32 @@ impl Database {
     }
 
     /// Blocks updates of messages that meet `condition`, an SQL expression over `NEW`, until
-    /// [`Self::let_updates_go`].
+    /// [`Self::let_writes_go`].
     ///
     /// No `lock_timeout` ends that wait, so a statement of the relay gets no answer for fifteen
     /// seconds.
     pub async fn hold_updates(&self, condition: &str) {
+        self.hold_writes("UPDATE", condition).await;
+    }
+
+    /// Blocks inserts of messages until [`Self::let_writes_go`]. No `lock_timeout` ends that wait.
+    pub async fn hold_inserts(&self) {
+        self.hold_writes("INSERT", "true").await;
+    }
+
+    async fn hold_writes(&self, kind: &str, condition: &str) {
         self.run(&format!(
             "CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql SET lock_timeout = 0 AS
                  $$ BEGIN PERFORM pg_advisory_xact_lock_shared(8); RETURN NEW; END $$;
-             CREATE TRIGGER hold BEFORE UPDATE ON outbox.message
+             CREATE TRIGGER hold BEFORE {kind} ON outbox.message
                  FOR EACH ROW WHEN ({condition}) EXECUTE FUNCTION hold();
              SELECT pg_advisory_lock(8)"
         ))
         .await;
     }
 
-    /// Unblocks the waiting updates and all later ones.
-    pub async fn let_updates_go(&self) {
+    /// Unblocks the waiting writes and all later ones.
+    pub async fn let_writes_go(&self) {
         self.run("SELECT pg_advisory_unlock(8)").await;
     }
 

@@ -179,7 +179,7 @@ async fn an_interrupted_redrive_ends_after_its_batch_and_says_what_it_has_done()
     db.lock_waits(1).await;
     redrive.interrupt();
     eventually("the signal", async || redrive.output().find("stopping")).await;
-    db.let_updates_go().await;
+    db.let_writes_go().await;
 
     let ended = redrive.ended().await;
     assert!(ended.output.contains("messages redriven so far: 2 "), "{}", ended.output);

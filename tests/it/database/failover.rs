@@ -164,7 +164,7 @@ async fn a_claim_on_a_silent_connection_times_out_before_the_deadline() {
     let silence = async {
         db.lock_waits(1).await;
         proxy.silence();
-        db.let_updates_go().await;
+        db.let_writes_go().await;
     };
     let event = json!({});
     // `invoke` panics if the function misses its deadline.

@@ -72,7 +72,7 @@ async fn a_function_meets_its_deadline_when_a_mark_hangs() {
     let endpoint = Endpoint::start();
     let (_relay, _) =
         run_with_hanging_updates(&db, &endpoint, "NEW.dispatched_at IS NOT NULL").await;
-    db.let_updates_go().await;
+    db.let_writes_go().await;
     // The server now completes the mark, so nothing needs to be resent.
     let marked = async || (db.count("dispatched").await == 10).then_some(());
     eventually("the mark that was sent in time", marked).await;

@@ -213,8 +213,7 @@ async fn an_id_also_selects_the_copies_that_replays_sent_under_its_message_id() 
 #[tokio::test]
 async fn an_erasure_names_the_copy_of_a_replay_that_it_had_to_wait_for() {
     let db = sent().await;
-    let blocker = db.connect().await;
-    blocker.batch_execute("BEGIN; LOCK outbox.message IN SHARE MODE").await.unwrap();
+    db.hold_inserts().await;
     let (_, erased, ()) = tokio::join!(
         reply(&db, "replay --yes --reason bug --ids new 3", 0),
         async {
@@ -223,7 +222,7 @@ async fn an_erasure_names_the_copy_of_a_replay_that_it_had_to_wait_for() {
         },
         async {
             db.lock_waits(2).await;
-            blocker.batch_execute("COMMIT").await.unwrap();
+            db.let_writes_go().await;
         },
     );
     assert!(erased["left"].to_string().contains("time of enqueue: 6."), "{erased}");
