@@ -13,7 +13,7 @@ mod replay;
 pub(crate) use function::AdminFunction;
 use futures_util::future::LocalBoxFuture;
 use indicatif::ProgressBar;
-use outbox_ops::{Effect, Failure, Progress, Reply, Request, VerbError};
+use outbox_ops::{Effect, Failure, MessageSelection, Progress, Reply, Request, VerbError};
 use outbox_runtime::settings::SourceRole;
 use outbox_store::{Store, TimeLimits};
 use serde::de::DeserializeOwned;
@@ -80,6 +80,15 @@ impl Backend {
     /// Runs a request that writes no audit row, and reads the reply as its type `T`.
     pub(crate) async fn send<T: DeserializeOwned>(&self, request: Request) -> Result<T, Failure> {
         self.send_as(request, &Who { operator: None }, &ProgressBar::hidden()).await
+    }
+
+    /// Leaves one id for each message, so that a count of messages shows whether every id matched.
+    pub(crate) async fn dedup_ids(&self, selection: &mut MessageSelection) -> Result<(), Failure> {
+        selection.sort_ids();
+        if let Some(ids) = selection.row_ids.as_mut().filter(|ids| ids.len() > 1) {
+            *ids = self.send(Request::DistinctIds { ids: ids.clone() }).await?;
+        }
+        Ok(())
     }
 
     /// Runs any request in an operator's name, and reads the reply as its type `T`.

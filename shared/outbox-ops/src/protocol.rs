@@ -23,6 +23,7 @@ use crate::migrate::Migrate;
 use crate::pause::{Pause, Resume};
 use crate::replay::{CancelReplay, ContinueReplay, Replay, Replays};
 use crate::reply::Reply;
+use crate::selection::criteria::distinct_ids;
 use crate::show::Show;
 use crate::status::{StatusOptions, status};
 use crate::tail::Followed;
@@ -119,6 +120,12 @@ pub enum Request {
     KnowsDestination {
         /// Its name.
         destination: String,
+    },
+    /// Replies with those ids, but only one for each message. A message that got a new id at its
+    /// commit has two.
+    DistinctIds {
+        /// The ids as an operator gave them.
+        ids: Vec<i64>,
     },
 }
 
@@ -220,6 +227,7 @@ impl Request {
             Self::KnowsDestination { destination } => {
                 Reply::new(&knows_destination(store, destination).await?)
             }
+            Self::DistinctIds { ids } => Reply::new(&distinct_ids(store, ids).await?),
         })
     }
 
@@ -257,7 +265,8 @@ impl Request {
             | Self::Sources { .. }
             | Self::TailStart
             | Self::TailPoll { .. }
-            | Self::KnowsDestination { .. } => Effect::Reads,
+            | Self::KnowsDestination { .. }
+            | Self::DistinctIds { .. } => Effect::Reads,
             Self::Redrive(operation) | Self::Discard(operation) if operation.dry_run => {
                 Effect::Reads
             }

@@ -83,6 +83,22 @@ async fn a_discard_records_the_message_id_under_the_current_and_the_enqueued_id(
 }
 
 #[tokio::test]
+async fn both_ids_of_a_message_count_as_one_but_an_unknown_id_is_still_reported() {
+    let sent = "UPDATE outbox.message SET dispatched_at = now()";
+    for (set_up, verb) in [(DIE, "redrive"), (DIE, "discard"), (sent, "replay --ids new")] {
+        for (ids, code) in [("1 2 3", 0), ("1 3 99", 1)] {
+            let db = with_a_moved_message().await;
+            db.run(set_up).await;
+            for option in ["--dry-run", "--yes"] {
+                let ran = run(&db, &format!("{verb} {ids} --reason wrong {option}")).await;
+                let reports_one = ran.output.contains("1 of the ids matched no");
+                assert_eq!((ran.code, reports_one), (Some(code), code == 1), "{verb}: {ran:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_saved_message_can_be_enqueued_again_and_is_known_while_it_is_there() {
     let db = with_a_moved_message().await;
     let file = std::env::temp_dir().join(format!("outbox-{}.ndjson", uuid::Uuid::new_v4()));

@@ -83,6 +83,8 @@ async fn execute(
 ) -> Result<Exit, Failure> {
     check(action, operation, is_agreed)?;
     let backend = Backend::open(via).await?;
+    let operation = &mut operation.clone();
+    backend.dedup_ids(&mut operation.selection).await?;
     if let Some(path) = save {
         Box::pin(SavingDiscard { backend: &backend, discard: operation, who, path }.check())
             .await?;

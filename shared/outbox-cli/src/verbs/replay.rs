@@ -55,7 +55,11 @@ async fn start(
         return Err(Failure::usage("not a terminal: pass --yes to confirm the replay"));
     }
     let backend = Backend::open(via).await?;
-    let replay = &backend.in_own_archive(replay).await?;
+    let replay = &mut backend.in_own_archive(replay).await?;
+    // The ids identify an earlier replay from the archive, so they must not depend on the table.
+    if replay.archive.is_none() {
+        backend.dedup_ids(&mut replay.selection).await?;
+    }
     if replay.dry_run {
         let preview = count(&backend, replay, actor).await?;
         output.show(&preview, || preview_text(&preview))?;

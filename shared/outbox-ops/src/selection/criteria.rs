@@ -1,5 +1,7 @@
 //! Turns a selection into the parameters of `selection.sql`, and into its record in the audit.
 
+use std::collections::BTreeSet;
+
 use outbox_store::statement::marks::{Section, with_included};
 use outbox_store::statement::{FromRows, Statement, params, sql};
 use outbox_store::{Error, Store};
@@ -186,6 +188,19 @@ pub(crate) async fn current_ids(
 ) -> Result<Option<Vec<i64>>, Error> {
     let Some(ids) = &criteria.selection.row_ids else { return Ok(None) };
     store.guarded(sql!("current_ids.sql", ids)).await.map(Some)
+}
+
+/// Those ids, with only the first for a message that two of them name.
+pub(crate) async fn distinct_ids(store: &Store, ids: &[i64]) -> Result<Vec<i64>, Error> {
+    store.check_version().await?;
+    let current: Vec<i64> = store.guarded(sql!("current_ids.sql", ids)).await?;
+    let mut seen = BTreeSet::new();
+    Ok(ids
+        .iter()
+        .zip(current)
+        .filter(|(_, current)| seen.insert(*current))
+        .map(|(id, _)| *id)
+        .collect())
 }
 
 #[cfg(test)]
