@@ -108,7 +108,7 @@ impl MetricTable {
             failed_purges: list.plain("outbox_failed_purges", "Purges that failed or could not start"),
             purged: list.plain("outbox_purged_messages", "Messages deleted"),
             archived: list.plain("outbox_archived_messages", "Messages written to the archive"),
-            last_purge: list.plain("outbox_last_purge_timestamp_seconds", "When the last purge that this process knows of ended, whoever ran it. Until it knows of one, this is the process's start. Absent without a purge login"),
+            last_purge: list.plain("outbox_last_purge_timestamp_seconds", "When the last purge that this process knows of ended, whoever ran it, and even if it failed. With sources, it is the latest of any source. Until it knows of one, this is the process's start. Absent without a purge login"),
             build: list.labelled("outbox_build_info", &["version"], "Always 1"),
             start_time: list.plain("process_start_time_seconds", "When the process started"),
             registry: list.registry,
