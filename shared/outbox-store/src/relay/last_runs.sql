@@ -4,7 +4,8 @@
 -- function that has not run yet.
 -- A run by hand records no interval_seconds. It inherits that of an earlier run if it ended within that interval.
 -- Programs of schema version 15 add the key payloads_apart, which is no part of a report. Nor are idle_since and the figures of figures.rs.
--- It goes through run_latest_idx, and reads at most the latest 100 runs of each function.
+-- A run that ended in the future dates from a wrong clock, and would hide all later ones. A minute allows for a failover's other clock.
+-- It goes through run_latest_idx. Besides such runs, it reads at most the latest 100 of each function.
 SELECT latest.function,
        latest.run_by,
        (to_json(latest.ended_at AT TIME ZONE 'UTC') #>> '{}') || 'Z' AS ended_at,
@@ -16,7 +17,7 @@ FROM (VALUES ('relay'), ('purge')) AS asked (function)
 CROSS JOIN LATERAL (
     SELECT *
     FROM outbox.run AS r
-    WHERE r.function = asked.function
+    WHERE r.function = asked.function AND r.ended_at <= clock_timestamp() + interval '1 minute'
     ORDER BY r.ended_at DESC
     LIMIT 1
 ) AS latest
@@ -25,7 +26,7 @@ LEFT JOIN LATERAL (
     FROM (
         SELECT r.ended_at, r.report -> 'interval_seconds' AS seconds
         FROM outbox.run AS r
-        WHERE r.function = asked.function
+        WHERE r.function = asked.function AND r.ended_at <= latest.ended_at
         ORDER BY r.ended_at DESC
         LIMIT 100
     ) AS recent

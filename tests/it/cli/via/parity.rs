@@ -72,6 +72,7 @@ async fn reading_verbs_print_the_same_in_every_format_and_only_invoke_the_functi
         ("show 5 --payload --headers", 0),
         ("show 77", 1),
         ("redrive --all --dry-run", 0),
+        ("redrive 1 2 77 --dry-run", 1),
         ("discard --pending --destination ordres --dry-run", 0),
     ] {
         for form in ["table", "json", "ndjson"] {

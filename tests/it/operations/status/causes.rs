@@ -280,6 +280,21 @@ async fn running_the_suggested_relay_sends_what_is_overdue() {
 }
 
 #[tokio::test]
+async fn a_run_that_ended_in_the_future_does_not_hide_the_latest_one() {
+    for ended_at in ["now() + interval '1 day'", "'infinity'"] {
+        let db = Database::fresh().await;
+        for function in ["relay", "purge"] {
+            record_run(&db, function, 0, "NULL").await;
+        }
+        db.run(&format!("UPDATE outbox.run SET ended_at = {ended_at}")).await;
+        for function in ["relay", "purge"] {
+            record_run(&db, function, 5, "'broken'").await;
+        }
+        assert_eq!(status(&db).await.1, ["relay_failed", "purge_failed"], "{ended_at}");
+    }
+}
+
+#[tokio::test]
 async fn with_an_hourly_timer_an_unknown_destination_is_named_before_a_run_has_seen_it() {
     let db = Database::fresh().await;
     record_run(&db, "relay", 1_800, "NULL").await;
