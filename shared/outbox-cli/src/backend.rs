@@ -82,13 +82,12 @@ impl Backend {
         self.send_as(request, &Who { operator: None }, &ProgressBar::hidden()).await
     }
 
-    /// Leaves one id for each message, so that a count of messages shows whether every id matched.
-    pub(crate) async fn dedup_ids(&self, selection: &mut MessageSelection) -> Result<(), Failure> {
-        selection.sort_ids();
-        if let Some(ids) = selection.row_ids.as_mut().filter(|ids| ids.len() > 1) {
-            *ids = self.send(Request::DistinctIds { ids: ids.clone() }).await?;
+    /// How many messages must match if every selected id is right.
+    pub(crate) async fn count_ids(&self, selection: &MessageSelection) -> Result<u64, Failure> {
+        match selection.ids() {
+            ids @ ([] | [_]) => Ok(ids.len() as u64),
+            ids => self.send(Request::CountIds { ids: ids.to_vec() }).await,
         }
-        Ok(())
     }
 
     /// Runs any request in an operator's name, and reads the reply as its type `T`.

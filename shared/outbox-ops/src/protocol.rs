@@ -23,7 +23,7 @@ use crate::migrate::Migrate;
 use crate::pause::{Pause, Resume};
 use crate::replay::{CancelReplay, ContinueReplay, Replay, Replays};
 use crate::reply::Reply;
-use crate::selection::criteria::distinct_ids;
+use crate::selection::criteria::count_ids;
 use crate::show::Show;
 use crate::status::{StatusOptions, status};
 use crate::tail::Followed;
@@ -121,9 +121,9 @@ pub enum Request {
         /// Its name.
         destination: String,
     },
-    /// Replies with those ids, but only one for each message. A message that got a new id at its
-    /// commit has two.
-    DistinctIds {
+    /// Replies with the number of ids. A message that got a new id at its commit has two, which count
+    /// once.
+    CountIds {
         /// The ids as an operator gave them.
         ids: Vec<i64>,
     },
@@ -227,7 +227,7 @@ impl Request {
             Self::KnowsDestination { destination } => {
                 Reply::new(&knows_destination(store, destination).await?)
             }
-            Self::DistinctIds { ids } => Reply::new(&distinct_ids(store, ids).await?),
+            Self::CountIds { ids } => Reply::new(&count_ids(store, ids).await?),
         })
     }
 
@@ -266,7 +266,7 @@ impl Request {
             | Self::TailStart
             | Self::TailPoll { .. }
             | Self::KnowsDestination { .. }
-            | Self::DistinctIds { .. } => Effect::Reads,
+            | Self::CountIds { .. } => Effect::Reads,
             Self::Redrive(operation) | Self::Discard(operation) if operation.dry_run => {
                 Effect::Reads
             }

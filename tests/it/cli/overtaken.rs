@@ -99,6 +99,17 @@ async fn both_ids_of_a_message_count_as_one_but_an_unknown_id_is_still_reported(
 }
 
 #[tokio::test]
+async fn a_replay_by_both_ids_is_not_repeated_after_that_message_was_purged() {
+    let db = with_a_moved_message().await;
+    db.run("UPDATE outbox.message SET dispatched_at = now()").await;
+    let replay = "replay 1 2 3 --ids new --reason lost --yes";
+    reply(&db, replay, 0).await;
+    db.run("DELETE FROM outbox.message WHERE id = 3").await;
+    assert!(run(&db, replay).await.stdout.contains("Nothing was done now"));
+    assert_eq!(payloads(&db, "replay_id IS NOT NULL").await, ["quick", "slow"]);
+}
+
+#[tokio::test]
 async fn a_saved_message_can_be_enqueued_again_and_is_known_while_it_is_there() {
     let db = with_a_moved_message().await;
     let file = std::env::temp_dir().join(format!("outbox-{}.ndjson", uuid::Uuid::new_v4()));

@@ -83,8 +83,6 @@ async fn execute(
 ) -> Result<Exit, Failure> {
     check(action, operation, is_agreed)?;
     let backend = Backend::open(via).await?;
-    let operation = &mut operation.clone();
-    backend.dedup_ids(&mut operation.selection).await?;
     if let Some(path) = save {
         Box::pin(SavingDiscard { backend: &backend, discard: operation, who, path }.check())
             .await?;
@@ -98,7 +96,8 @@ async fn execute(
     let dry_run = request(action, Operation { dry_run: true, ..operation.clone() });
     // It runs only if it is awaited, so a script with --yes pays for no count, unless it saves.
     let count = backend.send::<Preview>(dry_run);
-    let mut summary = OperationSummary::new(action, operation, is_to_unused);
+    let n_ids = backend.count_ids(&operation.selection).await?;
+    let mut summary = OperationSummary::new(action, operation, n_ids, is_to_unused);
     if operation.dry_run {
         // No flag takes the count's cutoff.
         let preview = Preview { counted: None, ..count.await? };

@@ -55,17 +55,14 @@ async fn start(
         return Err(Failure::usage("not a terminal: pass --yes to confirm the replay"));
     }
     let backend = Backend::open(via).await?;
-    let replay = &mut backend.in_own_archive(replay).await?;
-    // The ids identify an earlier replay from the archive, so they must not depend on the table.
-    if replay.archive.is_none() {
-        backend.dedup_ids(&mut replay.selection).await?;
-    }
+    let replay = &backend.in_own_archive(replay).await?;
     if replay.dry_run {
         let preview = count(&backend, replay, actor).await?;
         output.show(&preview, || preview_text(&preview))?;
         let unfinished = preview.earlier.as_ref().filter(|earlier| !earlier.has_ended());
         let n_matched = preview.matched + unfinished.map_or(0, |earlier| earlier.replayed);
-        let is_whole = has_every_id(&preview.selection, n_matched) && preview.matched > 0;
+        let n_ids = backend.count_ids(&preview.selection.messages).await?;
+        let is_whole = has_every_id(&preview.selection, n_ids, n_matched) && preview.matched > 0;
         return Ok(if is_whole { Exit::Ok } else { Exit::Problem });
     }
     let mut agreed = replay.clone();
@@ -146,19 +143,19 @@ async fn finish(
         warn(Some(&plain(note)));
     }
 
-    let n_ids = replay.selection.messages.ids().len() as u64;
+    let n_ids = backend.count_ids(&replay.selection.messages).await?;
     let is_done = is_finished
-        && has_every_id(&replay.selection, replay.replayed.max(n_counted))
+        && has_every_id(&replay.selection, n_ids, replay.replayed.max(n_counted))
         && replay.replayed >= n_ids.max(1);
     Ok(if is_done { Exit::Ok } else { Exit::Problem })
 }
 
 /// Warns if some of the given ids matched nothing, or the message id.
-fn has_every_id(selection: &ReplaySelection, n_matched: u64) -> bool {
+fn has_every_id(selection: &ReplaySelection, n_ids: u64, n_matched: u64) -> bool {
     if n_matched == 0 && selection.messages.message_id.is_some() {
         warn(Some(MAY_BE_AWS_ID));
     }
-    let n_unmatched = (selection.messages.ids().len() as u64).saturating_sub(n_matched);
+    let n_unmatched = n_ids.saturating_sub(n_matched);
     if n_unmatched > 0 {
         warn(Some(&format!(
             "{n_unmatched} of the ids matched no sent message. A replay leaves out copies and \

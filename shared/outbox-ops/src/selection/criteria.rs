@@ -190,17 +190,11 @@ pub(crate) async fn current_ids(
     store.guarded(sql!("current_ids.sql", ids)).await.map(Some)
 }
 
-/// Those ids, with only the first for a message that two of them name.
-pub(crate) async fn distinct_ids(store: &Store, ids: &[i64]) -> Result<Vec<i64>, Error> {
+/// Counts the ids. The two ids of one message count once.
+pub(crate) async fn count_ids(store: &Store, ids: &[i64]) -> Result<usize, Error> {
     store.check_version().await?;
     let current: Vec<i64> = store.guarded(sql!("current_ids.sql", ids)).await?;
-    let mut seen = BTreeSet::new();
-    Ok(ids
-        .iter()
-        .zip(current)
-        .filter(|(_, current)| seen.insert(*current))
-        .map(|(id, _)| *id)
-        .collect())
+    Ok(BTreeSet::from_iter(current).len())
 }
 
 #[cfg(test)]

@@ -87,7 +87,7 @@ pub(super) async fn run(
         let request =
             Request::Redrive(Box::new(Operation { rate, ..operation.as_counted(preview) }));
         let reply = backend.send_as(request, &terms.who, &ProgressBar::hidden()).await?;
-        let summary = OperationSummary::new(Action::Redrive, operation, false)
+        let summary = OperationSummary::new(Action::Redrive, operation, 0, false)
             .after(preview)
             .with_redrive(&reply);
         Ok(SourceRedrive { reply, left_out: summary.left_out() })

@@ -21,6 +21,8 @@ pub(super) struct OperationSummary<'a> {
     operation: &'a Operation,
     /// Whether no message had the new destination before.
     is_to_unused: bool,
+    /// How many messages the given ids stand for.
+    n_ids: u64,
     headline: String,
     n_messages: u64,
     /// `None` if they could not be counted.
@@ -33,11 +35,17 @@ pub(super) struct OperationSummary<'a> {
 }
 
 impl<'a> OperationSummary<'a> {
-    pub(super) fn new(action: Action, operation: &'a Operation, is_to_unused: bool) -> Self {
+    pub(super) fn new(
+        action: Action,
+        operation: &'a Operation,
+        n_ids: u64,
+        is_to_unused: bool,
+    ) -> Self {
         Self {
             change: operation.change(action),
             operation,
             is_to_unused,
+            n_ids,
             headline: String::new(),
             n_messages: 0,
             n_skipped: Some(0),
@@ -95,13 +103,9 @@ impl<'a> OperationSummary<'a> {
         let is_complete = self.n_messages > 0
             && self.n_skipped == Some(0)
             && self.n_already_there == 0
-            && self.n_messages >= self.n_ids()
+            && self.n_messages >= self.n_ids
             && self.n_changed_since() == 0;
         Ok(if is_complete { Exit::Ok } else { Exit::Problem })
-    }
-
-    fn n_ids(&self) -> u64 {
-        self.operation.selection.ids().len() as u64
     }
 
     /// The messages that the change has taken or reported. `None` if it is not known.
@@ -134,7 +138,7 @@ impl<'a> OperationSummary<'a> {
         let default_state = if self.change.takes() == Takes::Dead { "dead" } else { "pending" };
         let state = self.operation.selection.status.map_or(default_state, State::as_str);
         let n_matched = self.n_found.or(self.n_handled())?;
-        let n_unmatched_ids = self.n_ids().saturating_sub(n_matched);
+        let n_unmatched_ids = self.n_ids.saturating_sub(n_matched);
         if n_unmatched_ids > 0 {
             Some(format!("{n_unmatched_ids} of the ids matched no {state} message"))
         } else if n_matched == 0 {
@@ -243,8 +247,9 @@ mod tests {
             Preview { matched: counted.0, skipped: Some(counted.1), ..Preview::default() };
         let (discarded, skipped) = (done.0, Some(done.1));
         let reply = Discarded { discarded, skipped, operation: Uuid::nil(), progress: None };
-        let summary = OperationSummary::new(Action::Discard, &operation, false).after(&preview);
-        summary.with_discard(&reply).lines().join("\n")
+        let n_ids = operation.selection.ids().len() as u64;
+        let summary = OperationSummary::new(Action::Discard, &operation, n_ids, false);
+        summary.after(&preview).with_discard(&reply).lines().join("\n")
     }
 
     #[test]
