@@ -4,7 +4,8 @@
 -- function that has not run yet.
 -- A run by hand records no interval_seconds. It inherits that of an earlier run if it ended within that interval.
 -- Programs of schema version 15 add the key payloads_apart, which is no part of a report. Nor are idle_since and the figures of figures.rs.
--- A run that ended in the future dates from a wrong clock, and would hide all later ones. A minute allows for a failover's other clock.
+-- It skips runs that a wrong clock dated over an hour ahead, because they would hide all later ones. After a smaller step back of the
+-- clock, as in a failover, the latest run still counts.
 -- It goes through run_latest_idx. Besides such runs, it reads at most the latest 100 of each function.
 SELECT latest.function,
        latest.run_by,
@@ -17,7 +18,7 @@ FROM (VALUES ('relay'), ('purge')) AS asked (function)
 CROSS JOIN LATERAL (
     SELECT *
     FROM outbox.run AS r
-    WHERE r.function = asked.function AND r.ended_at <= clock_timestamp() + interval '1 minute'
+    WHERE r.function = asked.function AND r.ended_at <= clock_timestamp() + interval '1 hour'
     ORDER BY r.ended_at DESC
     LIMIT 1
 ) AS latest

@@ -295,6 +295,15 @@ async fn a_run_that_ended_in_the_future_does_not_hide_the_latest_one() {
 }
 
 #[tokio::test]
+async fn after_a_small_step_back_of_the_clock_the_latest_run_still_counts() {
+    let db = Database::fresh().await;
+    record_run(&db, "relay", 0, "'broken'").await;
+    db.run("UPDATE outbox.run SET ended_at = now() + interval '10 minutes'").await;
+    record_run(&db, "relay", 86_400, "NULL").await;
+    assert_eq!(status(&db).await.1, ["relay_failed"]);
+}
+
+#[tokio::test]
 async fn with_an_hourly_timer_an_unknown_destination_is_named_before_a_run_has_seen_it() {
     let db = Database::fresh().await;
     record_run(&db, "relay", 1_800, "NULL").await;
