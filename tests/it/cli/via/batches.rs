@@ -57,7 +57,8 @@ async fn a_redrive_ends_although_its_messages_die_again_at_once() {
 
 #[tokio::test]
 async fn a_discard_continues_past_a_batch_that_is_locked() {
-    for selection in ["--all", "1 2 3", "--pending 4 5 6"] {
+    // Each batch takes one invocation, and counting the given ids another.
+    for (selection, n_invocations) in [("--all", 3), ("1 2 3", 4), ("--pending 4 5 6", 4)] {
         let db = three_dead_batches().await;
         db.insert(3, "'d' || i", "NULL").await;
         let other = db.connect().await;
@@ -68,7 +69,7 @@ async fn a_discard_continues_past_a_batch_that_is_locked() {
         let (_function, lambda) = one_batch_admin(&db, &[Run]).await;
         let ended = via(&lambda, &format!("discard {selection} --reason r --yes")).await;
         assert!(ended.output.starts_with("discarded 2 messages\nskipped 1 "), "{}", ended.output);
-        assert_eq!((ended.code, lambda.invoked().len()), (Some(1), 3));
+        assert_eq!((ended.code, lambda.invoked().len()), (Some(1), n_invocations));
     }
 }
 
