@@ -121,8 +121,8 @@ pub enum Request {
         /// Its name.
         destination: String,
     },
-    /// Replies with the number of ids. A message that got a new id at its commit has two, which count
-    /// once.
+    /// Replies with the number of ids. If a message got a new id at its commit, its old and its new
+    /// id count as one.
     CountIds {
         /// The ids as an operator gave them.
         ids: Vec<i64>,

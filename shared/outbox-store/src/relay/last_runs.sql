@@ -4,9 +4,9 @@
 -- function that has not run yet.
 -- A run by hand records no interval_seconds. It inherits that of an earlier run if it ended within that interval.
 -- Programs of schema version 15 add the key payloads_apart, which is no part of a report. Nor are idle_since and the figures of figures.rs.
--- It skips runs that a wrong clock dated over an hour ahead, because they would hide all later ones. After a smaller step back of the
--- clock, as in a failover, the latest run still counts.
--- It goes through run_latest_idx. Besides such runs, it reads at most the latest 100 of each function.
+-- It skips runs that are dated over an hour ahead, because such a run would hide every later one. The hour allows for clock skew after
+-- a failover.
+-- It goes through run_latest_idx, and reads the skipped runs and at most 100 others of each function.
 SELECT latest.function,
        latest.run_by,
        (to_json(latest.ended_at AT TIME ZONE 'UTC') #>> '{}') || 'Z' AS ended_at,
