@@ -1449,7 +1449,7 @@ Resources:
       ServiceTimeout: 1000
       AdminFunction: !Ref AdminFunction
       # A template can't read the hash of a function's code. A test keeps this line current.
-      Code: release 0.12.0, schema 25
+      Code: release 0.13.0, schema 26
       Settings:
         - !Ref DatabaseHost
         - !Ref DatabasePort

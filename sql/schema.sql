@@ -54,7 +54,7 @@ DECLARE
         [20, "function", ["check_caller", "check_schema", "do_cancel", "do_receive", "do_reschedule"]],
         [20, "function", ["drop_bookmark", "erase_keys", "erase_mentions", "erase_samples", "finish_erasure"]],
         [20, "function", ["group_text", "installed_version", "note_place", "record_identity", "record_place"]],
-        [20, "function", ["record_purge", "refuse_source", "scans_are_slow", "unfinished_ids"]],
+        [20, "function", ["record_purge", "scans_are_slow", "unfinished_ids"]],
         [20, "index", ["audit_unfinished_idx"]],
         [20, "table", ["archive_upload", "bookmark_state", "identity", "identity_history", "identity_state"]],
         [20, "table", ["place"]],
@@ -82,16 +82,16 @@ END IF;
 IF NOT is_new THEN
     BEGIN
         found_version := outbox.schema_version();
-        IF found_version >= 25 THEN
+        IF found_version >= 26 THEN
             RETURN;
         END IF;
     EXCEPTION WHEN SQLSTATE 'OB003' THEN -- The schema was renamed or copied.
         found_version := outbox.installed_version();
-        IF found_version > 25 THEN
+        IF found_version > 26 THEN
             RAISE;
         END IF;
     END;
-    IF found_version < 25 THEN
+    IF found_version < 26 THEN
         RAISE object_not_in_prerequisite_state USING
             MESSAGE = format('this SQL installs a new outbox, but there is one of version %s', found_version),
             HINT = format(E'`outbox migrate -\-print-sql -\-from %s` prints the upgrade.', found_version);
@@ -107,8 +107,9 @@ END IF;
 -- taken over without an error. It needs the variables own_names and found_version, which is 0 for an install.
 DECLARE
     own_schema     CONSTANT oid := to_regnamespace(quote_ident((parse_ident('outbox.message'))[1]));
-    -- An upgrade needs these names on its way, and migration 25 gives them up. An install never uses them.
-    passing_names  CONSTANT jsonb := '[[12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]]]';
+    -- An upgrade needs these names on its way, and a later migration gives them up. An install never uses them.
+    passing_names  CONSTANT jsonb := '[[12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]],
+                                       [20, "function", ["refuse_source"]]]';
     prepared_until integer;
     obstacles      text;
 BEGIN
@@ -637,7 +638,7 @@ END IF;
 --
 -- Both checks are IMMUTABLE, so they run only while a statement is planned. Postgres discards all plans when a schema is created or renamed.
 
-CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 25;
+CREATE OR REPLACE FUNCTION outbox.installed_version() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 26;
 COMMENT ON FUNCTION outbox.installed_version IS 'Part of outbox.schema_version. It also works in a schema that was renamed or copied.';
 
 CREATE OR REPLACE FUNCTION outbox.check_schema(neighbour regprocedure DEFAULT 'outbox.installed_version()') RETURNS text
@@ -729,7 +730,7 @@ LANGUAGE sql IMMUTABLE
 RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.installed_version() END;
 COMMENT ON FUNCTION outbox.schema_version IS 'Number of the latest migration; every program checks it at its start.';
 
-CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 24;
+CREATE OR REPLACE FUNCTION outbox.serves_since() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 25;
 COMMENT ON FUNCTION outbox.serves_since IS 'Number of the oldest migration whose programs still work with this outbox, so that functions can be deployed after a migration.';
 -- end sql/schema/version.sql
 
@@ -2957,15 +2958,6 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.record_purge IS 'Records the settings of the deployed purge.';
 
-CREATE OR REPLACE FUNCTION outbox.refuse_source(problem text, is_transient boolean) RETURNS void
-LANGUAGE plpgsql
-AS $function$
-BEGIN
-    RAISE USING MESSAGE = problem, ERRCODE = CASE WHEN is_transient THEN 'OB011' ELSE 'OB010' END;
-END
-$function$;
-COMMENT ON FUNCTION outbox.refuse_source IS 'Raises the error for a source that must not use this outbox.';
-
 -- A restore or a subscription may copy the runs and destinations without outbox.place. An erasure would then miss S3, and report success.
 -- It confirms nothing, because the rows may be another outbox's. It takes the schema from its table, so it also works in a schema that was
 -- renamed or copied.
@@ -3005,8 +2997,8 @@ ALTER TABLE outbox.destination ENABLE ALWAYS TRIGGER destination_names_place;
 -- where the kept one was last used, which the stamp of identity_history identifies. Any other relay is refused, until an operator
 -- accepts its target (shared/outbox-ops/src/pause/accept_target.sql).
 --
--- The column `target` can't serve for this, because relays of 0.11.0 overwrite it without a check. Operators read that column, so a
--- relay that is not refused also corrects it. It then never goes on naming the target of a relay that has stopped.
+-- The column `target` is what operators read: the target of the last relay that was not refused, which may be an emulator's. Each such
+-- relay corrects it, so it never goes on naming the target of a relay that has stopped.
 
 CREATE OR REPLACE FUNCTION outbox.target_account(address text) RETURNS text
 LANGUAGE sql IMMUTABLE STRICT
@@ -4379,7 +4371,6 @@ GRANT EXECUTE ON FUNCTION outbox.prepare_bookmark, outbox.move_bookmark, outbox.
 -- Every program reads the identity with the version. Relays and operators record it, and the places in S3.
 REVOKE EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place, outbox.record_purge, outbox.note_place FROM PUBLIC;
 GRANT SELECT ON outbox.identity_state TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
-GRANT EXECUTE ON FUNCTION outbox.refuse_source TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
 GRANT SELECT ON outbox.identity_history TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.record_purge TO outbox_admin;

@@ -1,7 +1,7 @@
 -- Upgrades an outbox of schema version 8 or later with psql, in the same steps as `outbox migrate`:
 --   psql -f sql/upgrade.sql
 -- Run it as the schema's owner, without -1. After an interruption, run it again.
--- Producers keep running, and so do relays of 0.8.0 or later.
+-- Producers keep running, and so do the last release's relays.
 
 \set ON_ERROR_STOP on
 \set AUTOCOMMIT on
@@ -45,11 +45,15 @@ SELECT to_regprocedure('outbox.installed_version()') IS NOT NULL AS is_next \gse
     \if :is_pending
         \ir migrations/V24__release_0_8.sql
     \endif
-    SET lock_timeout = 0; -- Building an index blocks nobody.
-    \ir upgrade/index_25.sql
-    \ir migrations/V25__release_0_12.sql
+    SELECT outbox.installed_version() < 25 AS is_pending \gset
+    \if :is_pending
+        SET lock_timeout = 0; -- Building an index blocks nobody.
+        \ir upgrade/index_25.sql
+        \ir migrations/V25__release_0_12.sql
+    \endif
+    \ir migrations/V26__release_0_13.sql
 \endif
 
-SELECT CASE WHEN outbox.schema_version() >= 25 THEN 'up to date' ELSE 'not finished: see the warning above' END AS outcome \gset
+SELECT CASE WHEN outbox.schema_version() >= 26 THEN 'up to date' ELSE 'not finished: see the warning above' END AS outcome \gset
 \echo :outcome
 SELECT pg_advisory_unlock(x'006f7574626f7821'::bigint) AS unlocked \gset

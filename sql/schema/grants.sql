@@ -109,7 +109,6 @@ GRANT EXECUTE ON FUNCTION outbox.prepare_bookmark, outbox.move_bookmark, outbox.
 -- Every program reads the identity with the version. Relays and operators record it, and the places in S3.
 REVOKE EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place, outbox.record_purge, outbox.note_place FROM PUBLIC;
 GRANT SELECT ON outbox.identity_state TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
-GRANT EXECUTE ON FUNCTION outbox.refuse_source TO outbox_producer, outbox_consumer, outbox_relay, outbox_admin;
 GRANT SELECT ON outbox.identity_history TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.record_identity, outbox.record_place TO outbox_relay, outbox_admin;
 GRANT EXECUTE ON FUNCTION outbox.record_purge TO outbox_admin;

@@ -143,15 +143,6 @@ AS $function$
 $function$;
 COMMENT ON FUNCTION outbox.record_purge IS 'Records the settings of the deployed purge.';
 
-CREATE OR REPLACE FUNCTION outbox.refuse_source(problem text, is_transient boolean) RETURNS void
-LANGUAGE plpgsql
-AS $function$
-BEGIN
-    RAISE USING MESSAGE = problem, ERRCODE = CASE WHEN is_transient THEN 'OB011' ELSE 'OB010' END;
-END
-$function$;
-COMMENT ON FUNCTION outbox.refuse_source IS 'Raises the error for a source that must not use this outbox.';
-
 -- A restore or a subscription may copy the runs and destinations without outbox.place. An erasure would then miss S3, and report success.
 -- It confirms nothing, because the rows may be another outbox's. It takes the schema from its table, so it also works in a schema that was
 -- renamed or copied.

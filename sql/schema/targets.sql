@@ -4,8 +4,8 @@
 -- where the kept one was last used, which the stamp of identity_history identifies. Any other relay is refused, until an operator
 -- accepts its target (shared/outbox-ops/src/pause/accept_target.sql).
 --
--- The column `target` can't serve for this, because relays of 0.11.0 overwrite it without a check. Operators read that column, so a
--- relay that is not refused also corrects it. It then never goes on naming the target of a relay that has stopped.
+-- The column `target` is what operators read: the target of the last relay that was not refused, which may be an emulator's. Each such
+-- relay corrects it, so it never goes on naming the target of a relay that has stopped.
 
 CREATE OR REPLACE FUNCTION outbox.target_account(address text) RETURNS text
 LANGUAGE sql IMMUTABLE STRICT

@@ -48,7 +48,7 @@ DECLARE
         [20, "function", ["check_caller", "check_schema", "do_cancel", "do_receive", "do_reschedule"]],
         [20, "function", ["drop_bookmark", "erase_keys", "erase_mentions", "erase_samples", "finish_erasure"]],
         [20, "function", ["group_text", "installed_version", "note_place", "record_identity", "record_place"]],
-        [20, "function", ["record_purge", "refuse_source", "scans_are_slow", "unfinished_ids"]],
+        [20, "function", ["record_purge", "scans_are_slow", "unfinished_ids"]],
         [20, "index", ["audit_unfinished_idx"]],
         [20, "table", ["archive_upload", "bookmark_state", "identity", "identity_history", "identity_state"]],
         [20, "table", ["place"]],
@@ -83,8 +83,9 @@ END IF;
 -- taken over without an error. It needs the variables own_names and found_version, which is 0 for an install.
 DECLARE
     own_schema     CONSTANT oid := to_regnamespace(quote_ident((parse_ident('outbox.message'))[1]));
-    -- An upgrade needs these names on its way, and migration 25 gives them up. An install never uses them.
-    passing_names  CONSTANT jsonb := '[[12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]]]';
+    -- An upgrade needs these names on its way, and a later migration gives them up. An install never uses them.
+    passing_names  CONSTANT jsonb := '[[12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]],
+                                       [20, "function", ["refuse_source"]]]';
     prepared_until integer;
     obstacles      text;
 BEGIN

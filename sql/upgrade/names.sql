@@ -42,7 +42,7 @@
         [20, "function", ["check_caller", "check_schema", "do_cancel", "do_receive", "do_reschedule"]],
         [20, "function", ["drop_bookmark", "erase_keys", "erase_mentions", "erase_samples", "finish_erasure"]],
         [20, "function", ["group_text", "installed_version", "note_place", "record_identity", "record_place"]],
-        [20, "function", ["record_purge", "refuse_source", "scans_are_slow", "unfinished_ids"]],
+        [20, "function", ["record_purge", "scans_are_slow", "unfinished_ids"]],
         [20, "index", ["audit_unfinished_idx"]],
         [20, "table", ["archive_upload", "bookmark_state", "identity", "identity_history", "identity_state"]],
         [20, "table", ["place"]],

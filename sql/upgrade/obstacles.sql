@@ -2,8 +2,9 @@
 -- taken over without an error. It needs the variables own_names and found_version, which is 0 for an install.
 DECLARE
     own_schema     CONSTANT oid := to_regnamespace(quote_ident((parse_ident('outbox.message'))[1]));
-    -- An upgrade needs these names on its way, and migration 25 gives them up. An install never uses them.
-    passing_names  CONSTANT jsonb := '[[12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]]]';
+    -- An upgrade needs these names on its way, and a later migration gives them up. An install never uses them.
+    passing_names  CONSTANT jsonb := '[[12, "function", ["finish_upgrade"]], [12, "table", ["message_with_payload", "payload"]],
+                                       [20, "function", ["refuse_source"]]]';
     prepared_until integer;
     obstacles      text;
 BEGIN

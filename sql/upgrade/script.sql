@@ -1,5 +1,5 @@
 -- Upgrades the outbox from schema version {from} to {to}, in one statement. It skips migrations that have been applied.
--- Run it as the owner of the schema, in a transaction or not. Producers can keep running, and so can relays of 0.8.0 or later.
+-- Run it as the owner of the schema, in a transaction or not. Producers can keep running, and so can the last release's relays.
 DO $upgrade$
 DECLARE
     timeout_before CONSTANT text := current_setting('lock_timeout');

@@ -4,7 +4,7 @@
 # shellcheck source=tools/local/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../../tools/local/common.sh"
 
-last_release=43c47d34
+last_release=a6628771
 
 CARGO_TARGET_DIR=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-$checkout/target}")
 export CARGO_TARGET_DIR

@@ -1,4 +1,4 @@
-// Outbox relay 0.12.0, examples/go/outbox/gorm.go
+// Outbox relay 0.13.0, examples/go/outbox/gorm.go
 // SPDX-License-Identifier: Apache-2.0
 //
 // Copy this file beside outbox.go and sql.go if you use GORM. It needs GORM 1.25 or newer.

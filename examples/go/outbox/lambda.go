@@ -1,4 +1,4 @@
-// Outbox relay 0.12.0, examples/go/outbox/lambda.go
+// Outbox relay 0.13.0, examples/go/outbox/lambda.go
 // SPDX-License-Identifier: Apache-2.0
 //
 // Copy this file beside outbox.go if you consume an SQS queue in Lambda. It needs aws-lambda-go 1.28 or newer.

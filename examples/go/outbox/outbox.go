@@ -1,4 +1,4 @@
-// Outbox relay 0.12.0, examples/go/outbox/outbox.go
+// Outbox relay 0.13.0, examples/go/outbox/outbox.go
 // SPDX-License-Identifier: Apache-2.0
 //
 // Copy this file, and pgx.go or sql.go for your driver. It needs Go 1.27 or newer.

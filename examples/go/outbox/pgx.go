@@ -1,4 +1,4 @@
-// Outbox relay 0.12.0, examples/go/outbox/pgx.go
+// Outbox relay 0.13.0, examples/go/outbox/pgx.go
 // SPDX-License-Identifier: Apache-2.0
 //
 // Copy this file beside outbox.go if you use pgx. It needs pgx 5.3 or newer.

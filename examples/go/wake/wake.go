@@ -1,4 +1,4 @@
-// Outbox relay 0.12.0, examples/go/wake/wake.go
+// Outbox relay 0.13.0, examples/go/wake/wake.go
 // SPDX-License-Identifier: Apache-2.0
 //
 // Copy this file if your stack uses wakes. It needs the AWS SDK for Go v2.

@@ -11,7 +11,7 @@ use crate::repository::markdown::page;
 use crate::schema::upgrade::{at_version, client_program};
 
 /// The number of the last released migration, and a checksum of all migrations up to it.
-const RELEASED: (usize, &str) = (24, "f555d25216c21148461710f714296b62");
+const RELEASED: (usize, &str) = (25, "9f53405b56770d658c58993a5c2666b0");
 
 #[test]
 fn the_sql_that_make_schema_copies_between_files_is_up_to_date() {

@@ -3,4 +3,4 @@
 pub use outbox_producer::{Schema, SchemaError};
 
 /// The number of the latest migration.
-pub const SCHEMA_VERSION: i32 = 25;
+pub const SCHEMA_VERSION: i32 = 26;

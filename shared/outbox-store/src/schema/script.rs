@@ -45,6 +45,7 @@ pub(crate) const FILES: &[(&str, &str)] = &[
     migration!("V23__release_0_7"),
     migration!("V24__release_0_8"),
     migration!("V25__release_0_12"),
+    migration!("V26__release_0_13"),
 ];
 
 /// From this migration on, a file is one `DO` statement that takes its own locks.

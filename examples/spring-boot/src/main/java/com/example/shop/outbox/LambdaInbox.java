@@ -1,4 +1,4 @@
-// Outbox relay 0.12.0, examples/spring-boot/src/main/java/com/example/shop/outbox/LambdaInbox.java
+// Outbox relay 0.13.0, examples/spring-boot/src/main/java/com/example/shop/outbox/LambdaInbox.java
 // SPDX-License-Identifier: Apache-2.0
 
 package com.example.shop.outbox;
