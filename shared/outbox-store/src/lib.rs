@@ -47,7 +47,6 @@ mod connection;
 mod error;
 mod identity;
 mod producer;
-pub mod queries;
 mod relay;
 mod schema;
 pub mod statement;

@@ -31,6 +31,7 @@ use tokio_postgres::GenericClient;
 pub use tokio_postgres::Row;
 pub use tokio_postgres::types::Json;
 
+pub use crate::connection::settings::{BEGIN_GUARDED, KEEP_PLANS};
 pub use crate::{FromRow, params, sql};
 
 /// The text of a `.sql` file, and its parameters.

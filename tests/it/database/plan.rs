@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use outbox_store::{Store, queries};
+use outbox_store::Store;
+use outbox_store::statement::BEGIN_GUARDED;
 use outbox_tests::Database;
 
 use crate::database::statement;
@@ -284,8 +285,8 @@ fn the_plan_test_covers_every_sql_file_that_lists_indexes() {
     let explained: Vec<_> =
         guarded().into_iter().chain(unguarded()).map(|(name, _)| name).collect();
     for query in statement::all() {
-        let names_any = !named_indexes(query.sql).is_empty();
-        assert_eq!(names_any, explained.contains(&query.name), "{}", query.name);
+        let names_any = !named_indexes(&query.sql).is_empty();
+        assert_eq!(names_any, explained.contains(&query.name.as_str()), "{}", query.name);
     }
 }
 
@@ -300,7 +301,7 @@ async fn uses_the_indexes_that_its_file_names(
     let query = statement::named(name);
     let mut used = BTreeSet::new();
     for arguments in ways {
-        let begin = if is_guarded { queries::BEGIN_GUARDED } else { "BEGIN" };
+        let begin = if is_guarded { BEGIN_GUARDED } else { "BEGIN" };
         session.batch_execute(begin).await.unwrap();
         let plan = statement::explain(&session, "COSTS OFF", name, arguments).await;
         session.batch_execute("COMMIT").await.unwrap();
@@ -314,11 +315,11 @@ async fn uses_the_indexes_that_its_file_names(
         assert!(!indexes.is_empty(), "{name} uses no index:\n{plan}");
         used.extend(indexes);
     }
-    let named = named_indexes(query.sql);
+    let named = named_indexes(&query.sql);
     // A header may name alternatives, because PostgreSQL 18 uses a skip scan where older versions
     // use another index.
     let is_as_named =
-        if names_alternatives(query.sql) { used.is_subset(&named) } else { used == named };
+        if names_alternatives(&query.sql) { used.is_subset(&named) } else { used == named };
     assert!(is_as_named, "{name} uses {used:?} and names {named:?}");
 }
 
@@ -392,7 +393,7 @@ async fn marks_look_up_messages_by_id_after_a_burst() {
     ] {
         let arguments = [vec![TOKEN.to_owned(), ids.clone()], columns].concat().join(", ");
         statement::prepare(&session, name).await;
-        session.batch_execute(queries::BEGIN_GUARDED).await.unwrap();
+        session.batch_execute(BEGIN_GUARDED).await.unwrap();
         let plan = statement::explain(&session, "COSTS OFF", name, &arguments).await;
         session.batch_execute("COMMIT").await.unwrap();
         assert!(!walks_the_primary_key(&plan), "{name}:\n{plan}");
@@ -442,7 +443,7 @@ async fn wal_of_a_message(db: &Database) -> [u64; 3] {
 async fn wal_of(db: &Database, name: &str, arguments: &str) -> u64 {
     let session = db.connect().await;
     statement::prepare(&session, name).await;
-    session.batch_execute(queries::BEGIN_GUARDED).await.unwrap();
+    session.batch_execute(BEGIN_GUARDED).await.unwrap();
     let plan = statement::explain(&session, "ANALYZE, WAL", name, arguments).await;
     session.batch_execute("COMMIT").await.unwrap();
     wal_bytes(&plan)

@@ -9,7 +9,7 @@ use outbox::RunPolicy;
 use outbox_engine::Relay;
 use outbox_publish::AwsPublisher;
 use outbox_runtime::{Asked, Credentials, Login, Program, Settings, explain, pool, pool_with};
-use outbox_store::queries::BEGIN_GUARDED;
+use outbox_store::statement::BEGIN_GUARDED;
 use outbox_store::{Schema, Store};
 use outbox_tests::endpoint::{Answer, Endpoint, Received};
 use outbox_tests::{Database, destinations, program, queue_at};

@@ -1,32 +1,37 @@
-//! Every SQL file can be prepared on the migrated schema, and matches its entry in the table of
-//! queries.
-//!
-//! `make schema` writes the table, and takes the types of the parameters from each file's header.
+//! Every SQL file can be prepared on the migrated schema, and its header names its parameters.
 
+use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
 
 use outbox_store::Schema;
 use outbox_tests::Database;
+use tokio_postgres::types::Type;
+use tokio_postgres::{Column, Statement};
 
-use crate::database::statement;
+use crate::database::statement::{self, Query};
 
 #[tokio::test]
-async fn every_statement_has_the_parameters_and_columns_listed_in_the_query_table() {
+async fn every_statement_prepares_with_the_parameters_that_its_header_names() {
     let db = Database::fresh().await;
+    let names_of = "SELECT ARRAY(SELECT unnest($1::oid[])::regtype::text)";
     for query in statement::all() {
-        let sql = query.render(&Schema::default());
-        let statement =
-            db.client.prepare(&sql).await.unwrap_or_else(|e| panic!("{}: {e:?}", query.name));
-        assert_eq!(statement.params(), query.params, "{}: run `make schema`", query.name);
-        let columns: Vec<_> =
-            statement.columns().iter().map(tokio_postgres::Column::name).collect();
-        assert_eq!(columns, query.columns, "{}: run `make schema`", query.name);
+        let prepared = prepare(&db, query).await;
+        let types: Vec<_> = prepared.params().iter().map(Type::oid).collect();
+        let types: Vec<String> = db.client.query_one(names_of, &[&types]).await.unwrap().get(0);
+        let types = types.join(", ").replace("timestamp with time zone", "timestamptz");
+        assert_eq!(query.params.join(", "), types, "the header of {}", query.path.display());
     }
 }
 
-#[test]
-fn a_claim_returns_its_columns_at_the_positions_where_the_store_reads_them() {
+/// The server infers the parameters' types.
+async fn prepare(db: &Database, query: &Query) -> Statement {
+    let prepared = db.client.prepare(&query.render(&Schema::default())).await;
+    prepared.unwrap_or_else(|error| panic!("{}: {error:?}", query.path.display()))
+}
+
+#[tokio::test]
+async fn a_claim_returns_its_columns_at_the_positions_where_the_store_reads_them() {
+    let db = Database::fresh().await;
     let message = "id message_id destination message_type message_group payload content_type headers \
                    correlation_id traceparent attempts lost_claims was_alone has_failed created_at tracestate \
                    row_message_id";
@@ -36,8 +41,9 @@ fn a_claim_returns_its_columns_at_the_positions_where_the_store_reads_them() {
         ("claim_groups", " is_cut failing_seconds age_seconds"),
         ("as_claimed", ""),
     ] {
-        let query = statement::named(name);
-        assert_eq!(query.columns.join(" "), format!("{message}{rest}"), "{name}");
+        let prepared = prepare(&db, statement::named(name)).await;
+        let columns: Vec<_> = prepared.columns().iter().map(Column::name).collect();
+        assert_eq!(columns.join(" "), format!("{message}{rest}"), "{name}");
     }
 }
 
@@ -86,7 +92,7 @@ fn every_call_of_the_sql_function_bounds_is_wrapped_in_marker_comments() {
 fn no_statement_has_a_call_for_which_rds_proxy_pins_the_connection() {
     // A bench refuses to run through a proxy, and the doorbell is off there.
     let needs_server = |name: &str| name.starts_with("bench_") || name == "doorbell_arm";
-    for query in statement::all().filter(|query| !needs_server(query.name)) {
+    for query in statement::all().filter(|query| !needs_server(&query.name)) {
         let sql = query.render(&Schema::default());
         for call in ["set_config(", "nextval(", "pg_advisory_lock", "pg_try_advisory_lock"] {
             assert!(!sql.contains(call), "{}: {call}", query.name);
@@ -95,31 +101,20 @@ fn no_statement_has_a_call_for_which_rds_proxy_pins_the_connection() {
 }
 
 #[test]
-fn every_statement_file_is_listed_in_the_query_table() {
-    let shared = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared");
-    let mut folders = vec![shared.join("outbox-store/src"), shared.join("outbox-ops/src")];
-    let mut n_statements = 0;
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                folders.push(path);
-            } else if fs::read_to_string(&path).unwrap().starts_with("-- outbox.") {
-                let name = path.file_stem().unwrap();
-                let n_entries = statement::all().filter(|query| query.name == name).count();
-                assert_eq!(n_entries, 1, "{}: run `make schema`, or rename it", path.display());
-                n_statements += 1;
-            }
-        }
+fn every_statement_has_a_name_of_its_own() {
+    let mut names = BTreeSet::new();
+    for query in statement::all() {
+        assert!(names.insert(&query.name), "rename {}", query.path.display());
     }
-    assert!(n_statements > 50, "found only {n_statements} files");
+    assert!(names.len() > 100, "found only {} files", names.len());
 }
 
 /// A published crate has only its own files.
 #[test]
 fn no_statement_includes_a_file_of_another_crate() {
-    for query in statement::as_written() {
-        let mut includes = query.sql.lines().filter(|line| line.contains("-- include "));
+    for query in statement::all() {
+        let as_written = fs::read_to_string(&query.path).unwrap();
+        let mut includes = as_written.lines().filter(|line| line.contains("-- include "));
         assert_eq!(includes.find(|line| line.contains("outbox-")), None, "{}", query.name);
     }
 }

@@ -3,8 +3,6 @@
 //!
 //! The lines between them are the usual form, so the file runs as it is. The marks are comments,
 //! and aren't sent. Another file can include those lines, with the line `-- include NAME of FILE`.
-//!
-//! `tools/schema/queries.rs` compiles this file too, so it may use nothing else of this crate.
 
 /// A file, divided at a pair of marks.
 pub struct Section<'a> {
@@ -32,7 +30,7 @@ impl<'a> Section<'a> {
 
 /// The file with each section that the variant has. The first line names a statement, so it comes
 /// from the variant too.
-pub(crate) fn with_variant(file: &str, variant: &str) -> String {
+pub fn with_variant(file: &str, variant: &str) -> String {
     let mut statement = format!("{}\n{file}", variant.lines().next().unwrap_or_default());
     for name in variant.lines().filter_map(|line| line.strip_prefix("-- begin ")) {
         let find = |text| Section::find(text, name).expect("both files have both marks");

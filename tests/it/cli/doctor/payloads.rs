@@ -1,6 +1,6 @@
 //! What `outbox doctor` reports about bytes that were stored as hex.
 
-use outbox_store::queries::BEGIN_GUARDED;
+use outbox_store::statement::BEGIN_GUARDED;
 use outbox_tests::Database;
 
 use super::{problem, read, severities};

@@ -4,7 +4,7 @@
 //! The comparison of the bookmark with the table (`missed.sql`) is exempt.
 
 use outbox_ops::{COUNTED_ROWS, Status, StatusOptions};
-use outbox_store::queries;
+use outbox_store::statement::BEGIN_GUARDED;
 use outbox_tests::{Database, eventually};
 
 use crate::database::statement;
@@ -72,7 +72,7 @@ async fn table_pages(
     let mut pages = Vec::new();
     for (name, arguments) in statements {
         statement::prepare(&session, name).await;
-        session.batch_execute(queries::BEGIN_GUARDED).await.unwrap();
+        session.batch_execute(BEGIN_GUARDED).await.unwrap();
         let before = n_fetched().await;
         statement::execute(&session, name, arguments).await;
         pages.push((*name, n_fetched().await - before));

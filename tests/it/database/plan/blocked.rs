@@ -1,6 +1,7 @@
 //! A blocked group doesn't slow down scans and claims, however many messages it has.
 
-use outbox_store::{GroupPage, GroupsFrom, queries};
+use outbox_store::statement::BEGIN_GUARDED;
+use outbox_store::{GroupPage, GroupsFrom};
 use outbox_tests::Database;
 
 use crate::database::statement;
@@ -41,7 +42,7 @@ async fn pages_beside_blocked(destination: &str) -> Vec<u64> {
         // The first run of a statement in a session also reads `pg_catalog`.
         let session = db.connect().await;
         statement::prepare(&session, name).await;
-        session.batch_execute(queries::BEGIN_GUARDED).await.unwrap();
+        session.batch_execute(BEGIN_GUARDED).await.unwrap();
         let options = "ANALYZE, BUFFERS, COSTS OFF";
         let plan = statement::explain(&session, options, name, &arguments).await;
         session.batch_execute("COMMIT").await.unwrap();
@@ -84,7 +85,7 @@ async fn counting_claimable_messages_reads_only_a_few_pages_per_group() {
     db.insert(20_000, "'orders'", &format!("'g' || i % {N_GROUPS}")).await;
     let session = db.connect().await;
     statement::prepare(&session, "claimable").await;
-    session.batch_execute(queries::BEGIN_GUARDED).await.unwrap();
+    session.batch_execute(BEGIN_GUARDED).await.unwrap();
     let options = "ANALYZE, BUFFERS, COSTS OFF";
     let plan = statement::explain(&session, options, "claimable", "ARRAY['orders'], 50000, 500");
     let pages = touched(&plan.await);

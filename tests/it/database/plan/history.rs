@@ -1,6 +1,6 @@
 //! A message's history in a large audit.
 
-use outbox_store::queries;
+use outbox_store::statement::BEGIN_GUARDED;
 use outbox_tests::Database;
 
 use crate::database::statement;
@@ -23,7 +23,7 @@ async fn it_reads_no_erasure_of_another_group_and_compares_no_replay_with_the_ot
 
     let session = db.connect().await;
     statement::prepare(&session, "replays_of").await;
-    session.batch_execute(queries::BEGIN_GUARDED).await.unwrap();
+    session.batch_execute(BEGIN_GUARDED).await.unwrap();
     let arguments = "ARRAY[1], NULL, 21";
     assert_eq!(statement::execute(&session, "replays_of", arguments).await.len(), 21);
     let plan = statement::explain(&session, "ANALYZE", "replays_of", arguments).await;

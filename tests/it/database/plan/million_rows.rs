@@ -1,6 +1,6 @@
 //! Query plans on a large table: a million dispatched messages, and a hundred that are due.
 
-use outbox_store::queries;
+use outbox_store::statement::BEGIN_GUARDED;
 use outbox_tests::Database;
 
 use super::{guarded, indexes_in, unguarded, walks_the_primary_key, walks_without_end};
@@ -17,7 +17,7 @@ async fn no_statement_does_a_full_scan_of_a_table_with_a_million_dispatched_mess
     for statistics in ["SELECT", "ANALYZE outbox.message"] {
         db.run(statistics).await;
         for (name, ways) in guarded() {
-            assert_no_full_scan(&db, name, &ways, queries::BEGIN_GUARDED).await;
+            assert_no_full_scan(&db, name, &ways, BEGIN_GUARDED).await;
         }
     }
     for (name, ways) in unguarded() {

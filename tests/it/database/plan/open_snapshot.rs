@@ -3,7 +3,7 @@
 //!
 //! The *bookmark* records where the unsent messages start, so that scans can skip older rows.
 
-use outbox_store::queries;
+use outbox_store::statement::BEGIN_GUARDED;
 use outbox_tests::Database;
 
 use super::blocked::touched;
@@ -112,7 +112,7 @@ async fn pages(db: &Database, statements: &[(&str, String)]) -> Vec<u64> {
         let mut fewest = u64::MAX;
         // The first run also reads the catalog.
         for _ in 0..2 {
-            session.batch_execute(queries::BEGIN_GUARDED).await.unwrap();
+            session.batch_execute(BEGIN_GUARDED).await.unwrap();
             let plan =
                 statement::explain(&session, "ANALYZE, BUFFERS, COSTS OFF", name, arguments).await;
             session.batch_execute("ROLLBACK").await.unwrap();

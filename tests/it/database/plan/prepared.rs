@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use outbox::ClaimToken;
 use outbox_runtime::{Program, Settings, pool};
-use outbox_store::queries::{BEGIN_GUARDED, KEEP_PLANS};
+use outbox_store::statement::{BEGIN_GUARDED, KEEP_PLANS};
 use outbox_store::{EndedRun, Function, GroupQuota, Schema, Store, Wanted};
 use outbox_tests::Database;
 use serde_json::json;
@@ -43,7 +43,7 @@ async fn a_prepared_statement_uses_the_right_indexes_whatever_the_table_held_whe
             let query = crate::database::statement::named(name);
             let check = async || {
                 let plan = statement::explain(&session, "COSTS OFF", name, &ways[0]).await;
-                let is_right = indexes_in(&plan) == named_indexes(query.sql)
+                let is_right = indexes_in(&plan) == named_indexes(&query.sql)
                     && !walks_the_primary_key(&plan)
                     && !plan.contains("Seq Scan on message");
                 assert!(is_right, "{name} after {change:?}:\n{plan}");

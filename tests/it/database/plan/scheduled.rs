@@ -5,7 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use outbox_store::{GroupsFrom, queries};
+use outbox_store::GroupsFrom;
+use outbox_store::statement::BEGIN_GUARDED;
 use outbox_tests::Database;
 
 use super::blocked::touched;
@@ -36,7 +37,7 @@ async fn no_statement_of_a_run_reads_the_scheduled_messages() {
         ] {
             let session = db.connect().await;
             statement::prepare(&session, name).await;
-            session.batch_execute(queries::BEGIN_GUARDED).await.unwrap();
+            session.batch_execute(BEGIN_GUARDED).await.unwrap();
             let explain = || statement::explain(&session, "ANALYZE, BUFFERS", name, arguments);
             explain().await; // The first run also reads the catalog.
             let pages = touched(&explain().await);

@@ -1,6 +1,6 @@
 //! The note about relays whose settings differ.
 
-use outbox_store::queries::BEGIN_GUARDED;
+use outbox_store::statement::BEGIN_GUARDED;
 use outbox_tests::endpoint::Endpoint;
 use outbox_tests::{Database, Function, Process, eventually};
 use serde_json::json;
