@@ -65,8 +65,13 @@ pub enum Error {
     #[error("{}", .0.problem)]
     WrongSource(Refused),
     /// A migration failed; the schema's version is as it was before it.
-    #[error("{}{}", step(.0), cause(.0))]
-    Migration(#[from] refinery_core::Error),
+    #[error("{step}:{}", describe(source).trim_start_matches(':'))]
+    Migration {
+        /// What failed, such as "error installing the outbox".
+        step: String,
+        /// The server's answer.
+        source: tokio_postgres::Error,
+    },
     /// The database can't hold every message: its encoding is not UTF8. Nothing was done.
     #[error(
         "the database's encoding is {found}, but the outbox needs UTF8; use a database created \
@@ -93,7 +98,7 @@ impl Error {
             Self::ReadOnly => "read_only",
             Self::SchemaVersion { .. } | Self::NoOutbox { .. } => "schema_version",
             Self::WrongSource(_) => "wrong_source",
-            Self::Migration(_) => "migration",
+            Self::Migration { .. } => "migration",
             Self::Encoding { .. } => "encoding",
         }
     }
@@ -113,7 +118,7 @@ impl Error {
             | Self::ReadOnly
             | Self::SchemaVersion { .. }
             | Self::NoOutbox { .. }
-            | Self::Migration(_)
+            | Self::Migration { .. }
             | Self::Encoding { .. } => false,
         }
     }
@@ -157,12 +162,8 @@ impl Error {
 
     /// Whether the login lacks a right that the statement needs.
     pub fn is_forbidden(&self) -> bool {
-        let error = match self {
-            Self::Database(error) => Some(error),
-            Self::Migration(error) => driver_error(error),
-            _ => None,
-        };
-        error.and_then(tokio_postgres::Error::code) == Some(&SqlState::INSUFFICIENT_PRIVILEGE)
+        matches!(self, Self::Database(source) | Self::Migration { source, .. }
+            if source.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE))
     }
 
     /// Whether row security refused a new row. That has the code of a missing right, but no grant
@@ -247,24 +248,4 @@ fn is_transient_state(state: &SqlState) -> bool {
 
 fn state_of<'a>(error: &'a tokio_postgres::Error, otherwise: &'static str) -> &'a str {
     error.code().map_or(otherwise, SqlState::code)
-}
-
-/// Which step failed, without the driver's "db error".
-fn step(error: &refinery_core::Error) -> String {
-    match error.kind() {
-        refinery_core::error::Kind::Connection(step, _) => step.clone(),
-        _ => error.to_string(),
-    }
-}
-
-/// The server's message for a failed migration. Refinery's own names only the migration.
-fn cause(error: &refinery_core::Error) -> String {
-    let said = driver_error(error).map(describe);
-    said.map_or_default(|said| format!(":{}", said.trim_start_matches(':')))
-}
-
-fn driver_error(error: &refinery_core::Error) -> Option<&tokio_postgres::Error> {
-    let mut sources =
-        std::iter::successors(std::error::Error::source(error), |&source| source.source());
-    sources.find_map(|source| source.downcast_ref())
 }

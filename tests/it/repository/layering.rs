@@ -22,7 +22,6 @@ const ONLY_IN: &[(&str, &[&str])] = &[
     ("tokio-postgres", &["outbox-producer", "outbox-store", "outbox-runtime", "outbox-consumer"]),
     ("deadpool-postgres", &["outbox-store", "outbox-runtime", "outbox-consumer"]),
     ("sqlx", &["outbox-producer", "outbox-consumer"]),
-    ("refinery-core", &["outbox-store"]),
     ("aws-sdk-sqs", &["outbox-publish", "outbox-wake"]),
     ("aws-sdk-eventbridge", &["outbox-publish", "outbox-receivers"]),
     ("aws-sdk-eventbridgev2", &["outbox-publish", "outbox-receivers"]),
@@ -138,17 +137,17 @@ fn tree_of(args: &[&str]) -> String {
 }
 
 #[test]
-fn the_producer_depends_on_no_pool_migrator_or_aws_crate() {
+fn the_producer_depends_on_no_pool_store_or_aws_crate() {
     let tree = tree("outbox-producer");
-    for forbidden in ["deadpool", "refinery", "aws-", "outbox-store"] {
+    for forbidden in ["deadpool", "aws-", "outbox-store"] {
         assert!(!tree.contains(forbidden), "outbox-producer depends on {forbidden}");
     }
 }
 
 #[test]
-fn the_consumer_depends_on_no_store_migrator_or_aws_crate() {
+fn the_consumer_depends_on_no_store_or_aws_crate() {
     let tree = tree("outbox-consumer");
-    for forbidden in ["outbox-store", "refinery", "aws-"] {
+    for forbidden in ["outbox-store", "aws-"] {
         assert!(!tree.contains(forbidden), "outbox-consumer depends on {forbidden}");
     }
 }

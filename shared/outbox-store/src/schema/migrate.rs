@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use refinery_core::error::WrapMigrationError;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
@@ -101,7 +100,7 @@ async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Er
             Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
                 return Err(error.into());
             }
-            installed => installed.migration_err("error installing the outbox", None)?,
+            installed => installed.map_err(failed("error installing the outbox"))?,
         }
         done.applied = pending(0).map(|(_, name)| name.to_owned()).collect();
         let found = statement::query(client, schema, (GRANTS, params![schema.name()])).await?;
@@ -109,10 +108,10 @@ async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Er
         done.extra_grantees = extra.into_iter().map(|grants| grants.grantee).collect();
     } else if found < SCHEMA_VERSION {
         let checked = client.batch_execute(&schema.render(CHECK_NAMES)).await;
-        checked.migration_err("cannot upgrade the outbox", None)?;
+        checked.map_err(failed("cannot upgrade the outbox"))?;
         for (number, name) in pending(found) {
             let applied = apply(client, schema, number).await;
-            applied.migration_err(&format!("error applying migration {name}"), None)?;
+            applied.map_err(failed(&format!("error applying migration {name}")))?;
             if version(client, schema).await? < number {
                 let prepare = schema.render(&[LOCK_TABLES, PREPARE_SUBSCRIBER].concat());
                 client.batch_execute(&prepare).await?;
@@ -125,6 +124,10 @@ async fn migrate_locked(client: &Client, schema: &Schema) -> Result<UpToDate, Er
     }
     done.repaired = repair::repair(client, schema).await?;
     Ok(done)
+}
+
+fn failed(step: &str) -> impl FnOnce(tokio_postgres::Error) -> Error {
+    |source| Error::Migration { step: step.to_owned(), source }
 }
 
 /// Applies one migration. An index that it needs is built first, without blocking producers.
