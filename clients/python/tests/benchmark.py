@@ -26,7 +26,7 @@ from .inbox.benchmark import measure_inboxes
 N_MESSAGES = 10_000
 N_SAMPLES = 1_000
 N_ROUNDS = 3
-SQL = "SELECT outbox.enqueue_strict({}, {}, {}, message_group => {})"
+SQL = "SELECT outbox.enqueue({}, {}, {}, message_group => {})"
 
 
 def payload(n: int) -> dict[str, object]:

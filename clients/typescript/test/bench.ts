@@ -50,7 +50,7 @@ async function measure(library: Library, database: Database) {
   const json = (n: number) => JSON.stringify(payloadOf(n));
   function sameSql(tx: unknown, n: number) {
     const sql = library.byHand.bind(null, tx);
-    return sql`SELECT outbox.enqueue_strict(${"orders"}::text, ${"order.placed.v1"}::text, ${json(n)}::text,
+    return sql`SELECT outbox.enqueue(${"orders"}::text, ${"order.placed.v1"}::text, ${json(n)}::text,
         ${null}::text, ${null}::text::uuid, ${null}::text::jsonb, ${null}::text::timestamptz, ${null}::text, ${null}::text, ${null}::text,
         ${null}::text)::text AS result`;
   }

@@ -39,7 +39,7 @@ pub async fn enqueue(transaction: &Transaction<'_>, message: &NewMessage) -> Res
     DEFAULT.enqueue(transaction, message).await
 }
 
-/// Like [`enqueue`], but it reports a conflict also on schema version 24.
+/// Another name for [`enqueue`].
 pub async fn enqueue_strict(
     transaction: &Transaction<'_>,
     message: &NewMessage,
@@ -152,10 +152,7 @@ impl Producer {
         transaction: &Transaction<'_>,
         message: &NewMessage,
     ) -> Result<i64, Error> {
-        let id =
-            sql::enqueue(transaction, &self.statements.enqueue_strict, message, &message.headers)
-                .await;
-        id.map_err(Error::of_enqueue)
+        self.enqueue(transaction, message).await
     }
 
     /// Enqueues bytes in this schema.
@@ -168,7 +165,7 @@ impl Producer {
         message: &NewMessage,
         payload: &[u8],
     ) -> Result<i64, Error> {
-        let (statement, payload) = (&self.statements.enqueue_strict, (&payload as _, Type::BYTEA));
+        let (statement, payload) = (&self.statements.enqueue, (&payload as _, Type::BYTEA));
         let id =
             sql::enqueue_payload(transaction, statement, message, payload, &message.headers).await;
         id.map_err(Error::of_enqueue)

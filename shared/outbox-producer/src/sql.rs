@@ -14,7 +14,6 @@ use crate::schema::Schema;
 pub const ENQUEUE: &str = include_str!("sql/enqueue.sql");
 pub const LOCK_GROUPS: &str = include_str!("sql/lock_groups.sql");
 pub const RECEIVE: &str = include_str!("sql/receive.sql");
-const ENQUEUE_STRICT: &str = include_str!("sql/enqueue_strict.sql");
 const ENQUEUE_MANY: &str = include_str!("sql/enqueue_many.sql");
 const CANCEL: &str = include_str!("sql/cancel.sql");
 const RESCHEDULE: &str = include_str!("sql/reschedule.sql");
@@ -25,7 +24,6 @@ pub type Param<'a> = (&'a (dyn ToSql + Sync), Type);
 #[derive(Clone, Debug)]
 pub(crate) struct Statements {
     pub(crate) enqueue: String,
-    pub(crate) enqueue_strict: String,
     pub(crate) enqueue_many: String,
     pub(crate) cancel: String,
     pub(crate) reschedule: String,
@@ -37,7 +35,6 @@ impl Statements {
     pub(crate) fn new(schema: &Schema) -> Self {
         Self {
             enqueue: schema.statement(ENQUEUE),
-            enqueue_strict: schema.statement(ENQUEUE_STRICT),
             enqueue_many: schema.statement(ENQUEUE_MANY),
             cancel: schema.statement(CANCEL),
             reschedule: schema.statement(RESCHEDULE),

@@ -23,7 +23,7 @@ pub async fn enqueue(transaction: &mut PgConnection, message: &NewMessage) -> Re
     DEFAULT.enqueue(transaction, message).await
 }
 
-/// Enqueues a message, and fails on a conflict. See [`crate::enqueue_strict`].
+/// Another name for [`enqueue`].
 pub async fn enqueue_strict(
     transaction: &mut PgConnection,
     message: &NewMessage,
@@ -109,8 +109,7 @@ impl Producer {
         transaction: &mut PgConnection,
         message: &NewMessage,
     ) -> Result<i64, Error> {
-        let payload = (&message.payload as _, Type::TEXT);
-        insert(transaction, &self.statements.enqueue_strict, message, payload).await
+        self.enqueue(transaction, message).await
     }
 
     /// [`enqueue_bytes`] in this schema.
@@ -120,7 +119,7 @@ impl Producer {
         message: &NewMessage,
         payload: &[u8],
     ) -> Result<i64, Error> {
-        insert(transaction, &self.statements.enqueue_strict, message, (&payload, Type::BYTEA)).await
+        insert(transaction, &self.statements.enqueue, message, (&payload, Type::BYTEA)).await
     }
 
     /// [`enqueue_many`] in this schema.

@@ -1,6 +1,6 @@
 -- outbox.enqueue
 -- Enqueue a message in the caller's transaction.
---   $1 text   destination          $2 text   message type     $3 text   payload
+--   $1 text   destination          $2 text   message type     $3 text   payload, or bytea
 --   $4 text   message group        $5 uuid   message id       $6 jsonb  headers
 --   $7 text   available at         $8 text   correlation id   $9 text   traceparent
 --   $10 text  tracestate           $11 text  content type

@@ -1,6 +1,5 @@
 -- Enqueues one message, and returns its row id.
--- On schema version 24, only the strict form raises OB002.
-SELECT outbox.enqueue_strict(
+SELECT outbox.enqueue(
     {destination}, {message_type}
     , {payload}
     , decode({payload_base64}, 'base64')

@@ -1,4 +1,5 @@
 -- Returns the tables that this transaction has written to, except an outbox's. Every write leaves such a lock. It needs no rights.
+-- A schema is an outbox's if it has the function enqueue_strict. An application may well have an enqueue of its own.
 SELECT c.oid
 FROM pg_catalog.pg_locks AS l
 JOIN pg_catalog.pg_class AS c ON c.oid = l.relation AND c.relkind IN ('r', 'p', 'f', 'm')
