@@ -29,10 +29,9 @@ test('an update of a stack of the last release replaces or deletes nothing', () 
 });
 
 // SAM keeps the value of each parameter that a deploy doesn't name. A new default therefore never reaches an older stack.
-test('no default has changed since the last release, except those that the tests below cover', () => {
+test('no default has changed since the last release', () => {
   const now = defaults(today);
   for (const [name, before] of Object.entries(defaults(released))) {
-    if (['RetentionHours', 'AlarmTopicArn'].includes(name)) continue;
     assert.equal(now[name], before, `an upgraded stack keeps ${name}=${before}: make the template handle both values`);
   }
 });
@@ -46,7 +45,7 @@ test('a stack keeps its retention of 168 hours, and a new one passes none', () =
   assert.deepEqual([hours({ RetentionHours: '168' }), hours({})], ['168', '']);
 });
 
-test('a stack that kept an empty alarm topic is refused until it names a topic or none', () => {
+test('a stack must name an alarm topic or none', () => {
   const isAccepted = (value: string) => new RegExp(included.Parameters.AlarmTopicArn.AllowedPattern).test(value);
   assert.equal(defaults(today).AlarmTopicArn, undefined);
   assert.deepEqual(['', 'none', 'arn:aws:sns:eu-west-1:123456789012:alarms'].map(isAccepted), [false, true, true]);

@@ -326,15 +326,11 @@ mod tests {
             json!({"command": "pause", "progress": Progress::default()}),
             json!({"command": "discard", "pending": "yes"}),
             json!({"command": "doctor", "as": "owner"}),
+            json!({"command": "continue_replay", "id": 1,
+                   "archived": {"after": 0, "lines": [], "is_last": true, "is_first": true}}),
         ] {
             assert!(read(wrong.clone()).is_err(), "{wrong}");
         }
-    }
-
-    #[test]
-    fn an_archives_batch_may_have_the_further_field_that_the_last_release_sends() {
-        let batch = json!({"after": 0, "lines": [], "is_last": true, "has_new_filters": true});
-        read(json!({"command": "continue_replay", "id": 1, "archived": batch})).unwrap();
     }
 
     #[test]

@@ -197,26 +197,6 @@ async fn status_reports_a_refusal_as_a_problem_until_another_relay_serves_the_de
     assert!(code == Some(0) && status["notes"].to_string().contains(OTHER_ACCOUNT), "{status}");
 }
 
-/// Such a relay doesn't know that targets are kept. It only records its own, every hour.
-#[tokio::test]
-async fn a_refusal_is_no_problem_once_a_relay_of_the_last_release_has_used_the_kept_target() {
-    let (db, endpoint) = (Database::fresh().await, Endpoint::start());
-    drain(&db, &endpoint, json!(PRODUCTION)).await;
-    drain(&db, &endpoint, json!(OTHER_ACCOUNT)).await;
-    db.run("UPDATE outbox.destination SET refused_at = now() - interval '2 minutes'").await;
-    for (target, minutes_ago, is_problem) in
-        [(PRODUCTION, 3, true), (OTHER_ACCOUNT, 1, true), (PRODUCTION, 1, false)]
-    {
-        db.run(&format!(
-            "UPDATE outbox.destination SET target = '{target}', target_seen_at = now() - interval '{minutes_ago} minutes'"
-        ))
-        .await;
-        let (status, _) = answer(&db, &["status"]).await;
-        let has_it = |list: &str| status[list].to_string().contains(OTHER_ACCOUNT);
-        assert_eq!([has_it("problems"), has_it("notes")], [is_problem, !is_problem], "{status}");
-    }
-}
-
 #[tokio::test]
 async fn only_a_resume_that_names_the_target_accepts_it_and_that_ends_no_pause() {
     let db = Database::fresh().await;

@@ -79,7 +79,7 @@ async fn the_advice_for_a_stranger_names_its_schema_and_is_enough() {
     }
 }
 
-/// The `migrate` of 0.11.0 can do that after a rollback.
+/// An earlier release's `migrate` may have left that grant.
 #[tokio::test]
 async fn migrate_and_doctor_say_how_to_close_an_outbox_that_admits_a_shared_role() {
     let db = Database::fresh().await;

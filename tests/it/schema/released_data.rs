@@ -78,6 +78,11 @@ async fn the_data_of_the_eighth_to_the_eleventh_release_can_be_replayed_and_eras
     assert_replays_and_erases(EIGHTH_RELEASE, None).await;
 }
 
+#[tokio::test]
+async fn the_data_of_the_twelfth_release_can_be_replayed_and_erased() {
+    assert_replays_and_erases(25, None).await;
+}
+
 async fn assert_replays_and_erases(version: usize, source: Option<&'static str>) {
     let (db, bucket) = tokio::join!(at_version(version), Bucket::versioned());
     let released = Released { version, source, db, bucket };

@@ -216,6 +216,7 @@ async fn the_upgrade_repairs_a_copy_of_each_earlier_release() {
         (22, true),
         (23, true),
         (24, true),
+        (25, true),
     ];
     for (version, by_program) in releases {
         let db = Database::empty().await;

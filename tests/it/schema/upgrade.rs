@@ -16,6 +16,7 @@ mod from_17;
 mod from_19;
 mod from_22;
 mod from_24;
+mod from_25;
 mod obstacles;
 mod stripped_comments;
 mod subscription;

@@ -36,6 +36,7 @@ pub struct ContinueReplay {
 
 /// The next selected messages of the archive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct ArchivedBatch {
     /// The position that they follow. If the replay has another, the step does nothing.
     pub after: i64,

@@ -297,11 +297,6 @@ pub(super) const MIGRATION_CONSUMERS: Setting =
         .about("Existing logins of your consumers. migrate grants them outbox_consumer, and USAGE on the schema.")
         .example("warehouse,mailer");
 
-/// No code reads it. But the stacks of 0.11.0 set it, and an unknown setting stops a function.
-const READ_ONLY_ACCESS: Setting = Setting::one_of("OUTBOX_READ_ONLY_ACCESS", &["true"])
-    .about("Has no effect. It is accepted because the stacks of 0.11.0 set it.")
-    .example("true");
-
 pub(super) const VIA: Setting =
     Setting::text("OUTBOX_VIA", "the name or ARN of the admin function")
         .about("Run commands through this function, like --via. Leave the database settings unset.")
@@ -399,7 +394,6 @@ pub const SECTIONS: &[(&str, &[&Setting])] = &[
             &MIGRATION_RELAY_SECRET_ARN,
             &MIGRATION_PRODUCERS,
             &MIGRATION_CONSUMERS,
-            &READ_ONLY_ACCESS,
         ],
     ),
     ("Command line", &[&VIA, &SOURCE]),

@@ -9,7 +9,7 @@
 -- Uses message_fresh_idx, message_age_idx, message_pkey. Waits for no lock, and leaves the messages that another relay holds.
 --
 -- A message's age counts from when it first became due. A retry overwrites available_at, so the first failure saves that time in
--- first_due_at. A redrive clears first_failed_at, which restarts the age. A relay older than version 19 saves nothing.
+-- first_due_at. A redrive clears first_failed_at, which restarts the age. A row from before version 19 may lack that time.
 --
 -- The search can be late for a message that has failed, or that is older than those before it. Its next claim then expires it.
 WITH found AS MATERIALIZED (

@@ -3,7 +3,7 @@
 -- Returns function, run_by, ended_at in UTC, ended_seconds_ago, duration_seconds, error_code and report; nothing for a
 -- function that has not run yet.
 -- A run by hand records no interval_seconds. It inherits that of an earlier run if it ended within that interval.
--- Programs of schema version 15 add the key payloads_apart, which is no part of a report. Nor are idle_since and the figures of figures.rs.
+-- Stored runs of schema version 15 have the key payloads_apart, which is no part of a report. Nor are idle_since and the figures of figures.rs.
 -- It skips runs that are dated over an hour ahead, because such a run would hide every later one. The hour allows for clock skew after
 -- a failover.
 -- It goes through run_latest_idx, and reads the skipped runs and at most 100 others of each function.

@@ -27,7 +27,7 @@ marked AS (
             FROM jsonb_to_record((SELECT by_id FROM outcomes) -> m.id::text)
                 AS outcome (reason text, error_code text, error text, holds_group boolean)
         ),
-        first_due_at = NULL, -- After a redrive, a relay older than version 19 would not replace it.
+        first_due_at = NULL, -- A redrive restarts the age.
         dead_at = coalesce(m.dead_at, now()),
         first_failed_at = coalesce(m.first_failed_at, now())
     WHERE m.id = ANY ($2)

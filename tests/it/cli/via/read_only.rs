@@ -20,8 +20,7 @@ async fn the_function_refuses_changes_only_through_the_read_only_alias() {
     let db = Database::fresh().await;
     db.pending(1).await;
     db.run(MARK_ALL_DEAD).await;
-    let (function, _lambda) =
-        admin(&db.url(), &[("OUTBOX_READ_ONLY_ACCESS", "true")], &[Run]).await;
+    let (function, _lambda) = admin(&db.url(), &[], &[Run]).await;
     let pause = json!({"command": "pause", "reason": "r"});
     for event in [
         pause.clone(),

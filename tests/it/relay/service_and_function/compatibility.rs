@@ -1,7 +1,7 @@
 //! What an upgrade must keep: the wakes that are still in the queue, and the cost of a single
 //! outbox.
 //!
-//! The bodies are written as commit 43c47d34 sends them. Don't update them when the format changes.
+//! The bodies are written as commit a6628771 sends them. Don't update them when the format changes.
 //!
 //! A *wake* is a small SQS message that starts a relay run. A *sweep* serves all outboxes in turn.
 

@@ -10,12 +10,11 @@ use serde_json::{Value, json};
 use super::{functions, otherwise, root, template};
 
 /// The settings that the template doesn't set, and why.
-const LEFT_OUT: [(&str, &str); 7] = [
+const LEFT_OUT: [(&str, &str); 6] = [
     ("OUTBOX_DATABASE_URL", "its parts are set separately, because the policies need them"),
     ("OUTBOX_DATABASE_PASSWORD", "no password passes through the template"),
     ("OUTBOX_DEADLINE_MARGIN_MS", "its default fits the timeouts, which aren't parameters either"),
     ("OUTBOX_LOG_FORMAT", "Lambda and the dashboard read JSON"),
-    ("OUTBOX_READ_ONLY_ACCESS", "it has no effect, and is accepted because a rollback sets it"),
     ("OUTBOX_SOURCES_FILE", "a query serves a list that is too long for the environment"),
     ("OUTBOX_SWEEP_SECONDS", "the schedule starts the sweeps"),
 ];

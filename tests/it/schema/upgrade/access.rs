@@ -62,6 +62,11 @@ async fn the_logins_of_version_24_keep_their_access() {
     keeps_access(24).await;
 }
 
+#[tokio::test]
+async fn the_logins_of_version_25_keep_their_access() {
+    keeps_access(25).await;
+}
+
 async fn keeps_access(version: i32) {
     let seed = std::env::var("ACCESS_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut random = Rng::with_seed(seed * 100 + u64::try_from(version).unwrap());

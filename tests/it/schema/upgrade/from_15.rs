@@ -250,6 +250,7 @@ async fn migrate_completes_even_if_the_old_finish_upgrade_was_still_pending() {
         "applied V16__one_table\napplied V17__groups\napplied V18__producers\napplied V19__replay_and_erase\n\
          applied V20__release_0_4\napplied V21__release_0_5\napplied V22__release_0_6\n\
          applied V23__release_0_7\napplied V24__release_0_8\napplied V25__release_0_12\n\
+         applied V26__release_0_13\n\
          access: the outbox admits only its owners. Any other login needs its role, and \
          `GRANT USAGE ON SCHEMA outbox TO the_login`\n"
     );

@@ -130,35 +130,6 @@ async fn a_table_of_the_application_may_have_the_name_of_an_old_view() {
     }
 }
 
-/// The relay, the purge and the admin function of 0.11.0 run on this schema during an upgrade, and
-/// after a rollback. None of them names what is dropped.
-#[tokio::test]
-async fn programs_of_version_24_are_served_and_keep_their_objects_and_privileges() {
-    let objects = "SELECT ARRAY(
-        SELECT concat_ws(' ', name, a.privilege_type, a.grantee::regrole)
-        FROM (SELECT relnamespace, relname::text, relacl FROM pg_class
-              UNION ALL
-              SELECT relnamespace, format('%s.%s %s', relname, attname, atttypid::regtype), attacl
-              FROM pg_class AS c JOIN pg_attribute ON attrelid = c.oid AND attnum > 0
-              UNION ALL
-              SELECT pronamespace, format('%s(%s) %s', proname, pg_get_function_arguments(oid), pg_get_function_result(oid)), proacl
-              FROM pg_proc
-        ) AS objects (schema, name, acl)
-        LEFT JOIN aclexplode(acl) AS a ON true
-        WHERE schema = 'outbox'::regnamespace
-        ORDER BY 1)";
-    let db = with_a_message().await;
-    let before: Vec<String> = db.value(objects).await;
-    Tool::Psql.upgrade(&db).await.unwrap();
-    let after: Vec<String> = db.value(objects).await;
-
-    let lost = before.iter().filter(|object| !after.contains(object));
-    let mut lost: Vec<_> = lost.filter_map(|object| object.split([' ', '.', '(']).next()).collect();
-    lost.dedup();
-    assert_eq!(lost, ["finish_upgrade", "message_with_payload", "payload"]);
-    assert_eq!(db.value::<i32>("SELECT outbox.serves_since()").await, 24);
-}
-
 #[tokio::test]
 async fn the_upgrade_succeeds_where_a_tool_has_dropped_the_old_objects() {
     let db = with_a_message().await;

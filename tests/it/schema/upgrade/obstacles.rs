@@ -10,6 +10,7 @@ const ADD_CONFLICTS: &str = "
     CREATE TABLE outbox.place (id integer PRIMARY KEY);
     CREATE TABLE outbox.payload ();
     CREATE FUNCTION outbox.finish_upgrade() RETURNS integer RETURN 1;
+    CREATE FUNCTION outbox.refuse_source(text, boolean) RETURNS integer RETURN 1;
     CREATE TYPE outbox.identity AS ENUM ('guest');
     CREATE FUNCTION outbox.erase(customer text) RETURNS text RETURN customer;
     CREATE TABLE outbox.migration_history (version integer, author text);
@@ -19,6 +20,7 @@ const RESOLVE_CONFLICTS: &str = "
     ALTER TABLE outbox.place RENAME TO places;
     ALTER TABLE outbox.payload SET SCHEMA public;
     ALTER FUNCTION outbox.finish_upgrade SET SCHEMA public;
+    ALTER FUNCTION outbox.refuse_source SET SCHEMA public;
     ALTER TYPE outbox.identity SET SCHEMA public;
     ALTER FUNCTION outbox.erase RENAME TO erase_customer;
     ALTER TABLE outbox.migration_history RENAME TO our_history;
@@ -34,6 +36,7 @@ async fn every_tool_names_all_conflicting_objects_before_the_first_migration() {
             "table outbox.place",
             "table outbox.payload",
             "function outbox.finish_upgrade()",
+            "function outbox.refuse_source(text,boolean)",
             "type outbox.identity",
             "function outbox.erase(text)",
             "table outbox.migration_history",

@@ -16,9 +16,7 @@ fn digest(destinations: &Destinations) -> String {
     destinations.digest("probe", Some("eu-west-1"), &|_| None)
 }
 
-/// The values are those of 0.11.0 for the same behaviour, where `on_dead` was `continue`,
-/// `ordered_groups` was true, and only the named headers were `Binary`. With other values, `status`
-/// would report relays that differ only in their release.
+/// With other values, `status` would report relays that differ only in their release.
 #[test]
 fn a_relay_that_sends_like_one_of_the_last_release_has_its_digest() {
     let fifo_topic = format!("{TOPIC}.fifo");
@@ -49,22 +47,6 @@ fn a_relay_that_sends_like_one_of_the_last_release_has_its_digest() {
         (CUSTOM_BUS, json!({"batch_groups": true}), "69c462a6"),
     ] {
         assert_eq!(digest(&orders(target, options.clone())), expected, "{target} {options}");
-    }
-}
-
-/// The values are those of 0.11.0 for the same JSON, with which it sends differently.
-#[test]
-fn a_changed_default_changes_the_digest() {
-    let named = json!({"ordered_groups": true, "subject_from": "type", "binary_headers": ["a"]});
-    for (target, options, earlier) in [
-        (QUEUE, json!({}), "c748d54e"),
-        (FIFO, json!({}), "54776d0d"),
-        (TOPIC, json!({"ordered_groups": true}), "90ad6c90"),
-        (TOPIC, named, "366f37bf"),
-        (BUS, json!({}), "f987b943"),
-        (CUSTOM_BUS, json!({}), "d645a673"),
-    ] {
-        assert_ne!(digest(&orders(target, options.clone())), earlier, "{target} {options}");
     }
 }
 

@@ -1,0 +1,55 @@
+//! Upgrading from schema version 25, which is the last release's.
+
+use super::{ALL_TOOLS, ENQUEUE, Tool, at_version};
+use crate::schema::install_file::assert_same_as_a_new_install;
+
+#[tokio::test]
+async fn every_tool_upgrades_to_the_schema_of_a_new_install() {
+    for tool in ALL_TOOLS {
+        let db = at_version(25).await;
+        db.run(ENQUEUE).await;
+        tool.upgrade(&db).await.unwrap();
+        assert_eq!(db.count("pending").await, 1, "{tool:?}");
+        assert_same_as_a_new_install(&db).await;
+    }
+}
+
+/// The relay, the purge and the admin function of 0.12.0 run on this schema during an upgrade, and
+/// after a rollback. None of them calls what is dropped.
+#[tokio::test]
+async fn programs_of_version_25_are_served_and_keep_their_objects_and_privileges() {
+    let objects = "SELECT ARRAY(
+        SELECT concat_ws(' ', name, a.privilege_type, a.grantee::regrole)
+        FROM (SELECT relnamespace, relname::text, relacl FROM pg_class
+              UNION ALL
+              SELECT relnamespace, format('%s.%s %s', relname, attname, atttypid::regtype), attacl
+              FROM pg_class AS c JOIN pg_attribute ON attrelid = c.oid AND attnum > 0
+              UNION ALL
+              SELECT pronamespace, format('%s(%s) %s', proname, pg_get_function_arguments(oid), pg_get_function_result(oid)), proacl
+              FROM pg_proc
+        ) AS objects (schema, name, acl)
+        LEFT JOIN aclexplode(acl) AS a ON true
+        WHERE schema = 'outbox'::regnamespace
+        ORDER BY 1)";
+    let db = at_version(25).await;
+    let before: Vec<String> = db.value(objects).await;
+    Tool::Psql.upgrade(&db).await.unwrap();
+    let after: Vec<String> = db.value(objects).await;
+
+    let lost = before.iter().filter(|object| !after.contains(object));
+    let mut lost: Vec<_> = lost.filter_map(|object| object.split([' ', '.', '(']).next()).collect();
+    lost.dedup();
+    assert_eq!(lost, ["refuse_source"]);
+    assert_eq!(db.value::<i32>("SELECT outbox.serves_since()").await, 25);
+}
+
+/// The views of `sql/migrate-in` in users' databases name every column.
+#[tokio::test]
+async fn a_view_of_all_columns_of_the_messages_survives_the_upgrade() {
+    let db = at_version(25).await;
+    db.run(&format!("CREATE VIEW mine AS TABLE outbox.message; {ENQUEUE}")).await;
+    let row = "SELECT mine::text FROM mine";
+    let before: String = db.value(row).await;
+    Tool::Program.upgrade(&db).await.unwrap();
+    assert_eq!(db.value::<String>(row).await, before);
+}
