@@ -80,7 +80,7 @@ macro_rules! correct {
             $before,
             " correct ",
             $what,
-            " in place (docs/operations.md#correct-a-dead-message)"
+            " in place (docs/operating/procedures.md#correct-a-dead-message)"
         )
     };
 }

@@ -29,7 +29,7 @@ fn messages() -> Vec<NewMessage> {
 
 #[tokio::test]
 async fn the_query_finds_exactly_the_messages_that_die_of_too_many_attributes() {
-    let [query] = blocks("docs/reference/limits.md", "Find messages with too many attributes");
+    let [query] = blocks("UPGRADING.md", "Find messages with too many attributes");
     let (db, endpoint) = (Database::fresh().await, Endpoint::start());
     for (type_attribute, n_taken) in [(None, 0), (Some("kind".to_owned()), 1)] {
         db.run("TRUNCATE outbox.message").await;
