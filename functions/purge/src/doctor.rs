@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use outbox_archive::{Archive, Object};
-use outbox_ops::purger::{PurgeKind, PurgeTerms};
+use outbox_ops::purge::Purger;
 use outbox_ops::{Diagnosis, Doctor, Finding, Severity, VerbError};
-use outbox_runtime::{Settings, describe};
+use outbox_runtime::{Database, describe};
 use outbox_store::{Login, Store};
 
 /// It lies beside the archive's folder, and tools such as Athena skip names that begin with an
@@ -14,25 +14,21 @@ const TEST_OBJECT: &str = "_outbox_verify";
 
 const TIME_FOR_S3: Duration = Duration::from_secs(15);
 
-pub(crate) async fn examine(
-    store: &Store,
-    archive: Option<&Archive>,
-    settings: &Settings,
-) -> Diagnosis {
+pub(crate) async fn examine(purger: Purger<'_>, store: &Store, database: &Database) -> Diagnosis {
     let mut findings = match Doctor::examine_as(store, Some(Login::Purge)).await {
         Ok(examined) => examined.findings,
         Err(VerbError::Store(error)) => {
-            vec![Finding::problem("database", describe(&settings.database, &error).to_string())]
+            vec![Finding::problem("database", describe(database, &error).to_string())]
         }
         Err(error) => vec![Finding::problem("database", error.to_string())],
     };
     if findings.iter().all(|it| it.severity != Severity::Problem) {
-        // With sources, these settings have the source's folder already.
-        let terms = Box::pin(PurgeTerms::find(&settings.purge, PurgeKind::Deployed, store, None));
+        let terms = Box::pin(purger.terms(store, None));
         findings.extend(terms.await.err().map(|it| Finding::problem("settings", it.to_string())));
     }
-    if let Some(archive) = archive {
-        findings.push(Box::pin(write_to(archive)).await);
+    if let Some(location) = &purger.settings.archive {
+        let aws = purger.aws.expect("the function signs in if it has an archive");
+        findings.push(Box::pin(write_to(&Archive::new(aws, location.clone()))).await);
     }
     findings.into()
 }

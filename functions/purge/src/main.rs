@@ -7,7 +7,7 @@ mod doctor;
 mod event;
 
 use lambda_runtime::{Diagnostic, LambdaEvent, service_fn};
-use outbox_ops::purger::{self, Purger, Start};
+use outbox_ops::purge::{PurgeReport, Purger, Start, log_failure};
 use outbox_ops::{Reply, catalogue};
 use outbox_runtime::advice::{Failure, scope};
 use outbox_runtime::settings::{SourceRole, Sources};
@@ -32,7 +32,6 @@ async fn main() -> anyhow::Result<()> {
     let aws = if settings.purge.archive.is_some() { Some(aws_config().await) } else { None };
     let run_by = &claimed_by(Program::Purge);
     let purger = Purger {
-        catalogue,
         settings: &settings.purge,
         aws: aws.as_ref(),
         run_by,
@@ -43,8 +42,9 @@ async fn main() -> anyhow::Result<()> {
         let _invocation = Invocation::begin(&context.request_id);
         if event.is_doctor {
             let examine = async |store: &Store, settings: &Settings| {
-                let archive = purger::archive(&settings.purge, aws.as_ref());
-                Box::pin(doctor::examine(store, archive.as_ref(), settings)).await
+                // With sources, these settings have the source's folder already.
+                let purger = Purger { settings: &settings.purge, ..purger };
+                Box::pin(doctor::examine(purger, store, &settings.database)).await
             };
             let diagnosis =
                 catalogue::examine(catalogue, event.source.as_deref(), &settings, examine);
@@ -52,7 +52,7 @@ async fn main() -> anyhow::Result<()> {
         }
         let deadline = outbox_runtime::deadline(context.deadline);
         let limits = TimeLimits::before(deadline, settings.relay.policy.deadline_margin);
-        let answer = purge(&purger, limits, &metrics).await;
+        let answer = purge(&purger, catalogue, limits, &metrics).await;
         answer.map_err(|it| Diagnostic { error_type: it.code, error_message: it.message })
     };
     lambda_runtime::run(service_fn(|event| Box::pin(invoke(event))))
@@ -63,18 +63,18 @@ async fn main() -> anyhow::Result<()> {
 /// One source that fails makes the invocation fail, but only after all others have had their visit.
 async fn purge(
     purger: &Purger<'_>,
+    catalogue: &Catalogue,
     limits: TimeLimits,
     metrics: &FunctionMetrics,
 ) -> Result<Reply, Failure> {
     let run = metrics.start();
-    let (report, result) =
-        match purger.catalogue.read_for_sweep().await.inspect_err(purger::log_failure) {
-            Ok(()) => {
-                let ended = purger.run(limits, async |_: &Store| Ok(true), |_, _| ()).await;
-                (ended.sum(), purger.log(&ended).and_then(|()| ended.check_all_visited()))
-            }
-            Err(failure) => (outbox_ops::PurgeReport::default(), Err(failure)),
-        };
+    let (report, result) = match catalogue.read_for_sweep().await.inspect_err(log_failure) {
+        Ok(()) => {
+            let ended = purger.run(catalogue, limits, async |_: &Store| Ok(true), |_, _| ()).await;
+            (ended.sum(), ended.log().and_then(|()| ended.check_all_visited()))
+        }
+        Err(failure) => (PurgeReport::default(), Err(failure)),
+    };
     match result {
         Ok(()) => {
             new_stack::on_success();

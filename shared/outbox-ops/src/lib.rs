@@ -29,7 +29,7 @@
 //! doctor.rs          gathers the facts, which the files in doctor/ judge
 //! explain.rs         a failed command's sentence
 //! purge/pass.rs      when a purge counts as behind
-//! purger/terms.rs    the retention and the archive of a purge by hand
+//! purge/terms.rs     the retention and the archive of a purge
 //! erase.rs           when an erasure is complete
 //! ```
 
@@ -66,9 +66,7 @@ mod next_step;
 mod pause;
 mod protocol;
 #[cfg(feature = "purge")]
-mod purge;
-#[cfg(all(feature = "sources", feature = "purge"))]
-pub mod purger;
+pub mod purge;
 #[cfg(feature = "receivers")]
 mod receivers;
 mod repairs;
@@ -121,12 +119,6 @@ pub use next_step::NextStep;
 pub use outbox_runtime::advice::{Failure, FailureKind, for_a_shell};
 pub use pause::{Pause, Paused, Resume, Resumed, whose_pause};
 pub use protocol::{Effect, Request};
-#[cfg(feature = "purge")]
-pub use purge::archived::{ArchivedRow, PurgeableMessage, purgeable};
-#[cfg(feature = "purge")]
-pub use purge::delete::{PurgeableCount, PurgedWindow, delete_window};
-#[cfg(feature = "purge")]
-pub use purge::{Purge, PurgeError, PurgeFailure, PurgePreview, PurgeRefusal, PurgeReport};
 #[cfg(feature = "receivers")]
 pub use receivers::{ReceiverAnswer, ReceiverCheck, WireAttribute, WireForm, WireMessage};
 pub use replay::archive_line::ArchiveLine;

@@ -1,5 +1,5 @@
 //! Purge: deletes dispatched messages after their retention, and first archives them if there is an
-//! archive.
+//! archive. The function, the service and the command all enter through [`Purger`].
 //!
 //! Each transaction is one bounded statement that never waits for a row. So a purge delays no claim
 //! or mark, and keeps its progress if it ends early.
@@ -8,236 +8,248 @@
 //! open in between, so a crash there only leaves an extra copy in the archive.
 //!
 //! It leaves the ids alone that an unfinished replay has yet to read.
+//!
+//! ```text
+//! purge.rs   gives each outbox its turns, so that a large one can't use up the time
+//! turn.rs    one turn: choose the terms, run, and record the run
+//! terms.rs   the retention and the archive
+//! run.rs     batches and objects
+//! ```
 
-pub(crate) mod archived;
+mod archived;
 mod batch_size;
-pub(crate) mod delete;
-pub(crate) mod deployed;
-pub(crate) mod pass;
-pub(crate) mod replays;
+mod delete;
+mod large_bodies;
+mod outcome;
+mod pass;
+mod preview;
+mod record;
+mod replays;
 mod report;
 mod retries;
 mod run;
+mod start;
+mod terms;
+mod turn;
 mod upload;
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
-use std::time::Duration;
+use std::cell::RefCell;
+use std::time::{Duration, Instant};
 
-use deployed::Deployed;
+pub use delete::PurgeableCount;
 use outbox_archive::Archive;
-use outbox_store::{EndedRun, Function, Store, TimeLimits};
-use pass::Pass;
-pub use report::{PurgeError, PurgeFailure, PurgeRefusal, PurgeReport};
-use run::PurgeRun;
-use serde::Serialize;
+use outbox_runtime::SdkConfig;
+use outbox_runtime::advice::Failure;
+use outbox_runtime::aws_access::sign_in;
+use outbox_runtime::settings::PurgeSettings;
+use outbox_sources::scheduler::{Limits, Visit, VisitCause, VisitOutcome};
+use outbox_sources::{Catalogue, Driver, Host, Outbox};
+use outbox_store::{Error, Store, TimeLimits};
+pub use outcome::{PurgeOutcome, has_more, log_failure};
+pub use preview::PurgePreview;
+pub use report::{PurgeFailure, PurgeRefusal, PurgeReport};
+pub use start::Start;
+pub use terms::PurgeTerms;
+use tokio::sync::OnceCell;
+use turn::Turn;
 
-use crate::limits::BEFORE_FIRST_ID;
-use crate::meaning::PURGE_BEHIND;
-use crate::purge::delete::{PurgeableCount, purge_preview, purge_window};
+/// A turn begins no batch after `TURN`, and has `MARGIN` to finish it.
+const TURN: Duration = Duration::from_secs(10);
+const MARGIN: Duration = Duration::from_secs(20);
+
+/// No turn starts with less time than this.
+const SHORTEST_TURN: Duration = Duration::from_secs(3);
+
+/// Each holds up to 32 MB of messages.
+const ARCHIVING_AT_ONCE: usize = 2;
 
 /// What to purge, and how.
-pub struct Purge<'a> {
-    /// Where the messages are.
-    pub store: &'a Store,
-    /// How long a dispatched message is kept.
-    pub retention: Duration,
-    /// The most messages to delete with one statement.
-    pub batch_size: u32,
-    /// Where to archive them first. With `None`, they are only deleted.
-    pub archive: Option<&'a Archive>,
+#[derive(Clone, Copy)]
+pub struct Purger<'a> {
+    /// Each source gets a folder of its name in the archive.
+    pub settings: &'a PurgeSettings,
+    /// If this is `None` and an outbox has an archive, the purge signs in.
+    pub aws: Option<&'a SdkConfig>,
     /// The name that operators see in `outbox.run`.
     pub run_by: &'a str,
+    /// Whether it is deployed or run by hand.
+    pub start: Start<'a>,
 }
 
-/// What a purge would delete.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct PurgePreview {
-    /// How many messages it would delete.
-    pub matched: i64,
-    /// Whether there are more than were counted.
-    pub is_bounded: bool,
-    /// The same by destination.
-    pub destinations: Vec<PurgeableCount>,
-    /// Where it would archive them first, if there is an archive.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub archive: Option<String>,
-}
-
-/// A run's report in `outbox.run`. `purge_history.sql` and `unfinished_runs.sql` read the fields
-/// that it adds.
-#[derive(Debug, Serialize)]
-struct StoredPurgeReport<'a> {
-    #[serde(flatten)]
-    report: &'a PurgeReport,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    archive: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    retention_seconds: Option<u64>,
-    deployed: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    unfinished_runs: Option<i64>,
-}
-
-/// The retention of a deployed purge until its run has chosen one.
-pub(crate) const NOT_CHOSEN: Duration = Duration::MAX;
-
-/// A deployed purge stops this much earlier, so that a run that uses up its time is still recorded.
-const TIME_TO_RECORD: Duration = Duration::from_secs(1);
-
-/// A preview stops after the window in which it passes this count, because a higher number helps
-/// nobody. That takes a few seconds on a busy machine.
-const PREVIEWED: i64 = 1_000_000;
-
-const PREVIEW_WINDOW: u32 = 100_000;
-
-impl Purge<'_> {
-    /// Purges batch after batch, until nothing is left or the time is up. It calls `progress` with
-    /// the totals after each batch.
-    ///
-    /// Messages that are already archived are still deleted after `start_until`. It starts no
-    /// object if less time is left than the previous one took. Running out of time is no failure
-    /// once it has deleted something, because the next purge continues. Once it has started, it
-    /// retries transient errors of the database and of S3, until two minutes pass without a success.
-    ///
-    /// # Errors
-    /// [`PurgeError`] says why it stopped, and what it had done by then. If an upload fails, none
-    /// of that object's messages is deleted.
+impl Purger<'_> {
+    /// Purges each outbox of the catalogue's last list that `is_due`, until nothing is left or the
+    /// time is up. After each batch, `progress` gets the numbers of messages purged and archived
+    /// since its last call.
     ///
     /// # Cancellation
     /// If the future is dropped, the current batch may or may not be deleted. With an archive, no
     /// message is deleted before it is archived.
     pub async fn run(
         &self,
+        catalogue: &Catalogue,
         limits: TimeLimits,
-        progress: impl Fn(&PurgeReport),
-    ) -> Result<PurgeReport, PurgeError> {
-        self.run_as(None, &mut Pass::new(None), limits, |_| false, |_| (), progress).await
+        is_due: impl AsyncFn(&Store) -> Result<bool, Error>,
+        progress: impl Fn(u64, u64),
+    ) -> PurgeOutcome {
+        let started = Instant::now();
+        let budget = Limits::for_sweep(catalogue.connections.n_slots);
+        let may_archive = self.settings.archive.is_some() || !self.start.is_deployed();
+        let n_shares = if may_archive { ARCHIVING_AT_ONCE } else { budget.n_visits };
+
+        let driver = Driver::new(Limits { n_shares, ..budget });
+        driver.with(|scheduler, now| {
+            let listing = catalogue.last();
+            scheduler.set_sources(listing.addresses().filter(|it| self.start.wants(&it.0)), now);
+            scheduler.request_sweep_of_all(now);
+        });
+
+        let sweep = Sweep {
+            purger: self,
+            catalogue,
+            driver,
+            limits,
+            is_due,
+            progress,
+            signed_in: OnceCell::new(),
+            outcome: RefCell::default(),
+        };
+        sweep.driver.run(&sweep, Some(&catalogue.connections)).await;
+
+        PurgeOutcome {
+            archive: self.settings.archive.clone(),
+            has_sources: !catalogue.is_single(),
+            n_invalid: catalogue.last().broken.len(),
+            took: started.elapsed(),
+            ..sweep.outcome.take()
+        }
     }
 
-    /// Continues the pass. A deployed purge first chooses its retention and records its settings.
-    /// `waits_for` selects the errors to retry at the start, where a refused login must not be
-    /// mistaken for an outage.
-    pub(crate) async fn run_as(
+    /// Counts what a run would delete from one outbox. It writes nothing. Give the `source` if there
+    /// are many outboxes.
+    ///
+    /// # Errors
+    /// As [`Purger::terms`].
+    pub async fn preview(
         &self,
-        deployed: Option<Deployed<'_>>,
-        pass: &mut Pass,
-        limits: TimeLimits,
-        waits_for: impl Fn(&outbox_store::Error) -> bool,
-        on_retry: impl Fn(&PurgeFailure),
-        progress: impl Fn(&PurgeReport),
-    ) -> Result<PurgeReport, PurgeError> {
-        let reserve =
-            deployed.map_or(Duration::ZERO, |_| TIME_TO_RECORD.min(limits.time_left() / 4));
-        let end_by = limits.end_by.map(|end| end.checked_sub(reserve).unwrap_or(end));
-        let mut run = PurgeRun::new(self, pass, TimeLimits { end_by, ..limits });
-        let end = Box::pin(run.until_drained(deployed, waits_for, on_retry, progress)).await;
-        let report = PurgeReport { duration_ms: milliseconds(run.started.elapsed()), ..run.report };
-        let retention = Some(run.retention).filter(|it| *it != NOT_CHOSEN);
-        pass.n_purged_in_last_turn = report.purged;
-
-        self.record(&report, retention, pass, end.as_ref().err(), deployed.is_some(), limits).await;
-        match end {
-            Ok(()) => Ok(report),
-            Err(failure) => Err(PurgeError { report, failure }),
-        }
+        store: &Store,
+        source: Option<&str>,
+    ) -> Result<(PurgePreview, PurgeTerms), PurgeFailure> {
+        let terms = self.terms(store, source).await?;
+        Ok((PurgePreview::count(store, &terms, source).await?, terms))
     }
 
-    /// Counts what a purge would delete. Deletes, archives and writes nothing.
-    pub async fn preview(&self) -> Result<PurgePreview, outbox_store::Error> {
-        self.store.check_version().await?;
-
-        let mut counts = BTreeMap::<String, PurgeableCount>::new();
-        let mut matched = 0;
-        let mut after = BEFORE_FIRST_ID;
-        let mut is_bounded = false;
-        loop {
-            let window = purge_window(self.store, self.retention, after, PREVIEW_WINDOW).await?;
-            let Some(last_id) = window.last_id else { break };
-            if window.first_id.is_some() {
-                for of in purge_preview(self.store, self.retention, after, last_id).await? {
-                    matched += of.messages;
-                    add(&mut counts, of);
-                }
-            }
-
-            is_bounded = matched >= PREVIEWED && !window.is_last;
-            if window.is_last || is_bounded {
-                break;
-            }
-            after = last_id;
-        }
-
-        Ok(PurgePreview {
-            matched,
-            is_bounded,
-            destinations: counts.into_values().collect(),
-            archive: self.archive.map(|archive| archive.location().to_string()),
-        })
-    }
-
-    /// Records the run for `outbox status`. If that fails or there is no time left, it only logs a
-    /// warning.
-    async fn record(
+    /// The terms that a run would choose for one outbox. It writes nothing.
+    ///
+    /// # Errors
+    /// [`PurgeFailure::Refused`] if a setting is neither given nor known, or if the archive would
+    /// expire with large bodies. It says what to set.
+    pub async fn terms(
         &self,
-        report: &PurgeReport,
-        retention: Option<Duration>,
-        pass: &Pass,
-        failure: Option<&PurgeFailure>,
-        deployed: bool,
-        limits: TimeLimits,
-    ) {
-        let error_code = match failure {
-            Some(PurgeFailure::Store(error)) if error.leaves_nothing_to_write_to() => return,
-            Some(failure) => Some(failure.code()),
-            None => pass.is_behind().then_some(PURGE_BEHIND),
-        };
-
-        let unfinished_runs = pass.n_unfinished().filter(|_| failure.is_none());
-        let archive = self.archive.map(|archive| archive.location().to_string());
-        let (retention, archive) = match failure {
-            // The outbox would remember a refused archive as one of its places.
-            Some(PurgeFailure::Refused(refusal)) => (refusal.retention, None),
-            _ => (retention, archive),
-        };
-        let retention_seconds = retention.map(|it| it.as_secs());
-        let run = EndedRun {
-            function: Function::Purge,
-            run_by: self.run_by,
-            duration: Duration::from_millis(report.duration_ms),
-            error_code,
-            report: &StoredPurgeReport {
-                report,
-                archive,
-                retention_seconds,
-                deployed,
-                unfinished_runs,
-            },
-        };
-
-        if let Err(error) = limits.in_time(self.store.record_run(&run, &BTreeMap::new())).await {
-            tracing::warn!(error.r#type = error.code(), "could not record the purge in outbox.run");
-        }
+        store: &Store,
+        source: Option<&str>,
+    ) -> Result<PurgeTerms, PurgeFailure> {
+        PurgeTerms::choose(self.settings, self.start, store, &store.identity().await?, source).await
     }
 }
 
-/// Adds one window's count of a destination to its total.
-fn add(counts: &mut BTreeMap<String, PurgeableCount>, of: PurgeableCount) {
-    match counts.entry(of.destination.clone()) {
-        Entry::Vacant(first) => {
-            first.insert(of);
+/// One call of [`Purger::run`], as the scheduler's host.
+struct Sweep<'a, D, P> {
+    purger: &'a Purger<'a>,
+    catalogue: &'a Catalogue,
+    driver: Driver,
+    limits: TimeLimits,
+    is_due: D,
+    progress: P,
+    signed_in: OnceCell<Result<SdkConfig, Failure>>,
+    outcome: RefCell<PurgeOutcome>,
+}
+
+impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Host for Sweep<'_, D, P> {
+    async fn visit(&self, visit: &Visit) -> VisitOutcome {
+        let outbox = self.catalogue.last().find(&visit.source).expect("the list stays the same");
+        if self.turn_limits(&outbox).is_none() {
+            return self.skip(visit);
         }
-        Entry::Occupied(mut so_far) => {
-            let so_far = so_far.get_mut();
-            so_far.messages += of.messages;
-            // Both times are in UTC and have the same format, so they sort as text.
-            if of.oldest_at < so_far.oldest_at {
-                so_far.oldest_at = of.oldest_at;
-            }
-        }
+        let slot = match self.catalogue.connections.enter(&outbox).await {
+            Ok(slot) => slot,
+            Err(failure) => return VisitOutcome::NotConnected(failure),
+        };
+        let outcome = Box::pin(self.take_turn(visit, &outbox, &slot.store)).await;
+        slot.leave(outcome.as_ref().err()).await;
+        outcome.unwrap_or_else(VisitOutcome::Failed)
+    }
+
+    fn report_failure(&self, source: &str, failure: Failure, _: bool) {
+        self.outcome.borrow_mut().failures.insert(source.to_owned(), failure);
     }
 }
 
-fn milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Sweep<'_, D, P> {
+    async fn take_turn(
+        &self,
+        visit: &Visit,
+        outbox: &Outbox,
+        store: &Store,
+    ) -> Result<VisitOutcome, Failure> {
+        let (name, Purger { settings, run_by, start, .. }) = (outbox.name(), *self.purger);
+        let pass = self.outcome.borrow().passes.get(name).copied().unwrap_or_else(|| start.pass());
+        let report = PurgeReport::default();
+        let mut turn = Turn { settings, run_by, start, outbox, store, pass, report };
+
+        if visit.cause == VisitCause::Sweep
+            && !(self.is_due)(store).await.map_err(|error| turn.explain(&error))?
+        {
+            return turn.sit_out().await.map(|()| VisitOutcome::DONE);
+        }
+
+        let Some(limits) = self.turn_limits(outbox) else { return Ok(self.skip(visit)) };
+        let chosen = Box::pin(turn.choose_terms(limits)).await;
+        let terms = chosen.inspect_err(|_| self.count(&turn))?;
+
+        let archive = match terms.folder(turn.source()) {
+            Some(folder) => Some(Archive::new(self.aws().await?, folder)),
+            None => None,
+        };
+        if archive.is_some() && !outbox.is_single() {
+            self.driver.turn(visit).await;
+        }
+
+        // The turn's time starts after that wait.
+        let Some(limits) = self.turn_limits(outbox) else { return Ok(self.skip(visit)) };
+        let ran =
+            Box::pin(turn.run(terms.retention, archive.as_ref(), limits, &self.progress)).await;
+        self.count(&turn);
+        self.outcome.borrow_mut().terms.insert(name.to_owned(), terms);
+        ran?;
+        let goes_on = !turn.pass.has_reached_end && !outbox.is_single();
+        Ok(if goes_on { VisitOutcome::More } else { VisitOutcome::DONE })
+    }
+
+    fn count(&self, turn: &Turn<'_>) {
+        self.outcome.borrow_mut().add(turn.outbox.name(), turn.report, turn.pass);
+    }
+
+    async fn aws(&self) -> Result<&SdkConfig, Failure> {
+        if let Some(aws) = self.purger.aws {
+            return Ok(aws);
+        }
+        let signed_in = self.signed_in.get_or_init(|| Box::pin(sign_in(Some("the archive")))).await;
+        signed_in.as_ref().map_err(Failure::clone)
+    }
+
+    /// `None` if it is too late for a turn. A single outbox gets all the time.
+    fn turn_limits(&self, outbox: &Outbox) -> Option<TimeLimits> {
+        if outbox.is_single() {
+            return Some(self.limits);
+        }
+        let time = self.limits.time_left().min(TURN + MARGIN);
+        let turn = TimeLimits::before(Instant::now() + time, MARGIN.min(time));
+        let end_by = self.limits.end_by.and(turn.end_by);
+        (time >= SHORTEST_TURN).then_some(TimeLimits { end_by, ..turn })
+    }
+
+    fn skip(&self, visit: &Visit) -> VisitOutcome {
+        self.outcome.borrow_mut().n_unvisited += usize::from(visit.cause == VisitCause::Sweep);
+        VisitOutcome::Skipped
+    }
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use outbox_ops::meaning::{PURGE_BEHIND, PURGE_SETTINGS};
-use outbox_ops::purger::{Purger, Start, has_more, log_failure};
+use outbox_ops::purge::{Purger, Start, has_more, log_failure};
 use outbox_runtime::advice::Failure;
 use outbox_runtime::aws_access::sign_in;
 use outbox_runtime::{Settings, settings};
@@ -104,7 +104,6 @@ impl PurgeSchedule {
         let behind_after =
             u32::try_from(BEHIND_AFTER.as_secs() / longest.as_secs()).unwrap_or(u32::MAX);
         let purger = Purger {
-            catalogue,
             settings,
             aws: aws.as_ref(),
             run_by: &replica.name,
@@ -112,7 +111,7 @@ impl PurgeSchedule {
         };
         let limits = TimeLimits::before(Instant::now() + longest, MARGIN);
         let count = |n_purged, n_archived| metrics.purged(n_purged, n_archived);
-        let ended = purger.run(limits, is_due, count).await;
+        let ended = purger.run(catalogue, limits, is_due, count).await;
 
         let mut pause = if ended.failures.is_empty() { EVERY } else { RETRY_AFTER };
         // A purge may not even be due, and the relay's own alert reports an unreachable database.
@@ -139,7 +138,7 @@ impl PurgeSchedule {
             pause = pause.min(if catalogue.is_single() { wait } else { wait.max(GRACE) });
         }
         if !ended.reports.is_empty() || !ended.failures.is_empty() {
-            metrics.purge_ended(purger.log(&ended).is_err());
+            metrics.purge_ended(ended.log().is_err());
         }
         let mut succeeded =
             ended.reports.iter().filter(|(name, _)| !ended.failures.contains_key(*name));

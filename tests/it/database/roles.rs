@@ -9,7 +9,7 @@ use outbox_tests::{Database, committed};
 use serde_json::json;
 use tokio_postgres::{Client, NoTls};
 
-use crate::operations::purge::{WEEK, purge_once};
+use crate::operations::purge::TestPurge;
 use crate::operations::redrive::{apply, redrive};
 use crate::operations::run_as;
 
@@ -148,9 +148,10 @@ async fn an_admin_can_purge_and_redrive_but_not_change_a_messages_content() {
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days' WHERE id = 1")
         .await;
     db.run("UPDATE outbox.message SET dead_at = now(), dead_reason = 'refused' WHERE id = 2").await;
-    let store = db.store_as(&db.url_as("outbox_admin").await);
+    let url = db.url_as("outbox_admin").await;
+    let store = db.store_as(&url);
     store.check_version().await.unwrap();
-    assert_eq!(purge_once(&store, WEEK, 10).await, 1);
+    assert_eq!(TestPurge::of(&url).run().await.unwrap().purged, 1);
     assert_eq!(outbox_ops::read_backlog(&store).await.unwrap().len(), 1);
     assert_eq!(apply(&store, &redrive(MessageSelection::default())).await.unwrap().n_messages, 1);
 

@@ -7,14 +7,14 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use outbox_archive::Archive;
-use outbox_ops::{Purge, PurgeError, PurgeReport};
-use outbox_store::{Store, TimeLimits};
+use outbox_ops::purge::PurgeReport;
+use outbox_store::TimeLimits;
 use outbox_tests::endpoint::{Answer, Gate};
-use outbox_tests::{Bucket, Database, Limit, ScriptedS3, with_enough_time};
+use outbox_tests::{Bucket, Database, Limit, Queue, ScriptedS3, with_enough_time};
 use serde_json::{Value, json};
 
-use crate::operations::purge::{WEEK, left, one_to_purge_and_four_to_keep};
+use crate::database::statement;
+use crate::operations::purge::{Failed, TestPurge, WEEK, left, one_to_purge_and_four_to_keep};
 
 /// Inserts `n` messages that are past retention, dispatched in id order.
 pub(crate) async fn old(db: &Database, n: i64) -> Vec<i64> {
@@ -29,19 +29,18 @@ pub(crate) async fn old(db: &Database, n: i64) -> Vec<i64> {
     ids
 }
 
-/// One run of the purge, in the test's own process.
-async fn purge(store: &Store, archive: &Archive) -> Result<PurgeReport, PurgeError> {
-    purge_within(store, archive, TimeLimits::default()).await
+fn purge_into(db: &Database, s3: &ScriptedS3) -> TestPurge {
+    TestPurge::of(&db.url()).archiving(s3.archive().location(), s3.sdk_config())
 }
 
-async fn purge_within(
-    store: &Store,
-    archive: &Archive,
-    limits: TimeLimits,
-) -> Result<PurgeReport, PurgeError> {
+async fn purge(db: &Database, s3: &ScriptedS3) -> Result<PurgeReport, Failed> {
+    purge_into(db, s3).run().await
+}
+
+async fn purge_into_bucket(db: &Database, bucket: &Bucket) -> PurgeReport {
     let purge =
-        Purge { store, retention: WEEK, batch_size: 2_000, archive: Some(archive), run_by: "test" };
-    purge.run(limits, |_| ()).await
+        TestPurge::of(&db.url()).archiving(bucket.archive().location(), Queue::sdk_config());
+    purge.run().await.unwrap()
 }
 
 /// The counts of a report: purged, archived, objects.
@@ -70,7 +69,7 @@ async fn only_dispatched_messages_past_retention_are_archived_and_purged() {
     let db = Database::fresh().await;
     let bucket = Bucket::create().await;
     let kept = one_to_purge_and_four_to_keep(&db).await;
-    let report = purge(&db.store(), &bucket.archive()).await.unwrap();
+    let report = purge_into_bucket(&db, &bucket).await;
     assert_eq!((counts(&report), report.drained), ((1, 1, 1), true));
     assert_eq!(left(&db).await, kept);
     assert_eq!(ids(&bucket.objects().await).len(), 1);
@@ -95,7 +94,7 @@ async fn a_line_has_every_column_and_the_payload_byte_for_byte() {
          DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET datestyle = ''German''', current_database()); END $$",
     )
     .await;
-    purge(&db.store(), &bucket.archive()).await.unwrap();
+    purge_into_bucket(&db, &bucket).await;
     let objects = bucket.objects().await;
     let (key, lines) = objects.first_key_value().unwrap();
     assert!(key.starts_with("outbox/dispatched/2026/01/16/7-7-"), "{key}");
@@ -123,7 +122,7 @@ async fn a_line_states_its_payload_size_only_if_doubled_backslashes_could_go_unn
            SELECT 'orders', 't', payload, '2026-01-16Z' FROM unnest(ARRAY['C:\temp', E'ü\n', '"\n"', 'p']) AS payload"#,
     )
     .await;
-    purge(&db.store(), &s3.archive()).await.unwrap();
+    purge(&db, &s3).await.unwrap();
     let objects = s3.objects();
     let lines = objects.values().flatten();
     let size =
@@ -138,7 +137,7 @@ async fn an_object_has_at_most_ten_thousand_messages_all_from_one_day() {
     old(&db, 12_345).await;
     db.run("UPDATE outbox.message SET dispatched_at = '2026-01-14T23:59:59.999Z' WHERE id <= 45")
         .await;
-    let report = purge(&db.store(), &s3.archive()).await.unwrap();
+    let report = purge(&db, &s3).await.unwrap();
     assert_eq!((counts(&report), report.drained), ((12_345, 12_345, 3), true));
     let objects = s3.objects();
     let sizes: Vec<_> = objects.iter().map(|(key, lines)| (&key[27..37], lines.len())).collect();
@@ -152,11 +151,11 @@ async fn a_batch_to_archive_is_limited_by_count_and_bytes_but_has_at_least_one_m
     let db = Database::fresh().await;
     old(&db, 9).await;
     db.set_payloads("repeat('x', 1000000)", "id IN (2, 3, 9)").await;
-    let store = db.store();
-    let read = async |max_messages, max_bytes| {
-        let messages =
-            outbox_ops::purgeable(&store, WEEK, 0, 100, max_messages, max_bytes).await.unwrap();
-        messages.iter().map(|message| message.id).collect::<Vec<_>>()
+    let read = async |max_messages: u32, max_bytes: u32| {
+        let arguments =
+            format!("{}, 0, 100, {max_messages}, {max_bytes}, '{{}}'", WEEK.as_millis());
+        let messages = statement::run(&db, "purgeable", &arguments).await;
+        messages.iter().map(|message| message.get("id")).collect::<Vec<i64>>()
     };
     assert_eq!(read(5, 16 << 20).await, [1, 2, 3, 4, 5]);
     assert_eq!(read(9, 1_000_100).await, [1, 2]);
@@ -171,7 +170,7 @@ async fn a_purge_with_nothing_to_delete_makes_no_s3_request() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     db.pending(3).await;
-    let report = purge(&db.store(), &s3.archive()).await.unwrap();
+    let report = purge(&db, &s3).await.unwrap();
     assert_eq!((counts(&report), report.drained, s3.calls()), ((0, 0, 0), true, 0));
 }
 
@@ -191,19 +190,18 @@ async fn fails_within(time: Duration, answers: &[Answer], code: &str, is_stored:
     s3.answer_next(answers.iter().cloned());
     let soon = (code == "timeout").then(|| Instant::now() + time);
     let limits = TimeLimits { start_until: Some(Instant::now()), end_by: soon };
-    let PurgeError { report, failure } =
-        purge_within(&db.store(), &s3.archive(), limits).await.unwrap_err();
+    let Failed { report, failure } = purge_into(&db, &s3).run_within(limits).await.unwrap_err();
     if s3.calls() == 0 {
         return Limit::TooShort;
     }
     assert_eq!((counts(&report), report.drained), ((0, 0, 0), false));
-    let text = failure.to_string();
+    let text = failure.message;
     assert!(text.contains("s3://archive/outbox/dispatched/2026/01/15/1-3-"), "{text}");
     assert!(text.contains(code) && !text.contains("s3cret"), "{text}");
     assert_eq!(left(&db).await, ids);
     assert_eq!(s3.objects().len(), usize::from(is_stored), "{code}");
 
-    let report = purge(&db.store(), &s3.archive()).await.unwrap();
+    let report = purge(&db, &s3).await.unwrap();
     assert_eq!((counts(&report), report.drained), ((3, 3, 1), true));
     let objects = s3.objects();
     assert_eq!((objects.len(), payloads(&objects).len()), (1, 3), "the same object again");
@@ -241,13 +239,10 @@ async fn nothing_is_deleted_without_a_response_from_s3_even_if_it_stored_the_obj
 async fn nothing_is_deleted_if_s3_is_down() {
     let db = Database::fresh().await;
     let ids = old(&db, 3).await;
-    let archive = {
-        let s3 = ScriptedS3::start();
-        s3.archive()
-    };
+    let purge = purge_into(&db, &ScriptedS3::start());
     let limits =
         TimeLimits { start_until: Some(Instant::now() + Duration::from_secs(3)), end_by: None };
-    let text = purge_within(&db.store(), &archive, limits).await.unwrap_err().to_string();
+    let text = purge.run_within(limits).await.unwrap_err().failure.message;
     assert!(text.contains("s3://archive/outbox/") && text.contains("request_failed"), "{text}");
     assert_eq!(left(&db).await, ids);
 }
@@ -258,7 +253,7 @@ async fn a_transient_s3_failure_is_retried_within_the_run() {
     let s3 = ScriptedS3::start();
     old(&db, 3).await;
     s3.answer_next([Answer::error(503, "SlowDown", ""), Answer::Drop]);
-    let report = purge(&db.store(), &s3.archive()).await.unwrap();
+    let report = purge(&db, &s3).await.unwrap();
     assert_eq!((counts(&report), s3.calls()), ((3, 3, 1), 3));
 }
 
@@ -268,10 +263,10 @@ async fn a_purge_outlasts_throttling_by_s3_but_not_a_refusal() {
     let (db, s3) = (Database::fresh().await, ScriptedS3::start());
     old(&db, 3).await;
     s3.answer_next([Answer::error(403, "AccessDenied", "")]);
-    purge(&db.store(), &s3.archive()).await.unwrap_err();
+    purge(&db, &s3).await.unwrap_err();
 
     s3.answer_next((0..4).map(|_| Answer::error(503, "SlowDown", "")));
-    let report = purge(&db.store(), &s3.archive()).await.unwrap();
+    let report = purge(&db, &s3).await.unwrap();
     assert_eq!((counts(&report), s3.calls()), ((3, 3, 1), 6));
 }
 
@@ -283,14 +278,13 @@ async fn purge_around(
 ) -> PurgeReport {
     let gate = Gate::closed();
     s3.answer_next([Answer::Accept.behind(&gate)]);
-    let (store, archive) = (db.store(), s3.archive());
     let calls = s3.calls() + 1;
     let interrupt = async {
         s3.calls_reached(calls).await;
         meanwhile().await;
         gate.open();
     };
-    let (report, ()) = tokio::join!(purge(&store, &archive), interrupt);
+    let (report, ()) = tokio::join!(purge(db, s3), interrupt);
     report.unwrap()
 }
 
@@ -345,11 +339,11 @@ async fn a_locked_row_is_skipped_and_the_purge_still_ends() {
     let transaction = other.transaction().await.unwrap();
     let hold = "SELECT FROM outbox.message WHERE id = 2 FOR UPDATE";
     transaction.batch_execute(hold).await.unwrap();
-    let report = purge(&db.store(), &s3.archive()).await.unwrap();
+    let report = purge(&db, &s3).await.unwrap();
     assert_eq!((counts(&report), report.drained), ((3, 5, 2), false));
     assert_eq!(left(&db).await, [ids[1]]);
     transaction.rollback().await.unwrap();
-    assert_eq!(purge(&db.store(), &s3.archive()).await.unwrap().purged, 1);
+    assert_eq!(purge(&db, &s3).await.unwrap().purged, 1);
     assert_eq!(s3.objects().len(), 2, "the second purge rewrote the same object");
 }
 
@@ -359,7 +353,7 @@ async fn two_purges_that_read_the_same_messages_write_the_same_object_and_delete
     let s3 = ScriptedS3::start();
     let ids_of_all = old(&db, 250).await;
     let slower = purge_around(&db, &s3, async || {
-        let report = purge(&db.store(), &s3.archive()).await.unwrap();
+        let report = purge(&db, &s3).await.unwrap();
         assert_eq!((counts(&report), report.drained), ((250, 250, 1), true));
     });
     assert_eq!(counts(&Box::pin(slower).await), (0, 250, 1));
@@ -373,11 +367,9 @@ async fn concurrent_purges_delete_each_message_once_and_archive_them_all() {
     let db = Database::fresh().await;
     let s3 = ScriptedS3::start();
     let ids_of_all = old(&db, 11_000).await;
-    let (one, other) = (db.store(), db.store());
-    let archive = s3.archive();
-    let (one, other) = tokio::join!(purge(&one, &archive), purge(&other, &archive));
+    let (one, other) = tokio::join!(purge(&db, &s3), purge(&db, &s3));
     let purged = one.unwrap().purged + other.unwrap().purged;
-    let rest = purge(&db.store(), &archive).await.unwrap();
+    let rest = purge(&db, &s3).await.unwrap();
     assert_eq!((purged + rest.purged, rest.drained), (11_000, true));
     assert_eq!(ids(&s3.objects()), ids_of_all);
 }
@@ -390,14 +382,13 @@ async fn a_crash_between_upload_and_delete_leaves_duplicates_and_loses_nothing()
     let s3 = ScriptedS3::start();
     old(&db, 3).await;
     s3.answer_next([Answer::Accept.behind(&Gate::closed())]);
-    let (store, archive) = (db.store(), s3.archive());
     tokio::select! {
-        ended = purge(&store, &archive) => panic!("ended before S3 responded: {ended:?}"),
+        ended = purge(&db, &s3) => panic!("ended before S3 responded: {ended:?}"),
         () = s3.calls_reached(1) => (),
     }
     assert_eq!(db.count("dispatched").await, 3);
     old(&db, 2).await;
-    let report = purge(&store, &archive).await.unwrap();
+    let report = purge(&db, &s3).await.unwrap();
     assert_eq!(counts(&report), (5, 5, 1));
     let objects = s3.objects();
     assert_eq!((objects.len(), objects.values().flatten().count()), (2, 8));
@@ -416,7 +407,7 @@ async fn a_failed_delete_is_retried_without_writing_another_object() {
         "RAISE 'fault' USING ERRCODE = '40P01'",
     )
     .await;
-    let report = purge(&db.store(), &s3.archive()).await.unwrap();
+    let report = purge(&db, &s3).await.unwrap();
     assert_eq!((counts(&report), report.drained), ((1_000, 1_000, 1), true));
 }
 
@@ -429,10 +420,10 @@ async fn a_locked_message_does_not_block_the_archiving_of_later_days() {
     db.run(&format!("{before} WHERE id = 1")).await;
     let mut other = db.connect().await;
     let held = Database::hold(&mut other, ids_of_all[0]).await;
-    let report = purge(&db.store(), &s3.archive()).await.unwrap();
+    let report = purge(&db, &s3).await.unwrap();
     assert_eq!((report.purged, report.drained), (99, false));
     held.rollback().await.unwrap();
-    let report = purge(&db.store(), &s3.archive()).await.unwrap();
+    let report = purge(&db, &s3).await.unwrap();
     assert_eq!((report.purged, report.drained), (1, true));
     assert_eq!(ids(&s3.objects()), ids_of_all);
 }
@@ -442,14 +433,14 @@ async fn purge_of_four_days(
     db: &Database,
     s3: &ScriptedS3,
     time: Duration,
-) -> Result<PurgeReport, PurgeError> {
+) -> Result<PurgeReport, Failed> {
     old(db, 4).await;
     db.run("UPDATE outbox.message SET dispatched_at = dispatched_at + id * interval '1 day'").await;
     // Connect first, so that connecting doesn't count against the time limit.
-    let store = db.store();
-    store.due().await.unwrap();
+    let purge = purge_into(db, s3);
+    purge.catalogue.single_store().unwrap().due().await.unwrap();
     let end = Some(Instant::now() + time);
-    purge_within(&store, &s3.archive(), TimeLimits { start_until: end, end_by: end }).await
+    purge.run_within(TimeLimits { start_until: end, end_by: end }).await
 }
 
 /// The deadline passes during the second upload. The next purge does the rest.
@@ -464,7 +455,7 @@ async fn a_purge_that_times_out_after_its_first_object_succeeds() {
         }
         let report = purged.unwrap();
         assert_eq!((counts(&report), report.drained), ((1, 1, 1), false));
-        let rest = purge(&db.store(), &s3.archive()).await.unwrap();
+        let rest = purge(&db, &s3).await.unwrap();
         assert_eq!((counts(&rest), rest.drained), ((3, 3, 3), true));
         Limit::LongEnough
     })
@@ -482,7 +473,7 @@ async fn a_purge_that_times_out_on_its_first_object_fails() {
             return Limit::TooShort;
         }
         assert_eq!(counts(&error.report), (0, 0, 0));
-        assert!(error.to_string().contains("timeout"), "{error}");
+        assert!(error.failure.message.contains("timeout"), "{error:?}");
         Limit::LongEnough
     })
     .await;
@@ -498,7 +489,7 @@ async fn a_purge_whose_last_try_is_cut_off_reports_the_failure_before_it() {
         if s3.calls() < 4 {
             return Limit::TooShort;
         }
-        assert!(error.to_string().contains("SlowDown"), "{error}");
+        assert!(error.failure.message.contains("SlowDown"), "{error:?}");
         Limit::LongEnough
     })
     .await;

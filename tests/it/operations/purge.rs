@@ -2,8 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use outbox::{Mark, NewMessage};
-use outbox_ops::{BEFORE_FIRST_ID, Purge, PurgeError, PurgeFailure, PurgeReport};
+use outbox::{Mark, NewMessage, S3Location};
+use outbox_ops::purge::{PurgeReport, Purger, Start};
+use outbox_ops::{BEFORE_FIRST_ID, Failure};
+use outbox_runtime::settings::{PurgeSettings, SourceRole};
+use outbox_runtime::{Program, SdkConfig, Settings};
+use outbox_sources::{Catalogue, UNNAMED};
 use outbox_store::{Marks, Store, TimeLimits};
 use outbox_tests::{Database, Limit, eventually, with_enough_time};
 
@@ -11,6 +15,62 @@ use crate::database::statement;
 use crate::relay::claim::{claim, claim_of, quota};
 
 pub(crate) const WEEK: Duration = Duration::from_hours(168);
+
+/// The deployed purge of one outbox, in the test's own process.
+pub(crate) struct TestPurge {
+    pub(crate) catalogue: Catalogue,
+    pub(crate) settings: PurgeSettings,
+    aws: Option<SdkConfig>,
+}
+
+/// Why a purge failed, and what it had done by then.
+#[derive(Debug)]
+pub(crate) struct Failed {
+    pub(crate) report: PurgeReport,
+    pub(crate) failure: Failure,
+}
+
+impl TestPurge {
+    /// It keeps messages for a week, and has no archive.
+    pub(crate) fn of(url: &str) -> Self {
+        let vars = [("OUTBOX_DATABASE_URL", url), ("OUTBOX_RETENTION_HOURS", "168")];
+        let settings = Settings::from_vars(Program::Purge, vars).unwrap();
+        let catalogue = Catalogue::new(None, &settings, SourceRole::Admin).unwrap();
+        let settings = PurgeSettings { batch_size: 2_000, ..settings.purge };
+        Self { catalogue, settings, aws: None }
+    }
+
+    pub(crate) fn archiving(self, location: &S3Location, aws: SdkConfig) -> Self {
+        let archive = Some(location.clone());
+        let settings = PurgeSettings { archive, is_archive_given: true, ..self.settings };
+        Self { settings, aws: Some(aws), ..self }
+    }
+
+    pub(crate) async fn run(&self) -> Result<PurgeReport, Failed> {
+        self.run_within(TimeLimits::default()).await
+    }
+
+    pub(crate) async fn run_within(&self, limits: TimeLimits) -> Result<PurgeReport, Failed> {
+        self.run_with(limits, |_, _| ()).await
+    }
+
+    async fn run_with(
+        &self,
+        limits: TimeLimits,
+        progress: impl Fn(u64, u64),
+    ) -> Result<PurgeReport, Failed> {
+        let start = Start::Deployed { behind_after: 3 };
+        let purger =
+            Purger { settings: &self.settings, aws: self.aws.as_ref(), run_by: "test", start };
+        let run = purger.run(&self.catalogue, limits, async |_: &Store| Ok(true), progress);
+        let mut outcome = Box::pin(run).await;
+        let report = outcome.report(UNNAMED);
+        outcome
+            .failures
+            .remove(UNNAMED)
+            .map_or(Ok(report), |failure| Err(Failed { report, failure }))
+    }
+}
 
 /// Inserts five old messages: pending, claimed, dead, dispatched 8 days ago and dispatched an hour
 /// ago. Returns the ids of the four that a purge must keep.
@@ -28,9 +88,12 @@ pub(crate) async fn one_to_purge_and_four_to_keep(db: &Database) -> [i64; 4] {
     [ids[0], ids[1], ids[2], ids[4]]
 }
 
-/// Runs one purge statement from the first row, and returns how many messages it deleted.
-pub(crate) async fn purge_once(store: &Store, retention: Duration, n_rows: u32) -> u64 {
-    outbox_ops::delete_window(store, retention, BEFORE_FIRST_ID, n_rows).await.unwrap().n_deleted
+/// Runs the statement `purge.sql` on the next rows. Returns how many it deleted and skipped, and the
+/// last id that it read.
+async fn batch(db: &Database, after: i64, n_rows: u32) -> (i64, i64, Option<i64>) {
+    let arguments = format!("{}, {after}, {n_rows}, '{{}}'", WEEK.as_millis());
+    let row = &statement::run(db, "purge", &arguments).await[0];
+    (row.get("n_deleted"), row.get("n_left"), row.get("last_id"))
 }
 
 /// The ids of the remaining messages.
@@ -42,9 +105,8 @@ pub(crate) async fn left(db: &Database) -> Vec<i64> {
 async fn purge_deletes_dispatched_messages_past_retention_and_nothing_else() {
     let db = Database::fresh().await;
     let kept = one_to_purge_and_four_to_keep(&db).await;
-    let store = db.store();
-    assert_eq!(purge_once(&store, WEEK, 100).await, 1);
-    assert_eq!(purge_once(&store, WEEK, 100).await, 0);
+    assert_eq!(run(&db).await.purged, 1);
+    assert_eq!(run(&db).await.purged, 0);
     assert_eq!(left(&db).await, kept);
 }
 
@@ -54,15 +116,10 @@ async fn each_purge_batch_stops_at_its_size_limit_and_returns_the_id_to_continue
     let ids = db.pending(10).await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days' WHERE id <> 3")
         .await;
-    let store = db.store();
-    let first = outbox_ops::delete_window(&store, WEEK, BEFORE_FIRST_ID, 4).await.unwrap();
-    assert_eq!((first.n_deleted, first.n_left), (3, 0));
-    assert_eq!(first.last_id, Some(ids[3]));
-    let second = outbox_ops::delete_window(&store, WEEK, ids[3], 100).await.unwrap();
-    assert_eq!(second.n_deleted, 6);
+    assert_eq!(batch(&db, BEFORE_FIRST_ID, 4).await, (3, 0, Some(ids[3])));
+    assert_eq!(batch(&db, ids[3], 100).await, (6, 0, Some(ids[9])));
     assert_eq!(left(&db).await, [3]);
-    let third = outbox_ops::delete_window(&store, WEEK, ids[9], 100).await.unwrap();
-    assert_eq!((third.n_deleted, third.last_id), (0, None));
+    assert_eq!(batch(&db, ids[9], 100).await, (0, 0, None));
 }
 
 /// Stopping early saves scanning the whole table each time. An old message with a higher id, from a
@@ -74,14 +131,14 @@ async fn a_purge_stops_scanning_at_messages_younger_than_the_retention() {
     db.run("UPDATE outbox.message SET dispatched_at = now()").await;
     db.run("UPDATE outbox.message SET created_at = now() - interval '30 days', dispatched_at = now() - interval '30 days' \
             WHERE id <= 2 OR id = 20500").await;
-    assert_eq!(run(&db.store(), TimeLimits::default()).await.unwrap().purged, 2);
+    assert_eq!(run(&db).await.purged, 2);
     assert_eq!(left(&db).await, ids[2..]);
     db.run(
         "UPDATE outbox.message SET created_at = created_at - interval '30 days', \
             dispatched_at = dispatched_at - interval '30 days'",
     )
     .await;
-    assert_eq!(run(&db.store(), TimeLimits::default()).await.unwrap().purged, 20_498);
+    assert_eq!(run(&db).await.purged, 20_498);
 }
 
 /// Future dates come from a producer with a wrong clock, or one that writes `created_at` itself.
@@ -96,7 +153,7 @@ async fn messages_dated_in_the_future_do_not_stop_a_purge() {
             dispatched_at = now() - interval '8 days' WHERE id = 301",
     )
     .await;
-    let report = run(&db.store(), TimeLimits::default()).await.unwrap();
+    let report = run(&db).await;
     assert_eq!((report.purged, report.drained), (1, true));
     assert_eq!(left(&db).await, ids[..300]);
 }
@@ -111,7 +168,7 @@ async fn a_few_young_messages_with_low_ids_do_not_stop_a_purge() {
             dispatched_at = now() - interval '8 days' WHERE id > 100",
     )
     .await;
-    let report = run(&db.store(), TimeLimits::default()).await.unwrap();
+    let report = run(&db).await;
     assert_eq!((report.purged, report.drained), (1_900, true));
     assert_eq!(left(&db).await, ids[..100]);
 }
@@ -124,7 +181,7 @@ async fn a_purge_scans_past_messages_that_it_must_keep() {
     db.run("UPDATE outbox.message SET created_at = now() - interval '30 days'").await;
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days' WHERE id > 990")
         .await;
-    let report = run(&db.store(), TimeLimits::default()).await.unwrap();
+    let report = run(&db).await;
     assert_eq!((report.purged, report.drained), (10, true));
     assert_eq!(left(&db).await, ids[..990]);
 }
@@ -141,7 +198,7 @@ async fn a_purge_leaves_the_pending_rows_of_an_inheriting_table_alone() {
          SELECT 100 + n, gen_random_uuid(), 'orders', 't', 'p' FROM generate_series(1, 3) AS n",
     )
     .await;
-    assert_eq!(purge_once(&db.store(), WEEK, 10).await, 3);
+    assert_eq!(run(&db).await.purged, 3);
     assert_eq!(left(&db).await, [101, 102, 103]);
 }
 
@@ -152,9 +209,8 @@ async fn a_purge_skips_a_locked_row() {
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
     let mut other = db.connect().await;
     let _held = Database::hold(&mut other, ids[0]).await;
-    let purged = outbox_ops::delete_window(&db.store(), WEEK, BEFORE_FIRST_ID, 100).await.unwrap();
-    assert_eq!((purged.n_deleted, purged.n_left), (1, 1));
-    let report = run(&db.store(), TimeLimits::default()).await.unwrap();
+    assert_eq!(batch(&db, BEFORE_FIRST_ID, 100).await, (1, 1, Some(ids[1])));
+    let report = run(&db).await;
     assert_eq!((report.purged, report.drained), (0, false), "the locked row remains");
 }
 
@@ -178,10 +234,8 @@ async fn old(db: &Database, n: i64) {
     db.run("UPDATE outbox.message SET dispatched_at = now() - interval '30 days'").await;
 }
 
-/// One run without an archive, in the test's own process.
-async fn run(store: &Store, limits: TimeLimits) -> Result<PurgeReport, PurgeError> {
-    let purge = Purge { store, retention: WEEK, batch_size: 2_000, archive: None, run_by: "test" };
-    purge.run(limits, |_| ()).await
+async fn run(db: &Database) -> PurgeReport {
+    TestPurge::of(&db.url()).run().await.unwrap()
 }
 
 /// A claim and a mark run during an uncommitted purge, and then the other way round. Any of them
@@ -224,7 +278,7 @@ async fn a_purge_a_claim_and_a_mark_do_not_wait_for_one_another() {
         pending[1]
     );
     marking.batch_execute(&leased).await.unwrap();
-    let report = run(&store, TimeLimits::default()).await.unwrap();
+    let report = run(&db).await;
     assert_eq!((report.purged, report.drained), (3, true));
     marking.batch_execute("COMMIT").await.unwrap();
     assert_eq!(left(&db).await, pending);
@@ -244,7 +298,7 @@ async fn a_purge_retries_a_batch_after_a_transient_failure() {
         let db = Database::fresh().await;
         old(&db, 1_000).await;
         fail_deletes(&db, "IN (3, 4)", fault).await;
-        let report = run(&db.store(), TimeLimits::default()).await.unwrap();
+        let report = run(&db).await;
         assert_eq!((report.purged, report.drained), (1_000, true), "{fault}");
     }
 }
@@ -257,8 +311,9 @@ async fn a_persistent_failure_ends_the_purge_in_time_and_reports_its_progress() 
             old(&db, 1_000).await;
             fail_deletes(&db, ">= 2", &format!("RAISE 'fault' USING ERRCODE = '{state}'")).await;
             let until = Instant::now() + time;
-            let purged =
-                run(&db.store(), TimeLimits { start_until: Some(until), end_by: None }).await;
+            let purged = TestPurge::of(&db.url())
+                .run_within(TimeLimits { start_until: Some(until), end_by: None })
+                .await;
             // Without the limit it would retry for two minutes.
             assert!(until.elapsed() < Duration::from_secs(30), "{:?} late", until.elapsed());
             let n_tries: i64 = db.value("SELECT last_value - 1 FROM deletes").await;
@@ -266,11 +321,8 @@ async fn a_persistent_failure_ends_the_purge_in_time_and_reports_its_progress() 
                 return Limit::TooShort;
             }
             assert!(is_retried || n_tries == 1, "{n_tries}");
-            let PurgeError { report, failure } = purged.unwrap_err();
-            assert!(
-                matches!(&failure, PurgeFailure::Store(error) if error.code() == state),
-                "{failure}"
-            );
+            let Failed { report, failure } = purged.unwrap_err();
+            assert_eq!(failure.code, state, "{}", failure.message);
             assert_eq!((report.purged, report.drained), (100, false));
             assert_eq!(db.count("dispatched").await, 900);
             Limit::LongEnough
@@ -287,7 +339,7 @@ async fn a_statement_that_runs_past_the_deadline_is_abandoned_without_an_error()
         fail_deletes(&db, "= 2", "PERFORM pg_sleep(60)").await;
         let soon = Some(Instant::now() + time);
         let limits = TimeLimits { start_until: soon, end_by: soon };
-        let purged = run(&db.store(), limits).await;
+        let purged = TestPurge::of(&db.url()).run_within(limits).await;
         if db.value::<i64>("SELECT last_value FROM deletes").await < 2 {
             return Limit::TooShort;
         }
@@ -303,14 +355,17 @@ async fn a_statement_that_runs_past_the_deadline_is_abandoned_without_an_error()
 #[tokio::test]
 async fn progress_is_reported_after_each_batch() {
     let db = Database::fresh().await;
-    let store = db.store();
-    let purge =
-        Purge { store: &store, retention: WEEK, batch_size: 300, archive: None, run_by: "test" };
+    let mut purge = TestPurge::of(&db.url());
+    purge.settings.batch_size = 300;
     let has_growing_batches = async || {
         old(&db, 750).await;
         let progress = std::cell::RefCell::new(Vec::new());
-        let on_batch = |report: &PurgeReport| progress.borrow_mut().push(report.purged);
-        assert_eq!(purge.run(TimeLimits::default(), on_batch).await.unwrap().purged, 750);
+        let on_batch = |n_purged, _| {
+            let mut totals = progress.borrow_mut();
+            let total: u64 = totals.last().unwrap_or(&0) + n_purged;
+            totals.push(total);
+        };
+        assert_eq!(purge.run_with(TimeLimits::default(), on_batch).await.unwrap().purged, 750);
         let progress = progress.take();
         assert!(
             progress[0] == 100 && progress.ends_with(&[750, 750]),
@@ -319,5 +374,5 @@ async fn progress_is_reported_after_each_batch() {
         (progress == [100, 300, 600, 750, 750]).then_some(())
     };
     eventually("a purge in batches of 100, 200 and 300", has_growing_batches).await;
-    assert!(claim(&store, &[quota("orders", 9)]).await.is_empty());
+    assert!(claim(&db.store(), &[quota("orders", 9)]).await.is_empty());
 }

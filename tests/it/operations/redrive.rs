@@ -12,7 +12,7 @@ use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
 
 use crate::operations::discard::discard;
-use crate::operations::purge::purge_once;
+use crate::operations::purge::TestPurge;
 use crate::relay::claim::{claim, ids, quota};
 
 /// What the tests read from the reply to a redrive or a discard.
@@ -457,7 +457,9 @@ async fn ids_beyond_32_bits_work_in_marks_redrives_discards_and_purges() {
     assert_eq!(apply(&store, &redrive(of("orders"))).await.unwrap().n_messages, 9);
     db.everything_is_due().await;
     assert_eq!(run().await.dispatched, 18);
-    assert_eq!(purge_once(&store, Duration::ZERO, 100).await, 18);
+    let mut purge = TestPurge::of(&db.url());
+    purge.settings.retention = Some(Duration::ZERO);
+    assert_eq!(purge.run().await.unwrap().purged, 18);
 }
 
 #[tokio::test]

@@ -5,11 +5,11 @@ mod used;
 use std::cell::{Cell, RefCell};
 use std::time::Instant;
 
-use outbox_ops::purger::{PurgeKind, PurgeTerms, Purged, Purger, Start};
-use outbox_ops::{Failure, Purge, PurgePreview, PurgeReport, add_lock};
+use outbox_ops::purge::{PurgeOutcome, PurgePreview, PurgeReport, Purger, Start};
+use outbox_ops::{Failure, add_lock};
 use outbox_runtime::Program;
 use outbox_runtime::aws_access::sign_in;
-use outbox_runtime::settings::SourceRole;
+use outbox_runtime::settings::{PurgeSettings, SourceRole};
 use outbox_sources::{Catalogue, UNNAMED};
 use outbox_store::{Store, TimeLimits};
 
@@ -58,16 +58,17 @@ pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, 
         progress.suspend(|| warn(Some(&line)));
     };
     let (run_by, start) = (&process_name(), Start::ByHand { only, on_retry });
-    let purger = Purger { catalogue, settings, aws: aws.as_ref(), run_by, start };
+    let purger = Purger { settings, aws: aws.as_ref(), run_by, start };
     let count = |n_more: u64, _| {
         n_purged.update(|n| n + n_more);
         progress.set_message(so_far(n_purged.get(), started));
     };
-    let mut ended = purger.run(TimeLimits::default(), async |_: &Store| Ok(true), count).await;
+    let mut ended =
+        purger.run(catalogue, TimeLimits::default(), async |_: &Store| Ok(true), count).await;
     progress.finish_and_clear();
 
     if !catalogue.is_single() && only.is_none() {
-        return show_sources(&purger, &ended, output);
+        return show_sources(catalogue, settings, &ended, output);
     }
 
     let name = only.unwrap_or(UNNAMED);
@@ -81,8 +82,13 @@ pub(crate) async fn run(args: &args::PurgeArgs, output: Output) -> Result<Exit, 
     failure.map_or(Ok(Exit::Ok), Err)
 }
 
-fn show_sources(purger: &Purger<'_>, ended: &Purged, output: Output) -> Result<Exit, Failure> {
-    let listing = purger.catalogue.last();
+fn show_sources(
+    catalogue: &Catalogue,
+    settings: &PurgeSettings,
+    ended: &PurgeOutcome,
+    output: Output,
+) -> Result<Exit, Failure> {
+    let listing = catalogue.last();
     let result = |name: &String| {
         listing.find(name)?;
         let report = ended.report(name);
@@ -94,32 +100,27 @@ fn show_sources(purger: &Purger<'_>, ended: &Purged, output: Output) -> Result<E
     let names = listing.outboxes.keys().chain(listing.broken.keys());
     let all = Summary::of(names.map(|name| (name.clone(), result(name))).collect());
     let sum = PurgeReport { drained: all.results().all(|it| it.drained), ..ended.sum() };
-    all.show(output, Some(text(&sum, &UsedTerms::of(purger.settings, ended.terms.values(), None))))
+    all.show(output, Some(text(&sum, &UsedTerms::of(settings, ended.terms.values(), None))))
 }
 
 async fn preview(context: Context, output: Output) -> Result<Exit, Failure> {
     let settings = &context.settings.purge.clone();
+    let start = Start::ByHand { only: chosen(), on_retry: &|_, _| () };
+    let purger = Purger { settings, aws: None, run_by: &process_name(), start };
     let all_terms = RefCell::new(Vec::new());
     let of = async |backend: &Backend| {
         let Backend::Database { context, store } = backend else {
             unreachable!("a purge never goes through the admin function")
         };
-        let explain = |error| context.store_failure(&error);
-        let count = async {
-            let terms =
-                PurgeTerms::find(settings, PurgeKind::ByHand, store, backend.source()).await;
-            let terms = terms.map_err(|it| it.to_failure(|error| context.store_failure(error)))?;
-            let (retention, batch_size) = (terms.retention, settings.batch_size);
-            let purge = Purge { store, retention, batch_size, archive: None, run_by: "" };
-            Ok((purge.preview().await.map_err(explain)?, terms))
-        };
-        let (counted, terms) = match count.await {
-            Ok(counted) => counted,
-            Err(failure) => return Err(add_lock(store, failure).await),
-        };
-        let archive = terms.folder(backend.source()).map(|it| it.to_string());
-        all_terms.borrow_mut().push(terms);
-        Ok::<_, Failure>(PurgePreview { archive, ..counted })
+        match purger.preview(store, backend.source()).await {
+            Ok((preview, terms)) => {
+                all_terms.borrow_mut().push(terms);
+                Ok(preview)
+            }
+            Err(failure) => {
+                Err(add_lock(store, failure.to_failure(|it| context.store_failure(it))).await)
+            }
+        }
     };
 
     let used = || UsedTerms::of(settings, &*all_terms.borrow(), chosen());

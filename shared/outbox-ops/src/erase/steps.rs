@@ -289,7 +289,7 @@ impl Erase {
         // and its original's purges don't count.
         if erased.archives.is_empty()
             && identity.created_ms.is_none()
-            && store.query::<Row>(sql!("../purger/purge_history.sql")).await?.get("has_archived")
+            && store.query::<Row>(sql!("../purge/purge_history.sql")).await?.get("has_archived")
         {
             erased.left.push(
                 "a purge has used an archive that is not recorded: name it with --archive"

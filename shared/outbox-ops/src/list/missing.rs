@@ -61,7 +61,7 @@ impl List {
         let Identity { archives, unsure_archives, .. } = store.own_past().await?;
         if archives.is_empty() && unsure_archives.is_empty() {
             let has_time = has_start || selection.until.or(selection.sent_until).is_some();
-            if !has_time || !store.guarded::<bool>(sql!("../purger/was_purged.sql")).await? {
+            if !has_time || !store.guarded::<bool>(sql!("../purge/was_purged.sql")).await? {
                 return Ok(None);
             }
         }

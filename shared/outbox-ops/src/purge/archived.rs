@@ -10,60 +10,60 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use crate::purge::replays::unread_by_replays;
+use super::replays::unread_by_replays;
 
 /// A dispatched message past its retention. The archive stores it as one JSON object, with the
 /// columns' names as keys.
 #[derive(Debug, Serialize, FromRow!)]
-pub struct PurgeableMessage {
+pub(super) struct PurgeableMessage {
     /// The row's id.
-    pub id: i64,
+    pub(super) id: i64,
     /// The id that every copy of the message carries.
-    pub message_id: Uuid,
+    message_id: Uuid,
     /// Logical name of the destination.
-    pub destination: String,
+    destination: String,
     /// Ordering key; `None` is unordered.
-    pub message_group: Option<String>,
+    message_group: Option<String>,
     /// The event's versioned name.
-    pub message_type: String,
+    message_type: String,
     /// Media type of the payload.
-    pub content_type: String,
+    content_type: String,
     /// The producer's correlation id.
-    pub correlation_id: Option<String>,
+    correlation_id: Option<String>,
     /// The producer's trace context.
-    pub traceparent: Option<String>,
+    traceparent: Option<String>,
     /// The producer's trace state.
-    pub tracestate: Option<String>,
+    tracestate: Option<String>,
     /// The `headers` column: a JSON object, as the database writes it.
     #[derive_args(map = raw_json)]
-    pub headers: Box<RawValue>,
+    headers: Box<RawValue>,
     /// The body as stored.
-    pub payload: String,
+    payload: String,
     /// The payload's size. It is set only if nothing else would reveal that psql's `\copy` has
     /// doubled the line's backslashes.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[derive_args(with = size_if_needed)]
     payload_bytes: Option<usize>,
     /// When it was enqueued, in UTC: `2026-11-30T18:00:00.123456Z`.
-    pub created_at: String,
+    created_at: String,
     /// When it was dispatched, in UTC.
-    pub dispatched_at: String,
+    dispatched_at: String,
     /// The id that its target gave it.
-    pub broker_message_id: Option<String>,
+    broker_message_id: Option<String>,
     /// How many attempts it used.
-    pub attempts: i32,
+    attempts: i32,
     /// Set if it is a copy that a replay sent.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub replay_id: Option<i64>,
+    replay_id: Option<i64>,
     /// The id that its enqueue returned, if the commit drew a new one.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub enqueued_as: Option<i64>,
+    enqueued_as: Option<i64>,
     /// Whether its payload was erased. Such a message is purged without being archived.
     #[serde(skip)]
-    pub is_erased: bool,
+    pub(super) is_erased: bool,
     /// The day of `dispatched_at`, in UTC: `2026-11-30`.
     #[serde(skip)]
-    pub dispatched_on: String,
+    pub(super) dispatched_on: String,
     #[serde(skip)]
     row_version: String,
 }
@@ -71,14 +71,14 @@ pub struct PurgeableMessage {
 /// The version of a row that was read for the archive. The row is deleted only if it still has that
 /// version.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ArchivedRow {
+pub(super) struct ArchivedRow {
     id: i64,
     row_version: String,
 }
 
 impl PurgeableMessage {
     /// What to delete once this is archived.
-    pub fn row(&self) -> ArchivedRow {
+    pub(super) fn row(&self) -> ArchivedRow {
         ArchivedRow { id: self.id, row_version: self.row_version.clone() }
     }
 }
@@ -88,7 +88,7 @@ impl PurgeableMessage {
 /// same day. The first message is returned whatever its size.
 ///
 /// It locks no row and leaves no transaction open, so another purge may read the same messages.
-pub async fn purgeable(
+pub(super) async fn purgeable(
     store: &Store,
     retention: Duration,
     from: i64,
@@ -114,7 +114,7 @@ pub async fn purgeable(
 ///
 /// # Cancellation
 /// If the future is dropped, the rows may or may not be deleted.
-pub(crate) async fn purge_archived(
+pub(super) async fn purge_archived(
     store: &Store,
     retention: Duration,
     rows: &[ArchivedRow],

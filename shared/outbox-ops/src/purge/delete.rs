@@ -11,31 +11,31 @@ use outbox_store::statement::{FromRow, milliseconds, sql};
 use outbox_store::{Error, Store};
 use serde::Serialize;
 
-use crate::purge::replays::unread_by_replays;
+use super::replays::unread_by_replays;
 
 /// What one statement of a purge did in its window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, FromRow!)]
-pub struct PurgedWindow {
+pub(super) struct PurgedWindow {
     /// Messages deleted.
     #[derive_args(map = i64::unsigned_abs)]
-    pub n_deleted: u64,
+    pub(super) n_deleted: u64,
     /// Messages past their retention that it skipped, because they were locked or another purge had
     /// just deleted them.
     #[derive_args(map = i64::unsigned_abs)]
-    pub n_left: u64,
+    pub(super) n_left: u64,
     /// The id of the window's last row, after which to continue. `None` if the window was empty.
-    pub last_id: Option<i64>,
+    pub(super) last_id: Option<i64>,
 }
 
 /// A window of rows, before anything is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, FromRow!)]
-pub(crate) struct PurgeWindow {
+pub(super) struct PurgeWindow {
     /// The id of its first message past the retention.
-    pub(crate) first_id: Option<i64>,
+    pub(super) first_id: Option<i64>,
     /// The id of its last row, after which to continue. `None` if the window was empty.
-    pub(crate) last_id: Option<i64>,
+    pub(super) last_id: Option<i64>,
     /// Whether the purge can stop after this window, because no rows follow, or only younger ones.
-    pub(crate) is_last: bool,
+    pub(super) is_last: bool,
 }
 
 /// Dispatched messages of one destination past their retention.
@@ -58,7 +58,7 @@ pub struct PurgeableCount {
 ///
 /// # Cancellation
 /// If the future is dropped, the batch may or may not be deleted.
-pub async fn delete_window(
+pub(super) async fn delete_window(
     store: &Store,
     retention: Duration,
     after: i64,
@@ -70,7 +70,7 @@ pub async fn delete_window(
 
 /// Searches the next `n_rows` rows after the id `after` for the first one that a purge would
 /// delete. It changes nothing.
-pub(crate) async fn purge_window(
+pub(super) async fn purge_window(
     store: &Store,
     retention: Duration,
     after: i64,
@@ -84,7 +84,7 @@ pub(crate) async fn purge_window(
 
 /// Counts the messages that a purge would delete, by destination, from after the id `after` up
 /// to `last_id`. It changes nothing.
-pub(crate) async fn purge_preview(
+pub(super) async fn purge_preview(
     store: &Store,
     retention: Duration,
     after: i64,

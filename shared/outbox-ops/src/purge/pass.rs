@@ -10,7 +10,7 @@ use crate::limits::BEFORE_FIRST_ID;
 
 /// What a turn hands on to the next.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Pass {
+pub(super) struct Pass {
     /// Up to this id nothing is left to purge.
     pub(super) after: i64,
     /// Whether the last batch deleted nothing, so that many more rows to keep may follow.
@@ -18,7 +18,7 @@ pub(crate) struct Pass {
     /// Whether it has skipped locked rows.
     pub(super) left_some: bool,
     pub(super) n_purged_in_last_turn: u64,
-    pub(crate) has_reached_end: bool,
+    pub(super) has_reached_end: bool,
     /// This many unfinished passes in a row mean that the purge is behind. `None` without a
     /// schedule.
     behind_after: Option<i64>,
@@ -27,7 +27,7 @@ pub(crate) struct Pass {
 }
 
 impl Pass {
-    pub(crate) fn new(behind_after: Option<u32>) -> Self {
+    pub(super) fn new(behind_after: Option<u32>) -> Self {
         Self {
             after: BEFORE_FIRST_ID,
             is_among_kept: false,
@@ -58,7 +58,7 @@ impl Pass {
     }
 
     /// Whether the purge is behind if this pass stops here.
-    pub(crate) fn is_behind(&self) -> bool {
+    pub(super) fn is_behind(&self) -> bool {
         self.n_unfinished().zip(self.behind_after).is_some_and(|(n, limit)| n >= limit)
     }
 }

@@ -24,16 +24,6 @@ pub struct PurgeReport {
     pub duration_ms: u64,
 }
 
-/// Why a purge failed, and what it had done by then.
-#[derive(Debug, thiserror::Error)]
-#[error("{failure}")]
-pub struct PurgeError {
-    /// What it did before the failure, which is not undone.
-    pub report: PurgeReport,
-    /// What ended it.
-    pub failure: PurgeFailure,
-}
-
 /// What ended a purge.
 #[derive(Debug, thiserror::Error)]
 pub enum PurgeFailure {
@@ -53,9 +43,9 @@ pub enum PurgeFailure {
 #[error("{message}")]
 pub struct PurgeRefusal {
     /// What is wrong, and what to set.
-    pub(crate) message: String,
+    pub(super) message: String,
     /// The retention that it would have used, if that is known.
-    pub(crate) retention: Option<Duration>,
+    pub(super) retention: Option<Duration>,
 }
 
 impl PurgeFailure {
@@ -95,4 +85,8 @@ impl PurgeReport {
             n_purged => format!("purged {n_purged} message{plural} before that"),
         }
     }
+}
+
+pub(super) fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use outbox_store::TimeLimits;
 
-use super::PurgeFailure;
+use super::report::PurgeFailure;
 
 /// How long to retry without a success. A failover takes one or two minutes.
 const LONGEST: Duration = Duration::from_mins(2);

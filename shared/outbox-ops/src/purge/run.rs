@@ -3,18 +3,17 @@
 use std::time::{Duration, Instant};
 
 use outbox_archive::{Archive, Object, ObjectBuilder};
-use outbox_store::{Error, TimeLimits};
+use outbox_store::{Error, Store, TimeLimits};
 use uuid::Uuid;
 
+use super::archived::{ArchivedRow, PurgeableMessage, purge_archived, purgeable};
 use super::batch_size::PurgeBatchSize;
-use super::deployed::Deployed;
+use super::delete::{PurgeWindow, delete_window, purge_window};
 use super::pass::Pass;
+use super::report::{PurgeFailure, PurgeReport};
 use super::retries::PurgeRetries;
 use super::upload::Upload;
-use super::{Purge, PurgeFailure, PurgeReport};
 use crate::limits::BEFORE_FIRST_ID;
-use crate::purge::archived::{ArchivedRow, PurgeableMessage, purge_archived, purgeable};
-use crate::purge::delete::{PurgeWindow, delete_window, purge_window};
 
 /// The most messages in one object. One statement reads them all.
 const OBJECT_MESSAGES: u32 = 10_000;
@@ -30,13 +29,14 @@ const OBJECT_BYTES: u32 = 16 << 20;
 
 /// One run, with what it has done so far.
 pub(super) struct PurgeRun<'a> {
-    purge: &'a Purge<'a>,
-    /// A deployed purge chooses it at its start.
-    pub(super) retention: Duration,
+    store: &'a Store,
+    retention: Duration,
+    /// With `None`, the messages are only deleted.
+    archive: Option<&'a Archive>,
     limits: TimeLimits,
-    pub(super) started: Instant,
+    started: Instant,
     batch_size: PurgeBatchSize,
-    pass: &'a mut Pass,
+    pub(super) pass: Pass,
     pub(super) report: PurgeReport,
     /// In the archive, and not deleted yet.
     archived: Vec<ArchivedRow>,
@@ -60,13 +60,21 @@ enum PurgeStep {
 }
 
 impl<'a> PurgeRun<'a> {
-    pub(super) fn new(purge: &'a Purge<'a>, pass: &'a mut Pass, limits: TimeLimits) -> Self {
+    pub(super) fn new(
+        store: &'a Store,
+        retention: Duration,
+        archive: Option<&'a Archive>,
+        batch_size: u32,
+        pass: Pass,
+        limits: TimeLimits,
+    ) -> Self {
         Self {
-            purge,
-            retention: purge.retention,
+            store,
+            retention,
+            archive,
             limits,
             started: Instant::now(),
-            batch_size: PurgeBatchSize::up_to(purge.batch_size),
+            batch_size: PurgeBatchSize::up_to(batch_size),
             pass,
             report: PurgeReport::default(),
             archived: Vec::new(),
@@ -77,26 +85,30 @@ impl<'a> PurgeRun<'a> {
         }
     }
 
-    /// Takes steps until nothing is left or the time is up. At its start, it retries only the errors
-    /// that it `waits_for`.
+    /// Takes steps until nothing is left or the time is up. `progress` gets the numbers of messages
+    /// that each step has purged and archived.
+    ///
+    /// Messages that are already archived are still deleted after `start_until`. It starts no
+    /// object if less time is left than the previous one took. Running out of time is no failure
+    /// once it has deleted something, because the next purge continues. It retries transient errors
+    /// of the database and of S3, until two minutes pass without a success.
     pub(super) async fn until_drained(
         &mut self,
-        deployed: Option<Deployed<'_>>,
-        waits_for: impl Fn(&Error) -> bool,
         on_retry: impl Fn(&PurgeFailure),
-        progress: impl Fn(&PurgeReport),
+        progress: impl Fn(u64, u64),
     ) -> Result<(), PurgeFailure> {
         let mut retries = PurgeRetries::within(self.limits);
-        while let Err(failure) = self.start(deployed).await {
-            if !matches!(&failure, PurgeFailure::Store(error) if waits_for(error)) {
-                return Err(retries.cause_of(failure));
-            }
-            retries.wait_after(failure, &on_retry).await?;
-        }
-
-        retries.reset();
         loop {
-            match self.step().await {
+            let before = self.report;
+            let step = self.step().await;
+            // A step that fails to delete may have archived.
+            if !matches!(step, Ok(PurgeStep::End)) {
+                progress(
+                    self.report.purged - before.purged,
+                    self.report.archived - before.archived,
+                );
+            }
+            match step {
                 Ok(PurgeStep::More) => retries.reset(),
                 Ok(PurgeStep::End) => {
                     self.pass.has_reached_end = true;
@@ -116,30 +128,11 @@ impl<'a> PurgeRun<'a> {
                 }
                 Err(failure) => return Err(failure),
             }
-            progress(&self.report);
             let is_enough = self.limits.is_late() || self.limits.is_too_short_for(self.object_took);
             if is_enough && self.archived.is_empty() {
                 return Ok(());
             }
         }
-    }
-
-    /// Checks the database, and records the purge's settings there.
-    async fn start(&mut self, deployed: Option<Deployed<'_>>) -> Result<(), PurgeFailure> {
-        self.limits.in_time(self.purge.store.adopt()).await?;
-        // A read-only database would otherwise be retried for two minutes, and the final error would
-        // name no cause.
-        self.limits.in_time(self.purge.store.check_takes_writes()).await?;
-        if let Some(deployed) = deployed {
-            let recorded = async { Ok(Box::pin(deployed.record_terms(self.purge.store)).await) };
-            self.retention = self.limits.in_time(recorded).await??;
-            self.limits.in_time(self.pass.look_up_earlier(self.purge.store)).await?;
-        } else if let Some(archive) = self.purge.archive {
-            // This confirms the archive even if there is nothing to purge.
-            let address = archive.location().to_string();
-            self.limits.in_time(self.purge.store.record_archive(&address)).await?;
-        }
-        Ok(())
     }
 
     /// Whether the run only ran out of time, after deleting something. A run that deleted nothing
@@ -151,7 +144,7 @@ impl<'a> PurgeRun<'a> {
 
     /// Deletes one batch. If no archived rows are waiting, it first archives the next object.
     async fn step(&mut self) -> Result<PurgeStep, PurgeFailure> {
-        let Some(archive) = self.purge.archive else { return Ok(self.delete().await?) };
+        let Some(archive) = self.archive else { return Ok(self.delete().await?) };
 
         if self.archived.is_empty() {
             self.object_began = Instant::now();
@@ -190,8 +183,7 @@ impl<'a> PurgeRun<'a> {
         }
         let n_rows = self.batch_size.get();
         let began = Instant::now();
-        let purged =
-            delete_window(self.purge.store, self.expired_at_start(), self.pass.after, n_rows);
+        let purged = delete_window(self.store, self.expired_at_start(), self.pass.after, n_rows);
         let purged = self.limits.in_time(purged).await?;
         self.batch_size.took(began.elapsed());
         self.report.purged += purged.n_deleted;
@@ -216,15 +208,14 @@ impl<'a> PurgeRun<'a> {
     }
 
     async fn find(&self) -> Result<PurgeWindow, Error> {
-        let window =
-            purge_window(self.purge.store, self.expired_at_start(), self.pass.after, WALKED);
+        let window = purge_window(self.store, self.expired_at_start(), self.pass.after, WALKED);
         self.limits.in_time(window).await
     }
 
     async fn read(&mut self, first_id: i64) -> Result<Vec<PurgeableMessage>, Error> {
         // The rows before it need no second search.
         self.pass.after = first_id.saturating_sub(1);
-        let (store, age) = (self.purge.store, self.expired_at_start());
+        let (store, age) = (self.store, self.expired_at_start());
         let read = purgeable(store, age, first_id, WALKED, OBJECT_MESSAGES, OBJECT_BYTES);
         self.limits.in_time(read).await
     }
@@ -232,7 +223,7 @@ impl<'a> PurgeRun<'a> {
     /// Archives the next messages. The outbox first records the place and the upload, so that an
     /// erasure misses neither.
     async fn archive(&mut self, archive: &Archive, first_id: i64) -> Result<(), PurgeFailure> {
-        let (store, address) = (self.purge.store, archive.location().to_string());
+        let (store, address) = (self.store, archive.location().to_string());
         let outbox = self.limits.in_time(store.record_archive(&address)).await?;
         let upload = self.limits.in_time(Upload::announce(store)).await?;
         let written = self.write_object(archive, first_id, outbox, &upload).await;
@@ -269,7 +260,7 @@ impl<'a> PurgeRun<'a> {
     async fn delete_archived(&mut self) -> Result<(), Error> {
         let n_rows = self.archived.len().min(self.batch_size.get() as usize);
         let began = Instant::now();
-        let deleted = purge_archived(self.purge.store, self.retention, &self.archived[..n_rows]);
+        let deleted = purge_archived(self.store, self.retention, &self.archived[..n_rows]);
         let n_deleted = self.limits.in_time(deleted).await?;
         self.batch_size.took(began.elapsed());
         self.archived.drain(..n_rows);

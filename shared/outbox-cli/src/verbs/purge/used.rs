@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use outbox_ops::purger::PurgeTerms;
+use outbox_ops::purge::PurgeTerms;
 use outbox_runtime::advice::Command;
 use outbox_runtime::settings;
 

@@ -14,9 +14,10 @@ use outbox_store::{Error, Identity, Store};
 use serde::Deserialize;
 
 use super::large_bodies;
-use crate::purge::deployed::Record;
-use crate::purge::replays::unread_by_replays;
-use crate::purge::{PurgeFailure, PurgeRefusal};
+use super::record::Record;
+use super::replays::unread_by_replays;
+use super::report::{PurgeFailure, PurgeRefusal};
+use super::start::Start;
 
 /// The shortest retention of a deployed purge that is given none.
 const WEEK: Duration = Duration::from_hours(7 * 24);
@@ -33,17 +34,8 @@ pub struct PurgeTerms {
     pub retention: Duration,
     /// Where it goes then, without the source's folder.
     pub archive: Option<S3Location>,
-    /// The unfinished replays whose messages stay too. Only [`PurgeTerms::find`] lists them.
+    /// The unfinished replays whose messages stay too. They are listed only for an operator.
     pub replays: Vec<i64>,
-}
-
-/// Whether a purge makes the outbox's record, or follows it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PurgeKind {
-    /// The function or the service.
-    Deployed,
-    /// `outbox purge`
-    ByHand,
 }
 
 /// What the runs of earlier purges reveal about their settings.
@@ -66,34 +58,19 @@ struct Precedent<'a> {
 
 impl PurgeTerms {
     /// The given settings, and the outbox's own for those that are not given. It writes nothing.
-    ///
-    /// # Errors
-    /// [`PurgeFailure::Refused`] if a setting is neither given nor known, or if the archive would
-    /// expire with large bodies. It says what to set.
-    pub async fn find(
+    pub(super) async fn choose(
         given: &PurgeSettings,
-        kind: PurgeKind,
+        start: Start<'_>,
         store: &Store,
-        source: Option<&str>,
-    ) -> Result<Self, PurgeFailure> {
-        let terms = Self::find_for(&store.identity().await?, given, kind, store, source).await?;
-        Ok(Self { replays: unread_by_replays(store).await?.replays, ..terms })
-    }
-
-    /// Like [`PurgeTerms::find`], for a caller that has read the outbox's identity.
-    pub(crate) async fn find_for(
         identity: &Identity,
-        given: &PurgeSettings,
-        kind: PurgeKind,
-        store: &Store,
         source: Option<&str>,
     ) -> Result<Self, PurgeFailure> {
         let mut precedent = Precedent::new(identity, None);
         let is_all_given = given.retention.is_some() && given.is_archive_given;
-        if !is_all_given && (kind == PurgeKind::ByHand || precedent.record.is_none()) {
+        if !is_all_given && (!start.is_deployed() || precedent.record.is_none()) {
             precedent.history = history(store).await?;
         }
-        let terms = precedent.choose(given, kind, source)?;
+        let mut terms = precedent.choose(given, start, source)?;
 
         if let Some(archive) = terms.folder(source) {
             let places = large_bodies::places(given, store, identity).await?;
@@ -102,13 +79,20 @@ impl PurgeTerms {
                 return Err(PurgeRefusal { message, retention: precedent.kept_retention() }.into());
             }
         }
+        if !start.is_deployed() {
+            terms.replays = unread_by_replays(store).await?.replays;
+        }
         Ok(terms)
     }
 
     /// Where that source's messages go.
     pub fn folder(&self, source: Option<&str>) -> Option<S3Location> {
-        self.archive.as_ref().map(|it| source.map_or_else(|| it.clone(), |name| it.folder(name)))
+        self.archive.as_ref().map(|archive| folder_in(archive, source))
     }
+}
+
+pub(super) fn folder_in(archive: &S3Location, source: Option<&str>) -> S3Location {
+    source.map_or_else(|| archive.clone(), |name| archive.folder(name))
 }
 
 async fn history(store: &Store) -> Result<Option<PurgeHistory>, Error> {
@@ -131,14 +115,14 @@ impl<'a> Precedent<'a> {
     fn choose(
         &self,
         given: &PurgeSettings,
-        kind: PurgeKind,
+        start: Start<'_>,
         source: Option<&str>,
     ) -> Result<PurgeTerms, PurgeRefusal> {
-        let retention = given.retention.map_or_else(|| self.retention(kind), Ok);
+        let retention = given.retention.map_or_else(|| self.retention(start), Ok);
         let archive = if given.is_archive_given {
             Ok(given.archive.clone())
         } else {
-            self.archive(kind, source)
+            self.archive(start, source)
         };
         let (retention, archive) = match (retention, archive) {
             (Ok(retention), Ok(archive)) => {
@@ -160,7 +144,7 @@ impl<'a> Precedent<'a> {
             sentences.push(SET_ARCHIVE.to_owned());
             sentences.extend(self.earlier_archives(source));
         }
-        if kind == PurgeKind::Deployed {
+        if start.is_deployed() {
             sentences
                 .push("A stack has the parameters RetentionHours and ArchiveLocation".to_owned());
         }
@@ -169,14 +153,18 @@ impl<'a> Precedent<'a> {
 
     /// What a refused run reports, for later purges to follow. It never applied its own value.
     fn kept_retention(&self) -> Option<Duration> {
-        self.retention(PurgeKind::Deployed).ok()
+        self.deployed_retention().ok()
     }
 
     /// The retention of a purge that is given none, or why that is unknown.
-    fn retention(&self, kind: PurgeKind) -> Result<Duration, String> {
-        if kind == PurgeKind::ByHand {
-            return Ok(Duration::from_secs(self.record_to_follow()?.retention_seconds));
+    fn retention(&self, start: Start<'_>) -> Result<Duration, String> {
+        if start.is_deployed() {
+            return self.deployed_retention();
         }
+        Ok(Duration::from_secs(self.record_to_follow()?.retention_seconds))
+    }
+
+    fn deployed_retention(&self) -> Result<Duration, String> {
         let seconds = match (&self.record, self.history) {
             // A copy's record counts too, because a restore may replace its original.
             (Some(record), _) => record.retention_seconds,
@@ -190,15 +178,19 @@ impl<'a> Precedent<'a> {
     }
 
     /// The archive of a purge that has no such setting, or why that is unknown.
-    fn archive(&self, kind: PurgeKind, source: Option<&str>) -> Result<Option<S3Location>, String> {
-        let why_unknown = match (kind, &self.record) {
-            (PurgeKind::ByHand, _) => match self.record_to_follow() {
+    fn archive(
+        &self,
+        start: Start<'_>,
+        source: Option<&str>,
+    ) -> Result<Option<S3Location>, String> {
+        let why_unknown = match (start, &self.record) {
+            (Start::ByHand { .. }, _) => match self.record_to_follow() {
                 Ok(record) => return self.recorded_archive(record, source),
                 Err(why) => why,
             },
-            (PurgeKind::Deployed, Some(Record { archive: None, .. })) => return Ok(None),
-            (PurgeKind::Deployed, None) if self.history.is_none() => LACKS_SELECT.to_owned(),
-            (PurgeKind::Deployed, _) => {
+            (Start::Deployed { .. }, Some(Record { archive: None, .. })) => return Ok(None),
+            (Start::Deployed { .. }, None) if self.history.is_none() => LACKS_SELECT.to_owned(),
+            (Start::Deployed { .. }, _) => {
                 "it has no archive setting, but this outbox was archived".to_owned()
             }
         };
@@ -262,8 +254,10 @@ mod tests {
     use serde_json::json;
     use uuid::Uuid;
 
-    use super::PurgeKind::{ByHand, Deployed};
     use super::*;
+
+    const BY_HAND: Start<'_> = Start::ByHand { only: None, on_retry: &|_, _| () };
+    const DEPLOYED: Start<'_> = Start::Deployed { behind_after: 3 };
 
     fn given(hours: Option<u64>, archive: Option<&str>) -> PurgeSettings {
         PurgeSettings {
@@ -301,7 +295,7 @@ mod tests {
         let mut copy = recorded();
         copy.confirmed.archives = vec!["s3://staging/acme".to_owned()];
         let precedent = Precedent::new(&copy, Some(PurgeHistory::default()));
-        let choose = |given| precedent.choose(&given, ByHand, None);
+        let choose = |given| precedent.choose(&given, BY_HAND, None);
         let said = choose(given(Some(0), None)).unwrap_err().message;
         assert!(said.contains("OUTBOX_ARCHIVE=s3://old."), "{said}");
         assert_eq!(choose(given(None, Some("off"))).unwrap().retention, Duration::from_hours(2));
@@ -319,7 +313,7 @@ mod tests {
             (given(None, Some("s3://new")), None, 2, Some("s3://new")),
             (given(None, Some("off")), Some("acme"), 2, None),
         ] {
-            let terms = precedent.choose(&given, ByHand, source).unwrap();
+            let terms = precedent.choose(&given, BY_HAND, source).unwrap();
             assert_eq!(terms.retention, Duration::from_hours(hours));
             assert_eq!(terms.folder(source).map(|it| it.to_string()).as_deref(), folder);
         }
@@ -339,7 +333,7 @@ mod tests {
             let precedent = Precedent::new(&identity, history);
             for (hours, archive) in [(None, None), (Some(0), None), (None, Some("off"))] {
                 let said =
-                    precedent.choose(&given(hours, archive), ByHand, None).unwrap_err().message;
+                    precedent.choose(&given(hours, archive), BY_HAND, None).unwrap_err().message;
                 assert_eq!(said.contains("OUTBOX_RETENTION_HOURS"), hours.is_none(), "{said}");
                 assert_eq!(said.contains("OUTBOX_ARCHIVE"), archive.is_none(), "{said}");
             }
@@ -361,7 +355,7 @@ mod tests {
             (Identity::default(), None, None),
         ] {
             let precedent = Precedent::new(&identity, history);
-            let choose = |hours| precedent.choose(&given(hours, Some("off")), Deployed, None);
+            let choose = |hours| precedent.choose(&given(hours, Some("off")), DEPLOYED, None);
             let chosen = choose(None).ok().map(|it| it.retention);
             assert_eq!(chosen, hours.map(Duration::from_hours), "{identity:?} {history:?}");
             assert_eq!(choose(Some(1)).unwrap().retention, Duration::from_hours(1));
@@ -373,7 +367,7 @@ mod tests {
         let history = PurgeHistory { has_archived: true, ..by_hand_for(Some(2_160)) };
         let identity = Identity::default();
         let chosen =
-            Precedent::new(&identity, Some(history)).choose(&given(Some(24), None), Deployed, None);
+            Precedent::new(&identity, Some(history)).choose(&given(Some(24), None), DEPLOYED, None);
         assert_eq!(chosen.unwrap_err().retention, Some(Duration::from_hours(2_160)));
     }
 
@@ -390,7 +384,7 @@ mod tests {
             (Identity::default(), PurgeHistory { has_archived: true, ..none }, true),
         ] {
             let precedent = Precedent::new(&identity, Some(history));
-            let choose = |archive| precedent.choose(&given(None, archive), Deployed, None);
+            let choose = |archive| precedent.choose(&given(None, archive), DEPLOYED, None);
             let names_off = choose(None).err().map(|it| it.message.contains("or to off"));
             assert_eq!(names_off, is_refused.then_some(true), "{identity:?} {history:?}");
             assert_eq!(choose(Some("off")).unwrap().archive, None);
