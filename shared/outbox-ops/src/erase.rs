@@ -1,21 +1,29 @@
 //! Erasure: removes the contents of the selected messages from the database.
 //!
-//! The request `erase` has the fields of [`Erase`], and the reply is [`Erased`], also to a dry run.
 //! The admin function does one short step for each request. The program `outbox` sends the steps,
-//! and then erases the copies in S3 with the operator's own credentials. So the console gets one
-//! reply, when all of that is done.
+//! and then erases the copies in S3 with the operator's own credentials. It gives the operator or
+//! the console one [`Erased`], when all of that is done.
+//!
+//! ```text
+//! erase            takes the first step in the database      steps.rs
+//! continue_erase   takes the next one
+//! uploads          lists the purges' uploads to the archive  handover.rs
+//! body_owners      looks up the messages of large bodies
+//! end_erase        records what is left in S3
+//! ```
 
+pub(crate) mod handover;
 mod named;
 mod sought;
+mod state;
 mod steps;
 
-use macro_rules_attribute::derive;
-pub use named::NamedMessages;
-use outbox_store::statement::FromRow;
-use outbox_store::{Identity, PlacesInS3};
+pub use handover::{BodyOwners, EndErase, ErasureEnd, ErasureRow};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, json};
 pub use sought::{ErasureMatch, MadeBy, Sought};
+pub use state::{AfterStep, ErasureState, ErasureStep, Handover, SearchPosition};
+pub use steps::ContinueErase;
 use uuid::Uuid;
 
 use crate::failure::VerbError;
@@ -61,57 +69,13 @@ pub struct Erase {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "args", arg(skip))]
     pub is_destination_archived: Option<bool>,
-    /// The reply to the previous step.
-    #[cfg_attr(feature = "args", arg(skip))]
-    pub so_far: Option<Erased>,
-    /// After the last step: ids of messages with a body in S3. The reply then has their rows, and
-    /// in `body_names` their names from before a redrive.
-    #[cfg_attr(feature = "args", arg(skip))]
-    pub archived_ids: Vec<i64>,
-    /// After the program's work in S3: the result to record.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "args", arg(skip))]
-    pub end: Option<ErasureEnd>,
-}
-
-/// How an erasure ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum ErasureEnd {
-    /// Nothing is left.
-    Complete,
-    /// Copies are left in these places, which the outbox has not recorded.
-    LeftAt(PlacesInS3),
-}
-
-/// What the program needs for its work in S3.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Handover {
-    operation: Uuid,
-    /// Says which objects are this outbox's, and which places may be changed.
-    pub identity: Identity,
-    /// Uploads to the archive that began before the rows were erased, and have not ended.
-    pub uploads: Vec<Uuid>,
-    /// The rows of the request's `archived_ids`.
-    pub rows: Vec<ErasureRow>,
-}
-
-/// A message that is still in the table.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, FromRow!)]
-#[expect(missing_docs, reason = "the columns of erasure_rows.sql")]
-pub struct ErasureRow {
-    pub id: i64,
-    pub message_id: Uuid,
-    pub destination: String,
-    pub is_erased: bool,
-    pub holds_group: bool,
 }
 
 /// What an erasure did, or would do.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_typescript", derive(ts_rs::TS))]
 pub struct Erased {
-    /// False after a step that is not the last. Send this reply back as `so_far`.
+    /// False after a step that is not the last.
     pub is_finished: bool,
     /// Dispatched and dead messages that lost their payload and headers.
     pub erased: u64,
@@ -133,10 +97,6 @@ pub struct Erased {
     pub bodies: Vec<String>,
     /// What the program did in those places. It is absent if they were not searched.
     pub in_s3: Option<ErasedInS3>,
-    /// For the messages of this step: how the names of their bodies begin, if they have any.
-    #[cfg_attr(feature = "_typescript", ts(skip))]
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub body_names: Vec<String>,
     /// Set by a dry run. Pass it on with the erasure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
@@ -149,38 +109,6 @@ pub struct Erased {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_typescript", ts(as = "Option<String>", optional))]
     pub until: Option<Moment>,
-    /// What the request's ids have led to.
-    #[cfg_attr(feature = "_typescript", ts(skip))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub named: Option<Box<NamedMessages>>,
-    /// Whether the destination has not been seen yet. The archive may still have it.
-    #[cfg_attr(feature = "_typescript", ts(skip))]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_destination_unknown: bool,
-    /// Set by the last step.
-    #[cfg_attr(feature = "_typescript", ts(skip))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub handover: Option<Box<Handover>>,
-    /// Where the next step starts.
-    #[cfg_attr(feature = "_typescript", ts(skip))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    next: Option<NextSearch>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct NextSearch {
-    operation: Uuid,
-    place: SearchPosition,
-    wait_ms: u64,
-}
-
-/// What is searched, and after which id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum SearchPosition {
-    Table(i64),
-    /// Earlier erasures may have left bodies behind, whose rows are purged by now.
-    Audit(i64),
 }
 
 /// What an erasure did in S3, or would do.
@@ -219,11 +147,6 @@ impl Erased {
         } else if self.left.is_empty() {
             self.notes.push("no message in the table matches".to_owned());
         }
-    }
-
-    /// How long to wait before the next step, unless this was the last.
-    pub fn wait_ms(&self) -> Option<u64> {
-        self.next.map(|next| next.wait_ms)
     }
 }
 

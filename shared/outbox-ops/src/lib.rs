@@ -101,8 +101,9 @@ pub use dead::{DeadCount, DeadLetters, Meaning};
 pub use destinations::{ALL_DESTINATIONS, KnownDestination, KnownDestinations};
 pub use doctor::{Diagnosis, Doctor, Examined, Finding, Severity, subjects};
 pub use erase::{
-    Erase, Erased, ErasedInS3, ErasureEnd, ErasureMatch, ErasureRow, Handover, MadeBy,
-    NamedMessages, Sought, body_name,
+    AfterStep, BodyOwners, ContinueErase, EndErase, Erase, Erased, ErasedInS3, ErasureEnd,
+    ErasureMatch, ErasureRow, ErasureState, ErasureStep, Handover, MadeBy, SearchPosition, Sought,
+    body_name,
 };
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::VerbError;

@@ -1,7 +1,8 @@
 //! The one request between the command line, the console and the admin function.
 //!
 //! A new verb is a variant of [`Request`] and an arm in `Request::run_verb`. Scripts rely on the JSON
-//! of requests and replies: fields may be added, but never renamed or removed.
+//! of the verbs' requests and replies: fields may be added, but never renamed or removed. Requests
+//! that only the program sends may change, because it must be of the admin function's release.
 
 use outbox_runtime::advice::Failure;
 use outbox_store::{Store, TimeLimits};
@@ -15,7 +16,8 @@ use crate::change::progress::Progress;
 use crate::commit_order::CommitOrder;
 use crate::destinations::{known_destinations, knows_destination};
 use crate::doctor::Doctor;
-use crate::erase::Erase;
+use crate::erase::handover::uploads;
+use crate::erase::{BodyOwners, ContinueErase, EndErase, Erase};
 use crate::failure::VerbError;
 use crate::list::List;
 use crate::locks::name_lock;
@@ -62,8 +64,22 @@ pub enum Request {
     CancelReplay(CancelReplay),
     /// Replies with [`Replays`].
     Replays,
-    /// Replies with [`Erased`](crate::Erased).
+    /// Replies with the [`Identity`](outbox_store::Identity), which says whose objects in S3 are this
+    /// outbox's.
+    Identity {},
+    /// Begins an erasure, and replies with an [`ErasureStep`](crate::ErasureStep).
     Erase(Box<Erase>),
+    /// Replies with an [`ErasureStep`](crate::ErasureStep).
+    ContinueErase(Box<ContinueErase>),
+    /// Replies with the ids of the uploads to the archive that may be under way.
+    Uploads {},
+    /// Replies with [`BodyOwners`].
+    BodyOwners {
+        /// The row ids in the bodies' names.
+        ids: Vec<i64>,
+    },
+    /// Replies with `null`.
+    EndErase(Box<EndErase>),
     /// Replies with [`Paused`](crate::Paused).
     Pause(Pause),
     /// Replies with [`Resumed`](crate::Resumed).
@@ -192,7 +208,12 @@ impl Request {
             }
             Self::CancelReplay(cancel) => Reply::new(&cancel.run(store, actor).await?),
             Self::Replays => Reply::new(&Replays::list(store).await?),
-            Self::Erase(erase) => Reply::new(&erase.step(store, actor).await?),
+            Self::Identity {} => Reply::new(&store.own_past().await?),
+            Self::Erase(erase) => Reply::new(&Box::pin(erase.start(store, actor)).await?),
+            Self::ContinueErase(step) => Reply::new(&Box::pin(step.run(store, actor)).await?),
+            Self::Uploads {} => Reply::new(&uploads(store).await?),
+            Self::BodyOwners { ids } => Reply::new(&BodyOwners::of(store, ids).await?),
+            Self::EndErase(end) => Reply::new(&end.run(store, actor).await?),
             Self::Pause(pause) => Reply::new(&pause.run(store, actor).await?),
             Self::Resume(resume) => {
                 let reply = resume.run(store, actor).await?;
@@ -235,11 +256,16 @@ impl Request {
     async fn prepare(&self, store: &Store) -> Result<(), outbox_store::Error> {
         match self {
             // A copy must first drop its original's places and replays.
-            Self::Replay(_) | Self::ContinueReplay(_) | Self::Erase(_)
+            Self::Replay(_)
+            | Self::ContinueReplay(_)
+            | Self::Erase(_)
+            | Self::ContinueErase(_)
+            | Self::EndErase(_)
                 if self.effect() == Effect::Changes =>
             {
                 store.adopt().await
             }
+            Self::Uploads {} | Self::BodyOwners { .. } => store.check_version().await,
             Self::TailPoll { .. } | Self::TimerRuns { .. } | Self::KnowsDestination { .. } => {
                 store.check_source().await
             }
@@ -261,6 +287,9 @@ impl Request {
             | Self::Search(_)
             | Self::Dead { .. }
             | Self::Replays
+            | Self::Identity {}
+            | Self::Uploads {}
+            | Self::BodyOwners { .. }
             | Self::TimerRuns { .. }
             | Self::Sources { .. }
             | Self::TailStart
@@ -273,6 +302,7 @@ impl Request {
             Self::Save(save) if !matches!(save.step, SaveStep::Delete { .. }) => Effect::Reads,
             Self::Replay(replay) if replay.dry_run => Effect::Reads,
             Self::Erase(erase) if erase.dry_run => Effect::Reads,
+            Self::ContinueErase(step) if step.erase.dry_run => Effect::Reads,
             Self::Migrate(migrate) if migrate.check => Effect::Reads,
             Self::Migrate(_) => Effect::Migrates,
             _ => Effect::Changes,
@@ -342,6 +372,16 @@ mod tests {
             let mut both = named("group");
             both["message_group"] = json!("customer-8");
             assert!(read(both).is_err());
+        }
+    }
+
+    #[test]
+    fn a_request_to_erase_cannot_continue_or_end_an_erasure() {
+        for field in ["so_far", "state", "archived_ids", "end"] {
+            assert!(
+                read(json!({"command": "erase", "group": "ada", field: null})).is_err(),
+                "{field}"
+            );
         }
     }
 

@@ -11,7 +11,10 @@ mod place;
 use std::collections::HashSet;
 use std::time::Duration;
 
-use outbox_ops::{Effect, Erase, Erased, ErasureEnd, Failure, Request};
+use outbox_ops::{
+    AfterStep, ContinueErase, Erase, Erased, ErasureEnd, ErasureState, ErasureStep, Failure,
+    Handover, Request,
+};
 use outbox_runtime::aws_access::sign_in;
 use outbox_sources::wake::DEFAULT_SOURCE;
 use outbox_store::{Identity, PlacesInS3};
@@ -41,28 +44,27 @@ impl Backend {
             // for it.
             erase.check().map_err(|error| Failure::usage(error.to_string()))?;
             let count = Erase { dry_run: true, ..erase.clone() };
-            let first_step = self.step::<Erased>(Request::Erase(count.clone().into()), actor);
-            let (first, _) = Box::pin(unless_interrupted(first_step)).await?;
-            if first.is_destination_unknown {
+            let first_step = self.erase_step(Request::Erase(count.clone().into()), actor);
+            if first_step.await?.state.is_destination_unknown {
                 let counted = Box::pin(self.run_erasure(typed, count, actor, show)).await?;
                 erase.is_destination_archived = Some(!counted.is_destination_unknown);
             }
         }
 
         let is_unchecked = erase.is_destination_archived == Some(false);
-        let mut erased = Box::pin(self.run_erasure(typed, erase, actor, show)).await?;
-        if is_unchecked || erased.is_destination_unknown {
+        let ErasureState { mut erased, is_destination_unknown, .. } =
+            Box::pin(self.run_erasure(typed, erase, actor, show)).await?;
+        if is_unchecked || is_destination_unknown {
             let note = "the database doesn't know this destination: check its spelling";
             erased.notes.push(note.to_owned());
         }
-        (erased.named, erased.is_destination_unknown) = (None, false);
         erased.note_if_nothing_matches();
         Ok(erased)
     }
 
     /// Adds the places in the operator's settings.
     fn with_own_places(&self, typed: &Erase) -> Result<Erase, Failure> {
-        let mut erase = Erase { so_far: None, is_destination_archived: None, ..typed.clone() };
+        let mut erase = Erase { is_destination_archived: None, ..typed.clone() };
         if let Self::Database { context, .. } = self {
             let settings = &context.settings;
             erase.archives.extend(settings.purge.archive.iter().map(ToString::to_string));
@@ -79,47 +81,58 @@ impl Backend {
     async fn run_erasure(
         &self,
         typed: &Erase,
-        mut erase: Erase,
+        erase: Erase,
         actor: &str,
         show: &dyn Fn(String),
-    ) -> Result<Erased, Failure> {
+    ) -> Result<ErasureState, Failure> {
         let mut body_names = HashSet::new();
-        let mut erased = loop {
-            let step = self.step::<Erased>(Request::Erase(erase.clone().into()), actor);
-            let step = unless_interrupted(step).await;
-            let (mut erased, _) = step.map_err(|failure| with_how_to_go_on(failure, &erase))?;
-            show(format!("searching the table: {} so far", messages(erased.erased)));
-            body_names.extend(std::mem::take(&mut erased.body_names));
-            erase.so_far = Some(erased.clone());
-            let Some(wait_ms) = erased.wait_ms() else { break erased };
+        let mut step = self.erase_step(Request::Erase(erase.clone().into()), actor).await?;
+        let (handed_over, Handover { identity, uploads }) = loop {
+            let ErasureStep { state, next, .. } = step;
+            show(format!("searching the table: {} so far", messages(state.erased.erased)));
+            body_names.extend(step.body_names);
+            let (position, wait_ms) = match next {
+                AfterStep::Search { position, wait_ms } => (position, wait_ms),
+                AfterStep::Handover(handover) => break (state, *handover),
+            };
             sleep(Duration::from_millis(wait_ms)).await;
+            let next = ContinueErase { erase: erase.clone(), state: state.clone(), position };
+            let answered = self.erase_step(Request::ContinueErase(next.into()), actor).await;
+            step = answered.map_err(|failure| with_how_to_go_on(failure, &erase, &state.erased))?;
         };
 
-        let effect = if erase.dry_run { Effect::Reads } else { Effect::Changes };
-        let handover = erased.handover.take().ok_or_else(|| self.unreadable_reply(effect))?;
-        let has_places = !erased.archives.is_empty() || !erased.bodies.is_empty();
+        let mut state = handed_over.clone();
+        let has_places = !state.erased.archives.is_empty() || !state.erased.bodies.is_empty();
         if erase.other_outboxes && !has_places {
             let problem =
                 "other outboxes' places are unknown: name them with --archive or --bodies";
-            erased.left.push(problem.to_owned());
+            state.erased.left.push(problem.to_owned());
         }
         if has_places && !erase.skip_s3 {
             let job = ErasureJob {
                 backend: self,
                 typed,
                 erase: &erase,
+                state: &handed_over,
                 actor,
-                identity: handover.identity,
-                sought: erase.sought(&erased),
+                identity,
+                uploads,
+                sought: erase.sought(&handed_over),
             };
-            let done = Box::pin(erase_in_s3(&job, &body_names, &mut erased, show));
-            unless_interrupted(done).await.map_err(|failure| with_how_to_go_on(failure, &erase))?;
+            let done =
+                unless_interrupted(Box::pin(erase_in_s3(&job, &body_names, &mut state, show)));
+            done.await
+                .map_err(|failure| with_how_to_go_on(failure, &erase, &handed_over.erased))?;
         }
-        let has_searched_all = erased.in_s3.as_ref().is_some_and(|in_s3| in_s3.n_left == 0);
-        if erased.is_destination_unknown && has_searched_all {
+        let has_searched_all = state.erased.in_s3.as_ref().is_some_and(|in_s3| in_s3.n_left == 0);
+        if state.is_destination_unknown && has_searched_all {
             return Err(Failure::usage(erase.unknown_destination().to_string()));
         }
-        Ok(erased)
+        Ok(state)
+    }
+
+    async fn erase_step(&self, request: Request, actor: &str) -> Result<ErasureStep, Failure> {
+        Ok(Box::pin(unless_interrupted(self.step(request, actor))).await?.0)
     }
 }
 
@@ -133,24 +146,24 @@ pub(crate) fn fixed_times(erase: &Erase, erased: &Erased) -> Option<String> {
     (!options.is_empty()).then(|| options.join(" "))
 }
 
-fn with_how_to_go_on(failure: Failure, erase: &Erase) -> Failure {
-    match &erase.so_far {
-        Some(so_far) if !erase.dry_run => failure.and(&format!(
-            "erased at least {} before that; run the same command again to finish{}",
-            messages(so_far.erased),
-            fixed_times(erase, so_far).map_or_default(|it| format!(", with {it}"))
-        )),
-        _ => failure,
+fn with_how_to_go_on(failure: Failure, erase: &Erase, so_far: &Erased) -> Failure {
+    if erase.dry_run {
+        return failure;
     }
+    failure.and(&format!(
+        "erased at least {} before that; run the same command again to finish{}",
+        messages(so_far.erased),
+        fixed_times(erase, so_far).map_or_default(|it| format!(", with {it}"))
+    ))
 }
 
 async fn erase_in_s3(
     job: &ErasureJob<'_>,
     body_names: &HashSet<String>,
-    erased: &mut Erased,
+    state: &mut ErasureState,
     show: &dyn Fn(String),
 ) -> Result<(), Failure> {
-    let (source, identity) = (job.backend.source(), &job.identity);
+    let (source, identity, erased) = (job.backend.source(), &job.identity, &mut state.erased);
     let recorded = recorded_places(identity);
     let new_archives = leading_elsewhere(&job.typed.archives, &recorded, source)?;
     let new_bodies = leading_elsewhere(&job.typed.bodies, &recorded, source)?;
@@ -210,8 +223,8 @@ async fn erase_in_s3(
         archives: unrecorded(&erased.archives, &confirmed.archives),
         bodies: unrecorded(&erased.bodies, &confirmed.bodies),
     };
-    findings.add_to(erased);
-    if erased.is_complete() {
+    findings.add_to(state);
+    if state.erased.is_complete() {
         job.record(ErasureEnd::Complete).await?;
     } else if left_at != PlacesInS3::default() {
         job.record(ErasureEnd::LeftAt(left_at)).await?;

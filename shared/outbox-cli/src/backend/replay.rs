@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use outbox_ops::{
-    ArchivedBatch, ArchivedLine, BEFORE_FIRST_ID, ContinueReplay, Effect, Failure,
-    MessageSelection, Moment, Replay, ReplayPreview, ReplaySelection, Replayed, Request,
+    ArchivedBatch, ArchivedLine, BEFORE_FIRST_ID, ContinueReplay, Failure, Replay, ReplayPreview,
+    ReplaySelection, Replayed, Request,
 };
 use outbox_runtime::advice::Command;
 use outbox_store::Identity;
@@ -29,25 +29,20 @@ impl Backend {
     pub(crate) async fn in_own_archive(&self, replay: &Replay) -> Result<Replay, Failure> {
         let mut replay = replay.clone();
         if let (Some(address), Some(_)) = (&mut replay.archive, self.source()) {
-            let identity = self.identity(address).await?;
+            let identity = self.identity().await?;
             *address = named_folder(address, &identity, self.source(), replay.other_outboxes)?;
         }
         Ok(replay)
     }
 
-    /// The outbox's id and folders. They come with the reply to any dry run from an archive.
-    async fn identity(&self, address: &str) -> Result<Identity, Failure> {
-        let (archive, since) = (Some(address.to_owned()), Some(Moment::At(0)));
-        let selection = MessageSelection { since, ..MessageSelection::default() };
-        let any = Replay { selection, archive, dry_run: true, ..Replay::default() };
-        let (preview, _): (ReplayPreview, _) =
-            self.step(Request::Replay(any.into()), "replay").await?;
-        preview.identity.ok_or_else(|| self.unreadable_reply(Effect::Reads))
+    /// The outbox's id and folders.
+    async fn identity(&self) -> Result<Identity, Failure> {
+        Ok(self.step(Request::Identity {}, "replay").await?.0)
     }
 
     async fn merge(&self, selection: &ReplaySelection, after_id: i64) -> Result<Merge, Failure> {
         let address = selection.archive.as_deref().unwrap_or_default();
-        let identity = self.identity(address).await?;
+        let identity = self.identity().await?;
         let meant = named_folder(address, &identity, self.source(), selection.other_outboxes)?;
         if meant != location(address)?.to_string() {
             return Err(Failure::usage(format!("{address} is not this source's folder")));
@@ -96,8 +91,7 @@ impl Backend {
         if replay.archive.is_some() {
             let unfinished = preview.earlier.as_ref().filter(|earlier| !earlier.has_ended());
             let after_id = unfinished.map_or(BEFORE_FIRST_ID, |earlier| earlier.position);
-            let identity =
-                preview.identity.take().ok_or_else(|| self.unreadable_reply(Effect::Reads))?;
+            let identity = self.identity().await?;
             let mut merge =
                 Box::pin(Merge::open(&preview.selection, identity, self.source(), after_id))
                     .await?;

@@ -9,7 +9,6 @@ use outbox_store::{Error, Store};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::steps::former_body_names;
 use super::{Erased, body_name};
 use crate::failure::VerbError;
 use crate::selection::walk::Found;
@@ -19,7 +18,7 @@ const MOST_LISTED_IDS: usize = 20;
 
 /// What an erasure's ids have led to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NamedMessages {
+pub(super) struct NamedMessages {
     pub(super) messages: Vec<NamedMessage>,
     /// How the names of their bodies began, before a redrive gave them a new message id.
     pub(super) former_bodies: Vec<String>,
@@ -166,6 +165,15 @@ async fn with_row_ids(store: &Store, ids: &[i64]) -> Result<Vec<NamedMessage>, E
         store.guarded(sql!("named_rows.sql", ids, Vec::<Uuid>::new())).await?;
     let by_id: BTreeMap<_, _> = earlier.into_iter().chain(rows).map(|it| (it.id, it)).collect();
     Ok(by_id.into_values().collect())
+}
+
+/// A redrive with a new message id leaves the body under its old name.
+pub(super) async fn former_body_names(store: &Store, ids: &[i64]) -> Result<Vec<String>, Error> {
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
+    let former: Vec<(i64, Uuid)> = store.guarded(sql!("former_ids.sql", ids)).await?;
+    Ok(former.into_iter().map(|(id, message_id)| body_name(message_id, id)).collect())
 }
 
 /// Names the ids that lead to no message.

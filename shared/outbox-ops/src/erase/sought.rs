@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
 use super::named::{NamedMessage, NamedMessages};
+use super::state::ErasureState;
 use super::{Erase, Erased, body_name};
 use crate::failure::VerbError;
 use crate::moment::Moment;
@@ -61,11 +62,11 @@ pub struct Sought {
 }
 
 impl Erase {
-    /// What it looks for, given the reply to any of its steps.
-    pub fn sought(&self, so_far: &Erased) -> Sought {
-        let given = &self.selection;
+    /// What it looks for, once it has begun.
+    pub fn sought(&self, state: &ErasureState) -> Sought {
+        let (given, so_far) = (&self.selection, &state.erased);
         let NamedMessages { messages, former_bodies, other_replays, replayed_ids } =
-            so_far.named.as_deref().cloned().unwrap_or_default();
+            state.named.clone().unwrap_or_default();
         let mut named = HashMap::<Uuid, Vec<NamedMessage>>::new();
         for message in messages {
             named.entry(message.message_id).or_default().push(message);
@@ -91,12 +92,12 @@ impl Erase {
         self.selection.row_ids.is_some() || self.selection.message_id.is_some()
     }
 
-    /// Fixes the times at the count, and looks up the ids. Returns whether any message can match.
+    /// Fixes the times at the count, and looks up the ids if it has any.
     pub(super) async fn fix_selection(
         &self,
         store: &Store,
         erased: &mut Erased,
-    ) -> Result<bool, VerbError> {
+    ) -> Result<Option<NamedMessages>, VerbError> {
         let now_ms = match self.counted.or(erased.counted) {
             Some(cutoff) => cutoff.at_us() / 1_000,
             None => clock_ms(store).await?,
@@ -108,21 +109,19 @@ impl Erase {
         if !self.is_by_id() {
             // Otherwise an erasure by type would never be complete while that type is produced.
             erased.until = erased.until.or(self.key().is_none().then_some(Moment::At(now_ms)));
-            return Ok(true);
+            return Ok(None);
         }
 
         let ids = current_ids(store, &Criteria::from(fixed)).await?;
         let named = NamedMessages::look_up(store, ids, self.selection.message_id, erased).await?;
-        let can_match = !named.messages.is_empty();
-        erased.named = Some(Box::new(named));
-        Ok(can_match)
+        Ok(Some(named))
     }
 
     /// The selection for the audit, without the group and the correlation id. Replays read the
     /// list of messages, which is long, so only a row that `is_whole` gets it.
-    pub(super) fn record(&self, so_far: &Erased, is_whole: bool) -> Value {
-        let given = &self.selection;
-        let messages = so_far.named.as_ref().map(|named| &named.messages);
+    pub(super) fn record(&self, state: &ErasureState, is_whole: bool) -> Value {
+        let (given, so_far) = (&self.selection, &state.erased);
+        let messages = state.named.as_ref().map(|named| &named.messages);
         let ids: Option<Vec<i64>> = (messages.filter(|_| given.row_ids.is_some()))
             .map(|messages| messages.iter().filter_map(|it| it.id).collect());
         let types = Some(&given.message_type).filter(|types| !types.is_empty());

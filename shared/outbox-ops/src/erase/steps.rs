@@ -7,12 +7,14 @@ use std::time::Instant;
 use outbox_runtime::advice::Command;
 use outbox_store::statement::{FromRow, Row, sql};
 use outbox_store::{Error, HiddenRows, Identity, PlacesInS3, Store};
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{
-    Erase, Erased, ErasureEnd, ErasureRow, Handover, NextSearch, SearchPosition, body_name,
-};
+use super::handover::{erasure_rows, finish, uploads};
+use super::named::former_body_names;
+use super::state::{AfterStep, ErasureState, ErasureStep, Handover, SearchPosition};
+use super::{Erase, Erased, body_name};
 use crate::destinations::knows_destination;
 use crate::failure::VerbError;
 use crate::limits::BEFORE_FIRST_ID;
@@ -31,80 +33,93 @@ const NOT_COUNTED: &str = "messages that were sent or died after the count: eras
 /// Messages by row id and message id, which name their bodies.
 type Emptied = Vec<(i64, Uuid)>;
 
-/// One run of an erasure, as its audit rows name it.
-#[derive(Clone, Copy)]
-struct Erasure<'a> {
-    operation: Uuid,
-    actor: &'a str,
+/// The next step of an erasure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ContinueErase {
+    /// The request that began it.
+    pub erase: Erase,
+    /// From the reply to the previous step.
+    pub state: ErasureState,
+    /// From the same reply.
+    pub position: SearchPosition,
+}
+
+impl ContinueErase {
+    pub(crate) async fn run(&self, store: &Store, actor: &str) -> Result<ErasureStep, VerbError> {
+        self.erase.check()?;
+        store.check_version().await?;
+        self.erase.step(store, actor, self.state.clone(), self.position).await
+    }
 }
 
 impl Erase {
-    pub(crate) async fn step(&self, store: &Store, actor: &str) -> Result<Erased, VerbError> {
+    pub(crate) async fn start(&self, store: &Store, actor: &str) -> Result<ErasureStep, VerbError> {
         self.check()?;
         store.check_version().await?;
+        let state = Box::pin(self.begin(store, actor)).await?;
+        self.step(store, actor, state, SearchPosition::Table(BEFORE_FIRST_ID)).await
+    }
 
-        let mut erased = match &self.so_far {
-            Some(so_far) => so_far.clone(),
-            None => Box::pin(self.begin(store, actor)).await?,
-        };
-        erased.body_names.clear();
-        let Some(NextSearch { operation, place, .. }) = erased.next else {
-            self.answer_the_program(store, actor, &mut erased).await?;
-            return Ok(erased);
-        };
-
-        let erasure = Erasure { operation, actor };
+    async fn step(
+        &self,
+        store: &Store,
+        actor: &str,
+        mut state: ErasureState,
+        position: SearchPosition,
+    ) -> Result<ErasureStep, VerbError> {
         let started = Instant::now();
-        let (emptied, next) = match place {
+        let (emptied, next) = match position {
             SearchPosition::Table(after_id) => {
-                Box::pin(self.search_table(store, after_id, erasure, &mut erased)).await?
+                Box::pin(self.search_table(store, after_id, actor, &mut state)).await?
             }
             SearchPosition::Audit(after_id) => {
                 let key = self.key();
-                let earlier = sql!("erased_earlier.sql", key, operation, after_id);
+                let earlier = sql!("erased_earlier.sql", key, state.operation, after_id);
                 let rows: Vec<Row> = store.guarded(earlier).await?;
                 let next = rows.first().map(|row| SearchPosition::Audit(row.get("audit_id")));
                 (rows.iter().map(|row| (row.get("id"), row.get("message_id"))).collect(), next)
             }
         };
 
-        if !erased.bodies.is_empty() {
+        let mut body_names = Vec::new();
+        if !state.erased.bodies.is_empty() {
             let ids: Vec<_> = emptied.iter().map(|&(id, _)| id).collect();
-            erased.body_names = former_body_names(store, &ids).await?;
-            erased
-                .body_names
-                .extend(emptied.iter().map(|&(id, message_id)| body_name(message_id, id)));
+            body_names = former_body_names(store, &ids).await?;
+            body_names.extend(emptied.iter().map(|&(id, message_id)| body_name(message_id, id)));
         }
 
-        erased.next = next.map(|place| NextSearch { operation, place, wait_ms: rest_ms(started) });
-        erased.is_finished = erased.next.is_none();
-        if erased.is_finished {
-            self.conclude(store, operation, &mut erased).await?;
-        }
-        Ok(erased)
+        state.erased.is_finished = next.is_none();
+        let next = match next {
+            Some(position) => AfterStep::Search { position, wait_ms: rest_ms(started) },
+            None => AfterStep::Handover(
+                Box::pin(self.conclude(store, state.operation, &mut state.erased)).await?.into(),
+            ),
+        };
+        Ok(ErasureStep { state, body_names, next })
     }
 
     /// Erases the dispatched and dead messages among these, and returns the ids of those that it
     /// changed. With `unfinished`, its audit row marks the erasure as unfinished, and later
     /// erasures search those places too.
-    async fn erase(
+    pub(super) async fn erase(
         &self,
         store: &Store,
-        Erasure { operation, actor }: Erasure<'_>,
+        actor: &str,
         ids: &[i64],
         unfinished: Option<&PlacesInS3>,
-        so_far: &Erased,
+        state: &ErasureState,
     ) -> Result<Vec<i64>, Error> {
         let reason = &self.reason;
         let MessageSelection { message_group: group, correlation_id, .. } = &self.selection;
-        let record = self.record(so_far, unfinished.is_some());
+        let record = self.record(state, unfinished.is_some());
         let unfinished = unfinished.map(|places| json!(places));
         let erase = sql!(
             "erase.sql",
             ids,
             actor,
             reason,
-            operation,
+            state.operation,
             record,
             group,
             correlation_id,
@@ -127,50 +142,48 @@ impl Erase {
         Ok((all, confirmed))
     }
 
-    async fn begin(&self, store: &Store, actor: &str) -> Result<Erased, VerbError> {
-        let operation = Uuid::new_v4();
+    async fn begin(&self, store: &Store, actor: &str) -> Result<ErasureState, VerbError> {
         let (unfinished, _) = self.unfinished_places(store).await?;
         let mut erased = Erased {
             archives: [self.archives.clone(), unfinished.archives].concat(),
             bodies: [self.bodies.clone(), unfinished.bodies].concat(),
             counted: if self.dry_run { Some(read_cutoff(store).await?) } else { None },
-            next: Some(NextSearch {
-                operation,
-                place: SearchPosition::Table(BEFORE_FIRST_ID),
-                wait_ms: 0,
-            }),
             ..Erased::default()
         };
         erased.add_places(&store.own_past().await?);
-        self.check_destination(store, &mut erased).await?;
-        let can_match = Box::pin(self.fix_selection(store, &mut erased)).await?;
+        let is_destination_unknown = self.is_destination_unknown(store, &erased).await?;
+        let named = Box::pin(self.fix_selection(store, &mut erased)).await?;
+        let can_match = named.as_ref().is_none_or(|named| !named.messages.is_empty());
+        let mut state =
+            ErasureState { erased, is_destination_unknown, operation: Uuid::new_v4(), named };
         // From this audit row on, no replay copies these messages. It also proves an erasure that
         // finds nothing.
         if !self.dry_run && can_match {
-            let (erasure, no_places) = (Erasure { operation, actor }, PlacesInS3::default());
-            self.erase(store, erasure, &[], Some(&no_places), &erased).await?;
+            self.erase(store, actor, &[], Some(&PlacesInS3::default()), &state).await?;
         }
-        if let Some(mut named) = erased.named.take() {
-            named.find_replays(store, &mut erased).await?;
-            erased.named = Some(named);
+        if let Some(named) = &mut state.named {
+            named.find_replays(store, &mut state.erased).await?;
         }
-        Ok(erased)
+        Ok(state)
     }
 
     /// Refuses a mistyped destination. A dry run goes on if an archive may have it.
-    async fn check_destination(&self, store: &Store, erased: &mut Erased) -> Result<(), VerbError> {
-        let Some(name) = self.selection.destination.as_deref() else { return Ok(()) };
+    async fn is_destination_unknown(
+        &self,
+        store: &Store,
+        erased: &Erased,
+    ) -> Result<bool, VerbError> {
+        let Some(name) = self.selection.destination.as_deref() else { return Ok(false) };
         if self.is_destination_archived.is_some()
             || knows_destination(store, name).await?
             || store.query::<bool>(sql!("had_destination.sql", name)).await?
         {
-            return Ok(());
+            return Ok(false);
         }
         if !self.dry_run || erased.archives.is_empty() {
             return Err(self.unknown_destination());
         }
-        erased.is_destination_unknown = true;
-        Ok(())
+        Ok(true)
     }
 
     /// Returns the messages that are empty now, and where to go on.
@@ -178,15 +191,16 @@ impl Erase {
         &self,
         store: &Store,
         after_id: i64,
-        erasure: Erasure<'_>,
-        erased: &mut Erased,
+        actor: &str,
+        state: &mut ErasureState,
     ) -> Result<(Emptied, Option<SearchPosition>), VerbError> {
-        let sought = self.sought(erased);
+        let sought = self.sought(state);
+        let erased = &mut state.erased;
         let walked = sought.anywhere().walk(store, (after_id, i64::MAX), MOST_IN_A_STEP).await?;
         let (found, elsewhere): (Vec<_>, Vec<_>) =
             walked.found.into_iter().partition(|row| sought.has_row(row));
         erased.elsewhere += elsewhere.iter().filter(|it| !it.is_erased).count() as u64;
-        if let Some(named) = &mut erased.named {
+        if let Some(named) = &mut state.named {
             let copies = named.unlinked_copies(store, (after_id, walked.to_id), &found).await?;
             erased.left.extend(copies);
         }
@@ -196,15 +210,15 @@ impl Erase {
         } else {
             Some(SearchPosition::Table(walked.to_id))
         };
-        Ok((self.erase_messages(store, &found, erasure, erased).await?, next))
+        Ok((self.erase_messages(store, &found, actor, state).await?, next))
     }
 
     async fn erase_messages(
         &self,
         store: &Store,
         found: &[Found],
-        erasure: Erasure<'_>,
-        erased: &mut Erased,
+        actor: &str,
+        state: &mut ErasureState,
     ) -> Result<Emptied, VerbError> {
         if found.is_empty() {
             return Ok(Vec::new());
@@ -213,7 +227,7 @@ impl Erase {
             |it: &&Found| it.finished_us.is_some() && !it.is_erased && !self.is_too_late(it);
         let mut erased_ids: Vec<_> = found.iter().filter(is_erasable).map(|it| it.id).collect();
         if !self.dry_run && !erased_ids.is_empty() {
-            erased_ids = self.erase(store, erasure, &erased_ids, None, erased).await?;
+            erased_ids = self.erase(store, actor, &erased_ids, None, state).await?;
         }
         // A purge, a redrive or another erasure may have come in between.
         let ids: Vec<_> = found.iter().map(|it| it.id).collect();
@@ -223,7 +237,7 @@ impl Erase {
             store.guarded::<()>(sql!("erase_keys.sql", ids)).await?;
         }
 
-        let mut emptied = Vec::new();
+        let (erased, mut emptied) = (&mut state.erased, Vec::new());
         for message in found {
             let row = rows.get(&message.id);
             match row {
@@ -266,7 +280,7 @@ impl Erase {
         store: &Store,
         operation: Uuid,
         erased: &mut Erased,
-    ) -> Result<(), VerbError> {
+    ) -> Result<Handover, VerbError> {
         // This comes first, so that a replay that ends meanwhile is either named or cleaned.
         erased.left.extend(self.obstacles(store).await?);
         if !self.dry_run {
@@ -297,12 +311,10 @@ impl Erase {
             );
         }
 
-        erased.handover =
-            Some(Box::new(Handover { operation, identity, uploads, rows: Vec::new() }));
         if erased.is_complete() && !self.dry_run {
             finish(store, operation).await?;
         }
-        Ok(())
+        Ok(Handover { identity, uploads })
     }
 
     /// What the erasure can't search or change in the database.
@@ -322,68 +334,10 @@ impl Erase {
         let hidden = hidden.map(|(text, cure)| format!("{text}. As the owner, run: {cure}"));
         Ok(replays.chain(samples).chain(hidden).collect())
     }
-
-    /// Serves the program's requests after the last step.
-    async fn answer_the_program(
-        &self,
-        store: &Store,
-        actor: &str,
-        erased: &mut Erased,
-    ) -> Result<(), VerbError> {
-        erased.body_names = former_body_names(store, &self.archived_ids).await?;
-        let Some(operation) = erased.handover.as_ref().map(|it| it.operation) else {
-            return Ok(());
-        };
-        match self.end.as_ref().filter(|_| !self.dry_run) {
-            Some(ErasureEnd::Complete) => finish(store, operation).await?,
-            // A record without its ids would make status advise a wider erasure.
-            Some(ErasureEnd::LeftAt(_))
-                if erased.named.as_ref().is_some_and(|it| it.messages.is_empty()) => {}
-            Some(ErasureEnd::LeftAt(places)) => {
-                self.erase(store, Erasure { operation, actor }, &[], Some(places), erased).await?;
-            }
-            None => {
-                let rows = erasure_rows(store, &self.archived_ids).await?;
-                let uploads = uploads(store).await?;
-                if let Some(handover) = &mut erased.handover {
-                    handover.rows = rows;
-                    handover.uploads.retain(|id| uploads.contains(id));
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-/// The messages among these that still exist.
-pub(super) async fn erasure_rows(store: &Store, ids: &[i64]) -> Result<Vec<ErasureRow>, Error> {
-    store.guarded(sql!("erasure_rows.sql", ids)).await
-}
-
-/// The purges' uploads that may be under way. See `purge/upload.rs`.
-async fn uploads(store: &Store) -> Result<Vec<Uuid>, Error> {
-    store.guarded(sql!("uploads.sql")).await
-}
-
-/// Records that the erasure has left nothing behind.
-async fn finish(store: &Store, operation: Uuid) -> Result<(), Error> {
-    store.guarded(sql!("finish_erasure.sql", operation)).await
 }
 
 fn old_samples(of: &str) -> String {
     format!("pg_stats keeps its samples of {of} (docs/operating/erasure.md#planner-statistics)")
-}
-
-/// A redrive with a new message id leaves the body under its old name.
-pub(super) async fn former_body_names(
-    store: &Store,
-    ids: &[i64],
-) -> Result<Vec<String>, VerbError> {
-    if ids.is_empty() {
-        return Ok(Vec::new());
-    }
-    let former: Emptied = store.guarded(sql!("former_ids.sql", ids)).await?;
-    Ok(former.into_iter().map(|(id, message_id)| body_name(message_id, id)).collect())
 }
 
 impl Erased {

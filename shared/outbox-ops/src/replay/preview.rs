@@ -38,10 +38,6 @@ pub struct ReplayPreview {
     /// The replay of the same request. If it is unfinished, the request continues it, and the
     /// counts are of what is left. If it has ended, the request does nothing without `again`.
     pub earlier: Option<Replayed>,
-    /// Only with an archive, for the program that reads it.
-    #[cfg_attr(feature = "_typescript", ts(skip))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub identity: Option<Identity>,
     /// It counts the messages that were sent by this time.
     #[cfg_attr(feature = "_typescript", ts(skip))]
     pub(super) sent_by_ms: i64,
@@ -126,7 +122,6 @@ impl Replay {
             rate: rate.unwrap_or(DEFAULT_REPLAY_RATE),
             notes,
             earlier: earlier.map(Replayed::of).transpose()?,
-            identity: self.archive.is_some().then_some(identity),
             sent_by_ms: plan.started_ms,
             last_id: None,
             rest: self.archive.is_none().then_some(Rest { plan, wait_ms: 0 }),

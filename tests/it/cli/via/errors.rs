@@ -48,8 +48,7 @@ async fn each_failure_of_lambda_is_explained_and_a_change_is_not_retried() {
 
 #[tokio::test]
 async fn an_erasure_whose_last_reply_has_no_handover_is_not_reported_as_complete() {
-    let mut erased = outbox_ops::Erased::default();
-    erased.is_finished = true;
+    let erased = outbox_ops::Erased { is_finished: true, ..Default::default() };
     let reply = serde_json::json!({"outbox_admin": "99.0.0", "result": {"Ok": erased}});
     let lambda = ScriptedLambda::start(Return(reply.to_string().leak()));
     assert_fails(&via(&lambda, "erase --group ada --yes --reason r").await, 2, "version 99.0.0");

@@ -80,14 +80,16 @@ async fn sending_now_changes_only_the_time_and_reports_a_locked_message() {
     assert_eq!(db.value::<String>(audit).await, "redrive retrying 2 mended");
 }
 
-async fn finished(db: &Database, mut erase: Value) -> Value {
-    loop {
-        let erased = query(&db.store(), erase.clone()).await;
-        if erased["is_finished"] == true {
-            return erased;
-        }
-        erase["so_far"] = erased;
+async fn finished(db: &Database, erase: Value) -> Value {
+    let mut step = query(&db.store(), erase.clone()).await;
+    let mut options = erase;
+    options.as_object_mut().unwrap().remove("command");
+    while step["is_finished"] == false {
+        let position = &step["next"]["search"]["position"];
+        let next = json!({"command": "continue_erase", "erase": options, "state": step, "position": position});
+        step = query(&db.store(), next).await;
     }
+    step
 }
 
 #[tokio::test]

@@ -64,10 +64,10 @@ impl<'a> BodyEraser<'a> {
         let mut candidates = self.list(place, findings).await.into_iter().peekable();
         while candidates.peek().is_some() {
             let batch: Vec<_> = candidates.by_ref().take(IDS_IN_A_REQUEST).collect();
-            let reply = self.job.look_up(batch.iter().map(|body| body.name.id).collect()).await?;
-            let former_names: HashSet<_> = reply.body_names.into_iter().collect();
-            let rows = reply.handover.into_iter().flat_map(|handover| handover.rows);
-            let rows: HashMap<_, _> = rows.map(|row| (row.id, row)).collect();
+            let owners =
+                self.job.body_owners(batch.iter().map(|body| body.name.id).collect()).await?;
+            let former_names: HashSet<_> = owners.former_names.into_iter().collect();
+            let rows: HashMap<_, _> = owners.rows.into_iter().map(|row| (row.id, row)).collect();
 
             let mut matches = Vec::new();
             for mut body in batch {

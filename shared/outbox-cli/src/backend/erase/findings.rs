@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use outbox_archive::{Archive, VersionListing};
-use outbox_ops::{Erased, ErasedInS3};
+use outbox_ops::{ErasedInS3, ErasureState};
 use uuid::Uuid;
 
 use super::place::ErasurePlace;
@@ -83,10 +83,10 @@ impl Findings {
         }
     }
 
-    pub(super) fn add_to(self, erased: &mut Erased) {
-        erased.is_destination_unknown &= !self.has_seen_destination;
-        erased.notes.extend(self.notes);
-        erased.in_s3 = Some(ErasedInS3 {
+    pub(super) fn add_to(self, state: &mut ErasureState) {
+        state.is_destination_unknown &= !self.has_seen_destination;
+        state.erased.notes.extend(self.notes);
+        state.erased.in_s3 = Some(ErasedInS3 {
             archived_messages: self.archived_messages.len() as u64,
             bodies: self.n_bodies,
             n_left: self.left.len() as u64,

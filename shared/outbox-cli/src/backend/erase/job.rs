@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use outbox_archive::Archive;
-use outbox_ops::{Erase, Erased, ErasureEnd, Failure, Request, Sought};
+use outbox_ops::{BodyOwners, EndErase, Erase, ErasureEnd, ErasureState, Failure, Request, Sought};
 use outbox_store::Identity;
+use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 use uuid::Uuid;
 
@@ -21,10 +22,14 @@ pub(super) struct ErasureJob<'a> {
     pub(super) backend: &'a Backend,
     /// The request as the operator gave it.
     pub(super) typed: &'a Erase,
-    /// Its `so_far` is the last step's reply.
+    /// The same with the places in the operator's settings.
     pub(super) erase: &'a Erase,
+    /// From the reply to the last step.
+    pub(super) state: &'a ErasureState,
     pub(super) actor: &'a str,
     pub(super) identity: Identity,
+    /// The uploads to the archive that may have erased text.
+    pub(super) uploads: Vec<Uuid>,
     pub(super) sought: Sought,
 }
 
@@ -77,15 +82,18 @@ impl ErasureJob<'_> {
         )
     }
 
-    /// The reply has the rows with these ids, and the names of their bodies from before a redrive.
-    pub(super) async fn look_up(&self, ids: Vec<i64>) -> Result<Erased, Failure> {
-        self.send(Erase { archived_ids: ids, ..self.erase.clone() }).await
+    pub(super) async fn body_owners(&self, ids: Vec<i64>) -> Result<BodyOwners, Failure> {
+        self.send(Request::BodyOwners { ids }).await
     }
 
-    /// Returns whether the uploads that may have erased text have ended.
+    /// Returns whether its uploads have ended.
     pub(super) async fn wait_for_uploads(&self) -> Result<bool, Failure> {
+        if self.uploads.is_empty() {
+            return Ok(true);
+        }
         for _ in 0..UPLOAD_CHECKS {
-            if self.look_up(Vec::new()).await?.handover.is_none_or(|it| it.uploads.is_empty()) {
+            let under_way: Vec<Uuid> = self.send(Request::Uploads {}).await?;
+            if !self.uploads.iter().any(|id| under_way.contains(id)) {
                 return Ok(true);
             }
             sleep(CHECK_INTERVAL).await;
@@ -94,15 +102,14 @@ impl ErasureJob<'_> {
     }
 
     pub(super) async fn record(&self, end: ErasureEnd) -> Result<(), Failure> {
-        if !self.erase.dry_run {
-            self.send(Erase { end: Some(end), ..self.erase.clone() }).await?;
+        if self.erase.dry_run {
+            return Ok(());
         }
-        Ok(())
+        let end = EndErase { erase: self.erase.clone(), state: self.state.clone(), end };
+        self.send(Request::EndErase(end.into())).await
     }
 
-    async fn send(&self, erase: Erase) -> Result<Erased, Failure> {
-        let (erased, _) =
-            Box::pin(self.backend.step(Request::Erase(erase.into()), self.actor)).await?;
-        Ok(erased)
+    async fn send<T: DeserializeOwned>(&self, request: Request) -> Result<T, Failure> {
+        Ok(Box::pin(self.backend.step(request, self.actor)).await?.0)
     }
 }
