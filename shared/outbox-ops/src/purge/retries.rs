@@ -61,9 +61,8 @@ impl PurgeRetries {
         let pause = self.pause;
         self.pause = (pause * 2).min(LONGEST_PAUSE);
         let next_try = now + pause;
-        let is_in_time = next_try < self.succeeded_at + LONGEST
-            && self.limits.start_until.is_none_or(|until| next_try < until);
-        is_in_time.then_some(pause)
+        let ends = [Some(self.succeeded_at + LONGEST), self.limits.start_until, self.limits.end_by];
+        ends.into_iter().flatten().all(|end| next_try < end).then_some(pause)
     }
 }
 
@@ -83,6 +82,13 @@ mod tests {
             assert!(retries.next_pause(at(last_retry)).is_some(), "{start_until:?}");
             assert!(retries.next_pause(at(last_retry + 1)).is_none(), "{start_until:?}");
         }
+    }
+
+    #[test]
+    fn no_try_starts_after_the_end_of_the_run() {
+        let now = Instant::now();
+        let limits = TimeLimits { start_until: Some(now + LONGEST), end_by: Some(now) };
+        assert_eq!(PurgeRetries::within(limits).next_pause(now), None);
     }
 
     #[tokio::test]
