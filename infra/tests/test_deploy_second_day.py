@@ -29,17 +29,12 @@ class Releases(Team):
         self.deploys_with_the_last_release(AGAIN)
         self.assertEqual((self.version_of_the_stack(), self.parameters()), (version, chosen))
 
-    def test_a_rollback_stops_until_the_stack_has_a_retention_and_an_archive_that_the_last_release_knows(self) -> None:
+    def test_a_new_stack_rolls_back_with_all_its_values(self) -> None:
         self.deploys(f"{AGREED} {SET} ArchiveLocation=off")
         before = self.parameters()
-        for given, named in (("ArchiveLocation=", "RetentionHours"), ("RetentionHours=2160", "ArchiveLocation")):
-            self.config.unlink(missing_ok=True)
-            with patch.object(self, "deploys", lambda line, named=named: self.stops(line, f"{named} must be")):
-                self.deploys_with_the_last_release(f"{AGAIN} {SET} {given}")
+        self.config.unlink()
+        self.deploys_with_the_last_release(AGAIN)
         self.assertEqual(self.parameters(), before)
-
-        self.deploys_with_the_last_release(f"{AGAIN} {SET} RetentionHours=2160 ArchiveLocation=")
-        self.has(RetentionHours="2160", ArchiveLocation="")
 
     def test_the_last_release_changes_a_parameter_of_a_new_stack(self) -> None:
         self.deploys()

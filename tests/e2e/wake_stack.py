@@ -89,10 +89,6 @@ class WakeStack:
     def wake(self) -> None:
         self.sqs.send_message(QueueUrl=self.wake_queue, MessageBody="wake")
 
-    def start_timer_run(self) -> None:
-        """Invokes the relay as the scheduler does."""
-        self.functions.invoke(FunctionName=self.relay, InvocationType="Event", Payload="{}")
-
     def receive(self, url: str) -> Any:
         """Waits for the queue's next message and deletes it."""
         request = {"QueueUrl": url, "WaitTimeSeconds": 5, "AttributeNames": ["SentTimestamp"]}

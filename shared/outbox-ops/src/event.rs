@@ -166,7 +166,6 @@ fn has_nul(json: &Value) -> bool {
     }
 }
 
-/// The `outbox --via` of commit 73e9e41 recognises this error by its first three words.
 fn not_a_command(problem: &dyn fmt::Display) -> VerbError {
     VerbError::Unreadable(format!("not a command: {problem}; allowed: {}", EXAMPLES.join(" or ")))
 }

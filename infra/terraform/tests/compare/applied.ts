@@ -46,7 +46,7 @@ export function apply(sets: Attributes[]): Applied {
     module: {
       case: { source: './module', count: sets.length, ...variables },
       complete: { source: './module/examples/complete', ...example, zip_bucket: 'code', zip_prefix: 'new', alarm_topic_arn: 'none' },
-      released: { source: './released/examples/complete', ...example, zip_bucket: 'code', zip_prefix: 'old' },
+      released: { source: './released/examples/complete', ...example, zip_bucket: 'code', zip_prefix: 'old', alarm_topic_arn: 'none' },
       minimal: { source: './module/examples/minimal', count: 0 }, // Only validated.
     },
     output: { cases: { value: `\${module.case}` } },
