@@ -202,7 +202,7 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Sweep<'_, D, P>
             return turn.sit_out().await.map(|()| VisitOutcome::DONE);
         }
 
-        let Some(limits) = self.turn_limits(outbox) else { return Ok(self.skip(visit)) };
+        let Some(mut limits) = self.turn_limits(outbox) else { return Ok(self.skip(visit)) };
         let chosen = Box::pin(turn.choose_terms(limits)).await;
         let terms = chosen.inspect_err(|_| self.count(&turn))?;
 
@@ -212,10 +212,11 @@ impl<D: AsyncFn(&Store) -> Result<bool, Error>, P: Fn(u64, u64)> Sweep<'_, D, P>
         };
         if archive.is_some() && !outbox.is_single() {
             self.driver.turn(visit).await;
+            // That wait must not use up the turn's time.
+            let Some(after_wait) = self.turn_limits(outbox) else { return Ok(self.skip(visit)) };
+            limits = after_wait;
         }
 
-        // The turn's time starts after that wait.
-        let Some(limits) = self.turn_limits(outbox) else { return Ok(self.skip(visit)) };
         let ran =
             Box::pin(turn.run(terms.retention, archive.as_ref(), limits, &self.progress)).await;
         self.count(&turn);
