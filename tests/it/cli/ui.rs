@@ -66,11 +66,15 @@ async fn post(host: &str, path: &str, headers: &str, body: &Value) -> (String, V
 #[tokio::test]
 async fn an_invalid_command_gets_400_from_a_normal_and_a_read_only_console() {
     let db = Database::fresh().await;
+    let erase = json!({"command": "erase", "group": "ada", "dry_run": true});
+    let state = crate::operations::console::query(&db.store(), erase).await;
+    let end_erase = json!({"command": "end_erase", "erase": {}, "state": state, "end": "complete"});
     for args in [&["ui"][..], &["ui", "--read-only"]] {
         let console = Console::start(command(&db.url(), args)).await;
         for (request, expected) in [
             (json!({"command": "stats"}), "`stats`"),
             (json!({"command": "migrate"}), "outbox migrate"),
+            (end_erase.clone(), "whole erasures"),
             (json!({"command": "migrate", "check": true}), "outbox migrate"),
             (json!(["tail_start"]), "array"),
             (json!({"command": "dead", "destination": "a\0"}), "\"destination\" has a NUL"),

@@ -217,6 +217,9 @@ async fn allow(
     if matches!(request, Request::Migrate(_) | Request::Sources { for_migrate: true, .. }) {
         return refuse(StatusCode::BAD_REQUEST, "the console does not migrate: run outbox migrate");
     }
+    if matches!(request, Request::ContinueErase(_) | Request::EndErase(_)) {
+        return refuse(StatusCode::BAD_REQUEST, "the console runs whole erasures: send erase");
+    }
     if request.effect() != Effect::Reads
         && let Some(reason) = console.why_read_only(source).await
     {
