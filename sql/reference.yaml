@@ -2,9 +2,9 @@
 
 # A release promises these tables, views and functions. Those in neither list are internal.
 Public: [
-  message, destination, inbox, audit, run, backlog, dead_letter, message_status,
+  message, destination, inbox, audit, run, backlog, dead_letter, message_status, failing,
   enqueue, enqueue_strict, enqueue_many, message_id_for, cancel, reschedule, lock_groups, lock_destination, receive,
-  receive_for, purge_inbox, enqueued_in_transaction, schema_version,
+  receive_for, purge_inbox, note_failure, enqueued_in_transaction, schema_version,
 ]
 
 # Internal functions that must stay as they are, and the stored SQL that calls each.
@@ -31,6 +31,7 @@ Definers:
   erase_mentions: Operators may not edit the audit. This only replaces a group or correlation id whose erasure is in the audit.
   erase_samples: Only the owner may run `ANALYZE`, which replaces the samples of erased text in `pg_stats`.
   finish_erasure: Operators may not edit the audit. This only removes an erasure's mark `unfinished`.
+  give_up: Operators may not write the inbox. This adds rows only for failing messages, together with an audit row.
   has_other_type: Producers may not read a message's type. This says only whether a repeated message id has another one.
   lock_destination: Producers may not read `outbox.destination`, which says where commit order is on.
   lock_groups: Producers may not read `outbox.destination`, which says where commit order is on.
@@ -39,12 +40,13 @@ Definers:
   move_if_overtaken: Producers may not read a message's group, or change its id. This renumbers only rows of their own transaction.
   next_ids: No role may read the id sequences. With this, `outbox doctor` finds one that is behind its table.
   keep_targets: The relay may not write a destination's kept target. This changes it only where no operator is needed.
+  note_failure: Consumers may not read the inbox or the failures. This records one failure, and says only whether that message is finished.
   note_late_message: No role may write `outbox.late_message`, but a change by any of them must be noted there.
   note_place: No role may write `outbox.place`, but the S3 locations that copied rows name must be kept there.
   oldest_transaction: Postgres hides other logins' sessions. This shows operators the oldest transaction that the owner can see, without its query.
   order_message: Producers may not read `outbox.destination`, or draw a new id from the sequence.
   prepare_bookmark: The relay may not set `outbox.late_below`. This takes the value from the message ids.
-  purge_inbox: Consumers may not read or delete rows of the inbox. This deletes only expired ones, and takes no arguments.
+  purge_inbox: Consumers may not read or delete rows of the inbox. This deletes only expired ones and failures that are over, and takes no arguments.
   record_identity: No role may write `outbox.identity`. This changes it only if it is still as the caller read it.
   record_place: No role may write `outbox.place`, because an erasure relies on it. This only adds or confirms an S3 location.
   record_purge: No role may write `outbox.identity`. This changes only the purge's settings.

@@ -75,7 +75,10 @@ DECLARE
         [25, "function", ["has_just_drawn", "is_same_target", "keep_targets", "known_id", "move_if_overtaken"]],
         [25, "function", ["target_account"]],
         [25, "index", ["audit_changed_idx", "audit_erased_messages_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
-        [25, "trigger", ["message.message_committed"]]
+        [25, "trigger", ["message.message_committed"]],
+        [26, "function", ["do_note_failure", "give_up", "note_failure"]],
+        [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx"]],
+        [26, "table", ["failing", "inbox_failure"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN
@@ -132,6 +135,9 @@ BEGIN
         CROSS JOIN jsonb_array_elements_text(entry -> 2) AS name
         WHERE (found_version = 0 OR since > greatest(found_version, 8))
           AND NOT (entry ->> 1 = 'column' AND since <= prepared_until OR entry ->> 1 = 'table' AND since <= least(prepared_until, 20))
+          -- The table from subscriber.sql has our comment.
+          AND NOT (name = 'inbox_failure' AND found_version >= 15 AND starts_with(
+              coalesce(obj_description(to_regclass('outbox.inbox_failure'), 'pg_class'), ''), 'Messages that a consumer has failed.'))
     ), taken (catalog, id, column_number) AS (
         SELECT 'pg_catalog.pg_class'::regclass::oid, relation::oid, 0 FROM coming WHERE kind IN ('table', 'index') AND relation IS NOT NULL
         UNION
@@ -181,7 +187,8 @@ END;
 -- end sql/upgrade/obstacles.sql
 
 SELECT relnamespace, relowner INTO outbox_schema, outbox_owner FROM pg_catalog.pg_class WHERE oid = 'outbox.message'::regclass;
-old_relations := ARRAY(SELECT oid FROM pg_catalog.pg_class WHERE relnamespace = outbox_schema);
+-- A logical subscriber may have the new table already.
+old_relations := ARRAY(SELECT oid FROM pg_catalog.pg_class WHERE relnamespace = outbox_schema AND relname <> 'inbox_failure');
 old_functions := ARRAY(SELECT oid FROM pg_catalog.pg_proc WHERE pronamespace = outbox_schema);
 
 -- A session that waits for the message table may hold a view or a table that this migration changes. The migration then lets it
@@ -288,6 +295,213 @@ COMMENT ON FUNCTION outbox.serves_since IS 'Number of the oldest migration whose
 
 DROP FUNCTION IF EXISTS outbox.refuse_source(text, boolean);
 
+COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, replay, cancel_replay, erase, give_up, pause, resume, accept_target, commit_order_on or commit_order_off.';
+COMMENT ON COLUMN outbox.audit.details IS 'What no other table has any more, by id: the message ids of what was discarded; the old and the new message id of what was redriven with a fresh one; the old destination of what was rerouted; the message ids of what was given up, by inbox id.';
+
+-- begin sql/schema/failure_table.sql
+-- Where consumers record their failures. A success never touches this table: a failure is over once the inbox has the message's row.
+-- It has no payload, group or error text, so an erasure has nothing to remove here.
+
+-- A logical subscriber may have the table already (sql/upgrade/subscriber.sql).
+CREATE TABLE IF NOT EXISTS outbox.inbox_failure (
+    consumer        text NOT NULL,
+    inbox_id        uuid NOT NULL,
+    message_id      uuid NOT NULL,
+    source          text,
+    message_type    text,
+    error_type      text,
+    n_deliveries    integer,
+    n_failures      integer NOT NULL DEFAULT 1,
+    first_failed_at timestamptz NOT NULL DEFAULT now(),
+    last_failed_at  timestamptz NOT NULL DEFAULT now(),
+    started_at      timestamptz,
+    classified_at   timestamptz NOT NULL DEFAULT now(),
+    given_up_at     timestamptz,
+    PRIMARY KEY (consumer, inbox_id)
+);
+COMMENT ON TABLE outbox.inbox_failure IS 'Messages that a consumer has failed. Read the view failing, which leaves out those that were handled later.';
+COMMENT ON COLUMN outbox.inbox_failure.consumer IS 'Name of the consumer.';
+COMMENT ON COLUMN outbox.inbox_failure.inbox_id IS 'The message''s key in outbox.inbox. It differs from message_id only if there is a source.';
+COMMENT ON COLUMN outbox.inbox_failure.message_id IS 'As it was sent. If the message has none, the id that SQS gave it.';
+COMMENT ON COLUMN outbox.inbox_failure.source IS 'The outbox that sent it, if its relay serves many.';
+COMMENT ON COLUMN outbox.inbox_failure.message_type IS 'NULL if the message has none, or can''t be read.';
+COMMENT ON COLUMN outbox.inbox_failure.error_type IS 'The last error''s class, SQLSTATE or code, never its text. NULL if no delivery has ended with an error, as after a crash.';
+COMMENT ON COLUMN outbox.inbox_failure.n_deliveries IS 'As SQS counts them. It includes deliveries that were never tried, and a redrive resets it. NULL for a bus.';
+COMMENT ON COLUMN outbox.inbox_failure.n_failures IS 'How many deliveries ended with an error, or began and were followed by another.';
+COMMENT ON COLUMN outbox.inbox_failure.first_failed_at IS 'When the first recorded delivery failed or began.';
+COMMENT ON COLUMN outbox.inbox_failure.last_failed_at IS 'When the last recorded delivery failed or began.';
+COMMENT ON COLUMN outbox.inbox_failure.started_at IS 'When a delivery began that has reported no error. It is still running, has succeeded or has crashed.';
+COMMENT ON COLUMN outbox.inbox_failure.classified_at IS 'When it got its present message_type and error_type. A confirmed give-up leaves out what got them after its count.';
+COMMENT ON COLUMN outbox.inbox_failure.given_up_at IS 'When an operator gave it up.';
+
+CREATE INDEX inbox_failure_open_idx ON outbox.inbox_failure (consumer, least(n_failures, 2), first_failed_at) WHERE given_up_at IS NULL;
+COMMENT ON INDEX outbox.inbox_failure_open_idx IS 'Lets status read each consumer''s oldest failures, and the repeated ones apart from the rest.';
+
+CREATE INDEX inbox_failure_message_idx ON outbox.inbox_failure (message_id);
+COMMENT ON INDEX outbox.inbox_failure_message_idx IS 'Finds the failures of a message.';
+
+-- After 28 days, a message has left both its queue and the dead-letter queue.
+CREATE VIEW outbox.failing AS
+SELECT f.consumer, f.inbox_id, f.message_id, f.source, f.message_type, f.error_type, f.n_deliveries, f.n_failures, f.first_failed_at,
+       f.last_failed_at, f.started_at, f.classified_at
+FROM outbox.inbox_failure AS f
+WHERE f.given_up_at IS NULL
+  AND f.last_failed_at > now() - interval '28 days'
+  -- The OFFSET keeps it a lookup in the index.
+  AND NOT EXISTS (SELECT FROM outbox.inbox AS i WHERE i.consumer = f.consumer AND i.message_id = f.inbox_id OFFSET 0);
+COMMENT ON VIEW outbox.failing IS 'Messages that have failed in a consumer in the last 28 days, and were neither handled nor given up since. While n_failures is 0, a redelivery has only begun.';
+-- end sql/schema/failure_table.sql
+
+-- begin sql/schema/failures.sql
+-- Records a consumer's failures, and gives a failing message up.
+
+-- SQS's count of deliveries proves no failure, because it also rises for the messages behind a failed one in a batch. So this keeps its
+-- own count. A crash reports nothing, and is counted when the next delivery begins.
+CREATE OR REPLACE FUNCTION outbox.do_note_failure(
+    consumer text, inbox_id uuid, message_id uuid, source text, message_type text, error_type text, n_deliveries integer, is_ignored boolean
+) RETURNS boolean
+LANGUAGE plpgsql SET lock_timeout = '500ms' SET enable_seqscan = off SET jit = off
+AS $function$
+#variable_conflict use_column
+DECLARE
+    has_failed CONSTANT boolean := error_type IS NOT NULL;
+BEGIN
+    PERFORM FROM outbox.inbox AS i WHERE i.consumer = do_note_failure.consumer AND i.message_id = do_note_failure.inbox_id;
+    IF FOUND THEN
+        RETURN true;
+    END IF;
+
+    -- An ignored message never gets an inbox row, so its failure ends here. A failure that was over starts anew.
+    DELETE FROM outbox.inbox_failure AS f
+    WHERE f.consumer = do_note_failure.consumer AND f.inbox_id = do_note_failure.inbox_id
+      AND (is_ignored OR f.given_up_at IS NOT NULL OR f.last_failed_at <= now() - interval '28 days')
+      AND NOT EXISTS (SELECT FROM outbox.inbox AS i WHERE i.consumer = f.consumer AND i.message_id = f.inbox_id);
+    IF is_ignored THEN
+        RETURN true;
+    END IF;
+
+    INSERT INTO outbox.inbox_failure AS f (consumer, inbox_id, message_id, source, message_type, error_type, n_deliveries, n_failures, started_at)
+    VALUES (consumer, inbox_id, message_id, left(source, 256), left(message_type, 256), left(error_type, 256), n_deliveries,
+            has_failed::integer, CASE WHEN NOT has_failed THEN now() END)
+    ON CONFLICT (consumer, inbox_id) DO UPDATE
+    SET message_type = coalesce(excluded.message_type, f.message_type),
+        error_type = coalesce(excluded.error_type, f.error_type),
+        n_deliveries = excluded.n_deliveries,
+        n_failures = f.n_failures + (has_failed OR f.started_at IS NOT NULL)::integer,
+        last_failed_at = now(),
+        started_at = excluded.started_at,
+        classified_at = CASE
+            WHEN (coalesce(excluded.message_type, f.message_type), coalesce(excluded.error_type, f.error_type))
+                 IS DISTINCT FROM (f.message_type, f.error_type) THEN now()
+            ELSE f.classified_at
+        END;
+    RETURN false;
+END
+$function$;
+COMMENT ON FUNCTION outbox.do_note_failure IS 'Part of outbox.note_failure: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.note_failure(
+    consumer text, inbox_id uuid, message_id uuid, source text, message_type text, error_type text, n_deliveries integer, is_ignored boolean
+) RETURNS boolean
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+RETURN CASE WHEN outbox.check_schema() IS NULL
+            THEN outbox.do_note_failure(consumer, inbox_id, message_id, source, message_type, error_type, n_deliveries, is_ignored) END;
+COMMENT ON FUNCTION outbox.note_failure IS 'Records a failed delivery. Call it after the rollback, in a transaction of its own. Without an error_type, it records that a delivery begins, so that a crash shows too. With is_ignored, it removes the record. True means that the message is finished or given up, so acknowledge it.';
+
+-- A running handler holds its message's inbox row, and wins if it commits. Waiting for it here would keep the rows before it locked.
+-- So each message gets only a moment, and the caller tries the busy ones again.
+CREATE OR REPLACE FUNCTION outbox.give_up(
+    consumer text, inbox_ids uuid[], actor text, selection jsonb, reason text, OUT n_given_up bigint, OUT n_busy bigint
+) RETURNS record
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '20ms' SET enable_seqscan = off SET jit = off
+AS $function$
+DECLARE
+    wanted   uuid;
+    given_up jsonb := '{}';
+BEGIN
+    n_given_up := 0;
+    n_busy := 0;
+    FOREACH wanted IN ARRAY inbox_ids LOOP
+        BEGIN
+            WITH taken AS (
+                INSERT INTO outbox.inbox AS i (consumer, message_id, expires_at)
+                SELECT f.consumer, f.inbox_id, now() + interval '70 days'
+                FROM outbox.failing AS f
+                WHERE f.consumer = give_up.consumer AND f.inbox_id = wanted
+                ON CONFLICT DO NOTHING
+                RETURNING i.message_id
+            ), marked AS (
+                UPDATE outbox.inbox_failure AS f SET given_up_at = now()
+                WHERE f.consumer = give_up.consumer AND f.inbox_id = (SELECT message_id FROM taken)
+                RETURNING f.inbox_id, f.message_id
+            )
+            SELECT given_up || coalesce(jsonb_object_agg(inbox_id, message_id), '{}'), n_given_up + count(*) INTO given_up, n_given_up
+            FROM marked;
+        EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+            n_busy := n_busy + 1;
+        END;
+    END LOOP;
+
+    IF n_given_up > 0 THEN
+        SET LOCAL lock_timeout = '3s';
+        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
+        VALUES (actor, 'give_up', selection || jsonb_build_object('consumer', consumer), n_given_up, reason, given_up, '{}');
+    END IF;
+END
+$function$;
+COMMENT ON FUNCTION outbox.give_up IS 'Makes a consumer skip these failing messages for 70 days, with an audit row. It leaves out those that a handler is working on, and counts them as busy.';
+-- end sql/schema/failures.sql
+
+-- begin sql/schema/receive.sql do_purge_inbox purge_inbox
+CREATE OR REPLACE FUNCTION outbox.do_purge_inbox() RETURNS integer
+LANGUAGE plpgsql SET lock_timeout = '100ms' SET enable_seqscan = off SET enable_tidscan = on SET jit = off
+AS $function$
+DECLARE
+    step_pages    CONSTANT integer := 32;
+    pages         CONSTANT bigint := pg_relation_size('outbox.inbox') / current_setting('block_size')::integer;
+    steps         CONSTANT bigint := greatest((pages + step_pages - 1) / step_pages, 1);
+    -- Unlike random(), this ignores a seed that the application has set.
+    first_page    CONSTANT bigint := mod(abs(uuid_hash(gen_random_uuid())::bigint), steps) * step_pages;
+    from_row      CONSTANT tid := format('(%s,0)', first_page)::tid;
+    until_row     CONSTANT tid := format('(%s,0)', first_page + step_pages)::tid;
+    failure_pages CONSTANT bigint := pg_relation_size('outbox.inbox_failure') / current_setting('block_size')::integer;
+    deleted       integer;
+BEGIN
+    -- A message's failure goes with its inbox row. Otherwise it would count as failing again.
+    WITH expired AS (
+        DELETE FROM outbox.inbox
+        WHERE expires_at <= now()
+          AND ctid = ANY (ARRAY(SELECT ctid FROM outbox.inbox
+                                WHERE ctid >= from_row AND ctid < until_row AND expires_at <= now()
+                                FOR UPDATE SKIP LOCKED))
+        RETURNING consumer, message_id
+    ), forgotten AS (
+        DELETE FROM outbox.inbox_failure
+        WHERE ctid = ANY (ARRAY(SELECT (SELECT f.ctid FROM outbox.inbox_failure AS f WHERE f.consumer = e.consumer AND f.inbox_id = e.message_id)
+                                FROM expired AS e WHERE failure_pages > 0))
+    )
+    SELECT count(*) INTO deleted FROM expired;
+
+    -- Failures that are over, in about eight random pages. A given-up message keeps its row for as long as its inbox row.
+    IF failure_pages > 0 THEN
+        DELETE FROM outbox.inbox_failure
+        WHERE ctid = ANY (ARRAY(
+            SELECT f.ctid FROM outbox.inbox_failure AS f TABLESAMPLE SYSTEM (least(100, 800.0 / failure_pages))
+            WHERE CASE WHEN (SELECT true FROM outbox.inbox AS i WHERE i.consumer = f.consumer AND i.message_id = f.inbox_id)
+                       THEN f.given_up_at IS NULL
+                       ELSE f.last_failed_at <= now() - interval '28 days' END
+            FOR UPDATE OF f SKIP LOCKED));
+    END IF;
+    RETURN deleted;
+END
+$function$;
+COMMENT ON FUNCTION outbox.do_purge_inbox IS 'Part of outbox.purge_inbox: all but the check of the schema.';
+CREATE OR REPLACE FUNCTION outbox.purge_inbox() RETURNS integer
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_purge_inbox() END;
+COMMENT ON FUNCTION outbox.purge_inbox IS 'Deletes the expired rows in a small, random part of the inbox, and returns their number. It also deletes records of failures that are over. Call it once per 100 messages, in a READ COMMITTED transaction of its own.';
+-- end sql/schema/receive.sql
+
 -- ---------------------------------------------------------------------------------------------------------
 -- Owners and rights
 
@@ -319,6 +533,23 @@ LOOP
     EXECUTE statement;
 END LOOP;
 
+GRANT EXECUTE ON FUNCTION outbox.note_failure TO outbox_consumer;
+GRANT EXECUTE ON FUNCTION outbox.give_up TO outbox_admin;
+GRANT SELECT ON outbox.inbox_failure, outbox.failing TO outbox_admin;
+GRANT SELECT ON outbox.failing TO outbox_relay;
+
+-- A login may have grants of its own instead of a role. Producers could receive in version 8, but get nothing new.
+FOR statement IN
+    SELECT format('GRANT EXECUTE ON FUNCTION %s TO %s', added.routine, a.grantee::regrole)
+    FROM (VALUES ('receive_for', 'outbox.note_failure'::regproc), ('receive', 'outbox.note_failure'::regproc),
+                 ('discard_pending', 'outbox.give_up'::regproc)) AS added (sign, routine)
+    JOIN pg_catalog.pg_proc AS f ON (f.pronamespace, f.proname) = (outbox_schema, added.sign)
+    CROSS JOIN aclexplode(f.proacl) AS a
+    WHERE a.grantee <> 0 AND a.grantee::regrole::text <> 'outbox_producer'
+LOOP
+    EXECUTE statement;
+END LOOP;
+
 -- begin sql/upgrade/readers.sql
 -- Gives readers what was added after the first release, so that their queries and dumps keep working. None of it shows a payload to a
 -- login that can't read it already. It needs the variables own_names and outbox_schema.
@@ -330,7 +561,7 @@ DECLARE
         SELECT oid FROM pg_catalog.pg_class
         WHERE relnamespace = outbox_schema AND pg_has_role(relowner, 'USAGE')
           AND relname IN ('wake', 'relay_bookmark', 'late_message', 'late_below', 'bookmark_state', 'replay', 'archive_upload',
-                          'identity', 'identity_state', 'identity_history', 'place'));
+                          'identity', 'identity_state', 'identity_history', 'place', 'inbox_failure', 'failing'));
     statement text;
 BEGIN
     FOR statement IN

@@ -102,21 +102,41 @@ CREATE OR REPLACE FUNCTION outbox.do_purge_inbox() RETURNS integer
 LANGUAGE plpgsql SET lock_timeout = '100ms' SET enable_seqscan = off SET enable_tidscan = on SET jit = off
 AS $function$
 DECLARE
-    step_pages CONSTANT integer := 32;
-    pages      CONSTANT bigint := pg_relation_size('outbox.inbox') / current_setting('block_size')::integer;
-    steps      CONSTANT bigint := greatest((pages + step_pages - 1) / step_pages, 1);
+    step_pages    CONSTANT integer := 32;
+    pages         CONSTANT bigint := pg_relation_size('outbox.inbox') / current_setting('block_size')::integer;
+    steps         CONSTANT bigint := greatest((pages + step_pages - 1) / step_pages, 1);
     -- Unlike random(), this ignores a seed that the application has set.
-    first_page CONSTANT bigint := mod(abs(uuid_hash(gen_random_uuid())::bigint), steps) * step_pages;
-    from_row   CONSTANT tid := format('(%s,0)', first_page)::tid;
-    until_row  CONSTANT tid := format('(%s,0)', first_page + step_pages)::tid;
-    deleted    integer;
+    first_page    CONSTANT bigint := mod(abs(uuid_hash(gen_random_uuid())::bigint), steps) * step_pages;
+    from_row      CONSTANT tid := format('(%s,0)', first_page)::tid;
+    until_row     CONSTANT tid := format('(%s,0)', first_page + step_pages)::tid;
+    failure_pages CONSTANT bigint := pg_relation_size('outbox.inbox_failure') / current_setting('block_size')::integer;
+    deleted       integer;
 BEGIN
-    DELETE FROM outbox.inbox
-    WHERE expires_at <= now()
-      AND ctid = ANY (ARRAY(SELECT ctid FROM outbox.inbox
-                            WHERE ctid >= from_row AND ctid < until_row AND expires_at <= now()
-                            FOR UPDATE SKIP LOCKED));
-    GET DIAGNOSTICS deleted = ROW_COUNT;
+    -- A message's failure goes with its inbox row. Otherwise it would count as failing again.
+    WITH expired AS (
+        DELETE FROM outbox.inbox
+        WHERE expires_at <= now()
+          AND ctid = ANY (ARRAY(SELECT ctid FROM outbox.inbox
+                                WHERE ctid >= from_row AND ctid < until_row AND expires_at <= now()
+                                FOR UPDATE SKIP LOCKED))
+        RETURNING consumer, message_id
+    ), forgotten AS (
+        DELETE FROM outbox.inbox_failure
+        WHERE ctid = ANY (ARRAY(SELECT (SELECT f.ctid FROM outbox.inbox_failure AS f WHERE f.consumer = e.consumer AND f.inbox_id = e.message_id)
+                                FROM expired AS e WHERE failure_pages > 0))
+    )
+    SELECT count(*) INTO deleted FROM expired;
+
+    -- Failures that are over, in about eight random pages. A given-up message keeps its row for as long as its inbox row.
+    IF failure_pages > 0 THEN
+        DELETE FROM outbox.inbox_failure
+        WHERE ctid = ANY (ARRAY(
+            SELECT f.ctid FROM outbox.inbox_failure AS f TABLESAMPLE SYSTEM (least(100, 800.0 / failure_pages))
+            WHERE CASE WHEN (SELECT true FROM outbox.inbox AS i WHERE i.consumer = f.consumer AND i.message_id = f.inbox_id)
+                       THEN f.given_up_at IS NULL
+                       ELSE f.last_failed_at <= now() - interval '28 days' END
+            FOR UPDATE OF f SKIP LOCKED));
+    END IF;
     RETURN deleted;
 END
 $function$;
@@ -125,4 +145,4 @@ COMMENT ON FUNCTION outbox.do_purge_inbox IS 'Part of outbox.purge_inbox: all bu
 CREATE OR REPLACE FUNCTION outbox.purge_inbox() RETURNS integer
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 RETURN CASE WHEN outbox.check_schema() IS NULL THEN outbox.do_purge_inbox() END;
-COMMENT ON FUNCTION outbox.purge_inbox IS 'Deletes the expired rows in a small, random part of the inbox, and returns their number. Call it once per 100 messages, in a READ COMMITTED transaction of its own.';
+COMMENT ON FUNCTION outbox.purge_inbox IS 'Deletes the expired rows in a small, random part of the inbox, and returns their number. It also deletes records of failures that are over. Call it once per 100 messages, in a READ COMMITTED transaction of its own.';

@@ -188,11 +188,11 @@ COMMENT ON COLUMN outbox.audit.id IS 'Order of the deeds.';
 COMMENT ON COLUMN outbox.audit.acted_at IS 'When.';
 COMMENT ON COLUMN outbox.audit.actor IS 'Who, as the program was told.';
 COMMENT ON COLUMN outbox.audit.db_user IS 'Who, as the database knows.';
-COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, replay, cancel_replay, erase, pause, resume, accept_target, commit_order_on or commit_order_off.';
+COMMENT ON COLUMN outbox.audit.action IS 'What: redrive, discard, reroute, replay, cancel_replay, erase, give_up, pause, resume, accept_target, commit_order_on or commit_order_off.';
 COMMENT ON COLUMN outbox.audit.selection IS 'Which messages, message group or destination, as asked for. A large redrive or discard has a row for each of its transactions, with the same operation.';
 COMMENT ON COLUMN outbox.audit.n_messages IS 'How many messages it changed; 0 for a destination''s pause or resume.';
 COMMENT ON COLUMN outbox.audit.reason IS 'Why, as the operator said.';
-COMMENT ON COLUMN outbox.audit.details IS 'What no other table has any more, by id: the message ids of what was discarded; the old and the new message id of what was redriven with a fresh one; the old destination of what was rerouted.';
+COMMENT ON COLUMN outbox.audit.details IS 'What no other table has any more, by id: the message ids of what was discarded; the old and the new message id of what was redriven with a fresh one; the old destination of what was rerouted; the message ids of what was given up, by inbox id.';
 COMMENT ON COLUMN outbox.audit.changed_ids IS 'The ids of the messages that it changed. For a discard, also those that their enqueues returned. NULL if they were not recorded.';
 
 CREATE INDEX audit_changed_idx ON outbox.audit USING gist (changed_ids) WHERE changed_ids IS NOT NULL;

@@ -65,7 +65,10 @@ DECLARE
         [25, "function", ["has_just_drawn", "is_same_target", "keep_targets", "known_id", "move_if_overtaken"]],
         [25, "function", ["target_account"]],
         [25, "index", ["audit_changed_idx", "audit_erased_messages_idx", "audit_without_ids_idx", "message_enqueued_as_idx"]],
-        [25, "trigger", ["message.message_committed"]]
+        [25, "trigger", ["message.message_committed"]],
+        [26, "function", ["do_note_failure", "give_up", "note_failure"]],
+        [26, "index", ["inbox_failure_message_idx", "inbox_failure_open_idx"]],
+        [26, "table", ["failing", "inbox_failure"]]
     ]';
 -- end sql/upgrade/names.sql
 BEGIN
@@ -104,6 +107,9 @@ BEGIN
         CROSS JOIN jsonb_array_elements_text(entry -> 2) AS name
         WHERE (found_version = 0 OR since > greatest(found_version, 8))
           AND NOT (entry ->> 1 = 'column' AND since <= prepared_until OR entry ->> 1 = 'table' AND since <= least(prepared_until, 20))
+          -- The table from subscriber.sql has our comment.
+          AND NOT (name = 'inbox_failure' AND found_version >= 15 AND starts_with(
+              coalesce(obj_description(to_regclass('outbox.inbox_failure'), 'pg_class'), ''), 'Messages that a consumer has failed.'))
     ), taken (catalog, id, column_number) AS (
         SELECT 'pg_catalog.pg_class'::regclass::oid, relation::oid, 0 FROM coming WHERE kind IN ('table', 'index') AND relation IS NOT NULL
         UNION

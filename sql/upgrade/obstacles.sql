@@ -23,6 +23,9 @@ BEGIN
         CROSS JOIN jsonb_array_elements_text(entry -> 2) AS name
         WHERE (found_version = 0 OR since > greatest(found_version, 8))
           AND NOT (entry ->> 1 = 'column' AND since <= prepared_until OR entry ->> 1 = 'table' AND since <= least(prepared_until, 20))
+          -- The table from subscriber.sql has our comment.
+          AND NOT (name = 'inbox_failure' AND found_version >= 15 AND starts_with(
+              coalesce(obj_description(to_regclass('outbox.inbox_failure'), 'pg_class'), ''), 'Messages that a consumer has failed.'))
     ), taken (catalog, id, column_number) AS (
         SELECT 'pg_catalog.pg_class'::regclass::oid, relation::oid, 0 FROM coming WHERE kind IN ('table', 'index') AND relation IS NOT NULL
         UNION

@@ -40,3 +40,21 @@ ALTER TABLE outbox.destination
     ADD COLUMN IF NOT EXISTS kept_target text, ADD COLUMN IF NOT EXISTS kept_stamp text, ADD COLUMN IF NOT EXISTS refused_target text,
     ADD COLUMN IF NOT EXISTS refused_at timestamptz, ADD COLUMN IF NOT EXISTS lacks_relay boolean NOT NULL DEFAULT false;
 ALTER TABLE outbox.audit ADD COLUMN IF NOT EXISTS changed_ids int8multirange;
+CREATE TABLE IF NOT EXISTS outbox.inbox_failure (
+    consumer        text NOT NULL,
+    inbox_id        uuid NOT NULL,
+    message_id      uuid NOT NULL,
+    source          text,
+    message_type    text,
+    error_type      text,
+    n_deliveries    integer,
+    n_failures      integer NOT NULL DEFAULT 1,
+    first_failed_at timestamptz NOT NULL DEFAULT now(),
+    last_failed_at  timestamptz NOT NULL DEFAULT now(),
+    started_at      timestamptz,
+    classified_at   timestamptz NOT NULL DEFAULT now(),
+    given_up_at     timestamptz,
+    PRIMARY KEY (consumer, inbox_id)
+);
+-- obstacles.sql recognises the table by this comment.
+COMMENT ON TABLE outbox.inbox_failure IS 'Messages that a consumer has failed. Read the view failing, which leaves out those that were handled later.';

@@ -1,0 +1,97 @@
+-- Records a consumer's failures, and gives a failing message up.
+
+-- SQS's count of deliveries proves no failure, because it also rises for the messages behind a failed one in a batch. So this keeps its
+-- own count. A crash reports nothing, and is counted when the next delivery begins.
+CREATE OR REPLACE FUNCTION outbox.do_note_failure(
+    consumer text, inbox_id uuid, message_id uuid, source text, message_type text, error_type text, n_deliveries integer, is_ignored boolean
+) RETURNS boolean
+LANGUAGE plpgsql SET lock_timeout = '500ms' SET enable_seqscan = off SET jit = off
+AS $function$
+#variable_conflict use_column
+DECLARE
+    has_failed CONSTANT boolean := error_type IS NOT NULL;
+BEGIN
+    PERFORM FROM outbox.inbox AS i WHERE i.consumer = do_note_failure.consumer AND i.message_id = do_note_failure.inbox_id;
+    IF FOUND THEN
+        RETURN true;
+    END IF;
+
+    -- An ignored message never gets an inbox row, so its failure ends here. A failure that was over starts anew.
+    DELETE FROM outbox.inbox_failure AS f
+    WHERE f.consumer = do_note_failure.consumer AND f.inbox_id = do_note_failure.inbox_id
+      AND (is_ignored OR f.given_up_at IS NOT NULL OR f.last_failed_at <= now() - interval '28 days')
+      AND NOT EXISTS (SELECT FROM outbox.inbox AS i WHERE i.consumer = f.consumer AND i.message_id = f.inbox_id);
+    IF is_ignored THEN
+        RETURN true;
+    END IF;
+
+    INSERT INTO outbox.inbox_failure AS f (consumer, inbox_id, message_id, source, message_type, error_type, n_deliveries, n_failures, started_at)
+    VALUES (consumer, inbox_id, message_id, left(source, 256), left(message_type, 256), left(error_type, 256), n_deliveries,
+            has_failed::integer, CASE WHEN NOT has_failed THEN now() END)
+    ON CONFLICT (consumer, inbox_id) DO UPDATE
+    SET message_type = coalesce(excluded.message_type, f.message_type),
+        error_type = coalesce(excluded.error_type, f.error_type),
+        n_deliveries = excluded.n_deliveries,
+        n_failures = f.n_failures + (has_failed OR f.started_at IS NOT NULL)::integer,
+        last_failed_at = now(),
+        started_at = excluded.started_at,
+        classified_at = CASE
+            WHEN (coalesce(excluded.message_type, f.message_type), coalesce(excluded.error_type, f.error_type))
+                 IS DISTINCT FROM (f.message_type, f.error_type) THEN now()
+            ELSE f.classified_at
+        END;
+    RETURN false;
+END
+$function$;
+COMMENT ON FUNCTION outbox.do_note_failure IS 'Part of outbox.note_failure: all but the check of the schema.';
+
+CREATE OR REPLACE FUNCTION outbox.note_failure(
+    consumer text, inbox_id uuid, message_id uuid, source text, message_type text, error_type text, n_deliveries integer, is_ignored boolean
+) RETURNS boolean
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+RETURN CASE WHEN outbox.check_schema() IS NULL
+            THEN outbox.do_note_failure(consumer, inbox_id, message_id, source, message_type, error_type, n_deliveries, is_ignored) END;
+COMMENT ON FUNCTION outbox.note_failure IS 'Records a failed delivery. Call it after the rollback, in a transaction of its own. Without an error_type, it records that a delivery begins, so that a crash shows too. With is_ignored, it removes the record. True means that the message is finished or given up, so acknowledge it.';
+
+-- A running handler holds its message's inbox row, and wins if it commits. Waiting for it here would keep the rows before it locked.
+-- So each message gets only a moment, and the caller tries the busy ones again.
+CREATE OR REPLACE FUNCTION outbox.give_up(
+    consumer text, inbox_ids uuid[], actor text, selection jsonb, reason text, OUT n_given_up bigint, OUT n_busy bigint
+) RETURNS record
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET lock_timeout = '20ms' SET enable_seqscan = off SET jit = off
+AS $function$
+DECLARE
+    wanted   uuid;
+    given_up jsonb := '{}';
+BEGIN
+    n_given_up := 0;
+    n_busy := 0;
+    FOREACH wanted IN ARRAY inbox_ids LOOP
+        BEGIN
+            WITH taken AS (
+                INSERT INTO outbox.inbox AS i (consumer, message_id, expires_at)
+                SELECT f.consumer, f.inbox_id, now() + interval '70 days'
+                FROM outbox.failing AS f
+                WHERE f.consumer = give_up.consumer AND f.inbox_id = wanted
+                ON CONFLICT DO NOTHING
+                RETURNING i.message_id
+            ), marked AS (
+                UPDATE outbox.inbox_failure AS f SET given_up_at = now()
+                WHERE f.consumer = give_up.consumer AND f.inbox_id = (SELECT message_id FROM taken)
+                RETURNING f.inbox_id, f.message_id
+            )
+            SELECT given_up || coalesce(jsonb_object_agg(inbox_id, message_id), '{}'), n_given_up + count(*) INTO given_up, n_given_up
+            FROM marked;
+        EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+            n_busy := n_busy + 1;
+        END;
+    END LOOP;
+
+    IF n_given_up > 0 THEN
+        SET LOCAL lock_timeout = '3s';
+        INSERT INTO outbox.audit (actor, action, selection, n_messages, reason, details, changed_ids)
+        VALUES (actor, 'give_up', selection || jsonb_build_object('consumer', consumer), n_given_up, reason, given_up, '{}');
+    END IF;
+END
+$function$;
+COMMENT ON FUNCTION outbox.give_up IS 'Makes a consumer skip these failing messages for 70 days, with an audit row. It leaves out those that a handler is working on, and counts them as busy.';
