@@ -179,15 +179,6 @@ def test_with_the_setting_only_the_failing_message_comes_again(billing: Billing,
     assert (billing.invoices(), waiting(trigger)) == ([1, *ORDERS[2:]], [2])
 
 
-def test_the_manuals_on_error_records_a_failure(billing: Billing, load: Load) -> None:
-    billing.connection.execute(f"CREATE TABLE failure (sqs_id text, error_type text); {REFUSE_ORDER_2}")
-    module = load(FIRST_EXAMPLES["consumers"], section("Record a failure", page("reference/inbox.md")))
-    with module["pool"]:
-        Trigger(module["handler"], records([1, 2])).deliver()
-    assert billing.invoices() == [1]
-    assert billing.connection.execute("TABLE failure").fetchall() == [("2", "CheckViolation")]
-
-
 @pytest.mark.parametrize(("keeps_order", "invoices"), [(True, [0]), (False, [0, 4])])
 def test_only_powertools_fifo_processor_holds_a_group(keeps_order: bool, invoices: list[int], billing: Billing, load: Load) -> None:
     module, processor = load(README), SqsFifoPartialProcessor() if keeps_order else BatchProcessor(EventType.SQS)

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, test } from "node:test";
-import { Inbox } from "outbox-relay-client";
+import { Inbox, ignore } from "outbox-relay-client";
 import { messageOf } from "./support/cases.js";
 import { contextWith, recordingLogger, recordOf } from "./support/consumer.js";
 import { createDatabase } from "./support/database.js";
@@ -51,6 +51,9 @@ for (const [name, connect] of Object.entries(libraries)) {
       await deliver();
       assert.equal(counted(), ["BEGIN", "receive", "write", "the check", "COMMIT"].length);
     }
+    proxy.counter.statements = 0;
+    await inbox.handle(recordOf(), { t: ignore });
+    assert.equal(proxy.counter.statements, 0);
     assert.deepEqual(warnings, []);
   });
 

@@ -43,7 +43,7 @@ for (const [name, connect] of Object.entries(libraries)) {
 
     assert.deepEqual(spanIds, [OWN_SPAN_ID]);
     assert.deepEqual(ended.map(({ status }) => status), [{ code: SpanStatusCode.ERROR }, { code: SpanStatusCode.ERROR }]);
-    assert.deepEqual(ended.map(({ attributes }) => attributes?.["error.type"]), ["handler", "23505"]);
+    assert.deepEqual(ended.map(({ attributes }) => attributes?.["error.type"]), ["SyntaxError", "23505"]);
     assert.doesNotMatch(JSON.stringify(ended), /s3cret/);
   });
 }

@@ -37,7 +37,7 @@ for (const [name, connect] of Object.entries(libraries)) {
     await assert.rejects(inbox.handle(record, () => Promise.reject(payload)));
     await assert.rejects(inbox.handle({ ...record, messageAttributes: {} }, nothing));
 
-    assert.deepEqual(log.map((line) => line["error.type"]), ["22P02", "handler", "handler", "no_message_id"]);
+    assert.deepEqual(log.map((line) => line["error.type"]), ["22P02", "RangeError", "handler", "no_message_id"]);
     assert(log.every((line) => line.message === "message failed" && line["messaging.message.id"] === record.messageId));
     assert.match(`${log[1]?.["exception.type"]} ${log[1]?.["exception.stacktrace"]}`, /RangeError.*inbox\.test/);
     assert.doesNotMatch(JSON.stringify(log), /s3cret/);
@@ -105,11 +105,11 @@ test("a batch's error names its first failure, without the payload", async (t) =
       .then(() => assert.fail(), (error) => error.message.replace("the batch must be delivered again ", ""));
 
   const [good, bad, badSql] = [recordOf("1"), recordOf("s3cret"), recordOf("sql")];
-  const first = `first failure: SyntaxError of the handler in message ${bad.messageId}`;
+  const first = `first failure: SyntaxError in message ${bad.messageId}`;
   assert.equal(await errorOf({ Records: [good, bad, badSql] }), `(2 failed, 0 not tried); ${first}`);
   assert.equal(await errorOf({ Records: [badSql] }), `(1 failed, 0 not tried); first failure: 22012 in message ${badSql.messageId}`);
   const id = crypto.randomUUID();
-  assert.match(await errorOf({ id: "s3cret", _outbox: { message_id: id } }), new RegExp(`of the handler in message ${id}$`));
+  assert.match(await errorOf({ id: "s3cret", _outbox: { message_id: id } }), new RegExp(`SyntaxError in message ${id}$`));
   assert.equal(await errorOf({ Records: [bad] }, contextWith(0)), "(0 failed, 1 not tried)");
   const counts = { handled: 0, copies: 0, failed: 1, notTried: 0 };
   assert.equal(new BatchFailedError(counts).message, "the batch must be delivered again (1 failed, 0 not tried)");

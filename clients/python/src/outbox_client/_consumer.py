@@ -58,8 +58,16 @@ def read_message(record: object, *, s3: Any = None, bucket: str | None = None) -
         contents.body = _fetch_body(contents.body, contents.attributes.pop(_POINTER_SIZE), s3, bucket)
     if event := CloudEvent.parse(contents.body):
         _read_cloud_event(contents, event)
-    message_id, body = _message_id(contents), _decoded(contents)
+    message_id, body = message_id_in(contents), _decoded(contents)
     return ReceivedMessage(message_id, contents.attributes.get("message_type"), contents.group, body, contents.attributes)
+
+
+def contents_without_body(record: object) -> Contents:
+    """Has the attributes of `read_message`, but fetches and decodes nothing."""
+    contents = unwrap_record(record)
+    if event := CloudEvent.parse(contents.body):
+        _read_cloud_event(contents, event)
+    return contents
 
 
 def read_events(event: object) -> Iterator[ReceivedMessage]:
@@ -103,7 +111,7 @@ def _read_cloud_event(contents: Contents, event: CloudEvent) -> None:
         contents.body = event.payload(is_base64=contents.attributes.get(_ENCODING) == "base64")
 
 
-def _message_id(contents: Contents) -> UUID:
+def message_id_in(contents: Contents) -> UUID:
     if "message_id" not in contents.attributes:
         advice = (
             'poll with MessageAttributeNames=["All"], and check whether another sender uses this queue. '

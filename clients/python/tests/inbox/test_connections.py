@@ -36,7 +36,7 @@ def test_it_works_through_a_transaction_pooler(name: str, pooled_url: str, effec
 
 
 @only("psycopg_function", "sqlalchemy_psycopg", "django")
-def test_a_deadline_takes_no_round_trip_of_its_own(name: str, producer_url: str) -> None:
+def test_a_first_delivery_takes_no_round_trip_for_its_deadline_or_for_failures(name: str, producer_url: str) -> None:
     expected = ["BEGIN", "receive", "write", "the check", "COMMIT"] + ["SAVEPOINT", "RELEASE"] * name.startswith("sqlalchemy")
     with counting_proxy(producer_url) as (url, turns), closing(LIBRARIES[name](url, False)) as library:
         inbox = library.inbox()

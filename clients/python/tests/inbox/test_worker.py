@@ -198,7 +198,9 @@ def test_a_stop_off_the_main_thread_returns_what_its_last_poll_brings(
 
 
 @only("psycopg_function", "django")
-def test_a_hung_sync_handler_ends_the_worker_after_the_other_messages(library: Library, new_queue: NewQueue, effects: Effects) -> None:
+def test_a_hung_sync_handler_ends_the_worker_after_the_other_messages(
+    library: Library, new_queue: NewQueue, effects: Effects, owner: Any
+) -> None:
     async def handler(tx: Any, message: ReceivedMessage) -> None:
         await library.write_body(tx, message)
         if message.text() == "hang":
@@ -210,6 +212,7 @@ def test_a_hung_sync_handler_ends_the_worker_after_the_other_messages(library: L
         library.inbox().work(queue.url, library.native(handler), concurrency=1, timeout=timedelta(seconds=2))
     release.set()
     assert (effects(), queue.counts()) == (["a", "b"], (0, 1))
+    assert owner.execute("SELECT error_type FROM outbox.failing").fetchall() == [{"error_type": "out_of_time"}]
 
 
 @only("psycopg2")

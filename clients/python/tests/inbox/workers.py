@@ -10,12 +10,13 @@ from ..servers import scratch_name
 
 
 class ConsumerQueue:
-    def __init__(self, sqs: Any, *, visibility: int, is_fifo: bool = False, deliveries: int = 5) -> None:
+    def __init__(self, sqs: Any, *, visibility: int, is_fifo: bool = False, deliveries: int | None = 5) -> None:
+        """With None for `deliveries`, no message moves to the dead-letter queue."""
         self._sqs, self._is_fifo = sqs, is_fifo
         suffix, kind = (".fifo", {"FifoQueue": "true"}) if is_fifo else ("", {})
         self._dead_url = sqs.create_queue(QueueName=scratch_name() + suffix, Attributes=kind)["QueueUrl"]
         policy = {"deadLetterTargetArn": self._attributes(self._dead_url)["QueueArn"], "maxReceiveCount": deliveries}
-        attributes = kind | {"VisibilityTimeout": str(visibility), "RedrivePolicy": json.dumps(policy)}
+        attributes = kind | {"VisibilityTimeout": str(visibility)} | ({"RedrivePolicy": json.dumps(policy)} if deliveries else {})
         self.url: str = sqs.create_queue(QueueName=scratch_name() + suffix, Attributes=attributes)["QueueUrl"]
 
     def send(self, *bodies: str, group: str = "one", **attributes: str) -> None:

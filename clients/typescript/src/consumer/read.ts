@@ -95,7 +95,7 @@ function decode(text: string, encoding: "base64" | "utf8"): Buffer {
   return bytes;
 }
 
-function messageIdIn({ message_id: messageId }: Record<string, string>): string {
+export function messageIdIn({ message_id: messageId }: Record<string, string>): string {
   if (messageId === undefined) {
     throw new UnreadableMessageError(
       "no_message_id",

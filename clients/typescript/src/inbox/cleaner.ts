@@ -1,19 +1,12 @@
 // Deletes expired inbox rows in small steps, between messages.
 
-import { translate } from "../database-errors.js";
 import { STATEMENTS } from "../generated/statements.js";
-import { queryText } from "../result.js";
-import { render } from "../schema-name.js";
-import { transact } from "../transaction/begin.js";
-import { scopeOf } from "../transaction/lookup.js";
-import type { Scope } from "../transaction/scope.js";
 import type { Library } from "../transaction/traits.js";
-import { asLimits, type TimeLeft, within } from "./time-limit.js";
+import { runAlone } from "./alone.js";
+import { type TimeLeft, within } from "./time-limit.js";
 
 /** A step examines about 3,500 rows. */
 const MESSAGES_PER_STEP = 100;
-/** A pause may be a frozen function's, but also a busy process's. */
-const LIMITS_MS = { statement: 1000, lock: 1000, pause: 60_000 };
 
 export class Cleaner<Tx> {
   /** The first message makes a step due, because a process may handle only one. */
@@ -29,22 +22,7 @@ export class Cleaner<Tx> {
     this.#messagesUntilStep -= handled;
     while (this.#messagesUntilStep <= 0 && timeLeft() > 0) {
       this.#messagesUntilStep += MESSAGES_PER_STEP;
-      await within(timeLeft(), this.#step());
+      await within(timeLeft(), runAlone(this.library, this.schema, STATEMENTS.purge_inbox));
     }
-  }
-
-  async #step(): Promise<void> {
-    await transact(this.library, "package", async (tx) => {
-      const scope = scopeOf(tx) as Scope;
-      const query = (sql: string, values?: string[]) => scope.track(queryText(this.library, scope.tx as Tx, sql, values));
-      // RDS Proxy pins a connection after a SET.
-      if ((await query(STATEMENTS.isolation_level)) !== "read committed") {
-        await scope.track(this.library.query(scope.tx as Tx, STATEMENTS.read_committed, []));
-      }
-      await query(render(STATEMENTS.limit_time, this.schema), asLimits(LIMITS_MS));
-      await query(render(STATEMENTS.purge_inbox, this.schema));
-    }).catch((error) => {
-      throw translate(error, this.schema);
-    });
   }
 }

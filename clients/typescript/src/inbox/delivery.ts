@@ -52,7 +52,7 @@ function openScope<Tx>(library: Library<Tx>): Scope | undefined {
 }
 
 /** In an outer transaction, the message would be acknowledged before the commit. */
-function refuseOuterTransaction<Tx>(library: Library<Tx>): void {
+export function refuseOuterTransaction<Tx>(library: Library<Tx>): void {
   if (!openScope(library) && !library.inTransaction(library.traits?.framework?.()?.current ?? (library.db as Tx))) return;
   throw new OutboxError(
     "the inbox must begin the outermost transaction, but one is open: call it outside your transaction, or in withRollback for a test. " +

@@ -65,7 +65,8 @@ export function describe(error: unknown): Cause {
   const text = textOf(error);
   const cause =
     CAUSES.find((words) => text.includes(words)) ?? "text hidden, as it may quote the payload; onError gets a failed message's error";
-  return { "error.type": code ?? "handler", error: cause, ...origin };
+  const type = code ?? (types.isNativeError(error) ? origin["exception.type"] : undefined);
+  return { "error.type": type || "handler", error: cause, ...origin };
 }
 
 /** For an error from before any payload has reached the library. Many of these have no code, so only the text explains them. */
@@ -73,12 +74,6 @@ export function describeWithText(error: unknown, defaultType: string): Cause {
   if (error instanceof OutboxError) return describe(error);
   const text = textOf(error) || "could not connect";
   return { ...describe(error), "error.type": codeOf(error) ?? defaultType, error: text.replace(/\w+:\/\/.*/s, "(URL hidden)") };
-}
-
-/** For the batch's error. Every error of a handler without a code has the type `handler`, so its class is added. */
-export function summarize(error: unknown, cause: Cause, id: string | undefined): string {
-  const type = cause["error.type"] === "handler" && types.isNativeError(error) ? `${cause["exception.type"]} of the handler` : cause["error.type"];
-  return id === undefined ? type : `${type} in message ${id}`;
 }
 
 /** An error of the AWS SDK, which has failed to fetch a body. */

@@ -1,16 +1,19 @@
-import { asObject, asString } from "../consumer/json.js";
+import { asObject } from "../consumer/json.js";
 import { type ReadOptions, type ReceivedMessage, readMessage } from "../consumer/read.js";
-import { isBusEvent, unwrapRecord } from "../consumer/transport.js";
+import { unwrapRecord } from "../consumer/transport.js";
+import { STATEMENTS } from "../generated/statements.js";
 import { refuseUnknownOptions } from "../options.js";
 import type { Outbox } from "../outbox.js";
 import { receiveFor } from "../statements.js";
 import { inTraceOf } from "../trace.js";
 import type { Library } from "../transaction/traits.js";
+import { runAlone } from "./alone.js";
 import { type Batch, BatchFailedError, type BatchResponse, batchOfQueue, batchOfQueueOrBus, type Counts, type Outcome, runBatch } from "./batch.js";
 import { Cleaner } from "./cleaner.js";
 import { Delivery, type Result, testScope } from "./delivery.js";
-import { type Cause, describe, describeWithText, isFromAws, summarize } from "./failure.js";
+import { type Cause, describe, describeWithText, isFromAws } from "./failure.js";
 import { type Choose, chooser, type Handlers } from "./handlers.js";
+import { deliveriesOf, isRead, Subject } from "./subject.js";
 import { countDown, type TimeLeft, within } from "./time-limit.js";
 
 /** Lambda's context. Without one, there is no deadline. */
@@ -29,12 +32,16 @@ export interface InboxOptions<Options = never> extends ReadOptions {
 
 const OPTIONS: string[] = ["keepDays", "marginMs", "transaction", "onError", "bucket", "s3"] satisfies (keyof InboxOptions)[];
 const FLUSH_MS = 2000;
+const NOTING_MS = 1000;
+/** A crash records nothing. So from this delivery on, a message is recorded before it is tried. */
+const SUSPECT_DELIVERY = 3;
 /** A larger number is probably in seconds or milliseconds, and may overflow a timestamp. */
 const MOST_DAYS = 36_500;
 
 type Attempt = Outcome & ({ result: Result | "ignored" } | { error: unknown });
 
 const IGNORED: Attempt = { result: "ignored", count: "ignored" };
+const DUPLICATE: Attempt = { result: "duplicate", count: "copies" };
 
 /** What the attempts of one call share. */
 interface Session {
@@ -142,15 +149,22 @@ export class Inbox<Tx, Options = never> {
 
   async #attempt(record: object, choose: Choose<Tx>, timeLeft: TimeLeft, session: Session = { wasConnected: false }): Promise<Attempt> {
     let delivery: Delivery<Tx, Options> | undefined;
-    let messageId: string | undefined;
+    let read: ReceivedMessage | undefined;
+    const note = (errorType?: string, isIgnored = false) => this.#note(new Subject(record, read), timeLeft, errorType, isIgnored);
+    // An ignored message gets no inbox row, which would end the record of its earlier failures.
+    const ignore = async () => {
+      if (deliveriesOf(record) !== 1) await note(undefined, true);
+      return IGNORED;
+    };
     try {
       // The body of an ignored message may be in a bucket that this consumer can't read.
-      if (!isRead(record) && !choose(unwrapRecord(asObject(record) ?? {}).attributes.message_type)) return IGNORED;
+      if (!isRead(record) && !choose(unwrapRecord(asObject(record) ?? {}).attributes.message_type)) return await ignore();
+      if ((deliveriesOf(record) ?? 1) >= SUSPECT_DELIVERY && new Subject(record).messageId && (await note())) return DUPLICATE;
       // A fetch from S3 that hangs gets half of the time, so that its neighbours don't follow it to the dead-letter queue.
       const message = isRead(record) ? record : await within(timeLeft() / 2, readMessage(record, this.#options));
-      messageId = message.messageId;
+      read = message;
       const handler = choose(message.messageType);
-      if (!handler) return IGNORED;
+      if (!handler) return await ignore();
 
       const started = new Delivery({
         library: this.#outbox.adapter,
@@ -167,12 +181,30 @@ export class Inbox<Tx, Options = never> {
       return { result, count: result === "handled" ? "handled" : "copies" };
     } catch (error) {
       const cause = causeOf(error, delivery);
-      const ids = identify(record);
-      this.#log("error", delivery?.isConnecting ? "no connection to the database" : "message failed", { ...cause, ...ids });
+      // An unreadable message never gets as far as its inbox row. Only this call finds that it was given up.
+      if (!delivery && (await note(cause["error.type"]))) return DUPLICATE;
+      const fields = new Subject(record, read).logFields();
+      this.#log("error", delivery?.isConnecting ? "no connection to the database" : "message failed", { ...cause, ...fields });
+      // Before the handler, the database is away, or another delivery has the message.
+      if (delivery?.hasCalledHandler) await note(cause["error.type"]);
       await this.#callOnError(error, record, timeLeft);
 
-      const failure = summarize(error, cause, ids["messaging.message.id"] ?? messageId);
+      const id = fields["messaging.message.id"] ?? fields["outbox.message.id"];
+      const failure = id === undefined ? cause["error.type"] : `${cause["error.type"]} in message ${id}`;
       return { error, failure, count: delivery?.isConnecting ? "notTried" : "failed", endsBatch: delivery?.endsBatch(error) };
+    }
+  }
+
+  /** Updates the table of failures, and returns whether the message is finished or given up. It never rejects. */
+  async #note(subject: Subject, timeLeft: TimeLeft, errorType: string | undefined, isIgnored: boolean): Promise<boolean> {
+    const values = subject.failureValues(this.#consumer, errorType, isIgnored);
+    if (!values) return false;
+    try {
+      const noting = runAlone(this.#outbox.adapter, this.#outbox.schema, STATEMENTS.note_failure, values);
+      return (await within(Math.min(NOTING_MS, timeLeft() + this.#options.marginMs / 2), noting)) === "true";
+    } catch (error) {
+      this.#log("warn", "could not record a failure", { ...describeWithText(error, "connection"), ...subject.logFields() });
+      return false;
     }
   }
 
@@ -206,19 +238,4 @@ export class Inbox<Tx, Options = never> {
 function causeOf(error: unknown, delivery: { hasCalledHandler: boolean } | undefined): Cause {
   const mayQuotePayload = delivery ? delivery.hasCalledHandler : !isFromAws(error);
   return mayQuotePayload ? describe(error) : describeWithText(error, delivery ? "connection" : "body_in_s3");
-}
-
-function isRead(record: object): record is ReceivedMessage {
-  return typeof asObject(record)?.json === "function" && "inboxId" in record;
-}
-
-/** The fields by which to find a record in its queue. In an event's detail alone, every key is the payload's. */
-function identify(record: object): Record<string, string | undefined> {
-  const fields = asObject(record) ?? {};
-  if (isBusEvent(fields)) return { "messaging.message.id": "detail-type" in fields ? asString(fields.id) : undefined };
-  return {
-    "messaging.message.id": asString(fields.messageId ?? fields.MessageId ?? asObject(fields.Sns)?.MessageId),
-    queue: asString(fields.eventSourceARN),
-    receive_count: asString(asObject(fields.attributes ?? fields.Attributes)?.ApproximateReceiveCount),
-  };
 }

@@ -46,7 +46,7 @@ function transactionAround<Tx>(library: Library<Tx>): Tx | undefined {
   return scopesOn(library).at(-1)?.live?.tx as Tx | undefined;
 }
 
-/** Deletes all messages and inbox rows, so that a test starts with none. It needs the schema's owner. Use it only on a test database. */
+/** Deletes all messages, inbox rows and records of failures. It needs the schema's owner. Use it only on a test database. */
 export async function clear<Tx, Options, Events = unknown>(outbox: Outbox<Tx, Options, Events>, tx?: Tx): Promise<void> {
   requireOutbox(outbox);
   await run(outbox, STATEMENTS.clear, tx ?? transactionAround(outbox.adapter));

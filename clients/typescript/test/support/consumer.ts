@@ -24,7 +24,7 @@ export async function createConsumerDatabase() {
   const { owner } = database;
   await owner.query("CREATE TABLE effect (text text); GRANT SELECT, INSERT ON effect TO PUBLIC; GRANT DELETE ON note TO PUBLIC");
   const column = async (sql: string): Promise<string[]> => (await owner.query(sql)).rows.map((row) => row.text).sort();
-  const reset = () => owner.query("DELETE FROM effect; DELETE FROM note; DELETE FROM outbox.inbox; DELETE FROM outbox.message");
+  const reset = () => owner.query("DELETE FROM effect; DELETE FROM note; DELETE FROM outbox.inbox; DELETE FROM outbox.inbox_failure; DELETE FROM outbox.message");
 
   return {
     ...database,

@@ -21,6 +21,7 @@ from .batch import BatchResponse, Counts, Item, LambdaContext, items_of_queue, i
 from .database import Database, is_from
 from .deadline import Deadline, seconds_of
 from .delivery import Delivery, HandleOutcome
+from .failures import Subject, n_deliveries
 from .router import Router, ignore
 from .trace import in_trace_of
 
@@ -31,7 +32,10 @@ OnError = Callable[[Exception, Any], object]
 
 _MESSAGES_PER_CLEANING = 100
 _CLEANING_SECONDS = 1
+_NOTING_SECONDS = 1
 _FLUSH_SECONDS = 2
+_PURGE = _calls.Call("purge_inbox", {}, int, r"\d+", role="outbox_consumer")
+_SUSPECT_DELIVERY = 3  # A crash records nothing. So from this delivery on, a message is recorded before it is tried.
 _random = SystemRandom()  # Forked workers would all get the same counter or seed.
 
 
@@ -98,7 +102,7 @@ class Consumer:
             except Exception as error:
                 if delivery.stage == "connecting":
                     break
-                id = logs.of_record(item.record).get("messaging.message.id") or delivery.message_id
+                id = logs.of_record(item.record).get("messaging.message.id") or (delivery.message and delivery.message.message_id)
                 item.failure = logs.error_type(error) + (f" in message {id}" if id else "")
                 counts["failed"] += 1
                 held_groups.add(item.ordered_group)
@@ -125,19 +129,23 @@ class Consumer:
     async def deliver(self, delivery: Delivery, record: object, router: Router) -> HandleOutcome:
         try:
             if not isinstance(record, ReceivedMessage) and router.ignores_unread(record):
-                return "ignored"
-            message = await self._read(record, delivery.deadline)
+                return await self._ignore(delivery, record)
+            is_suspect = (n_deliveries(record) or 1) >= _SUSPECT_DELIVERY and not delivery.is_retry
+            if is_suspect and Subject.of(record).message_id and await self.note(delivery, record):
+                return "duplicate"
+            message = delivery.message = await self._read(record, delivery.deadline)
             if (handler := router.handler_for(message.message_type)) is ignore:
-                return "ignored"
-            delivery.message_id = str(message.message_id)
+                return await self._ignore(delivery, record)
             receive = _calls.receive_for(self.name, message, self.keep)
             with in_trace_of(message, record, self.name):
                 outcome = await self._within(delivery.deadline, delivery.handle(receive, message, handler))
         except Exception as error:
-            event = "no connection to the database" if delivery.stage == "connecting" else "message failed"
-            about = {"consumer": self.name, "outbox.message.id": delivery.message_id}
-            may_quote_payload = delivery.stage == "handling" or (delivery.stage == "reading" and not is_from(error, "botocore"))
-            logs.write(logging.ERROR, event, about | logs.of_record(record) | logs.of_error(error, may_quote_payload=may_quote_payload))
+            # An unreadable message never gets as far as its inbox row. Only this call finds that it was given up.
+            if delivery.stage == "reading" and await self.note(delivery, record, error):
+                return "duplicate"
+            self.log_failure(delivery, record, error)
+            if delivery.stage == "handling":  # Before that, the database is away, or another delivery has the message.
+                await self.note(delivery, record, error)
             await self._call_on_error(error, record)
             raise
 
@@ -147,6 +155,29 @@ class Consumer:
                 self._n_cleanings_due += 1
             self._has_handled = True
         return outcome
+
+    async def _ignore(self, delivery: Delivery, record: object) -> HandleOutcome:
+        """An ignored message gets no inbox row, which would end the record of its earlier failures."""
+        if n_deliveries(record) != 1:
+            await self.note(delivery, record, is_ignored=True)
+        return "ignored"
+
+    def log_failure(self, delivery: Delivery, record: object, error: Exception) -> None:
+        event = "no connection to the database" if delivery.stage == "connecting" else "message failed"
+        about = {"consumer": self.name} | Subject.of(record, delivery.message).log_fields()
+        may_quote_payload = delivery.stage == "handling" or (delivery.stage == "reading" and not is_from(error, "botocore"))
+        logs.write(logging.ERROR, event, about | logs.of_error(error, may_quote_payload=may_quote_payload))
+
+    async def note(self, delivery: Delivery, record: object, error: Exception | None = None, *, is_ignored: bool = False) -> bool:
+        """Updates the table of failures, and returns whether the message is finished or given up. It never raises."""
+        subject, deadline = Subject.of(record, delivery.message), Deadline(delivery.deadline.with_grace(_NOTING_SECONDS))
+        try:
+            call = subject.note_failure(self.name, None if error is None else logs.error_type(error), is_ignored=is_ignored)
+            return call is not None and await self._within(deadline, Delivery(self.database, deadline).run_alone(call))
+        except Exception as failure:
+            about = {"consumer": self.name} | subject.log_fields() | logs.of_error(failure, may_quote_payload=False)
+            logs.write(logging.WARNING, "could not record a failure", about)
+            return False
 
     async def _read(self, record: object, deadline: Deadline) -> ReceivedMessage:
         if isinstance(record, ReceivedMessage):
@@ -170,7 +201,7 @@ class Consumer:
         try:
             while self._n_cleanings_due > 0 and not deadline.has_passed():
                 self._n_cleanings_due -= 1
-                await self._within(deadline, Delivery(self.database, deadline).clean())
+                await self._within(deadline, Delivery(self.database, deadline).run_alone(_PURGE))
         except Exception as error:
             logs.write(
                 logging.WARNING, "could not clean the inbox", {"consumer": self.name} | logs.of_error(error, may_quote_payload=False)
@@ -178,8 +209,7 @@ class Consumer:
 
     async def _flush_wakes(self, deadline: Deadline) -> None:
         """Lambda freezes the process after the response."""
-        left = deadline.seconds_left()
-        seconds = _FLUSH_SECONDS if left is None else min(left + deadline.grace_seconds, _FLUSH_SECONDS)
+        seconds = deadline.with_grace(_FLUSH_SECONDS)
         if self.database.is_async:
             await asyncio.to_thread(flush, seconds)
         else:

@@ -50,6 +50,11 @@ class Deadline:
         left = self.seconds_left()
         return Deadline(seconds if left is None else min(seconds, left), self.grace_seconds)
 
+    def with_grace(self, most_seconds: float) -> float:
+        """The seconds for a step that must also run after the deadline."""
+        left = self.seconds_left()
+        return most_seconds if left is None else min(left + self.grace_seconds, most_seconds)
+
     def halved(self) -> Deadline:
         left = self.seconds_left()
         return self if left is None else self.at_most(left / 2)

@@ -6,7 +6,7 @@ BEGIN -> receive_for -> first time: handler -> allow_commit -> COMMIT
 """
 
 import math
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from typing import Literal
@@ -42,9 +42,10 @@ class Delivery:
         """With `starts_when_connected`, a wait for the pool takes none of the handler's time."""
         self.deadline = deadline
         self.stage: Literal["reading", "connecting", "recording", "handling"] = "reading"
-        self.message_id: str | None = None
+        self.message: ReceivedMessage | None = None
         self.has_lost_connection = False
         self.is_in_test = False
+        self.is_retry = False  # A worker tries the same delivery of SQS again.
         self._database = database
         self._may_reconnect = may_reconnect
         self._starts_when_connected = starts_when_connected
@@ -54,15 +55,7 @@ class Delivery:
         return self.stage == "connecting" or (self.stage == "recording" and sqlstate_of(error) not in _STATES_OF_CONFLICT)
 
     async def handle(self, receive: Call[str], message: ReceivedMessage, handler: Handler) -> HandleOutcome:
-        """A connection may have died while it was idle. That shows before the handler runs, so it is safe to try the next one."""
-        retries_left = None if self._may_reconnect else 0
-        while True:
-            try:
-                return await self._attempt(receive, message, handler)
-            except Exception:
-                if self.stage != "recording" or not self.has_lost_connection or retries_left == 0 or self.deadline.has_passed():
-                    raise
-                retries_left = self._database.n_idle() if retries_left is None else retries_left - 1
+        return await self._reconnecting(lambda: self._attempt(receive, message, handler))
 
     async def probe(self, receive: Call[str]) -> None:
         """Raises unless a message could be recorded now."""
@@ -71,13 +64,30 @@ class Delivery:
                 await checkout.run(replace(receive, arguments=receive.make_arguments() | self._limits(checkout)))
                 raise _Undo
 
-    async def clean(self) -> None:
-        async with self._connection() as (checkout, _), checkout.transaction():
-            if await checkout.run(Call("isolation_level", {}, str)) != "read committed":  # RDS Proxy pins a connection after a SET.
-                await checkout.execute(plain_sql("read_committed"))
-            if limits := self._limits(checkout):
-                await checkout.run(Call("limit_time", limits, str, role="outbox_consumer"))
-            await checkout.run(Call("purge_inbox", {}, int, r"\d+", role="outbox_consumer"))
+    async def run_alone[T](self, call: Call[T]) -> T:
+        """Runs one of the inbox's own statements, in a transaction without a handler."""
+
+        async def attempt() -> T:
+            async with self._connection() as (checkout, _), checkout.transaction():
+                # RDS Proxy pins a connection after a SET.
+                if not checkout.is_in_test and await checkout.run(Call("isolation_level", {}, str)) != "read committed":
+                    await checkout.execute(plain_sql("read_committed"))
+                if limits := self._limits(checkout):
+                    await checkout.run(Call("limit_time", limits, str, role="outbox_consumer"))
+                return await checkout.run(call)
+
+        return await self._reconnecting(attempt)
+
+    async def _reconnecting[T](self, attempt: Callable[[], Awaitable[T]]) -> T:
+        """A connection may have died while it was idle. That shows before the handler runs, so it is safe to try the next one."""
+        retries_left = None if self._may_reconnect else 0
+        while True:
+            try:
+                return await attempt()
+            except Exception:
+                if self.stage != "recording" or not self.has_lost_connection or retries_left == 0 or self.deadline.has_passed():
+                    raise
+                retries_left = self._database.n_idle() if retries_left is None else retries_left - 1
 
     async def _attempt(self, receive: Call[str], message: ReceivedMessage, handler: Handler) -> HandleOutcome:
         async def work(*connection: object) -> None:

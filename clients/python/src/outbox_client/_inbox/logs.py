@@ -97,8 +97,9 @@ def of_record(record: object) -> dict[str, object]:
     if not isinstance(given, Mapping) or is_detail(given):  # A detail's keys are the payload's.
         return {}
     attributes = given.get("attributes") or given.get("Attributes")
+    sent = given["Sns"] if isinstance(given.get("Sns"), Mapping) else given
     return {
-        "messaging.message.id": given.get("id") if "detail-type" in given else given.get("messageId") or given.get("MessageId"),
+        "messaging.message.id": given.get("id") if "detail-type" in given else sent.get("messageId") or sent.get("MessageId"),
         "queue": given.get("eventSourceARN"),
         "receive_count": attributes.get("ApproximateReceiveCount") if isinstance(attributes, Mapping) else None,
     }

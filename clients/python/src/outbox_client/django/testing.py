@@ -36,7 +36,7 @@ def assert_not_enqueued(
 
 
 def clear(*, using: str = DEFAULT_DB_ALIAS) -> None:
-    """Deletes all messages and inbox rows. Only the outbox's owner may."""
+    """Deletes all messages, inbox rows and records of failures. Only the outbox's owner may."""
     testing.clear(connections[using], schema=_settings.schema(using))
 
 

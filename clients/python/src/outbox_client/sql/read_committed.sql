@@ -1,2 +1,2 @@
--- Under a SERIALIZABLE default, the scan of purge_inbox could abort other transactions.
+-- Under a SERIALIZABLE default, reading the inbox could abort other transactions.
 SET TRANSACTION ISOLATION LEVEL READ COMMITTED

@@ -55,5 +55,5 @@ def assert_not_enqueued(
 
 
 def clear(connection: SyncConnection, *, schema: str | None = None) -> None:
-    """Deletes all messages and inbox rows, such as those that earlier tests committed. Only the outbox's owner may."""
+    """Deletes all messages, inbox rows and records of failures, such as those of earlier tests. Only the outbox's owner may."""
     sync_adapter_for(connection).run(delete_all(), schema_name(schema))

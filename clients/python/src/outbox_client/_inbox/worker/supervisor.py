@@ -136,8 +136,12 @@ class Worker:
                     n_failures += 1
 
     def _probe_database(self) -> None:
+        self._run_alone(self._consumer.probe(Deadline(self._seconds, _GRACE_SECONDS)))
+
+    def _run_alone(self, steps: Coroutine[Any, Any, object]) -> None:
+        """For a thread that is no slot."""
         try:
-            self._run_steps(self._consumer.probe(Deadline(self._seconds, _GRACE_SECONDS)))
+            self._run_steps(steps)
         finally:
             self._consumer.database.end_thread()
 
@@ -173,6 +177,7 @@ class Worker:
         """Returns whether the message is done, or None if its failure was the database's."""
         database, deadline = self._consumer.database, Deadline(self._seconds, _GRACE_SECONDS)
         delivery = held.delivery = Delivery(database, deadline, starts_when_connected=True)
+        delivery.is_retry = held.is_stalled
         try:
             with database.message_scope():
                 self._run_steps(self._consumer.deliver(delivery, held.record, self._router))
@@ -206,8 +211,8 @@ class Worker:
             if (delivery := held.delivery) and delivery.stage != "connecting" and delivery.deadline.is_overdue(grace):
                 self._held.remove(held)
                 error = OutOfTime(_HUNG)
-                about = {"consumer": self._consumer.name, "outbox.message.id": delivery.message_id}
-                logs.write(logging.ERROR, "message failed", about | logs.of_record(held.record) | logs.of_error(error))
+                self._consumer.log_failure(delivery, held.record, error)
+                self._slots.append(in_thread(self._run_alone, self._consumer.note(delivery, held.record, error)))
                 if self._failure:
                     self.stop()
                 else:
