@@ -1,4 +1,4 @@
-# Deploy this beside template.yaml, or for any other queue. See docs/guides/event-buses.md.
+# Deploy this beside queue.yaml, or for any other queue. See docs/guides/event-buses.md.
 #
 # To change the bus or the queue, deploy a second stack and then delete the first. In an update, CloudFormation deletes the
 # subscriber before it creates the new one, and nobody receives the events in between.

@@ -161,6 +161,7 @@ Resources:
     UpdateReplacePolicy: Delete
     Properties:
       FifoQueue: true
+      MessageRetentionPeriod: 1209600 # A failing message holds its group only for this long.
       SqsManagedSseEnabled: true
 
   # --- The destination "topic" ----------------------------------------------------------------------

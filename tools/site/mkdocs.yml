@@ -100,7 +100,7 @@ nav:
       - Messages that expire: guides/expiry.md
       - Large messages: guides/large-messages.md
       - Change an event's schema: guides/schema-changes.md
-      - Add a dead-letter queue: guides/dead-letter-queue.md
+      - Your own queue: guides/dead-letter-queue.md
       - EventBridge: guides/event-buses.md
       - Check receivers: guides/receivers.md
       - Enqueue a file: guides/enqueue-file.md

@@ -18,6 +18,12 @@ LEFT_BY_THE_RUNBOOK = {
     "OUTBOX_SOURCES": "the shared sources",
 }
 
+# What the page's step 5 leaves to the reader's application.
+SEND_AN_ORDER = """
+psql "$DATABASE_URL" -c "SELECT outbox.enqueue('orders', 'order.placed.v1', 'an order')"
+curl -fsS "$AWS_ENDPOINT_URL/?Action=ReceiveMessage&QueueUrl=$ORDERS_QUEUE_URL&WaitTimeSeconds=20"
+"""
+
 
 def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as server:
@@ -34,7 +40,7 @@ def test_a_local_relay_sends_a_message_to_the_emulator(tmp_path: Path, empty_url
         "PIP_COMPILE": "false",
     }
 
-    text = page("start/develop.md").replace("4566", str(free_port()))
+    text = page("start/develop.md").replace("4566", str(free_port())).replace("CLONE/examples", f"{CHECKOUT}/examples")
     text = re.sub(r"postgres://\S+", lambda _: f"'{empty_url}'", text)
     commands = [STOP_JOBS_AT_EXIT]
     for language, code in blocks(text):
@@ -42,6 +48,8 @@ def test_a_local_relay_sends_a_message_to_the_emulator(tmp_path: Path, empty_url
             (project.folder / "outbox.env").write_text(code, "utf-8")
         elif language == "sh":
             commands.append(code)
+    commands.insert(-1, SEND_AN_ORDER)
 
     printed = project.run("\n".join([*commands, "wait"]))  # This returns only if the page's last command stops both programs.
     assert re.search(r"<Body>\{(&quot;|\")id(&quot;|\"): 42\}</Body>", printed), printed
+    assert "<Body>an order</Body>" in printed, printed

@@ -1,22 +1,35 @@
-# consumer.py as a Lambda function, with its queue, its dead-letter queue and an alarm. In this folder: ./build && sam deploy --guided
+# consumer.py as a Lambda function on a queue. Deploy queue.yaml first. Then, in your copy of this folder:
+#
+#   ./build CLONE && sam deploy --guided
+#
+# See docs/guides/consumers.md#set-up.
 AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
-Description: A consumer of the outbox in Python, with its queue, dead-letter queue and alarm.
+Description: A consumer of the outbox in Python, as a function on a queue.
 
 Parameters:
+  QueueArn:
+    Type: String
+    AllowedPattern: '^arn:[a-z-]+:sqs:[a-z0-9-]+:[0-9]{12}:[A-Za-z0-9_-]+(\.fifo)?$'
+    ConstraintDescription: must be the ARN of a queue
+    Description: The queue to read, such as the output QueueArn of queue.yaml. Its visibility timeout should be 180 seconds.
   DatabaseUrlSecretArn:
     Type: String
     AllowedPattern: "^arn:[a-z-]+:secretsmanager:.+$"
-    Description: The whole ARN of a secret whose text is the URL of the consumer's database. It must use the default key of Secrets Manager.
-  AlarmTopicArn:
+    Description: The whole ARN of a secret with the database's URL, or with RDS's JSON. It must use the default key of Secrets Manager.
+  DatabaseHost:
     Type: String
-    AllowedPattern: "^arn:[a-z-]+:sns:.+$"
-    Description: A topic that reaches a person. `outbox verify` prints the relay's.
-  Fifo:
+    Default: ""
+    Description: For a JSON secret, the host of the database or its proxy. Leave it empty to take the secret's host.
+  DatabasePort:
     Type: String
-    Default: "false"
-    AllowedValues: ["true", "false"]
-    Description: Whether the queue keeps each message group in order. A change replaces the queue.
+    Default: ""
+    AllowedPattern: "^[0-9]*$"
+    Description: For a JSON secret, the port. Leave it empty to take the secret's port, or else 5432.
+  DatabaseName:
+    Type: String
+    Default: ""
+    Description: For a JSON secret, the database's name. Leave it empty to take the secret's dbname.
   SubnetIds:
     Type: CommaDelimitedList
     Default: ""
@@ -33,7 +46,6 @@ Parameters:
     Description: The most invocations at once. Each has a connection to the database.
 
 Conditions:
-  IsFifo: !Equals [!Ref Fifo, "true"]
   HasSubnets: !Not [!Equals [!Join ["", !Ref SubnetIds], ""]]
 
 Resources:
@@ -55,12 +67,15 @@ Resources:
       Environment:
         Variables:
           DATABASE_URL_SECRET_ARN: !Ref DatabaseUrlSecretArn
+          DATABASE_HOST: !Ref DatabaseHost
+          DATABASE_PORT: !Ref DatabasePort
+          DATABASE_NAME: !Ref DatabaseName
       Events:
         Queue:
           Type: SQS
           Properties:
-            Queue: !GetAtt Queue.Arn
-            # In a larger batch, a bad or slow message can take others with it to the dead-letter queue.
+            Queue: !Ref QueueArn
+            # In a larger batch, a bad or slow message uses up the deliveries of others.
             BatchSize: 1
             FunctionResponseTypes: [ReportBatchItemFailures]
             ScalingConfig: { MaximumConcurrency: !Ref MaxConcurrency }
@@ -100,7 +115,7 @@ Resources:
               - Sid: ReceiveFromQueue
                 Effect: Allow
                 Action: [sqs:ReceiveMessage, sqs:DeleteMessage, sqs:GetQueueAttributes]
-                Resource: !GetAtt Queue.Arn
+                Resource: !Ref QueueArn
               - Sid: AttachToSubnets
                 Effect: Allow
                 Action:
@@ -125,49 +140,9 @@ Resources:
                   ArnEquals:
                     lambda:SourceFunctionArn: !Sub "arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:*"
 
+  # This creates nothing. In a stack of 0.12.0, Queue is the consumer's queue, and an update to this template would delete it with its
+  # messages. CloudFormation refuses to change a resource's type, so that update fails instead. Deploy under a new stack name.
   Queue:
-    Type: AWS::SQS::Queue
-    # checkov:skip=CKV_AWS_27: It is encrypted with the key of SQS.
-    DeletionPolicy: Delete
-    UpdateReplacePolicy: Retain # The old queue may still have messages.
-    Properties:
-      FifoQueue: !If [IsFifo, true, !Ref AWS::NoValue]
-      VisibilityTimeout: 180 # Six times the function's timeout. A failed message waits this long for its next try.
-      MessageRetentionPeriod: 1209600
-      SqsManagedSseEnabled: true
-      RedrivePolicy:
-        deadLetterTargetArn: !GetAtt DeadLetterQueue.Arn
-        maxReceiveCount: 5
-
-  DeadLetterQueue:
-    Type: AWS::SQS::Queue
-    # checkov:skip=CKV_AWS_27: It is encrypted with the key of SQS.
+    Type: AWS::CloudFormation::WaitConditionHandle
     DeletionPolicy: Retain
     UpdateReplacePolicy: Retain
-    Properties:
-      FifoQueue: !If [IsFifo, true, !Ref AWS::NoValue]
-      MessageRetentionPeriod: 1209600
-      SqsManagedSseEnabled: true
-
-  DeadLetterAlarm:
-    Type: AWS::CloudWatch::Alarm
-    Properties:
-      AlarmDescription: Messages could not be consumed (docs/guides/consumers.md#the-dead-letter-queue).
-      Namespace: AWS/SQS
-      MetricName: ApproximateNumberOfMessagesVisible
-      Dimensions: [{ Name: QueueName, Value: !GetAtt DeadLetterQueue.QueueName }]
-      Statistic: Maximum
-      Period: 60
-      EvaluationPeriods: 1
-      Threshold: 0
-      ComparisonOperator: GreaterThanThreshold
-      TreatMissingData: notBreaching
-      AlarmActions: [!Ref AlarmTopicArn]
-
-Outputs:
-  QueueArn:
-    Description: The target of the relay's destination.
-    Value: !GetAtt Queue.Arn
-  DeadLetterQueueArn:
-    Description: Where the messages are that could not be consumed.
-    Value: !GetAtt DeadLetterQueue.Arn

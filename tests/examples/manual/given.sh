@@ -41,10 +41,13 @@ a_shop() {
 
 a_second_queue() { call sqs Action=CreateQueue QueueName=invoices; }
 
-a_queue_and_an_alarm_topic() {
-    an_empty_database
-    call sns Action=CreateTopic Name=events
-    export TOPIC_ARN=$topic
+# As an inbox records it, for ten minutes.
+billing_keeps_failing_an_order() {
+    sql <<'SQL'
+\set id '6f1c9f0e-0b1f-4c55-9d59-0f6d1a2b3c4d'
+SELECT outbox.note_failure('billing', :'id', :'id', NULL, 'order.placed.v1', 'KeyError', n, false) FROM generate_series(1, 4) AS n;
+UPDATE outbox.inbox_failure SET first_failed_at = first_failed_at - interval '10 minutes';
+SQL
 }
 
 a_wake_queue() {

@@ -46,3 +46,27 @@
   expectations:
     rules:
       alarms_say_what_to_do: FAIL
+- name: A topic with a default fails.
+  input:
+    Parameters: { AlarmTopicArn: { Type: String, Default: "" } }
+    Resources:
+      Alarm: { Type: AWS::CloudWatch::Alarm, Properties: { AlarmActions: [{ Ref: AlarmTopicArn }] } }
+  expectations:
+    rules:
+      alarms_notify_by_default: FAIL
+- name: An alarm without an action fails.
+  input:
+    Parameters: { AlarmTopicArn: { Type: String } }
+    Resources:
+      Alarm: { Type: AWS::CloudWatch::Alarm, Properties: { AlarmActions: [] } }
+  expectations:
+    rules:
+      alarms_notify_by_default: FAIL
+- name: A topic that the user must choose passes.
+  input:
+    Parameters: { AlarmTopicArn: { Type: String } }
+    Resources:
+      Alarm: { Type: AWS::CloudWatch::Alarm, Properties: { AlarmActions: [{ Ref: AlarmTopicArn }] } }
+  expectations:
+    rules:
+      alarms_notify_by_default: PASS
