@@ -11,6 +11,9 @@ use crate::{Severity, age_in_words};
 /// A shorter retention leaves too little time to repair a consumer.
 const SHORT_RETENTION: Duration = Duration::from_hours(24);
 
+/// A FIFO queue holds a failing message and its group itself, so it needs the most that SQS allows.
+const FIFO_RETENTION: Duration = Duration::from_hours(14 * 24);
+
 /// Describes a queue or topic that exists.
 pub(super) fn is_there(target: &Target, properties: &Properties) -> String {
     let is = if properties.is_fifo { "FIFO" } else { "standard" };
@@ -42,6 +45,8 @@ pub(super) fn compare(
     if let Some(keeping) = &properties.keeping {
         let is_encrypted = properties.kms_key.is_some() || properties.has_sqs_key;
         found.extend(queue(keeping, is_encrypted).into_iter().map(note));
+        let failures = if properties.is_fifo { fifo_queue } else { standard_queue };
+        found.extend(failures(keeping).into_iter().map(note));
     }
     found.extend(name(&destination.target, properties.is_fifo));
     found
@@ -86,12 +91,25 @@ fn sending(properties: &Properties) -> Vec<String> {
     deduplication.into_iter().chain(key).collect()
 }
 
-/// Notes on how the queue keeps its messages.
+/// Notes on the queue's encryption and delay.
 fn queue(keeping: &Keeping, is_encrypted: bool) -> Vec<String> {
     let mut notes = Vec::new();
     if !is_encrypted {
         notes.push("it is not encrypted at rest: set its SqsManagedSseEnabled to true".to_owned());
     }
+    if let Some(delay) = keeping.delay.filter(|delay| !delay.is_zero()) {
+        notes.push(format!(
+            "the queue's DelaySeconds delays each message for {}, which the outbox's metrics \
+             don't include",
+            age_in_words(delay.as_secs_f64())
+        ));
+    }
+    notes
+}
+
+/// Notes on what becomes of a message that keeps failing in a standard queue's consumer.
+fn standard_queue(keeping: &Keeping) -> Vec<String> {
+    let mut notes = Vec::new();
     if keeping.dead_letter_queue.is_none() {
         notes.push(
             "the queue has no redrive policy, so a message that fails in a consumer keeps coming \
@@ -106,14 +124,27 @@ fn queue(keeping: &Keeping, is_encrypted: bool) -> Vec<String> {
             age_in_words(retention.as_secs_f64())
         ));
     }
-    if let Some(delay) = keeping.delay.filter(|delay| !delay.is_zero()) {
-        notes.push(format!(
-            "the queue's DelaySeconds delays each message for {}, which the outbox's metrics \
-             don't include",
-            age_in_words(delay.as_secs_f64())
-        ));
-    }
     notes
+}
+
+/// Notes on what keeps a FIFO queue from holding a group behind a failing message. A team's only
+/// alarm may be on the dead-letter queue, so removing that is always the last step.
+fn fifo_queue(keeping: &Keeping) -> Vec<String> {
+    let short = keeping.retention.filter(|kept| *kept < FIFO_RETENTION).map(|retention| {
+        format!(
+            "the queue keeps messages only for {}, then deletes a failing message and those that \
+             wait behind it. Set its MessageRetentionPeriod to {} (14 days)",
+            age_in_words(retention.as_secs_f64()),
+            FIFO_RETENTION.as_secs()
+        )
+    });
+    let reorders = keeping.dead_letter_queue.as_ref().map(|_| {
+        "its dead-letter queue breaks the order: once a failing message has moved there, the rest \
+         of its group overtakes it. First keep messages for 14 days and add alarms for a held \
+         group, and then remove the redrive policy (docs/guides/dead-letter-queue.md)"
+            .to_owned()
+    });
+    short.into_iter().chain(reorders).collect()
 }
 
 /// Checks that the target is FIFO exactly if its name says so.

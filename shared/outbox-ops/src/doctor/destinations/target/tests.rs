@@ -103,6 +103,29 @@ fn a_notable_attribute_adds_a_note_to_a_passing_target() {
 }
 
 #[test]
+fn a_fifo_queue_needs_14_days_and_no_dead_letter_queue() {
+    let notes = |days: u64, has_dead_letter_queue: bool| {
+        let keeping = Keeping {
+            retention: Some(Duration::from_hours(days * 24)),
+            dead_letter_queue: keeping().dead_letter_queue.filter(|_| has_dead_letter_queue),
+            ..keeping()
+        };
+        let fifo = Properties { is_fifo: true, ..keeps(keeping) };
+        let judged = judged(&format!("{QUEUE}.fifo"), &Ok(fifo));
+        assert!(judged.iter().all(|found| found.0 != Problem), "{judged:?}");
+        judged.into_iter().filter(|found| found.0 == Note).map(|found| found.1).collect::<Vec<_>>()
+    };
+    assert_eq!(notes(14, false), Vec::<String>::new());
+
+    let [short] = &notes(13, false)[..] else { panic!("expected one note") };
+    assert!(short.contains("only for 13 d") && short.contains("1209600"), "{short}");
+
+    let [reorders] = &notes(14, true)[..] else { panic!("expected one note") };
+    let steps = ["breaks the order", "14 days", "add alarms", "remove the redrive policy"];
+    assert!(steps.map(|step| reorders.find(step).unwrap()).is_sorted(), "{reorders}");
+}
+
+#[test]
 fn with_a_claim_check_max_bytes_may_be_below_the_targets_limit() {
     let mut destination = Destination::new("orders", Target::parse(QUEUE).unwrap());
     destination.max_bytes = 262_144;
