@@ -331,13 +331,15 @@ COMMENT ON COLUMN outbox.inbox_failure.n_failures IS 'How many deliveries ended 
 COMMENT ON COLUMN outbox.inbox_failure.first_failed_at IS 'When the first recorded delivery failed or began.';
 COMMENT ON COLUMN outbox.inbox_failure.last_failed_at IS 'When the last recorded delivery failed or began.';
 COMMENT ON COLUMN outbox.inbox_failure.started_at IS 'When a delivery began that has reported no error. It is still running, has succeeded or has crashed.';
-COMMENT ON COLUMN outbox.inbox_failure.classified_at IS 'When it got its present message_type and error_type. A confirmed give-up leaves out what got them after its count.';
+COMMENT ON COLUMN outbox.inbox_failure.classified_at IS 'Since when it fails with its present message_type and error_type. A confirmed give-up compares it with the time of its count.';
 COMMENT ON COLUMN outbox.inbox_failure.given_up_at IS 'When an operator gave it up.';
 
-CREATE INDEX inbox_failure_open_idx ON outbox.inbox_failure (consumer, least(n_failures, 2), first_failed_at) WHERE given_up_at IS NULL;
+-- Without statistics, the planner would take this index for lookups by key too. Only status repeats its last condition.
+CREATE INDEX inbox_failure_open_idx ON outbox.inbox_failure (consumer, least(n_failures, 2), first_failed_at)
+    WHERE given_up_at IS NULL AND n_failures >= 0;
 COMMENT ON INDEX outbox.inbox_failure_open_idx IS 'Lets status read each consumer''s oldest failures, and the repeated ones apart from the rest.';
 
-CREATE INDEX inbox_failure_message_idx ON outbox.inbox_failure (message_id);
+CREATE INDEX inbox_failure_message_idx ON outbox.inbox_failure (message_id, consumer);
 COMMENT ON INDEX outbox.inbox_failure_message_idx IS 'Finds the failures of a message.';
 
 -- After 28 days, a message has left both its queue and the dead-letter queue.
@@ -392,7 +394,7 @@ BEGIN
         started_at = excluded.started_at,
         classified_at = CASE
             WHEN (coalesce(excluded.message_type, f.message_type), coalesce(excluded.error_type, f.error_type))
-                 IS DISTINCT FROM (f.message_type, f.error_type) THEN now()
+                 IS DISTINCT FROM (f.message_type, f.error_type) OR f.n_failures = 0 THEN now()
             ELSE f.classified_at
         END;
     RETURN false;
@@ -536,7 +538,6 @@ END LOOP;
 GRANT EXECUTE ON FUNCTION outbox.note_failure TO outbox_consumer;
 GRANT EXECUTE ON FUNCTION outbox.give_up TO outbox_admin;
 GRANT SELECT ON outbox.inbox_failure, outbox.failing TO outbox_admin;
-GRANT SELECT ON outbox.failing TO outbox_relay;
 
 -- A login may have grants of its own instead of a role. Producers could receive in version 8, but get nothing new.
 FOR statement IN

@@ -30,13 +30,15 @@ COMMENT ON COLUMN outbox.inbox_failure.n_failures IS 'How many deliveries ended 
 COMMENT ON COLUMN outbox.inbox_failure.first_failed_at IS 'When the first recorded delivery failed or began.';
 COMMENT ON COLUMN outbox.inbox_failure.last_failed_at IS 'When the last recorded delivery failed or began.';
 COMMENT ON COLUMN outbox.inbox_failure.started_at IS 'When a delivery began that has reported no error. It is still running, has succeeded or has crashed.';
-COMMENT ON COLUMN outbox.inbox_failure.classified_at IS 'When it got its present message_type and error_type. A confirmed give-up leaves out what got them after its count.';
+COMMENT ON COLUMN outbox.inbox_failure.classified_at IS 'Since when it fails with its present message_type and error_type. A confirmed give-up compares it with the time of its count.';
 COMMENT ON COLUMN outbox.inbox_failure.given_up_at IS 'When an operator gave it up.';
 
-CREATE INDEX inbox_failure_open_idx ON outbox.inbox_failure (consumer, least(n_failures, 2), first_failed_at) WHERE given_up_at IS NULL;
+-- Without statistics, the planner would take this index for lookups by key too. Only status repeats its last condition.
+CREATE INDEX inbox_failure_open_idx ON outbox.inbox_failure (consumer, least(n_failures, 2), first_failed_at)
+    WHERE given_up_at IS NULL AND n_failures >= 0;
 COMMENT ON INDEX outbox.inbox_failure_open_idx IS 'Lets status read each consumer''s oldest failures, and the repeated ones apart from the rest.';
 
-CREATE INDEX inbox_failure_message_idx ON outbox.inbox_failure (message_id);
+CREATE INDEX inbox_failure_message_idx ON outbox.inbox_failure (message_id, consumer);
 COMMENT ON INDEX outbox.inbox_failure_message_idx IS 'Finds the failures of a message.';
 
 -- After 28 days, a message has left both its queue and the dead-letter queue.

@@ -37,7 +37,7 @@ BEGIN
         started_at = excluded.started_at,
         classified_at = CASE
             WHEN (coalesce(excluded.message_type, f.message_type), coalesce(excluded.error_type, f.error_type))
-                 IS DISTINCT FROM (f.message_type, f.error_type) THEN now()
+                 IS DISTINCT FROM (f.message_type, f.error_type) OR f.n_failures = 0 THEN now()
             ELSE f.classified_at
         END;
     RETURN false;

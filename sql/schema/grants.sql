@@ -67,12 +67,11 @@ GRANT EXECUTE ON FUNCTION outbox.receive, outbox.do_receive, outbox.receive_for,
 -- Only a new install gets the last sentence. Without it, `outbox migrate` restores the right that producers had in version 8.
 COMMENT ON FUNCTION outbox.receive IS 'True the first time that a consumer takes a message, false for a copy. Call it in the transaction of the effect. Not for producers.';
 
--- A consumer records its failures, and can't read them. Operators give a message up. The relay's login may run `outbox status`.
+-- A consumer records its failures, and can't read them. Operators give a message up.
 REVOKE EXECUTE ON FUNCTION outbox.note_failure, outbox.do_note_failure, outbox.give_up FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION outbox.note_failure TO outbox_consumer;
 GRANT EXECUTE ON FUNCTION outbox.give_up TO outbox_admin;
 GRANT SELECT ON outbox.inbox_failure, outbox.failing TO outbox_admin;
-GRANT SELECT ON outbox.failing TO outbox_relay;
 
 -- The relay claims and marks. It can't insert, delete, or change what is sent.
 GRANT SELECT ON outbox.message, outbox.destination, outbox.backlog TO outbox_relay;
