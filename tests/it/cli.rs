@@ -15,6 +15,7 @@ mod commit_order;
 mod doctor;
 mod enqueue;
 mod erase;
+mod give_up;
 mod health;
 mod list;
 mod manual;
@@ -120,6 +121,7 @@ async fn without_an_outbox_every_verb_suggests_migrate() {
         &["tail"],
         &["redrive", "7", "--reason", "repaired"],
         &["commit-order", "on", "orders", "--reason", "ledger"],
+        &["give-up", "--consumer", "billing", "--dry-run"],
         &["relay", "--until-drained"],
     ] {
         let mut command = command(&db.url(), args);

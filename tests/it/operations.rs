@@ -4,6 +4,7 @@
 pub(crate) mod archive;
 pub(crate) mod console;
 pub(crate) mod discard;
+pub(crate) mod failures;
 mod history;
 mod procedures;
 pub(crate) mod purge;

@@ -178,7 +178,7 @@ impl AdminHandler {
     /// Runs a request, and does its parts that need AWS.
     async fn run(&self, call: &Call<'_>, store: &Store) -> Result<Reply, VerbError> {
         let &Call { request, source, actor, queue, deadline } = call;
-        let answered = match *request {
+        let answered = match request {
             Request::Wire(show) => Box::pin(self.wire(show, source, store)).await,
             _ => Box::pin(request.run(store, actor, self.limits(deadline))).await,
         };
@@ -202,7 +202,7 @@ impl AdminHandler {
 
     async fn wire(
         &self,
-        show: Show,
+        show: &Show,
         source: Option<&str>,
         store: &Store,
     ) -> Result<Reply, VerbError> {

@@ -21,7 +21,8 @@ use std::path::PathBuf;
 
 use clap::{Command, CommandFactory, Parser, Subcommand, ValueEnum, value_parser};
 use outbox_ops::{
-    CommitOrder, Doctor, List, Operation, Pause, Resume, StatusOptions, operator_name,
+    CommitOrder, Doctor, FailureSelection, List, Operation, Pause, Resume, StatusOptions,
+    operator_name,
 };
 
 pub(crate) use bench::BenchArgs;
@@ -138,8 +139,8 @@ pub(crate) enum Verb {
     /// Show the backlog, the last runs and any problems
     ///
     /// Exits 1 if there is a problem, and says how to fix it. Problems include dead or overdue
-    /// messages, an open circuit breaker, a failed run, no relay run for ten minutes, a read-only
-    /// database and a transaction open for an hour.
+    /// messages, an open circuit breaker, a failed run, no relay run for ten minutes, a consumer
+    /// that keeps failing, a read-only database and a transaction open for an hour.
     Status(StatusOptions),
     /// Check that a relay process on this host or container is alive
     ///
@@ -188,10 +189,11 @@ pub(crate) enum Verb {
     List(List),
     /// Show a message's history, why it waits and what to do
     ///
-    /// With the relay's destinations, it also shows what AWS gets and who would receive it.
+    /// With the relay's destinations, it also shows what AWS gets and who would receive it. For each
+    /// consumer of this database, it shows when that handled the message, or since when it fails.
     ///
-    /// A message id shows the message at each of its destinations. Exits 1 if there is no such
-    /// message.
+    /// A message id shows the message at each of its destinations. Exits 1 if neither the outbox nor
+    /// a consumer has it.
     Show(ShowArgs),
     /// Follow messages as they are enqueued, fail, are sent or die
     ///
@@ -238,6 +240,17 @@ pub(crate) enum Verb {
     /// Counts and asks for confirmation unless you pass --yes. Exits 1, also in a dry run, if it
     /// names anything that may still hold a copy.
     Erase(Box<EraseArgs>),
+    /// Make a consumer skip messages that keep failing
+    ///
+    /// Run it on the consumer's database. It takes the failing messages that match every filter,
+    /// including those that can't be read. The consumer acknowledges each at its next delivery
+    /// without handling it, so its group goes on. Other consumers are not affected. If the handler
+    /// has a bug, fix that instead, which needs no command.
+    ///
+    /// Counts and asks for confirmation unless you pass --yes, and then takes only those that it
+    /// counted. It waits up to 15 s for a running handler. If that commits, the message is not
+    /// given up. Exits 1 if nothing matched, nothing was given up, or a handler is still running.
+    GiveUp(GiveUpArgs),
     /// Stop sending to one destination, or to all
     ///
     /// Producers can still enqueue, and claimed messages still go out: the command counts them. If
@@ -468,6 +481,14 @@ pub(crate) struct DiscardArgs {
     /// is left.
     #[arg(long, value_name = "FILE")]
     pub(crate) save: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) terms: ChangeArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct GiveUpArgs {
+    #[command(flatten)]
+    pub(crate) selection: FailureSelection,
     #[command(flatten)]
     pub(crate) terms: ChangeArgs,
 }

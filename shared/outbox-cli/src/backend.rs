@@ -8,6 +8,7 @@
 pub(crate) mod erase;
 mod errors;
 mod function;
+mod give_up;
 mod replay;
 
 pub(crate) use function::AdminFunction;
@@ -120,7 +121,7 @@ impl Backend {
         bar: &ProgressBar,
     ) -> Result<(Reply, Option<String>), Failure> {
         let actor = actor(who);
-        if let Some(reply) = Box::pin(self.replay_or_erase(&request, &actor)).await? {
+        if let Some(reply) = Box::pin(self.with_own_steps(&request, &actor)).await? {
             return Ok((reply, None));
         }
 
@@ -157,9 +158,9 @@ impl Backend {
         Ok((ended?, warning))
     }
 
-    /// Runs a replay or an erasure to its end, without showing progress. Returns `None` for any
-    /// other request.
-    async fn replay_or_erase(
+    /// Runs a replay, an erasure or a give-up to its end, without showing progress. Returns `None`
+    /// for any other request.
+    async fn with_own_steps(
         &self,
         request: &Request,
         actor: &str,
@@ -176,6 +177,7 @@ impl Backend {
                 Reply::new(&self.finish_replay(step.id, step.rate, actor, &|_| {}).await?)
             }
             Request::Erase(erase) => Reply::new(&self.erase(erase, actor, &|_| {}).await?),
+            Request::GiveUp(give_up) => Reply::new(&self.give_up(give_up, actor).await?),
             _ => return Ok(None),
         }))
     }

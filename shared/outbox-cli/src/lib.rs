@@ -49,8 +49,8 @@ use crate::args::{Args, Verb, hints};
 use crate::exit::Exit;
 use crate::output::Output;
 use crate::verbs::{
-    bench, commit_order, doctor, enqueue, erase, health, list, manual, migrate, operation, pause,
-    purge, relay, replay, settings, show, status, tail, verify,
+    bench, commit_order, doctor, enqueue, erase, give_up, health, list, manual, migrate, operation,
+    pause, purge, relay, replay, settings, show, status, tail, verify,
 };
 
 pub use crate::args::VERB_GROUPS;
@@ -115,6 +115,7 @@ async fn execute(
         Verb::Discard(args) => operation::discard(args, via, output).boxed_local(),
         Verb::Replay(args) => replay::run(*args, via, output).boxed_local(),
         Verb::Erase(args) => erase::run(*args, via, output).boxed_local(),
+        Verb::GiveUp(args) => give_up::run(args, via, output).boxed_local(),
         Verb::Pause(args) => pause::pause(args, via, output).boxed_local(),
         Verb::Resume(args) => pause::resume(args, via, output).boxed_local(),
         Verb::CommitOrder(args) => commit_order::run(args, via, output).boxed_local(),

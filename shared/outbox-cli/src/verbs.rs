@@ -6,6 +6,7 @@ pub(crate) mod commit_order;
 pub(crate) mod doctor;
 pub(crate) mod enqueue;
 pub(crate) mod erase;
+pub(crate) mod give_up;
 pub(crate) mod health;
 pub(crate) mod list;
 pub(crate) mod manual;

@@ -52,6 +52,7 @@ pub(crate) fn choose(verb: &Verb, flag: Option<String>) -> Result<Option<String>
         | Verb::Discard(_)
         | Verb::Replay(_)
         | Verb::Erase(_)
+        | Verb::GiveUp(_)
         | Verb::Pause(_)
         | Verb::Resume(_)
         | Verb::CommitOrder(_)

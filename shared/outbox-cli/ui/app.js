@@ -5,6 +5,7 @@ import { Dialogs } from "./dialog.js";
 import { focusPage, goToSearchOnSlash, skipLink } from "./keyboard.js";
 import { html, render, useLayoutEffect } from "./libraries.js";
 import { Audit } from "./pages/audit.js";
+import { Consumers } from "./pages/consumers.js";
 import { Dead } from "./pages/dead.js";
 import { DestinationPage } from "./pages/destination.js";
 import { Destinations } from "./pages/destinations.js";
@@ -32,6 +33,7 @@ const TABS = [
   },
   { path: "destinations", title: "Destinations", view: Destinations, count: troubledDestinations },
   { path: "dead", title: "Dead letters", view: Dead, count: deadLetters },
+  { path: "consumers", title: "Consumers", view: Consumers, count: failingMessages },
   { path: "search", title: "Search", view: Search },
   { path: "replays", title: "Replays", view: ReplaysPage, count: unfinishedReplays },
   { path: "erase", title: "Erase", view: ErasePage },
@@ -49,6 +51,13 @@ const NOT_FOUND = { title: "No such page", view: () => empty("Choose a page abov
 /** @param {Status} status @returns {Count} */
 function deadLetters({ dead, destinations }) {
   return { n: dead, noun: "dead letter", tone: "bad", isCut: destinations.some((row) => row.is_bounded && row.dead > 0) };
+}
+
+/** @param {Status} status @returns {Count} */
+function failingMessages({ failing = [], problems, notes }) {
+  const n = failing.reduce((sum, group) => sum + group.messages, 0);
+  const tone = problems.some((problem) => problem.consumer) ? "bad" : "quiet";
+  return { n, noun: "failing message", tone, isCut: notes.some((note) => note.code === "more_failures") };
 }
 
 /** @param {Status} status @returns {Count} */

@@ -26,7 +26,7 @@ export function problemList(problems, status, here = {}) {
 
 /** @param {Problem} problem @param {Status} status @param {Place} here */
 function row(problem, status, here) {
-  const { code, destination, title, text, symptoms = [], next } = problem;
+  const { code, destination, consumer, title, text, symptoms = [], next } = problem;
   // Only notes have none.
   const severity = /** @type {ProblemSeverity} */ (problem.severity);
   // A message's page has its own buttons.
@@ -34,12 +34,12 @@ function row(problem, status, here) {
   const advised = next && adviceAt(here, next, Boolean(action));
   const detail = detailOf(problem, status);
   return html`
-    <li class=${TONES[severity]} key=${JSON.stringify([code, destination, problem.message_id])}>
+    <li class=${TONES[severity]} key=${JSON.stringify([code, destination, problem.message_id, consumer && next])}>
       <span class="severity">${capital(severity)}</span>
-      <span class="where">${destination ? destination !== here.destination && destinationLink(destination) : "Whole outbox"}</span>
+      <span class="where">${destination ? destination !== here.destination && destinationLink(destination) : visible(consumer ?? "Whole outbox")}</span>
       <div class="what">
         <b>${title}</b>
-        <small title=${text}>${symptoms.map((symptom) => html`<span class="symptom">${withCounts(symptom)}</span> · `)}${detail}</small>
+        <small title=${text}>${!consumer && symptoms.map((symptom) => html`<span class="symptom">${withCounts(symptom)}</span> · `)}${detail}</small>
         ${advised && html`<p class="advice">${advised}</p>`}
       </div>
       <div class="do">${action}</div>
@@ -72,6 +72,7 @@ function actionFor({ code, destination: name, message_id: id }, status, here) {
   const open = (text, href) => html`<a class="button" href=${href}>${text}</a>`;
   if (code === "bookmark_wrong") return null;
   if (id && code !== "dead") return open("Open message", link("message", { id }));
+  if (code === "consumer_failing") return open("See the messages", link("consumers", {}));
   if (code === "expired") return open("See them", link("dead", { destination, code }));
   if (code === "dead" || code === "groups_held") return open("See why", link("dead", { destination }));
   if (code === "unknown_destination") return !here.destination && open("See what to do", link("destination", { name: destination }));

@@ -127,6 +127,42 @@ type Excerpt = {
   after: string;
 };
 
+type FailingCount = {
+  consumer: string;
+  message_type: string | null;
+  error_type: string | null;
+  messages: number;
+  is_cut: boolean;
+  oldest_seconds: number;
+  latest_seconds: number;
+  repeated_seconds: number | null;
+  message_id: string;
+  selection: FailureSelection;
+};
+
+type FailureCause = {
+  message_type: string | null;
+  error_type: string | null;
+  messages: number;
+};
+
+type FailureSelection = {
+  consumer: string;
+  message_id?: string | null;
+  message_type?: string | null;
+  code?: string | null;
+  sent_by?: string | null;
+};
+
+type GivenUp = {
+  matched: number;
+  causes: Array<FailureCause>;
+  given_up: number;
+  left: number;
+  counted?: number | null;
+  operation?: string | null;
+};
+
 type InboxSize = {
   rows: number;
   bytes: number;
@@ -298,11 +334,27 @@ type Problem = {
   next?: string | null;
   next_step?: NextStep | null;
   destination?: string | null;
+  consumer?: string | null;
   message_id?: number | null;
   message_group?: string | null;
 };
 
 type ProblemSeverity = "critical" | "warning" | "info";
+
+type Receipt = {
+  consumer: string;
+  message_id: string;
+  sent_by: string | null;
+  state: string;
+  since: string;
+  n_failures: number;
+  last_failed_at: string | null;
+  message_type: string | null;
+  error_type: string | null;
+  given_up_by: string | null;
+  reason: string | null;
+  give_up: string | null;
+};
 
 type Redriven = {
   redriven: number;
@@ -394,6 +446,8 @@ type Shown = {
   audit_is_cut?: boolean;
   copies?: Array<ReplayCopy>;
   copies_are_cut?: boolean;
+  consumers?: Array<Receipt>;
+  consumers_are_unread?: boolean;
   advice?: string | null;
 };
 
@@ -463,6 +517,8 @@ type Status = {
   last_runs: LastRuns;
   database: DatabaseStatus;
   inbox?: InboxSize | null;
+  failing?: Array<FailingCount>;
+  has_only_consumers?: boolean;
 };
 
 type TableStorage = {

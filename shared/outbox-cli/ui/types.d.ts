@@ -110,4 +110,5 @@ type Replies = Record<"redrive" | "discard" | "pause" | "resume", Outcome> & {
   cancel_replay: Replayed;
   replays: Replays;
   erase: Erased;
+  give_up: GivenUp;
 };

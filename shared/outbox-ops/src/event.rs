@@ -20,6 +20,7 @@ pub const EXAMPLES: &[&str] = &[
     r#"{"command": "redrive", "destination": "orders", "all": true, "reason": "queue repaired"}"#,
     r#"{"command": "redrive", "pending": true, "destination": "ordres", "to": "orders", "dry_run": true}"#,
     r#"{"command": "discard", "destination": "orders", "code": "too_large", "dry_run": true}"#,
+    r#"{"command": "give_up", "consumer": "billing", "code": "KeyError", "dry_run": true}"#,
     r#"{"command": "pause", "destination": "orders", "reason": "consumer is being repaired", "operator": "ada"}"#,
     r#"{"command": "resume", "destination": "orders", "reason": "consumer is back", "operator": "ada"}"#,
     r#"{"command": "resume", "destination": "orders", "message_group": "customer-7", "reason": "order 42 is void"}"#,

@@ -31,6 +31,7 @@
 //! purge/pass.rs      when a purge counts as behind
 //! purge/terms.rs     the retention and the archive of a purge
 //! erase.rs           when an erasure is complete
+//! give_up.rs         which failures a give-up takes (status/verdict/consumers.rs: which are problems)
 //! ```
 
 #![cfg_attr(test, allow(clippy::unwrap_used, reason = "a failed unwrap fails the test"))]
@@ -55,6 +56,7 @@ mod erase;
 mod event;
 mod explain;
 mod failure;
+mod give_up;
 mod json;
 mod limits;
 mod list;
@@ -107,6 +109,7 @@ pub use erase::{
 };
 pub use event::{EXAMPLES, Event, operator_name, read_request};
 pub use failure::VerbError;
+pub use give_up::{FailureCause, FailureSelection, GiveUp, GivenUp};
 pub use json::is_default;
 pub use limits::{BEFORE_FIRST_ID, COUNTED_ROWS};
 pub use list::List;
@@ -133,13 +136,14 @@ pub use selection::criteria::shared_file;
 pub use selection::cutoff::{Cutoff, clock_ms};
 pub use selection::filters::check_destination;
 pub use selection::state::State;
-pub use show::{LastError, PastAction, ReplayCopy, Show, Shown, ShownMessage};
+pub use show::{LastError, PastAction, Receipt, ReplayCopy, Show, Shown, ShownMessage};
 pub use sources::{SourceName, SourceNames};
 pub use status::backlog::{Backlog, read_backlog};
 pub use status::counted::{DestinationStatus, count_destinations};
 pub use status::database::{
     DatabaseStatus, OpenTransaction, PreparedTransaction, SlotHorizon, Storage, database_status,
 };
+pub use status::failing::FailingCount;
 pub use status::inbox::InboxSize;
 pub use status::problem::{Problem, ProblemSeverity};
 pub use status::producers::BlockedProducers;

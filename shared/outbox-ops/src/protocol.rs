@@ -19,6 +19,7 @@ use crate::doctor::Doctor;
 use crate::erase::handover::uploads;
 use crate::erase::{BodyOwners, ContinueErase, EndErase, Erase};
 use crate::failure::VerbError;
+use crate::give_up::GiveUp;
 use crate::list::List;
 use crate::locks::name_lock;
 use crate::migrate::Migrate;
@@ -80,6 +81,8 @@ pub enum Request {
     },
     /// Replies with `null`.
     EndErase(Box<EndErase>),
+    /// Replies with [`GivenUp`](crate::GivenUp).
+    GiveUp(Box<GiveUp>),
     /// Replies with [`Paused`](crate::Paused).
     Pause(Pause),
     /// Replies with [`Resumed`](crate::Resumed).
@@ -168,7 +171,8 @@ impl Request {
         let is_read = self.effect() == Effect::Reads;
         let store = if is_read { &store.with_server_timeouts() } else { store };
         let reply = Box::pin(self.run_verb(store, actor, limits)).await;
-        let names_lock = is_read || matches!(self, Self::Redrive(_) | Self::Discard(_));
+        let names_lock =
+            is_read || matches!(self, Self::Redrive(_) | Self::Discard(_) | Self::GiveUp(_));
         if names_lock { name_lock(store, reply).await } else { reply }
     }
 
@@ -214,6 +218,7 @@ impl Request {
             Self::Uploads {} => Reply::new(&uploads(store).await?),
             Self::BodyOwners { ids } => Reply::new(&BodyOwners::of(store, ids).await?),
             Self::EndErase(end) => Reply::new(&end.run(store, actor).await?),
+            Self::GiveUp(give_up) => Reply::new(&Box::pin(give_up.step(store, actor)).await?),
             Self::Pause(pause) => Reply::new(&pause.run(store, actor).await?),
             Self::Resume(resume) => {
                 let reply = resume.run(store, actor).await?;
@@ -303,6 +308,7 @@ impl Request {
             Self::Replay(replay) if replay.dry_run => Effect::Reads,
             Self::Erase(erase) if erase.dry_run => Effect::Reads,
             Self::ContinueErase(step) if step.erase.dry_run => Effect::Reads,
+            Self::GiveUp(give_up) if give_up.dry_run => Effect::Reads,
             Self::Migrate(migrate) if migrate.check => Effect::Reads,
             Self::Migrate(_) => Effect::Migrates,
             _ => Effect::Changes,

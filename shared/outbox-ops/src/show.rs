@@ -3,6 +3,7 @@
 mod copies;
 pub(crate) mod history;
 pub(crate) mod message;
+mod receipts;
 mod waits;
 
 pub use copies::ReplayCopy;
@@ -11,6 +12,7 @@ use macro_rules_attribute::derive;
 use outbox_runtime::advice::Command;
 use outbox_store::statement::{FromRow, Row, sql};
 use outbox_store::{Error, Store};
+pub use receipts::Receipt;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use uuid::Uuid;
@@ -26,7 +28,7 @@ use crate::status::{self, Status};
 
 /// Which message to show, and whether with its content.
 #[serde_with::apply(_ => #[serde(default, skip_serializing_if = "is_default")])]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
 pub struct Show {
@@ -42,6 +44,9 @@ pub struct Show {
     /// Include the header values
     #[cfg_attr(feature = "args", arg(long))]
     pub headers: bool,
+    /// In a consumer's database, the source that sent it, if there are many
+    #[cfg_attr(feature = "args", arg(long, value_name = "SOURCE"))]
+    pub sent_by: Option<String>,
 }
 
 /// The reply to `show`.
@@ -61,6 +66,12 @@ pub struct Shown {
     /// Whether the search for those has reached its limit, so that some may be missing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub copies_are_cut: bool,
+    /// What the consumers of this database have done with it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consumers: Vec<Receipt>,
+    /// Whether this login may not read the inbox, or it is locked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub consumers_are_unread: bool,
     /// What to do if there is no message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
@@ -171,17 +182,22 @@ impl Show {
         store.check_version().await?;
         let rows = self.rows(store).await?;
         let messages: Vec<_> = rows.iter().map(MessageState::from_row).collect();
-        let history = Box::pin(History::of(store, *self, &messages)).await?;
+        let history = Box::pin(History::of(store, self, &messages)).await?;
         // Only a sent message has copies. A replay from the archive also copies a purged one.
         let sent = messages.iter().filter(|it| it.status == "dispatched").map(|it| it.message_id);
         let originals: Vec<_> =
             sent.chain(self.message_id.filter(|_| messages.is_empty())).collect();
         let (copies, copies_are_cut) = copies::find(store, &originals).await?;
+        let sent_ids = self.sent_ids(&rows);
+        let consumers = receipts::find(store, &sent_ids, self.sent_by.as_deref()).await?;
+        let is_received = consumers.as_ref().is_some_and(|found| !found.is_empty());
         let advice = messages.is_empty().then(|| {
-            if copies.is_empty() {
-                not_there(&history, self.message_id.is_some())
-            } else {
+            if !copies.is_empty() {
                 "the original was sent and purged, but a replay has copied it".to_owned()
+            } else if is_received && history.entries.is_empty() {
+                "it came from another database, or was sent and purged".to_owned()
+            } else {
+                not_there(&history, self.message_id.is_some())
             }
         });
         // A login that may read messages but not runs still gets the rest.
@@ -194,13 +210,23 @@ impl Show {
             audit: history.entries,
             copies,
             copies_are_cut,
+            consumers_are_unread: consumers.is_none(),
+            consumers: consumers.unwrap_or_default(),
             advice,
         })
     }
 
+    /// The message ids that consumers got. A replay's copy may be sent with its original's.
+    fn sent_ids(&self, rows: &[Row]) -> Vec<Uuid> {
+        let of_row = |row: &Row| {
+            row.get::<_, Option<Uuid>>("sent_as").unwrap_or_else(|| row.get("message_id"))
+        };
+        rows.iter().map(of_row).chain(self.message_id).collect()
+    }
+
     /// The message with that id, or one for each destination that has that message id.
     pub(crate) async fn rows(&self, store: &Store) -> Result<Vec<Row>, Error> {
-        let Self { id, message_id, headers, payload } = self;
+        let Self { id, message_id, headers, payload, .. } = self;
         store.guarded(sql!("show/show.sql", id, message_id, headers, payload)).await
     }
 }

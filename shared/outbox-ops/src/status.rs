@@ -7,6 +7,7 @@ pub(crate) mod backlog;
 pub(crate) mod code;
 pub(crate) mod counted;
 pub(crate) mod database;
+pub(crate) mod failing;
 pub(crate) mod inbox;
 pub(crate) mod problem;
 pub(crate) mod producers;
@@ -17,8 +18,11 @@ mod unfinished;
 pub(crate) mod verdict;
 pub(crate) mod waits;
 
+use std::time::Duration;
+
 use code::Code;
 use counted::Counted;
+use failing::FailingCount;
 use inbox::InboxSize;
 use outbox_store::statement::sql;
 use outbox_store::{DoorbellState, LastRuns, RefusedTarget, Store};
@@ -46,7 +50,7 @@ use crate::words::schema_in_sql;
 #[cfg_attr(feature = "args", derive(clap::Args))]
 #[serde(deny_unknown_fields)]
 pub struct StatusOptions {
-    /// Report messages due for longer than this, such as 90s (default: 5m)
+    /// Report messages due or failing for longer than this, such as 90s (default: 5m)
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "args", arg(long, value_name = "AGE"))]
     pub oldest_due_limit: Option<Age>,
@@ -104,6 +108,12 @@ pub struct Status {
     /// The inbox's size, unless it is unused or locked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inbox: Option<InboxSize>,
+    /// The messages that are failing in this database's consumers, each consumer's worst first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failing: Vec<FailingCount>,
+    /// Whether consumers use this database, but it has no message and no relay has run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_only_consumers: bool,
 }
 
 /// A destination that has unfinished or dead messages.
@@ -125,13 +135,24 @@ pub async fn status(store: &Store, options: StatusOptions) -> Result<Status, Ver
     // The check comes before the counts. Otherwise a relay could drop a wrong bookmark in between,
     // and wrong counts would pass.
     let bookmark = BookmarkTrouble::find(store).await;
-    let mut status = Status::new(gather(store, bookmark, options).await?, options);
+    let mut facts = gather(store, bookmark, options).await?;
+
+    let inbox = InboxSize::find(store).await?;
+    let failing =
+        FailingCount::find(store, Duration::from_secs_f64(options.limit_seconds())).await?;
+    facts.has_only_consumers = (inbox.is_some() || failing.is_some())
+        && facts.last_runs.relay.is_none()
+        && facts.hidden_rows.is_empty()
+        && !store.guarded::<bool>(sql!("status/has_messages.sql")).await?;
+    facts.failing = failing.unwrap_or_default();
+
+    let mut status = Status::new(facts, options);
     status.notes.extend(relay_settings::note(store).await?);
-    Ok(Status { inbox: InboxSize::find(store).await?, ..status })
+    Ok(Status { inbox, ..status })
 }
 
-/// The status from which `show` and `doctor` take their causes. It skips the slow check of the
-/// bookmark, so it can't prove health.
+/// The status from which `show` and `doctor` take their causes. It skips the consumers and the slow
+/// check of the bookmark, so it can't prove health.
 pub(crate) async fn causes(store: &Store) -> Result<Status, outbox_store::Error> {
     let options = StatusOptions::default();
     Ok(Status::new(gather(store, None, options).await?, options))
@@ -191,6 +212,8 @@ async fn gather(
         cached_ids: store.query(sql!("status/cached_ids.sql")).await?,
         bookmark,
         unfinished: Unfinished::find(store).await?,
+        failing: Vec::new(),
+        has_only_consumers: false,
         schema: schema_in_sql(store.schema()),
     })
 }
@@ -206,7 +229,7 @@ impl Status {
 
     fn new(facts: Facts, options: StatusOptions) -> Self {
         let problems = verdict::problems(&facts, options.limit_seconds());
-        let notes = verdict::notes(&facts, &problems);
+        let notes = verdict::notes(&facts, &problems, options.limit_seconds());
         let of = &facts.destinations;
         let sum = |count: fn(&DestinationStatus) -> i64| of.iter().map(count).sum::<i64>();
         let mut dead_letters: Vec<_> = of.iter().flat_map(|of| of.dead_letters.clone()).collect();
@@ -239,6 +262,8 @@ impl Status {
             last_runs: facts.last_runs,
             database: facts.database,
             inbox: None,
+            failing: facts.failing,
+            has_only_consumers: facts.has_only_consumers,
         }
     }
 }

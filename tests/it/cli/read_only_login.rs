@@ -6,6 +6,7 @@ use url::Url;
 
 use super::ui::Console;
 use super::{command, outbox, outbox_with_retention, sentence};
+use crate::operations::failures::keep_failing;
 use crate::repository::markdown::page;
 
 /// The GRANT statements from the manual, for that login.
@@ -22,8 +23,8 @@ async fn login(db: &Database, role: &str) -> (String, String) {
     (url, name)
 }
 
-/// A dead message that holds its group, messages that wait in and outside that group, and one that
-/// was sent.
+/// A dead message that holds its group, messages that wait in and outside that group, one that was
+/// sent, and one that fails in a consumer.
 async fn troubled() -> Database {
     let db = Database::fresh().await;
     db.insert(4, "'orders'", "CASE WHEN i < 3 THEN 'g' END").await;
@@ -33,6 +34,7 @@ async fn troubled() -> Database {
          SELECT outbox.record_run('relay', 'test', 1, NULL, '{}')",
     )
     .await;
+    keep_failing(&db, &[("billing", "a", "KeyError")]).await;
     db
 }
 
@@ -52,6 +54,8 @@ async fn assert_only_reads(db: &Database, url: &str) {
         "discard --pending --destination orders --dry-run",
         "replay --destination orders --to other --dry-run",
         "replay --list",
+        "show 0cc175b9-c0f1-b6a8-31c3-99e269772661",
+        "give-up --consumer billing --dry-run",
         "erase --group other --dry-run",
         "purge --dry-run",
         "migrate --check",

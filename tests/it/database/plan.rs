@@ -13,6 +13,7 @@ use crate::relay::claim::{claim, claim_of_both, quota};
 mod aged;
 mod backlog;
 mod blocked;
+mod failing;
 mod history;
 mod million_rows;
 mod open_snapshot;
@@ -165,6 +166,7 @@ fn guarded_for_operators() -> Vec<(&'static str, Vec<String>)> {
         ("as_claimed", vec![ids.to_owned()]),
         ("id_range", vec!["0".to_owned()]),
         ("cutoff", vec![String::new()]),
+        ("has_messages", vec![String::new()]),
         ("current_ids", vec![ids.to_owned()]),
         ("excerpts", vec![format!("{ids}, 'a', 'a|b', 400")]),
         ("copies", vec![format!("ARRAY[{TOKEN}::uuid], 5000, 20")]),

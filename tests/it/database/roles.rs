@@ -9,6 +9,7 @@ use outbox_tests::{Database, committed};
 use serde_json::json;
 use tokio_postgres::{Client, NoTls};
 
+use crate::operations::failures::note;
 use crate::operations::purge::TestPurge;
 use crate::operations::redrive::{apply, redrive};
 use crate::operations::run_as;
@@ -86,6 +87,35 @@ async fn a_consumer_receives_and_does_nothing_else() {
     ] {
         refused(&client, sql).await;
     }
+}
+
+#[tokio::test]
+async fn only_consumers_record_failures_and_only_operators_read_them_or_give_up() {
+    let db = Database::fresh().await;
+    let record = note("billing", "a", Some("KeyError"));
+    let statements = [
+        (record.as_str(), "outbox_consumer"),
+        ("SELECT FROM outbox.failing", "outbox_admin"),
+        ("SELECT FROM outbox.inbox_failure", "outbox_admin"),
+        (
+            "SELECT outbox.give_up('billing', ARRAY[md5('a')::uuid], 'ada', '{}', 'r')",
+            "outbox_admin",
+        ),
+        (&record.replace("note_failure", "do_note_failure"), "nobody"),
+        ("DELETE FROM outbox.inbox_failure", "nobody"),
+        ("UPDATE outbox.failing SET n_failures = 0", "nobody"),
+    ];
+    for role in ["outbox_producer", "outbox_relay", "outbox_consumer", "outbox_admin"] {
+        let client = connect_as(&db, role).await;
+        for (sql, allowed) in statements {
+            if role == allowed {
+                client.batch_execute(sql).await.expect(sql);
+            } else {
+                refused(&client, sql).await;
+            }
+        }
+    }
+    assert_eq!(db.value::<i64>("SELECT n_messages FROM outbox.audit").await, 1);
 }
 
 #[tokio::test]

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use outbox_ops::{
-    ActivityReport, AuditPage, DeadLetters, Discarded, Erased, KnownDestinations, Page, Paused,
-    Preview, Redriven, ReplayPreview, Replays, Resumed, Shown, Status,
+    ActivityReport, AuditPage, DeadLetters, Discarded, Erased, GivenUp, KnownDestinations, Page,
+    Paused, Preview, Redriven, ReplayPreview, Replays, Resumed, Shown, Status,
 };
 use ts_rs::{Config, TS, TypeVisitor};
 
@@ -19,6 +19,7 @@ pub(crate) fn declarations() -> String {
     types.visit::<DeadLetters>();
     types.visit::<Discarded>();
     types.visit::<Erased>();
+    types.visit::<GivenUp>();
     types.visit::<KnownDestinations>();
     types.visit::<Page>();
     types.visit::<Paused>();

@@ -77,6 +77,13 @@ fn examples(verb: &str) -> &'static [(&'static str, &'static str)] {
             ("Erase them", "erase --group customer-7 --reason \"request 4711\""),
             ("Count a bad release's events", "erase --type order.placed.v1 --since 2h --dry-run"),
         ],
+        "give-up" => &[
+            ("Count a consumer's failing messages", "give-up --consumer billing --dry-run"),
+            (
+                "Give up those with one error",
+                "give-up --consumer billing --code KeyError --reason \"test orders\"",
+            ),
+        ],
         "pause" => &[
             ("Pause one destination", "pause orders --reason \"new queue\""),
             ("Pause all destinations", "pause --reason \"incident 4711\""),

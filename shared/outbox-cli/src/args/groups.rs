@@ -6,7 +6,7 @@ use clap::Command;
 pub const VERB_GROUPS: [(&str, &[&str]); 6] = [
     ("Start here", &["migrate", "relay", "status", "doctor", "ui"]),
     ("Look at messages", &["list", "show", "tail"]),
-    ("Handle an incident", &["pause", "resume", "redrive", "discard", "replay"]),
+    ("Handle an incident", &["pause", "resume", "redrive", "discard", "replay", "give-up"]),
     ("Manage the outbox", &["enqueue", "commit-order", "purge", "erase"]),
     ("Check a deployment", &["verify", "health", "bench"]),
     ("Learn more", &["settings", "completions", "man"]),

@@ -18,6 +18,7 @@ const COMMANDS: &[(&str, &str)] = &[
     ("logs watch follow", "'tail'"),
     ("reschedule", "'redrive --status scheduled' to send a message now"),
     ("move reroute", "'redrive --to'"),
+    ("skip ignore abandon", "'give-up' for a message that fails in a consumer"),
     ("stop", "'pause'"),
     ("unpause", "'resume'"),
     ("check", "'doctor'"),

@@ -149,8 +149,10 @@ async fn command(console: Rc<Console>, mut body: Value) -> HttpAnswer {
     let is_plain_status = body == json!({ "command": "status" });
     let request = read_request(body).or_else(|error| refuse(StatusCode::BAD_REQUEST, &error))?;
     allow(&console, &request, source.as_deref()).await?;
-    let is_long =
-        matches!(request, Request::Replay(_) | Request::ContinueReplay(_) | Request::Erase(_));
+    let is_long = matches!(
+        request,
+        Request::Replay(_) | Request::ContinueReplay(_) | Request::Erase(_) | Request::GiveUp(_)
+    );
 
     // In its own task, so that closing the tab does not stop a redrive halfway.
     let task = spawn_local(async move {

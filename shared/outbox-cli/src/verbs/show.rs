@@ -1,5 +1,6 @@
 //! `outbox show`
 
+mod receipts;
 mod wire;
 
 use std::io::{self, ErrorKind, Write};
@@ -21,6 +22,9 @@ const AUDIT_IS_CUT: &str = "this history may be incomplete: see the table outbox
 const COPIES_ARE_CUT: &str = "the search for a replay's unsent copies was cut, so some may be \
                               missing: list them with --replay ID";
 
+const CONSUMERS_ARE_UNREAD: &str =
+    "consumers are not shown: this login may not read the inbox, or it is locked";
+
 /// The command's JSON.
 #[derive(Serialize)]
 struct ShowReport<'a> {
@@ -39,9 +43,9 @@ pub(crate) async fn run(
         Which::MessageId(message_id) => (None, Some(message_id)),
     };
     let payload = args.request.payload || args.payload_only;
-    let show = Show { id, message_id, payload, ..args.request };
+    let show = Show { id, message_id, payload, ..args.request.clone() };
     let backend = Backend::open(via).await?;
-    let shown: Shown = backend.send(Request::Show(show)).await?;
+    let shown: Shown = backend.send(Request::Show(show.clone())).await?;
     if args.payload_only {
         return write_payload(&shown);
     }
@@ -52,7 +56,9 @@ pub(crate) async fn run(
     output.show(&report, || text(&shown, &wire, width(), Colour::for_stdout()))?;
     output.note_cut(shown.audit_is_cut.then_some(AUDIT_IS_CUT));
     output.note_cut(shown.copies_are_cut.then_some(COPIES_ARE_CUT));
-    Ok(if shown.messages.is_empty() { Exit::Problem } else { Exit::Ok })
+    output.note_cut(shown.consumers_are_unread.then_some(CONSUMERS_ARE_UNREAD));
+    let is_unknown = shown.messages.is_empty() && shown.consumers.is_empty();
+    Ok(if is_unknown { Exit::Problem } else { Exit::Ok })
 }
 
 /// The payload as it is, without a line end that it does not have.
@@ -96,8 +102,14 @@ fn text(shown: &Shown, wires: &[WireMessage], width: usize, colour: Colour) -> S
         parts.extend(wire.map(|it| wire::text(it, width)));
     }
     if shown.messages.is_empty() {
-        parts.push(hanging("", &format!("no such message: {}", advice(shown)), width));
+        let missing =
+            if shown.consumers.is_empty() { "no such message" } else { "not in this outbox" };
+        parts.push(hanging("", &format!("{missing}: {}", advice(shown)), width));
     }
+    if !shown.consumers.is_empty() {
+        parts.push(receipts::text(&shown.consumers, width));
+    }
+    parts.extend(shown.consumers_are_unread.then(|| hanging("", CONSUMERS_ARE_UNREAD, width)));
     if !shown.copies.is_empty() {
         let copies: Vec<_> =
             shown.copies.iter().map(|it| hanging("  ", &copy_line(it), width)).collect();

@@ -50,8 +50,10 @@ fn totals(all: &Summary<Status>) -> String {
     let paused = paused.map_or_default(|names| format!("with a pause: {names}\n"));
     let least = if all.results().any(Status::may_miss_messages) { "at least " } else { "" };
     let differences = differences::notes(all);
+    let failing = all.names_where(|it| !it.failing.is_empty()).map(|names| first_names(&names));
+    let failing = failing.map_or_default(|names| format!("with failures in a consumer: {names}\n"));
     format!(
-        "{differences}{paused}messages: {least}{due} due{oldest}, {retrying} retrying, {dead} dead"
+        "{differences}{paused}{failing}messages: {least}{due} due{oldest}, {retrying} retrying, {dead} dead"
     )
 }
 

@@ -27,7 +27,7 @@ export function Audit({ query }) {
 
 /** The table calls a move of dead letters a redrive. @param {AuditRow} entry */
 function actionOf({ action, selection }) {
-  return badge(action === "reroute" || (action === "redrive" && selection.to) ? "re-route" : action);
+  return badge(action === "reroute" || (action === "redrive" && selection.to) ? "re-route" : action.replace("give_up", "give-up"));
 }
 
 /** @param {AuditRow} entry */

@@ -4,6 +4,7 @@ import { buttons, redriveVerbs } from "../action.js";
 import { advice, errorText } from "../advice.js";
 import { session, useLive } from "../api.js";
 import { breakable, inOrder } from "../exact.js";
+import { receiptsSection } from "../failures.js";
 import { html } from "../libraries.js";
 import { badge, destinationLink, empty, facts, loaded } from "../parts.js";
 import { Payload } from "../payload.js";
@@ -13,14 +14,16 @@ import { ago, counted, exactTime, link, sentence, visible, withTimes } from "../
 
 /** @param {PageProps} props */
 export function MessagePage({ query, status }) {
-  const which = /^\d+$/.test(query.id) ? { id: Number(query.id) } : { message_id: query.id };
-  return loaded(useLive("show", which), ({ messages: [message], audit, audit_is_cut, advice: why, copies = [], copies_are_cut }) => {
-    const unsent = unsentCopies(copies, copies_are_cut);
+  const which = /^\d+$/.test(query.id) ? { id: Number(query.id) } : { message_id: query.id, sent_by: query.sent_by };
+  return loaded(useLive("show", which), ({ messages: [message], audit, audit_is_cut, advice: why, ...shown }) => {
+    const unsent = unsentCopies(shown.copies ?? [], shown.copies_are_cut);
+    const consumers = receiptsSection(shown.consumers ?? [], shown.consumers_are_unread);
     const missing = `Message ${"id" in which ? "#" : ""}${query.id} is not in the outbox: ${why}`;
-    if (!message) return html`${empty(errorText(missing))}${unsent}${story(audit.map(stepOf), audit_is_cut)}`;
+    if (!message) return html`${empty(errorText(missing))}${consumers}${unsent}${story(audit.map(stepOf), audit_is_cut)}`;
     return html`
       ${summary(message)}
       ${status.data && problemsOf(message, status.data)}
+      ${consumers}
       ${unsent}
       <div class="columns">
         <section class="box"><h2>Story</h2>${story([...events(message), ...actionsOn(message, audit).map(stepOf)], audit_is_cut)}</section>

@@ -3,6 +3,7 @@
 import { activitySection, totals } from "../activity.js";
 import { advice } from "../advice.js";
 import { useLive } from "../api.js";
+import { FailingTable } from "../failures.js";
 import { html } from "../libraries.js";
 import { badge, empty, loaded, table } from "../parts.js";
 import { problemList, toneOf } from "../problems.js";
@@ -14,8 +15,13 @@ export function Overview({ query, status }) {
   const activity = useLive("activity", { hours: Number(query.hours ?? 1) }, 10);
   return loaded(status, (data) => {
     const isBounded = data.destinations.some((row) => row.is_bounded);
+    const top = (!status.error || !data.healthy) && verdict(data, activity.data);
+    if (data.has_only_consumers) {
+      const failing = data.failing ? html`<${FailingTable} groups=${data.failing} />` : empty("No message is failing in a consumer.");
+      return html`${top}<h2>Consumers</h2>${failing}`;
+    }
     return html`
-      ${(!status.error || !data.healthy) && verdict(data, activity.data)}
+      ${top}
       ${totals(data, isBounded)}
       ${activitySection(activity, "", query)}
       <h2>Destinations</h2>
@@ -52,11 +58,12 @@ function wellSince(activity) {
 }
 
 /** Verdicts are not stored, so this is the age of the oldest cause that has one. @param {Status} status */
-function unwellSince({ problems, dead_letters, breakers, destinations, last_runs, oldest_due_seconds }) {
+function unwellSince({ problems, dead_letters, breakers, destinations, last_runs, oldest_due_seconds, failing = [] }) {
   /** @type {Record<string, number | undefined>} */
   const byCode = {
     due_too_long: oldest_due_seconds,
     paused: oldest_due_seconds,
+    consumer_failing: Math.max(0, ...failing.map((group) => group.repeated_seconds ?? 0)),
     relay_not_running: last_runs.relay?.ended_seconds_ago,
     relay_failed: last_runs.relay?.ended_seconds_ago,
     purge_not_running: last_runs.purge?.ended_seconds_ago,

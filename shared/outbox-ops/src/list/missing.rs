@@ -39,7 +39,7 @@ impl List {
             _ => return Ok(None),
         };
         let messages: Vec<_> = show.rows(store).await?.iter().map(MessageState::from_row).collect();
-        let history = History::of(store, show, &messages).await?;
+        let history = History::of(store, &show, &messages).await?;
         Ok(history.discard(show.message_id.is_some()))
     }
 

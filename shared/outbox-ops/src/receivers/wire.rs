@@ -115,13 +115,13 @@ impl ReceiverCheck {
     /// If the request is wrong, or the database fails. A failure of AWS is part of the answer.
     pub async fn wire(
         &self,
-        show: Show,
+        show: &Show,
         store: &Store,
         destinations: &Destinations,
     ) -> Result<Vec<WireMessage>, VerbError> {
         show.check()?;
         store.check_version().await?;
-        let no_content = Show { headers: false, payload: false, ..show };
+        let no_content = Show { headers: false, payload: false, ..show.clone() };
         let rows: Vec<ShownMessage> = Vec::from_rows(no_content.rows(store).await?);
 
         if destinations.iter().next().is_none() {
@@ -149,7 +149,7 @@ impl ReceiverCheck {
 
     async fn wire_one(
         &self,
-        show: Show,
+        show: &Show,
         message: Message,
         destinations: &Destinations,
         outbox: Uuid,
@@ -179,7 +179,7 @@ impl ReceiverCheck {
 }
 
 impl WireForm {
-    fn new(wire: &Wire, message: &Message, destination: &Destination, show: Show) -> Self {
+    fn new(wire: &Wire, message: &Message, destination: &Destination, show: &Show) -> Self {
         // If the headers can't be read, any value may be a header's.
         let headers = serde_json::from_str::<BTreeMap<String, &RawValue>>(&message.headers).ok();
         let may_show =

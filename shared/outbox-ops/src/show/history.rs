@@ -57,7 +57,7 @@ impl History {
     /// `messages` are those that the table has for this request.
     pub(crate) async fn of(
         store: &Store,
-        show: Show,
+        show: &Show,
         messages: &[MessageState],
     ) -> Result<Self, Error> {
         let gone_id = show.id.filter(|_| messages.is_empty());

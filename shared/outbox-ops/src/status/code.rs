@@ -27,6 +27,7 @@ pub(crate) enum Code {
     ConnectionsNotRenewed,
     TableUnchecked,
     IdsCached,
+    ConsumerFailing,
     Dead,
     Retrying,
     WaitingForRun,

@@ -29,6 +29,8 @@ pub struct Problem {
     pub next_step: Option<NextStep>,
     /// Set if the problem concerns one destination.
     pub destination: Option<String>,
+    /// Set if the problem concerns one consumer.
+    pub consumer: Option<String>,
     /// Row id of the message to look at first.
     pub message_id: Option<i64>,
     /// That message's group.

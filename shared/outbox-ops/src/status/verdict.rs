@@ -3,6 +3,7 @@
 //! An overdue age is a symptom, and is shown under its cause. It is never healthy while a message
 //! is overdue.
 
+mod consumers;
 mod database;
 mod dead;
 mod destinations;
@@ -24,6 +25,7 @@ use outbox_runtime::advice::Command;
 use outbox_store::{HiddenRows, LastRuns, NotSentReason, Repairs};
 
 use super::counted::FirstDead;
+use super::failing::FailingCount;
 use super::problem::Problem;
 use super::producers::BlockedProducers;
 use super::refusals::Refusal;
@@ -42,8 +44,13 @@ use crate::status::states::{ActivePause, OpenBreaker};
 pub(crate) const OLDEST_DUE_LIMIT_SECONDS: f64 = 300.0;
 
 /// The codes of the notes that say that a count or a list is incomplete.
-pub const CUT_NOTES: [&str; 4] =
-    ["bounded", "more_unknown_destinations", "more_pauses_or_breakers", "more_dead_codes"];
+pub const CUT_NOTES: [&str; 5] = [
+    "bounded",
+    "more_unknown_destinations",
+    "more_pauses_or_breakers",
+    "more_dead_codes",
+    "more_failures",
+];
 
 /// The `LIMIT` of `destination_states.sql`.
 const MOST_STATES: usize = 1_000;
@@ -91,6 +98,10 @@ pub(super) struct Facts {
     pub(super) bookmark: Option<BookmarkTrouble>,
     /// The operators' work that has not reached its end.
     pub(super) unfinished: Unfinished,
+    /// The messages that are failing in consumers.
+    pub(super) failing: Vec<FailingCount>,
+    /// Whether the database is only a consumer's, and needs no relay.
+    pub(super) has_only_consumers: bool,
     /// The outbox's schema, quoted where SQL needs it.
     pub(super) schema: String,
 }
@@ -130,17 +141,19 @@ pub(super) fn problems(facts: &Facts, limit: f64) -> Vec<Problem> {
     problems.extend(facts.destinations.iter().flat_map(|of| dead::problems(of, facts)));
     problems.extend(overdue::problems(facts, limit));
     failures::add_lasting(&mut problems, facts);
+    problems.extend(consumers::problems(facts, limit));
     problems.extend(facts.unfinished.findings().filter(|it| it.severity.is_some()));
     rank::ranked(problems, facts)
 }
 
 /// Returns what is worth knowing, unless one of these problems says it already.
-pub(super) fn notes(facts: &Facts, problems: &[Problem]) -> Vec<Problem> {
+pub(super) fn notes(facts: &Facts, problems: &[Problem], limit: f64) -> Vec<Problem> {
     let mut notes = runs::notes(facts);
     notes.extend(failures::note(facts));
     notes.extend(database::notes(facts));
     notes.extend(what_is_cut(facts));
     notes.retain(|note| problems.iter().all(|problem| problem.code != note.code));
+    notes.extend(consumers::notes(facts, limit));
     notes.extend(refused::notes(facts));
     notes.extend(unknown::notes(facts));
     notes.extend(facts.unfinished.findings().filter(|it| it.severity.is_none()));
@@ -153,7 +166,7 @@ fn exceeds(age: f64, limit: f64) -> bool {
 }
 
 fn what_is_cut(facts: &Facts) -> Vec<Problem> {
-    let [bounded, more_unknown, more_states, more_codes] = CUT_NOTES;
+    let [bounded, more_unknown, more_states, more_codes, _] = CUT_NOTES;
     let schema = &facts.schema;
     let mut notes = Vec::new();
 

@@ -9,11 +9,12 @@ use url::Url;
 use super::{MARK_ALL_DEAD, admin, laptop, via};
 use crate::cli::outbox;
 use crate::cli::tail::assert_events;
+use crate::operations::failures::keep_failing;
 
 /// JSON fields that differ between two runs.
 const VARYING: [&str; 2] = ["seconds", "\"operation\""];
 
-/// An outbox with dead, held and overdue messages. They are days old, so their printed ages don't
+/// An outbox with dead, held, overdue and failing messages. They are days old, so their printed ages don't
 /// change during a test.
 async fn troubled() -> Database {
     let db = Database::fresh().await;
@@ -29,6 +30,7 @@ async fn troubled() -> Database {
                   last_error = 'a "text"', holds_group = id = 5 WHERE id <= 5"#,
     )
     .await;
+    keep_failing(&db, &[("billing", "a", "KeyError"), ("billing", "b", "Timeout")]).await;
     db
 }
 
@@ -71,6 +73,9 @@ async fn reading_verbs_print_the_same_in_every_format_and_only_invoke_the_functi
         ("list --status dead --since 1y --limit 2", 0),
         ("show 5 --payload --headers", 0),
         ("show 77", 1),
+        ("show 0cc175b9-c0f1-b6a8-31c3-99e269772661", 0), // The failing message a.
+        ("give-up --consumer billing --dry-run", 0),
+        ("give-up --consumer mailer --dry-run", 1),
         ("redrive --all --dry-run", 0),
         ("redrive 1 2 77 --dry-run", 1),
         ("discard --pending --destination ordres --dry-run", 0),
@@ -125,6 +130,8 @@ async fn write_commands_behave_the_same_directly_and_through_the_admin_function(
             ("redrive --pending --tried --destination ordres --to new --yes", 0),
             ("resume orders --group g", 0),
             ("discard --code no_route --dead-before 1h --yes", 0),
+            ("give-up --consumer billing --code KeyError --yes", 0),
+            ("give-up --consumer billing --code KeyError --yes", 1),
             ("pause nowhere", 1),
             ("pause later --yes", 0),
             ("resume", 1),

@@ -28,6 +28,7 @@ async fn the_function_refuses_changes_only_through_the_read_only_alias() {
         json!({"command": "redrive", "all": true, "reason": "r"}),
         json!({"command": "discard", "ids": [1], "reason": "r"}),
         json!({"command": "commit_order", "destination": "orders", "on": true, "reason": "r"}),
+        json!({"command": "give_up", "consumer": "billing", "reason": "r"}),
         json!({"command": "migrate"}),
         json!({"command": "migrate", "check": true}),
     ] {

@@ -12,6 +12,7 @@ use crate::cli::sentence;
 use crate::cli::sources::{add_dead_message, expect_exit, json_of, names, next_wake};
 use crate::cli::ui::Console;
 use crate::function::sources::{QUERY, tenants};
+use crate::operations::failures::note;
 
 /// The function closes its connections afterwards.
 #[tokio::test]
@@ -68,6 +69,29 @@ async fn commands_through_the_admin_function_work_on_one_source_or_on_all() {
                     WHERE datname = current_database() AND application_name = 'outbox-admin'";
     eventually("no session", || async { (db.value::<i64>(sessions).await == 0).then_some(()) })
         .await;
+}
+
+#[tokio::test]
+async fn status_names_the_source_whose_consumer_fails_and_a_give_up_changes_only_that_one() {
+    let db = tenants(&["acme", "globex"]).await;
+    for schema in ["acme", "globex", "globex"] {
+        db.run(&note("billing", "a", Some("KeyError")).replace("outbox.", &format!("{schema}.")))
+            .await;
+    }
+    db.run("UPDATE globex.inbox_failure SET first_failed_at = now() - interval '1 hour'").await;
+    let settings = [("OUTBOX_SOURCES", QUERY)];
+    let (_function, lambda) = admin(&db.url_as("outbox_admin").await, &settings, &[Run]).await;
+    let via = |args: &str| laptop(&lambda, &format!("--via shop-admin {args}"));
+
+    let text = expect_exit(via("status"), 1).await.stdout;
+    assert!(text.contains("outbox --source globex give-up --consumer billing"), "{text}");
+    assert!(!text.contains("--source acme"), "{text}");
+
+    let give_up = "give-up --consumer billing --reason r --yes";
+    expect_exit(via(give_up), 2).await;
+    expect_exit(via(&format!("{give_up} --source globex")), 0).await;
+    expect_exit(via("status"), 0).await;
+    assert_eq!(db.value::<i64>("SELECT count(*) FROM acme.failing").await, 1);
 }
 
 /// Also checks that a command without `--source` or `--all-sources` needs only one invocation.

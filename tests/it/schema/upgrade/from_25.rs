@@ -1,6 +1,7 @@
 //! Upgrading from schema version 25, which is the last release's.
 
 use super::{ALL_TOOLS, ENQUEUE, Tool, at_version};
+use crate::operations::failures::{note, receive};
 use crate::schema::install_file::assert_same_as_a_new_install;
 
 #[tokio::test]
@@ -52,4 +53,45 @@ async fn a_view_of_all_columns_of_the_messages_survives_the_upgrade() {
     let before: String = db.value(row).await;
     Tool::Program.upgrade(&db).await.unwrap();
     assert_eq!(db.value::<String>(row).await, before);
+}
+
+#[tokio::test]
+async fn the_upgrade_waits_for_no_producer_and_no_running_handler() {
+    for tool in ALL_TOOLS {
+        let db = at_version(25).await;
+        let handler = db.connect().await;
+        let work =
+            format!("BEGIN; {}; {ENQUEUE}; SELECT outbox.purge_inbox()", receive("billing", "a"));
+        handler.batch_execute(&work).await.unwrap();
+        tool.upgrade(&db).await.unwrap();
+
+        handler.batch_execute("COMMIT; SELECT outbox.purge_inbox()").await.unwrap();
+        assert!(db.value::<bool>(&note("billing", "a", Some("E"))).await, "{tool:?}");
+    }
+}
+
+#[tokio::test]
+async fn logins_with_grants_of_their_own_can_record_read_and_give_up_failures() {
+    let db = at_version(25).await;
+    db.run(
+        "GRANT EXECUTE ON FUNCTION outbox.receive_for, outbox.discard_pending TO outbox_relay;
+         GRANT SELECT ON outbox.audit TO outbox_relay",
+    )
+    .await;
+    Tool::Psql.upgrade(&db).await.unwrap();
+
+    let login = db.login_as("outbox_relay").await;
+    db.run(&format!("SET ROLE {login}; {}", note("billing", "a", Some("E")))).await;
+    let give_up = "SELECT n_given_up FROM outbox.give_up('billing', ARRAY(SELECT inbox_id FROM outbox.failing), 'ada', '{}', 'r')";
+    assert_eq!(db.value::<i64>(give_up).await, 1);
+}
+
+#[tokio::test]
+async fn a_table_inbox_failure_of_the_application_is_not_taken_over() {
+    let db = at_version(25).await;
+    db.run("CREATE TABLE outbox.inbox_failure (sqs_id text)").await;
+    for tool in ALL_TOOLS {
+        let refusal = tool.upgrade(&db).await.unwrap_err();
+        assert!(refusal.contains("table outbox.inbox_failure"), "{tool:?}: {refusal}");
+    }
 }

@@ -15,7 +15,7 @@ pub(super) async fn fetch(backend: &Backend, show: Show, shown: &Shown) -> Vec<W
     let fetched = match backend {
         Backend::Database { context, store } => {
             let check = ReceiverCheck::default();
-            let wire = Box::pin(check.wire(show, store, &context.settings.relay.destinations));
+            let wire = Box::pin(check.wire(&show, store, &context.settings.relay.destinations));
             wire.await.map_err(|error| context.failure(error))
         }
         Backend::Function(_) => backend.send(Request::Wire(show)).await,

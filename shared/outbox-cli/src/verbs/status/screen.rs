@@ -1,19 +1,20 @@
 //! The screen of a status below its verdict: what waits, what ran, and the state of the database.
 
 use outbox_ops::{
-    ALL_DESTINATIONS, ActivePause, DatabaseStatus, DeadCount, DestinationStatus, EXPIRED, Status,
-    Storage, age_in_words, name_in_words,
+    ALL_DESTINATIONS, ActivePause, DatabaseStatus, DeadCount, DestinationStatus, EXPIRED,
+    FailingCount, Status, Storage, age_in_words, name_in_words,
 };
 use outbox_store::LastRun;
 use serde_json::Value;
 
 use crate::colour::{Colour, DIM};
 use crate::output::{messages, table, wrapped};
+use crate::verbs::give_up::cause;
 
 /// A terminal's width, less a little.
 pub(super) const WIDTH: usize = 78;
 
-/// How many lines about dead messages are shown, so that it stays one screen.
+/// How many lines about dead or failing messages are shown, so that it stays one screen.
 const MOST_CODES: usize = 12;
 
 pub(super) fn text(status: &Status, colour: Colour) -> String {
@@ -23,7 +24,7 @@ pub(super) fn text(status: &Status, colour: Colour) -> String {
     }
     if status.may_miss_messages() {
         parts.push("some messages may not have been counted; see the problems above".to_owned());
-    } else if status.destinations.is_empty() {
+    } else if status.destinations.is_empty() && !status.has_only_consumers {
         parts.push("nothing waits and nothing is dead".to_owned());
     }
     if !status.dead_letters.is_empty() {
@@ -32,8 +33,30 @@ pub(super) fn text(status: &Status, colour: Colour) -> String {
                 + &uncounted_dead(status),
         );
     }
+    if !status.failing.is_empty() {
+        parts.push(failing(&status.failing));
+    } else if status.has_only_consumers {
+        parts.push("no message is failing in a consumer".to_owned());
+    }
     parts.push(footer(status, colour));
     parts.join("\n\n")
+}
+
+/// The messages that are failing in consumers, by consumer, type and error.
+fn failing(groups: &[FailingCount]) -> String {
+    let rows = groups.iter().take(MOST_CODES).map(|of| {
+        let cause = cause(of.message_type.as_deref(), of.error_type.as_deref());
+        vec![
+            format!("{}: {cause}", name_in_words(&of.consumer)),
+            format!("{}{}", of.messages, plus(of.is_cut)),
+            age_in_words(of.oldest_seconds),
+        ]
+    });
+    let listed = table(&["failing in a consumer", "messages", "oldest"], rows);
+    match groups.len().saturating_sub(MOST_CODES) {
+        0 => listed,
+        n_more => format!("{listed}\n and {n_more} more; see --output json"),
+    }
 }
 
 /// The dead messages by destination and code. `is_cut` says whether a destination has more.
@@ -171,12 +194,18 @@ fn footer(status: &Status, colour: Colour) -> String {
 
     let mut lines: Vec<String> =
         status.pauses.iter().map(|pause| line("paused", &paused(pause))).collect();
-    let relay = ["dispatched", "retried", "dead"];
-    lines.push(line("relay", &last_run(status.last_runs.relay.as_ref(), &relay)));
-    let purge = ["purged", "archived"];
-    lines.push(line("purge", &last_run(status.last_runs.purge.as_ref(), &purge)));
-    lines.push(line("database", &database(&status.database)));
-    lines.push(line("table", &storage(&status.database.storage)));
+    let database = line("database", &database(&status.database));
+    if status.has_only_consumers {
+        lines.push(database);
+    } else {
+        let (relay, purge) = (["dispatched", "retried", "dead"], ["purged", "archived"]);
+        lines.extend([
+            line("relay", &last_run(status.last_runs.relay.as_ref(), &relay)),
+            line("purge", &last_run(status.last_runs.purge.as_ref(), &purge)),
+            database,
+            line("table", &storage(&status.database.storage)),
+        ]);
+    }
     if let Some(inbox) = status.inbox {
         let rows = counted(inbox.rows, "row");
         lines.push(line("inbox", &format!("about {rows} in {}", size(inbox.bytes))));

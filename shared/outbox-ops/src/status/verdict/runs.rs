@@ -104,6 +104,9 @@ pub(super) fn purge_failed(facts: &Facts) -> Option<Problem> {
 
 pub(super) fn notes(facts: &Facts) -> Vec<Problem> {
     let mut notes = Vec::new();
+    if facts.has_only_consumers {
+        return notes;
+    }
     if facts.last_runs.relay.is_none() {
         notes.push(Problem::note(Code::RelayNotRunning, "no relay has run yet"));
     }

@@ -63,6 +63,8 @@ pub(in crate::status) fn healthy() -> Facts {
         cached_ids: 1,
         unfinished: Unfinished::default(),
         bookmark: None,
+        failing: Vec::new(),
+        has_only_consumers: false,
         schema: "outbox".to_owned(),
         pauses: Vec::new(),
         breakers: Vec::new(),
@@ -119,7 +121,7 @@ fn healthy_except(change: impl FnOnce(&mut Facts)) -> Facts {
 
 fn verdict(facts: &Facts, limit: f64) -> (Vec<Problem>, Vec<Problem>) {
     let problems = problems(facts, limit);
-    let notes = notes(facts, &problems);
+    let notes = notes(facts, &problems, OLDEST_DUE_LIMIT_SECONDS);
     (problems, notes)
 }
 

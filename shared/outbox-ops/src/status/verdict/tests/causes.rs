@@ -183,7 +183,7 @@ fn a_failed_run_suggests_doctor_only_if_doctor_can_find_the_cause() {
 fn a_truncated_list_of_pauses_gets_a_note_that_there_may_be_more() {
     let facts =
         healthy_except(|f| f.pauses = (0..MOST_STATES).map(|n| paused(&format!("d{n}"))).collect());
-    assert_eq!(codes(&notes(&facts, &[])), ["more_pauses_or_breakers"]);
+    assert_eq!(codes(&notes(&facts, &[], OLDEST_DUE_LIMIT_SECONDS)), ["more_pauses_or_breakers"]);
 }
 
 #[test]
