@@ -104,7 +104,7 @@ async fn migrate_drops_the_bookmark_when_it_recreates_the_bookmarks_sequence() {
 #[tokio::test]
 async fn a_dropped_or_altered_table_or_column_is_reported_but_not_repaired() {
     for (damage, expected) in [
-        ("DROP TABLE outbox.inbox", "table inbox is missing"),
+        ("DROP TABLE outbox.inbox CASCADE", "table inbox is missing"),
         ("ALTER TABLE outbox.message DROP COLUMN padding", "column message.padding is missing"),
         (
             "ALTER TABLE outbox.run ALTER run_by TYPE varchar(9)",
