@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -29,7 +28,7 @@ type TriggerSetting int
 // ReportBatchItemFailures says that the trigger has the setting of this name. Without it, Lambda ignores the response.
 const ReportBatchItemFailures TriggerSetting = 1
 
-// Consume calls handle for each message of a batch, and returns an error if any is unfinished. Return both results to Lambda.
+// Consume works like Deliver for each message of a batch, and returns an error if any is unfinished. Return both results to Lambda.
 // With ReportBatchItemFailures, only the response lists the unfinished messages. In handle, pass ctx on to Handle or HandleSQL.
 //
 // On a FIFO queue, no message overtakes a failed one of its group. At the deadline, or if the database is unavailable,
@@ -56,7 +55,6 @@ func Consume(
 		if isUnavailable || isOver(ctx) || isFIFO && failedGroups[group] {
 			notTried++
 		} else if err := try(context.WithValue(ctx, groupKey{}, group), record, handle); err != nil {
-			slog.ErrorContext(ctx, "could not handle a message", "sqs_message_id", record.MessageId, "error", withoutPayload(ctx, err))
 			failedGroups[group] = true
 			isUnavailable = errors.As(err, &unavailableError{})
 		} else {
@@ -88,35 +86,30 @@ func isOver(ctx context.Context) bool {
 }
 
 // try returns at the deadline, even if the handler ignores ctx. Its transaction can then no longer commit.
-func try(ctx context.Context, record events.SQSMessage, handle func(context.Context, Received) error) error {
-	message, err := readRecord(record)
-	if err != nil {
-		return earlyError{err}
-	}
-
+func try(ctx context.Context, record events.SQSMessage, handle func(context.Context, Received) error) (err error) {
+	delivery := newDelivery(ctx, recordOf(record))
 	result := make(chan error, 1)
 	go func() {
 		defer func() {
-			if cause := recover(); cause != nil {
-				result <- panicError{fmt.Errorf("panic of type %T\n%s", cause, debug.Stack())}
+			if recover() != nil {
+				result <- panicError()
 			}
 		}()
-		result <- handle(ctx, message)
+		result <- delivery.run(ctx, handle)
 	}()
+
 	select {
-	case err := <-result:
-		return err
+	case err = <-result:
 	case <-ctx.Done():
-		return ctx.Err()
+		err = ctx.Err()
 	}
+	if err != nil {
+		delivery.fail(ctx, err)
+	}
+	return err
 }
 
-type panicError struct{ error }
-
-func readRecord(record events.SQSMessage) (Received, error) {
-	if record.Body == "" {
-		return Received{}, errors.New("outbox: the record has no body")
-	}
+func recordOf(record events.SQSMessage) Record {
 	attributes := map[string]string{}
 	for name, value := range record.MessageAttributes {
 		if value.StringValue != nil {
@@ -125,35 +118,7 @@ func readRecord(record events.SQSMessage) (Received, error) {
 			attributes[name] = string(value.BinaryValue)
 		}
 	}
-	message, err := Read(record.Body, attributes)
-	if err == nil {
-		_, err = canonicalID(message.ID)
-	}
-	return message, err
-}
-
-// The text of a handler's error may quote the payload, so only its type is logged.
-func withoutPayload(ctx context.Context, err error) string {
-	var early earlyError
-	var panicked panicError
-	switch {
-	case errors.As(err, &early):
-		return early.Error()
-	case errors.As(err, &panicked):
-		return panicked.Error()
-	case isOver(ctx):
-		return "deadline reached: raise the timeout or lower the batch size"
-	case errors.Is(err, context.DeadlineExceeded):
-		return "the handler's own timeout expired"
-	case sqlState(err) != "":
-		return "SQLSTATE " + sqlState(err)
-	case errors.Is(err, errCannotCommit):
-		return errCannotCommit.Error() + ": check for an ignored error or open rows"
-	}
-	for errors.Unwrap(err) != nil {
-		err = errors.Unwrap(err)
-	}
-	return fmt.Sprintf("%T", err)
+	return Record{SQSMessageID: record.MessageId, ReceiveCount: record.Attributes["ApproximateReceiveCount"], Body: record.Body, Attributes: attributes}
 }
 
 const limitTimeSQL = `SELECT outbox.limit_time(CAST($1 AS integer), CAST($2 AS integer), CAST($1 AS integer))`

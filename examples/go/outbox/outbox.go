@@ -7,6 +7,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding"
@@ -21,7 +22,12 @@ import (
 	"math/rand"
 	"reflect"
 	"regexp"
+	"runtime/debug"
+	"slices"
+	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -184,13 +190,14 @@ type Received struct {
 
 // NoHandler returns the error for a message of an unknown type. Return it from your handler, so that a duplicate still passes.
 func NoHandler(message Received) error {
-	return earlyError{fmt.Errorf("outbox: no_handler: no handler for the message type %q", message.Type)}
+	return codedError{"no_handler", fmt.Errorf("outbox: no_handler: no handler for the message type %q", message.Type)}
 }
 
 // Read decodes the body and the message attributes of an SQS message. It refuses a body that only wraps the payload.
+// In a consumer, prefer Deliver, because a message that Read refuses can't be given up.
 func Read(body string, attributes map[string]string) (Received, error) {
-	if advice := adviceIfWrapped(body, attributes); advice != "" {
-		return Received{}, errors.New("outbox: " + advice)
+	if err := refuseWrapped(body, attributes); err != nil {
+		return Received{}, err
 	}
 
 	message := Received{
@@ -205,7 +212,7 @@ func Read(body string, attributes map[string]string) (Received, error) {
 	if attributes["content_transfer_encoding"] == "base64" {
 		decoded, err := base64.StdEncoding.DecodeString(body)
 		if err != nil || base64.StdEncoding.EncodeToString(decoded) != body {
-			return Received{}, errors.New("outbox: the body is not valid base64")
+			return Received{}, unreadable("body", "the body is not valid base64")
 		}
 		message.Body = decoded
 		delete(message.Attributes, "content_transfer_encoding")
@@ -220,45 +227,70 @@ var (
 	envelope = regexp.MustCompile(`^\{"specversion":"1\.0","id":"([^"]*)","source":"(/outbox/|.*?"time":"[^"]*\.\d{6}Z")`)
 )
 
-func adviceIfWrapped(body string, attributes map[string]string) string {
+func refuseWrapped(body string, attributes map[string]string) error {
 	const cloudEvent = "the body is a CloudEvent: unwrap it, and set the attributes message_id and content_type from its fields"
 
 	if attributes["message_id"] == "" {
+		advice := "no attribute message_id: request all attributes. Behind a topic, only raw delivery has them"
 		switch {
 		case busEvent.MatchString(body):
-			return "the body is an event from a bus: take the payload and the attributes from its detail"
+			advice = "the body is an event from a bus: take the payload and the attributes from its detail"
 		case notification.MatchString(body):
-			return "the body is an SNS notification: turn on raw delivery for the subscription"
+			advice = "the body is an SNS notification: turn on raw delivery for the subscription"
 		case strings.Contains(body, `"specversion"`):
-			return cloudEvent
+			advice = cloudEvent
 		}
-		return "no attribute message_id: request all attributes. Behind a topic, only raw delivery has them"
+		return unreadable("no_message_id", advice)
 	}
 	if attributes["ExtendedPayloadSize"] != "" {
-		return "the body is in S3: fetch it, and remove the attribute ExtendedPayloadSize"
+		return unreadable("body_in_s3", "the body is in S3: fetch it, and remove the attribute ExtendedPayloadSize")
 	}
 	switch attributes["content_type"] {
 	case "application/cloudevents+json":
-		return cloudEvent
+		return unreadable("body", cloudEvent)
 	case "":
 		if match := envelope.FindStringSubmatch(body); match != nil && match[1] == attributes["message_id"] {
-			return cloudEvent
+			return unreadable("body", cloudEvent)
 		}
 	}
-	return ""
+	return nil
 }
+
+func unreadable(code, reason string) error { return codedError{code, errors.New("outbox: " + reason)} }
 
 var uuidPattern = regexp.MustCompile(`^(?:urn:uuid:|\{)?([[:xdigit:]]{8})-?([[:xdigit:]]{4})-?([[:xdigit:]]{4})-?([[:xdigit:]]{4})-?([[:xdigit:]]{12})\}?$`)
 
 func canonicalID(id string) (string, error) {
 	parts := uuidPattern.FindStringSubmatch(id)
 	if parts == nil {
-		return "", errors.New("outbox: message_id is not a UUID: check whether another sender uses this queue")
+		return "", unreadable("message_id_not_uuid", "message_id is not a UUID: check whether another sender uses this queue")
 	}
 	return strings.ToLower(strings.Join(parts[1:], "-")), nil
 }
 
-// The rest of this file is for pgx.go and sql.go.
+// A Record is a message as SQS has delivered it.
+type Record struct {
+	SQSMessageID string
+	ReceiveCount string // The system attribute ApproximateReceiveCount. Without it, a crash is not recorded.
+	Body         string
+	Attributes   map[string]string
+}
+
+// Deliver reads a record, and calls handle. In handle, pass ctx and the message on to Handle or HandleSQL.
+// Delete the record from its queue only if Deliver returns nil. It has logged any error.
+//
+// An unreadable record reaches handle too, without an ID and a body. Handle then only records the failure, so that an operator
+// can give the message up. Until then, Deliver returns an error, whatever handle returns.
+func Deliver(ctx context.Context, record Record, handle func(context.Context, Received) error) error {
+	delivery := newDelivery(ctx, record)
+	err := delivery.run(ctx, handle)
+	if err != nil {
+		delivery.fail(ctx, err)
+	}
+	return err
+}
+
+// The rest of this file is for the other copied files.
 
 const enqueuedSQL = `SELECT payload, headers || jsonb_build_object('message_id', message_id, 'message_type', message_type)
 	FROM outbox.enqueued_in_transaction() WHERE destination = $1`
@@ -301,11 +333,14 @@ type session interface {
 	queryRow(ctx context.Context, query string, args ...any) row
 	// queryOutside uses the connection after the transaction has ended.
 	queryOutside(ctx context.Context, query string) row
-	// purge runs purgeSQL in a transaction of its own, at READ COMMITTED.
-	purge(ctx context.Context) error
+	// queryAlone runs a query in a transaction of its own, at READ COMMITTED, and scans its one value.
+	queryAlone(ctx context.Context, target any, query string, args ...any) error
 	// discard closes the connection, so that the pool opens another.
 	discard(ctx context.Context)
 }
+
+// A borrow takes a session from a driver's pool, and returns it after use.
+type borrow func(ctx context.Context, use func(session) error) error
 
 // With this key, lambda.go puts a function into the context that runs first in the message's transaction.
 type prepareKey struct{}
@@ -320,6 +355,12 @@ type earlyError struct{ error }
 
 func (e earlyError) Unwrap() error { return e.error }
 
+// A codedError has a code for the log and the table of failures. Its text has no payload.
+type codedError struct {
+	code string
+	error
+}
+
 var errCannotCommit = errors.New("outbox: cannot commit the handler's work")
 
 func connectError(ctx context.Context, err error) error {
@@ -329,20 +370,234 @@ func connectError(ctx context.Context, err error) error {
 	return unavailableError{earlyError{err}}
 }
 
-// inboxID includes the source, because two outboxes may use the same message id.
-func inboxID(consumer string, message Received) (string, error) {
+// A delivery is one record on its way through Deliver or Consume. Handle finds it in the context.
+type delivery struct {
+	record     Record
+	deadline   time.Time
+	message    Received
+	unreadable error
+
+	isGivenUp atomic.Bool
+	// The call of Handle that is running or has failed. Consume reads it while a late handler is still running.
+	attempt atomic.Pointer[attempt]
+}
+
+type deliveryKey struct{}
+
+func newDelivery(ctx context.Context, record Record) *delivery {
+	d := &delivery{record: record}
+	d.deadline, _ = ctx.Deadline()
+	if d.message, d.unreadable = readRecord(record); d.unreadable != nil {
+		// Without an ID, no handler runs, even if the context is not passed on.
+		d.message = Received{Type: record.Attributes["message_type"], Attributes: maps.Clone(record.Attributes)}
+	}
+	return d
+}
+
+func readRecord(record Record) (Received, error) {
+	if record.Body == "" {
+		return Received{}, unreadable("body", "the record has no body")
+	}
+	message, err := Read(record.Body, record.Attributes)
+	if err == nil {
+		_, err = canonicalID(message.ID)
+	}
+	return message, err
+}
+
+func (d *delivery) run(ctx context.Context, handle func(context.Context, Received) error) error {
+	err := handle(context.WithValue(ctx, deliveryKey{}, d), d.message)
+	if d.unreadable != nil && (err != nil || !d.isGivenUp.Load()) {
+		return d.unreadable
+	}
+	return err
+}
+
+// fail reports a failure, unless Handle has done so. One that happened outside Handle can only be logged.
+func (d *delivery) fail(ctx context.Context, err error) {
+	if attempt := d.attempt.Load(); attempt != nil {
+		attempt.fail(ctx, err)
+	} else {
+		d.newAttempt(nil, "", d.message).fail(ctx, cmp.Or(d.unreadable, err))
+	}
+}
+
+// An attempt is one consumer's work on a delivery.
+type attempt struct {
+	delivery *delivery
+	borrow   borrow
+	consumer string
+
+	messageID, messageType, source string // Each is empty if it is unknown.
+
+	hasReachedHandler atomic.Bool
+	reported          sync.Once
+}
+
+func (d *delivery) newAttempt(borrow borrow, consumer string, message Received) *attempt {
+	a := &attempt{delivery: d, borrow: borrow, consumer: consumer, messageType: message.Type}
+	if id, err := canonicalID(cmp.Or(message.ID, d.record.Attributes["message_id"])); err == nil {
+		a.messageID, a.source = id, message.Attributes["outbox_source"]
+	}
+	return a
+}
+
+// A crash records nothing. So from this delivery on, a message is recorded before it is tried.
+const suspectDelivery = 3
+
+// handleMessage is Handle for any driver.
+func handleMessage(ctx context.Context, borrow borrow, consumer string, message Received, handler func(session) error) (err error) {
 	if strings.TrimSpace(consumer) == "" {
-		return "", earlyError{errors.New(`outbox: consumer must be a name, such as "billing"`)}
+		return earlyError{errors.New(`outbox: consumer must be a name, such as "billing"`)}
 	}
-	id, err := canonicalID(message.ID)
+	d, ok := ctx.Value(deliveryKey{}).(*delivery)
+	if !ok {
+		d = &delivery{}
+	}
+	a := d.newAttempt(borrow, consumer, message)
+	d.attempt.Store(a)
+
+	hasReturned := false
+	defer func() {
+		if !hasReturned {
+			a.fail(ctx, panicError())
+		} else if err != nil {
+			a.fail(ctx, err)
+		} else {
+			d.attempt.CompareAndSwap(a, nil)
+		}
+	}()
+	err = a.run(ctx, message, handler)
+	hasReturned = true
+	return err
+}
+
+func (a *attempt) run(ctx context.Context, message Received, handler func(session) error) error {
+	if _, err := canonicalID(message.ID); err != nil {
+		// An unreadable message never gets as far as its inbox row. Only this call finds that it was given up.
+		err = cmp.Or(a.delivery.unreadable, err)
+		if errorType, _ := a.describe(err); !a.note(ctx, errorType) {
+			return err
+		}
+		a.delivery.isGivenUp.Store(true)
+		return nil
+	}
+	if a.receiveCount() >= suspectDelivery && a.note(ctx, "") {
+		return nil
+	}
+
+	return a.borrow(ctx, func(db session) error {
+		return handleOnce(ctx, db, a.consumer, inboxID(a.source, a.messageID), func() error {
+			a.hasReachedHandler.Store(true)
+			return handler(db)
+		})
+	})
+}
+
+// receiveCount returns 0 if it is unknown.
+func (a *attempt) receiveCount() int64 {
+	count, _ := strconv.ParseInt(a.delivery.record.ReceiveCount, 10, 32)
+	return count
+}
+
+// inboxID includes the source, because two outboxes may use the same message id.
+func inboxID(source, messageID string) string {
+	if source == "" || source == "default" {
+		return messageID
+	}
+	hash := sha256.Sum256([]byte(source + ":" + messageID))
+	return hex.EncodeToString(hash[:16])
+}
+
+// panicError must be called while the goroutine panics. It leaves out the panic's value, which may quote the payload.
+func panicError() error { return codedError{"panic", fmt.Errorf("panic\n%s", debug.Stack())} }
+
+// fail logs and records the attempt's first failure. A second call waits for the first.
+func (a *attempt) fail(ctx context.Context, err error) {
+	a.reported.Do(func() {
+		errorType, text := a.describe(err)
+		a.log(ctx, slog.LevelError, "message failed", errorType, text)
+
+		// Before the handler, the database is away or another delivery has the message. A shutdown is no fault of the message either.
+		if a.hasReachedHandler.Load() && !errors.Is(ctx.Err(), context.Canceled) {
+			a.note(ctx, errorType)
+		}
+	})
+}
+
+// describe returns an error's type and a text for the log. The text of a handler's error may quote the payload, so it is left out.
+func (a *attempt) describe(err error) (errorType, text string) {
+	if coded, ok := errors.AsType[codedError](err); ok {
+		return coded.code, coded.Error()
+	}
+	if early, ok := errors.AsType[earlyError](err); ok {
+		return cmp.Or(sqlState(err), "connection"), early.Error()
+	}
+	switch deadline := a.delivery.deadline; {
+	case !deadline.IsZero() && !time.Now().Before(deadline):
+		return "out_of_time", "deadline reached: raise the timeout or lower the batch size"
+	case errors.Is(err, context.DeadlineExceeded):
+		return "timeout", "the handler's own timeout expired"
+	case sqlState(err) != "":
+		return sqlState(err), "SQLSTATE " + sqlState(err)
+	case errors.Is(err, errCannotCommit):
+		return "statement", errCannotCommit.Error() + ": check for an ignored error or open rows"
+	}
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	return fmt.Sprintf("%T", err), "text hidden, as it may quote the payload"
+}
+
+func (a *attempt) log(ctx context.Context, level slog.Level, event, errorType, text string) {
+	fields := []slog.Attr{
+		slog.String("consumer", a.consumer),
+		slog.String("messaging.message.id", a.delivery.record.SQSMessageID),
+		slog.String("outbox.message.id", a.messageID),
+		slog.String("message_type", a.messageType),
+		slog.String("receive_count", a.delivery.record.ReceiveCount),
+		slog.String("error.type", errorType),
+		slog.String("error", text),
+	}
+	slog.LogAttrs(ctx, level, event, slices.DeleteFunc(fields, func(field slog.Attr) bool { return field.Value.String() == "" })...)
+}
+
+// The limits end what a frozen function leaves open.
+const noteFailureSQL = `SELECT outbox.note_failure(
+	consumer     => CAST($1 AS text),
+	inbox_id     => CAST($2 AS uuid),
+	message_id   => CAST($3 AS uuid),
+	source       => NULLIF(CAST($4 AS text), ''),
+	message_type => NULLIF(CAST($5 AS text), ''),
+	error_type   => NULLIF(CAST($6 AS text), ''),
+	n_deliveries => NULLIF(CAST($7 AS integer), 0),
+	is_ignored   => false)
+	FROM outbox.limit_time(statement_ms => 1000, lock_ms => 500, idle_ms => 5000)`
+
+// note records a failure, and returns whether the message is finished or given up. It never fails a message.
+func (a *attempt) note(ctx context.Context, errorType string) (isFinished bool) {
+	// A message without a message_id blocks its FIFO group too. It is given up by the id from SQS.
+	id, err := canonicalID(cmp.Or(a.messageID, a.delivery.record.SQSMessageID))
 	if err != nil {
-		return "", earlyError{err}
+		return false
 	}
-	if source := message.Attributes["outbox_source"]; source != "" && source != "default" {
-		hash := sha256.Sum256([]byte(source + ":" + id))
-		return canonicalID(hex.EncodeToString(hash[:16]))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+
+	err = a.borrow(ctx, func(db session) error {
+		return db.queryAlone(ctx, &isFinished, noteFailureSQL,
+			a.consumer, inboxID(a.source, id), id, storable(a.source), storable(a.messageType), storable(errorType), a.receiveCount())
+	})
+	if err != nil {
+		a.log(ctx, slog.LevelWarn, "could not record a failure", cmp.Or(sqlState(err), "connection"), err.Error())
+		return false
 	}
-	return id, nil
+	return isFinished
+}
+
+// storable replaces what Postgres refuses in a text.
+func storable(text string) string {
+	return strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", "?"), "?")
 }
 
 // handleOnce returns nil only if the handler's work is committed, now or earlier.
@@ -412,14 +667,12 @@ func sqlState(err error) string {
 	return ""
 }
 
-const purgeSQL = "SELECT outbox.purge_inbox()"
-
 // purgeInbox deletes some expired inbox rows. It never fails a message.
 func purgeInbox(ctx context.Context, db session) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 
-	if err := db.purge(ctx); err != nil {
+	if err := db.queryAlone(ctx, new(int), "SELECT outbox.purge_inbox()"); err != nil {
 		slog.WarnContext(ctx, "could not delete expired inbox rows", "error", err)
 	}
 }

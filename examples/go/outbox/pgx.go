@@ -35,24 +35,22 @@ func Enqueued(ctx context.Context, tx pgx.Tx, destination string) ([]Received, e
 
 // Handle runs handler in a new transaction, unless this consumer has already handled the message.
 // It returns nil only if the handler's work is committed, now or earlier. Only then delete the message.
+// It logs a failure, and records it for `outbox status`. A message that an operator has given up counts as handled.
 func Handle(ctx context.Context, pool *pgxpool.Pool, consumer string, message Received, handler func(pgx.Tx) error) error {
 	return HandleTx(ctx, pool, pgx.TxOptions{}, consumer, message, handler)
 }
 
 // HandleTx is Handle with options for the transaction, such as its isolation level.
 func HandleTx(ctx context.Context, pool *pgxpool.Pool, options pgx.TxOptions, consumer string, message Received, handler func(pgx.Tx) error) error {
-	id, err := inboxID(consumer, message)
-	if err != nil {
-		return err
+	borrow := func(ctx context.Context, use func(session) error) error {
+		conn, err := pool.Acquire(ctx)
+		if err != nil {
+			return connectError(ctx, err)
+		}
+		defer conn.Release()
+		return use(&pgxSession{conn: conn.Conn(), options: options})
 	}
-	conn, err := pool.Acquire(ctx)
-	if err != nil {
-		return connectError(ctx, err)
-	}
-	defer conn.Release()
-
-	db := &pgxSession{conn: conn.Conn(), options: options}
-	return handleOnce(ctx, db, consumer, id, func() error { return handler(db.tx) })
+	return handleMessage(ctx, borrow, consumer, message, func(db session) error { return handler(db.(*pgxSession).tx) })
 }
 
 type pgxSession struct {
@@ -86,10 +84,9 @@ func (s *pgxSession) queryOutside(ctx context.Context, query string) row {
 	return s.conn.QueryRow(ctx, query)
 }
 
-func (s *pgxSession) purge(ctx context.Context) error {
+func (s *pgxSession) queryAlone(ctx context.Context, target any, query string, args ...any) error {
 	return pgx.BeginTxFunc(ctx, s.conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, purgeSQL)
-		return err
+		return tx.QueryRow(ctx, query, args...).Scan(target)
 	})
 }
 

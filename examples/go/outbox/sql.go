@@ -35,12 +35,13 @@ func EnqueuedSQL(ctx context.Context, tx *sql.Tx, destination string) ([]Receive
 
 // HandleSQL runs handler in a new transaction, unless this consumer has already handled the message. The options may be nil.
 // It returns nil only if the handler's work is committed, now or earlier. Only then delete the message.
+// It logs a failure, and records it for `outbox status`. A message that an operator has given up counts as handled.
 func HandleSQL(ctx context.Context, pool *sql.DB, options *sql.TxOptions, consumer string, message Received, handler func(*sql.Tx) error) error {
-	id, err := inboxID(consumer, message)
-	if err != nil {
-		return err
-	}
+	borrow := func(ctx context.Context, use func(session) error) error { return borrowSQL(ctx, pool, options, use) }
+	return handleMessage(ctx, borrow, consumer, message, func(db session) error { return handler(db.(*sqlSession).tx) })
+}
 
+func borrowSQL(ctx context.Context, pool *sql.DB, options *sql.TxOptions, use func(session) error) error {
 	// Some drivers notice only at BEGIN that an idle connection has died. Like sql.DB.BeginTx, this then tries the next.
 	for retries := pool.Stats().Idle; ; retries-- {
 		conn, err := pool.Conn(ctx)
@@ -50,7 +51,7 @@ func HandleSQL(ctx context.Context, pool *sql.DB, options *sql.TxOptions, consum
 		db := &sqlSession{conn: conn, options: options}
 		err = func() error {
 			defer conn.Close()
-			return handleOnce(ctx, db, consumer, id, func() error { return handler(db.tx) })
+			return use(db)
 		}()
 		if db.tx != nil || retries == 0 || !errors.As(err, &unavailableError{}) {
 			return err
@@ -98,9 +99,9 @@ func (s *sqlSession) queryOutside(ctx context.Context, query string) row {
 	return s.conn.QueryRowContext(ctx, query)
 }
 
-func (s *sqlSession) purge(ctx context.Context) error {
+func (s *sqlSession) queryAlone(ctx context.Context, target any, query string, args ...any) error {
 	own := sqlSession{conn: s.conn, options: &sql.TxOptions{Isolation: sql.LevelReadCommitted}}
-	return own.transact(ctx, func() error { return own.exec(ctx, purgeSQL) })
+	return own.transact(ctx, func() error { return own.queryRow(ctx, query, args...).Scan(target) })
 }
 
 func (s *sqlSession) discard(ctx context.Context) {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"time"
 	"unicode/utf8"
@@ -34,28 +33,27 @@ func (p poller) run(ctx context.Context) {
 
 func (p poller) poll(ctx context.Context) error {
 	reply, err := p.client.ReceiveMessage(ctx, &sqs.ReceiveMessageInput{
-		QueueUrl:              &p.queueURL,
-		MessageAttributeNames: []string{"All"},
-		WaitTimeSeconds:       20,
+		QueueUrl:                    &p.queueURL,
+		MessageAttributeNames:       []string{"All"},
+		MessageSystemAttributeNames: []types.MessageSystemAttributeName{types.MessageSystemAttributeNameApproximateReceiveCount},
+		WaitTimeSeconds:             20,
 	})
 	if err != nil || len(reply.Messages) == 0 {
 		return err
 	}
 	record := reply.Messages[0]
 
-	message, err := outbox.Read(aws.ToString(record.Body), attributesOf(record))
-	if err != nil {
-		return err
-	}
-	if err := p.handle(ctx, p.pool, message); err != nil {
-		return fmt.Errorf("message %s: %w", message.ID, err) // SQS delivers it again.
+	handle := func(ctx context.Context, message outbox.Received) error { return p.handle(ctx, p.pool, message) }
+	if outbox.Deliver(ctx, recordOf(record), handle) != nil {
+		time.Sleep(time.Second) // The failure is logged, and SQS delivers the message again.
+		return nil
 	}
 
 	_, err = p.client.DeleteMessage(ctx, &sqs.DeleteMessageInput{QueueUrl: &p.queueURL, ReceiptHandle: record.ReceiptHandle})
 	return err
 }
 
-func attributesOf(record types.Message) map[string]string {
+func recordOf(record types.Message) outbox.Record {
 	attributes := map[string]string{}
 	for name, value := range record.MessageAttributes {
 		if value.StringValue != nil {
@@ -64,5 +62,10 @@ func attributesOf(record types.Message) map[string]string {
 			attributes[name] = string(value.BinaryValue)
 		}
 	}
-	return attributes
+	return outbox.Record{
+		SQSMessageID: aws.ToString(record.MessageId),
+		ReceiveCount: record.Attributes["ApproximateReceiveCount"],
+		Body:         aws.ToString(record.Body),
+		Attributes:   attributes,
+	}
 }

@@ -24,7 +24,7 @@ type batchCounts struct {
 	NotTried                int `json:"not_tried"`
 }
 
-type delivery struct {
+type sharedDelivery struct {
 	RemainingMS int `json:"remaining_ms"`
 	Records     []struct {
 		ID          *int
@@ -43,7 +43,7 @@ func sharedFile(t *testing.T, name string) string {
 func TestWithEveryDriverEachSharedBatchGetsThePackagesAnswer(t *testing.T) {
 	var cases []struct {
 		Name, Via  string
-		Deliveries []delivery
+		Deliveries []sharedDelivery
 	}
 	must(t, json.Unmarshal([]byte(sharedFile(t, "batches.json")), &cases))
 	observer := connect(t)
@@ -73,7 +73,7 @@ func TestWithEveryDriverEachSharedBatchGetsThePackagesAnswer(t *testing.T) {
 					}
 					must(t, result.err)
 					equal(t, fmt.Sprint(result.reported), fmt.Sprint(d.Reported))
-					failed := strings.Count(result.log, "could not handle a message")
+					failed := strings.Count(result.log, "message failed")
 					equal(t, batchCounts{int(handled.Load()), int(copies.Load()), failed, loggedAsNotTried(result.log)}, d.Counts)
 
 					var effects []string
@@ -86,7 +86,7 @@ func TestWithEveryDriverEachSharedBatchGetsThePackagesAnswer(t *testing.T) {
 	})
 }
 
-func (d delivery) event(via string) any {
+func (d sharedDelivery) event(via string) any {
 	records := []object{}
 	for position, given := range d.Records {
 		attributes := map[string]string{}

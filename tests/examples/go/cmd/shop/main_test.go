@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -16,7 +15,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"shop"
-	"shop/outbox"
 )
 
 var order = shop.Order{ID: "3c9d1f52-7a41-4e08-b6d3-9e8f7a6b5c4d", Customer: "Zoë", Cents: 1250}
@@ -62,21 +60,23 @@ func TestManySourcesAreAllWoken(t *testing.T) {
 	q.expect(t, want...)
 }
 
-func TestAFailedMessageStaysInItsQueue(t *testing.T) {
-	q := newQueue(t)
-	_, err := q.client.SendMessage(t.Context(), &sqs.SendMessageInput{
-		QueueUrl:          &q.url,
-		MessageBody:       aws.String("{}"),
-		MessageAttributes: map[string]types.MessageAttributeValue{"message_id": {DataType: aws.String("String"), StringValue: &order.ID}},
-	})
-	must(t, err)
-	declined := errors.New("declined")
-	p := poller{q.client, nil, q.url, func(context.Context, *pgxpool.Pool, outbox.Received) error { return declined }}
+func TestAFailedMessageStaysInItsQueueUntilItIsGivenUp(t *testing.T) {
+	withID := map[string]types.MessageAttributeValue{"message_id": {DataType: aws.String("String"), StringValue: &order.ID}}
+	for code, attributes := range map[string]map[string]types.MessageAttributeValue{"no_handler": withID, "no_message_id": nil} {
+		q, pool := newQueue(t), connect(t)
+		sent, err := q.client.SendMessage(t.Context(), &sqs.SendMessageInput{QueueUrl: &q.url, MessageBody: aws.String("{}"), MessageAttributes: attributes})
+		must(t, err)
+		id := map[string]string{"no_handler": order.ID, "no_message_id": *sent.MessageId}[code]
+		p := poller{q.client, pool, q.url, shop.Bill}
 
-	for range 2 {
-		if err := p.poll(t.Context()); !errors.Is(err, declined) {
-			t.Fatalf("got %v, want the handler's error", err)
-		}
+		must(t, p.poll(t.Context()))
+		must(t, p.poll(t.Context()))
+		var givenUp int
+		must(t, pool.QueryRow(t.Context(), `SELECT (outbox.give_up(consumer, ARRAY[inbox_id], 'test', '{}', 'poison')).n_given_up
+			FROM outbox.failing WHERE message_id = $1 AND error_type = $2 AND n_deliveries = 2`, id, code).Scan(&givenUp))
+
+		must(t, p.poll(t.Context()))
+		q.expect(t)
 	}
 }
 
