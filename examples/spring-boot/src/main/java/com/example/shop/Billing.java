@@ -22,8 +22,7 @@ class Billing {
 
   @SqsListener("${ORDERS_QUEUE_URL}")
   void on(String body, @Headers Map<String, Object> headers) {
-    byte[] payload = Inbox.read(body, headers);
-    inbox.handle("billing", headers, () -> bill(headers.get("message_type"), payload));
+    inbox.handle("billing", body, headers, payload -> bill(headers.get("message_type"), payload));
   }
 
   void bill(Object type, byte[] payload) {

@@ -44,7 +44,7 @@ class Demo implements CommandLineRunner {
 
   @SqsListener("${RECEIPTS_QUEUE_URL}")
   void on(String body, @Headers Map<String, Object> headers) {
-    inbox.handle("receipts", headers, () -> store(Inbox.read(body, headers)));
+    inbox.handle("receipts", body, headers, this::store);
   }
 
   private void store(byte[] receipt) {

@@ -24,6 +24,7 @@ abstract class DatabaseTest {
   @BeforeEach
   void emptyTables() {
     execute("DELETE FROM outbox.message; DELETE FROM outbox.inbox; DELETE FROM shop_order");
+    execute("DELETE FROM outbox.inbox_failure");
   }
 
   UUID placeOrder(int cents) {

@@ -49,7 +49,7 @@ abstract class LambdaTest extends DatabaseTest {
   }
 
   Invocation invoke(Object event, int remainingMillis, LambdaInbox.Handler handler) {
-    var logger = (Logger) LoggerFactory.getLogger(LambdaInbox.class);
+    var logger = (Logger) LoggerFactory.getLogger(Inbox.class.getPackageName());
     var log = new ListAppender<ILoggingEvent>();
     log.start();
     logger.addAppender(log);

@@ -46,7 +46,7 @@ class SharedBatchesTest extends LambdaTest {
       assertThat(jdbc.sql("SELECT customer FROM invoice").query(String.class).list())
           .containsExactlyInAnyOrderElementsOf(texts(delivery.get("effects")));
       int failed =
-          (int) result.log().stream().filter(line -> line.startsWith("could not handle")).count();
+          (int) result.log().stream().filter(line -> line.startsWith("message failed")).count();
       int acknowledged = delivery.get("records").size() - result.reported().size();
       var counts =
           Map.of(

@@ -119,8 +119,7 @@ class SharedRecordsTest extends LambdaTest {
   /** Does what the page's listener does. */
   private String refusalOfListener(JsonNode shared, List<byte[]> bodies) {
     try {
-      byte[] payload = Inbox.read(shared.get("body").asString(), attributes(shared));
-      inbox.handle("billing", attributes(shared), () -> bodies.add(payload));
+      inbox.handle("billing", shared.get("body").asString(), attributes(shared), bodies::add);
       return "";
     } catch (IllegalArgumentException refusal) {
       return refusal.getMessage();

@@ -3,14 +3,20 @@
 
 package com.example.shop.outbox;
 
+import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
-import java.util.Base64;
-import java.util.Map;
-import java.util.UUID;
+import java.security.MessageDigest;
+import java.security.NoSuchAlgorithmException;
+import java.sql.SQLException;
+import java.util.*;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Supplier;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.springframework.boot.json.JsonWriter;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.stereotype.Component;
@@ -20,19 +26,25 @@ import org.springframework.transaction.support.*;
 /** Handles each message once, however often it is delivered. Copy this file. */
 @Component
 public class Inbox {
-  // Two outboxes may use the same message id, so a source's name is hashed into it.
+  private static final Logger LOG = LoggerFactory.getLogger(Inbox.class);
+
   // The guard makes every commit fail until CLOSE, so a handler can't commit half of its work.
   private static final String RECEIVE =
       """
       SELECT outbox.receive_for(
-          CAST(:consumer AS text),
-          CASE WHEN coalesce(source, 'default') = 'default' THEN id ELSE
-              CAST(left(encode(sha256(convert_to(source || ':' || id, 'UTF8')), 'hex'), 32) AS uuid)
-          END,
-          keep => interval '70 days', guard => true)
-      FROM (VALUES (CAST(:source AS text), CAST(:id AS uuid))) AS message (source, id)
+          CAST(:consumer AS text), CAST(:id AS uuid), keep => interval '70 days', guard => true)
+      """;
+  // The limits end what a frozen function leaves open.
+  private static final String NOTE_FAILURE =
+      """
+      SELECT outbox.note_failure(
+          CAST(:consumer AS text), CAST(:inboxId AS uuid), CAST(:id AS uuid), CAST(:source AS text),
+          CAST(:type AS text), CAST(:errorType AS text), CAST(:count AS integer), is_ignored => false)
+      FROM outbox.limit_time(statement_ms => 1000, lock_ms => 500, idle_ms => 5000)
       """;
   private static final int MESSAGES_PER_PURGE = 100;
+  // A crash records nothing. So from this delivery on, a message is recorded before it is tried.
+  private static final int SUSPECT_DELIVERY = 3;
 
   private static final Pattern UUID_FORMS =
       Pattern.compile(
@@ -69,6 +81,11 @@ public class Inbox {
     void run() throws E;
   }
 
+  /** A handler that gets the bytes that were enqueued. */
+  public interface PayloadHandler<E extends Exception> {
+    void run(byte[] payload) throws E;
+  }
+
   /** For a message of an unknown type. Throw it in the handler, so that a duplicate passes. */
   public static class NoHandlerException extends RuntimeException {
     private static final long serialVersionUID = 1;
@@ -78,13 +95,57 @@ public class Inbox {
     }
   }
 
+  /** A failure with a code for the log and the table of failures. Its text has no payload. */
+  static class Refusal extends IllegalArgumentException {
+    private static final long serialVersionUID = 1;
+
+    private final String code;
+
+    Refusal(String code, String reason) {
+      super(reason);
+      this.code = code;
+    }
+  }
+
   /**
-   * Runs the handler in a new transaction, unless this consumer has already handled the message.
-   * Returns only if the work is committed: true if now, and false if earlier.
+   * Reads the body, and runs the handler in a new transaction, unless this consumer has already
+   * handled the message. Returns true if the work is committed now, and false if it was committed
+   * earlier or an operator has given the message up. Otherwise it logs the failure, records it for
+   * {@code outbox status}, and throws.
    *
    * <p>A service that the handler calls joins that transaction, so its own isolation level doesn't
    * apply.
    */
+  public <E extends Exception> boolean handle(
+      String consumer, String body, Map<String, ?> headers, PayloadHandler<E> handler) throws E {
+    return handle(consumer, body, headers, TransactionDefinition.withDefaults(), handler);
+  }
+
+  /** The same with the definition's isolation level and timeout. */
+  public <E extends Exception> boolean handle(
+      String consumer,
+      String body,
+      Map<String, ?> headers,
+      TransactionDefinition definition,
+      PayloadHandler<E> handler)
+      throws E {
+    // Spring Cloud AWS adds these headers. With any other transport, "id" differs each time.
+    Object sqsId = headers.get("Sqs_RawMessageId");
+    if (sqsId == null && headers.containsKey("Sqs_ReceiptHandle")) {
+      sqsId = headers.get("id");
+    }
+    var delivery =
+        new Delivery(consumer, headers, sqsId, headers.get("Sqs_Msa_ApproximateReceiveCount"));
+    try {
+      return delivery.handle(() -> read(body, headers), definition, () -> {}, handler);
+    } catch (Throwable failure) {
+      delivery.logFailure(failure);
+      delivery.recordFailure(failure);
+      throw failure;
+    }
+  }
+
+  /** The same for a handler that reads the body itself. */
   public <E extends Exception> boolean handle(
       String consumer, Map<String, ?> headers, Handler<E> handler) throws E {
     return handle(consumer, headers, TransactionDefinition.withDefaults(), handler);
@@ -94,29 +155,143 @@ public class Inbox {
   public <E extends Exception> boolean handle(
       String consumer, Map<String, ?> headers, TransactionDefinition definition, Handler<E> handler)
       throws E {
-    return handle(consumer, headers, definition, () -> {}, handler);
+    return this.<E>handle(consumer, "", headers, definition, _ -> handler.run());
   }
 
-  /** For LambdaInbox, whose preparation runs first in the transaction. */
-  <E extends Exception> boolean handle(
+  /** One delivery of a message to a consumer. LambdaInbox uses it too. */
+  final class Delivery {
+    private final String consumer;
+    private final UUID id; // This and the following are null if they are unknown.
+    private final String source;
+    private final String type;
+    private final String sqsId;
+    private final String receiveCount;
+
+    private volatile boolean hasReachedHandler;
+
+    Delivery(String consumer, Map<String, ?> headers, Object sqsId, Object receiveCount) {
+      this.consumer = consumer;
+      this.id = parseId(headers.get("message_id"));
+      this.source = id == null ? null : Objects.toString(headers.get("outbox_source"), null);
+      this.type = Objects.toString(headers.get("message_type"), null);
+      this.sqsId = Objects.toString(sqsId, null);
+      this.receiveCount =
+          String.valueOf(receiveCount).matches("[0-9]{1,9}") ? receiveCount.toString() : null;
+    }
+
+    /** The preparation runs first in the transaction. The caller logs and records a failure. */
+    <E extends Exception> boolean handle(
+        Supplier<byte[]> reader,
+        TransactionDefinition definition,
+        Runnable preparation,
+        PayloadHandler<E> handler)
+        throws E {
+      if (TransactionSynchronizationManager.isActualTransactionActive()) {
+        throw new IllegalTransactionStateException("call the inbox outside @Transactional");
+      }
+
+      byte[] payload;
+      try {
+        payload = reader.get();
+      } catch (Refusal unreadable) {
+        // It never gets as far as its inbox row. Only this call finds that it was given up.
+        if (note(unreadable.code)) {
+          return false;
+        }
+        throw unreadable;
+      }
+      if (receiveCount != null
+          && Integer.parseInt(receiveCount) >= SUSPECT_DELIVERY
+          && note(null)) {
+        return false;
+      }
+
+      Handler<E> work =
+          () -> {
+            hasReachedHandler = true;
+            handler.run(payload);
+          };
+      return handleOnce(consumer, inboxId(source, id), definition, preparation, work);
+    }
+
+    void logFailure(Throwable failure) {
+      LOG.error("message failed {}", fields(errorType(failure), describe(failure)));
+    }
+
+    /** Before the handler, a failure is recorded already, or is not the message's fault. */
+    void recordFailure(Throwable failure) {
+      if (hasReachedHandler) {
+        note(errorType(failure));
+      }
+    }
+
+    /** Returns whether the message is finished or given up. It never fails a message. */
+    private boolean note(String errorType) {
+      // A message without a message_id blocks its FIFO group too. It goes by the id from SQS.
+      UUID knownId = id != null ? id : parseId(sqsId);
+      if (knownId == null) {
+        return false;
+      }
+      try {
+        return queryAlone(
+            Boolean.class,
+            jdbc.sql(NOTE_FAILURE)
+                .param("consumer", consumer)
+                .param("inboxId", inboxId(source, knownId).toString())
+                .param("id", knownId.toString())
+                .param("source", storable(source))
+                .param("type", storable(type))
+                .param("errorType", storable(errorType))
+                .param("count", receiveCount));
+      } catch (RuntimeException failure) {
+        var causes = causesOf(failure).toList().toString();
+        LOG.warn("could not record a failure {}", fields(errorType(failure), causes));
+        return false;
+      }
+    }
+
+    /** The text of a handler's exception may quote the payload, so it is left out. */
+    private String describe(Throwable failure) {
+      if (failure instanceof Refusal || failure instanceof NoHandlerException) {
+        return failure.getMessage();
+      }
+      if (!hasReachedHandler) {
+        return causesOf(failure).toList().toString();
+      }
+      return "%s at %s"
+          .formatted(
+              causesOf(failure).map(cause -> cause.getClass().getName()).toList(),
+              Stream.of(failure.getStackTrace()).limit(10).toList());
+    }
+
+    /** The fields are part of the text, because Boot's default format drops key-value pairs. */
+    private String fields(String errorType, String error) {
+      var fields = new LinkedHashMap<String, String>();
+      fields.put("consumer", consumer);
+      fields.put("messaging.message.id", sqsId);
+      fields.put("outbox.message.id", Objects.toString(id, null));
+      fields.put("message_type", type);
+      fields.put("receive_count", receiveCount);
+      fields.put("error.type", errorType);
+      fields.put("error", error);
+      fields.values().removeIf(Objects::isNull);
+      return JsonWriter.standard().writeToString(fields);
+    }
+  }
+
+  private <E extends Exception> boolean handleOnce(
       String consumer,
-      Map<String, ?> headers,
+      UUID id,
       TransactionDefinition definition,
       Runnable preparation,
       Handler<E> handler)
       throws E {
-    if (TransactionSynchronizationManager.isActualTransactionActive()) {
-      throw new IllegalTransactionStateException("call the inbox outside @Transactional");
-    }
-    var id = messageId(headers);
-    refuseWrapper(headers);
-
     boolean isNew;
     var transaction = manager.getTransaction(definition);
     try {
       requireOwnConnection(transaction);
       preparation.run();
-      isNew = receive(consumer, headers.get("outbox_source"), id);
+      isNew = receive(consumer, id);
       if (isNew) {
         handler.run();
         closeGuardBeforeCommit(transaction);
@@ -142,17 +317,19 @@ public class Inbox {
     if (headers.get("message_id") == null) {
       refuseIf(
           BUS_EVENT.matcher(body).find(),
+          "no_message_id",
           "the body is an event from a bus: take the payload and the headers from its detail");
       refuseIf(
           NOTIFICATION.matcher(body).find(),
+          "no_message_id",
           "the body is an SNS notification: turn on raw delivery for the subscription");
-      refuseIf(body.contains("\"specversion\""), CLOUD_EVENT);
+      refuseIf(body.contains("\"specversion\""), "no_message_id", CLOUD_EVENT);
     }
     messageId(headers);
     refuseWrapper(headers);
     var envelope = ENVELOPE.matcher(body);
     if (headers.get("content_type") == null && envelope.lookingAt()) {
-      refuseIf(envelope.group(1).equals(headers.get("message_id").toString()), CLOUD_EVENT);
+      refuseIf(envelope.group(1).equals(headers.get("message_id").toString()), "body", CLOUD_EVENT);
     }
 
     try {
@@ -163,7 +340,7 @@ public class Inbox {
     } catch (IllegalArgumentException invalid) {
       // Its text quotes a part of the body.
     }
-    throw new IllegalArgumentException("the body is not valid base64");
+    throw new Refusal("body", "the body is not valid base64");
   }
 
   /** Only decodes the body, because SQS carries binary payloads in base64. Prefer {@link #read}. */
@@ -181,27 +358,76 @@ public class Inbox {
     Object id = headers.get("message_id");
     refuseIf(
         id == null,
+        "no_message_id",
         "no header message_id: request all attributes. Behind SNS, only raw delivery has them");
     refuseIf(
         !(id instanceof CharSequence || id instanceof UUID),
+        "message_id_not_uuid",
         "the headers must be text: pass each attribute's string value, or use LambdaInbox");
-    var parts = UUID_FORMS.matcher(id.toString());
+    UUID parsed = parseId(id);
     refuseIf(
-        !parts.matches(), "message_id is not a UUID: check whether another sender uses this queue");
-    return UUID.fromString(parts.replaceFirst("$1-$2-$3-$4-$5"));
+        parsed == null,
+        "message_id_not_uuid",
+        "message_id is not a UUID: check whether another sender uses this queue");
+    return parsed;
+  }
+
+  private static UUID parseId(Object id) {
+    var parts = UUID_FORMS.matcher(String.valueOf(id));
+    return parts.matches() ? UUID.fromString(parts.replaceFirst("$1-$2-$3-$4-$5")) : null;
+  }
+
+  /** Two outboxes may use the same message id, so a source's name is hashed into it. */
+  private static UUID inboxId(String source, UUID id) {
+    if (source == null || source.equals("default")) {
+      return id;
+    }
+    try {
+      byte[] name = (source + ":" + id).getBytes(StandardCharsets.UTF_8);
+      var hash = ByteBuffer.wrap(MessageDigest.getInstance("SHA-256").digest(name));
+      return new UUID(hash.getLong(), hash.getLong());
+    } catch (NoSuchAlgorithmException impossible) {
+      throw new IllegalStateException(impossible);
+    }
   }
 
   private static void refuseWrapper(Map<String, ?> headers) {
     refuseIf(
         headers.containsKey("ExtendedPayloadSize"),
+        "body_in_s3",
         "the body is in S3: fetch it, and remove the header ExtendedPayloadSize");
-    refuseIf("application/cloudevents+json".equals(headers.get("content_type")), CLOUD_EVENT);
+    refuseIf(
+        "application/cloudevents+json".equals(headers.get("content_type")), "body", CLOUD_EVENT);
   }
 
-  private static void refuseIf(boolean isRefused, String reason) {
+  private static void refuseIf(boolean isRefused, String code, String reason) {
     if (isRefused) {
-      throw new IllegalArgumentException(reason);
+      throw new Refusal(code, reason);
     }
+  }
+
+  /** A code, a SQLSTATE or the name of the exception's class. It never quotes the payload. */
+  private static String errorType(Throwable failure) {
+    return switch (failure) {
+      case Refusal refusal -> refusal.code;
+      case NoHandlerException _ -> "no_handler";
+      default -> sqlStatesOf(failure).findFirst().orElse(failure.getClass().getName());
+    };
+  }
+
+  static Stream<String> sqlStatesOf(Throwable failure) {
+    return causesOf(failure)
+        .map(cause -> cause instanceof SQLException error ? error.getSQLState() : null)
+        .filter(Objects::nonNull);
+  }
+
+  private static Stream<Throwable> causesOf(Throwable failure) {
+    return Stream.iterate(failure, Objects::nonNull, Throwable::getCause).limit(10);
+  }
+
+  /** Postgres refuses NUL in a text. The driver replaces what is not Unicode. */
+  private static String storable(String text) {
+    return text == null ? null : text.replace('\0', '?');
   }
 
   /** On another connection, the inbox's row would not share the fate of the handler's work. */
@@ -216,10 +442,9 @@ public class Inbox {
     }
   }
 
-  private boolean receive(String consumer, Object source, UUID id) {
+  private boolean receive(String consumer, UUID id) {
     return jdbc.sql(RECEIVE)
         .param("consumer", consumer)
-        .param("source", source)
         .param("id", id.toString())
         .query(Boolean.class)
         .single();
@@ -239,13 +464,18 @@ public class Inbox {
 
   private void purgeExpiredRows() {
     try {
-      new TransactionTemplate(manager)
-          .executeWithoutResult(transaction -> {
-            jdbc.sql("SET TRANSACTION ISOLATION LEVEL READ COMMITTED").update();
-            jdbc.sql("SELECT outbox.purge_inbox()").query().singleValue();
-          });
+      queryAlone(Integer.class, jdbc.sql("SELECT outbox.purge_inbox()"));
     } catch (RuntimeException failure) { // The message is handled, so it must not fail.
-      LoggerFactory.getLogger(Inbox.class).warn("could not clean the inbox", failure);
+      LOG.warn("could not clean the inbox", failure);
     }
+  }
+
+  /** Runs a query in a transaction of its own. */
+  private <T> T queryAlone(Class<T> type, JdbcClient.StatementSpec query) {
+    return new TransactionTemplate(manager)
+        .execute(_ -> {
+          jdbc.sql("SET TRANSACTION ISOLATION LEVEL READ COMMITTED").update();
+          return query.query(type).single();
+        });
   }
 }

@@ -10,11 +10,9 @@ import com.amazonaws.services.lambda.runtime.events.SQSEvent;
 import com.amazonaws.services.lambda.runtime.events.SQSEvent.SQSMessage;
 import java.nio.charset.CharacterCodingException;
 import java.nio.charset.StandardCharsets;
-import java.sql.SQLException;
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.*;
-import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -30,6 +28,7 @@ public class LambdaInbox {
 
   // Work stops this long before Lambda's timeout, so that the failures are still reported.
   private static final Duration MARGIN = Duration.ofSeconds(2);
+  private static final Duration TIME_TO_RECORD = MARGIN.dividedBy(2);
   // The server has become a replica, has ended the session, or is shutting down.
   private static final String STATES_OF_LOST_CONNECTION = "25006|25P0[34]|57P..|08...";
 
@@ -126,7 +125,6 @@ public class LambdaInbox {
     private final Set<String> failedGroups = new HashSet<>();
     private boolean isStopped;
     private int notTried;
-    private volatile boolean hasReachedHandler;
 
     Batch(String consumer, TransactionDefinition definition, Handler handler, long deadlineNanos) {
       this.consumer = consumer;
@@ -135,7 +133,7 @@ public class LambdaInbox {
       this.deadlineNanos = deadlineNanos;
     }
 
-    /** Returns whether the record's work is committed, now or earlier. */
+    /** Returns whether the record's work is committed, now or earlier, or was given up. */
     boolean handle(SQSMessage record) {
       boolean isFifo = String.valueOf(record.getEventSourceArn()).endsWith(".fifo");
       if (isStopped || nanosLeft() <= 0 || isFifo && failedGroups.contains(groupOf(record))) {
@@ -143,40 +141,53 @@ public class LambdaInbox {
         return false;
       }
 
-      // On a thread of its own, a handler that hangs can't hold up the reply.
-      hasReachedHandler = false;
-      var attempt = new FutureTask<>(() -> attempt(read(record)));
-      var thread = new Thread(attempt, "outbox-inbox");
-      thread.setDaemon(true);
-      thread.start();
-      try {
-        attempt.get(nanosLeft(), TimeUnit.NANOSECONDS);
+      var attributes = attributesOf(record);
+      var delivery =
+          inbox
+          .new Delivery(
+              consumer,
+              attributes,
+              record.getMessageId(),
+              systemAttribute(record, "ApproximateReceiveCount"));
+      var attempt =
+          new FutureTask<>(() ->
+              delivery.handle(
+                  () -> read(record.getBody(), attributes),
+                  definition,
+                  this::limitTime,
+                  body -> handler.handle(message(record, attributes, body))));
+      start(attempt);
+      var failure = failureOf(attempt);
+      if (failure == null) {
         return true;
-      } catch (ExecutionException wrapper) {
-        isStopped = isUnavailable(wrapper.getCause());
-        logFailure(record, describe(wrapper.getCause()));
-      } catch (TimeoutException timeout) {
-        logFailure(record, "deadline reached: raise the timeout or lower the batch size");
+      }
+
+      attempt.cancel(true); // It may hold the pool's only connection.
+      failedGroups.add(groupOf(record));
+      delivery.logFailure(failure);
+      try {
+        start(() -> delivery.recordFailure(failure)).join(TIME_TO_RECORD);
       } catch (InterruptedException interruption) {
         Thread.currentThread().interrupt();
-        isStopped = true;
-        logFailure(record, "interrupted");
       }
-      attempt.cancel(true);
-      failedGroups.add(groupOf(record));
+      isStopped = isUnavailable(failure) || Thread.currentThread().isInterrupted();
       return false;
     }
 
-    private boolean attempt(Message message) throws Exception {
-      return inbox.handle(
-          consumer,
-          message.attributes(),
-          definition,
-          this::limitTime,
-          () -> {
-            hasReachedHandler = true;
-            handler.handle(message);
-          });
+    /** Waits until the deadline. Returns null after a success. */
+    private Throwable failureOf(Future<?> attempt) {
+      try {
+        attempt.get(nanosLeft(), TimeUnit.NANOSECONDS);
+        return null;
+      } catch (ExecutionException wrapper) {
+        return wrapper.getCause();
+      } catch (TimeoutException timeout) {
+        return new Inbox.Refusal(
+            "out_of_time", "deadline reached: raise the timeout or lower the batch size");
+      } catch (InterruptedException interruption) {
+        Thread.currentThread().interrupt();
+        return interruption;
+      }
     }
 
     /** Postgres then ends what a frozen function leaves open. This raises no timeout. */
@@ -193,32 +204,22 @@ public class LambdaInbox {
     private long nanosLeft() {
       return deadlineNanos - System.nanoTime();
     }
-
-    /** The text of a handler's exception may quote the payload, so it is left out. */
-    private String describe(Throwable failure) {
-      if (!hasReachedHandler || failure instanceof Inbox.NoHandlerException) {
-        return causesOf(failure).toList().toString();
-      }
-      return "%s, SQLSTATE %s, at %s"
-          .formatted(
-              causesOf(failure).map(cause -> cause.getClass().getName()).toList(),
-              sqlStatesOf(failure).toList(),
-              Stream.of(failure.getStackTrace()).limit(10).toList());
-    }
   }
 
-  private static Message read(SQSMessage record) {
-    if (record.getBody() == null || record.getBody().isEmpty()) {
-      throw new IllegalArgumentException("the record has no body");
-    }
-    var attributes = new HashMap<String, String>();
-    if (record.getMessageAttributes() != null) {
-      record
-          .getMessageAttributes()
-          .forEach((name, value) -> textOf(value).ifPresent(text -> attributes.put(name, text)));
-    }
+  /** On a thread of its own, work that hangs can't hold up the reply. */
+  private static Thread start(Runnable work) {
+    return Thread.ofPlatform().name("outbox-inbox").daemon().start(work);
+  }
 
-    byte[] body = Inbox.read(record.getBody(), attributes);
+  private static byte[] read(String body, Map<String, String> attributes) {
+    if (body == null || body.isEmpty()) {
+      throw new Inbox.Refusal("body", "the record has no body");
+    }
+    return Inbox.read(body, attributes);
+  }
+
+  private static Message message(SQSMessage record, Map<String, String> sent, byte[] body) {
+    var attributes = new HashMap<>(sent);
     if (Inbox.isBase64(attributes)) {
       attributes.remove("content_transfer_encoding");
     }
@@ -230,8 +231,21 @@ public class LambdaInbox {
         Map.copyOf(attributes));
   }
 
+  private static Map<String, String> attributesOf(SQSMessage record) {
+    var attributes = new HashMap<String, String>();
+    if (record.getMessageAttributes() != null) {
+      record
+          .getMessageAttributes()
+          .forEach((name, value) -> textOf(value).ifPresent(text -> attributes.put(name, text)));
+    }
+    return attributes;
+  }
+
   /** A binary attribute is left out unless it is UTF-8. */
   private static Optional<String> textOf(SQSEvent.MessageAttribute attribute) {
+    if (attribute == null) {
+      return Optional.empty();
+    }
     if (attribute.getStringValue() != null || attribute.getBinaryValue() == null) {
       return Optional.ofNullable(attribute.getStringValue());
     }
@@ -244,25 +258,15 @@ public class LambdaInbox {
   }
 
   private static String groupOf(SQSMessage record) {
-    return record.getAttributes() == null ? null : record.getAttributes().get("MessageGroupId");
+    return systemAttribute(record, "MessageGroupId");
+  }
+
+  private static String systemAttribute(SQSMessage record, String name) {
+    return record.getAttributes() == null ? null : record.getAttributes().get(name);
   }
 
   private static boolean isUnavailable(Throwable failure) {
     return failure instanceof CannotCreateTransactionException
-        || sqlStatesOf(failure).anyMatch(state -> state.matches(STATES_OF_LOST_CONNECTION));
-  }
-
-  private static Stream<String> sqlStatesOf(Throwable failure) {
-    return causesOf(failure)
-        .map(cause -> cause instanceof SQLException error ? error.getSQLState() : null)
-        .filter(Objects::nonNull);
-  }
-
-  private static Stream<Throwable> causesOf(Throwable failure) {
-    return Stream.iterate(failure, Objects::nonNull, Throwable::getCause).limit(10);
-  }
-
-  private static void logFailure(SQSMessage record, String cause) {
-    LOG.error("could not handle the SQS message {}: {}", record.getMessageId(), cause);
+        || Inbox.sqlStatesOf(failure).anyMatch(state -> state.matches(STATES_OF_LOST_CONNECTION));
   }
 }
